@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::rc::Rc;
 
-use crate::folder_turn::FolderTurn;
+use crate::files::folder_turn::FolderTurn;
 use crate::limits;
-use crate::partition_id::PartitionId;
+use crate::types::PartitionId;
 
 /// When a record may be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use ringlog_protocol::batch::BatchError;
 use ringlog_reactor::marks::mutant;
 
-use crate::descriptors::is_out_of_descriptors;
+use crate::files::descriptors::is_out_of_descriptors;
+use crate::files::reading::is_of_the_medium;
 use crate::format::FormatError;
-use crate::partition_id::PartitionId;
-use crate::reading::is_of_the_medium;
+use crate::types::PartitionId;
 
 /// The action of a [`StoreError::Io`] from a sync.
 pub(crate) const SYNCING: &str = "syncing";

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-pub use crate::blocks::{BLOCK_BYTES, round_up, round_up_position};
+pub use crate::files::blocks::{BLOCK_BYTES, round_up, round_up_position};
 use crate::format::{envelope, frame};
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 pub use ringlog_protocol::limits::REMEMBERED_BATCHES;

@@ -9,11 +9,11 @@ use bytes::Bytes;
 use crate::check::Known;
 use crate::config::StoreConfig;
 use crate::error::{ReadError, RecoveryError};
-use crate::folders::refuse_later_journals;
+use crate::files::folders::refuse_later_journals;
 use crate::limits::COLD_READ_BYTES;
 use crate::partition::{Partition, Shared};
-use crate::partition_id::PartitionId;
 use crate::recovery::{PartitionState, RecoverySummary, Survey, read_journals, survey};
+use crate::types::PartitionId;
 
 /// The logs of a folder, as the next start would find them.
 pub struct OfflineStore {

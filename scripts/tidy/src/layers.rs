@@ -160,7 +160,7 @@ mod tests {
         let clock = "use ringlog_reactor::now;\n";
         assert!(check(&Tree::of(&[("replication/src/leader.rs", marks)])).is_empty());
         assert_eq!(check(&Tree::of(&[("replication/src/leader.rs", clock)])).len(), 1);
-        assert!(check(&Tree::of(&[("storage/src/commit.rs", clock)])).is_empty());
+        assert!(check(&Tree::of(&[("storage/src/journal/commit.rs", clock)])).is_empty());
     }
 
     #[test]

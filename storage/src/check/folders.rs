@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use super::report::{CheckReport, Known};
 use crate::config::PreviousGeneration;
 use crate::error::RecoveryError;
-use crate::folders::list;
-use crate::layout;
+use crate::files::folders::list;
+use crate::files::layout;
 use crate::recovery::{PartitionState, Survey};
 
 const SET_ASIDE: &str =

@@ -14,7 +14,7 @@ pub use report::{CheckProgress, CheckReport, CheckedPartition, Finding, Known, W
 
 use crate::config::StoreConfig;
 use crate::error::RecoveryError;
-use crate::folders::refuse_later_journals;
+use crate::files::folders::refuse_later_journals;
 use crate::partition::Shared;
 use crate::recovery::{RecoverySummary, Survey, survey};
 

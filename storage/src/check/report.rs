@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use crate::config::{PartitionSpec, PreviousGeneration};
-use crate::partition_id::PartitionId;
+use crate::types::PartitionId;
 
 /// The partitions and topics that the metadata knows.
 #[derive(Debug, Clone, Default)]

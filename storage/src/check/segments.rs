@@ -6,8 +6,8 @@ use std::path::Path;
 use ringlog_reactor::fs;
 
 use super::report::{CheckProgress, CheckReport, CheckedPartition, Finding, Weight};
+use crate::files::layout;
 use crate::format::index::Index;
-use crate::layout;
 use crate::limits::{BLOCK_BYTES, round_up_position};
 use crate::partition::{Partition, Shared};
 use crate::recovery::{PartitionState, Survey};

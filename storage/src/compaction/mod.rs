@@ -22,14 +22,14 @@ use std::time::Duration;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{fs, sleep, timeout, wall_clock_ms, yield_now};
 
-use crate::checkpoint::{checkpoint, handle_result};
 use crate::config::CompactionRules;
 use crate::error::{SYNCING, StoreError};
-use crate::inner::Inner;
-use crate::layout;
+use crate::files::layout;
+use crate::flush::checkpoint::{checkpoint, handle_result};
+use crate::flush::partition_folders;
 use crate::partition::Partition;
-use crate::partition_folders;
 use crate::segment::Segment;
+use crate::store::inner::Inner;
 use error::CompactionError;
 use newest::Newest;
 

@@ -17,9 +17,9 @@ use crate::config::CompactionRules;
 use crate::format::envelope::{EntryKind, Envelope, PREFIX_BYTES};
 use crate::limits::{BLOCK_BYTES, COMPACTION_BYTES};
 use crate::partition::Partition;
-use crate::partition_id::PartitionId;
+use crate::partition::transactions::AbortedTransaction;
 use crate::segment::{FlushEntry, ReadRun, SearchStart, Segment, SegmentError};
-use crate::transactions::AbortedTransaction;
+use crate::types::PartitionId;
 
 static WORKERS: Workers = Workers::new("compact", 1);
 

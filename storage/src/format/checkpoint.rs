@@ -7,11 +7,11 @@
 use super::fields::{FormatError, array_at, i64_at, put, u32_at, u64_at};
 use super::identity::{ActiveSegment, JournalIdentity};
 use super::{producer, transactions};
-use crate::epochs::{EpochStart, Epochs};
 use crate::limits::{BLOCK_BYTES, MAX_CHECKPOINT_PARTITIONS, MAX_SEGMENT_POSITION};
-use crate::partition_id::PartitionId;
-use crate::producers::ProducerState;
-use crate::transactions::Transactions;
+use crate::partition::epochs::{EpochStart, Epochs};
+use crate::partition::producers::ProducerState;
+use crate::partition::transactions::Transactions;
+use crate::types::PartitionId;
 
 /// Bytes of the header.
 pub const HEADER_BYTES: usize = 48;

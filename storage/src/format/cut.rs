@@ -4,7 +4,7 @@
 //! entries before the record are not needed, and must not be replayed.
 
 use super::fields::{i64_at, put, u32_at, u64_at};
-use crate::partition_id::PartitionId;
+use crate::types::PartitionId;
 
 /// Bytes of a cut record.
 pub const CUT_BYTES: usize = 32;

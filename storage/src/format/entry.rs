@@ -6,8 +6,8 @@
 
 use super::envelope::{ENVELOPE_BYTES, Envelope, EnvelopeError, KIND_AT, PREFIX_BYTES};
 use super::fields::u32_at;
-use crate::blocks::BLOCK_BYTES;
-use crate::partition_id::PartitionId;
+use crate::files::blocks::BLOCK_BYTES;
+use crate::types::PartitionId;
 use ringlog_protocol::batch::{self, BatchHeader};
 
 /// A complete entry at the front of some bytes.

@@ -6,7 +6,7 @@
 //! once.
 
 use super::fields::{put, u32_at, u64_at};
-use crate::partition_id::PartitionId;
+use crate::types::PartitionId;
 use ringlog_protocol::batch;
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 

@@ -23,11 +23,11 @@ use super::index::{Index, IndexEntry};
 use super::journal_file;
 use super::segment::SegmentHeader;
 use super::segment_commit::{SEGMENT_COMMIT_BYTES, SegmentCommit};
-use crate::epochs::{EpochStart, Epochs};
 use crate::limits::BLOCK_BYTES;
-use crate::partition_id::PartitionId;
-use crate::producers::{ProducedBatch, ProducerState};
-use crate::transactions::{AbortedTransaction, EndedTransaction, Transactions};
+use crate::partition::epochs::{EpochStart, Epochs};
+use crate::partition::producers::{ProducedBatch, ProducerState};
+use crate::partition::transactions::{AbortedTransaction, EndedTransaction, Transactions};
+use crate::types::PartitionId;
 
 const ID: PartitionId = PartitionId { topic: 7, partition: 3 };
 const PACKAGE: &str = env!("CARGO_MANIFEST_DIR");

@@ -10,10 +10,10 @@ use super::index::{Index, IndexEntry};
 use super::segment::SegmentHeader;
 use super::segment_commit::SegmentCommit;
 use super::{index, journal_file};
-use crate::epochs::{EpochStart, Epochs};
-use crate::partition_id::PartitionId;
-use crate::producers::{ProducedBatch, ProducerState};
-use crate::transactions::{AbortedTransaction, EndedTransaction, Transactions};
+use crate::partition::epochs::{EpochStart, Epochs};
+use crate::partition::producers::{ProducedBatch, ProducerState};
+use crate::partition::transactions::{AbortedTransaction, EndedTransaction, Transactions};
+use crate::types::PartitionId;
 
 const PAGE: &str = include_str!("../../../docs/on_disk.md");
 const ID: PartitionId = PartitionId { topic: 7, partition: 3 };

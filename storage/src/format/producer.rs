@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use super::fields::{FormatError, array_at, i64_at, put, u32_at};
 use crate::limits::REMEMBERED_BATCHES;
-use crate::producers::{ProducedBatch, ProducerState};
+use crate::partition::producers::{ProducedBatch, ProducerState};
 
 /// Bytes before the batches.
 pub const HEADER_BYTES: usize = 24;

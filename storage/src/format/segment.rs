@@ -1,7 +1,7 @@
 //! The first block of a segment: the partition and the base offset.
 
 use super::fields::{FormatError, i64_at, put, u32_at, u64_at};
-use crate::partition_id::PartitionId;
+use crate::types::PartitionId;
 
 /// Bytes of the header; zeros follow to the end of the first block.
 pub const HEADER_BYTES: usize = 36;

@@ -6,7 +6,7 @@
 
 use super::fields::{i64_at, put, u32_at, u64_at};
 use super::identity::ActiveSegment;
-use crate::partition_id::PartitionId;
+use crate::types::PartitionId;
 
 /// Bytes of a segment commit record.
 pub const SEGMENT_COMMIT_BYTES: usize = 48;

@@ -2,7 +2,7 @@
 //! remove, and the aborted ones.
 
 use super::fields::{FormatError, i64_at, u32_at};
-use crate::transactions::{AbortedTransaction, EndedTransaction, Transactions};
+use crate::partition::transactions::{AbortedTransaction, EndedTransaction, Transactions};
 
 /// Bytes before the transactions: how many of each kind there are.
 pub const HEADER_BYTES: usize = 12;

@@ -17,9 +17,9 @@ use super::runs::{OpenRun, Runs};
 use super::tail::ChunkId;
 use super::{Partition, Role, TailEntry};
 use crate::config::TopicAck;
-use crate::entry;
 use crate::format::envelope::{ENVELOPE_BYTES, EntryKind};
 use crate::format::segment_commit::SegmentCommit;
+use crate::journal::entry;
 use crate::segment::{Segment, WriteRun};
 
 impl Partition {

@@ -12,8 +12,8 @@ use ringlog_reactor::marks::reached;
 
 use super::Partition;
 use crate::error::StoreError;
+use crate::flush::partition_folders;
 use crate::limits::FLUSH_WRITE_BYTES;
-use crate::partition_folders;
 use crate::segment::{FlushEntry, Segment};
 use crate::stats::count;
 

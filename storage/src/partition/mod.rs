@@ -14,17 +14,24 @@
 //! - An offset that was acknowledged is never given to another batch. A partition that has lost acknowledged
 //!   data accepts no more batches.
 
+pub(crate) mod agenda;
 mod compact;
+pub(crate) mod compactable;
 mod cut;
 mod direct_write;
+pub(crate) mod epochs;
 mod flush;
+pub(crate) mod indices;
+mod isolation;
+pub(crate) mod lazy_notify;
+pub(crate) mod producers;
 mod read;
 mod replica;
 mod retain;
 mod role;
 mod runs;
 mod tail;
-mod transactions;
+pub(crate) mod transactions;
 
 use std::cell::{Cell, Ref, RefCell};
 use std::collections::VecDeque;
@@ -40,27 +47,26 @@ pub(crate) use cut::CutSegments;
 pub use role::Role;
 pub(crate) use tail::{ChunkId, TailEntry};
 
-use crate::agenda::{Agenda, NEVER};
-use crate::appended::Appended;
-use crate::cache::ReadCache;
-use crate::compactable::Compactable;
 use crate::config::{PartitionConfig, PartitionSpec, StoreConfig, TopicAck};
-use crate::descriptors::Descriptors;
-use crate::epochs::Epochs;
 use crate::error::AppendError;
-use crate::folder_turn::FolderTurn;
+use crate::files::descriptors::Descriptors;
+use crate::files::folder_turn::FolderTurn;
+use crate::files::permits::Activity;
 use crate::format::checkpoint::PartitionPoint;
 use crate::format::envelope::ENVELOPE_BYTES;
 use crate::format::identity::ActiveSegment;
-use crate::indices::{Index, Indices};
-use crate::lazy_notify::LazyNotify;
 use crate::limits::{MAX_SEGMENT_BYTES, MIN_RETENTION_SEGMENT_BYTES, MIN_SEGMENT_BYTES};
-use crate::partition_id::PartitionId;
-use crate::permits::Activity;
-use crate::producers::Producers;
+use crate::partition::agenda::{Agenda, NEVER};
+use crate::partition::compactable::Compactable;
+use crate::partition::epochs::Epochs;
+use crate::partition::indices::{Index, Indices};
+use crate::partition::lazy_notify::LazyNotify;
+use crate::partition::producers::Producers;
+use crate::partition::transactions::Transactions;
+use crate::segment::cache::ReadCache;
 use crate::segment::{Segment, SegmentContext};
 use crate::stats::{Counters, count};
-use crate::transactions::Transactions;
+use crate::types::{Appended, PartitionId};
 use runs::Runs;
 use tail::Tail;
 
@@ -395,7 +401,7 @@ impl Partition {
     }
 
     pub(crate) fn dir(&self) -> PathBuf {
-        crate::layout::partition_dir(&self.shared.data_dir, &self.topic_name, self.id)
+        crate::files::layout::partition_dir(&self.shared.data_dir, &self.topic_name, self.id)
     }
 
     pub(crate) fn shared(&self) -> &Shared {

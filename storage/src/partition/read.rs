@@ -14,9 +14,9 @@ use super::Partition;
 use crate::error::ReadError;
 use crate::format::checkpoint::PartitionPoint;
 use crate::limits::{BLOCK_BYTES, COLD_READ_BYTES, OPEN_SEALED_SEGMENTS};
-use crate::read_batches::ReadBatches;
 use crate::segment::{ReadRun, SearchStart, Segment, SegmentError, WalkError, WalkedEntry};
 use crate::stats::count;
+use crate::types::ReadBatches;
 
 impl Partition {
     /// Returns the batches from `offset` on, in at most `max_bytes` bytes and

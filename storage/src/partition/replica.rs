@@ -9,8 +9,8 @@
 use ringlog_protocol::batch::BatchHeader;
 
 use super::{Partition, Role};
-use crate::epochs::EpochStart;
 use crate::error::{AppendError, StaleEpoch};
+use crate::partition::epochs::EpochStart;
 
 impl Partition {
     /// Records that all in-sync replicas have the log up to `end`. Returns whether the high watermark has

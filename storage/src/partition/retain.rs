@@ -20,10 +20,10 @@ use std::rc::Rc;
 use ringlog_reactor::marks::{mutant, reached};
 
 use super::{Partition, Role};
-use crate::agenda::NEVER;
 use crate::error::StoreError;
-use crate::layout;
+use crate::files::layout;
 use crate::limits::{EAGER_FLUSH_BYTES, MIN_RETENTION_GRAIN_MS, RETENTION_GRAINS, RETENTION_RETRY_MS};
+use crate::partition::agenda::NEVER;
 use crate::segment::{FlushEntry, Segment, SegmentError};
 
 /// How long a segment takes new records, if they are kept for `keep_ms`.

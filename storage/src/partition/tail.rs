@@ -10,8 +10,8 @@ use bytes::Bytes;
 
 use crate::format::envelope::ENVELOPE_BYTES;
 use crate::limits::MAX_READ_SLICES;
-use crate::read_batches::ReadBatches;
 use crate::segment::FlushEntry;
+use crate::types::ReadBatches;
 
 /// The number of a chunk of log memory. Later chunks have larger numbers.
 pub(crate) type ChunkId = u64;

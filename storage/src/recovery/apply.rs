@@ -8,14 +8,14 @@ use std::rc::Rc;
 use super::journals::{FrameAt, Journals, OldJournal};
 use super::plan::{FrameEntry, FrameItem, Plan, read_frame};
 use super::summary::RecoverySummary;
-use crate::checkpoint::sync_all;
 use crate::error::{RecoveryError, StoreError};
+use crate::files::parallel::in_parallel;
+use crate::flush::checkpoint::sync_all;
+use crate::flush::partition_folders;
 use crate::format::envelope::{ENVELOPE_BYTES, EntryKind, Envelope};
 use crate::limits::SYNCS_IN_FLIGHT;
-use crate::parallel::in_parallel;
 use crate::partition::Partition;
-use crate::partition_folders;
-use crate::partition_id::PartitionId;
+use crate::types::PartitionId;
 
 use bytes::Bytes;
 use ringlog_reactor::marks::{mutant, reached};

@@ -10,16 +10,16 @@ use ringlog_reactor::fs::{self, File, OpenOptions, Sync};
 use ringlog_reactor::marks::{mutant, reached};
 
 use super::summary::{Damage, RecoverySummary};
-use crate::checkpoint_file::{self, ReadCheckpoint};
 use crate::config::StoreConfig;
 use crate::error::{RecoveryError, SYNCING, StoreError};
-use crate::folders::{list, refuse_missing};
+use crate::files::folders::{list, refuse_missing};
+use crate::files::layout;
+use crate::files::reading::{open_file, retried};
+use crate::flush::checkpoint_file::{self, ReadCheckpoint};
 use crate::format::checkpoint::Checkpoint;
 use crate::format::{FormatError, journal_file};
-use crate::layout;
 use crate::limits::MAX_FRAME_BYTES;
 use crate::limits::{BLOCK_BYTES, CHUNK_BYTES, MAX_JOURNAL_FILE_BYTES, SCAN_READ_BYTES};
-use crate::reading::{open_file, retried};
 
 /// All journals of the previous generation.
 pub(crate) struct Journals {

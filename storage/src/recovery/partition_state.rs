@@ -15,24 +15,24 @@ use super::journals::Journals;
 use super::plan::Plan;
 use super::summary::{Damage, RecoverySummary};
 use crate::config::{PartitionSpec, StoreConfig};
-use crate::descriptors::Descriptors;
 use crate::error::{RecoveryError, SYNCING, StoreError};
-use crate::folders::{list, refuse_missing};
+use crate::files::descriptors::Descriptors;
+use crate::files::folders::{list, refuse_missing};
+use crate::files::layout;
+use crate::files::parallel::in_parallel;
+use crate::files::reading::{is_of_the_medium, open_file, retried};
+use crate::flush::partition_folders;
 use crate::format::FormatError;
 use crate::format::checkpoint::PartitionPoint;
 use crate::format::cut::CutRecord;
 use crate::format::identity::ActiveSegment;
 use crate::format::index::Index;
 use crate::format::segment::{self, SegmentHeader};
-use crate::layout;
 use crate::limits::{BLOCK_BYTES, SYNCS_IN_FLIGHT};
-use crate::parallel::in_parallel;
+use crate::partition::producers::Producers;
 use crate::partition::{Partition, Shared};
-use crate::partition_folders;
-use crate::partition_id::PartitionId;
-use crate::producers::Producers;
-use crate::reading::{is_of_the_medium, open_file, retried};
 use crate::segment::{WalkError, WalkedEntry};
+use crate::types::PartitionId;
 
 /// The state of one partition before the replay.
 pub(crate) struct PartitionState {

@@ -9,7 +9,7 @@ use crate::format::entry::Entry;
 use crate::format::frame::{FrameError, FrameStep};
 use crate::format::identity::JournalIdentity;
 use crate::format::segment_commit::SegmentCommit;
-use crate::partition_id::PartitionId;
+use crate::types::PartitionId;
 
 /// The frames to replay: for each journal, in order.
 pub(crate) struct Plan {

@@ -17,14 +17,14 @@ use ringlog_reactor::marks::{mutant, reached};
 use super::partition_state::{PartitionState, read_front};
 use super::summary::RecoverySummary;
 use crate::error::RecoveryError;
+use crate::files::layout;
+use crate::files::reading::{check_kind, retried};
 use crate::format::checkpoint::PartitionPoint;
 use crate::format::envelope::EntryKind;
 use crate::format::identity::ActiveSegment;
 use crate::format::segment::SegmentHeader;
-use crate::layout;
 use crate::limits::{BLOCK_BYTES, round_up_position};
 use crate::partition::{Partition, Shared};
-use crate::reading::{check_kind, retried};
 use crate::segment::WalkedEntry;
 
 const BLOCK: u64 = BLOCK_BYTES as u64;

@@ -17,14 +17,14 @@ use super::partition_state::{PartitionState, PartitionStates};
 use super::summary::RecoverySummary;
 use crate::config::StoreConfig;
 use crate::error::RecoveryError;
-use crate::folders::list;
+use crate::files::folders::list;
+use crate::files::layout;
+use crate::files::reading::open_file;
 use crate::format::checkpoint::PartitionPoint;
 use crate::format::frame::{self, FrameStep};
-use crate::layout;
 use crate::limits::{BLOCK_BYTES, DIRECT_WRITE_CHECKPOINT_BYTES, MAX_JOURNAL_FILE_BYTES};
 use crate::partition::Shared;
-use crate::partition_id::PartitionId;
-use crate::reading::open_file;
+use crate::types::PartitionId;
 
 use bytes::BytesMut;
 

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::partition_id::PartitionId;
+use crate::types::PartitionId;
 
 /// Damage in a file.
 #[derive(Debug, Clone, PartialEq, Eq)]

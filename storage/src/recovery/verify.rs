@@ -11,7 +11,7 @@ use crate::format::cut::CutRecord;
 use crate::format::entry::Entry;
 use crate::format::frame::FrameError;
 use crate::format::segment_commit::SegmentCommit;
-use crate::partition_id::PartitionId;
+use crate::types::PartitionId;
 
 use bytes::Bytes;
 use ringlog_reactor::marks::{mutant, reached};

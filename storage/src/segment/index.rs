@@ -6,8 +6,8 @@ use ringlog_reactor::marks::{mutant, reached};
 use super::partial_index::{FIRST_ENTRY, PartialIndex, SearchStart, UNKNOWN_TIME, push};
 use super::read::{Cursor, Found};
 use super::{Segment, SegmentError};
+use crate::files::layout;
 use crate::format::index::{Index, IndexEntry};
-use crate::layout;
 use crate::limits::{BLOCK_BYTES, SCAN_READ_BYTES};
 use crate::stats::count;
 

@@ -5,6 +5,7 @@
 //! - `written` is a multiple of the block size. It moves only after a write has succeeded.
 //! - Only the last segment of a partition is written. Sealed segments are read-only.
 
+pub(crate) mod cache;
 mod index;
 mod partial_index;
 mod read;
@@ -27,15 +28,15 @@ pub(crate) use walk::{WalkError, WalkedEntry};
 pub(crate) use write::FlushEntry;
 pub(crate) use write_run::WriteRun;
 
-use crate::descriptors::{Descriptors, Lease, OpenFile};
+use crate::files::descriptors::{Descriptors, Lease, OpenFile};
+use crate::files::layout;
+use crate::files::permits::{Activity, Permit, Permits};
+use crate::files::reading::{check_kind, retried};
 use crate::format::identity::ActiveSegment;
 use crate::format::segment::SegmentHeader;
-use crate::layout;
 use crate::limits::BLOCK_BYTES;
-use crate::partition_id::PartitionId;
-use crate::permits::{Activity, Permit, Permits};
-use crate::reading::{check_kind, retried};
 use crate::stats::Counters;
+use crate::types::PartitionId;
 
 /// The year 2020. A file with an earlier time was written while the machine's clock was not set.
 const CLOCK_IS_SET_MS: i64 = 1_577_836_800_000;

@@ -4,10 +4,10 @@ use bytes::Bytes;
 use ringlog_reactor::marks::{mutant, reached};
 
 use super::{SearchStart, Segment, SegmentError};
+use crate::files::reading::retried;
 use crate::format::entry::{Entry, EntryError, entry_start, is_padding};
 use crate::format::envelope::ENVELOPE_BYTES;
 use crate::limits::{BLOCK_BYTES, round_up};
-use crate::reading::retried;
 use crate::stats::{add, count};
 
 const BLOCK: u64 = BLOCK_BYTES as u64;

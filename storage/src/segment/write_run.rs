@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use ringlog_protocol::batch::BatchHeader;
 
-use crate::blocks::BLOCK_BYTES;
+use crate::files::blocks::BLOCK_BYTES;
 
 /// The position of an entry in its run, and its fields for the index.
 pub(crate) struct WriteEntry {

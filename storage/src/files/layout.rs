@@ -1,0 +1,187 @@
+//! The names of all files and folders.
+
+use std::path::{Path, PathBuf};
+
+use crate::types::PartitionId;
+
+const LOG: &str = ".log";
+const INDEX: &str = ".index";
+const UNSYNCED_DIR: &str = ".unsynced-";
+const DAMAGED_DIR: &str = ".damaged-";
+/// The end of a folder's name with damaged journals.
+pub(crate) const DAMAGED_JOURNALS: &str = ".damaged";
+const GENERATION_DIGITS: usize = 10;
+const OFFSET_DIGITS: usize = 20;
+/// The bytes of a topic's name that its folder's name can have. A file name has at most 255 bytes, and `@`
+/// with the longest id needs 21.
+const NAME_BYTES: usize = 255 - 21;
+
+/// The folder of all journals.
+pub(crate) fn journals_dir(data_dir: &Path) -> PathBuf {
+    data_dir.join("journal")
+}
+
+/// The folder of a generation's journals.
+pub(crate) fn generation_dir(data_dir: &Path, generation: u64) -> PathBuf {
+    journals_dir(data_dir).join(format!("{generation:0GENERATION_DIGITS$}"))
+}
+
+/// The generation in a folder's name, if it is the folder of a generation.
+pub(crate) fn generation_number(name: &str) -> Option<u64> {
+    if name.len() >= GENERATION_DIGITS && name.bytes().all(|digit| digit.is_ascii_digit()) {
+        name.parse().ok()
+    } else {
+        None
+    }
+}
+
+/// The folder where damaged journals of a generation are kept.
+pub(crate) fn damaged_generation_dir(data_dir: &Path, generation: u64) -> PathBuf {
+    journals_dir(data_dir).join(format!("{generation:0GENERATION_DIGITS$}{DAMAGED_JOURNALS}"))
+}
+
+/// The folder of one shard's journal.
+pub(crate) fn shard_dir(data_dir: &Path, generation: u64, shard: u32) -> PathBuf {
+    generation_dir(data_dir, generation).join(format!("shard-{shard}"))
+}
+
+/// The two copies of a shard's checkpoint, in the order in which they are written.
+pub(crate) fn checkpoint_files(shard_dir: &Path) -> [PathBuf; 2] {
+    [shard_dir.join("checkpoint"), shard_dir.join("checkpoint.copy")]
+}
+
+pub(crate) fn journal_file(shard_dir: &Path, number: u32) -> PathBuf {
+    shard_dir.join(format!("journal-{number}"))
+}
+
+/// The number in a file's name, if it is a complete journal file.
+pub(crate) fn journal_file_number(name: &str) -> Option<u32> {
+    name.strip_prefix("journal-")?.parse().ok()
+}
+
+/// The folder of all topics.
+pub(crate) fn topics_dir(data_dir: &Path) -> PathBuf {
+    data_dir.join("topics")
+}
+
+/// The folder of a topic. The id makes it unique. The name is for people, and is shortened if the result
+/// would be too long for a file name.
+pub(crate) fn topic_dir(data_dir: &Path, name: &str, id: u64) -> PathBuf {
+    let cut = name.len().min(NAME_BYTES);
+    // A topic's name is ASCII, so it can be shortened at any byte.
+    topics_dir(data_dir).join(format!("{}@{id}", &name[..cut]))
+}
+
+/// The id in a folder's name, if it is the folder of a topic.
+pub(crate) fn topic_id(name: &str) -> Option<u64> {
+    let digits = name.rsplit_once('@')?.1;
+    digits.parse().ok().filter(|id: &u64| id.to_string() == digits)
+}
+
+pub(crate) fn partition_dir(data_dir: &Path, topic_name: &str, id: PartitionId) -> PathBuf {
+    topic_dir(data_dir, topic_name, id.topic).join(id.partition.to_string())
+}
+
+pub(crate) fn segment_file(partition_dir: &Path, base_offset: i64) -> PathBuf {
+    partition_dir.join(format!("{base_offset:0OFFSET_DIGITS$}{LOG}"))
+}
+
+pub(crate) fn index_file(partition_dir: &Path, base_offset: i64) -> PathBuf {
+    partition_dir.join(format!("{base_offset:0OFFSET_DIGITS$}{INDEX}"))
+}
+
+/// The name of a segment that was put aside because no checkpoint knows it. `attempt` makes the name unique.
+pub(crate) fn unsynced_file(partition_dir: &Path, base_offset: i64, attempt: u32) -> PathBuf {
+    partition_dir.join(format!("{base_offset:0OFFSET_DIGITS$}{LOG}.unsynced-{attempt}"))
+}
+
+/// The temporary name of the segment that begins at a cut, until the cut record is on stable storage. A start
+/// handles such a file as one that was put aside.
+pub(crate) fn prepared_file(partition_dir: &Path, base_offset: i64) -> PathBuf {
+    partition_dir.join(format!("{base_offset:0OFFSET_DIGITS$}{LOG}.unsynced-new"))
+}
+
+/// The temporary name of a compacted segment, until it takes the place of the old one. A start handles such a
+/// file as one that was put aside.
+pub(crate) fn compacted_file(partition_dir: &Path, base_offset: i64) -> PathBuf {
+    partition_dir.join(format!("{base_offset:0OFFSET_DIGITS$}{LOG}.unsynced-compacted"))
+}
+
+/// The folder where the files of a damaged replica are kept after a reset. `attempt` makes the name unique.
+pub(crate) fn damaged_dir(partition_dir: &Path, attempt: u32) -> PathBuf {
+    let mut name = partition_dir.as_os_str().to_owned();
+    name.push(format!("{DAMAGED_DIR}{attempt}"));
+    name.into()
+}
+
+/// Whether it is the name of a [`damaged_dir`].
+pub(crate) fn is_damaged_dir(name: &str) -> bool {
+    name.contains(DAMAGED_DIR)
+}
+
+/// The name of a partition's folder that was put aside because it has no known segment. `attempt` makes the
+/// name unique.
+pub(crate) fn unsynced_dir(partition_dir: &Path, attempt: u32) -> PathBuf {
+    let mut name = partition_dir.as_os_str().to_owned();
+    name.push(format!("{UNSYNCED_DIR}{attempt}"));
+    name.into()
+}
+
+/// The partition in the name of an [`unsynced_dir`].
+pub(crate) fn unsynced_dir_of(name: &str) -> Option<u32> {
+    let (partition, attempt) = name.split_once(UNSYNCED_DIR)?;
+    attempt.parse::<u32>().ok()?;
+    partition.parse().ok()
+}
+
+/// Whether it is the name of an [`unsynced_file`].
+pub(crate) fn is_unsynced_file(name: &str) -> bool {
+    name.contains(".log.unsynced-")
+}
+
+/// The base offset in a file's name, if it is a segment.
+pub(crate) fn segment_base(name: &str) -> Option<i64> {
+    base_before(name, LOG)
+}
+
+/// The base offset in a file's name, if it is an index.
+pub(crate) fn index_base(name: &str) -> Option<i64> {
+    base_before(name, INDEX)
+}
+
+fn base_before(name: &str, suffix: &str) -> Option<i64> {
+    let digits = name.strip_suffix(suffix)?;
+    let well_formed = digits.len() == OFFSET_DIGITS && digits.bytes().all(|digit| digit.is_ascii_digit());
+    if well_formed { digits.parse().ok() } else { None }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_segment_is_named_by_its_base_offset() {
+        let path = segment_file(Path::new("p"), 42);
+        assert_eq!(path, Path::new("p/00000000000000000042.log"));
+        assert_eq!(segment_base("00000000000000000042.log"), Some(42));
+    }
+
+    #[test]
+    fn the_folder_of_the_longest_topic_can_be_made() {
+        let longest = "n".repeat(ringlog_protocol::limits::MAX_TOPIC_NAME);
+        let name = topic_dir(Path::new(""), &longest, u64::MAX);
+        assert_eq!(name.file_name().map(|name| name.len()), Some(255));
+        assert_ne!(name, topic_dir(Path::new(""), &longest, 1));
+    }
+
+    #[test]
+    fn other_names_are_no_segments() {
+        for name in
+            ["42.log", "00000000000000000042.index", "0000000000000000004x.log", "+0000000000000000042.log"]
+        {
+            assert_eq!(segment_base(name), None, "{name}");
+        }
+        assert_eq!(segment_base("00000000000000000042.log.unsynced-0"), None);
+        assert!(is_unsynced_file("00000000000000000042.log.unsynced-0"));
+    }
+}

@@ -1,0 +1,10 @@
+//! Files and folders: their names, their descriptors, and reads that expect damage.
+
+pub(crate) mod blocks;
+pub(crate) mod descriptors;
+pub(crate) mod folder_turn;
+pub(crate) mod folders;
+pub(crate) mod layout;
+pub(crate) mod parallel;
+pub(crate) mod permits;
+pub(crate) mod reading;

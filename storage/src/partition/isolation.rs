@@ -1,0 +1,78 @@
+//! What readers and producers need to know of the partition's transactions.
+
+use ringlog_protocol::batch::{BatchHeader, Marker};
+use ringlog_reactor::marks::mutant;
+
+use super::Partition;
+use crate::partition::producers::{ActiveProducer, ProducerState};
+use crate::partition::transactions::{AbortedTransaction, Transactions};
+
+impl Partition {
+    /// The offset after the last record whose transaction is decided. Readers of committed records read up to
+    /// here.
+    pub fn last_stable_offset(&self) -> i64 {
+        let high_watermark = self.high_watermark();
+        let transactions = self.transactions.borrow();
+        let undecided = transactions.as_ref().and_then(|all| all.first_undecided(high_watermark));
+        match undecided {
+            Some(first) if !mutant("undecided-read") => first.clamp(self.start_offset(), high_watermark),
+            _ => high_watermark,
+        }
+    }
+
+    /// The aborted transactions with records from `from` on and before `until`, in the order of their
+    /// markers.
+    pub fn aborted_transactions(&self, from: i64, until: i64) -> Vec<AbortedTransaction> {
+        let transactions = self.transactions.borrow();
+        transactions.as_ref().map_or_else(Vec::new, |all| all.aborted_in(from, until))
+    }
+
+    /// The first offset of the open transaction of a producer.
+    pub fn transaction_of(&self, producer: i64) -> Option<i64> {
+        self.transactions.borrow().as_ref()?.first_offset_of(producer)
+    }
+
+    /// The epoch of a producer, and the sequence number of its next record.
+    pub fn producer(&self, id: i64) -> Option<(i16, i32)> {
+        let producers = self.shared.producers.borrow();
+        producers.get(self.id(), id).map(|state| (state.epoch, state.next_sequence))
+    }
+
+    /// All producers that are remembered.
+    pub fn producers(&self) -> Vec<ActiveProducer> {
+        let producers = self.shared.producers.borrow();
+        let describe = |(id, state): (i64, ProducerState)| ActiveProducer {
+            id,
+            epoch: state.epoch,
+            last_sequence: (!state.batches.is_empty())
+                .then_some(state.next_sequence.wrapping_sub(1) & i32::MAX),
+            last_write_ms: state.last_write_ms,
+            transaction_from: self.transaction_of(id),
+        };
+        producers.of_partition(self.id(), i64::MAX).map(describe).collect()
+    }
+
+    /// Notes a batch that was appended, if it belongs to a transaction or ends one.
+    pub(crate) fn note_transaction(&self, header: &BatchHeader, batch: &[u8]) {
+        if header.is_transactional() {
+            let mut transactions = self.transactions.borrow_mut();
+            let all = transactions.get_or_insert_default();
+            all.note(header, Marker::read(header, batch));
+            all.forget(self.high_watermark().min(self.synced.get().0), self.start_offset());
+        }
+    }
+
+    /// The transactions of the batches before `offset`.
+    pub(super) fn transactions_before(&self, offset: i64) -> Transactions {
+        let transactions = self.transactions.borrow();
+        let known = transactions.as_ref().filter(|_| !mutant("transactions-forgotten"));
+        known.map_or_else(Transactions::default, |all| all.as_of(offset, self.high_watermark()))
+    }
+
+    /// Forgets the batches from `offset` on, because they are not in the log any more.
+    pub(super) fn cut_transactions(&self, offset: i64) {
+        if let Some(all) = self.transactions.borrow_mut().as_mut() {
+            all.cut(offset);
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! Starts a store after its log was recovered.
+//!
+//! Invariant: this runs only after the metadata names the new generation durably. So nothing in the old
+//! journals is needed any more.
+
+use std::io::ErrorKind;
+use std::path::Path;
+use std::rc::Rc;
+
+use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::{fs, spawn};
+
+use crate::error::{SYNCING, StoreError};
+use crate::files::layout;
+use crate::flush::checkpoint;
+use crate::flush::partition_folders;
+use crate::journal::commit;
+use crate::journal::files::{self, JournalFile};
+use crate::journal::frames::Journal;
+use crate::limits::BLOCK_BYTES;
+use crate::limits::MAX_FRAME_BYTES;
+use crate::recovery::Recovered;
+use crate::stats::count;
+use crate::store::Store;
+use crate::store::inner::Inner;
+use crate::{compaction, retention};
+
+impl Recovered {
+    /// Opens the journal of the new generation and starts the store's tasks on this core. Call it after every
+    /// shard has recovered and the metadata names the new generation durably.
+    pub async fn activate(self) -> Result<Store, StoreError> {
+        // All their acknowledged entries were in the journal, and are in other segments now.
+        partition_folders::remove_aside(&self.shared.descriptors, &self.unsynced).await;
+        let recycled = self.recycle().await?;
+        let Recovered { config, identity, partitions, shared, .. } = self;
+        let max_frame_bytes = MAX_FRAME_BYTES.min(config.journal_file_bytes as usize - BLOCK_BYTES);
+        let journal = Journal::new(identity, config.tail_bytes, max_frame_bytes);
+        let inner = Rc::new(Inner::new(config, journal, partitions, shared));
+        let mut files = recycled.len() as u32;
+        recycled.into_iter().for_each(|file| inner.committer.files.add(file));
+        if files == 0 {
+            let file = files::make(&inner.dir, 0, inner.config.journal_file_bytes).await?;
+            files::name(&inner.dir, 0).await?;
+            inner.committer.files.add(file);
+            count(&inner.shared.counters.journal_files_made);
+            files = 1;
+        }
+        spawn(commit::run(Rc::clone(&inner))).detach();
+        spawn(checkpoint::run(Rc::clone(&inner))).detach();
+        inner.partitions.borrow().values().for_each(|partition| partition.note_recovered());
+        spawn(retention::run(Rc::clone(&inner))).detach();
+        spawn(compaction::run(Rc::clone(&inner))).detach();
+        spawn(checkpoint::make_files(Rc::clone(&inner), files)).detach();
+        Ok(Store { inner })
+    }
+
+    /// Reuses the journal files of the same shard and the previous generation. Their blocks are written
+    /// already, so they need no zeros.
+    async fn recycle(&self) -> Result<Vec<JournalFile>, StoreError> {
+        let config = &self.config;
+        let Some(previous) = config.previous.filter(|_| !self.journal_damaged) else { return Ok(Vec::new()) };
+        let from = layout::shard_dir(&config.data_dir, previous.generation, config.shard);
+        let to = layout::shard_dir(&config.data_dir, config.generation, config.shard);
+        let mut moved = Vec::new();
+        for name in self.recyclable(&from).await?.into_iter().take(config.journal_files as usize) {
+            let (old, new) = (from.join(name), layout::journal_file(&to, moved.len() as u32));
+            fs::rename(&old, &new).await.map_err(StoreError::io("renaming", old))?;
+            reached("journal file taken over");
+            moved.push(new);
+        }
+        // Both folders are synced. Otherwise a crash could move a file that has new frames back to the old
+        // folder.
+        for dir in [&to, &from] {
+            if !moved.is_empty() && !mutant("taken-over-unsynced") {
+                fs::sync_dir(dir).await.map_err(StoreError::io(SYNCING, dir))?;
+            }
+        }
+        let mut files = Vec::new();
+        for path in moved {
+            files.push(files::open_recycled(&path).await?);
+        }
+        Ok(files)
+    }
+
+    async fn recyclable(&self, dir: &Path) -> Result<Vec<String>, StoreError> {
+        let entries = match fs::read_dir(dir).await {
+            Ok(entries) => entries,
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+            Err(error) => return Err(StoreError::io("listing", dir)(error)),
+        };
+        let wanted = self.config.journal_file_bytes;
+        let fits = entries.into_iter().filter(|entry| is_journal_file(&entry.name) && entry.len == wanted);
+        Ok(fits.map(|entry| entry.name).collect())
+    }
+}
+
+fn is_journal_file(name: &str) -> bool {
+    layout::journal_file_number(name).is_some()
+}

@@ -1,0 +1,421 @@
+//! The storage of one shard, as the broker uses it.
+//!
+//! After a failure nothing is acknowledged or checkpointed any more. Reads still work.
+
+pub(crate) mod activate;
+pub(crate) mod cut;
+pub(crate) mod health;
+pub(crate) mod inner;
+pub(crate) mod shutdown;
+
+use std::rc::Rc;
+
+use bytes::BytesMut;
+use ringlog_protocol::TopicName;
+use ringlog_protocol::batch::{BatchError, BatchHeader, Marker, check_for_produce};
+use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::{Notified, fs, yield_now};
+
+use crate::config::PartitionSpec;
+use crate::error::{AppendError, StoreError, StoreFailure};
+use crate::files::folders::absent_is_fine;
+use crate::files::parallel::in_parallel;
+use crate::flush::direct_write;
+use crate::format::checkpoint::PartitionPoint;
+use crate::format::envelope::ENVELOPE_BYTES;
+use crate::limits::{BLOCK_BYTES, KEPT_JOURNAL_BYTES, SYNCS_IN_FLIGHT};
+use crate::partition::producers::{ProducedBatch, SequenceError};
+use crate::partition::{Partition, Role, TailEntry};
+use crate::stats::{StoreStats, add, count};
+use crate::store::health::Health;
+use crate::store::inner::Inner;
+use crate::types::{Appended, CommitSeq, PartitionId};
+
+/// The storage of one shard. Clones refer to the same store.
+#[derive(Clone)]
+pub struct Store {
+    pub(crate) inner: Rc<Inner>,
+}
+
+impl Store {
+    /// The leader epoch of this start.
+    pub fn leader_epoch(&self) -> i32 {
+        self.inner.shared.leader_epoch
+    }
+
+    /// A partition of this shard.
+    pub fn partition(&self, id: PartitionId) -> Option<Rc<Partition>> {
+        self.inner.partitions.borrow().get(&id).cloned()
+    }
+
+    /// All partitions of this shard, sorted by id.
+    pub fn partitions(&self) -> Vec<Rc<Partition>> {
+        self.inner.partitions.borrow().values().cloned().collect()
+    }
+
+    /// Creates a partition. Its folder is created with its first segment. The folder of its topic must exist:
+    /// see [`make_topic`](crate::make_topic). If this node had the partition before, call [`Store::reset`]
+    /// next. If it was deleted recently, it accepts no appends before that.
+    pub fn create_partition(&self, spec: PartitionSpec) -> Result<Rc<Partition>, StoreError> {
+        TopicName::check(&spec.topic_name)?;
+        let id = spec.id;
+        let mut partitions = self.inner.partitions.borrow_mut();
+        if partitions.contains_key(&id) {
+            return Err(StoreError::Exists(id));
+        }
+        let partition = Partition::new(spec, &PartitionPoint::new(id), &[], self.inner.shared.clone());
+        let partition = Rc::new(partition);
+        if self.inner.flusher.departed.borrow().contains_key(&id) {
+            partition
+                .refuse_appends("the journal has an earlier partition with this id: reset the new one first");
+        }
+        partitions.insert(id, Rc::clone(&partition));
+        Ok(partition)
+    }
+
+    /// Deletes a partition and its files. Readers get an error. The caller first makes the deletion durable
+    /// in the metadata, so that recovery ignores the partition's entries in the journal.
+    pub async fn delete_partition(&self, id: PartitionId) -> Result<(), StoreError> {
+        let removed = self.inner.partitions.borrow_mut().remove(&id);
+        let partition = removed.ok_or(StoreError::Unknown(id))?;
+        let newest = self.inner.committer.journal.borrow().newest();
+        self.inner.flusher.departed.borrow_mut().insert(id, newest);
+        if partition.is_written_directly() {
+            reached("partition deleted during a direct write");
+        }
+        partition.delete();
+        self.inner.flusher.dirty.borrow_mut().remove(&id);
+        self.inner.shared.producers.borrow_mut().forget_partition(id);
+        // Direct writes that wait for room must notice the deletion, and end.
+        self.inner.committer.room.notify_all();
+        self.inner.committer.committed.notify_all();
+        partition.activity().left().await;
+        partition.forget_segments();
+        // The files are closed at the end of this turn.
+        yield_now().await;
+        let dir = partition.dir();
+        let removed = self.inner.shared.descriptors.with_one(|| fs::remove_dir_all(&dir)).await;
+        absent_is_fine(removed).map_err(StoreError::io("removing", &dir))
+    }
+
+    /// Refuses all appends to these partitions, and ends their readers with an error, until
+    /// [`Store::delete_partitions`] deletes them.
+    pub fn close_partitions(&self, ids: impl Iterator<Item = PartitionId>) {
+        ids.filter_map(|id| self.partition(id)).for_each(|partition| partition.delete());
+    }
+
+    /// Deletes partitions, several at a time: see [`Store::delete_partition`]. Unknown partitions are
+    /// ignored.
+    pub async fn delete_partitions(&self, ids: impl Iterator<Item = PartitionId>) -> Result<(), StoreError> {
+        let there: Vec<_> = ids.filter(|id| self.partition(*id).is_some()).collect();
+        in_parallel(SYNCS_IN_FLIGHT, there.iter(), |id| {
+            let store = self.clone();
+            async move { store.delete_partition(id).await }
+        })
+        .await
+    }
+
+    /// Appends a batch to a partition's log. It does not wait: [`Appended::commit`] is the commit that makes
+    /// the batch durable. If the topic is acknowledged in memory, the commit is deferred: see
+    /// [`Store::request_commit`].
+    ///
+    /// The header is checked, and the CRC is checked during the copy into log memory. The batch gets its base
+    /// offset and leader epoch. After [`AppendError::Full`], wait for a [`Store::room`] that was called
+    /// before the append.
+    ///
+    /// The records are not checked. For batches of clients, call [`Store::check`] first.
+    pub fn append(&self, partition: &Rc<Partition>, batch: &[u8]) -> Result<Appended, AppendError> {
+        let header = self.check(partition, batch)?;
+        self.append_checked(partition, batch, &header)
+    }
+
+    /// The same as [`Store::append_checked`], for a batch in its own memory, after [`ENVELOPE_BYTES`]
+    /// reserved bytes. A large batch is not copied if the memory is aligned by [`ringlog_reactor::aligned`]
+    /// and has room up to the end of a block. Then the memory is taken.
+    pub fn append_owned(
+        &self,
+        partition: &Rc<Partition>,
+        memory: &mut BytesMut,
+        header: &BatchHeader,
+    ) -> Result<Appended, AppendError> {
+        let bytes = memory.len() - ENVELOPE_BYTES;
+        if bytes < self.inner.config.direct_write_bytes || !direct_write::is_writable_in_place(memory) {
+            return self.append_checked(partition, &memory[ENVELOPE_BYTES..], header);
+        }
+        self.inner.append_direct_owned(partition, memory, header)?;
+        // A batch of this size is no marker, so its header is enough.
+        partition.note_transaction(header, &[]);
+        Ok(self.appended(partition, header, bytes, None))
+    }
+
+    /// Appends a batch of the partition's leader. Its offsets, its leader epoch and all other bytes stay. It
+    /// may be any complete batch, also a compacted one, or one of a transaction or with control records. The
+    /// CRC is checked during the copy into log memory. It does not wait: see [`Store::append`].
+    ///
+    /// # Errors
+    /// [`AppendError::Gap`] if the batch's base offset is not the log end, [`AppendError::StaleEpoch`] if its
+    /// leader epoch is lower than that of the last batch, [`AppendError::NotFollower`] while this node leads,
+    /// and the errors of [`Store::append`]. After an error, nothing was appended.
+    pub fn append_replica(&self, partition: &Rc<Partition>, batch: &[u8]) -> Result<Appended, AppendError> {
+        let header = self.check_replica(partition, batch)?;
+        if batch.len() > self.inner.committer.journal.borrow().max_batch_bytes() {
+            // The leader's journal may accept longer batches.
+            self.inner.append_direct_copy(partition, batch, &header)?;
+            partition.note_transaction(&header, batch);
+            return Ok(self.appended(partition, &header, batch.len(), None));
+        }
+        self.append_checked(partition, batch, &header)
+    }
+
+    /// The first half of [`Store::append_replica`], without the CRC, for a batch in its own memory. Pass the
+    /// result to [`Store::append_owned`] before the next await.
+    pub fn check_replica(&self, partition: &Partition, batch: &[u8]) -> Result<BatchHeader, AppendError> {
+        if self.inner.closing.get() {
+            return Err(AppendError::ShuttingDown);
+        }
+        self.inner.check_appendable(partition)?;
+        let header = BatchHeader::parse(batch)?;
+        let (have, need) = (batch.len(), header.total_len());
+        if have > need {
+            return Err(BatchError::Trailing(have - need).into());
+        }
+        if have < need {
+            return Err(BatchError::Truncated { have, need }.into());
+        }
+        partition.check_follows(&header)?;
+        Ok(header)
+    }
+
+    /// Records that all in-sync replicas have a partition's log up to `end`, in memory or on stable storage,
+    /// as the topic requires. The high watermark moves as far as this node has the log, now and later, and
+    /// never decreases. [`Store::advanced`] then reports the partition. It has no effect if there are no
+    /// replicas.
+    pub fn advance_high_watermark(&self, partition: &Rc<Partition>, end: i64) {
+        if partition.replicated(end) {
+            self.inner.committer.note_advanced(partition);
+            self.inner.committer.committed.notify_all();
+        }
+    }
+
+    /// Adds a partition to the next result of [`Store::advanced`], although nothing has changed here.
+    pub fn report(&self, partition: &Rc<Partition>) {
+        self.inner.committer.note_advanced(partition);
+        self.inner.committer.committed.notify_all();
+    }
+
+    /// Waits until everything that was appended so far is on stable storage.
+    pub async fn sync(&self) -> Result<(), StoreFailure> {
+        let newest = self.inner.committer.journal.borrow().newest();
+        while self.durable() < newest {
+            self.request_commit();
+            self.committed(self.durable()).await?;
+        }
+        Ok(())
+    }
+
+    /// Checks the header, and sets the offsets that the batch gets if it is appended next. Pass the result to
+    /// [`Store::append_checked`] or [`Store::append_owned`] before the next await.
+    pub fn check(&self, partition: &Rc<Partition>, batch: &[u8]) -> Result<BatchHeader, AppendError> {
+        let inner = &*self.inner;
+        if inner.closing.get() {
+            return Err(AppendError::ShuttingDown);
+        }
+        inner.check_appendable(partition)?;
+        let mut limit = partition.config().max_batch_bytes as usize;
+        if batch.len() < inner.config.direct_write_bytes {
+            limit = limit.min(inner.committer.journal.borrow().max_batch_bytes());
+        }
+        if batch.len() > limit {
+            return Err(AppendError::TooLarge { bytes: batch.len(), limit });
+        }
+        let mut header = check_for_produce(batch)?;
+        header.base_offset = partition.log_end();
+        header.leader_epoch = partition.epoch_to_append()?;
+        match header.base_offset.checked_add(i64::from(header.record_count)) {
+            Some(_) => Ok(header),
+            None => Err(AppendError::OffsetsExhausted),
+        }
+    }
+
+    /// Finds a batch of an idempotent producer that was appended before and is sent again. `None` if it is
+    /// the producer's next batch, which may be appended.
+    ///
+    /// # Errors
+    /// When it is neither the next batch nor one in the log.
+    pub fn find_duplicate(
+        &self,
+        partition: &Partition,
+        header: &BatchHeader,
+    ) -> Result<Option<Appended>, SequenceError> {
+        let Some(stamp) = header.producer() else { return Ok(None) };
+        let found = self.inner.shared.producers.borrow().check(partition.id(), stamp)?;
+        if found
+            .is_some_and(|found| found.last_offset - found.base_offset != i64::from(header.last_offset_delta))
+        {
+            return Err(SequenceError::Reused(stamp.sequence));
+        }
+        Ok(found.map(|ProducedBatch { base_offset, last_offset, .. }| Appended {
+            base_offset,
+            last_offset,
+            commit: None,
+        }))
+    }
+
+    /// Appends a batch whose header comes from [`Store::check`].
+    pub fn append_checked(
+        &self,
+        partition: &Rc<Partition>,
+        batch: &[u8],
+        header: &BatchHeader,
+    ) -> Result<Appended, AppendError> {
+        let inner = &self.inner;
+        if inner.is_direct_write(partition, batch.len()) {
+            inner.append_direct_copy(partition, batch, header)?;
+            partition.note_transaction(header, batch);
+            return Ok(self.appended(partition, header, batch.len(), None));
+        }
+        inner.make_room(partition, ENVELOPE_BYTES + batch.len())?;
+        let journaled = inner.committer.journal.borrow_mut().append_batch(partition, batch, header)?;
+        if !partition.has_unflushed() {
+            inner.flusher.note_dirty(partition);
+        }
+        let entry = TailEntry {
+            base_offset: header.base_offset,
+            last_offset: header.last_offset(),
+            max_timestamp: header.max_timestamp,
+            chunk: journaled.chunk,
+            bytes: journaled.entry,
+        };
+        partition.push(entry, header.leader_epoch);
+        partition.note_transaction(header, batch);
+        if journaled.wakes_committer {
+            inner.committer.wake.notify_all();
+            self.checkpoint_if_grown();
+        }
+        Ok(self.appended(partition, header, batch.len(), Some(journaled.sequence)))
+    }
+
+    /// Appends the end of a transaction. Its first offset is set here. It does not wait: see
+    /// [`Store::append`].
+    pub fn append_marker(
+        &self,
+        partition: &Rc<Partition>,
+        marker: Marker,
+        timestamp_ms: i64,
+    ) -> Result<Appended, AppendError> {
+        if self.inner.closing.get() {
+            return Err(AppendError::ShuttingDown);
+        }
+        self.inner.check_appendable(partition)?;
+        let first_offset = partition.transaction_of(marker.producer_id);
+        let batch = Marker { first_offset, ..marker }.encode(timestamp_ms);
+        let mut header = BatchHeader::parse(&batch)?;
+        (header.base_offset, header.leader_epoch) = (partition.log_end(), partition.epoch_to_append()?);
+        self.append_checked(partition, &batch, &header)
+    }
+
+    /// Requests a checkpoint when log memory has grown by half of its limit. An early checkpoint keeps
+    /// appends from waiting.
+    fn checkpoint_if_grown(&self) {
+        let inner = &self.inner;
+        let due = inner.committer.journal.borrow_mut().memory().growth() > inner.config.tail_bytes / 2;
+        if due {
+            inner.flusher.request_checkpoint();
+        }
+    }
+
+    fn appended(
+        &self,
+        partition: &Partition,
+        header: &BatchHeader,
+        bytes: usize,
+        commit: Option<CommitSeq>,
+    ) -> Appended {
+        let is_forgotten = partition.role() == Role::Follows && mutant("producers-lost-at-failover");
+        if header.producer_id >= 0 && !is_forgotten {
+            let shared = &self.inner.shared;
+            shared.producers.borrow_mut().remember(partition.id(), header, shared.agenda.wall_ms());
+        }
+        let counters = &self.inner.shared.counters;
+        count(&counters.appends);
+        add(&counters.appended_bytes, bytes as u64);
+        Appended { base_offset: header.base_offset, last_offset: header.last_offset(), commit }
+    }
+
+    /// Keeps some room in the journal for this partition only. So it accepts small batches when the disk is
+    /// full, for as long as there is such room. There is one such partition in a store.
+    pub fn keep_room_for(&self, partition: &Partition) {
+        let file_bytes = self.inner.config.journal_file_bytes as usize;
+        let bytes = KEPT_JOURNAL_BYTES.min(file_bytes / 8) / BLOCK_BYTES * BLOCK_BYTES;
+        self.inner.committer.journal.borrow_mut().keep_room(partition.id(), bytes, file_bytes);
+    }
+
+    /// Requests a commit of everything that was appended so far. Without it, a topic that is acknowledged in
+    /// memory is committed a few milliseconds later, together with later batches.
+    pub fn request_commit(&self) {
+        self.inner.committer.request_commit();
+    }
+
+    /// Resolves when an append may succeed after [`AppendError::Full`] or [`AppendError::DiskFull`]. Call it
+    /// before the append.
+    pub fn room(&self) -> Notified {
+        self.inner.committer.room.notified()
+    }
+
+    /// The last commit on stable storage.
+    pub fn durable(&self) -> CommitSeq {
+        self.inner.committer.journal.borrow().durable()
+    }
+
+    /// Waits until batches have become durable, may be read, or were refused (see
+    /// [`Partition::take_refused`]). Returns their partitions. After the store has failed, and everything
+    /// durable was reported, it always fails.
+    pub async fn advanced(&self) -> Result<Vec<Rc<Partition>>, StoreFailure> {
+        let committer = &self.inner.committer;
+        loop {
+            let committed = committer.committed.notified();
+            let advanced = committer.take_advanced();
+            if !advanced.is_empty() {
+                return Ok(advanced);
+            }
+            self.inner.health.check()?;
+            committed.await;
+        }
+    }
+
+    /// Waits until commits after `after` are on stable storage, and returns the last one. After the store has
+    /// failed, it always fails.
+    pub async fn committed(&self, after: CommitSeq) -> Result<CommitSeq, StoreFailure> {
+        loop {
+            let committed = self.inner.committer.committed.notified();
+            let durable = self.durable();
+            if durable > after {
+                return Ok(durable);
+            }
+            if let Some(failure) = self.inner.health.failure() {
+                return Err(failure);
+            }
+            committed.await;
+        }
+    }
+
+    /// How old something is that was noted at this time of the wall clock, in milliseconds. A jump of that
+    /// clock makes nothing older for an hour, and what was noted while it was wrong is as old as it really
+    /// is.
+    pub fn age_ms(&self, noted_ms: i64) -> i64 {
+        let clock = self.inner.shared.agenda.clock();
+        clock.now_ms().saturating_sub(clock.convert(noted_ms))
+    }
+
+    /// Whether appends are accepted.
+    pub fn health(&self) -> Health {
+        self.inner.health.now()
+    }
+
+    /// The counters since the start.
+    pub fn stats(&self) -> StoreStats {
+        let tail_bytes = self.inner.committer.journal.borrow_mut().memory().bytes();
+        self.inner.shared.counters.tail_bytes.set(tail_bytes);
+        self.inner.shared.counters.snapshot()
+    }
+}

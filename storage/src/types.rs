@@ -1,0 +1,61 @@
+//! Small types that all parts of the storage use.
+
+use bytes::Bytes;
+
+/// Identifies a partition for ever: a topic's id is never used again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct PartitionId {
+    /// The topic's id.
+    pub topic: u64,
+    /// The partition's number in its topic.
+    pub partition: u32,
+}
+
+impl std::fmt::Display for PartitionId {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "topic id {} partition {}", self.topic, self.partition)
+    }
+}
+
+/// The sequence number of a commit. The first commit has number 1; 0 means "before the first".
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+pub struct CommitSeq(pub(crate) u64);
+
+/// The result of an append.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Appended {
+    /// The offset of the first record.
+    pub base_offset: i64,
+    /// The offset of the last record.
+    pub last_offset: i64,
+    /// The batch is on stable storage when [`Store::durable`](crate::Store::durable) has reached this commit.
+    /// It is `None` for a direct write: the batch is then on stable storage when the partition's
+    /// [`durable_end`](crate::Partition::durable_end) is greater than `last_offset`. On a full disk such a
+    /// batch can be removed from the log before that: see
+    /// [`Partition::take_refused`](crate::Partition::take_refused).
+    pub commit: Option<CommitSeq>,
+}
+
+/// Complete batches, in order.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReadBatches {
+    /// The batches. The first one may begin before the requested offset.
+    pub batches: Vec<Bytes>,
+    /// Their total size.
+    pub bytes: usize,
+    /// The offset of the next read: the offset after the last batch, or the requested one if there is no
+    /// batch.
+    pub next_offset: i64,
+}
+
+impl ReadBatches {
+    pub(crate) fn empty(offset: i64) -> ReadBatches {
+        ReadBatches { batches: Vec::new(), bytes: 0, next_offset: offset }
+    }
+
+    pub(crate) fn push(&mut self, batch: Bytes, next_offset: i64) {
+        self.bytes += batch.len();
+        self.batches.push(batch);
+        self.next_offset = next_offset;
+    }
+}
