@@ -11,23 +11,23 @@ use crate::segment::{Segment, SegmentContext};
 impl Partition {
     /// The offset up to which this start has compacted the log.
     pub(crate) fn compacted_end(&self) -> i64 {
-        self.compacted_end.get()
+        self.upkeep.compacted_end.get()
     }
 
     /// See [`Partition::compacted_end`].
     pub(crate) fn set_compacted_end(&self, end: i64) {
-        self.compacted_end.set(end);
+        self.upkeep.compacted_end.set(end);
     }
 
     /// Sets whether compaction keeps all records without a value, and all markers of transactions. A replica
     /// that is behind may have what they delete or end. Without them, it would keep that for ever.
     pub fn keep_deletes(&self, keeps: bool) {
-        self.keeps_deletes.set(keeps);
+        self.upkeep.keeps_deletes.set(keeps);
     }
 
     /// See [`Partition::keep_deletes`].
     pub(crate) fn keeps_deletes(&self) -> bool {
-        self.keeps_deletes.get()
+        self.upkeep.keeps_deletes.get()
     }
 
     /// Whether compaction may have removed records because of newer ones from `offset` on.
@@ -38,7 +38,7 @@ impl Partition {
     /// Compaction may change only segments before this offset. The checkpoints and journals that a start
     /// reads can name later ones, and a start compares the size of each named segment with its file.
     pub(crate) fn named_from(&self) -> i64 {
-        if mutant("named-compacted") { i64::MAX } else { self.named_from.get() }
+        if mutant("named-compacted") { i64::MAX } else { self.files.named_from.get() }
     }
 
     /// The frame with the record of the last cut.
@@ -48,12 +48,12 @@ impl Partition {
 
     /// The base offset of the segment that the next checkpoint names.
     pub(crate) fn next_named(&self) -> i64 {
-        self.synced.get().1.map_or(0, |active| active.base_offset)
+        self.files.synced.get().1.map_or(0, |active| active.base_offset)
     }
 
     /// Records that a checkpoint names the segment at `base_offset`, and does not need the journal before it.
     pub(crate) fn checkpointed(&self, base_offset: i64) {
-        self.named_from.set(base_offset);
+        self.files.named_from.set(base_offset);
     }
 
     /// Lets compaction look at the partition, if the topic wants that.
@@ -77,7 +77,7 @@ impl Partition {
 
     /// Whether these segments are consecutive ones of the log.
     pub(crate) fn has_segments(&self, wanted: &[Rc<Segment>]) -> bool {
-        let segments = self.segments.borrow();
+        let segments = self.files.segments.borrow();
         let from = segments.partition_point(|segment| segment.base_offset() < wanted[0].base_offset());
         let found = segments.get(from..from + wanted.len()).unwrap_or_default();
         !self.is_deleted()
@@ -95,7 +95,7 @@ impl Partition {
     /// Replaces segments by a compacted one, whose file has the name of the first.
     pub(crate) fn replace_segments(&self, old: &[Rc<Segment>], new: Rc<Segment>) {
         let (base_offset, end_offset) = (new.base_offset(), new.end_offset());
-        let mut segments = self.segments.borrow_mut();
+        let mut segments = self.files.segments.borrow_mut();
         let from = segments.partition_point(|segment| segment.base_offset() < base_offset);
         segments.splice(from..from + old.len(), [new]);
         drop(segments);

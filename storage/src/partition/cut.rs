@@ -23,13 +23,14 @@ use crate::segment::{Segment, SegmentContext};
 impl Partition {
     /// Whether everything appended is on stable storage, and no writes are in progress.
     pub(crate) fn is_quiet(&self) -> bool {
-        self.durable_end.get() == self.log_end.get() && !self.is_written_directly()
+        self.ends.durable_end.get() == self.ends.log_end.get() && !self.is_written_directly()
     }
 
     /// Whether the log may be cut. `is_unclean`: also below its high watermark.
     pub(crate) fn check_cut(&self, to: i64, is_unclean: bool) -> Result<(), CutError> {
         self.check_reset()?;
-        let (start, end, high_watermark) = (self.start.get(), self.log_end.get(), self.high_watermark.get());
+        let (start, end, high_watermark) =
+            (self.ends.start.get(), self.ends.log_end.get(), self.ends.high_watermark.get());
         if let Some(reason) = self.quarantined() {
             return Err(CutError::Quarantined(reason));
         }
@@ -80,7 +81,7 @@ impl Partition {
     pub(crate) fn cut(&self, record: &CutRecord, sequence: u64) -> CutSegments {
         let to = record.end;
         assert!(self.is_quiet(), "no append is in progress during a cut");
-        let mut segments = self.segments.borrow_mut();
+        let mut segments = self.files.segments.borrow_mut();
         let kept = match record.is_reset {
             true => 0,
             false => segments.partition_point(|segment| segment.base_offset() < to),
@@ -95,26 +96,26 @@ impl Partition {
         }
         drop(segments);
         gone.iter().chain(&last).for_each(|segment| segment.retire());
-        self.open_sealed.borrow_mut().retain(|base| *base < to && !record.is_reset);
+        self.files.open_sealed.borrow_mut().retain(|base| *base < to && !record.is_reset);
         self.tail.borrow_mut().cut(if record.is_reset { 0 } else { to });
         self.shared.cache.forget(self.id());
         self.last_cut.set(sequence);
         if record.is_reset {
-            self.start.set(to);
-            self.high_watermark.set(to);
+            self.ends.start.set(to);
+            self.ends.high_watermark.set(to);
             self.quarantine.take();
         }
         self.forget_batches_from(if record.is_reset { 0 } else { to });
-        for end in [&self.flushed_end, &self.durable_end, &self.log_end] {
+        for end in [&self.ends.flushed_end, &self.ends.durable_end, &self.ends.log_end] {
             end.set(to);
         }
-        self.high_watermark.set(self.high_watermark.get().min(to));
-        self.replicated_end.set(self.high_watermark.get());
-        self.acked_early_end.set(self.acked_early_end.get().min(to));
-        self.synced.set((to, Some(ActiveSegment { base_offset: to, bytes: BLOCK_BYTES as u64 })));
-        self.unsynced.set(false);
+        self.ends.high_watermark.set(self.ends.high_watermark.get().min(to));
+        self.ends.replicated_end.set(self.ends.high_watermark.get());
+        self.ends.acked_early_end.set(self.ends.acked_early_end.get().min(to));
+        self.files.synced.set((to, Some(ActiveSegment { base_offset: to, bytes: BLOCK_BYTES as u64 })));
+        self.files.unsynced.set(false);
         // The next segments have names of their own, and were not compacted.
-        for end in [&self.named_from, &self.compacted_end] {
+        for end in [&self.files.named_from, &self.upkeep.compacted_end] {
             end.set(end.get().min(to));
         }
         self.grown.set(true);
@@ -126,12 +127,12 @@ impl Partition {
     /// Adds the segment that begins at the cut, when its file exists.
     pub(crate) fn begin_cut_segment(&self, base_offset: i64) {
         if let Some(active) = self.active_segment().filter(|_| mutant("cut-in-place")) {
-            return self.synced.set((base_offset, Some(active.point())));
+            return self.files.synced.set((base_offset, Some(active.point())));
         }
         let context = self.segment_context();
         let segment = Segment::existing(context, base_offset, BLOCK_BYTES as u64, base_offset, false);
         segment.begun_at(wall_clock_ms());
-        self.segments.borrow_mut().push(Rc::new(segment));
+        self.files.segments.borrow_mut().push(Rc::new(segment));
         self.note_rolled();
     }
 

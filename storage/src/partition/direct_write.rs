@@ -167,7 +167,7 @@ impl Partition {
     pub(crate) fn refuse_unwritten(&self) -> bool {
         let acked_early_end = match (self.role(), self.config().ack) {
             (Role::LeadsAlone { .. }, TopicAck::Disk) if mutant("acked-early-then-refused") => 0,
-            (Role::LeadsAlone { .. }, TopicAck::Disk) => self.acked_early_end.get(),
+            (Role::LeadsAlone { .. }, TopicAck::Disk) => self.ends.acked_early_end.get(),
             // Other nodes or readers may have it already.
             (Role::Leads { .. } | Role::Follows, _) | (_, TopicAck::Memory) => i64::MAX,
         };
@@ -175,10 +175,10 @@ impl Partition {
         reached("large batch refused on a full disk");
         assert!(from >= self.durable_end().max(self.flushed_end()), "written batches stay in the log");
         self.tail.borrow_mut().remove_from(from);
-        self.log_end.set(from);
+        self.ends.log_end.set(from);
         self.forget_batches_from(from);
         assert_eq!(
-            self.refused_from.replace(Some(from)),
+            self.ends.refused_from.replace(Some(from)),
             None,
             "nothing is appended before a refusal is reported"
         );
@@ -194,15 +194,15 @@ impl Partition {
             entries += run.entries.len();
         }
         self.tail.borrow_mut().flushed(entries);
-        self.flushed_end.set(segment.end_offset());
-        self.synced.set((segment.end_offset(), Some(segment.point())));
+        self.ends.flushed_end.set(segment.end_offset());
+        self.files.synced.set((segment.end_offset(), Some(segment.point())));
         self.grown.set(true);
         self.check();
     }
 
     /// The next segment commit record: everything in the segments is synced.
     pub(crate) fn segment_commit(&self) -> Option<SegmentCommit> {
-        let (next_offset, segment) = self.synced.get();
+        let (next_offset, segment) = self.files.synced.get();
         segment.map(|segment| SegmentCommit { id: self.id(), segment, next_offset })
     }
 

@@ -20,7 +20,7 @@ use crate::stats::count;
 impl Partition {
     /// Writes all durable entries to segments.
     pub(crate) async fn flush(&self) -> Result<(), StoreError> {
-        self.flush_up_to(self.durable_end.get()).await
+        self.flush_up_to(self.ends.durable_end.get()).await
     }
 
     /// Writes the entries before `until` to segments. All of them must be durable, and `until` must be
@@ -28,7 +28,7 @@ impl Partition {
     pub(super) async fn flush_up_to(&self, until: i64) -> Result<(), StoreError> {
         let Some(_working) = self.activity.enter() else { return Ok(()) };
         self.learn_age().await;
-        while self.flushed_end.get() < until && !self.is_deleted() {
+        while self.ends.flushed_end.get() < until && !self.is_deleted() {
             self.flush_once(until).await?;
         }
         Ok(())
@@ -36,7 +36,7 @@ impl Partition {
 
     /// Whether the next flush needs a new segment.
     pub(crate) fn must_roll(&self) -> bool {
-        let first = self.next_entries(self.durable_end.get(), None).pop();
+        let first = self.next_entries(self.ends.durable_end.get(), None).pop();
         first.is_some_and(|first| self.segment_with_room(&first).is_none())
     }
 
@@ -60,10 +60,10 @@ impl Partition {
             return Ok(());
         }
         self.tail.borrow_mut().flushed(entries.len());
-        self.flushed_end.set(next_offset);
-        self.unsynced.set(true);
+        self.ends.flushed_end.set(next_offset);
+        self.files.unsynced.set(true);
         self.grown.set(true);
-        self.unflushed_since.set(self.shared.agenda.wall_ms());
+        self.upkeep.unflushed_since.set(self.shared.agenda.wall_ms());
         self.check();
         Ok(())
     }
@@ -108,7 +108,7 @@ impl Partition {
     /// Seals the active segment, if there is one, and creates the next one at the flushed end.
     pub(super) async fn roll(&self) -> Result<Rc<Segment>, StoreError> {
         let active = self.active_segment();
-        let is_next = active.as_ref().is_none_or(|active| active.base_offset() < self.flushed_end.get());
+        let is_next = active.as_ref().is_none_or(|active| active.base_offset() < self.ends.flushed_end.get());
         assert!(is_next, "an empty segment is used, and not created again in its own file");
         if let Some(active) = active.filter(|active| !active.is_sealed()) {
             reached("segment rolled");
@@ -117,17 +117,17 @@ impl Partition {
             self.keep_open(&active);
         }
         partition_folders::make(&self.shared, std::iter::once(self)).await?;
-        let durable_end = (!self.is_replayed.get()).then(|| self.durable_end.get());
-        let base_offset = self.flushed_end.get();
+        let durable_end = (!self.is_replayed.get()).then(|| self.ends.durable_end.get());
+        let base_offset = self.ends.flushed_end.get();
         let segment = Rc::new(Segment::create(self.segment_context(), base_offset, durable_end).await?);
         if self.has_unflushed() {
-            let first = self.next_entries(self.durable_end.get(), None).pop();
+            let first = self.next_entries(self.ends.durable_end.get(), None).pop();
             let replayed = first.filter(|_| self.is_replayed.get());
-            let begun = replayed.map_or(self.unflushed_since.get(), |first| self.replayed_ms(&first));
+            let begun = replayed.map_or(self.upkeep.unflushed_since.get(), |first| self.replayed_ms(&first));
             segment.begun_at(begun);
         }
-        self.segments.borrow_mut().push(Rc::clone(&segment));
-        self.unsynced.set(true);
+        self.files.segments.borrow_mut().push(Rc::clone(&segment));
+        self.files.unsynced.set(true);
         self.note_rolled();
         Ok(segment)
     }
@@ -141,20 +141,20 @@ impl Partition {
 
     /// Whether a sync would move the synced end that a checkpoint can name.
     pub(crate) fn is_unsynced(&self) -> bool {
-        self.unsynced.get() && !self.is_deleted()
+        self.files.unsynced.get() && !self.is_deleted()
     }
 
     /// Waits until everything that is flushed now is on stable storage.
     pub(crate) async fn sync(&self) -> Result<(), StoreError> {
         let Some(_working) = self.activity.enter() else { return Ok(()) };
         let Some(active) = self.active_segment() else { return Ok(()) };
-        let point = (self.flushed_end.get(), Some(active.point()));
+        let point = (self.ends.flushed_end.get(), Some(active.point()));
         active.sync().await?;
         // Direct writes may have continued meanwhile, with their own syncs.
-        if self.synced.get().0 <= point.0 {
-            self.synced.set(point);
+        if self.files.synced.get().0 <= point.0 {
+            self.files.synced.set(point);
         }
-        self.unsynced.set(false);
+        self.files.unsynced.set(false);
         self.check();
         Ok(())
     }

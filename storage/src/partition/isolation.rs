@@ -58,7 +58,7 @@ impl Partition {
             let mut transactions = self.transactions.borrow_mut();
             let all = transactions.get_or_insert_default();
             all.note(header, Marker::read(header, batch));
-            all.forget(self.high_watermark().min(self.synced.get().0), self.start_offset());
+            all.forget(self.high_watermark().min(self.files.synced.get().0), self.start_offset());
         }
     }
 

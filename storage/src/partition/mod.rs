@@ -124,11 +124,8 @@ struct Quarantine {
     lacks_end: bool,
 }
 
-/// A partition of this shard.
-pub struct Partition {
-    id: PartitionId,
-    topic_name: Rc<str>,
-    config: RefCell<Rc<PartitionConfig>>,
+/// The offsets at which the parts of the log begin and end.
+struct Ends {
     start: Cell<i64>,
     flushed_end: Cell<i64>,
     durable_end: Cell<i64>,
@@ -136,30 +133,60 @@ pub struct Partition {
     high_watermark: Cell<i64>,
     /// The end of the log that all in-sync replicas have; `i64::MAX` without replicas.
     replicated_end: Cell<i64>,
-    role: Cell<Role>,
-    /// The leader epochs of the whole log.
-    epochs: RefCell<Epochs>,
-    /// The last of them, or -1 if none is known.
-    last_epoch: Cell<i32>,
     /// Batches before this offset may have been acknowledged before they were durable.
     acked_early_end: Cell<i64>,
     /// The batches from this offset on were removed because the disk is full, and their producers do not know
     /// it yet.
     refused_from: Cell<Option<i64>>,
+}
+
+/// The folder of a partition, and its segments.
+struct FolderState {
+    folder: Cell<Folder>,
+    segments: RefCell<Vec<Rc<Segment>>>,
+    /// Base offsets of the open sealed segments. The one that was used last is at the back.
+    open_sealed: RefCell<VecDeque<i64>>,
     synced: Cell<(i64, Option<ActiveSegment>)>,
-    /// The frame with the record of the last cut.
-    last_cut: Cell<u64>,
     /// The active segment has unsynced writes.
     unsynced: Cell<bool>,
+    /// No checkpoint or journal that a start may read names a segment before this one.
+    named_from: Cell<i64>,
+}
+
+/// What retention and compaction know of a partition.
+struct Upkeep {
+    /// The offset up to which this start has compacted the log.
+    compacted_end: Cell<i64>,
+    /// Compaction removes no deletions.
+    keeps_deletes: Cell<bool>,
+    /// The time at which retention checks the partition.
+    retention_due: Cell<i64>,
+    /// The time since which there are unflushed entries, in Unix milliseconds. It is as exact as the interval
+    /// of retention, and has no meaning without such entries.
+    unflushed_since: Cell<i64>,
+}
+
+/// A partition of this shard.
+pub struct Partition {
+    id: PartitionId,
+    topic_name: Rc<str>,
+    config: RefCell<Rc<PartitionConfig>>,
+    ends: Ends,
+    files: FolderState,
+    upkeep: Upkeep,
+    role: Cell<Role>,
+    /// The leader epochs of the whole log.
+    epochs: RefCell<Epochs>,
+    /// The last of them, or -1 if none is known.
+    last_epoch: Cell<i32>,
+    /// The frame with the record of the last cut.
+    last_cut: Cell<u64>,
     /// Entries were flushed since the start.
     grown: Cell<bool>,
     /// The entries in memory come from recovery. They are in the old journal, and it is not known whether
     /// they are on stable storage there.
     is_replayed: Cell<bool>,
     tail: RefCell<Tail>,
-    segments: RefCell<Vec<Rc<Segment>>>,
-    /// Base offsets of the open sealed segments. The one that was used last is at the back.
-    open_sealed: RefCell<VecDeque<i64>>,
     /// In a box, because most partitions have none.
     quarantine: RefCell<Option<Box<Quarantine>>>,
     /// In a box for the same reason.
@@ -174,18 +201,6 @@ pub struct Partition {
     last_chunk: Cell<ChunkId>,
     /// The last frame with an entry of the partition, and the partition's index in that frame's list.
     frame_slot: Cell<(u64, usize)>,
-    /// The offset up to which this start has compacted the log.
-    compacted_end: Cell<i64>,
-    /// Compaction removes no deletions.
-    keeps_deletes: Cell<bool>,
-    /// No checkpoint or journal that a start may read names a segment before this one.
-    named_from: Cell<i64>,
-    /// The time at which retention checks the partition.
-    retention_due: Cell<i64>,
-    /// The time since which there are unflushed entries, in Unix milliseconds. It is as exact as the interval
-    /// of retention, and has no meaning without such entries.
-    unflushed_since: Cell<i64>,
-    folder: Cell<Folder>,
     /// Is in the queue of partitions to flush.
     pub(crate) flush_queued: Cell<bool>,
     /// Is in the next result of [`Store::advanced`](crate::Store::advanced).
@@ -211,25 +226,42 @@ impl Partition {
             id,
             topic_name,
             config: RefCell::new(config),
-            start: Cell::new(point.start_offset),
-            flushed_end: Cell::new(point.next_offset),
-            durable_end: Cell::new(point.next_offset),
-            log_end: Cell::new(point.next_offset),
-            high_watermark: Cell::new(if is_replicated { point.high_watermark } else { point.next_offset }),
-            replicated_end: Cell::new(if is_replicated { point.high_watermark } else { i64::MAX }),
+            ends: Ends {
+                start: Cell::new(point.start_offset),
+                flushed_end: Cell::new(point.next_offset),
+                durable_end: Cell::new(point.next_offset),
+                log_end: Cell::new(point.next_offset),
+                high_watermark: Cell::new(if is_replicated {
+                    point.high_watermark
+                } else {
+                    point.next_offset
+                }),
+                replicated_end: Cell::new(if is_replicated { point.high_watermark } else { i64::MAX }),
+                acked_early_end: Cell::new(0),
+                refused_from: Cell::new(None),
+            },
+            files: FolderState {
+                folder: Cell::new(if has_segments { Folder::Durable } else { Folder::Unknown }),
+                segments: RefCell::default(),
+                open_sealed: RefCell::default(),
+                synced: Cell::new((point.next_offset, point.active)),
+                unsynced: Cell::new(false),
+                named_from: Cell::new(point.active.map_or(0, |active| active.base_offset)),
+            },
+            upkeep: Upkeep {
+                compacted_end: Cell::new(0),
+                // Until the cluster's metadata is known, a replica may be behind.
+                keeps_deletes: Cell::new(is_replicated),
+                retention_due: Cell::new(NEVER),
+                unflushed_since: Cell::new(0),
+            },
             role: Cell::new(if is_replicated { Role::Follows } else { leads_alone }),
             epochs: RefCell::new(point.epochs.clone()),
             last_epoch: Cell::new(point.epochs.last().unwrap_or(-1)),
-            acked_early_end: Cell::new(0),
-            refused_from: Cell::new(None),
-            synced: Cell::new((point.next_offset, point.active)),
             last_cut: Cell::new(0),
-            unsynced: Cell::new(false),
             grown: Cell::new(false),
             is_replayed: Cell::new(false),
             tail: RefCell::default(),
-            segments: RefCell::default(),
-            open_sealed: RefCell::default(),
             quarantine: RefCell::new(point.quarantined.then(|| {
                 Box::new(Quarantine {
                     reason: "damage was found at an earlier start".to_owned(),
@@ -248,17 +280,10 @@ impl Partition {
             shared,
             last_chunk: Cell::new(0),
             frame_slot: Cell::new((0, 0)),
-            folder: Cell::new(if has_segments { Folder::Durable } else { Folder::Unknown }),
             flush_queued: Cell::new(false),
             advance_noted: Cell::new(false),
-            compacted_end: Cell::new(0),
-            // Until the cluster's metadata is known, a replica may be behind.
-            keeps_deletes: Cell::new(is_replicated),
-            named_from: Cell::new(point.active.map_or(0, |active| active.base_offset)),
-            retention_due: Cell::new(NEVER),
-            unflushed_since: Cell::new(0),
         };
-        *partition.segments.borrow_mut() = partition.known_segments(point, sealed);
+        *partition.files.segments.borrow_mut() = partition.known_segments(point, sealed);
         partition.check();
         partition
     }
@@ -266,9 +291,9 @@ impl Partition {
     /// Checks the invariants at the head of this file. It is called after each change, except after single
     /// appends.
     fn check(&self) {
-        let (start, end) = (self.start.get(), self.log_end.get());
-        let (durable, flushed) = (self.durable_end.get(), self.flushed_end.get());
-        let (readable, synced) = (self.high_watermark.get(), self.synced.get().0);
+        let (start, end) = (self.ends.start.get(), self.ends.log_end.get());
+        let (durable, flushed) = (self.ends.durable_end.get(), self.ends.flushed_end.get());
+        let (readable, synced) = (self.ends.high_watermark.get(), self.files.synced.get().0);
         assert!(start <= durable && durable <= end, "{self:?}: the durable end is outside the log");
         assert!(start <= flushed && flushed <= end, "{self:?}: the flushed end is outside the log");
         assert!(start <= readable && readable <= end, "{self:?}: the high watermark is outside the log");
@@ -283,7 +308,7 @@ impl Partition {
         shared: Shared,
     ) -> Partition {
         let partition = Partition::new(spec, point, sealed, shared);
-        partition.segments.borrow().iter().for_each(|segment| segment.set_read_only());
+        partition.files.segments.borrow().iter().for_each(|segment| segment.set_read_only());
         partition
     }
 
@@ -336,7 +361,7 @@ impl Partition {
         assert_eq!(depends(&config), depends(&self.config()), "{self:?}: these settings cannot change");
         self.config.replace(config);
         self.note_compactable();
-        self.shared.agenda.schedule_soon(self.id, &self.retention_due);
+        self.shared.agenda.schedule_soon(self.id, &self.upkeep.retention_due);
     }
 
     /// A small number that is unique among the shard's partitions, to be used as an index of a table. It can
@@ -347,34 +372,34 @@ impl Partition {
 
     /// The first offset that may be read.
     pub fn start_offset(&self) -> i64 {
-        self.start.get()
+        self.ends.start.get()
     }
 
     /// The offset after the last record on stable storage.
     pub fn durable_end(&self) -> i64 {
-        self.durable_end.get()
+        self.ends.durable_end.get()
     }
 
     /// The offset after the last record.
     pub fn log_end(&self) -> i64 {
-        self.log_end.get()
+        self.ends.log_end.get()
     }
 
     /// The offset after the last record that may be read.
     pub fn high_watermark(&self) -> i64 {
-        self.high_watermark.get()
+        self.ends.high_watermark.get()
     }
 
     /// Increases the high watermark to the end of what this node and the replicas have.
     fn advance_high_watermark(&self) {
         let own_end = match self.config().ack {
-            TopicAck::Disk if !mutant("read-past-high-watermark") => self.durable_end.get(),
-            TopicAck::Disk | TopicAck::Memory => self.log_end.get(),
+            TopicAck::Disk if !mutant("read-past-high-watermark") => self.ends.durable_end.get(),
+            TopicAck::Disk | TopicAck::Memory => self.ends.log_end.get(),
         };
-        let to = own_end.min(self.replicated_end.get());
-        assert!(to <= self.log_end.get(), "the high watermark is at most the log end");
-        if to > self.high_watermark.get() {
-            self.high_watermark.set(to);
+        let to = own_end.min(self.ends.replicated_end.get());
+        assert!(to <= self.ends.log_end.get(), "the high watermark is at most the log end");
+        if to > self.ends.high_watermark.get() {
+            self.ends.high_watermark.set(to);
             self.changed.notify_all();
         }
     }
@@ -409,15 +434,15 @@ impl Partition {
     }
 
     pub(crate) fn folder(&self) -> Folder {
-        self.folder.get()
+        self.files.folder.get()
     }
 
     pub(crate) fn set_folder(&self, folder: Folder) {
-        self.folder.set(folder);
+        self.files.folder.set(folder);
     }
 
     pub(crate) fn lacks_folder(&self) -> bool {
-        self.folder.get() != Folder::Durable
+        self.files.folder.get() != Folder::Durable
     }
 
     pub(crate) fn check_appendable(&self) -> Result<(), AppendError> {
@@ -427,7 +452,7 @@ impl Partition {
         if let Some(reason) = self.quarantined() {
             return Err(AppendError::Quarantined(reason));
         }
-        match self.refused_from.get() {
+        match self.ends.refused_from.get() {
             Some(_) => Err(AppendError::DiskFull),
             None => Ok(()),
         }
@@ -436,13 +461,13 @@ impl Partition {
     /// Call it after an append if the batch is acknowledged before it is durable. The batch then stays in the
     /// log even if the disk is full.
     pub fn acked_early(&self, appended: &Appended) {
-        self.acked_early_end.set(self.acked_early_end.get().max(appended.last_offset + 1));
+        self.ends.acked_early_end.set(self.ends.acked_early_end.get().max(appended.last_offset + 1));
     }
 
     /// The first offset of the batches that were removed from the log because the disk is full. It is
     /// returned only once: after that, new batches get the same offsets.
     pub fn take_refused(&self) -> Option<i64> {
-        self.refused_from.take()
+        self.ends.refused_from.take()
     }
 
     /// Handles damage that was found by a read: the partition accepts no more batches until the next start.
@@ -472,11 +497,11 @@ impl Partition {
 
     /// Adds an entry at the log end.
     pub(crate) fn push(&self, entry: TailEntry, leader_epoch: i32) {
-        assert_eq!(entry.base_offset, self.log_end.get(), "a batch gets the next offset");
+        assert_eq!(entry.base_offset, self.ends.log_end.get(), "a batch gets the next offset");
         if leader_epoch != self.last_epoch.get() {
             self.note_epoch(leader_epoch, entry.base_offset);
         }
-        self.log_end.set(entry.last_offset + 1);
+        self.ends.log_end.set(entry.last_offset + 1);
         self.tail.borrow_mut().push(entry);
         self.advance_high_watermark();
     }
@@ -501,17 +526,17 @@ impl Partition {
     /// Records that everything before `end` is on stable storage.
     pub(crate) fn committed(&self, end: i64) {
         assert!(
-            self.durable_end.get() <= end && end <= self.log_end.get(),
+            self.ends.durable_end.get() <= end && end <= self.ends.log_end.get(),
             "commits follow appends in order"
         );
-        self.durable_end.set(end);
+        self.ends.durable_end.set(end);
         self.advance_high_watermark();
         self.check();
     }
 
     /// The partition's entry in the next checkpoint.
     pub(crate) fn point(&self) -> PartitionPoint {
-        let (next_offset, active) = self.synced.get();
+        let (next_offset, active) = self.files.synced.get();
         let quarantine = self.quarantine.borrow();
         let lasting = quarantine.as_ref().filter(|quarantine| quarantine.lasting);
         let lasting = lasting.filter(|_| !mutant("quarantine-forgotten"));
@@ -519,10 +544,10 @@ impl Partition {
             id: self.id(),
             quarantined: lasting.is_some(),
             lacks_end: lasting.is_some_and(|quarantine| quarantine.lacks_end),
-            start_offset: self.start.get(),
+            start_offset: self.ends.start.get(),
             next_offset,
             active,
-            high_watermark: self.high_watermark.get().min(next_offset),
+            high_watermark: self.ends.high_watermark.get().min(next_offset),
             last_cut: self.last_cut.get(),
             epochs: self.epochs.borrow().up_to(next_offset),
             producers: self.shared.producers.borrow().of_partition(self.id(), next_offset).collect(),
@@ -543,7 +568,7 @@ impl Partition {
     /// are removed. If a file is removed first, the last close frees its blocks, which can take long and
     /// would block this core. A read in progress may still keep a file open.
     pub(crate) fn forget_segments(&self) {
-        self.segments.borrow_mut().clear();
+        self.files.segments.borrow_mut().clear();
     }
 
     pub(crate) fn runs_wake(&self) -> &Notify {
@@ -551,12 +576,12 @@ impl Partition {
     }
 
     pub(crate) fn flushed_end(&self) -> i64 {
-        self.flushed_end.get()
+        self.ends.flushed_end.get()
     }
 
     /// The last segment, if there is one.
     pub(crate) fn active_segment(&self) -> Option<Rc<Segment>> {
-        self.segments.borrow().last().cloned()
+        self.files.segments.borrow().last().cloned()
     }
 
     /// The tasks that use the partition's folder.
@@ -604,12 +629,12 @@ impl std::fmt::Debug for Partition {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Partition")
             .field("id", &self.id)
-            .field("start", &self.start.get())
-            .field("flushed_end", &self.flushed_end.get())
-            .field("durable_end", &self.durable_end.get())
-            .field("log_end", &self.log_end.get())
-            .field("high_watermark", &self.high_watermark.get())
-            .field("synced", &self.synced.get().0)
+            .field("start", &self.ends.start.get())
+            .field("flushed_end", &self.ends.flushed_end.get())
+            .field("durable_end", &self.ends.durable_end.get())
+            .field("log_end", &self.ends.log_end.get())
+            .field("high_watermark", &self.ends.high_watermark.get())
+            .field("synced", &self.files.synced.get().0)
             .finish_non_exhaustive()
     }
 }

@@ -168,7 +168,7 @@ impl Partition {
 
     /// All segments, in order.
     pub(crate) fn segments(&self) -> Vec<Rc<Segment>> {
-        self.segments.borrow().clone()
+        self.files.segments.borrow().clone()
     }
 
     fn corrupt(&self, offset: i64, reason: String) -> ReadError {
@@ -178,7 +178,7 @@ impl Partition {
 
     /// The segment that holds `offset`.
     fn segment_of(&self, offset: i64) -> Option<Rc<Segment>> {
-        let segments = self.segments.borrow();
+        let segments = self.files.segments.borrow();
         let after = segments.partition_point(|segment| segment.base_offset() <= offset);
         let segment = &segments[after.checked_sub(1)?];
         (offset < segment.end_offset()).then(|| Rc::clone(segment))
@@ -190,12 +190,12 @@ impl Partition {
         if !segment.is_sealed() {
             return;
         }
-        let mut open = self.open_sealed.borrow_mut();
+        let mut open = self.files.open_sealed.borrow_mut();
         open.retain(|base| *base != segment.base_offset());
         open.push_back(segment.base_offset());
         if open.len() > OPEN_SEALED_SEGMENTS {
             let oldest = open.pop_front();
-            let segments = self.segments.borrow();
+            let segments = self.files.segments.borrow();
             segments
                 .iter()
                 .filter(|segment| Some(segment.base_offset()) == oldest)

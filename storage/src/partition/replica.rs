@@ -16,10 +16,10 @@ impl Partition {
     /// Records that all in-sync replicas have the log up to `end`. Returns whether the high watermark has
     /// moved.
     pub(crate) fn replicated(&self, end: i64) -> bool {
-        let before = self.high_watermark.get();
-        self.replicated_end.set(self.replicated_end.get().max(end));
+        let before = self.ends.high_watermark.get();
+        self.ends.replicated_end.set(self.ends.replicated_end.get().max(end));
         self.advance_high_watermark();
-        self.high_watermark.get() > before
+        self.ends.high_watermark.get() > before
     }
 
     /// The role of this node for the partition.
@@ -40,7 +40,7 @@ impl Partition {
         self.role.set(role);
         let is_alone = matches!(role, Role::LeadsAlone { .. });
         // What the earlier leader reported is not true for batches that are appended now.
-        self.replicated_end.set(if is_alone { i64::MAX } else { self.high_watermark.get() });
+        self.ends.replicated_end.set(if is_alone { i64::MAX } else { self.ends.high_watermark.get() });
         self.advance_high_watermark();
         self.changed.notify_all();
         // A follower does not remove old segments by itself, so some may be expired now.
@@ -60,7 +60,7 @@ impl Partition {
 
     /// Whether a leader's batch is the next batch of the log.
     pub(crate) fn check_follows(&self, header: &BatchHeader) -> Result<(), AppendError> {
-        let (log_end, last) = (self.log_end.get(), self.last_epoch.get().max(0));
+        let (log_end, last) = (self.ends.log_end.get(), self.last_epoch.get().max(0));
         if self.role.get() != Role::Follows {
             return Err(AppendError::NotFollower);
         }

@@ -47,7 +47,7 @@ impl Partition {
 
     /// Records that the partition has unflushed entries from now on.
     pub(crate) fn note_unflushed(&self) {
-        self.unflushed_since.set(self.shared.agenda.wall_ms());
+        self.upkeep.unflushed_since.set(self.shared.agenda.wall_ms());
         if let Some(segment_ms) = self.segment_ms() {
             self.schedule_retention(self.shared.agenda.age_ms().saturating_add(segment_ms));
         }
@@ -57,7 +57,7 @@ impl Partition {
     pub(super) fn note_rolled(&self) {
         self.note_compactable();
         if self.config().retention_bytes.is_some() {
-            self.shared.agenda.schedule_soon(self.id(), &self.retention_due);
+            self.shared.agenda.schedule_soon(self.id(), &self.upkeep.retention_due);
         }
     }
 
@@ -67,23 +67,23 @@ impl Partition {
         self.note_compactable();
         let config = self.config();
         let is_timed = self.segment_ms().is_some() || config.retention_bytes.is_some();
-        if is_timed && !self.segments.borrow().is_empty() {
+        if is_timed && !self.files.segments.borrow().is_empty() {
             self.schedule_retention(i64::MIN);
         }
     }
 
     fn schedule_retention(&self, at_ms: i64) {
-        self.shared.agenda.schedule(self.id(), &self.retention_due, at_ms);
+        self.shared.agenda.schedule(self.id(), &self.upkeep.retention_due, at_ms);
     }
 
     /// Records that the partition was taken from the agenda.
     pub(crate) fn taken_from_agenda(&self) {
-        self.retention_due.set(NEVER);
+        self.upkeep.retention_due.set(NEVER);
     }
 
     /// Whether the unflushed entries must be flushed, because they may expire soon.
     pub(crate) fn is_unflushed_for_long(&self, now_ms: i64) -> bool {
-        let since = self.aged(self.unflushed_since.get());
+        let since = self.aged(self.upkeep.unflushed_since.get());
         let flush = |segment_ms: i64| since.saturating_add(segment_ms) <= now_ms;
         self.has_unflushed()
             && !self.is_written_directly()
@@ -150,15 +150,15 @@ impl Partition {
         }
         let expired = self.expired(now_ms).await;
         let Some(last) = expired.last() else { return Ok(Vec::new()) };
-        let named = self.synced.get().1.map_or(0, |active| active.base_offset);
+        let named = self.files.synced.get().1.map_or(0, |active| active.base_offset);
         if named < last.end_offset() {
             // The next checkpoint must name a segment that stays.
             self.sync().await?;
         }
         reached("retention let segments go");
         let start = last.end_offset() + i64::from(mutant("start-offset-one-too-late"));
-        self.start.set(start.max(self.start.get()));
-        self.segments.borrow_mut().drain(..expired.len());
+        self.ends.start.set(start.max(self.ends.start.get()));
+        self.files.segments.borrow_mut().drain(..expired.len());
         assert!(self.active_segment().is_some(), "a checkpoint has an active segment to name");
         self.check();
         self.changed.notify_all();
@@ -184,7 +184,7 @@ impl Partition {
 
     /// The bytes of all records that are kept.
     pub fn stored_bytes(&self) -> u64 {
-        let segments = self.segments.borrow().iter().map(|segment| segment.written()).sum::<u64>();
+        let segments = self.files.segments.borrow().iter().map(|segment| segment.written()).sum::<u64>();
         segments + self.unflushed_bytes() as u64
     }
 
@@ -199,9 +199,9 @@ impl Partition {
             let counted = if mutant("retention-one-too-early") { segment.written() } else { 0 };
             let is_limit = |limit| kept_bytes + counted >= limit;
             let too_many = self.retains_by_itself() && self.config().retention_bytes.is_some_and(is_limit);
-            let gone = segment.end_offset() <= self.start.get();
+            let gone = segment.end_offset() <= self.ends.start.get();
             // Direct writes may have written more than is durable.
-            let may_go = segment.end_offset() <= self.durable_end.get().min(self.committed_end());
+            let may_go = segment.end_offset() <= self.ends.durable_end.get().min(self.committed_end());
             if !may_go || !(gone || too_many || self.is_expired(segment, now_ms).await) {
                 break;
             }
@@ -216,21 +216,21 @@ impl Partition {
     }
 
     fn committed_end(&self) -> i64 {
-        if mutant("retention-past-hw") { i64::MAX } else { self.high_watermark.get() }
+        if mutant("retention-past-hw") { i64::MAX } else { self.ends.high_watermark.get() }
     }
 
     /// Moves the start offset to the leader's, limited by what is committed and flushed on this node. Call it
     /// again with each start offset that the leader sends. Returns the new start offset. Readers below it get
     /// an error, and segments below it are removed soon.
     pub fn advance_start(&self, to: i64) -> i64 {
-        let to = to.min(self.high_watermark.get()).min(self.synced.get().0);
-        if to > self.start.get() {
-            self.start.set(to);
+        let to = to.min(self.ends.high_watermark.get()).min(self.files.synced.get().0);
+        if to > self.ends.start.get() {
+            self.ends.start.set(to);
             self.check();
             self.changed.notify_all();
-            self.shared.agenda.schedule_soon(self.id(), &self.retention_due);
+            self.shared.agenda.schedule_soon(self.id(), &self.upkeep.retention_due);
         }
-        self.start.get()
+        self.ends.start.get()
     }
 
     /// Whether all records of a segment are expired. A segment that cannot be read stays.
@@ -262,7 +262,7 @@ impl Partition {
         }
         let mut next = NEVER;
         if self.has_unflushed() || self.is_written_directly() {
-            next = self.aged(self.unflushed_since.get()).saturating_add(segment_ms);
+            next = self.aged(self.upkeep.unflushed_since.get()).saturating_add(segment_ms);
         }
         let active = self.active_segment().filter(|active| active.holds_records());
         if let Some(begun) = active.and_then(|active| active.begun_ms())
@@ -286,7 +286,7 @@ impl Partition {
         if self.quarantined().is_some() {
             return Ok(());
         }
-        let last = self.segments.borrow().last().cloned();
+        let last = self.files.segments.borrow().last().cloned();
         match last {
             Some(last) if last.holds_records() && !self.is_written_directly() => {
                 self.learn_age().await;
