@@ -5,8 +5,7 @@
 //! in it. `docs/testing.md` says how to use it and how to read a failure.
 //!
 //! # Map
-//! - `plan`: sizes, lives, workloads and faults of a run. `draw` draws them from the seed, with `themes`,
-//!   `busy`, `small` and `random`.
+//! - `plan`: sizes, lives, workloads and faults of a run. `plans` draws them from the seed, with `random`.
 //! - `scenario`: the run itself, with `machines`, `broker`, `faults`, `evidence` and `segments`. `workloads`:
 //!   producers, consumers, the administrator, malformed clients, the census and the dump. `context`: what the
 //!   workloads of one broker share.
@@ -20,7 +19,6 @@
 #![forbid(unsafe_code)]
 
 mod broker;
-mod busy;
 mod check;
 mod ci;
 pub mod cli;
@@ -28,7 +26,6 @@ mod cluster;
 mod context;
 pub mod controls;
 mod coverage;
-mod draw;
 mod evidence;
 mod faults;
 pub mod history;
@@ -40,6 +37,7 @@ pub mod mutant;
 pub mod mutants;
 mod panics;
 pub mod plan;
+mod plans;
 mod random;
 pub mod record;
 mod report;
@@ -47,8 +45,6 @@ pub mod run;
 mod scenario;
 mod seeds;
 mod segments;
-mod small;
 pub mod swarm;
 mod tally;
-mod themes;
 mod workloads;

@@ -1,7 +1,7 @@
 //! What a known bug is, and which tests must find it.
 
-use crate::draw::draw;
 use crate::plan::Incident;
+use crate::plans::draw::draw;
 
 /// A bug that can be switched on.
 #[derive(Clone, Copy, Debug)]

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use crate::coverage;
-use crate::draw::draw;
+use crate::plans::draw::draw;
 use crate::run::RunOutcome;
 use crate::tally::Tally;
 

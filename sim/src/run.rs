@@ -9,12 +9,12 @@ use ringlog_reactor::sim::Simulation;
 use crate::check;
 use crate::cluster;
 use crate::context::SharedHistory;
-use crate::draw::draw;
 use crate::history::{Event, History, Outcome};
 use crate::invariant::{Invariant, Violation};
 use crate::machines::Scenario;
 use crate::panics;
 use crate::plan::Plan;
+use crate::plans::draw::draw;
 
 /// Marks that no run may reach, because they show a violation by the broker.
 const NEVER: &[&str] = &["broker broke the protocol"];

@@ -18,8 +18,7 @@ use crate::record::{self, RecordId, Stamp};
 use crate::segments;
 use crate::workloads::census::{self, Counted};
 use crate::workloads::{
-    admin, compaction, connect, consumer, dump, kafka_classic_member, kafka_group, kafka_member,
-    kafka_producer, kafka_reader, kafka_transactions, malformed_client, producer, transactions, wire,
+    admin, compaction, connect, consumer, dump, kafka, malformed_client, producer, transactions, wire,
 };
 
 impl Scenario {
@@ -165,19 +164,19 @@ impl Scenario {
                 spawn(visits).detach();
             }
             if plan.kafka_clients {
-                spawn(kafka_producer::run(context.clone(), rng.split(6), machine)).detach();
+                spawn(kafka::producer::run(context.clone(), rng.split(6), machine)).detach();
                 for member in 7..9 {
-                    spawn(kafka_member::run(context.clone(), rng.split(member), machine)).detach();
+                    spawn(kafka::member::run(context.clone(), rng.split(member), machine)).detach();
                     let rng = rng.split(member + 10);
-                    spawn(kafka_classic_member::run(context.clone(), rng)).detach();
+                    spawn(kafka::classic_member::run(context.clone(), rng)).detach();
                 }
                 let (home, writer) = (context.clone(), client.clone());
                 spawn(transactions::write(home, rng.split(9), machine, writer)).detach();
                 let (home, copier) = (context.clone(), client.clone());
                 spawn(transactions::copy(home, rng.split(10), machine, copier)).detach();
-                spawn(kafka_reader::run(context.clone(), rng.split(13))).detach();
+                spawn(kafka::reader::run(context.clone(), rng.split(13))).detach();
                 let (home, rng, reader) = (context.clone(), rng.split(12), client.clone());
-                spawn(kafka_transactions::run(home, rng, machine, reader)).detach();
+                spawn(kafka::transactions::run(home, rng, machine, reader)).detach();
                 for topic in transactions::TOPICS.iter().filter(|_| number == 0) {
                     spawn(transactions::read(context.clone(), client.clone(), topic)).detach();
                 }
@@ -284,10 +283,10 @@ impl Scenario {
                 compaction::read_all(&self.context, &client).await?;
             }
             if self.plan.kafka_clients {
-                kafka_reader::read_all(&self.context, self.plan.compaction).await;
-                kafka_transactions::wait_for_offsets(&self.context).await;
-                let groups = [kafka_member::GROUP, kafka_classic_member::GROUP];
-                kafka_group::wait_until_empty(&self.context, groups).await;
+                kafka::reader::read_all(&self.context, self.plan.compaction).await;
+                kafka::transactions::wait_for_offsets(&self.context).await;
+                let groups = [kafka::member::GROUP, kafka::classic_member::GROUP];
+                kafka::group::wait_until_empty(&self.context, groups).await;
             }
             Ok::<_, String>(())
         };

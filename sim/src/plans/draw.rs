@@ -8,9 +8,9 @@ use crate::plan::{
     ConsumerPlan, Death, DiskPlan, Incident, KilledStart, LARGEST_VALUE, LifePlan, NetworkPlan, NodePlan,
     Plan, ProducerPlan, Sizes, TopicPlan,
 };
+use crate::plans::small;
+use crate::plans::themes;
 use crate::random::Rng;
-use crate::small;
-use crate::themes;
 
 /// The incidents that plans have.
 const INCIDENTS: &[Incident] = &[

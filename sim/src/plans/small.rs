@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use ringlog_client::Ack;
 
-use crate::busy;
 use crate::plan::{DiskPlan, NetworkPlan, Plan, TopicPlan};
+use crate::plans::busy;
 use crate::random::Rng;
 
 /// The size at which segments are sealed.

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use ringlog_client::Compression;
 
-use crate::busy;
 use crate::plan::{Damage, Death, DiskPlan, LARGEST_VALUE, NetworkPlan, Plan, TopicPlan};
+use crate::plans::busy;
 use crate::random::Rng;
 
 /// Applies a random theme to the plan, or none.

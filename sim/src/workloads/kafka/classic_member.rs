@@ -11,8 +11,8 @@ use ringlog_kafka::messages::{HeartbeatRequest, JoinGroupRequest, LeaveGroupRequ
 use ringlog_kafka::{Code, StrBytes, reply};
 use ringlog_reactor::{marks, now};
 
-use super::kafka::Ended;
-use super::kafka_group::GroupClient;
+use super::client::Ended;
+use super::group::GroupClient;
 use crate::context::Context;
 use crate::history::{Event, Place};
 use crate::random::Rng;

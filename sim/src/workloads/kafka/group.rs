@@ -14,7 +14,7 @@ use ringlog_kafka::messages::{
 use ringlog_kafka::{Code, reply};
 use ringlog_reactor::{marks, now, sleep};
 
-use super::kafka::{CoordinatorOf, Ended, KafkaConnection};
+use super::client::{CoordinatorOf, Ended, KafkaConnection};
 use crate::context::Context;
 use crate::history::{Event, Place};
 use crate::random::Rng;

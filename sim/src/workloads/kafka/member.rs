@@ -14,8 +14,8 @@ use ringlog_kafka::messages::{ConsumerGroupHeartbeatRequest, TopicName};
 use ringlog_kafka::{Code, Uuid, reply};
 use ringlog_reactor::{marks, now};
 
-use super::kafka::Ended;
-use super::kafka_group::GroupClient;
+use super::client::Ended;
+use super::group::GroupClient;
 use crate::context::Context;
 use crate::history::{Event, Nanos, Place};
 use crate::random::Rng;

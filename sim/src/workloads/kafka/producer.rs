@@ -12,7 +12,7 @@ use ringlog_kafka::messages::{InitProducerIdRequest, ProduceRequest, Transaction
 use ringlog_protocol::batch::{BatchBuilder, ProducerStamp};
 use ringlog_reactor::{Instant, marks, now, sleep, wall_clock_ms};
 
-use super::kafka::{Ended, KafkaConnection, produce_request};
+use super::client::{Ended, KafkaConnection, produce_request};
 use crate::context::{Context, LiveTopic};
 use crate::history::{Event, Outcome, Place};
 use crate::random::Rng;

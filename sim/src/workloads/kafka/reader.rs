@@ -15,12 +15,12 @@ use ringlog_protocol::codec;
 use ringlog_protocol::limits::MAX_DECOMPRESSED_BYTES;
 use ringlog_reactor::{marks, sleep};
 
-use super::compaction::{self, SETTINGS};
-use super::kafka::{Ended, KafkaConnection};
-use super::transactions::{self, TOPICS};
+use super::client::{Ended, KafkaConnection};
 use crate::context::Context;
 use crate::history::{Event, Spot};
 use crate::random::Rng;
+use crate::workloads::compaction::{self, SETTINGS};
+use crate::workloads::transactions::{self, TOPICS};
 
 const VERSION: i16 = 11;
 /// The isolation level for committed records.

@@ -20,12 +20,12 @@ use ringlog_kafka::{Code, StrBytes, reply};
 use ringlog_protocol::batch::{BatchBuilder, ProducerStamp};
 use ringlog_reactor::{marks, now, sleep, timeout, wall_clock_ms};
 
-use super::kafka::{CoordinatorOf, Ended, KafkaConnection, produce_request};
-use super::kafka_group::{self, offset_in, offset_request};
-use super::transactions::{COPIERS, KAFKA_COPIES, PARTITIONS, TRANSFERS, create, encode};
+use super::client::{CoordinatorOf, Ended, KafkaConnection, produce_request};
+use super::group::{self, offset_in, offset_request};
 use crate::context::Context;
 use crate::history::{Event, Spot, Transacted, TransactionRecord};
 use crate::random::Rng;
+use crate::workloads::transactions::{COPIERS, KAFKA_COPIES, PARTITIONS, TRANSFERS, create, encode};
 
 /// The group of those that copy. It has no members: who has the transactional id of a partition copies it.
 const GROUP: &str = "kafka-copiers";
@@ -49,7 +49,7 @@ pub async fn wait_for_offsets(context: &Context) {
 
 async fn is_undecided(context: &Context, group: &str, partition: u32) -> Result<bool, Ended> {
     let mut coordinator = KafkaConnection::to_coordinator(context, CoordinatorOf::Group(group)).await?;
-    let found = coordinator.ask(kafka_group::VERSION, &offset_request(group, TRANSFERS, partition)).await?;
+    let found = coordinator.ask(group::VERSION, &offset_request(group, TRANSFERS, partition)).await?;
     Ok(offset_in(&found).ok_or(Ended)?.0 != 0)
 }
 
@@ -271,7 +271,7 @@ impl<'a> Producer<'a> {
     /// Where the group is in a partition.
     async fn committed(&mut self, partition: u32) -> Result<i64, Ended> {
         let ask = offset_request(GROUP, TRANSFERS, partition);
-        let found = self.ask_group((kafka_group::VERSION, &ask), |found| Some(offset_in(found)?.0)).await?;
+        let found = self.ask_group((group::VERSION, &ask), |found| Some(offset_in(found)?.0)).await?;
         Ok(offset_in(&found).ok_or(Ended)?.1)
     }
 

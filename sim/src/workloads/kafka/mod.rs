@@ -1,0 +1,9 @@
+//! Workloads that speak Kafka's protocol.
+
+pub mod classic_member;
+pub(crate) mod client;
+pub mod group;
+pub mod member;
+pub mod producer;
+pub mod reader;
+pub mod transactions;
