@@ -22,8 +22,8 @@ use ringlog_replication::packet::Decision;
 use ringlog_replication::quorum::voter::Offset;
 
 use super::controller::TopicError;
-use super::entries::{Entry, entries};
-use super::hosting::{self, WantedTopic};
+use super::local_topics::{self, WantedTopic};
+use super::log_entries::{Entry, entries};
 use super::quorum::Quorum;
 use crate::limits::{APPLIED_TOGETHER, DISK_RETRY_AFTER, METADATA_READ_BYTES};
 use crate::peers::{ClusterChange, ClusterMessage, PeerMessage};
@@ -274,7 +274,7 @@ impl Quorum {
             }
         }
         let last = self.cluster().last_topic_id;
-        self.note(hosting::delete(&self.parts.controller, &deleted, last).await);
+        self.note(local_topics::delete(&self.parts.controller, &deleted, last).await);
         if self.parts.controller.has_left_files() {
             self.run(async |quorum| quorum.note(quorum.parts.controller.remove_left_files().await));
         }

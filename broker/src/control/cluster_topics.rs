@@ -10,9 +10,9 @@ use ringlog_replication::cluster::state::{Cluster, TopicId, TopicSettings};
 use ringlog_replication::quorum::voter::NodeId;
 
 use super::controller::{TopicError, added_partitions, check_request, check_room};
-use super::hosting::{describe, settings};
-use super::not_decided::NotDecided;
+use super::local_topics::{describe, settings};
 use super::quorum::Quorum;
+use super::quorum_error::QuorumError;
 use crate::limits::{NODES_START_WITHIN, PEER_RETRY_AFTER};
 use crate::metadata::topic::{Growth, NewTopic, Topic};
 use crate::metadata::topic_config::{REPLICAS, ReplicaSettings, SettingChange, change_settings};
@@ -44,7 +44,7 @@ impl Quorum {
         let result = |(name, planned): (String, Result<(), TopicError>)| {
             planned?;
             let decision = decisions.next().expect("there is one for each command");
-            NotDecided::check(decision).map_err(|error| about(error, &name))?;
+            QuorumError::check(decision).map_err(|error| about(error, &name))?;
             let cluster = self.cluster();
             let created = cluster.topics.iter().find(|(_, topic)| topic.name == name);
             // Another request may have deleted it since.
@@ -118,7 +118,7 @@ impl Quorum {
             let settings = settings_for(config, replicas);
             match self.change(Command::AlterTopic { topic, seen, settings }).await {
                 // This node has not seen another change yet.
-                Err(NotDecided::Refused(Refusal::StaleSettings)) => sleep(PEER_RETRY_AFTER).await,
+                Err(QuorumError::Refused(Refusal::StaleSettings)) => sleep(PEER_RETRY_AFTER).await,
                 changed => return changed.map_err(|error| about(error, name)),
             }
         }
@@ -166,9 +166,9 @@ impl Quorum {
                 }
             }
             for (place, decision) in places.into_iter().zip(self.change_all(&commands).await) {
-                results[place] = match NotDecided::check(decision) {
+                results[place] = match QuorumError::check(decision) {
                     // This node has not seen another change yet.
-                    Err(NotDecided::Refused(Refusal::StaleSettings)) => None,
+                    Err(QuorumError::Refused(Refusal::StaleSettings)) => None,
                     changed => Some(changed.map_err(|error| about(error, &wanted[place].name))),
                 };
             }
@@ -195,7 +195,7 @@ impl Quorum {
         let result = |(name, found): (&String, Result<TopicId, TopicError>)| {
             found?;
             let decision = decisions.next().expect("there is one for each command");
-            NotDecided::check(decision).map_err(|error| about(error, name))
+            QuorumError::check(decision).map_err(|error| about(error, name))
         };
         names.iter().zip(found).map(result).collect()
     }
@@ -256,10 +256,10 @@ pub fn default_min_in_sync(replicas: u32) -> u32 {
     replicas / 2 + 1
 }
 
-fn about(error: NotDecided, topic: &str) -> TopicError {
+fn about(error: QuorumError, topic: &str) -> TopicError {
     match error {
-        NotDecided::Refused(Refusal::TopicExists) => TopicError::Exists(topic.to_owned()),
-        NotDecided::Refused(Refusal::UnknownPartition) => TopicError::Unknown(topic.to_owned()),
-        error => TopicError::NotDecided(error),
+        QuorumError::Refused(Refusal::TopicExists) => TopicError::Exists(topic.to_owned()),
+        QuorumError::Refused(Refusal::UnknownPartition) => TopicError::Unknown(topic.to_owned()),
+        error => TopicError::Quorum(error),
     }
 }

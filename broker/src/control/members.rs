@@ -77,7 +77,7 @@ impl Quorum {
     }
 
     /// The leader fences nodes that it does not hear. All nodes have connections to the voters, so a new
-    /// leader knows how long the last one has been silent.
+    /// leader knows how long its predecessor has been silent.
     ///
     /// If the network fails in one direction only, a node is heard and hears no leader any more. It says so,
     /// and has sent its clients away.

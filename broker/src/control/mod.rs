@@ -5,31 +5,31 @@
 //! the place of the request, and the steps are the same.
 //!
 //! A move of a partition: `operations` writes it into the metadata log → the new nodes create the partition
-//! (`hosting`) and follow its leader → the leader proposes them as in sync → the old replicas leave, and
+//! (`local_topics`) and follow its leader → the leader proposes them as in sync → the old replicas leave, and
 //! their nodes delete the files.
 //!
-//! The start of a node of a cluster: `founding` finds the other nodes, or asks them with `--join` → recovery,
+//! The start of a node of a cluster: `found_cluster` finds the other nodes, or asks them with `--join` → recovery,
 //! as for a node alone → the node registers, and applies its own registration → its shards take their roles →
 //! clients are accepted.
 
-mod applying;
+mod apply_log;
 mod at_once;
 pub mod cluster_topics;
 mod contact;
 pub mod controller;
 mod decisions;
-pub mod earlier_topics;
-pub mod entries;
-pub mod founding;
-pub mod hosting;
+pub mod found_cluster;
 pub mod level;
+pub mod local_topics;
+pub mod log_entries;
 mod lost_log;
 mod members;
 mod next_level;
-pub mod not_decided;
 pub mod operations;
 mod proposals;
 pub mod quorum;
+pub mod quorum_error;
 mod registration;
 mod restart;
 mod topic_error;
+pub mod topics_of_single_node;

@@ -8,8 +8,8 @@ use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId};
 use ringlog_replication::quorum::voter::NodeId;
 
 use super::level::Obstacle;
-use super::not_decided::NotDecided;
 use super::quorum::Quorum;
+use super::quorum_error::QuorumError;
 use crate::limits::MAX_MOVES;
 
 /// Why the cluster was not changed, and what to do.
@@ -56,7 +56,7 @@ pub enum OperationError {
     Level(#[from] Obstacle),
     /// The metadata quorum has not made the change.
     #[error(transparent)]
-    NotDecided(#[from] NotDecided),
+    Quorum(#[from] QuorumError),
 }
 
 impl Quorum {
@@ -126,7 +126,7 @@ impl Quorum {
         for Move { partition, replicas } in moves.into_iter().filter(can_move).take(free) {
             match self.change(Command::Reassign { partition, replicas }).await {
                 // It was deleted since.
-                Ok(()) | Err(NotDecided::Refused(Refusal::UnknownPartition)) => {}
+                Ok(()) | Err(QuorumError::Refused(Refusal::UnknownPartition)) => {}
                 Err(error) => return Err(error.into()),
             }
         }

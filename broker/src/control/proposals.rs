@@ -21,9 +21,9 @@ use ringlog_replication::quorum::voter::{NodeId, Voters};
 use ringlog_storage::{AppendError, Health};
 
 use super::decisions::{Decisions, Proposal};
-use super::entries::{self, batch_of};
-use super::not_decided::NotDecided;
+use super::log_entries::{self, batch_of};
 use super::quorum::Quorum;
+use super::quorum_error::QuorumError;
 use crate::limits::{
     DECIDED_WITHIN, DISK_FULL_FOR, METADATA_BATCH_BYTES, PEER_RETRY_AFTER, SNAPSHOT_AFTER_BYTES,
 };
@@ -60,9 +60,9 @@ impl Quorum {
     /// Changes the cluster. When this returns, the change is applied on this node too.
     ///
     /// # Errors
-    /// See [`NotDecided`].
-    pub async fn change(&self, command: Command) -> Result<(), NotDecided> {
-        NotDecided::check(self.change_all(&[command]).await[0])
+    /// See [`QuorumError`].
+    pub async fn change(&self, command: Command) -> Result<(), QuorumError> {
+        QuorumError::check(self.change_all(&[command]).await[0])
     }
 
     /// Changes the cluster with many commands. When this returns, the changes are applied on this node too.
@@ -312,7 +312,7 @@ impl Quorum {
         if is_due && has_space && is_complete && matches!(self.role.get(), Role::Lead { .. }) {
             reached("snapshot of the metadata");
             // If there is no room, the next entry tries again.
-            let snapshot = entries::snapshot(&self.cluster());
+            let snapshot = log_entries::snapshot(&self.cluster());
             if self.parts.store.append(&self.log, &snapshot).is_ok() {
                 self.appended();
             }

@@ -30,9 +30,9 @@ use ringlog_storage::{Partition as Log, Store};
 
 use super::controller::Controller;
 use super::decisions::Proposal;
-use super::earlier_topics;
-use super::entries::{LogSummary, entries};
+use super::log_entries::{LogSummary, entries};
 use super::next_level::NextLevel;
+use super::topics_of_single_node;
 use crate::limits::DISK_RETRY_AFTER;
 use crate::metadata::cluster_file::ClusterFile;
 use crate::metadata::quorum_file::QuorumFile;
@@ -144,8 +144,8 @@ impl Quorum {
         let log = parts.store.partition(METADATA_PARTITION).expect("each start has the metadata log");
         // When all disks are full, the cluster must still be able to delete a topic.
         parts.store.keep_room_for(&log);
-        earlier_topics::take_over(&parts.store, &log, &mut parts.file, &parts.data_dir).await;
-        earlier_topics::append(&parts.store, &log, &parts.file, &parts.controller).await;
+        topics_of_single_node::take_over(&parts.store, &log, &mut parts.file, &parts.data_dir).await;
+        topics_of_single_node::append(&parts.store, &log, &parts.file, &parts.controller).await;
         let LogSummary { first, changes, nodes, unreadable } =
             LogSummary::read(&log).await.unwrap_or_else(|error| {
                 tracing::error!(%error, "the metadata log cannot be read");

@@ -5,7 +5,7 @@ use ringlog_replication::packet::Decision;
 
 /// Why the cluster has not made a change.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
-pub enum NotDecided {
+pub enum QuorumError {
     /// The change is not possible in the present state.
     #[error("the cluster refuses this: {0}")]
     Refused(#[from] Refusal),
@@ -17,17 +17,17 @@ pub enum NotDecided {
     Undecided,
 }
 
-impl NotDecided {
+impl QuorumError {
     /// Whether a change was made.
     ///
     /// # Errors
     /// If it was not, or that is not known.
-    pub fn check(decision: Decision) -> Result<(), NotDecided> {
+    pub fn check(decision: Decision) -> Result<(), QuorumError> {
         match decision {
             Decision::Applied(_) => Ok(()),
             Decision::Refused(refusal) => Err(refusal.into()),
-            Decision::NotLeader => Err(NotDecided::NoQuorum),
-            Decision::Unknown => Err(NotDecided::Undecided),
+            Decision::NotLeader => Err(QuorumError::NoQuorum),
+            Decision::Unknown => Err(QuorumError::Undecided),
         }
     }
 }

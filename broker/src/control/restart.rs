@@ -6,9 +6,9 @@ use ringlog_replication::quorum::message::Role;
 use ringlog_replication::quorum::voter::NodeId;
 
 use super::level::{NodeRelease, Obstacle};
-use super::not_decided::NotDecided;
 use super::operations::OperationError;
 use super::quorum::Quorum;
+use super::quorum_error::QuorumError;
 
 /// So many partitions are named for each node.
 const EXAMPLES: usize = 10;
@@ -21,7 +21,7 @@ impl Quorum {
     /// See [`OperationError`].
     pub async fn upgrade(&self, action: UpgradeAction) -> Result<UpgradeReply, OperationError> {
         if !matches!(self.role.get(), Role::Lead { .. }) || !self.catch_up().await {
-            return Err(NotDecided::NoQuorum.into());
+            return Err(QuorumError::NoQuorum.into());
         }
         match action {
             UpgradeAction::Describe => {}

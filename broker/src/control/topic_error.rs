@@ -2,7 +2,7 @@
 
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
 
-use super::not_decided::NotDecided;
+use super::quorum_error::QuorumError;
 use crate::limits::MAX_PARTITIONS;
 use crate::peers::PeerError;
 
@@ -59,7 +59,7 @@ pub enum TopicError {
     AllDrained,
     /// The cluster has not made the change.
     #[error(transparent)]
-    NotDecided(NotDecided),
+    Quorum(QuorumError),
     /// The node is stopping.
     #[error("the broker is shutting down; try again later")]
     Stopping,

@@ -15,8 +15,8 @@ use ringlog_replication::quorum::voter::Epoch;
 use ringlog_storage::{Partition as Log, Role, Store};
 
 use super::controller::Controller;
-use super::entries;
-use super::hosting::settings;
+use super::local_topics::settings;
+use super::log_entries;
 use crate::limits::DISK_RETRY_AFTER;
 use crate::metadata::cluster_file::ClusterFile;
 use crate::metadata::load::Metadata;
@@ -31,7 +31,7 @@ pub async fn take_over(store: &Store, log: &Rc<Log>, file: &mut QuorumFile, data
         tracing::error!(%error, "the metadata log of the lost cluster cannot be replaced; it tries again");
         sleep(DISK_RETRY_AFTER).await;
     }
-    append_first(store, log, &entries::snapshot(&state)).await;
+    append_first(store, log, &log_entries::snapshot(&state)).await;
     file.forget_recovered();
     while let Err(error) = file.store(data_dir).await {
         tracing::error!(%error, "the file `quorum` cannot be written; it tries again");
@@ -95,5 +95,5 @@ pub fn snapshot(file: &QuorumFile, metadata: &Metadata) -> Bytes {
         let ids = (0..topic.partitions).map(|index| PartitionId { topic: topic.id, index });
         cluster.partitions.extend(ids.map(|id| (id, partition.clone())));
     }
-    entries::snapshot(&cluster)
+    log_entries::snapshot(&cluster)
 }

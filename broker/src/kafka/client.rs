@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::rc::Rc;
 
 use super::fetch_session::{FetchSession, SessionBudget};
+use super::fetch_waits::FetchWaits;
 use super::unserved::{Served, Unserved};
-use super::watches::Watches;
 use crate::config::BrokerConfig;
 use crate::coordinators::groups::coordinator::GroupCoordinator;
 use crate::coordinators::registry::Coordinators;
@@ -25,7 +25,7 @@ pub struct Core {
     /// The transactional ids whose log is here.
     pub transactions: Rc<Coordinators<TransactionCoordinator>>,
     /// Fetches of clients on other cores that wait for records here.
-    pub watches: Watches,
+    pub watches: FetchWaits,
     /// The fetch sessions of the clients.
     pub sessions: SessionBudget,
     /// The requests that are answered.
@@ -46,7 +46,7 @@ impl Core {
             groups: Coordinators::new(&shard, log_bytes),
             transactions: Coordinators::new(&shard, log_bytes),
             shard,
-            watches: Watches::default(),
+            watches: FetchWaits::default(),
             sessions: SessionBudget::default(),
             served,
             unserved: Unserved::default(),

@@ -10,11 +10,11 @@ use ringlog_kafka::request::{Request, RequestError};
 use ringlog_reactor::net::TcpStream;
 use ringlog_reactor::{spawn, timeout};
 
-use super::answers::{Answers, Reply};
 use super::client::{Client, Core};
 use super::handlers::versions;
 use super::long_produce;
 use super::receiver::{Ending, Next, Received, Receiver};
+use super::reply_queue::{Reply, ReplyQueue};
 use super::table;
 use super::unserved::reason_of;
 use crate::limits::STALLED_AFTER;
@@ -30,7 +30,7 @@ pub struct Connection {
     client: Rc<Client>,
     this: Weak<Connection>,
     stream: TcpStream,
-    answers: Answers,
+    answers: ReplyQueue,
 }
 
 impl Holder for Connection {
@@ -60,7 +60,12 @@ impl Connection {
         let host = format!("/{}", stream.peer_addr().ip());
         let (outbox, session, last_resort) = (Rc::default(), RefCell::default(), LastResort::default());
         let client = Rc::new(Client { core, id, host, outbox, session, last_resort });
-        Rc::new_cyclic(|this| Connection { client, this: this.clone(), stream, answers: Answers::default() })
+        Rc::new_cyclic(|this| Connection {
+            client,
+            this: this.clone(),
+            stream,
+            answers: ReplyQueue::default(),
+        })
     }
 
     /// Serves the client until it disconnects, breaks the protocol, or is disconnected.

@@ -18,11 +18,11 @@ use crate::shard::state::Shard;
 /// The fetches on this core whose client has its socket on another one. A client has at most one of them, so
 /// earlier ones do not pile up while the records come from other cores.
 #[derive(Default)]
-pub struct Watches {
+pub struct FetchWaits {
     by_client: RefCell<BTreeMap<ConnectionId, Task<()>>>,
 }
 
-impl Watches {
+impl FetchWaits {
     /// Answers when one of these partitions has another high watermark than the known one. `within` says how
     /// long to watch. This replaces the earlier watch of the client.
     pub fn watch(

@@ -11,9 +11,9 @@ use ringlog_kafka::messages::{ApiKey, ProduceRequest, TopicName, TransactionalId
 use ringlog_kafka::request::RequestError;
 use ringlog_protocol::limits::MAX_FRAME_BYTES;
 
-use super::answers::Answer;
 use super::handlers::produce::{Begun, append_all};
 use super::receiver::{Ending, Received, Receiver};
+use super::reply_queue::Answer;
 use crate::limits::{MAX_PARTITIONS, REASSEMBLY_FREE_BYTES};
 use crate::shard::state::Shard;
 

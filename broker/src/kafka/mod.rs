@@ -7,17 +7,17 @@
 //! partitions. They append the batches by the same operation as for Ringlog's own clients. Then the next
 //! request of the client begins, before the batches are on stable storage.
 
-pub mod answers;
+mod authorized_operations;
 pub mod brokers;
 pub mod client;
 pub mod connection;
 pub mod errors;
 mod fetch_session;
+pub mod fetch_waits;
 pub mod handlers;
 mod long_produce;
-mod operations;
 pub mod owners;
 pub mod receiver;
+pub mod reply_queue;
 pub mod table;
 mod unserved;
-pub mod watches;

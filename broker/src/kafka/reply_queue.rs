@@ -38,7 +38,7 @@ pub type Answer = Pin<Box<dyn Future<Output = Reply>>>;
 
 /// See the head of this file.
 #[derive(Default)]
-pub struct Answers {
+pub struct ReplyQueue {
     queue: RefCell<VecDeque<Answer>>,
     /// Those in the queue, and the one that is worked on.
     waiting: Cell<usize>,
@@ -46,7 +46,7 @@ pub struct Answers {
     changed: Notify,
 }
 
-impl Answers {
+impl ReplyQueue {
     /// Adds an answer, and waits while there are too many.
     pub async fn add(&self, answer: Answer) {
         self.queue.borrow_mut().push_back(answer);
@@ -75,7 +75,7 @@ impl Answers {
         }
     }
 
-    /// The answer that [`Answers::next`] has returned is sent.
+    /// The answer that [`ReplyQueue::next`] has returned is sent.
     pub fn done(&self) {
         self.waiting.set(self.waiting.get() - 1);
         self.changed.notify_all();

@@ -9,7 +9,6 @@ use ringlog_kafka::messages::TxnOffsetCommitRequest;
 use ringlog_kafka::request::{Request, RequestError};
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 
-use super::answers::{Answer, Reply};
 use super::client::{Client, Core};
 use super::handlers::{
     acls, cluster, configs, consumer_groups, epochs, fetch, group_members, group_offsets, group_questions,
@@ -17,6 +16,7 @@ use super::handlers::{
     transactions, versions,
 };
 use super::receiver::Ending;
+use super::reply_queue::{Answer, Reply};
 use super::unserved::Served;
 use crate::control::controller::HOME_SHARD;
 use crate::net::reassembly_budget::ReassemblyPermit;

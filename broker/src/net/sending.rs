@@ -20,7 +20,11 @@ pub async fn send_all(outbox: &Outbox, stream: &TcpStream, connection: u64) {
             Ok(Ok(())) => outbox.sent(bytes),
             Ok(Err(_)) => return,
             Err(Elapsed) => {
-                tracing::warn!(connection, "disconnected: it read nothing for 30 s");
+                tracing::warn!(
+                    connection,
+                    "disconnected: the client read nothing for {} s",
+                    STALLED_AFTER.as_secs()
+                );
                 return;
             }
         }

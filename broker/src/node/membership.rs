@@ -18,8 +18,8 @@ use super::errors::StartError;
 use super::listen::listen;
 use super::peer_acceptor::{self, Host};
 use crate::config::{Begin, BrokerConfig, ClusterConfig};
-use crate::control::earlier_topics;
-use crate::control::founding::Founder;
+use crate::control::found_cluster::Founder;
+use crate::control::topics_of_single_node;
 use crate::metadata::cluster_file::ClusterFile;
 use crate::metadata::error::MetadataError;
 use crate::metadata::hosted_topic::HostedTopic;
@@ -205,7 +205,7 @@ async fn enter_cluster(cluster: &ClusterConfig, data_dir: &Path) -> Result<Quoru
     file.data_id = node.data_id;
     let voters = [file.me()].into_iter().collect();
     file.set_founding(&Founding { cluster: node.cluster.bits(), voters });
-    if earlier_topics::snapshot(&file, &read.metadata).len() > MAX_BATCH_BYTES {
+    if topics_of_single_node::snapshot(&file, &read.metadata).len() > MAX_BATCH_BYTES {
         return wrong("it has too many topics for a cluster; delete some first");
     }
     Ok(file)

@@ -9,7 +9,7 @@ use ringlog_replication::introduction::{Denial, History, INTRODUCED, Introductio
 use ringlog_replication::levels;
 use ringlog_replication::packet::{Hello, Packet};
 
-use crate::control::founding::Founder;
+use crate::control::found_cluster::Founder;
 use crate::limits::{HANDSHAKE_WITHIN, MAX_PEER_HANDSHAKES, PEER_RETRY_AFTER};
 use crate::metadata::identity::{Identity, OtherNode};
 use crate::peers::{ClusterMessage, PeerMessage, Peers};

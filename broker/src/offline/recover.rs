@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! - Nothing is changed before the file `quorum` is written, and that is the only change. The next start does
-//!   the rest (`control/earlier_topics.rs`). So the command can be killed at any moment, and repeated.
+//!   the rest (`control/topics_of_single_node.rs`). So the command can be killed at any moment, and repeated.
 //! - The new cluster has a new id. So nodes of the old one cannot connect to it.
 
 use std::collections::BTreeMap;
@@ -19,8 +19,8 @@ use ringlog_replication::quorum::bootstrap::Founding;
 use ringlog_replication::quorum::voter::{NodeId, Voters};
 use ringlog_storage::{OfflineLog, OfflineStore, PartitionId, RecoveryError};
 
-use crate::control::entries::entries;
-use crate::control::hosting::settings;
+use crate::control::local_topics::settings;
+use crate::control::log_entries::entries;
 use crate::metadata::cluster_file::ClusterFile;
 use crate::metadata::error::MetadataError;
 use crate::metadata::load::Metadata;

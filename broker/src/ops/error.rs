@@ -9,8 +9,8 @@ use ringlog_protocol::batch::BatchError;
 use ringlog_storage::{AppendError, ReadError, SequenceError};
 
 use crate::control::controller::TopicError;
-use crate::control::not_decided::NotDecided;
 use crate::control::operations::OperationError;
+use crate::control::quorum_error::QuorumError;
 use crate::peers::PeerError;
 use crate::shard::acks::AckError;
 
@@ -176,7 +176,7 @@ impl HasKind for TopicError {
             TopicError::Config(_) | TopicError::TooFewNodes { .. } | TopicError::AllDrained => {
                 ErrorKind::InvalidConfig
             }
-            TopicError::NotDecided(error) => error.kind(),
+            TopicError::Quorum(error) => error.kind(),
             TopicError::Exists(_) => ErrorKind::TopicExists,
             TopicError::Unknown(_) => ErrorKind::UnknownTopic,
             TopicError::DiskFull(_) => ErrorKind::DiskFull,
@@ -186,12 +186,12 @@ impl HasKind for TopicError {
     }
 }
 
-impl HasKind for NotDecided {
+impl HasKind for QuorumError {
     fn kind(&self) -> ErrorKind {
         match self {
-            NotDecided::Refused(_) => ErrorKind::InvalidClusterChange,
-            NotDecided::NoQuorum => ErrorKind::NoQuorum,
-            NotDecided::Undecided => ErrorKind::Undecided,
+            QuorumError::Refused(_) => ErrorKind::InvalidClusterChange,
+            QuorumError::NoQuorum => ErrorKind::NoQuorum,
+            QuorumError::Undecided => ErrorKind::Undecided,
         }
     }
 }
@@ -200,7 +200,7 @@ impl HasKind for OperationError {
     fn kind(&self) -> ErrorKind {
         match self {
             OperationError::UnknownPartition { .. } => ErrorKind::UnknownPartition,
-            OperationError::NotDecided(error) => error.kind(),
+            OperationError::Quorum(error) => error.kind(),
             _ => ErrorKind::InvalidClusterChange,
         }
     }

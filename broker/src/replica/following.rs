@@ -358,7 +358,7 @@ impl Replicas {
     }
 
     fn detach_from_leader(&self, replica: &Rc<Replica>, why: &str) {
-        tracing::warn!(partition = %replica.partition.id(), why, "this replica stops following, and attaches again");
+        tracing::warn!(partition = %replica.partition.id(), why, "replica detached from its leader; reconnecting");
         if let Role::Follows(follows) = &mut *replica.role.borrow_mut() {
             follows.detach(now());
         }

@@ -9,16 +9,16 @@
 
 pub mod address_book;
 mod admission;
-pub mod asking;
 pub mod dialer;
 pub mod feed;
 mod following;
 pub mod leading;
 pub mod metadata_log;
 mod metadata_role;
+pub mod node_requests;
+mod open_requests;
 pub mod packets;
 pub mod proposals;
-mod questions;
 pub mod replicas;
 mod review;
 pub mod role;

@@ -1,7 +1,4 @@
-//! Questions about transactions, between the nodes of a cluster.
-//!
-//! A question goes to the shard that owns a partition, on the node that leads it. There it is a message like
-//! one of that node's own cores.
+//! The questions to other nodes that have no answer yet. `node_requests.rs` sends them.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};

@@ -22,8 +22,8 @@ use ringlog_storage::{Partition, PartitionId, Store};
 
 use super::address_book::AddressBook;
 use super::metadata_log::{METADATA_LANE, METADATA_PARTITION, MetadataLog};
+use super::open_requests::Questions;
 use super::proposals::Proposals;
-use super::questions::Questions;
 use super::role::{AttachRequest, Replica, Role, stored_id};
 use super::session::Session;
 use crate::limits::{PEER_BEAT_EVERY, PEER_RETRY_AFTER};

@@ -197,7 +197,7 @@ impl Replicas {
         self.end_role(replica);
         let role = StoreRole::Leads { leader_epoch: leadership.leader_epoch };
         if let Err(error) = replica.partition.set_role(role) {
-            tracing::error!(partition = %replica.partition.id(), %error, "this node cannot lead");
+            tracing::error!(partition = %replica.partition.id(), %error, "this node was elected, but its log has a later epoch: the partition has no leader");
             return;
         }
         let log = replica.log_state();

@@ -399,7 +399,7 @@ impl ClassicGroup {
         (self.protocol_type.clone(), self.protocol.clone(), self.members[at].assignment.clone())
     }
 
-    /// The group for the log, with these partitions.
+    /// The record of the group, with these partitions.
     fn stored(&self, assignments: &BTreeMap<String, Bytes>) -> Generation {
         let none = Bytes::new();
         let member =
@@ -414,13 +414,13 @@ impl ClassicGroup {
         }
     }
 
-    /// The group for the log, if its last members have left since the last call. Otherwise the next
+    /// Returns the record of an empty group, once after its last member has left. Otherwise the next
     /// coordinator would wait for them.
     pub fn take_emptied(&mut self) -> Option<Generation> {
         std::mem::take(&mut self.has_emptied).then(|| self.snapshot())
     }
 
-    /// The group for the log, as it is. While a generation begins, it has no members: they join again if
+    /// The record of the group as it is. While a generation begins, it has no members: they join again if
     /// another coordinator reads this.
     pub fn snapshot(&self) -> Generation {
         let assignments =

@@ -14,12 +14,12 @@ use ringlog_protocol::internal_topics::GROUPS_TOPIC;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Instant, mailbox, now, sleep, spawn, timeout, wall_clock_ms};
 
-use super::arriving::{Arrival, Arriving};
 use super::classic::ClassicGroup;
 use super::consumer::{Changes, ConsumerGroup};
 use super::described::{Described, Listed};
 use super::group::{Group, Members};
 use super::member::{Heard, Heartbeat, Join, JoinReply, SyncReply};
+use super::pending_commits::{Arrival, Arriving};
 use crate::coordinators::registry::{Coordinator, Coordinators};
 use crate::coordinators::state_log::{StateLog, StateRecord};
 use crate::coordinators::topic_id::topic_of;

@@ -1,6 +1,5 @@
 //! Consumer groups: which member reads which partitions, and up to where the group has read.
 
-mod arriving;
 mod assignor;
 mod classic;
 pub mod consumer;
@@ -8,3 +7,4 @@ pub mod coordinator;
 pub mod described;
 pub mod group;
 pub mod member;
+mod pending_commits;

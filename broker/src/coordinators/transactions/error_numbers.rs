@@ -1,7 +1,7 @@
 //! The errors in the answers of other nodes. They have Kafka's numbers, because the first nodes had those.
 
 use crate::ops::error::ErrorKind;
-use crate::replica::asking::{FENCED_COORDINATOR, NOT_LEADER};
+use crate::replica::node_requests::{FENCED_COORDINATOR, NOT_LEADER};
 
 /// The errors that decide what the other node does.
 const NUMBERS: &[(i16, ErrorKind)] = &[

@@ -16,8 +16,8 @@ use ringlog_kafka::request::{Request, RequestError};
 use ringlog_kafka::{Code, StrBytes, reply};
 use ringlog_replication::cluster::state::PartitionId;
 
+use crate::kafka::authorized_operations::{ON_CLUSTER, allowed};
 use crate::kafka::brokers::{Broker, Brokers, own_id};
-use crate::kafka::operations::{ON_CLUSTER, allowed};
 use crate::shard::state::Shard;
 
 /// Kinds of endpoints.

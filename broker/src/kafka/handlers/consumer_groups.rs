@@ -24,8 +24,8 @@ use crate::coordinators::groups::described::{Described, DescribedMember};
 use crate::coordinators::groups::member::{Heard, Heartbeat};
 use crate::coordinators::registry::ask;
 use crate::coordinators::topic_id::uuid_of;
+use crate::kafka::authorized_operations::{ON_GROUP, allowed};
 use crate::kafka::client::{Client, Core};
-use crate::kafka::operations::{ON_GROUP, allowed};
 use crate::ops::error::ErrorKind;
 use crate::shard::state::Shard;
 

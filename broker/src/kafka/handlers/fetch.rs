@@ -12,12 +12,12 @@ use ringlog_kafka::request::{Request, RequestError};
 use ringlog_reactor::{Instant, mailbox, now, spawn, timeout};
 use ringlog_storage::{Partition, PartitionId, ReadError};
 
-use crate::kafka::answers::Reply;
 use crate::kafka::client::{Client, Core};
 use crate::kafka::errors::{for_readers, number};
 use crate::kafka::fetch_session::{Asked, AskedTopic, Wanted};
+use crate::kafka::fetch_waits::changed;
 use crate::kafka::owners::{check_epoch, locate_by_id, on_owners};
-use crate::kafka::watches::changed;
+use crate::kafka::reply_queue::Reply;
 use crate::limits::{FETCH_BYTES, FETCH_MAX_WAIT};
 use crate::ops;
 use crate::ops::owners::{locate, readable};

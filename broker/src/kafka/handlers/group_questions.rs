@@ -20,10 +20,10 @@ use crate::coordinators::groups::coordinator::GroupCoordinator;
 use crate::coordinators::groups::described::{Described, Listed};
 use crate::coordinators::offsets::{self, ByTopic, Found};
 use crate::coordinators::registry::{Coordinators, ask};
+use crate::kafka::authorized_operations::{ON_GROUP, allowed};
 use crate::kafka::brokers::own_cores;
 use crate::kafka::client::Client;
 use crate::kafka::errors::{for_clients, number};
-use crate::kafka::operations::{ON_GROUP, allowed};
 use crate::ops::error::ErrorKind;
 
 fn describe_group(group: Described) -> DescribedGroup {

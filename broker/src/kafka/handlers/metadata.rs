@@ -14,9 +14,9 @@ use ringlog_protocol::internal_topics::is_internal;
 use ringlog_replication::cluster::state::PartitionId;
 
 use crate::coordinators::topic_id::{topic_of, uuid_of};
+use crate::kafka::authorized_operations::{ON_CLUSTER, ON_TOPIC, allowed};
 use crate::kafka::brokers::{Broker, Brokers, own_id};
 use crate::kafka::client::{Client, Core};
-use crate::kafka::operations::{ON_CLUSTER, ON_TOPIC, allowed};
 use crate::metadata::topic::{NewTopic, Topic};
 use crate::ops::topics::create_anywhere;
 use crate::shard::state::Shard;

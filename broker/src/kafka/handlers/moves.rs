@@ -19,7 +19,7 @@ use ringlog_kafka::{Code, reply};
 use ringlog_replication::cluster::command::{Command, Refusal as Refused};
 use ringlog_replication::cluster::state::TopicId;
 
-use crate::control::not_decided::NotDecided;
+use crate::control::quorum_error::QuorumError;
 use crate::kafka::brokers::node_of;
 use crate::kafka::errors::{Refusal, refusal};
 use crate::ops::owners::locate;
@@ -45,11 +45,11 @@ async fn change(shard: &Shard, planned: Vec<Planned>) -> Vec<Result<(), Refusal>
             return Ok(());
         }
         let decision = decisions.next().expect("there is one for each command");
-        NotDecided::check(decision).map_err(|error| match error {
-            NotDecided::Refused(Refused::BadReplicas) => {
+        QuorumError::check(decision).map_err(|error| match error {
+            QuorumError::Refused(Refused::BadReplicas) => {
                 Refusal { code: Code::InvalidReplicaAssignment, message: error.to_string() }
             }
-            NotDecided::Refused(Refused::NotEligible) => Code::PreferredLeaderNotAvailable.into(),
+            QuorumError::Refused(Refused::NotEligible) => Code::PreferredLeaderNotAvailable.into(),
             _ => refusal(&error),
         })
     };

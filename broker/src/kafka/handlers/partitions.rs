@@ -13,9 +13,9 @@ use ringlog_replication::cluster::state::PartitionId;
 
 use super::metadata::describe_partition;
 use crate::coordinators::topic_id::uuid_of;
+use crate::kafka::authorized_operations::ON_TOPIC;
 use crate::kafka::brokers::Brokers;
 use crate::kafka::client::Client;
-use crate::kafka::operations::ON_TOPIC;
 use crate::shard::state::Shard;
 
 /// The most partitions of one reply, as in Kafka.

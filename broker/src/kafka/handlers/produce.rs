@@ -20,9 +20,9 @@ use ringlog_reactor::spawn;
 use ringlog_storage::{AppendError, Partition, PartitionId, TopicAck};
 
 use crate::coordinators::transactions::joining::{JoinTransaction, TransactionOf, join_transaction};
-use crate::kafka::answers::{Answer, Reply};
 use crate::kafka::errors::{Refusal, for_clients, refusal};
 use crate::kafka::owners::on_owners;
+use crate::kafka::reply_queue::{Answer, Reply};
 use crate::limits::MAX_NAMED_RECORDS;
 use crate::ops::append::{Stored, StoredLater, acknowledged, append};
 use crate::ops::error::ErrorKind;

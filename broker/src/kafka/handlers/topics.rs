@@ -23,7 +23,7 @@ use ringlog_replication::cluster::state::PartitionId;
 
 use super::configs::{source, value_of};
 use crate::control::controller::TopicError;
-use crate::control::not_decided::NotDecided;
+use crate::control::quorum_error::QuorumError;
 use crate::coordinators::topic_id::{topic_of, uuid_of};
 use crate::kafka::brokers::{Brokers, node_of};
 use crate::kafka::client::Core;
@@ -163,7 +163,7 @@ fn refuse_new(error: TopicError) -> Refusal {
         TopicError::TooFewNodes { .. } | TopicError::AllDrained => {
             Refusal { code: Code::InvalidReplicationFactor, message: error.to_string() }
         }
-        TopicError::NotDecided(NotDecided::Refused(Refused::BadReplicas)) => {
+        TopicError::Quorum(QuorumError::Refused(Refused::BadReplicas)) => {
             Refusal { code: Code::InvalidReplicaAssignment, message: error.to_string() }
         }
         _ => refusal(&error),
