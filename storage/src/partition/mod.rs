@@ -140,6 +140,21 @@ struct Ends {
     refused_from: Cell<Option<i64>>,
 }
 
+impl Ends {
+    fn at(point: &PartitionPoint, is_replicated: bool) -> Ends {
+        Ends {
+            start: Cell::new(point.start_offset),
+            flushed_end: Cell::new(point.next_offset),
+            durable_end: Cell::new(point.next_offset),
+            log_end: Cell::new(point.next_offset),
+            high_watermark: Cell::new(if is_replicated { point.high_watermark } else { point.next_offset }),
+            replicated_end: Cell::new(if is_replicated { point.high_watermark } else { i64::MAX }),
+            acked_early_end: Cell::new(0),
+            refused_from: Cell::new(None),
+        }
+    }
+}
+
 /// The folder of a partition, and its segments.
 struct FolderState {
     folder: Cell<Folder>,
@@ -226,20 +241,7 @@ impl Partition {
             id,
             topic_name,
             config: RefCell::new(config),
-            ends: Ends {
-                start: Cell::new(point.start_offset),
-                flushed_end: Cell::new(point.next_offset),
-                durable_end: Cell::new(point.next_offset),
-                log_end: Cell::new(point.next_offset),
-                high_watermark: Cell::new(if is_replicated {
-                    point.high_watermark
-                } else {
-                    point.next_offset
-                }),
-                replicated_end: Cell::new(if is_replicated { point.high_watermark } else { i64::MAX }),
-                acked_early_end: Cell::new(0),
-                refused_from: Cell::new(None),
-            },
+            ends: Ends::at(point, is_replicated),
             files: FolderState {
                 folder: Cell::new(if has_segments { Folder::Durable } else { Folder::Unknown }),
                 segments: RefCell::default(),
