@@ -9,10 +9,11 @@ use ringlog_replication::cluster::placement::{PlacementError, place};
 use ringlog_replication::cluster::state::{Cluster, TopicId, TopicSettings};
 use ringlog_replication::quorum::voter::NodeId;
 
-use super::controller::{TopicError, added_partitions, check_request, check_room};
+use super::controller::TopicError;
 use super::local_topics::{describe, settings};
 use super::quorum::Quorum;
 use super::quorum_error::QuorumError;
+use super::topic_checks::{added_partitions, check_request, check_room};
 use crate::limits::{NODES_START_WITHIN, PEER_RETRY_AFTER};
 use crate::metadata::topic::{Growth, NewTopic, Topic};
 use crate::metadata::topic_config::{REPLICAS, ReplicaSettings, SettingChange, change_settings};

@@ -19,11 +19,11 @@ use ringlog_replication::quorum::bootstrap::{
 };
 use ringlog_replication::quorum::voter::{NodeId, Voter};
 
+use crate::config::node_address::NodeAddress;
 use crate::limits::{
     HANDSHAKE_WITHIN, MAX_PEER_HANDSHAKES, NAME_FOUND_WITHIN, PEER_BEAT_EVERY, PEER_CONNECT_WITHIN,
     PEER_RETRY_AFTER, SAY_WAITING_EVERY,
 };
-use crate::metadata::node_address::NodeAddress;
 use crate::metadata::quorum_file::QuorumFile;
 use crate::replica::packets::read_first;
 

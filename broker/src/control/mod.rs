@@ -8,9 +8,9 @@
 //! (`local_topics`) and follow its leader → the leader proposes them as in sync → the old replicas leave, and
 //! their nodes delete the files.
 //!
-//! The start of a node of a cluster: `found_cluster` finds the other nodes, or asks them with `--join` → recovery,
-//! as for a node alone → the node registers, and applies its own registration → its shards take their roles →
-//! clients are accepted.
+//! The start of a node of a cluster: `found_cluster` finds the other nodes, or asks them with `--join` →
+//! recovery, as for a node alone → the node registers, and applies its own registration → its shards take
+//! their roles → clients are accepted.
 
 mod apply_log;
 mod at_once;
@@ -31,5 +31,6 @@ pub mod quorum;
 pub mod quorum_error;
 mod registration;
 mod restart;
+pub mod topic_checks;
 mod topic_error;
 pub mod topics_of_single_node;

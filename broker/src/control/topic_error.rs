@@ -77,3 +77,32 @@ impl From<PeerError> for TopicError {
         }
     }
 }
+
+/// A metadata file could not be written.
+pub(super) struct StoreFailure {
+    pub why: PeerError,
+    /// The new file may be on disk nevertheless.
+    pub replaced: bool,
+}
+
+impl StoreFailure {
+    /// The error for a topic that was to be created.
+    pub fn about(&self, topic: &str) -> TopicError {
+        let why = &self.why;
+        if self.replaced {
+            return TopicError::Storage(format!("topic `{topic}` may have been created or not: {why}"));
+        }
+        let words = format!("topic `{topic}` was not created: {why}");
+        match why {
+            PeerError::DiskFull(_) => TopicError::DiskFull(words),
+            PeerError::Ended(_) => TopicError::Stopping,
+            PeerError::Failed(_) => TopicError::Storage(words),
+        }
+    }
+}
+
+impl From<StoreFailure> for TopicError {
+    fn from(error: StoreFailure) -> Self {
+        error.why.into()
+    }
+}

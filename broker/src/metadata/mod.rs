@@ -9,7 +9,6 @@ pub mod hosted_topic;
 pub mod identity;
 pub mod kafka_address;
 pub mod load;
-pub mod node_address;
 pub mod node_file;
 pub mod old_formats;
 pub mod quorum_file;

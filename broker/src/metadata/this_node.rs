@@ -2,8 +2,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use crate::config::node_address::NodeAddress;
 use crate::metadata::load::Metadata;
-use crate::metadata::node_address::NodeAddress;
 use crate::metadata::random_id::RandomId;
 
 /// See the head of this file.

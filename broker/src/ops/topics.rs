@@ -7,7 +7,8 @@ use ringlog_protocol::internal_topics::is_internal;
 use ringlog_storage::{Partition, PartitionId};
 
 use super::error::{ErrorKind, HasKind};
-use crate::control::controller::{HOME_SHARD, TopicError, added_partitions, check_request};
+use crate::control::controller::{HOME_SHARD, TopicError};
+use crate::control::topic_checks::{added_partitions, check_request};
 use crate::metadata::topic::{Growth, NewTopic, Topic};
 use crate::metadata::topic_config::SettingChange;
 use crate::ops::last_resort::LastResort;

@@ -19,10 +19,10 @@ use ringlog_storage::{FolderTurn, PreviousGeneration, RecoveryError, RecoverySum
 
 use self::call::Work;
 pub use self::connection_id::ConnectionId;
+use crate::config::node_address::NodeAddress;
 use crate::metadata::hosted_topic::HostedTopic;
 use crate::metadata::identity::{Identity, OtherNode};
 use crate::metadata::load::Metadata;
-use crate::metadata::node_address::NodeAddress;
 use crate::metadata::quorum_file::QuorumFile;
 use crate::metadata::starts_file::StartsFile;
 use crate::metadata::this_node::ThisNode;

@@ -12,7 +12,7 @@ use ringlog_reactor::marks::mutant;
 use ringlog_replication::cluster::state::{Cluster, NODES};
 use ringlog_replication::quorum::voter::NodeId;
 
-use crate::metadata::node_address::NodeAddress;
+use crate::config::node_address::NodeAddress;
 
 type Addresses = BTreeMap<NodeId, NodeAddress>;
 

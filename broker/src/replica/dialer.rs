@@ -17,9 +17,9 @@ use super::metadata_log::METADATA_LANE;
 use super::packets::{PacketReader, Received, read_first, read_opening};
 use super::replicas::Replicas;
 use super::session::Session;
+use crate::config::node_address::NodeAddress;
 use crate::limits::{HANDSHAKE_WITHIN, PEER_CONNECT_WITHIN, PEER_RETRY_AFTER, PEER_SILENT_AFTER};
 use crate::metadata::identity::{Identity, OtherNode};
-use crate::metadata::node_address::NodeAddress;
 
 /// Keeps a session with each shard of another node that this shard needs.
 pub async fn dial(replicas: Rc<Replicas>) {

@@ -98,7 +98,7 @@ mod tests {
         let files = [
             (ROOT, "mod attic;\nmod config;\n"),
             ("broker/src/attic.rs", "use crate::config::C;\n"),
-            ("broker/src/config.rs", ""),
+            ("broker/src/config/mod.rs", ""),
         ];
         assert_eq!(check(&Tree::of(&files)).len(), 1);
     }

@@ -9,25 +9,24 @@
 //! - A change runs to its end, even if the client that asked for it disconnects.
 //! - If it is not known whether a file was written, no more changes are made until the next start.
 //! - A creation leaves the reserve of the disk to deletions. So on a full disk, space can always be made.
-//! - A deleted topic is durable in `deleting` before its files are removed. It stays there until its files,
-//!   and its name in the cluster's file, are durably gone. If the broker stops before that, the next start
-//!   finishes the deletion. The same is true of single partitions that are moved to other nodes.
+
+mod removals;
 
 use std::cell::{Cell, Ref, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use ringlog_protocol::TopicName;
-use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
 use ringlog_reactor::Notify;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_replication::levels::Level;
-use ringlog_storage::{make_topic, remove_leftover_topics, remove_partitions, remove_topic};
+use ringlog_storage::{make_topic, remove_topic};
 
 use super::at_once::at_once;
+use super::topic_checks::{Room, added_partitions, check_alone, check_room, partitions_of};
+use super::topic_error::StoreFailure;
 pub use super::topic_error::TopicError;
-use crate::limits::{MAX_PARTITIONS, MAX_WAITING_CHANGES};
+use crate::limits::MAX_WAITING_CHANGES;
 use crate::metadata::cluster_file::{CLUSTER_FILE, ClusterFile};
 use crate::metadata::copied_file::Space;
 use crate::metadata::error::MetadataError;
@@ -35,9 +34,7 @@ use crate::metadata::hosted_topic::HostedTopic;
 use crate::metadata::load::Metadata;
 use crate::metadata::node_file::NodeFile;
 use crate::metadata::topic::{Growth, NewTopic, Topic};
-use crate::metadata::topic_config::{
-    ReplicaSettings, SettingChange, change_settings, check_new, partition_config,
-};
+use crate::metadata::topic_config::{SettingChange, change_settings};
 use crate::peers::{PeerError, PeerMessage, Peers, TopicChange};
 
 /// The shard of the controller.
@@ -57,35 +54,6 @@ pub struct Controller {
 
 /// A new topic, and its partitions on this node.
 type NewHosted = (Arc<Topic>, Arc<HostedTopic>);
-
-/// A metadata file could not be written.
-struct StoreFailure {
-    why: PeerError,
-    /// The new file may be on disk nevertheless.
-    replaced: bool,
-}
-
-impl StoreFailure {
-    /// The error for a topic that was to be created.
-    fn about(&self, topic: &str) -> TopicError {
-        let why = &self.why;
-        if self.replaced {
-            return TopicError::Storage(format!("topic `{topic}` may have been created or not: {why}"));
-        }
-        let words = format!("topic `{topic}` was not created: {why}");
-        match why {
-            PeerError::DiskFull(_) => TopicError::DiskFull(words),
-            PeerError::Ended(_) => TopicError::Stopping,
-            PeerError::Failed(_) => TopicError::Storage(words),
-        }
-    }
-}
-
-impl From<StoreFailure> for TopicError {
-    fn from(error: StoreFailure) -> Self {
-        error.why.into()
-    }
-}
 
 /// Held during one change.
 struct Turn<'a>(&'a Controller);
@@ -203,60 +171,6 @@ impl Controller {
             self.change_shards(TopicChange::Remove(added)).await?;
         }
         made
-    }
-
-    /// Removes partitions of a topic. The cluster has moved them to other nodes. Their files are removed by
-    /// [`Controller::remove_left_files`].
-    ///
-    /// # Errors If that is not durable.
-    pub async fn remove_partitions(&self, removed: HostedTopic) -> Result<(), TopicError> {
-        let _turn = self.take_turn().await?;
-        self.begin_removal(removed).await
-    }
-
-    async fn begin_removal(&self, removed: HostedTopic) -> Result<(), TopicError> {
-        let mut node = self.metadata.borrow().node.clone();
-        node.change_partitions(&removed, |hosted, removed| hosted.difference(removed).copied().collect());
-        node.deleting.push(removed.clone());
-        self.store_node(node, Space::Reserved).await?;
-        Ok(self.change_shards(TopicChange::Remove(Arc::new(removed))).await?)
-    }
-
-    /// Removes the files, and then the entries in `deleting`. In between, the cluster's file is written
-    /// without the names of deleted topics.
-    ///
-    /// # Errors If some files could not be removed. The others are gone.
-    async fn finish_removals(&self, removed: &[HostedTopic]) -> Result<(), TopicError> {
-        let of_topics: BTreeSet<u64> =
-            removed.iter().map(|left| left.id).filter(|id| !self.is_published(*id)).collect();
-        let folder = &self.data_dir;
-        let done = at_once(removed, |left| {
-            let (folder, whole) = (folder.clone(), of_topics.contains(&left.id));
-            async move {
-                match whole {
-                    true => remove_topic(&folder, &left.name, left.id).await,
-                    false => remove_partitions(&folder, &left.name, left.id, left.numbers()).await,
-                }
-            }
-        });
-        let done = done.await;
-        let finished: Vec<&HostedTopic> =
-            removed.iter().zip(&done).filter(|(_, done)| done.is_ok()).map(|(left, _)| left).collect();
-        if finished.iter().any(|left| of_topics.contains(&left.id)) {
-            let cluster = self.metadata.borrow().cluster.clone();
-            self.store_cluster(cluster, Space::Reserved).await?;
-        }
-        if !finished.is_empty() {
-            let mut node = self.metadata.borrow().node.clone();
-            node.deleting.retain(|left| !finished.contains(&left));
-            self.store_node(node, Space::Reserved).await?;
-        }
-        Ok(done.into_iter().collect::<Result<(), _>>().map_err(PeerError::from)?)
-    }
-
-    fn deleting(&self, topic: u64) -> Vec<HostedTopic> {
-        let metadata = self.metadata.borrow();
-        metadata.node.deleting.iter().filter(|left| left.id == topic).cloned().collect()
     }
 
     async fn add(&self, topics: &[NewHosted]) -> Result<(), StoreFailure> {
@@ -419,87 +333,6 @@ impl Controller {
         Ok(())
     }
 
-    /// Deletes topics and their files. Those that exist are deleted together.
-    pub async fn delete(&self, names: &[String]) -> Vec<Result<(), TopicError>> {
-        let ids: Vec<Option<u64>> = names.iter().map(|name| self.metadata.borrow().topic_id(name)).collect();
-        let deleted = async {
-            let withdrawn = self.withdraw(ids.iter().flatten().copied()).await?;
-            let _turn = self.take_turn().await?;
-            self.finish_removals(&withdrawn).await?;
-            Ok::<_, TopicError>(withdrawn.iter().map(|topic| topic.id).collect::<BTreeSet<u64>>())
-        };
-        let deleted = deleted.await;
-        let result = |(name, id): (&String, Option<u64>)| match (&deleted, id) {
-            (Ok(deleted), Some(id)) if deleted.contains(&id) => Ok(()),
-            (Err(error), Some(_)) => Err(error.clone()),
-            _ => Err(TopicError::Unknown(name.clone())),
-        };
-        names.iter().zip(ids).map(result).collect()
-    }
-
-    /// Deletes topics, and returns what this node had of them. The files are removed by
-    /// [`Controller::remove_left_files`].
-    ///
-    /// # Errors If the change could not be made durable.
-    pub async fn withdraw(&self, ids: impl Iterator<Item = u64>) -> Result<Vec<HostedTopic>, TopicError> {
-        let _turn = self.take_turn().await?;
-        let mut next = self.metadata.borrow().clone();
-        let topics: Vec<HostedTopic> = ids.filter_map(|id| next.begin_deletion(id)).collect();
-        if topics.is_empty() {
-            return Ok(topics);
-        }
-        match self.store_node(next.node, Space::Reserved).await {
-            Ok(()) => self.metadata.borrow_mut().cluster.topics = next.cluster.topics,
-            // The next start may find the topics deleted, so nothing more may be acknowledged in them. Or it
-            // may find them there, so their files must stay.
-            Err(StoreFailure { why, replaced: true }) => {
-                for topic in topics {
-                    self.change_shards(TopicChange::Freeze(Arc::new(topic))).await?;
-                }
-                return Err(TopicError::Storage(why.to_string()));
-            }
-            Err(error) => return Err(error.into()),
-        }
-        for topic in &topics {
-            self.change_shards(TopicChange::Withdraw(Arc::new(topic.clone()))).await?;
-            tracing::info!(topic = topic.name, id = topic.id, "topic deleted");
-        }
-        Ok(topics)
-    }
-
-    /// Whether [`Controller::remove_left_files`] has something to do.
-    pub fn has_left_files(&self) -> bool {
-        !self.metadata.borrow().node.deleting.is_empty()
-    }
-
-    /// Removes the files of deleted topics, and of partitions that were moved to other nodes.
-    ///
-    /// # Errors If some could not be removed. The next call or the next start tries again.
-    pub async fn remove_left_files(&self) -> Result<(), TopicError> {
-        let _turn = self.take_turn().await?;
-        let deleting = self.metadata.borrow().node.deleting.clone();
-        self.finish_removals(&deleting).await
-    }
-
-    /// Finishes what an earlier run of the broker has begun: removes the files of deleted topics, and of
-    /// topics that were not completely created. This start has written the metadata files again. So the names
-    /// in them are durable, which is not certain for files that a start only reads.
-    pub async fn clean_up(&self) {
-        let Ok(_turn) = self.take_turn().await else { return };
-        let NodeFile { hosted, deleting, .. } = self.metadata.borrow().node.clone();
-        let known: BTreeSet<u64> = hosted.iter().chain(&deleting).map(|topic| topic.id).collect();
-        if let Err(error) = remove_leftover_topics(&self.data_dir, |id| known.contains(&id)).await {
-            tracing::warn!(%error, "the folder of an incomplete topic could not be removed; the next start tries again");
-        }
-        match self.finish_removals(&deleting).await {
-            Ok(()) if deleting.is_empty() => {}
-            Ok(()) => reached("deletion of a topic finished by a start"),
-            Err(error) => {
-                tracing::warn!(%error, "files of a deleted topic could not be removed; the next start tries again");
-            }
-        }
-    }
-
     fn visible_topic(&self, name: &str) -> Result<Topic, TopicError> {
         let metadata = self.metadata.borrow();
         let known = metadata.visible_topics().find(|topic| topic.name == name);
@@ -603,83 +436,4 @@ impl Controller {
         assert!(!self.busy.replace(true), "only one change is made at a time");
         Ok(Turn(self))
     }
-}
-
-/// What is left for new topics.
-struct Room {
-    names: BTreeSet<String>,
-    partitions: usize,
-    next_id: u64,
-}
-
-impl Room {
-    fn of(cluster: &ClusterFile) -> Room {
-        let next_id =
-            if mutant("topic-id-reused") { id_after_the_last(cluster) } else { cluster.next_topic_id };
-        let names = cluster.topics.iter().map(|topic| topic.name.clone()).collect();
-        Room { names, partitions: partitions_of(cluster), next_id }
-    }
-
-    /// Checks a request, and takes the place for its topic.
-    fn take(&mut self, request: NewTopic) -> Result<Topic, TopicError> {
-        check_request(&request)?;
-        let NewTopic { name, partitions, config, .. } = request;
-        check_alone(&config)?;
-        if self.names.contains(&name) {
-            return Err(TopicError::Exists(name));
-        }
-        check_room(self.partitions, partitions)?;
-        if self.next_id == u64::MAX {
-            let message =
-                "no topic id is left: a folder in `topics` has the highest one; nothing was changed";
-            return Err(TopicError::Storage(message.to_string()));
-        }
-        let id = self.next_id;
-        self.names.insert(name.clone());
-        (self.partitions, self.next_id) = (self.partitions + partitions as usize, id + 1);
-        Ok(Topic { id, name, partitions, config })
-    }
-}
-
-fn partitions_of(cluster: &ClusterFile) -> usize {
-    cluster.topics.iter().map(|topic| topic.partitions as usize).sum()
-}
-
-/// Checks the number of replicas for a node without a cluster.
-fn check_alone(config: &BTreeMap<String, String>) -> Result<(), TopicError> {
-    if ReplicaSettings::of(config).replicas.is_some_and(|count| count > 1) {
-        let words = "this broker is alone, so a topic has one replica; start a cluster with `ringlog serve --cluster`";
-        return Err(TopicError::Config(words.to_owned()));
-    }
-    Ok(())
-}
-
-/// Checks that a node or a cluster can have so many more partitions.
-pub fn check_room(taken: usize, more: u32) -> Result<(), TopicError> {
-    let left = MAX_PARTITIONS.saturating_sub(taken);
-    if more as usize > left { Err(TopicError::TooManyPartitions { left }) } else { Ok(()) }
-}
-
-/// How many partitions a topic gets, if it is to have `wanted`.
-pub fn added_partitions(topic: &str, present: u32, wanted: u32) -> Result<u32, TopicError> {
-    if wanted > MAX_PARTITIONS_PER_TOPIC {
-        return Err(TopicError::PartitionCount(wanted));
-    }
-    let added = wanted.checked_sub(present).filter(|added| *added > 0);
-    added.ok_or_else(|| TopicError::OnlyGrows { topic: topic.to_owned(), present })
-}
-
-/// Checks the parts of a request that do not depend on other topics.
-pub fn check_request(request: &NewTopic) -> Result<(), TopicError> {
-    TopicName::check(&request.name)?;
-    if !(1..=MAX_PARTITIONS_PER_TOPIC).contains(&request.partitions) {
-        return Err(TopicError::PartitionCount(request.partitions));
-    }
-    partition_config(&request.config).and_then(|_| check_new(&request.config)).map_err(TopicError::Config)
-}
-
-/// A known bug: the id after the last one that is in use, which a deleted topic may have had.
-fn id_after_the_last(cluster: &ClusterFile) -> u64 {
-    let last_id = cluster.topics.iter().map(|topic| topic.id).max();
-    last_id.map_or(ClusterFile::first_topic_id(cluster.cluster), |id| id + 1)
 }

@@ -1,0 +1,66 @@
+//! What can be wrong with the settings.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+/// An invalid configuration.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ConfigError {
+    /// `--cores` is neither `all`, a count nor a list.
+    #[error(
+        "cores `{0}`: expected `all`, a count from 1 to 256 (`2`), or a list of different CPUs (`0,2` or `0-3`)"
+    )]
+    Cores(String),
+    /// `--listen` is not an address.
+    #[error(
+        "listen `{text}`: {why}; expected ADDRESS:PORT or NAME:PORT, such as `0.0.0.0:7171` or `localhost:7171`"
+    )]
+    Listen {
+        /// The text.
+        text: String,
+        /// Why it is invalid.
+        why: String,
+    },
+    /// `--advertise` or `--kafka-advertise` is not an address.
+    #[error("clients cannot use the address `{0}`; give HOST:PORT, such as node-1.example.com:7171")]
+    Advertise(String),
+    /// The data folder has no usable name.
+    #[error("data folder: {0}")]
+    DataFolder(String),
+    /// `--wait` is none of the three policies.
+    #[error("wait `{0}`: expected `block`, `spin:50us` or `busy`")]
+    Wait(String),
+    /// The settings of a cluster do not fit together.
+    #[error("{0}")]
+    Cluster(String),
+    /// Clients of Kafka connect to the address that the broker names, so it must know one.
+    #[error(
+        "Kafka's clients cannot connect to {0}; name an address that they can reach with --kafka-advertise HOST:PORT"
+    )]
+    KafkaAddress(SocketAddr),
+    /// A listed CPU does not exist, or the process may not use it.
+    #[error("this process may not use CPU {cpu}, only {allowed:?}")]
+    CpuNotAllowed {
+        /// The CPU in the list.
+        cpu: usize,
+        /// The CPUs that the process may use.
+        allowed: Vec<usize>,
+    },
+    /// The file cannot be read.
+    #[error("cannot read the configuration file {}: {source}", path.display())]
+    Unreadable {
+        /// The file.
+        path: PathBuf,
+        /// Why.
+        source: std::io::Error,
+    },
+    /// The file has invalid contents.
+    #[error("configuration file {}: {message}", path.display())]
+    File {
+        /// The file.
+        path: PathBuf,
+        /// The place and the problem.
+        message: String,
+    },
+}

@@ -1,0 +1,85 @@
+//! Reads the configuration file.
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use ringlog_reactor::WaitPolicy;
+use serde::Deserialize;
+
+use super::cores::{Cores, parse_wait};
+use super::error::ConfigError;
+use super::listeners::{KafkaListen, parse_kafka_listen, parse_listen};
+use super::node_address::NodeAddress;
+
+/// The configuration file: the flags of `ringlog serve`, in TOML. Flags override the file.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct FileConfig {
+    /// `data = "/var/lib/ringlog"`
+    pub data: Option<PathBuf>,
+    /// `listen = "0.0.0.0:7171"`, or `"localhost:7171"`
+    #[serde(default, deserialize_with = "read_listen")]
+    pub listen: Option<SocketAddr>,
+    /// `cores = "0-3"`, `"all"`, or a count
+    #[serde(default, deserialize_with = "read_cores")]
+    pub cores: Option<Cores>,
+    /// `wait = "spin:50us"`
+    #[serde(default, deserialize_with = "read_wait")]
+    pub wait: Option<WaitPolicy>,
+    /// `cluster = ["a:7172", "b:7172", "c:7172"]`
+    pub cluster: Option<Vec<NodeAddress>>,
+    /// `join = ["a:7172"]`
+    pub join: Option<Vec<NodeAddress>>,
+    /// `node = 1`
+    pub node: Option<u32>,
+    /// `peer-listen = "0.0.0.0:7172"`
+    pub peer_listen: Option<NodeAddress>,
+    /// `advertise = "a.example.com:7171"`
+    pub advertise: Option<String>,
+    /// `kafka-listen = "0.0.0.0:9092"`, or `"none"`
+    #[serde(default, deserialize_with = "read_kafka_listen")]
+    pub kafka_listen: Option<KafkaListen>,
+    /// `kafka-advertise = "a.example.com:9092"`
+    pub kafka_advertise: Option<String>,
+    /// `kafka-port-per-core = true`
+    pub kafka_port_per_core: Option<bool>,
+    /// `kafka-new-topics = 4`
+    pub kafka_new_topics: Option<u32>,
+}
+
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum CountOrText {
+    Count(usize),
+    Text(String),
+}
+
+fn read_cores<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<Cores>, D::Error> {
+    let text = match CountOrText::deserialize(from)? {
+        CountOrText::Count(count) => count.to_string(),
+        CountOrText::Text(text) => text,
+    };
+    text.parse().map(Some).map_err(serde::de::Error::custom)
+}
+
+fn read_listen<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<SocketAddr>, D::Error> {
+    parse_listen(&String::deserialize(from)?).map(Some).map_err(serde::de::Error::custom)
+}
+
+fn read_kafka_listen<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<KafkaListen>, D::Error> {
+    parse_kafka_listen(&String::deserialize(from)?).map(Some).map_err(serde::de::Error::custom)
+}
+
+fn read_wait<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<WaitPolicy>, D::Error> {
+    parse_wait(&String::deserialize(from)?).map(Some).map_err(serde::de::Error::custom)
+}
+
+/// Reads a configuration file.
+///
+/// # Errors If the file cannot be read, is not TOML, or has an unknown key or value. The error names it.
+pub fn load_file(path: &Path) -> Result<FileConfig, ConfigError> {
+    let text = std::fs::read_to_string(path)
+        .map_err(|source| ConfigError::Unreadable { path: path.to_path_buf(), source })?;
+    toml::from_str(&text)
+        .map_err(|error| ConfigError::File { path: path.to_path_buf(), message: error.to_string() })
+}

@@ -1,0 +1,89 @@
+//! The addresses on which a node listens for clients, and those that it names to them.
+
+use std::net::{SocketAddr, ToSocketAddrs};
+
+use super::error::ConfigError;
+use super::node_address::NodeAddress;
+
+/// How a node listens for Kafka's clients.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KafkaConfig {
+    /// The address to listen on. Port 0 chooses a free port.
+    pub listen: SocketAddr,
+    /// The address for clients in the metadata, if it is not the one to listen on.
+    pub advertise: Option<String>,
+    /// Each core has a port of its own, from that of `listen` on.
+    pub port_per_core: bool,
+    /// A topic is created with so many partitions when a client first names it. Zero: it is not.
+    pub new_topics: u32,
+}
+
+impl KafkaConfig {
+    /// Listens on this address, with the default settings.
+    pub fn on(listen: SocketAddr) -> KafkaConfig {
+        KafkaConfig { listen, advertise: None, port_per_core: false, new_topics: 0 }
+    }
+
+    /// Checks the settings. Returns `None` if the node is not to listen.
+    ///
+    /// # Errors
+    /// [`ConfigError::KafkaAddress`] when clients could not reach the node.
+    pub fn new(
+        listen: KafkaListen,
+        advertise: Option<String>,
+        port_per_core: bool,
+        new_topics: u32,
+    ) -> Result<Option<KafkaConfig>, ConfigError> {
+        match listen {
+            KafkaListen::Off => Ok(None),
+            KafkaListen::On(listen) if listen.ip().is_unspecified() && advertise.is_none() => {
+                Err(ConfigError::KafkaAddress(listen))
+            }
+            KafkaListen::On(listen) => Ok(Some(KafkaConfig { listen, advertise, port_per_core, new_topics })),
+        }
+    }
+}
+
+/// Where to listen for Kafka's clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KafkaListen {
+    /// Nowhere.
+    Off,
+    /// On this address.
+    On(SocketAddr),
+}
+
+/// Reads `none`, or an address as [`parse_listen`] does.
+///
+/// # Errors
+/// Those of [`parse_listen`].
+pub fn parse_kafka_listen(text: &str) -> Result<KafkaListen, ConfigError> {
+    if text.trim().eq_ignore_ascii_case("none") {
+        Ok(KafkaListen::Off)
+    } else {
+        parse_listen(text).map(KafkaListen::On)
+    }
+}
+
+/// Parses an address to listen on: an IP address or a host name, a colon, and a port. If a name has several
+/// addresses, the first IPv4 address is used, because clients use IPv4 for the default broker address.
+///
+/// # Errors [`ConfigError::Listen`] if the text has another form or the name has no address.
+pub fn parse_listen(text: &str) -> Result<SocketAddr, ConfigError> {
+    let bad = |why: String| ConfigError::Listen { text: text.to_string(), why };
+    let addresses: Vec<_> = text.trim().to_socket_addrs().map_err(|error| bad(error.to_string()))?.collect();
+    let address = addresses.iter().find(|address| address.is_ipv4()).or(addresses.first());
+    address.copied().ok_or_else(|| bad("the name has no address".to_string()))
+}
+
+/// Reads an address that clients are to use. Without a port, it has the one that the broker listens on.
+///
+/// # Errors
+/// [`ConfigError::Advertise`] if it is neither HOST:PORT nor a host.
+pub fn parse_advertise(text: &str, port: u16) -> Result<String, ConfigError> {
+    let address = text.parse::<NodeAddress>().or_else(|_| format!("{}:{port}", text.trim()).parse());
+    match address {
+        Ok(address) if address.port() > 0 => Ok(address.to_string()),
+        _ => Err(ConfigError::Advertise(text.to_owned())),
+    }
+}

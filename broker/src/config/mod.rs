@@ -1,0 +1,211 @@
+//! The configuration of a broker: command-line flags, and a TOML file with the same settings.
+
+mod cluster;
+mod cores;
+mod error;
+mod file;
+mod listeners;
+pub(crate) mod node_address;
+mod storage;
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use ringlog_reactor::WaitPolicy;
+
+pub use self::cluster::{Begin, ClusterConfig};
+pub use self::cores::{Cores, parse_wait};
+pub use self::error::ConfigError;
+pub use self::file::{FileConfig, load_file};
+pub use self::listeners::{KafkaConfig, KafkaListen, parse_advertise, parse_kafka_listen, parse_listen};
+pub use self::node_address::NodeAddress;
+pub use self::storage::{StorageSizes, data_folder};
+
+/// The default data folder.
+pub const DEFAULT_DATA_DIR: &str = "ringlog-data";
+/// The default address.
+pub const DEFAULT_LISTEN: &str = "127.0.0.1:7171";
+/// The default address for Kafka's clients.
+pub const DEFAULT_KAFKA_LISTEN: &str = "127.0.0.1:9092";
+/// The most open files the broker asks for: 10,000 connections, and a segment for each of the most
+/// partitions.
+pub const DEFAULT_OPEN_FILES: usize = 131_072;
+
+/// Everything a node needs to start.
+#[derive(Clone, Debug)]
+pub struct BrokerConfig {
+    /// The folder that holds metadata, journals and segments.
+    pub data_dir: PathBuf,
+    /// The address for all shards. Port 0 chooses a free port.
+    pub listen: SocketAddr,
+    /// The CPUs that get a shard.
+    pub cores: Cores,
+    /// How a shard waits when it has no work.
+    pub wait: WaitPolicy,
+    /// Sizes of the journals and of the log memory.
+    pub storage: StorageSizes,
+    /// The most files and sockets to have open; the limit of the process may be lower.
+    pub open_files: usize,
+    /// The cluster to belong to. `None`: the node is alone.
+    pub cluster: Option<ClusterConfig>,
+    /// The address for clients in the metadata, if it is not the one to listen on.
+    pub advertise: Option<String>,
+    /// Listen for Kafka's clients. `None`: do not.
+    pub kafka: Option<KafkaConfig>,
+    /// If the port for Kafka's clients is not free, start without it.
+    pub kafka_is_optional: bool,
+}
+
+impl Default for BrokerConfig {
+    fn default() -> Self {
+        BrokerConfig {
+            data_dir: DEFAULT_DATA_DIR.into(),
+            listen: DEFAULT_LISTEN.parse().expect("the default address is one"),
+            cores: Cores::All,
+            wait: WaitPolicy::Block,
+            storage: StorageSizes::default(),
+            open_files: DEFAULT_OPEN_FILES,
+            cluster: None,
+            advertise: None,
+            kafka: None,
+            kafka_is_optional: false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn cores_are_a_count_a_list_or_all() {
+        assert_eq!("all".parse::<Cores>().unwrap(), Cores::All);
+        assert_eq!("2".parse::<Cores>().unwrap(), Cores::Count(2));
+        assert_eq!("0,2".parse::<Cores>().unwrap(), Cores::List(vec![0, 2]));
+        assert_eq!("0-2,5".parse::<Cores>().unwrap(), Cores::List(vec![0, 1, 2, 5]));
+        assert_eq!(" 0 - 2, 5".parse::<Cores>().unwrap(), Cores::List(vec![0, 1, 2, 5]));
+        assert_eq!("All".parse::<Cores>().unwrap(), Cores::All);
+        for wrong in ["", "0", "257", "x", "3-1", "1,1", "1-", "-", "0-99999999999"] {
+            assert!(wrong.parse::<Cores>().is_err(), "{wrong:?} was taken");
+        }
+    }
+
+    #[test]
+    fn a_cpu_that_is_not_ours_is_named() {
+        let error = Cores::List(vec![0, 7]).assign(&[0, 1]).unwrap_err();
+        assert!(error.to_string().contains("CPU 7"), "{error}");
+        assert_eq!(Cores::Count(3).assign(&[0, 1]).unwrap(), vec![None; 3]);
+    }
+
+    #[test]
+    fn a_container_gets_as_many_shards_and_as_much_memory_as_it_may_use() {
+        let machine: Vec<usize> = (0..64).collect();
+        let shards = |cores: Cores, quota, memory: Option<u64>| {
+            cores.assign_within(&machine, quota, StorageSizes::shards_within(memory)).unwrap()
+        };
+        assert_eq!(shards(Cores::All, 2, None), [None; 2], "they are not pinned");
+        assert_eq!(shards(Cores::Count(2), 2, None), [None; 2]);
+        assert_eq!(shards(Cores::List(vec![7]), 2, None), [Some(7)]);
+        assert_eq!(shards(Cores::All, 64, None).len(), 64);
+        assert_eq!(shards(Cores::Count(2), 64, None), [Some(0), Some(1)]);
+        assert_eq!(shards(Cores::All, 64, Some(2 << 30)).len(), 10);
+        let tail = |memory, shards| StorageSizes::default().within(memory, shards).tail_bytes;
+        assert_eq!((tail(None, 64), tail(Some(2 << 30), 10)), (128 << 20, (1 << 30) / 10));
+        assert_eq!(tail(Some(100 << 20), 2), 64 << 20);
+    }
+
+    #[test]
+    fn an_unknown_key_is_named() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("ringlog.toml");
+        std::fs::write(&path, "listen = \"127.0.0.1:1\"\nretention = 5\n").unwrap();
+        let error = load_file(&path).unwrap_err().to_string();
+        assert!(error.contains("retention"), "{error}");
+    }
+
+    #[test]
+    fn a_file_says_all_that_flags_say() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("ringlog.toml");
+        std::fs::write(&path, "data = \"/d\"\nlisten = \"[::1]:9\"\ncores = 2\nwait = \"spin:20us\"\n")
+            .unwrap();
+        let file = load_file(&path).unwrap();
+        assert_eq!(file.cores, Some(Cores::Count(2)));
+        assert!(matches!(file.wait, Some(WaitPolicy::Spin(d)) if d == Duration::from_micros(20)));
+    }
+
+    #[test]
+    fn an_address_to_listen_on_may_have_the_name_of_a_host() {
+        assert_eq!(parse_listen("[::1]:9").unwrap().to_string(), "[::1]:9");
+        assert_eq!(parse_listen("0.0.0.0:0").unwrap().to_string(), "0.0.0.0:0");
+        assert!(parse_listen("localhost:7171").unwrap().ip().is_loopback());
+        for wrong in
+            ["", "here", ":", "localhost", "localhost:", "localhost:x", "127.0.0.1:70000", "no such:1"]
+        {
+            let words = parse_listen(wrong).unwrap_err().to_string();
+            assert!(words.contains("such as"), "{wrong:?}: {words}");
+        }
+    }
+
+    #[test]
+    fn an_advertised_address_may_lack_its_port() {
+        assert_eq!(parse_advertise("a.example", 7171).unwrap(), "a.example:7171");
+        assert_eq!(parse_advertise(" a.example:1 ", 7171).unwrap(), "a.example:1");
+        assert_eq!(parse_advertise("[::1]:5", 7171).unwrap(), "[::1]:5");
+        for wrong in ["", "http://a:1", "a b", "a:x", "a:0"] {
+            assert!(parse_advertise(wrong, 7171).is_err(), "{wrong:?} was taken");
+        }
+        assert!(parse_advertise("a", 0).is_err(), "the port is not known yet");
+    }
+
+    #[test]
+    fn a_data_folder_may_be_in_the_home_folder() {
+        let home = std::env::var("HOME").expect("tests have a home folder");
+        let folder = |text: &str| data_folder(PathBuf::from(text));
+        assert_eq!(folder("~/no-such-ringlog").unwrap(), Path::new(&home).join("no-such-ringlog"));
+        assert_eq!(folder("a/~/b").unwrap(), Path::new("a/~/b"));
+        assert!(folder("").unwrap_err().to_string().contains("empty"));
+    }
+
+    #[test]
+    fn a_node_has_a_place_in_its_cluster() {
+        let address = |port: u16| NodeAddress::new("a", port);
+        let nodes = |count: u16| (1..=count).map(address).collect::<Vec<_>>();
+        assert_eq!(ClusterConfig::new(vec![], None, None).unwrap(), None);
+        let cluster = ClusterConfig::new(nodes(3), Some(2), None).unwrap().unwrap();
+        assert_eq!((cluster.node, cluster.listen), (2, address(2)));
+        let elsewhere = ClusterConfig::new(nodes(3), Some(2), Some(address(9))).unwrap().unwrap();
+        assert_eq!(elsewhere.listen, address(9));
+        for (nodes, node, words) in [
+            (nodes(0), Some(1), "--cluster"),
+            (nodes(2), Some(1), "1, 3 or 5"),
+            (nodes(3), None, "--node"),
+            (nodes(3), Some(0), "no node 0"),
+            (nodes(3), Some(4), "no node 4"),
+            (vec![address(1); 3], Some(1), "twice"),
+        ] {
+            let error = ClusterConfig::new(nodes, node, None).unwrap_err().to_string();
+            assert!(error.contains(words), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_file_for_an_earlier_version_is_understood() {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../compat/ringlog-0.2.toml");
+        let FileConfig { cluster, node, kafka_new_topics, .. } = load_file(&path).unwrap();
+        assert_eq!((cluster.map(|nodes| nodes.len()), node, kafka_new_topics), (Some(3), Some(1), Some(4)));
+    }
+
+    #[test]
+    fn wait_policies_are_three() {
+        assert!(matches!(parse_wait("busy"), Ok(WaitPolicy::Busy)));
+        let spins = |text, micros| matches!(parse_wait(text), Ok(WaitPolicy::Spin(d)) if d == Duration::from_micros(micros));
+        assert!(spins("spin:50us", 50) && spins("Spin: 50 us", 50));
+        for wrong in ["", "spin", "spin:", "spin:5", "spin:5x", "blocked"] {
+            assert!(parse_wait(wrong).is_err(), "{wrong:?} was taken");
+        }
+    }
+}
