@@ -115,7 +115,7 @@ fn as_one_group(found: OffsetFetchResponseGroup, version: i16) -> OffsetFetchRes
                 .with_partition_index(one.partition_index)
                 .with_committed_offset(one.committed_offset)
                 .with_metadata(one.metadata)
-                .with_error_code(if version < 2 { found.error_code } else { 0 });
+                .with_error_code(if version < 2 { found.error_code } else { one.error_code });
             if version >= 5 {
                 response.with_committed_leader_epoch(one.committed_leader_epoch)
             } else {

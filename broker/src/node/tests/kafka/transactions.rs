@@ -538,7 +538,7 @@ async fn offset_of(group: &str) -> (i16, i64) {
 #[test]
 fn offsets_of_a_transaction_are_committed_with_its_records() {
     for versions in [OLD, NEW] {
-        run(6, async |_node, _client| {
+        run(6, async |_node, mut client| {
             let mut producer = Producer::new("a", versions, 60_000).await.unwrap();
             for (offset, is_commit) in [(5, true), (9, false), (7, true)] {
                 producer.write(&ALL, "record").await.unwrap();
@@ -546,6 +546,14 @@ fn offsets_of_a_transaction_are_committed_with_its_records() {
                 producer.commit_offset("readers", offset).await.unwrap();
                 let unstable = (Code::UnstableOffsetCommit.code(), -1);
                 assert_eq!(offset_of("readers").await, unstable);
+                // Without the error, a consumer takes -1 for "no offset", and begins at its default position.
+                let topic = offset_fetch_request::OffsetFetchRequestTopic::default().with_name(name());
+                let of_one_group = OffsetFetchRequest::default()
+                    .with_group_id(GroupId(text("readers")))
+                    .with_topics(Some(vec![topic.with_partition_indexes(vec![0])]))
+                    .with_require_stable(true);
+                let found = client.ask(7, &of_one_group).await;
+                assert_eq!(found.topics[0].partitions[0].error_code, unstable.0);
                 producer.end(is_commit).await.unwrap();
                 let expected = if is_commit { (0, offset) } else { before };
                 assert_eq!(offset_of("readers").await, expected);
