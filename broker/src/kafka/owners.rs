@@ -1,6 +1,7 @@
 //! Divides the items of a request among the cores that own their partitions.
 
 use std::collections::BTreeMap;
+use std::convert::identity;
 use std::rc::Rc;
 
 use ringlog_kafka::{Code, Uuid};
@@ -65,6 +66,22 @@ where
     R: Send + 'static,
     F: Future<Output = Vec<R>> + 'static,
 {
+    on_owners_as(shard, items, work, (identity, identity)).await
+}
+
+/// The same, for results that need another form to move between cores.
+pub async fn on_owners_as<T, R, S, F>(
+    shard: &Rc<Shard>,
+    items: impl IntoIterator<Item = (u32, T)>,
+    work: impl FnOnce(Rc<Shard>, Vec<T>) -> F + Copy + Send + 'static,
+    (pack, unpack): (fn(R) -> S, impl Fn(S) -> R),
+) -> Vec<Option<R>>
+where
+    T: Send + 'static,
+    R: 'static,
+    S: Send + 'static,
+    F: Future<Output = Vec<R>> + 'static,
+{
     let mut by_owner: BTreeMap<u32, (Vec<usize>, Vec<T>)> = BTreeMap::new();
     let mut count = 0;
     for (place, (owner, item)) in items.into_iter().enumerate() {
@@ -76,7 +93,8 @@ where
     let own = by_owner.remove(&shard.index());
     let mut waiting = Vec::new();
     for (owner, (places, items)) in by_owner {
-        waiting.push((places, shard.peers().start(owner, move |there| work(there, items)).await));
+        let work = async move |there| work(there, items).await.into_iter().map(pack).collect::<Vec<_>>();
+        waiting.push((places, shard.peers().start(owner, work).await));
     }
     let mut all: Vec<Option<R>> = (0..count).map(|_| None).collect();
     let mut fill = |places: Vec<usize>, results: Vec<R>| {
@@ -86,7 +104,7 @@ where
         fill(places, work(Rc::clone(shard), items).await);
     }
     for (places, results) in waiting {
-        fill(places, results.recv().await.unwrap_or_default());
+        fill(places, results.recv().await.into_iter().flatten().map(&unpack).collect());
     }
     all
 }

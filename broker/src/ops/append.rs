@@ -1,12 +1,13 @@
 //! Appends batches of any size, and the ends of transactions. This waits for room in the store, and for the
 //! check of the records.
 
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use bytes::Bytes;
 use ringlog_protocol::Ack;
 use ringlog_protocol::batch::Marker;
-use ringlog_reactor::mailbox;
+use ringlog_reactor::{Notify, mailbox};
 use ringlog_storage::{AppendError, Partition};
 
 use super::produce::{Batch, Produce, ProduceError, Produced, Writer, end_transaction, produce};
@@ -23,25 +24,78 @@ pub struct Stored {
     pub start_offset: i64,
 }
 
-/// Takes the acknowledgement of a batch that is in the log.
-pub type StoredLater = mailbox::Receiver<Result<Stored, AckError>>;
+type Outcome = Result<Stored, AckError>;
 
-/// Waits for the acknowledgement.
-///
-/// # Errors
-/// If there is none: the batch may be lost.
+/// Takes the acknowledgement of a batch that is in the log.
+pub enum StoredLater {
+    /// This core owns the partition.
+    Here(Rc<Acked>),
+    /// Another core owns it.
+    There(mailbox::Receiver<Outcome>),
+}
+
+impl StoredLater {
+    /// Whether the batch is neither acknowledged nor refused yet.
+    pub fn is_empty(&self) -> bool {
+        match self {
+            StoredLater::Here(acked) => acked.outcome.borrow().is_none(),
+            StoredLater::There(outcome) => outcome.is_empty(),
+        }
+    }
+
+    /// Waits for the outcome. `None`: the owning core has ended.
+    pub async fn recv(self) -> Option<Outcome> {
+        match self {
+            StoredLater::Here(acked) => {
+                if acked.outcome.borrow().is_none() {
+                    acked.ended.notified().await;
+                }
+                acked.outcome.take()
+            }
+            StoredLater::There(outcome) => outcome.recv().await,
+        }
+    }
+
+    /// The form that can move to another core.
+    pub fn for_other_core(self) -> mailbox::Receiver<Outcome> {
+        match self {
+            StoredLater::Here(acked) => {
+                let (sender, outcome) = mailbox::channel(1);
+                acked.other_core.set(Some(sender));
+                acked.outcome.take().into_iter().for_each(|known| acked.end(known));
+                outcome
+            }
+            StoredLater::There(outcome) => outcome,
+        }
+    }
+}
+
+/// Waits for the acknowledgement. After an error, the batch may be lost.
 pub async fn acknowledged(stored: StoredLater) -> Result<Stored, ProduceError> {
     stored.recv().await.ok_or(ProduceError::Stopping)?.map_err(ProduceError::from)
 }
 
 /// Passes an acknowledgement on.
-pub struct Acked(mailbox::Sender<Result<Stored, AckError>>);
+#[derive(Default)]
+pub struct Acked {
+    outcome: RefCell<Option<Outcome>>,
+    ended: Notify,
+    other_core: Cell<Option<mailbox::Sender<Outcome>>>,
+}
 
 impl Acked {
     /// For one batch.
     pub fn new() -> (Rc<Acked>, StoredLater) {
-        let (sender, stored) = mailbox::channel(1);
-        (Rc::new(Acked(sender)), stored)
+        let acked = Rc::<Acked>::default();
+        (Rc::clone(&acked), StoredLater::Here(acked))
+    }
+
+    fn end(&self, outcome: Outcome) {
+        match self.other_core.take() {
+            Some(sender) => drop(sender.try_send(outcome)),
+            None => drop(self.outcome.replace(Some(outcome))),
+        }
+        self.ended.notify_all();
     }
 }
 
@@ -49,11 +103,11 @@ impl AckSink for Acked {
     fn ack_due(&self) {}
 
     fn acked(&self, _ticket: u64, base_offset: i64, start_offset: i64) {
-        let _ = self.0.try_send(Ok(Stored { base_offset, start_offset }));
+        self.end(Ok(Stored { base_offset, start_offset }));
     }
 
     fn failed(&self, _ticket: u64, why: &AckError) {
-        let _ = self.0.try_send(Err(why.clone()));
+        self.end(Err(why.clone()));
     }
 }
 

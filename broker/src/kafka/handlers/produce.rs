@@ -21,7 +21,7 @@ use ringlog_storage::{AppendError, Partition, PartitionId, TopicAck};
 
 use crate::coordinators::transactions::joining::{JoinTransaction, TransactionOf, join_transaction};
 use crate::kafka::errors::{Refusal, for_clients, refusal};
-use crate::kafka::owners::on_owners;
+use crate::kafka::owners::on_owners_as;
 use crate::kafka::reply_queue::{Answer, Reply};
 use crate::limits::MAX_NAMED_RECORDS;
 use crate::ops::append::{Stored, StoredLater, acknowledged, append};
@@ -125,7 +125,9 @@ pub async fn append_all(shard: &Rc<Shard>, asked: ProduceRequest, version: i16) 
         // A slice of the request would keep all of it in memory until the reply is sent.
         topics.push((TopicName(text(&topic.name)), partitions));
     }
-    let mut stored = on_owners(shard, batches, append_here).await.into_iter();
+    let pack = |appended: Appended| appended.map(StoredLater::for_other_core);
+    let unpack = |appended: Result<_, _>| appended.map(StoredLater::There);
+    let mut stored = on_owners_as(shard, batches, append_here, (pack, unpack)).await.into_iter();
     let mut later = |is_begun: Result<(), Code>| {
         is_begun?;
         stored.next().flatten().unwrap_or_else(|| Err(Code::NotLeaderOrFollower.into()))
