@@ -20,6 +20,7 @@ pub mod offline;
 mod ops;
 mod peers;
 mod replica;
+mod security;
 mod shard;
 
 pub use node::descriptors;

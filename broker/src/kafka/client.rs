@@ -3,6 +3,9 @@
 use std::cell::RefCell;
 use std::path::PathBuf;
 use std::rc::Rc;
+use std::sync::Arc;
+
+use ringlog_kafka::messages::ApiKey;
 
 use super::fetch_session::{FetchSession, SessionBudget};
 use super::fetch_waits::FetchWaits;
@@ -14,6 +17,7 @@ use crate::coordinators::transactions::coordinator::TransactionCoordinator;
 use crate::net::outbox::Outbox;
 use crate::ops::last_resort::LastResort;
 use crate::peers::ConnectionId;
+use crate::security::caller::Caller;
 use crate::shard::state::Shard;
 
 /// A core that serves Kafka's clients.
@@ -67,17 +71,48 @@ pub struct Client {
     pub core: Rc<Core>,
     /// Its connection.
     pub id: ConnectionId,
-    /// Its address, as Kafka writes it.
-    pub host: String,
+    /// Who it is.
+    pub caller: RefCell<Arc<Caller>>,
     /// Its replies.
     pub outbox: Rc<Outbox>,
     /// The partitions that it reads.
     pub session: RefCell<FetchSession>,
     /// Whether it has looked for newer leaders.
-    pub last_resort: LastResort,
+    pub last_resort: Rc<LastResort>,
 }
 
 impl Client {
+    /// Begins a request. Each one has the client's name, which seldom changes.
+    pub fn call(&self, kind: ApiKey, version: i16, name: &str) -> Call {
+        let mut caller = self.caller.borrow_mut();
+        if caller.client != name {
+            name.clone_into(&mut Arc::make_mut(&mut caller).client);
+        }
+        let (core, last_resort) = (Rc::clone(&self.core), Rc::clone(&self.last_resort));
+        Call { core, caller: Arc::clone(&caller), kind, version, last_resort }
+    }
+}
+
+/// What a handler gets besides the body of its request.
+pub struct Call {
+    /// The core on which it runs.
+    pub core: Rc<Core>,
+    /// The client.
+    pub caller: Arc<Caller>,
+    /// The kind of the request.
+    pub kind: ApiKey,
+    /// Its version.
+    pub version: i16,
+    /// As in [`Client`].
+    pub last_resort: Rc<LastResort>,
+}
+
+impl Call {
+    /// The shard of this core.
+    pub fn shard(&self) -> &Rc<Shard> {
+        &self.core.shard
+    }
+
     /// Whether the client may read where other nodes may lead now.
     pub fn is_last_resort(&self) -> bool {
         let has_contact = self.core.shard.replicas().is_none_or(|replicas| replicas.has_contact());

@@ -5,6 +5,7 @@
 
 use std::cell::RefCell;
 use std::rc::{Rc, Weak};
+use std::sync::Arc;
 
 use ringlog_kafka::request::{Request, RequestError};
 use ringlog_reactor::net::TcpStream;
@@ -22,8 +23,8 @@ use crate::net::client::Client as ClientOfCore;
 use crate::net::holder::Holder;
 use crate::net::outbox::Outbox;
 use crate::net::sending::send_all;
-use crate::ops::last_resort::LastResort;
 use crate::peers::ConnectionId;
+use crate::security::caller::Caller;
 
 /// See the head of this file.
 pub struct Connection {
@@ -57,9 +58,9 @@ impl ClientOfCore for Connection {
 impl Connection {
     /// A connection that is not served yet.
     pub fn new(id: ConnectionId, stream: TcpStream, core: Rc<Core>) -> Rc<Connection> {
-        let host = format!("/{}", stream.peer_addr().ip());
-        let (outbox, session, last_resort) = (Rc::default(), RefCell::default(), LastResort::default());
-        let client = Rc::new(Client { core, id, host, outbox, session, last_resort });
+        let caller = RefCell::new(Arc::new(Caller::new(stream.peer_addr().ip(), String::new())));
+        let (outbox, session, last_resort) = (Rc::default(), RefCell::default(), Rc::default());
+        let client = Rc::new(Client { core, id, caller, outbox, session, last_resort });
         Rc::new_cyclic(|this| Connection {
             client,
             this: this.clone(),
@@ -79,7 +80,7 @@ impl Connection {
         if let Err(ending) = self.receive().await {
             tracing::debug!(connection = self.client.id.number, %ending, "connection ended");
             if let Some(reason) = reason_of(&ending, &self.client.core.served) {
-                self.client.core.unserved.note(&self.client.host, reason);
+                self.client.core.unserved.note(&self.client.caller.borrow().host(), reason);
             }
         }
         self.answers.end();

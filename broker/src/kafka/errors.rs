@@ -82,6 +82,15 @@ impl From<ErrorKind> for Code {
     }
 }
 
+/// Puts an error and its message into a reply or one of its items. Their types share no trait.
+macro_rules! refused {
+    ($reply:expr, $error:expr) => {{
+        let $crate::kafka::errors::Refusal { code, message } = $error.into();
+        $reply.with_error_code(code.code()).with_error_message(Some(message.into()))
+    }};
+}
+pub(crate) use refused;
+
 /// The number of an error; 0 if there is none.
 pub fn number(error: Option<impl Into<Code>>) -> i16 {
     error.map_or(0, |error| error.into().code())

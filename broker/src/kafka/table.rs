@@ -6,10 +6,11 @@ use std::rc::Rc;
 use bytes::Bytes;
 use ringlog_kafka::messages::ApiKey::{self, *};
 use ringlog_kafka::messages::TxnOffsetCommitRequest;
+use ringlog_kafka::reply;
 use ringlog_kafka::request::{Request, RequestError};
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 
-use super::client::{Client, Core};
+use super::client::{Call, Client};
 use super::handlers::{
     acls, cluster, configs, consumer_groups, epochs, fetch, group_members, group_offsets, group_questions,
     log_dirs, metadata, moves, offsets, partitions, produce, records, sasl, topics, transaction_tools,
@@ -21,7 +22,6 @@ use super::unserved::Served;
 use crate::control::controller::HOME_SHARD;
 use crate::net::reassembly_budget::ReassemblyPermit;
 use crate::ops::owners::log_of;
-use crate::shard::state::Shard;
 
 /// What gives a whole reply.
 type Whole = Pin<Box<dyn Future<Output = Result<Bytes, RequestError>>>>;
@@ -30,16 +30,18 @@ type Whole = Pin<Box<dyn Future<Output = Result<Bytes, RequestError>>>>;
 enum Runs {
     /// On the core that has the client's socket. The next request of the client begins when its batches are
     /// in the log.
-    InOrder,
-    /// On the core that has the client's socket. It may ask others.
-    Here(fn(Rc<Client>, Request) -> Answer),
-    /// As a whole on another core, with the address of the client.
-    On(Place, fn(Rc<Core>, Request, String) -> Whole),
+    Produce,
+    /// On the same core. The reply has slices of the log.
+    Fetch,
+    /// As a whole on one core.
+    On(Place, fn(Call, Request) -> Whole),
 }
 
 /// A core that answers whole requests.
 #[derive(Clone, Copy)]
 enum Place {
+    /// That with the client's socket. It may ask others.
+    Socket,
     /// That of the controller.
     Controller,
     /// That of the coordinator of a group, which is the first field.
@@ -50,90 +52,64 @@ enum Place {
     Transaction,
 }
 
-macro_rules! here {
-    ($client:ident, $request:ident => $answer:expr) => {
-        Runs::Here(|client, request| {
-            Box::pin(async move {
-                let ($client, $request) = (&*client, &request);
-                let answer = async { Ok::<Reply, RequestError>($answer?.into()) };
-                answer.await.unwrap_or_else(|error| Reply::Close(error.to_string()))
-            })
-        })
-    };
-}
-
 macro_rules! on {
-    ($place:ident, $core:ident, $request:ident => $answer:expr) => {
-        on!($place, $core, $request, _host => $answer)
-    };
-    ($place:ident, $core:ident, $request:ident, $host:ident => $answer:expr) => {
-        Runs::On(Place::$place, |core, $request, $host| {
-            Box::pin(async move {
-                let $core = &core;
-                $answer.await
-            })
+    ($place:ident, $handler:path) => {
+        Runs::On(Place::$place, |call, request| {
+            let (correlation, asked) = (request.correlation, request.body());
+            Box::pin(async move { reply::encode(call.version, correlation, &$handler(&call, asked?).await) })
         })
     };
 }
 
 /// A kind of request, the first and the last version that is answered, and how.
-#[rustfmt::skip]
 const TABLE: &[(ApiKey, i16, i16, Runs)] = &[
     // Versions below 3 are refused, but librdkafka compresses batches only if version 0 is named
     // (KAFKA-18659).
-    (Produce, 0, 12, Runs::InOrder),
-    (Fetch, 4, 18, here!(client, request => fetch::answer(client, request).await)),
-    (ListOffsets, 1, 10, here!(client, request => offsets::answer(client, request).await)),
-    (Metadata, 0, 13, here!(client, request => metadata::answer(client, request).await)),
-    (OffsetCommit, 2, 9, on!(Group, core, request => group_offsets::commit(core, &request))),
-    (OffsetFetch, 1, 9, here!(client, request => group_questions::fetch_offsets(client, request).await)),
-    (FindCoordinator, 0, 6,
-        on!(Controller, core, request => group_members::find_coordinator(&core.shard, &request))),
-    (JoinGroup, 0, 9, on!(Group, core, request, host => group_members::join(core, request, host))),
-    (Heartbeat, 0, 4, on!(Group, core, request => group_members::heartbeat(core, &request))),
-    (LeaveGroup, 0, 5, on!(Group, core, request => group_members::leave(core, &request))),
-    (SyncGroup, 0, 5, on!(Group, core, request => group_members::sync(core, &request))),
-    (DescribeGroups, 0, 6, here!(client, request => group_questions::describe(client, request).await)),
-    (ListGroups, 0, 5, here!(client, request => group_questions::list(client, request).await)),
-    (SaslHandshake, 0, 1, here!(client, request => sasl::refuse(client, request))),
-    (ApiVersions, 0, 4, here!(client, request => versions::answer(&client.core.served, request))),
-    (CreateTopics, 2, 7, on!(Controller, core, request => topics::create(core, &request))),
-    (DeleteTopics, 1, 6, on!(Controller, core, request => topics::delete(&core.shard, &request))),
-    (DeleteRecords, 0, 2, here!(client, request => records::delete(&client.core.shard, request).await)),
-    (InitProducerId, 0, 5, on!(Transaction, core, request => transactions::begin(core, &request))),
-    (OffsetForLeaderEpoch, 2, 4, here!(client, request => epochs::answer(client, request).await)),
-    (AddPartitionsToTxn, 0, 3,
-        on!(Transaction, core, request => transactions::add_partitions(core, &request))),
-    (AddOffsetsToTxn, 0, 4, on!(Transaction, core, request => transactions::add_offsets(core, &request))),
-    (EndTxn, 0, 5, on!(Transaction, core, request => transactions::end(core, &request))),
-    (WriteTxnMarkers, 1, 1,
-        here!(client, request => transaction_tools::write_markers(client, request).await)),
-    (TxnOffsetCommit, 0, 5,
-        on!(SecondGroup, core, request => group_offsets::commit_in_transaction(core, &request))),
-    (DescribeAcls, 1, 3, here!(_client, request => acls::describe(request))),
-    (CreateAcls, 1, 3, here!(_client, request => acls::create(request))),
-    (DeleteAcls, 1, 3, here!(_client, request => acls::delete(request))),
-    (DescribeConfigs, 1, 4, here!(client, request => configs::describe(&client.core, request))),
-    (AlterConfigs, 0, 2, on!(Controller, core, request => configs::replace(&core.shard, &request))),
-    (DescribeLogDirs, 1, 4, here!(client, request => log_dirs::answer(&client.core, request).await)),
-    (CreatePartitions, 0, 3, on!(Controller, core, request => topics::grow(&core.shard, &request))),
-    (DeleteGroups, 0, 2, here!(client, request => group_questions::delete(client, request).await)),
-    (ElectLeaders, 0, 2, on!(Controller, core, request => moves::elect(&core.shard, &request))),
-    (IncrementalAlterConfigs, 0, 1, on!(Controller, core, request => configs::alter(&core.shard, &request))),
-    (AlterPartitionReassignments, 0, 1,
-        on!(Controller, core, request => moves::reassign(&core.shard, &request))),
-    (ListPartitionReassignments, 0, 0, here!(client, request => cluster::moves(&client.core.shard, request))),
-    (OffsetDelete, 0, 0, on!(Group, core, request => group_offsets::delete(core, &request))),
-    (DescribeCluster, 0, 1, here!(client, request => cluster::describe(&client.core.shard, request))),
-    (DescribeProducers, 0, 0,
-        here!(client, request => transaction_tools::describe_producers(client, request).await)),
-    (DescribeTransactions, 0, 0,
-        here!(client, request => transaction_tools::describe(client, request).await)),
-    (ListTransactions, 0, 2, here!(client, request => transaction_tools::list(client, request).await)),
-    (ConsumerGroupHeartbeat, 0, 1,
-        on!(Group, core, request, host => consumer_groups::heartbeat(core, &request, &host))),
-    (ConsumerGroupDescribe, 0, 1, here!(client, request => consumer_groups::describe(client, request).await)),
-    (DescribeTopicPartitions, 0, 0, here!(client, request => partitions::describe(client, request))),
+    (Produce, 0, 12, Runs::Produce),
+    (Fetch, 4, 18, Runs::Fetch),
+    (ListOffsets, 1, 10, on!(Socket, offsets::answer)),
+    (Metadata, 0, 13, on!(Socket, metadata::answer)),
+    (OffsetCommit, 2, 9, on!(Group, group_offsets::commit)),
+    (OffsetFetch, 1, 9, on!(Socket, group_questions::fetch_offsets)),
+    (FindCoordinator, 0, 6, on!(Controller, group_members::find_coordinator)),
+    (JoinGroup, 0, 9, on!(Group, group_members::join)),
+    (Heartbeat, 0, 4, on!(Group, group_members::heartbeat)),
+    (LeaveGroup, 0, 5, on!(Group, group_members::leave)),
+    (SyncGroup, 0, 5, on!(Group, group_members::sync)),
+    (DescribeGroups, 0, 6, on!(Socket, group_questions::describe)),
+    (ListGroups, 0, 5, on!(Socket, group_questions::list)),
+    (SaslHandshake, 0, 1, on!(Socket, sasl::refuse)),
+    (ApiVersions, 0, 4, on!(Socket, versions::answer)),
+    (CreateTopics, 2, 7, on!(Controller, topics::create)),
+    (DeleteTopics, 1, 6, on!(Controller, topics::delete)),
+    (DeleteRecords, 0, 2, on!(Socket, records::delete)),
+    (InitProducerId, 0, 5, on!(Transaction, transactions::begin)),
+    (OffsetForLeaderEpoch, 2, 4, on!(Socket, epochs::answer)),
+    (AddPartitionsToTxn, 0, 3, on!(Transaction, transactions::add_partitions)),
+    (AddOffsetsToTxn, 0, 4, on!(Transaction, transactions::add_offsets)),
+    (EndTxn, 0, 5, on!(Transaction, transactions::end)),
+    (WriteTxnMarkers, 1, 1, on!(Socket, transaction_tools::write_markers)),
+    (TxnOffsetCommit, 0, 5, on!(SecondGroup, group_offsets::commit_in_transaction)),
+    (DescribeAcls, 1, 3, on!(Socket, acls::describe)),
+    (CreateAcls, 1, 3, on!(Socket, acls::create)),
+    (DeleteAcls, 1, 3, on!(Socket, acls::delete)),
+    (DescribeConfigs, 1, 4, on!(Socket, configs::describe)),
+    (AlterConfigs, 0, 2, on!(Controller, configs::replace)),
+    (DescribeLogDirs, 1, 4, on!(Socket, log_dirs::answer)),
+    (CreatePartitions, 0, 3, on!(Controller, topics::grow)),
+    (DeleteGroups, 0, 2, on!(Socket, group_questions::delete)),
+    (ElectLeaders, 0, 2, on!(Controller, moves::elect)),
+    (IncrementalAlterConfigs, 0, 1, on!(Controller, configs::alter)),
+    (AlterPartitionReassignments, 0, 1, on!(Controller, moves::reassign)),
+    (ListPartitionReassignments, 0, 0, on!(Socket, cluster::moves)),
+    (OffsetDelete, 0, 0, on!(Group, group_offsets::delete)),
+    (DescribeCluster, 0, 1, on!(Socket, cluster::describe)),
+    (DescribeProducers, 0, 0, on!(Socket, transaction_tools::describe_producers)),
+    (DescribeTransactions, 0, 0, on!(Socket, transaction_tools::describe)),
+    (ListTransactions, 0, 2, on!(Socket, transaction_tools::list)),
+    (ConsumerGroupHeartbeat, 0, 1, on!(Group, consumer_groups::heartbeat)),
+    (ConsumerGroupDescribe, 0, 1, on!(Socket, consumer_groups::describe)),
+    (DescribeTopicPartitions, 0, 0, on!(Socket, partitions::describe)),
 ];
 
 /// The kinds of requests that are answered, with their first and their last version.
@@ -159,10 +135,17 @@ pub async fn begin(
         let client = request.client.as_ref().map(|name| name.to_string());
         return Err(RequestError::Unknown { key, version, correlation, client }.into());
     };
-    let answer: Answer = match runs {
-        Runs::InOrder => return Ok(produce::begin(&client.core.shard, &request).await?),
-        Runs::Here(answer) => answer(Rc::clone(client), request),
-        Runs::On(place, answer) => Box::pin(answer_on(Rc::clone(client), request, *place, *answer)),
+    let call = client.call(*kind, version, request.client.as_deref().unwrap_or_default());
+    let close = |error: RequestError| Reply::Close(error.to_string());
+    let answer: Answer = match *runs {
+        Runs::Produce => return Ok(produce::begin(call.shard(), &request).await?),
+        Runs::Fetch => {
+            let client = Rc::clone(client);
+            Box::pin(async move { fetch::answer(&client, &call, &request).await.unwrap_or_else(close) })
+        }
+        Runs::On(place, handler) => {
+            Box::pin(async move { answer_on(place, handler, call, request).await.unwrap_or_else(close) })
+        }
     };
     Ok(match memory {
         // A join waits for other members without its request.
@@ -174,35 +157,30 @@ pub async fn begin(
     })
 }
 
-/// Lets another core answer a request.
+/// Lets a core answer a request.
 async fn answer_on(
-    client: Rc<Client>,
-    request: Request,
     place: Place,
-    answer: fn(Rc<Core>, Request, String) -> Whole,
-) -> Reply {
-    let (shard, host) = (&client.core.shard, client.host.clone());
-    // Also on this core, so that the work ends if the client disconnects.
-    let reply = match core_of(shard, &request, place) {
-        Ok(core) => shard.peers().call(core, move |core| answer(core, request, host)).await,
-        Err(error) => Some(Err(error)),
-    };
-    match reply {
-        Some(Ok(reply)) => reply.into(),
-        Some(Err(error)) => Reply::Close(error.to_string()),
-        None => Reply::Close("the broker is stopping".to_owned()),
-    }
-}
-
-fn core_of(shard: &Shard, request: &Request, place: Place) -> Result<u32, RequestError> {
-    let (topic, name) = match place {
-        Place::Controller => return Ok(HOME_SHARD),
-        Place::Group => (GROUPS_TOPIC, request.first_string()?),
-        Place::SecondGroup => (GROUPS_TOPIC, request.body::<TxnOffsetCommitRequest>()?.group_id.0),
-        Place::Transaction => (TRANSACTIONS_TOPIC, request.first_string()?),
-    };
+    handler: fn(Call, Request) -> Whole,
+    call: Call,
+    request: Request,
+) -> Result<Reply, RequestError> {
     // If there is no such core, this one says so.
-    Ok(log_of(shard, topic, &name).map_or(shard.index(), |(core, _)| core))
+    let owner =
+        |topic, name: &str| log_of(call.shard(), topic, name).map_or(call.shard().index(), |(core, _)| core);
+    let there = match place {
+        Place::Socket => return handler(call, request).await.map(Reply::from),
+        Place::Controller => HOME_SHARD,
+        Place::Group => owner(GROUPS_TOPIC, &request.first_string()?),
+        Place::SecondGroup => owner(GROUPS_TOPIC, &request.body::<TxnOffsetCommitRequest>()?.group_id),
+        Place::Transaction => owner(TRANSACTIONS_TOPIC, &request.first_string()?),
+    };
+    let Call { core, caller, kind, version, .. } = call;
+    let work = move |core| handler(Call { core, caller, kind, version, last_resort: Rc::default() }, request);
+    // Also on this core, so that the work runs to its end if the client disconnects.
+    match core.shard.peers().call(there, work).await {
+        Some(reply) => reply.map(Reply::from),
+        None => Ok(Reply::Close("the broker is stopping".to_owned())),
+    }
 }
 
 #[cfg(test)]

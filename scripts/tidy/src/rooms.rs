@@ -10,6 +10,7 @@ const FLOORS: &[&[&str]] = &[
     &["limits"],
     &["config"],
     &["metadata"],
+    &["security"],
     &["net"],
     &["peers"],
     &["replica"],

@@ -1,7 +1,6 @@
 //! DescribeAcls, CreateAcls and DeleteAcls. There are no access rules, so all of them get the error that
 //! Kafka gives without an authorizer. Tools know it, and go on without rules.
 
-use bytes::Bytes;
 use ringlog_kafka::messages::create_acls_response::AclCreationResult;
 use ringlog_kafka::messages::delete_acls_response::DeleteAclsFilterResult;
 use ringlog_kafka::messages::{
@@ -9,33 +8,28 @@ use ringlog_kafka::messages::{
     DescribeAclsResponse,
 };
 use ringlog_kafka::reply::text;
-use ringlog_kafka::request::{Request, RequestError};
-use ringlog_kafka::{Code, StrBytes, reply};
+use ringlog_kafka::{Code, StrBytes};
+
+use crate::kafka::client::Call;
 
 /// The error, and its text in Kafka.
 fn refusal() -> (i16, Option<StrBytes>) {
     (Code::SecurityDisabled.code(), Some(text("No Authorizer is configured.")))
 }
 
-pub fn describe(request: &Request) -> Result<Bytes, RequestError> {
-    let _: DescribeAclsRequest = request.body()?;
+pub async fn describe(_: &Call, _: DescribeAclsRequest) -> DescribeAclsResponse {
     let (code, message) = refusal();
-    let response = DescribeAclsResponse::default().with_error_code(code).with_error_message(message);
-    reply::encode(request.version, request.correlation, &response)
+    DescribeAclsResponse::default().with_error_code(code).with_error_message(message)
 }
 
-pub fn create(request: &Request) -> Result<Bytes, RequestError> {
-    let asked: CreateAclsRequest = request.body()?;
+pub async fn create(_: &Call, asked: CreateAclsRequest) -> CreateAclsResponse {
     let (code, message) = refusal();
     let result = AclCreationResult::default().with_error_code(code).with_error_message(message);
-    let response = CreateAclsResponse::default().with_results(vec![result; asked.creations.len()]);
-    reply::encode(request.version, request.correlation, &response)
+    CreateAclsResponse::default().with_results(vec![result; asked.creations.len()])
 }
 
-pub fn delete(request: &Request) -> Result<Bytes, RequestError> {
-    let asked: DeleteAclsRequest = request.body()?;
+pub async fn delete(_: &Call, asked: DeleteAclsRequest) -> DeleteAclsResponse {
     let (code, message) = refusal();
     let result = DeleteAclsFilterResult::default().with_error_code(code).with_error_message(message);
-    let response = DeleteAclsResponse::default().with_filter_results(vec![result; asked.filters.len()]);
-    reply::encode(request.version, request.correlation, &response)
+    DeleteAclsResponse::default().with_filter_results(vec![result; asked.filters.len()])
 }

@@ -1,8 +1,5 @@
 //! DescribeCluster and ListPartitionReassignments: the nodes, and the partitions that move.
 
-use std::rc::Rc;
-
-use bytes::Bytes;
 use ringlog_kafka::messages::describe_cluster_response::DescribeClusterBroker;
 use ringlog_kafka::messages::list_partition_reassignments_response::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
@@ -11,13 +8,13 @@ use ringlog_kafka::messages::{
     DescribeClusterRequest, DescribeClusterResponse, ListPartitionReassignmentsRequest,
     ListPartitionReassignmentsResponse, TopicName,
 };
-use ringlog_kafka::reply::text;
-use ringlog_kafka::request::{Request, RequestError};
-use ringlog_kafka::{Code, StrBytes, reply};
+use ringlog_kafka::{Code, StrBytes};
 use ringlog_replication::cluster::state::PartitionId;
 
 use crate::kafka::authorized_operations::{ON_CLUSTER, allowed};
 use crate::kafka::brokers::{Broker, Brokers, own_id};
+use crate::kafka::client::Call;
+use crate::kafka::errors::refused;
 use crate::shard::state::Shard;
 
 /// Kinds of endpoints.
@@ -25,48 +22,47 @@ const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
 /// Describes the nodes.
-pub fn describe(shard: &Rc<Shard>, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: DescribeClusterRequest = request.body()?;
+pub async fn describe(call: &Call, asked: DescribeClusterRequest) -> DescribeClusterResponse {
     let operations = allowed(asked.include_cluster_authorized_operations, ON_CLUSTER);
     let response = DescribeClusterResponse::default().with_cluster_authorized_operations(operations);
-    let response = if request.version >= 1 && asked.endpoint_type != BROKERS {
+    if call.version >= 1 && asked.endpoint_type != BROKERS {
         let is_known = asked.endpoint_type == CONTROLLERS;
         let code = if is_known { Code::MismatchedEndpointType } else { Code::UnsupportedEndpointType };
-        response.with_error_code(code.code()).with_error_message(Some(text(&code.to_string())))
+        refused!(response, code)
     } else {
-        let brokers = Brokers::of(shard);
+        let brokers = Brokers::of(call.shard());
         let brokers = brokers.all().map(|Broker { id, host, port }| {
             DescribeClusterBroker::default().with_broker_id(id).with_host(host).with_port(port)
         });
         response
-            .with_cluster_id(StrBytes::from_string(shard.node().cluster.clone()))
-            .with_controller_id(own_id(shard))
+            .with_cluster_id(StrBytes::from_string(call.shard().node().cluster.clone()))
+            .with_controller_id(own_id(call.shard()))
             .with_brokers(brokers.collect())
-    };
-    reply::encode(request.version, request.correlation, &response)
+    }
 }
 
 /// Lists the partitions that move to other nodes.
-pub fn moves(shard: &Rc<Shard>, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: ListPartitionReassignmentsRequest = request.body()?;
+pub async fn moves(
+    call: &Call,
+    asked: ListPartitionReassignmentsRequest,
+) -> ListPartitionReassignmentsResponse {
     let is_asked = |name: &str, index: u32| match &asked.topics {
         None => true,
         Some(topics) => topics
             .iter()
             .any(|topic| &*topic.name == name && topic.partition_indexes.contains(&(index as i32))),
     };
-    let (brokers, mut topics) = (Brokers::of(shard), Vec::new());
-    for topic in shard.topics().borrow().iter() {
+    let (brokers, mut topics) = (Brokers::of(call.shard()), Vec::new());
+    for topic in call.shard().topics().borrow().iter() {
         let moving = (0..topic.partitions).filter(|index| is_asked(&topic.name, *index));
         let moving = moving.map(|index| PartitionId { topic: topic.id, index });
-        let moving: Vec<_> = moving.filter_map(|id| describe_move(shard, &brokers, id)).collect();
+        let moving: Vec<_> = moving.filter_map(|id| describe_move(call.shard(), &brokers, id)).collect();
         if !moving.is_empty() {
             let name = TopicName(StrBytes::from_string(topic.name.clone()));
             topics.push(OngoingTopicReassignment::default().with_name(name).with_partitions(moving));
         }
     }
-    let response = ListPartitionReassignmentsResponse::default().with_error_message(None).with_topics(topics);
-    reply::encode(request.version, request.correlation, &response)
+    ListPartitionReassignmentsResponse::default().with_error_message(None).with_topics(topics)
 }
 
 fn describe_move(shard: &Shard, brokers: &Brokers, id: PartitionId) -> Option<OngoingPartitionReassignment> {

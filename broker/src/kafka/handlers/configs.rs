@@ -2,11 +2,9 @@
 //! from their command lines, and those of groups are fixed, so clients can only read them.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use ringlog_kafka::messages::describe_configs_request::DescribeConfigsResource;
 use ringlog_kafka::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
@@ -17,15 +15,14 @@ use ringlog_kafka::messages::{
     AlterConfigsRequest, AlterConfigsResponse, DescribeConfigsRequest, DescribeConfigsResponse,
     IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, alter_configs_response,
 };
-use ringlog_kafka::request::{Request, RequestError};
-use ringlog_kafka::{Code, StrBytes, reply};
+use ringlog_kafka::{Code, StrBytes};
 use ringlog_protocol::TopicName;
 
 use crate::control::cluster_topics::{default_min_in_sync, default_replicas};
 use crate::coordinators::groups::consumer::{HEARTBEAT, SESSION};
 use crate::kafka::brokers::own_id;
-use crate::kafka::client::Core;
-use crate::kafka::errors::{Refusal, refusal};
+use crate::kafka::client::{Call, Core};
+use crate::kafka::errors::{Refusal, refusal, refused};
 use crate::limits::OFFSETS_KEPT_MS;
 use crate::metadata::topic::Topic;
 use crate::metadata::topic_config::{
@@ -60,13 +57,12 @@ pub fn value_of(setting: &Described) -> Option<StrBytes> {
 }
 
 /// Lists the settings.
-pub fn describe(core: &Core, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: DescribeConfigsRequest = request.body()?;
+pub async fn describe(call: &Call, asked: DescribeConfigsRequest) -> DescribeConfigsResponse {
     let results = asked.resources.iter().map(|resource| {
         let result = DescribeConfigsResult::default()
             .with_resource_type(resource.resource_type)
             .with_resource_name(resource.resource_name.clone());
-        match settings_of(core, resource) {
+        match settings_of(&call.core, resource) {
             Ok(settings) => {
                 let is_fixed = resource.resource_type != TOPIC;
                 // MirrorMaker gives changeable settings to topics of other clusters, which must know them.
@@ -78,13 +74,10 @@ pub fn describe(core: &Core, request: &Request) -> Result<Bytes, RequestError> {
                 });
                 result.with_configs(settings.collect())
             }
-            Err(code) => result
-                .with_error_code(code.code())
-                .with_error_message(Some(StrBytes::from_string(code.to_string()))),
+            Err(code) => refused!(result, code),
         }
     });
-    let response = DescribeConfigsResponse::default().with_results(results.collect());
-    reply::encode(request.version, request.correlation, &response)
+    DescribeConfigsResponse::default().with_results(results.collect())
 }
 
 fn settings_of(core: &Core, resource: &DescribeConfigsResource) -> Result<Vec<Described>, Code> {
@@ -181,24 +174,20 @@ fn describe_one(setting: &Described, source: i8, with_synonyms: bool) -> Describ
 }
 
 /// Changes settings of topics, on the controller's core.
-pub async fn alter(shard: &Rc<Shard>, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: IncrementalAlterConfigsRequest = request.body()?;
+pub async fn alter(call: &Call, asked: IncrementalAlterConfigsRequest) -> IncrementalAlterConfigsResponse {
     let mut responses = Vec::new();
     for resource in asked.resources {
-        let done = alter_one(shard, &resource, asked.validate_only).await;
+        let done = alter_one(call.shard(), &resource, asked.validate_only).await;
         let response = AlterConfigsResourceResponse::default()
             .with_error_message(None)
             .with_resource_type(resource.resource_type)
             .with_resource_name(resource.resource_name);
         responses.push(match done {
             Ok(()) => response,
-            Err(Refusal { code, message }) => {
-                response.with_error_code(code.code()).with_error_message(Some(StrBytes::from_string(message)))
-            }
+            Err(error) => refused!(response, error),
         });
     }
-    let response = IncrementalAlterConfigsResponse::default().with_responses(responses);
-    reply::encode(request.version, request.correlation, &response)
+    IncrementalAlterConfigsResponse::default().with_responses(responses)
 }
 
 async fn alter_one(shard: &Shard, resource: &AlterConfigsResource, only_check: bool) -> Result<(), Refusal> {
@@ -259,11 +248,10 @@ async fn change(
 
 /// Replaces all settings of topics, on the controller's core. Those that the request does not name get their
 /// defaults.
-pub async fn replace(shard: &Rc<Shard>, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: AlterConfigsRequest = request.body()?;
+pub async fn replace(call: &Call, asked: AlterConfigsRequest) -> AlterConfigsResponse {
     let mut responses = Vec::new();
     for resource in asked.resources {
-        let done = match find_topic(shard, resource.resource_type, &resource.resource_name) {
+        let done = match find_topic(call.shard(), resource.resource_type, &resource.resource_name) {
             Ok(topic) => {
                 let set = resource.configs.iter().map(|config| {
                     (config.name.to_string(), config.value.as_ref().map(|value| value.to_string()))
@@ -271,7 +259,7 @@ pub async fn replace(shard: &Rc<Shard>, request: &Request) -> Result<Bytes, Requ
                 // Kafka's clients do not know our own settings, so they cannot name them.
                 let unset = topic.config.keys().filter(|key| !is_own(key)).map(|key| (key.clone(), None));
                 let changes: BTreeMap<_, _> = unset.chain(set).collect();
-                change(shard, &topic, &Vec::from_iter(changes), asked.validate_only).await
+                change(call.shard(), &topic, &Vec::from_iter(changes), asked.validate_only).await
             }
             Err(refused) => Err(refused),
         };
@@ -281,11 +269,8 @@ pub async fn replace(shard: &Rc<Shard>, request: &Request) -> Result<Bytes, Requ
             .with_resource_name(resource.resource_name);
         responses.push(match done {
             Ok(()) => response,
-            Err(Refusal { code, message }) => {
-                response.with_error_code(code.code()).with_error_message(Some(StrBytes::from_string(message)))
-            }
+            Err(error) => refused!(response, error),
         });
     }
-    let response = AlterConfigsResponse::default().with_responses(responses);
-    reply::encode(request.version, request.correlation, &response)
+    AlterConfigsResponse::default().with_responses(responses)
 }

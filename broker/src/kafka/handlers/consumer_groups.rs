@@ -1,10 +1,8 @@
 //! ConsumerGroupHeartbeat and ConsumerGroupDescribe: groups whose partitions the broker assigns (KIP-848).
 
 use std::collections::BTreeSet;
-use std::rc::Rc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use ringlog_kafka::messages::consumer_group_describe_response::{
     Assignment as DescribedPartitions, DescribedGroup, Member, TopicPartitions as DescribedTopic,
 };
@@ -14,8 +12,7 @@ use ringlog_kafka::messages::{
     ConsumerGroupHeartbeatResponse, TopicName,
 };
 use ringlog_kafka::reply::text;
-use ringlog_kafka::request::{Request, RequestError};
-use ringlog_kafka::{Code, StrBytes, reply};
+use ringlog_kafka::{Code, StrBytes};
 use ringlog_reactor::random_u64;
 
 use crate::coordinators::groups::consumer::{by_topic, ids_of};
@@ -25,13 +22,13 @@ use crate::coordinators::groups::member::{Heard, Heartbeat};
 use crate::coordinators::registry::ask;
 use crate::coordinators::topic_id::uuid_of;
 use crate::kafka::authorized_operations::{ON_GROUP, allowed};
-use crate::kafka::client::{Client, Core};
+use crate::kafka::client::Call;
+use crate::kafka::errors::refused;
 use crate::ops::error::ErrorKind;
 use crate::shard::state::Shard;
 
 /// Notes that a member runs, and gives it its partitions.
-pub async fn heartbeat(core: &Rc<Core>, request: &Request, host: &str) -> Result<Bytes, RequestError> {
-    let asked: ConsumerGroupHeartbeatRequest = request.body()?;
+pub async fn heartbeat(call: &Call, asked: ConsumerGroupHeartbeatRequest) -> ConsumerGroupHeartbeatResponse {
     // In version 0, the broker chooses the id.
     let member = match &*asked.member_id {
         "" => format!("{:016x}{:016x}", random_u64(), random_u64()),
@@ -47,8 +44,8 @@ pub async fn heartbeat(core: &Rc<Core>, request: &Request, host: &str) -> Result
         epoch: asked.member_epoch,
         instance: asked.instance_id.as_ref().map(string),
         rack: asked.rack_id.as_ref().map(string),
-        client: request.client.as_ref().map_or_else(String::new, string),
-        host: host.to_owned(),
+        client: call.caller.client.clone(),
+        host: call.caller.host(),
         rebalance: u64::try_from(asked.rebalance_timeout_ms).ok().map(Duration::from_millis),
         topics: asked
             .subscribed_topic_names
@@ -58,12 +55,12 @@ pub async fn heartbeat(core: &Rc<Core>, request: &Request, host: &str) -> Result
         assignor: asked.server_assignor.as_ref().map(string),
         owned,
     };
-    let heard = match core.groups.of(&asked.group_id).await {
-        Ok(_) if !is_valid(&asked, request.version) => Err(ErrorKind::InvalidRequest),
+    let heard = match call.core.groups.of(&asked.group_id).await {
+        Ok(_) if !is_valid(&asked, call.version) => Err(ErrorKind::InvalidRequest),
         Ok(coordinator) => coordinator.heartbeat(&asked.group_id, heartbeat).await,
         Err(code) => Err(code),
     };
-    let response = match heard {
+    match heard {
         Ok(Heard { epoch, next, partitions }) => {
             let topics = |partitions| {
                 let topics = by_topic(&partitions).into_iter().map(|(topic, numbers)| {
@@ -77,11 +74,8 @@ pub async fn heartbeat(core: &Rc<Core>, request: &Request, host: &str) -> Result
                 .with_heartbeat_interval_ms(next.as_millis() as i32)
                 .with_assignment(partitions.map(topics))
         }
-        Err(error) => ConsumerGroupHeartbeatResponse::default()
-            .with_error_code(Code::from(error).code())
-            .with_error_message(Some(text(&Code::from(error).to_string()))),
-    };
-    reply::encode(request.version, request.correlation, &response)
+        Err(error) => refused!(ConsumerGroupHeartbeatResponse::default(), error),
+    }
 }
 
 /// Whether the fields fit together.
@@ -99,27 +93,19 @@ fn is_valid(asked: &ConsumerGroupHeartbeatRequest, version: i16) -> bool {
 }
 
 /// Describes groups and their members.
-pub async fn describe(client: &Client, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: ConsumerGroupDescribeRequest = request.body()?;
+pub async fn describe(call: &Call, asked: ConsumerGroupDescribeRequest) -> ConsumerGroupDescribeResponse {
     let operations = allowed(asked.include_authorized_operations, ON_GROUP);
     let mut groups = Vec::new();
     for group in asked.group_ids {
-        let response = match ask(&client.core.shard, &group, GroupCoordinator::describe).await {
-            Ok(Some(found)) if !found.is_classic => {
-                describe_group(&client.core.shard, found, request.version)
-            }
+        let response = match ask(call.shard(), &group, GroupCoordinator::describe).await {
+            Ok(Some(found)) if !found.is_classic => describe_group(call.shard(), found, call.version),
             // Clients then ask for a classic group with this name.
-            Ok(_) => refused(Code::GroupIdNotFound),
-            Err(error) => refused(error.into()),
+            Ok(_) => refused!(DescribedGroup::default(), Code::GroupIdNotFound),
+            Err(error) => refused!(DescribedGroup::default(), error),
         };
         groups.push(response.with_group_id(group).with_authorized_operations(operations));
     }
-    let response = ConsumerGroupDescribeResponse::default().with_groups(groups);
-    reply::encode(request.version, request.correlation, &response)
-}
-
-fn refused(code: Code) -> DescribedGroup {
-    DescribedGroup::default().with_error_code(code.code()).with_error_message(Some(text(&code.to_string())))
+    ConsumerGroupDescribeResponse::default().with_groups(groups)
 }
 
 fn describe_group(shard: &Shard, group: Described, version: i16) -> DescribedGroup {

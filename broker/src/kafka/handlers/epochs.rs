@@ -1,21 +1,17 @@
 //! OffsetForLeaderEpoch: where the log of an earlier leader ends. A consumer asks after a change of the
 //! leader, to find out whether records that it has read are gone.
 
-use bytes::Bytes;
 use ringlog_kafka::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
 use ringlog_kafka::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
-use ringlog_kafka::reply;
-use ringlog_kafka::request::{Request, RequestError};
 
 use super::offsets::{Sought, find_all};
-use crate::kafka::client::Client;
+use crate::kafka::client::Call;
 use crate::ops::owners::locate;
 use crate::ops::seek::{Position, Target};
 
 /// Finds the ends.
-pub async fn answer(client: &Client, request: &Request) -> Result<Bytes, RequestError> {
-    let (shard, is_last_resort) = (&client.core.shard, client.is_last_resort());
-    let asked: OffsetForLeaderEpochRequest = request.body()?;
+pub async fn answer(call: &Call, asked: OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {
+    let (shard, is_last_resort) = (call.shard(), call.is_last_resort());
     let partitions = asked.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|partition| {
             let (owner, id) = locate(shard, &topic.topic, partition.partition)?;
@@ -39,6 +35,5 @@ pub async fn answer(client: &Client, request: &Request) -> Result<Bytes, Request
             .with_topic(topic.topic.clone())
             .with_partitions(partitions.collect())
     });
-    let response = OffsetForLeaderEpochResponse::default().with_topics(topics.collect());
-    reply::encode(request.version, request.correlation, &response)
+    OffsetForLeaderEpochResponse::default().with_topics(topics.collect())
 }

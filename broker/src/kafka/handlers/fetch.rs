@@ -12,7 +12,7 @@ use ringlog_kafka::request::{Request, RequestError};
 use ringlog_reactor::{Instant, mailbox, now, spawn, timeout};
 use ringlog_storage::{Partition, PartitionId, ReadError};
 
-use crate::kafka::client::{Client, Core};
+use crate::kafka::client::{Call, Client, Core};
 use crate::kafka::errors::{for_readers, number};
 use crate::kafka::fetch_session::{Asked, AskedTopic, Wanted};
 use crate::kafka::fetch_waits::changed;
@@ -68,7 +68,7 @@ struct Found {
 type Place = Result<(u32, Read), Code>;
 
 /// Reads, and waits for more if there are too few bytes.
-pub async fn answer(client: &Client, request: &Request) -> Result<Reply, RequestError> {
+pub async fn answer(client: &Client, call: &Call, request: &Request) -> Result<Reply, RequestError> {
     let asked: FetchRequest = request.body()?;
     let (version, correlation) = (request.version, request.correlation);
     let begun = client.session.borrow_mut().begin(&asked, &client.core.sessions);
@@ -81,7 +81,7 @@ pub async fn answer(client: &Client, request: &Request) -> Result<Reply, Request
     };
     let shard = &client.core.shard;
     let is_committed = asked.isolation_level == READ_COMMITTED;
-    let is_last_resort = client.is_last_resort();
+    let is_last_resort = call.is_last_resort();
     let place = |asked| locate_asked(shard, asked, is_committed, is_last_resort);
     let places: Vec<Place> = wanted.partitions.iter().map(place).collect();
     let reads: Vec<(u32, Read)> = places.iter().filter_map(|place| place.ok()).collect();

@@ -1,6 +1,5 @@
 //! FindCoordinator, JoinGroup, SyncGroup, Heartbeat and LeaveGroup: what the members of a group ask.
 
-use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,8 +8,7 @@ use ringlog_kafka::messages::join_group_response::JoinGroupResponseMember;
 use ringlog_kafka::messages::leave_group_response::MemberResponse;
 use ringlog_kafka::messages::*;
 use ringlog_kafka::reply::text;
-use ringlog_kafka::request::{Request, RequestError};
-use ringlog_kafka::{Code, StrBytes, reply};
+use ringlog_kafka::{Code, StrBytes};
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 use ringlog_reactor::now;
 use ringlog_replication::cluster::state::PartitionId;
@@ -18,8 +16,8 @@ use ringlog_replication::cluster::state::PartitionId;
 use crate::coordinators::groups::member::{Join, Joined};
 use crate::coordinators::registry::create_logs;
 use crate::kafka::brokers::{Broker, Brokers};
-use crate::kafka::client::Core;
-use crate::kafka::errors::number;
+use crate::kafka::client::Call;
+use crate::kafka::errors::{number, refused};
 use crate::ops::owners::log_of;
 use crate::shard::state::Shard;
 
@@ -32,22 +30,19 @@ fn milliseconds(ms: i32) -> Duration {
 
 /// Names the nodes that have the logs of groups or transactional ids. The first such request creates the
 /// topic for these logs.
-pub async fn find_coordinator(shard: &Rc<Shard>, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: FindCoordinatorRequest = request.body()?;
+pub async fn find_coordinator(call: &Call, asked: FindCoordinatorRequest) -> FindCoordinatorResponse {
     let topic = usize::try_from(asked.key_type).ok().and_then(|kind| LOGS.get(kind)).copied();
     if let Some(topic) = topic {
-        create_logs(shard, topic).await;
+        create_logs(call.shard(), topic).await;
     }
-    let find = |name: &str| node_of(shard, topic.ok_or(Code::InvalidRequest)?, name);
+    let find = |name: &str| node_of(call.shard(), topic.ok_or(Code::InvalidRequest)?, name);
     let response = FindCoordinatorResponse::default();
-    let response = if request.version >= 4 {
+    if call.version >= 4 {
         let found = asked.coordinator_keys.into_iter().map(|group| {
             let coordinator = Coordinator::default().with_node_id(BrokerId(-1)).with_port(-1);
             let coordinator = match find(&group) {
                 Ok(Broker { id, host, port }) => coordinator.with_node_id(id).with_host(host).with_port(port),
-                Err(code) => {
-                    coordinator.with_error_code(code.code()).with_error_message(Some(text(&code.to_string())))
-                }
+                Err(code) => refused!(coordinator, code),
             };
             coordinator.with_key(group)
         });
@@ -57,8 +52,7 @@ pub async fn find_coordinator(shard: &Rc<Shard>, request: &Request) -> Result<By
             Ok(Broker { id, host, port }) => response.with_node_id(id).with_host(host).with_port(port),
             Err(code) => response.with_error_code(code.code()).with_node_id(BrokerId(-1)).with_port(-1),
         }
-    };
-    reply::encode(request.version, request.correlation, &response)
+    }
 }
 
 fn node_of(shard: &Shard, topic: &str, name: &str) -> Result<Broker, Code> {
@@ -76,14 +70,13 @@ fn node_of(shard: &Shard, topic: &str, name: &str) -> Result<Broker, Code> {
 
 /// Lets a client join a group. The reply comes when all members have joined. The request does not stay in
 /// memory until then.
-pub async fn join(core: &Rc<Core>, request: Request, host: String) -> Result<Bytes, RequestError> {
-    let (version, correlation) = (request.version, request.correlation);
-    let (group, join) = read_join(request, host)?;
-    let joined = match core.groups.of(&group).await {
+pub async fn join(call: &Call, asked: JoinGroupRequest) -> JoinGroupResponse {
+    let (version, (group, join)) = (call.version, read_join(call, asked));
+    let joined = match call.core.groups.of(&group).await {
         Ok(coordinator) => coordinator.join(&group, join).await,
         Err(code) => Err((code, join.member)),
     };
-    let response = match joined {
+    match joined {
         Ok(joined) => describe_joined(joined, version),
         Err((error, member)) => JoinGroupResponse::default()
             .with_error_code(number(Some(error)))
@@ -91,31 +84,29 @@ pub async fn join(core: &Rc<Core>, request: Request, host: String) -> Result<Byt
             // Older versions cannot have null.
             .with_protocol_name((version < 7).then(StrBytes::new))
             .with_member_id(text(&member)),
-    };
-    reply::encode(version, correlation, &response)
+    }
 }
 
 /// The name of the group, and what the client wants.
-fn read_join(request: Request, host: String) -> Result<(String, Join), RequestError> {
-    let asked: JoinGroupRequest = request.body()?;
+fn read_join(call: &Call, asked: JoinGroupRequest) -> (String, Join) {
     // A slice of the request would keep all of it in memory.
     let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
     let protocols = asked.protocols.iter().map(|one| (one.name.to_string(), copy(&one.metadata)));
     // Version 0 has one time for both.
-    let rebalance = if request.version == 0 { asked.session_timeout_ms } else { asked.rebalance_timeout_ms };
+    let rebalance = if call.version == 0 { asked.session_timeout_ms } else { asked.rebalance_timeout_ms };
     let join = Join {
         member: asked.member_id.to_string(),
         instance: asked.group_instance_id.map(|name| name.to_string()),
-        client: request.client.as_ref().map_or_else(String::new, |name| name.to_string()),
-        host,
+        client: call.caller.client.clone(),
+        host: call.caller.host(),
         session: milliseconds(asked.session_timeout_ms),
         rebalance: milliseconds(rebalance),
         protocol_type: asked.protocol_type.to_string(),
         protocols: protocols.collect(),
-        must_return: request.version >= 4,
-        can_skip: request.version >= 9,
+        must_return: call.version >= 4,
+        can_skip: call.version >= 9,
     };
-    Ok((asked.group_id.to_string(), join))
+    (asked.group_id.to_string(), join)
 }
 
 fn describe_joined(joined: Joined, version: i16) -> JoinGroupResponse {
@@ -139,17 +130,16 @@ fn describe_joined(joined: Joined, version: i16) -> JoinGroupResponse {
 }
 
 /// Gives a member its partitions. The reply comes when the leader has assigned them.
-pub async fn sync(core: &Rc<Core>, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: SyncGroupRequest = request.body()?;
+pub async fn sync(call: &Call, asked: SyncGroupRequest) -> SyncGroupResponse {
     let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
     let assignments = asked.assignments.iter().map(|one| (one.member_id.to_string(), copy(&one.assignment)));
     let member = (&*asked.member_id, asked.group_instance_id.as_deref(), asked.generation_id);
     let (group, assignments) = (&*asked.group_id, assignments.collect());
-    let sync = async { core.groups.of(group).await?.sync(group, member, assignments).await };
-    let response = match sync.await {
+    let sync = async { call.core.groups.of(group).await?.sync(group, member, assignments).await };
+    match sync.await {
         Ok((protocol_type, protocol, assignment)) => {
             let response = SyncGroupResponse::default().with_assignment(assignment);
-            match request.version {
+            match call.version {
                 5.. => response
                     .with_protocol_type(Some(text(&protocol_type)))
                     .with_protocol_name(Some(text(&protocol))),
@@ -157,35 +147,31 @@ pub async fn sync(core: &Rc<Core>, request: &Request) -> Result<Bytes, RequestEr
             }
         }
         Err(error) => SyncGroupResponse::default().with_error_code(number(Some(error))),
-    };
-    reply::encode(request.version, request.correlation, &response)
+    }
 }
 
 /// Notes that a member runs, and says whether it must join again.
-pub async fn heartbeat(core: &Rc<Core>, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: HeartbeatRequest = request.body()?;
+pub async fn heartbeat(call: &Call, asked: HeartbeatRequest) -> HeartbeatResponse {
     let (member, instance) = (&*asked.member_id, asked.group_instance_id.as_deref());
-    let done = core.groups.of(&asked.group_id).await.and_then(|coordinator| {
+    let done = call.core.groups.of(&asked.group_id).await.and_then(|coordinator| {
         coordinator
             .with(&asked.group_id, |group| group.heartbeat(member, instance, asked.generation_id, now()))
     });
-    let response = HeartbeatResponse::default().with_error_code(number(done.err()));
-    reply::encode(request.version, request.correlation, &response)
+    HeartbeatResponse::default().with_error_code(number(done.err()))
 }
 
 /// Removes members from a group.
-pub async fn leave(core: &Rc<Core>, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: LeaveGroupRequest = request.body()?;
-    let coordinator = core.groups.of(&asked.group_id).await;
+pub async fn leave(call: &Call, asked: LeaveGroupRequest) -> LeaveGroupResponse {
+    let coordinator = call.core.groups.of(&asked.group_id).await;
     let response = LeaveGroupResponse::default();
-    let response = match coordinator {
+    match coordinator {
         Err(error) => response.with_error_code(number(Some(error))),
         Ok(coordinator) => {
             let leave = async |member: &str, instance: Option<&str>| {
                 let left = coordinator.leave(&asked.group_id, member, instance).await;
                 number(left.err())
             };
-            if request.version < 3 {
+            if call.version < 3 {
                 response.with_error_code(leave(&asked.member_id, None).await)
             } else {
                 let mut members = Vec::new();
@@ -199,6 +185,5 @@ pub async fn leave(core: &Rc<Core>, request: &Request) -> Result<Bytes, RequestE
                 response.with_members(members)
             }
         }
-    };
-    reply::encode(request.version, request.correlation, &response)
+    }
 }

@@ -1,9 +1,8 @@
 //! OffsetCommit, TxnOffsetCommit and OffsetDelete: up to where a group has read.
 
-use std::rc::Rc;
 use std::sync::Arc;
 
-use bytes::Bytes;
+use ringlog_kafka::Code;
 use ringlog_kafka::group_log::Committed;
 use ringlog_kafka::messages::offset_commit_response::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
@@ -18,14 +17,12 @@ use ringlog_kafka::messages::{
     ApiKey, OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest, OffsetDeleteResponse,
     TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
-use ringlog_kafka::request::{Request, RequestError};
-use ringlog_kafka::{Code, reply};
 
 use crate::coordinators::groups::group::Group;
 use crate::coordinators::groups::member::CommitAs;
 use crate::coordinators::offsets::{self, NewOffset, new_offset};
 use crate::coordinators::transactions::joining::TransactionOf;
-use crate::kafka::client::Core;
+use crate::kafka::client::Call;
 use crate::kafka::errors::{for_clients, number};
 use crate::limits::OFFSETS_KEPT_MS;
 use crate::ops::error::ErrorKind;
@@ -37,13 +34,13 @@ const ADDS_OFFSETS: i16 = 5;
 /// The offsets of a request, and an error for each that cannot be committed. OffsetCommit and TxnOffsetCommit
 /// have the same fields, in types of their own.
 macro_rules! read_offsets {
-    ($core:ident, $asked:ident) => {{
+    ($call:ident, $asked:ident) => {{
         let (mut offsets, mut codes) = (Vec::new(), Vec::new());
         for topic in &$asked.topics {
             for one in &topic.partitions {
                 let metadata = one.committed_metadata.as_deref().unwrap_or_default();
                 let (place, at) = ((&*topic.name.0, one.partition_index), one.committed_offset);
-                let new = new_offset(&$core.shard, place, (at, one.committed_leader_epoch), metadata);
+                let new = new_offset($call.shard(), place, (at, one.committed_leader_epoch), metadata);
                 codes.push(new.as_ref().err().copied());
                 offsets.extend(new);
             }
@@ -68,9 +65,8 @@ macro_rules! describe {
 }
 
 /// Stores offsets. The reply comes when they are durable.
-pub async fn commit(core: &Rc<Core>, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: OffsetCommitRequest = request.body()?;
-    let (new, codes) = read_offsets!(core, asked);
+pub async fn commit(call: &Call, asked: OffsetCommitRequest) -> OffsetCommitResponse {
+    let (new, codes) = read_offsets!(call, asked);
     let new = new.into_iter().map(|(place, committed): NewOffset| {
         let committed_ms = counts_from(committed.committed_ms, asked.retention_time_ms);
         (place, Some(Committed { committed_ms, ..committed }))
@@ -82,34 +78,31 @@ pub async fn commit(core: &Rc<Core>, request: &Request) -> Result<Bytes, Request
     };
     let group = &*asked.group_id;
     let commit =
-        async { offsets::commit(&*core.groups.of(group).await?, group, &client, new.collect()).await };
-    let done = commit.await.err().map(|code| for_clients(ApiKey::OffsetCommit, request.version, code));
+        async { offsets::commit(&*call.core.groups.of(group).await?, group, &client, new.collect()).await };
+    let done = commit.await.err().map(|code| for_clients(ApiKey::OffsetCommit, call.version, code));
     let topics = describe!(asked, codes, done, OffsetCommitResponseTopic, OffsetCommitResponsePartition);
-    let response = OffsetCommitResponse::default().with_topics(topics);
-    reply::encode(request.version, request.correlation, &response)
+    OffsetCommitResponse::default().with_topics(topics)
 }
 
 /// Stores offsets that a transaction commits when it ends.
-pub async fn commit_in_transaction(core: &Rc<Core>, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: TxnOffsetCommitRequest = request.body()?;
-    let (new, codes) = read_offsets!(core, asked);
+pub async fn commit_in_transaction(call: &Call, asked: TxnOffsetCommitRequest) -> TxnOffsetCommitResponse {
+    let (new, codes) = read_offsets!(call, asked);
     let client = CommitAs {
         member: asked.member_id.to_string(),
         instance: asked.group_instance_id.as_ref().map(|name| name.to_string()),
         generation: asked.generation_id,
     };
-    let adds = request.version >= ADDS_OFFSETS;
+    let adds = call.version >= ADDS_OFFSETS;
     let transaction = TransactionOf { id: Arc::from(&*asked.transactional_id.0), adds };
     let within = (transaction, (asked.producer_id.0, asked.producer_epoch));
     let group = &*asked.group_id;
     let commit = async {
-        offsets::commit_in_transaction(core.groups.of(group).await?, group, &client, new, within).await
+        offsets::commit_in_transaction(call.core.groups.of(group).await?, group, &client, new, within).await
     };
-    let done = commit.await.err().map(|code| for_clients(ApiKey::TxnOffsetCommit, request.version, code));
+    let done = commit.await.err().map(|code| for_clients(ApiKey::TxnOffsetCommit, call.version, code));
     let topics =
         describe!(asked, codes, done, TxnOffsetCommitResponseTopic, TxnOffsetCommitResponsePartition);
-    let response = TxnOffsetCommitResponse::default().with_topics(topics);
-    reply::encode(request.version, request.correlation, &response)
+    TxnOffsetCommitResponse::default().with_topics(topics)
 }
 
 /// The time from which the age of an offset counts. Old versions of the request can ask for an offset to be
@@ -119,11 +112,10 @@ fn counts_from(now_ms: i64, kept_ms: i64) -> i64 {
 }
 
 /// Deletes offsets of topics that no member of the group reads.
-pub async fn delete(core: &Rc<Core>, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: OffsetDeleteRequest = request.body()?;
+pub async fn delete(call: &Call, asked: OffsetDeleteRequest) -> OffsetDeleteResponse {
     let done = async {
-        let coordinator = core.groups.of(&asked.group_id).await?;
-        let check = |group: &Group, topic: &str, partition| match locate(&core.shard, topic, partition) {
+        let coordinator = call.core.groups.of(&asked.group_id).await?;
+        let check = |group: &Group, topic: &str, partition| match locate(call.shard(), topic, partition) {
             Ok((_, id)) if group.reads(topic, id.topic) => Code::GroupSubscribedToTopic.code(),
             Ok(_) => 0,
             Err(error) => number(Some(error)),
@@ -151,11 +143,10 @@ pub async fn delete(core: &Rc<Core>, request: &Request) -> Result<Bytes, Request
         Ok(topics)
     };
     let response = OffsetDeleteResponse::default();
-    let response = match done.await {
+    match done.await {
         Err(code) => response.with_error_code(Code::code(&code)),
         Ok(topics) => response.with_topics(topics),
-    };
-    reply::encode(request.version, request.correlation, &response)
+    }
 }
 
 #[cfg(test)]

@@ -3,7 +3,6 @@
 
 use std::rc::Rc;
 
-use bytes::Bytes;
 use ringlog_kafka::messages::delete_groups_response::DeletableGroupResult;
 use ringlog_kafka::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use ringlog_kafka::messages::list_groups_response::ListedGroup;
@@ -13,8 +12,7 @@ use ringlog_kafka::messages::offset_fetch_response::{
 };
 use ringlog_kafka::messages::*;
 use ringlog_kafka::reply::text;
-use ringlog_kafka::request::{Request, RequestError};
-use ringlog_kafka::{Code, StrBytes, reply};
+use ringlog_kafka::{Code, StrBytes};
 
 use crate::coordinators::groups::coordinator::GroupCoordinator;
 use crate::coordinators::groups::described::{Described, Listed};
@@ -22,8 +20,8 @@ use crate::coordinators::offsets::{self, ByTopic, Found};
 use crate::coordinators::registry::{Coordinators, ask};
 use crate::kafka::authorized_operations::{ON_GROUP, allowed};
 use crate::kafka::brokers::own_cores;
-use crate::kafka::client::Client;
-use crate::kafka::errors::{for_clients, number};
+use crate::kafka::client::Call;
+use crate::kafka::errors::{for_clients, number, refused};
 use crate::ops::error::ErrorKind;
 
 fn describe_group(group: Described) -> DescribedGroup {
@@ -66,8 +64,7 @@ fn describe_offsets((topic, partitions): (String, Vec<Found>)) -> OffsetFetchRes
 }
 
 /// Returns committed offsets.
-pub async fn fetch_offsets(client: &Client, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: OffsetFetchRequest = request.body()?;
+pub async fn fetch_offsets(call: &Call, asked: OffsetFetchRequest) -> OffsetFetchResponse {
     // Older versions have one group.
     let topics = asked.topics.map(|topics| {
         topics.into_iter().map(|topic| (topic.name.to_string(), topic.partition_indexes)).collect()
@@ -80,7 +77,7 @@ pub async fn fetch_offsets(client: &Client, request: &Request) -> Result<Bytes, 
         let member = group.member_id.map(|id| (id.to_string(), group.member_epoch));
         (group.group_id, member, topics)
     });
-    let has_many = request.version >= 8;
+    let has_many = call.version >= 8;
     let groups: Vec<_> = if has_many { many.collect() } else { vec![one] };
     let (mut found, is_stable) = (Vec::new(), asked.require_stable);
     for (group, member, topics) in groups {
@@ -89,7 +86,7 @@ pub async fn fetch_offsets(client: &Client, request: &Request) -> Result<Bytes, 
             offsets::read(&groups, &name, wanted, member.as_ref(), is_stable)
         };
         let response = OffsetFetchResponseGroup::default().with_group_id(group.clone());
-        found.push(match ask(&client.core.shard, &group, read).await {
+        found.push(match ask(call.shard(), &group, read).await {
             Ok(topics) => response.with_topics(topics.into_iter().map(describe_offsets).collect()),
             // Old clients look for errors only in the partitions, so they are listed in any case.
             Err(error) => {
@@ -101,11 +98,10 @@ pub async fn fetch_offsets(client: &Client, request: &Request) -> Result<Bytes, 
             }
         });
     }
-    let response = match has_many {
+    match has_many {
         true => OffsetFetchResponse::default().with_groups(found),
-        false => as_one_group(found.pop().expect("one group was asked for"), request.version),
-    };
-    reply::encode(request.version, request.correlation, &response)
+        false => as_one_group(found.pop().expect("one group was asked for"), call.version),
+    }
 }
 
 fn as_one_group(found: OffsetFetchResponseGroup, version: i16) -> OffsetFetchResponse {
@@ -129,21 +125,18 @@ fn as_one_group(found: OffsetFetchResponseGroup, version: i16) -> OffsetFetchRes
 }
 
 /// Describes groups and their members.
-pub async fn describe(client: &Client, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: DescribeGroupsRequest = request.body()?;
+pub async fn describe(call: &Call, asked: DescribeGroupsRequest) -> DescribeGroupsResponse {
     let operations = allowed(asked.include_authorized_operations, ON_GROUP);
     let mut groups = Vec::new();
     for group in asked.groups {
-        let response = match ask(&client.core.shard, &group, GroupCoordinator::describe).await {
+        let response = match ask(call.shard(), &group, GroupCoordinator::describe).await {
             Ok(Some(found)) if found.is_classic => describe_group(found),
             // Kafka describes unknown groups as dead, and those with the newer protocol too.
             Ok(_) => {
                 let dead = DescribedGroup::default().with_group_state(text("Dead"));
                 let code = Code::GroupIdNotFound;
-                match request.version {
-                    6.. => {
-                        dead.with_error_code(code.code()).with_error_message(Some(text(&code.to_string())))
-                    }
+                match call.version {
+                    6.. => refused!(dead, code),
                     _ => dead,
                 }
             }
@@ -151,8 +144,7 @@ pub async fn describe(client: &Client, request: &Request) -> Result<Bytes, Reque
         };
         groups.push(response.with_group_id(group).with_authorized_operations(operations));
     }
-    let response = DescribeGroupsResponse::default().with_groups(groups);
-    reply::encode(request.version, request.correlation, &response)
+    DescribeGroupsResponse::default().with_groups(groups)
 }
 
 fn describe_listed(group: &Listed) -> ListedGroup {
@@ -164,11 +156,10 @@ fn describe_listed(group: &Listed) -> ListedGroup {
 }
 
 /// Lists the groups of this node.
-pub async fn list(client: &Client, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: ListGroupsRequest = request.body()?;
+pub async fn list(call: &Call, asked: ListGroupsRequest) -> ListGroupsResponse {
     let (mut groups, mut error) = (Vec::new(), None);
-    for core in own_cores(&client.core.shard) {
-        let listed = client.core.shard.peers().call(core, Coordinators::list).await;
+    for core in own_cores(call.shard()) {
+        let listed = call.shard().peers().call(core, Coordinators::list).await;
         match listed.unwrap_or(Err(ErrorKind::NotCoordinator)) {
             Ok(listed) => groups.extend(listed.iter().map(describe_listed)),
             Err(code) => error = Some(code),
@@ -180,20 +171,17 @@ pub async fn list(client: &Client, request: &Request) -> Result<Bytes, RequestEr
     groups.retain(|group| {
         is_in(&asked.states_filter, &group.group_state) && is_in(&asked.types_filter, &group.group_type)
     });
-    let error = error.map_or(0, |code| for_clients(ApiKey::ListGroups, request.version, code).code());
-    let response = ListGroupsResponse::default().with_error_code(error).with_groups(groups);
-    reply::encode(request.version, request.correlation, &response)
+    let error = error.map_or(0, |code| for_clients(ApiKey::ListGroups, call.version, code).code());
+    ListGroupsResponse::default().with_error_code(error).with_groups(groups)
 }
 
 /// Deletes groups without members.
-pub async fn delete(client: &Client, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: DeleteGroupsRequest = request.body()?;
+pub async fn delete(call: &Call, asked: DeleteGroupsRequest) -> DeleteGroupsResponse {
     let mut results = Vec::new();
     for group in asked.groups_names {
-        let deleted = ask(&client.core.shard, &group, GroupCoordinator::delete).await;
+        let deleted = ask(call.shard(), &group, GroupCoordinator::delete).await;
         let error = number(deleted.err());
         results.push(DeletableGroupResult::default().with_group_id(group).with_error_code(error));
     }
-    let response = DeleteGroupsResponse::default().with_results(results);
-    reply::encode(request.version, request.correlation, &response)
+    DeleteGroupsResponse::default().with_results(results)
 }

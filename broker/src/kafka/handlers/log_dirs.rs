@@ -1,38 +1,32 @@
 //! DescribeLogDirs: the sizes of the partitions on this node, and the space of its disk.
 
-use std::rc::Rc;
-
-use bytes::Bytes;
 use ringlog_kafka::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use ringlog_kafka::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse, TopicName};
-use ringlog_kafka::reply;
 use ringlog_kafka::reply::text;
-use ringlog_kafka::request::{Request, RequestError};
 use ringlog_reactor::fs;
 
 use crate::kafka::brokers::own_cores;
-use crate::kafka::client::Core;
+use crate::kafka::client::Call;
 use crate::metadata::topic::owner;
 use crate::ops::replicas::on_node;
 
 /// Describes the data folder. A node has one.
-pub async fn answer(core: &Rc<Core>, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: DescribeLogDirsRequest = request.body()?;
+pub async fn answer(call: &Call, asked: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
     let is_asked = |name: &str, partition: u32| match &asked.topics {
         None => true,
         Some(topics) => topics
             .iter()
             .any(|topic| &*topic.topic.0 == name && topic.partitions.contains(&(partition as i32))),
     };
-    let known: Vec<_> = core.shard.topics().borrow().iter().cloned().collect();
-    let (cores, mut topics) = (own_cores(&core.shard), Vec::new());
+    let known: Vec<_> = call.shard().topics().borrow().iter().cloned().collect();
+    let (cores, mut topics) = (own_cores(call.shard()), Vec::new());
     for topic in known {
         // A node that is stopping has nothing to describe.
-        let replicas = on_node(&core.shard, topic.id).await.unwrap_or_default();
+        let replicas = on_node(call.shard(), topic.id).await.unwrap_or_default();
         let is_here =
-            |partition: u32| cores.contains(&owner(topic.id, partition, core.shard.peers().count()));
+            |partition: u32| cores.contains(&owner(topic.id, partition, call.shard().peers().count()));
         let asked = replicas.iter().filter(|replica| is_asked(&topic.name, replica.partition));
         let asked = asked.filter(|replica| is_here(replica.partition));
         let partitions: Vec<_> = asked
@@ -48,15 +42,14 @@ pub async fn answer(core: &Rc<Core>, request: &Request) -> Result<Bytes, Request
         }
     }
     // Tools show it to people who do not know where the broker was started.
-    let folder = std::path::absolute(&core.data_dir).unwrap_or_else(|_| core.data_dir.clone());
+    let folder = std::path::absolute(&call.core.data_dir).unwrap_or_else(|_| call.core.data_dir.clone());
     let mut result =
         DescribeLogDirsResult::default().with_log_dir(text(&folder.to_string_lossy())).with_topics(topics);
-    if request.version >= 4
-        && let Ok(space) = fs::space(&core.data_dir)
+    if call.version >= 4
+        && let Ok(space) = fs::space(&call.core.data_dir)
     {
         result.total_bytes = space.total_bytes as i64;
         result.usable_bytes = space.free_bytes as i64;
     }
-    let response = DescribeLogDirsResponse::default().with_results(vec![result]);
-    reply::encode(request.version, request.correlation, &response)
+    DescribeLogDirsResponse::default().with_results(vec![result])
 }

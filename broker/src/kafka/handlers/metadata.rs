@@ -2,37 +2,34 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use ringlog_kafka::messages::metadata_request::MetadataRequestTopic;
 use ringlog_kafka::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use ringlog_kafka::messages::{BrokerId, MetadataRequest, MetadataResponse, TopicName};
-use ringlog_kafka::request::{Request, RequestError};
-use ringlog_kafka::{Code, StrBytes, reply};
+use ringlog_kafka::{Code, StrBytes};
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_replication::cluster::state::PartitionId;
 
 use crate::coordinators::topic_id::{topic_of, uuid_of};
 use crate::kafka::authorized_operations::{ON_CLUSTER, ON_TOPIC, allowed};
 use crate::kafka::brokers::{Broker, Brokers, own_id};
-use crate::kafka::client::{Client, Core};
+use crate::kafka::client::{Call, Core};
 use crate::metadata::topic::{NewTopic, Topic};
 use crate::ops::topics::create_anywhere;
 use crate::shard::state::Shard;
 
 /// Replies from this shard's copy of the topic table. Topics that do not exist are created first, if the
 /// broker is set so.
-pub async fn answer(client: &Client, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: MetadataRequest = request.body()?;
-    let (core, shard) = (&client.core, &client.core.shard);
+pub async fn answer(call: &Call, asked: MetadataRequest) -> MetadataResponse {
+    let (core, shard) = (&call.core, call.shard());
     if core.new_topics > 0 && asked.allow_auto_topic_creation {
         let names = asked.topics.iter().flatten().filter_map(|topic| topic.name.as_ref());
         for name in names {
             create_missing(core, name).await;
         }
     }
-    let is_last_resort = client.is_last_resort();
+    let is_last_resort = call.is_last_resort();
     let (brokers, table) = (Brokers::of(shard), shard.topics().borrow());
     let on_topic = allowed(asked.include_topic_authorized_operations, ON_TOPIC);
     let known = |topic: &Topic| {
@@ -40,13 +37,13 @@ pub async fn answer(client: &Client, request: &Request) -> Result<Bytes, Request
     };
     let topics = match asked.topics {
         // In version 0, an empty list means all topics.
-        Some(topics) if !(topics.is_empty() && request.version == 0) => {
+        Some(topics) if !(topics.is_empty() && call.version == 0) => {
             let found = topics.iter().map(|wanted| {
                 let topic = match name_of(wanted) {
                     Some(name) => table.get(name),
                     None => topic_of(wanted.topic_id).and_then(|id| table.find(id)),
                 };
-                topic.map_or_else(|| unknown(wanted, request.version), |topic| known(topic))
+                topic.map_or_else(|| unknown(wanted, call.version), |topic| known(topic))
             });
             found.collect()
         }
@@ -55,14 +52,13 @@ pub async fn answer(client: &Client, request: &Request) -> Result<Bytes, Request
     let brokers = brokers.all().map(|Broker { id, host, port }| {
         MetadataResponseBroker::default().with_node_id(id).with_host(host).with_port(port)
     });
-    let response = MetadataResponse::default()
+    MetadataResponse::default()
         .with_brokers(brokers.collect())
         .with_cluster_id(Some(StrBytes::from_string(shard.node().cluster.clone())))
         // Every node takes requests that are for the controller.
         .with_controller_id(own_id(shard))
         .with_topics(topics)
-        .with_cluster_authorized_operations(allowed(asked.include_cluster_authorized_operations, ON_CLUSTER));
-    reply::encode(request.version, request.correlation, &response)
+        .with_cluster_authorized_operations(allowed(asked.include_cluster_authorized_operations, ON_CLUSTER))
 }
 
 async fn create_missing(core: &Core, name: &str) {

@@ -1,5 +1,5 @@
-//! One file for each kind of request, or for some that belong together. Handlers return an error only if the
-//! request is invalid.
+//! One file for each kind of request, or for some that belong together. A handler gets the decoded request
+//! and returns the reply.
 
 pub mod acls;
 pub mod cluster;
@@ -16,7 +16,6 @@ pub mod moves;
 pub mod offsets;
 pub mod partitions;
 pub mod produce;
-pub mod producer_ids;
 pub mod records;
 pub mod sasl;
 pub mod topics;

@@ -2,9 +2,8 @@
 //! They run on the controller's core.
 
 use std::collections::BTreeSet;
-use std::rc::Rc;
 
-use bytes::Bytes;
+use ringlog_kafka::Code;
 use ringlog_kafka::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
 };
@@ -14,14 +13,13 @@ use ringlog_kafka::messages::{
     ElectLeadersResponse, TopicName,
 };
 use ringlog_kafka::reply::text;
-use ringlog_kafka::request::{Request, RequestError};
-use ringlog_kafka::{Code, reply};
 use ringlog_replication::cluster::command::{Command, Refusal as Refused};
 use ringlog_replication::cluster::state::TopicId;
 
 use crate::control::quorum_error::QuorumError;
 use crate::kafka::brokers::node_of;
-use crate::kafka::errors::{Refusal, refusal};
+use crate::kafka::client::Call;
+use crate::kafka::errors::{Refusal, refusal, refused};
 use crate::ops::owners::locate;
 use crate::replica::role::cluster_id;
 use crate::shard::state::Shard;
@@ -57,21 +55,21 @@ async fn change(shard: &Shard, planned: Vec<Planned>) -> Vec<Result<(), Refusal>
 }
 
 /// Moves the leadership of partitions to their preferred nodes.
-pub async fn elect(shard: &Rc<Shard>, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: ElectLeadersRequest = request.body()?;
+pub async fn elect(call: &Call, asked: ElectLeadersRequest) -> ElectLeadersResponse {
     let (is_all, is_unclean) = (asked.topic_partitions.is_none(), asked.election_type == UNCLEAN);
     let topics: Vec<(TopicName, Vec<i32>)> = match asked.topic_partitions {
         Some(topics) => topics.into_iter().map(|one| (one.topic, one.partitions)).collect(),
         None => {
-            let table = shard.topics().borrow();
+            let table = call.shard().topics().borrow();
             let all = |count: u32| (0..count as i32).collect();
             table.iter().map(|topic| (TopicName(text(&topic.name)), all(topic.partitions))).collect()
         }
     };
     let partitions =
         topics.iter().flat_map(|(topic, partitions)| partitions.iter().map(move |one| (topic, one)));
-    let planned = partitions.map(|(topic, partition)| plan_election(shard, topic, *partition, is_unclean));
-    let mut elected = change(shard, planned.collect()).await.into_iter();
+    let planned =
+        partitions.map(|(topic, partition)| plan_election(call.shard(), topic, *partition, is_unclean));
+    let mut elected = change(call.shard(), planned.collect()).await.into_iter();
     let results = topics.into_iter().map(|(topic, partitions)| {
         let results = partitions.into_iter().zip(&mut elected).filter_map(|(partition, elected)| {
             let result = PartitionResult::default().with_partition_id(partition);
@@ -79,15 +77,12 @@ pub async fn elect(shard: &Rc<Shard>, request: &Request) -> Result<Bytes, Reques
                 Ok(()) => Some(result),
                 // If all partitions are meant, clients want to know only what was to be done.
                 Err(refused) if is_all && refused.code == Code::ElectionNotNeeded => None,
-                Err(Refusal { code, message }) => {
-                    Some(result.with_error_code(code.code()).with_error_message(Some(text(&message))))
-                }
+                Err(error) => Some(refused!(result, error)),
             }
         });
         ReplicaElectionResult::default().with_topic(topic).with_partition_result(results.collect())
     });
-    let response = ElectLeadersResponse::default().with_replica_election_results(results.collect());
-    reply::encode(request.version, request.correlation, &response)
+    ElectLeadersResponse::default().with_replica_election_results(results.collect())
 }
 
 fn plan_election(shard: &Shard, topic: &str, partition: i32, is_unclean: bool) -> Planned {
@@ -113,20 +108,23 @@ fn plan_election(shard: &Shard, topic: &str, partition: i32, is_unclean: bool) -
 }
 
 /// Moves partitions to other nodes, or ends such moves.
-pub async fn reassign(shard: &Rc<Shard>, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: AlterPartitionReassignmentsRequest = request.body()?;
+pub async fn reassign(
+    call: &Call,
+    asked: AlterPartitionReassignmentsRequest,
+) -> AlterPartitionReassignmentsResponse {
     let partitions =
         asked.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |one| (topic, one)));
-    let planned = partitions
-        .map(|(topic, one)| plan_move(shard, &topic.name, one.partition_index, one.replicas.as_deref()));
+    let planned = partitions.map(|(topic, one)| {
+        plan_move(call.shard(), &topic.name, one.partition_index, one.replicas.as_deref())
+    });
     let planned: Vec<Planned> = planned.collect();
     let moves = planned.iter().flatten().flatten().filter_map(|command| match command {
         Command::Reassign { partition, .. } => Some(partition.topic),
         _ => None,
     });
     let topics: BTreeSet<TopicId> = moves.collect();
-    let mut moved = change(shard, planned).await.into_iter();
-    if let Some(quorum) = shard.quorum() {
+    let mut moved = change(call.shard(), planned).await.into_iter();
+    if let Some(quorum) = call.shard().quorum() {
         for topic in topics {
             // If this fails, the next change of the topic does it.
             let _ = quorum.has_moved(topic).await;
@@ -137,19 +135,16 @@ pub async fn reassign(shard: &Rc<Shard>, request: &Request) -> Result<Bytes, Req
             let response = ReassignablePartitionResponse::default().with_partition_index(one.partition_index);
             match moved {
                 Ok(()) => response.with_error_message(None),
-                Err(Refusal { code, message }) => {
-                    response.with_error_code(code.code()).with_error_message(Some(text(&message)))
-                }
+                Err(error) => refused!(response, error),
             }
         });
         ReassignableTopicResponse::default()
             .with_name(topic.name.clone())
             .with_partitions(partitions.collect())
     });
-    let response = AlterPartitionReassignmentsResponse::default()
+    AlterPartitionReassignmentsResponse::default()
         .with_error_message(None)
-        .with_responses(responses.collect());
-    reply::encode(request.version, request.correlation, &response)
+        .with_responses(responses.collect())
 }
 
 /// `wanted` has the new nodes. `None`: the partition stays where it was.

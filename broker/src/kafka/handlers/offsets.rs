@@ -2,16 +2,14 @@
 
 use std::rc::Rc;
 
-use bytes::Bytes;
+use ringlog_kafka::Code;
 use ringlog_kafka::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
 };
 use ringlog_kafka::messages::{ApiKey, ListOffsetsRequest, ListOffsetsResponse};
-use ringlog_kafka::request::{Request, RequestError};
-use ringlog_kafka::{Code, reply};
 use ringlog_storage::PartitionId;
 
-use crate::kafka::client::Client;
+use crate::kafka::client::Call;
 use crate::kafka::errors::{for_clients, for_readers};
 use crate::kafka::handlers::fetch::READ_COMMITTED;
 use crate::kafka::owners::{Located, ask_owners, check_epoch};
@@ -35,9 +33,8 @@ pub struct Sought {
 }
 
 /// Finds the offsets.
-pub async fn answer(client: &Client, request: &Request) -> Result<Bytes, RequestError> {
-    let (shard, is_last_resort) = (&client.core.shard, client.is_last_resort());
-    let asked: ListOffsetsRequest = request.body()?;
+pub async fn answer(call: &Call, asked: ListOffsetsRequest) -> ListOffsetsResponse {
+    let (shard, is_last_resort) = (call.shard(), call.is_last_resort());
     let partitions = asked.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|partition| {
             let (owner, id) = locate(shard, &topic.name, partition.partition_index)?;
@@ -64,10 +61,10 @@ pub async fn answer(client: &Client, request: &Request) -> Result<Bytes, Request
             match found {
                 Ok(Position { offset, timestamp, leader_epoch }) => {
                     let response = response.with_offset(offset).with_timestamp(timestamp);
-                    if request.version >= 4 { response.with_leader_epoch(leader_epoch) } else { response }
+                    if call.version >= 4 { response.with_leader_epoch(leader_epoch) } else { response }
                 }
                 Err(code) => {
-                    response.with_error_code(for_clients(ApiKey::ListOffsets, request.version, code).code())
+                    response.with_error_code(for_clients(ApiKey::ListOffsets, call.version, code).code())
                 }
             }
         });
@@ -75,8 +72,7 @@ pub async fn answer(client: &Client, request: &Request) -> Result<Bytes, Request
             .with_name(topic.name.clone())
             .with_partitions(partitions.collect())
     });
-    let response = ListOffsetsResponse::default().with_topics(topics.collect());
-    reply::encode(request.version, request.correlation, &response)
+    ListOffsetsResponse::default().with_topics(topics.collect())
 }
 
 /// Finds positions on the cores that own their partitions.

@@ -1,13 +1,11 @@
 //! DescribeTopicPartitions: the partitions of topics, some thousand at a time.
 
-use bytes::Bytes;
+use ringlog_kafka::Code;
 use ringlog_kafka::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
 };
 use ringlog_kafka::messages::{DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, TopicName};
 use ringlog_kafka::reply::text;
-use ringlog_kafka::request::{Request, RequestError};
-use ringlog_kafka::{Code, reply};
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_replication::cluster::state::PartitionId;
 
@@ -15,16 +13,15 @@ use super::metadata::describe_partition;
 use crate::coordinators::topic_id::uuid_of;
 use crate::kafka::authorized_operations::ON_TOPIC;
 use crate::kafka::brokers::Brokers;
-use crate::kafka::client::Client;
+use crate::kafka::client::Call;
 use crate::shard::state::Shard;
 
 /// The most partitions of one reply, as in Kafka.
 const MOST: usize = 2_000;
 
 /// Describes the partitions from the cursor on, in the order of the topics' names.
-pub fn describe(client: &Client, request: &Request) -> Result<Bytes, RequestError> {
-    let (shard, is_last_resort) = (&client.core.shard, client.is_last_resort());
-    let asked: DescribeTopicPartitionsRequest = request.body()?;
+pub async fn describe(call: &Call, asked: DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsResponse {
+    let (shard, is_last_resort) = (call.shard(), call.is_last_resort());
     let table = shard.topics().borrow();
     let mut names: Vec<String> = match asked.topics.is_empty() {
         true => table.iter().map(|topic| topic.name.clone()).collect(),
@@ -71,7 +68,7 @@ pub fn describe(client: &Client, request: &Request) -> Result<Bytes, RequestErro
             break;
         }
     }
-    reply::encode(request.version, request.correlation, &response)
+    response
 }
 
 fn describe_one(

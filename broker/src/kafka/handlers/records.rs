@@ -2,16 +2,15 @@
 
 use std::rc::Rc;
 
-use bytes::Bytes;
+use ringlog_kafka::Code;
 use ringlog_kafka::messages::delete_records_response::{
     DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
 };
 use ringlog_kafka::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
-use ringlog_kafka::request::{Request, RequestError};
-use ringlog_kafka::{Code, reply};
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_storage::PartitionId;
 
+use crate::kafka::client::Call;
 use crate::kafka::owners::ask_owners;
 use crate::metadata::topic_config::is_only_compacted;
 use crate::ops::error::HasKind;
@@ -23,18 +22,17 @@ use crate::shard::state::Shard;
 const END: i64 = -1;
 
 /// Deletes the records before the offsets that the client names.
-pub async fn delete(shard: &Rc<Shard>, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: DeleteRecordsRequest = request.body()?;
+pub async fn delete(call: &Call, asked: DeleteRecordsRequest) -> DeleteRecordsResponse {
     let wanted = asked.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|partition| {
             if is_internal(&topic.name) {
                 return Err(Code::InvalidTopicException);
             }
-            let (owner, id) = locate(shard, &topic.name, partition.partition_index)?;
+            let (owner, id) = locate(call.shard(), &topic.name, partition.partition_index)?;
             Ok((owner, (id, partition.offset)))
         })
     });
-    let mut starts = ask_owners(shard, wanted, delete_here).await.into_iter();
+    let mut starts = ask_owners(call.shard(), wanted, delete_here).await.into_iter();
     let topics = asked.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().zip(&mut starts).map(|(partition, start)| {
             let result =
@@ -48,8 +46,7 @@ pub async fn delete(shard: &Rc<Shard>, request: &Request) -> Result<Bytes, Reque
             .with_name(topic.name.clone())
             .with_partitions(partitions.collect())
     });
-    let response = DeleteRecordsResponse::default().with_topics(topics.collect());
-    reply::encode(request.version, request.correlation, &response)
+    DeleteRecordsResponse::default().with_topics(topics.collect())
 }
 
 /// Deletes records of partitions of this shard. Returns the first offset that is left in each.

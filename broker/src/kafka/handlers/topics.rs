@@ -1,10 +1,8 @@
 //! CreateTopics, CreatePartitions and DeleteTopics. They run on the controller's core.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use ringlog_kafka::messages::create_partitions_request::CreatePartitionsTopic;
 use ringlog_kafka::messages::create_partitions_response::CreatePartitionsTopicResult;
 use ringlog_kafka::messages::create_topics_request::CreatableTopic;
@@ -16,8 +14,7 @@ use ringlog_kafka::messages::{
     DeleteTopicsRequest, DeleteTopicsResponse, TopicName,
 };
 use ringlog_kafka::reply::text;
-use ringlog_kafka::request::{Request, RequestError};
-use ringlog_kafka::{Code, StrBytes, reply};
+use ringlog_kafka::{Code, StrBytes};
 use ringlog_replication::cluster::command::Refusal as Refused;
 use ringlog_replication::cluster::state::PartitionId;
 
@@ -26,8 +23,8 @@ use crate::control::controller::TopicError;
 use crate::control::quorum_error::QuorumError;
 use crate::coordinators::topic_id::{topic_of, uuid_of};
 use crate::kafka::brokers::{Brokers, node_of};
-use crate::kafka::client::Core;
-use crate::kafka::errors::{Refusal, refusal};
+use crate::kafka::client::{Call, Core};
+use crate::kafka::errors::{Refusal, refusal, refused};
 use crate::limits::MAX_REPLICAS;
 use crate::metadata::topic::{Growth, NewTopic, Topic};
 use crate::metadata::topic_config::{REPLICAS, describe_settings, is_own};
@@ -35,8 +32,7 @@ use crate::ops::topics;
 use crate::shard::state::Shard;
 
 /// Creates topics, all at the same time.
-pub async fn create(core: &Core, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: CreateTopicsRequest = request.body()?;
+pub async fn create(call: &Call, asked: CreateTopicsRequest) -> CreateTopicsResponse {
     let (repeated, mut refused) = (repeated(asked.topics.iter().map(|topic| &topic.name)), BTreeSet::new());
     let (mut new, mut valid) = (Vec::new(), Vec::new());
     for topic in asked.topics {
@@ -47,11 +43,11 @@ pub async fn create(core: &Core, request: &Request) -> Result<Bytes, RequestErro
         let name = topic.name.clone();
         let checked = match is_repeated {
             true => Err(invalid("the topic is in the request twice")),
-            false => read_new(core, topic),
+            false => read_new(&call.core, topic),
         };
         new.push((name, checked.map(|topic| valid.push(topic))));
     }
-    let shard = &core.shard;
+    let shard = call.shard();
     let made = match asked.validate_only {
         true => valid.into_iter().map(|topic| check_only(shard, topic)).collect(),
         false => topics::create_all(shard, valid).await,
@@ -60,16 +56,11 @@ pub async fn create(core: &Core, request: &Request) -> Result<Bytes, RequestErro
     let results = new.into_iter().map(|(name, checked)| {
         let result = CreatableTopicResult::default().with_name(name).with_error_message(None);
         match checked.and_then(|()| made.next().expect("each valid topic has a result")) {
-            Ok(topic) => describe(result, &topic, request.version),
-            Err(Refusal { code, message }) => result
-                .with_error_code(code.code())
-                .with_error_message(Some(StrBytes::from_string(message)))
-                .with_num_partitions(-1)
-                .with_replication_factor(-1),
+            Ok(topic) => describe(result, &topic, call.version),
+            Err(error) => refused!(result, error).with_num_partitions(-1).with_replication_factor(-1),
         }
     });
-    let response = CreateTopicsResponse::default().with_topics(results.collect());
-    reply::encode(request.version, request.correlation, &response)
+    CreateTopicsResponse::default().with_topics(results.collect())
 }
 
 /// The names that are in a request more than once. There is one result for each.
@@ -191,8 +182,7 @@ fn describe(result: CreatableTopicResult, topic: &Topic, version: i16) -> Creata
 }
 
 /// Adds partitions to topics, all at the same time.
-pub async fn grow(shard: &Rc<Shard>, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: CreatePartitionsRequest = request.body()?;
+pub async fn grow(call: &Call, asked: CreatePartitionsRequest) -> CreatePartitionsResponse {
     let (repeated, mut refused) = (repeated(asked.topics.iter().map(|topic| &topic.name)), BTreeSet::new());
     let (mut all, mut valid) = (Vec::new(), Vec::new());
     for topic in asked.topics {
@@ -202,26 +192,25 @@ pub async fn grow(shard: &Rc<Shard>, request: &Request) -> Result<Bytes, Request
         }
         let checked = match is_repeated {
             true => Err(invalid("the topic is in the request twice")),
-            false => read_growth(shard, &topic),
+            false => read_growth(call.shard(), &topic),
         };
         all.push((topic.name, checked.map(|growth| valid.push(growth))));
     }
     let grown = match asked.validate_only {
-        true => valid.iter().map(|one| topics::check_growth(shard, &one.name, one.partitions)).collect(),
-        false => topics::grow_all(shard, valid).await,
+        true => {
+            valid.iter().map(|one| topics::check_growth(call.shard(), &one.name, one.partitions)).collect()
+        }
+        false => topics::grow_all(call.shard(), valid).await,
     };
     let mut grown = grown.into_iter().map(|grown| grown.map_err(refuse_new));
     let results = all.into_iter().map(|(name, checked)| {
         let result = CreatePartitionsTopicResult::default().with_name(name);
         match checked.and_then(|()| grown.next().expect("each valid topic has a result")) {
             Ok(()) => result,
-            Err(Refusal { code, message }) => {
-                result.with_error_code(code.code()).with_error_message(Some(text(&message)))
-            }
+            Err(error) => refused!(result, error),
         }
     });
-    let response = CreatePartitionsResponse::default().with_results(results.collect());
-    reply::encode(request.version, request.correlation, &response)
+    CreatePartitionsResponse::default().with_results(results.collect())
 }
 
 fn read_growth(shard: &Shard, asked: &CreatePartitionsTopic) -> Result<Growth, Refusal> {
@@ -252,8 +241,7 @@ fn read_growth(shard: &Shard, asked: &CreatePartitionsTopic) -> Result<Growth, R
 }
 
 /// Deletes topics, all at the same time.
-pub async fn delete(shard: &Rc<Shard>, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: DeleteTopicsRequest = request.body()?;
+pub async fn delete(call: &Call, asked: DeleteTopicsRequest) -> DeleteTopicsResponse {
     // Older versions have only names.
     let named = asked.topic_names.into_iter().map(|name| DeleteTopicState::default().with_name(Some(name)));
     let (mut all, mut names, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
@@ -261,12 +249,12 @@ pub async fn delete(shard: &Rc<Shard>, request: &Request) -> Result<Bytes, Reque
         let name = match &wanted.name {
             Some(_) if !wanted.topic_id.is_nil() => Err(invalid("a topic has either a name or an id here")),
             Some(name) => {
-                let known = shard.topics().borrow().get(name).map(|topic| uuid_of(topic.id));
+                let known = call.shard().topics().borrow().get(name).map(|topic| uuid_of(topic.id));
                 // Older versions have no ids.
-                wanted.topic_id = known.filter(|_| request.version >= 6).unwrap_or(wanted.topic_id);
+                wanted.topic_id = known.filter(|_| call.version >= 6).unwrap_or(wanted.topic_id);
                 Ok(name.to_string())
             }
-            None => name_of(shard, &wanted).inspect(|name| wanted.name = Some(TopicName(text(name)))),
+            None => name_of(call.shard(), &wanted).inspect(|name| wanted.name = Some(TopicName(text(name)))),
         };
         let checked = match name {
             Ok(name) if !seen.insert(name.clone()) => Err(invalid("the topic is in the request twice")),
@@ -275,18 +263,15 @@ pub async fn delete(shard: &Rc<Shard>, request: &Request) -> Result<Bytes, Reque
         let result = DeletableTopicResult::default().with_name(wanted.name).with_topic_id(wanted.topic_id);
         all.push((result, checked));
     }
-    let mut deleted = topics::delete_all(shard, &names).await.into_iter();
+    let mut deleted = topics::delete_all(call.shard(), &names).await.into_iter();
     let results = all.into_iter().map(|(result, checked)| {
         let mut deleted = || deleted.next().expect("each name has a result").map_err(|error| refusal(&error));
         match checked.and_then(|()| deleted()) {
             Ok(()) => result,
-            Err(Refusal { code, message }) => {
-                result.with_error_code(code.code()).with_error_message(Some(StrBytes::from_string(message)))
-            }
+            Err(error) => refused!(result, error),
         }
     });
-    let response = DeleteTopicsResponse::default().with_responses(results.collect());
-    reply::encode(request.version, request.correlation, &response)
+    DeleteTopicsResponse::default().with_responses(results.collect())
 }
 
 fn name_of(shard: &Shard, wanted: &DeleteTopicState) -> Result<String, Refusal> {

@@ -3,8 +3,8 @@
 
 use std::rc::Rc;
 
-use bytes::Bytes;
 use regex::Regex;
+use ringlog_kafka::Code;
 use ringlog_kafka::messages::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
 use ringlog_kafka::messages::describe_transactions_response::{TopicData, TransactionState};
 use ringlog_kafka::messages::list_transactions_response::TransactionState as ListedTransaction;
@@ -13,9 +13,7 @@ use ringlog_kafka::messages::write_txn_markers_response::{
 };
 use ringlog_kafka::messages::*;
 use ringlog_kafka::reply::text;
-use ringlog_kafka::request::{Request, RequestError};
 use ringlog_kafka::transaction_log::{PHASES, Transaction};
-use ringlog_kafka::{Code, reply};
 use ringlog_protocol::batch::Marker;
 use ringlog_protocol::internal_topics::TRANSACTIONS_TOPIC;
 use ringlog_reactor::{spawn, wall_clock_ms};
@@ -25,8 +23,8 @@ use crate::coordinators::registry::Coordinators;
 use crate::coordinators::transactions::coordinator::TransactionCoordinator;
 use crate::coordinators::transactions::ending::end_in_partition;
 use crate::kafka::brokers::own_cores;
-use crate::kafka::client::Client;
-use crate::kafka::errors::number;
+use crate::kafka::client::Call;
+use crate::kafka::errors::{number, refused};
 use crate::kafka::owners::ask_owners;
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::{led, locate, log_of};
@@ -43,17 +41,15 @@ async fn all_of(shard: &Shard, core: u32) -> Listed {
 }
 
 /// Lists the transactions that this node coordinates.
-pub async fn list(client: &Client, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: ListTransactionsRequest = request.body()?;
+pub async fn list(call: &Call, asked: ListTransactionsRequest) -> ListTransactionsResponse {
     let response = ListTransactionsResponse::default();
     let pattern = asked.transactional_id_pattern.as_deref().filter(|pattern| !pattern.is_empty());
     let Ok(pattern) = pattern.map(|pattern| Regex::new(&format!("^(?:{pattern})$"))).transpose() else {
-        let response = response.with_error_code(Code::InvalidRegularExpression.code());
-        return reply::encode(request.version, request.correlation, &response);
+        return response.with_error_code(Code::InvalidRegularExpression.code());
     };
     let (mut found, mut error) = (Vec::new(), 0);
-    for core in own_cores(&client.core.shard) {
-        match all_of(&client.core.shard, core).await {
+    for core in own_cores(call.shard()) {
+        match all_of(call.shard(), core).await {
             Ok(all) => found.extend(all),
             Err(code) => error = code.code(),
         }
@@ -63,7 +59,7 @@ pub async fn list(client: &Client, request: &Request) -> Result<Bytes, RequestEr
         let (states, producers) = (&asked.state_filters, &asked.producer_id_filters);
         (states.is_empty() || states.iter().any(|state| &**state == transaction.phase.name()))
             && (producers.is_empty() || producers.contains(&ProducerId(transaction.producer_id)))
-            && (request.version < 1
+            && (call.version < 1
                 || asked.duration_filter < 0
                 || transaction.began_ms >= 0 && now_ms - transaction.began_ms > asked.duration_filter)
             && pattern.as_ref().is_none_or(|pattern| pattern.is_match(id))
@@ -75,17 +71,14 @@ pub async fn list(client: &Client, request: &Request) -> Result<Bytes, RequestEr
             .with_transaction_state(text(transaction.phase.name()))
     });
     let is_unknown = |state: &str| PHASES.iter().all(|phase| phase.name() != state);
-    let response =
-        response.with_error_code(error).with_transaction_states(listed.collect()).with_unknown_state_filters(
-            asked.state_filters.iter().filter(|state| is_unknown(state)).cloned().collect(),
-        );
-    reply::encode(request.version, request.correlation, &response)
+    response.with_error_code(error).with_transaction_states(listed.collect()).with_unknown_state_filters(
+        asked.state_filters.iter().filter(|state| is_unknown(state)).cloned().collect(),
+    )
 }
 
 /// Describes transactions by their ids.
-pub async fn describe(client: &Client, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: DescribeTransactionsRequest = request.body()?;
-    let shard = &client.core.shard;
+pub async fn describe(call: &Call, asked: DescribeTransactionsRequest) -> DescribeTransactionsResponse {
+    let shard = call.shard();
     let mut states = Vec::new();
     for id in asked.transactional_ids {
         let found = match log_of(shard, TRANSACTIONS_TOPIC, &id) {
@@ -102,8 +95,7 @@ pub async fn describe(client: &Client, request: &Request) -> Result<Bytes, Reque
         };
         states.push(state.with_transactional_id(id));
     }
-    let response = DescribeTransactionsResponse::default().with_transaction_states(states);
-    reply::encode(request.version, request.correlation, &response)
+    DescribeTransactionsResponse::default().with_transaction_states(states)
 }
 
 fn describe_one(transaction: &Transaction) -> TransactionState {
@@ -129,9 +121,8 @@ async fn producers_here(shard: Rc<Shard>, ids: Vec<PartitionId>) -> Vec<Result<V
 }
 
 /// Describes the producers of partitions, and their open transactions.
-pub async fn describe_producers(client: &Client, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: DescribeProducersRequest = request.body()?;
-    let shard = &client.core.shard;
+pub async fn describe_producers(call: &Call, asked: DescribeProducersRequest) -> DescribeProducersResponse {
+    let shard = call.shard();
     let partitions = asked.topics.iter().flat_map(|topic| {
         topic.partition_indexes.iter().map(|partition| Ok(locate(shard, &topic.name, *partition)?))
     });
@@ -143,15 +134,12 @@ pub async fn describe_producers(client: &Client, request: &Request) -> Result<By
                 Ok(producers) => {
                     response.with_active_producers(producers.into_iter().map(describe_producer).collect())
                 }
-                Err(code) => {
-                    response.with_error_code(code.code()).with_error_message(Some(text(&code.to_string())))
-                }
+                Err(code) => refused!(response, code),
             }
         });
         TopicResponse::default().with_name(topic.name.clone()).with_partitions(partitions.collect())
     });
-    let response = DescribeProducersResponse::default().with_topics(topics.collect());
-    reply::encode(request.version, request.correlation, &response)
+    DescribeProducersResponse::default().with_topics(topics.collect())
 }
 
 fn describe_producer(producer: ActiveProducer) -> ProducerState {
@@ -165,9 +153,8 @@ fn describe_producer(producer: ActiveProducer) -> ProducerState {
 }
 
 /// Ends transactions in partitions, whatever their coordinators say.
-pub async fn write_markers(client: &Client, request: &Request) -> Result<Bytes, RequestError> {
-    let asked: WriteTxnMarkersRequest = request.body()?;
-    let (shard, mut results) = (&client.core.shard, Vec::new());
+pub async fn write_markers(call: &Call, asked: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
+    let (shard, mut results) = (call.shard(), Vec::new());
     for wanted in asked.markers {
         let marker = Marker {
             producer_id: wanted.producer_id.0,
@@ -205,6 +192,5 @@ pub async fn write_markers(client: &Client, request: &Request) -> Result<Bytes, 
         let result = WritableTxnMarkerResult::default().with_producer_id(wanted.producer_id);
         results.push(result.with_topics(topics.collect()));
     }
-    let response = WriteTxnMarkersResponse::default().with_markers(results);
-    reply::encode(request.version, request.correlation, &response)
+    WriteTxnMarkersResponse::default().with_markers(results)
 }

@@ -2,10 +2,11 @@
 
 use bytes::Bytes;
 use ringlog_kafka::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
-use ringlog_kafka::messages::{ApiKey, ApiVersionsResponse};
-use ringlog_kafka::request::{Request, RequestError};
+use ringlog_kafka::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
+use ringlog_kafka::request::RequestError;
 use ringlog_kafka::{Code, StrBytes, reply};
 
+use crate::kafka::client::Call;
 use crate::kafka::unserved::Served;
 
 /// Kafka's names for protocols that clients use only if the broker names them: consumer groups whose
@@ -21,12 +22,12 @@ pub fn is_asked(key: i16) -> bool {
 }
 
 /// Names all kinds and versions.
-pub fn answer(served: &[Served], request: &Request) -> Result<Bytes, RequestError> {
-    let mut response = all(served);
-    if request.version >= WITH_FEATURES {
+pub async fn answer(call: &Call, _: ApiVersionsRequest) -> ApiVersionsResponse {
+    let mut response = all(&call.core.served);
+    if call.version >= WITH_FEATURES {
         let supported = |(name, level): &(&'static str, i16)| {
             // Old clients cannot read a feature whose first version is 0 (KAFKA-17492).
-            let first = if request.version >= ZERO_IS_KNOWN { 0 } else { 1 };
+            let first = if call.version >= ZERO_IS_KNOWN { 0 } else { 1 };
             SupportedFeatureKey::default()
                 .with_name(StrBytes::from_static_str(name))
                 .with_min_version(first)
@@ -42,7 +43,7 @@ pub fn answer(served: &[Served], request: &Request) -> Result<Bytes, RequestErro
         response.finalized_features = FEATURES.iter().map(finalized).collect();
         response.finalized_features_epoch = 0;
     }
-    reply::encode(request.version, request.correlation, &response)
+    response
 }
 
 /// A client that is newer than this broker has asked in a version that it does not know. It asks again in an

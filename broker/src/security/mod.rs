@@ -1,0 +1,3 @@
+//! Who a client is, and what it may do. This folder knows neither frames nor storage.
+
+pub mod caller;
