@@ -11,16 +11,18 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     ("scripts/fuzzer", FUZZ, &[]),
     ("reactor", "ringlog-reactor", &[]),
     ("protocol", "ringlog-protocol", &[]),
+    ("security", "ringlog-security", &["ringlog-reactor"]),
     ("kafka", "ringlog-kafka", &[]),
     ("replication", "ringlog-replication", &["ringlog-reactor", "ringlog-protocol"]),
     ("storage", "ringlog-storage", &["ringlog-reactor", "ringlog-protocol"]),
-    ("client", "ringlog-client", &["ringlog-reactor", "ringlog-protocol"]),
+    ("client", "ringlog-client", &["ringlog-reactor", "ringlog-protocol", "ringlog-security"]),
     (
         "broker",
         "ringlog",
         &[
             "ringlog-reactor",
             "ringlog-protocol",
+            "ringlog-security",
             "ringlog-kafka",
             "ringlog-replication",
             "ringlog-storage",
@@ -33,6 +35,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
         &[
             "ringlog-reactor",
             "ringlog-protocol",
+            "ringlog-security",
             "ringlog-kafka",
             "ringlog-replication",
             "ringlog-storage",
@@ -52,6 +55,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
         &[
             "ringlog-reactor",
             "ringlog-protocol",
+            "ringlog-security",
             "ringlog-kafka",
             "ringlog-replication",
             "ringlog-client",

@@ -1,0 +1,13 @@
+//! Users, access rules and quotas.
+
+mod entries;
+mod quota;
+mod rule;
+mod rules;
+mod words;
+
+pub use entries::{Access, Change, Entries, Key};
+pub use quota::{Entity, Name, Quotas};
+pub use rule::{CLUSTER_NAME, Principal, Resource, Rule};
+pub use rules::{Decision, Rules};
+pub use words::{Operation, Pattern, Permission, Rate, ResourceKind};

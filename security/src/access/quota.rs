@@ -1,0 +1,46 @@
+//! Finds the quota of a client, in Kafka's order.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::words::Rate;
+
+/// The user or the client id that a quota is for.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Name {
+    /// This one.
+    Is(String),
+    /// Each one that has no quota of its own.
+    Default,
+    /// It does not matter: all share the quota.
+    Any,
+}
+
+/// The clients that a quota is for.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Entity {
+    /// Their user.
+    pub user: Name,
+    /// Their client id.
+    pub client: Name,
+}
+
+/// All quotas, in units a second for each node.
+#[derive(Debug, Default)]
+pub struct Quotas(pub BTreeMap<(Entity, Rate), f64>);
+
+impl Quotas {
+    /// The most exact quota for a client, and the clients that share it. The user counts before the client id.
+    pub fn find(&self, user: &str, client: &str, rate: Rate) -> Option<(Entity, f64)> {
+        let names = |name: &str| [Name::Is(name.to_owned()), Name::Default, Name::Any];
+        let mut entities = names(user)
+            .into_iter()
+            .flat_map(|user| names(client).map(|client| Entity { user: user.clone(), client }));
+        let ((found, _), limit) = entities.find_map(|entity| self.0.get_key_value(&(entity, rate)))?;
+        let sharing =
+            |found: &Name, own: &str| if *found == Name::Any { Name::Any } else { Name::Is(own.to_owned()) };
+        Some((Entity { user: sharing(&found.user, user), client: sharing(&found.client, client) }, *limit))
+    }
+}

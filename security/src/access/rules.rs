@@ -1,0 +1,77 @@
+//! Finds the rule that decides, as Kafka's StandardAuthorizer does.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use ringlog_reactor::marks::mutant;
+
+use super::rule::{Principal, Resource, Rule};
+use super::words::{Operation, Pattern, Permission};
+
+/// All rules.
+#[derive(Debug, Default)]
+pub struct Rules {
+    by_name: BTreeMap<String, Vec<Rule>>,
+    /// The lengths of the names of prefixed rules. A decision needs one look-up for each.
+    prefix_lengths: BTreeSet<usize>,
+}
+
+/// What the rules say about an operation of a client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Decision<'a> {
+    /// This rule decides.
+    By(&'a Rule),
+    /// The resource has rules, but only for other clients or operations.
+    NoMatch,
+    /// The resource has no rule at all.
+    NoRule,
+}
+
+impl Rules {
+    /// Adds a rule.
+    pub fn add(&mut self, rule: Rule) {
+        if rule.pattern == Pattern::Prefixed {
+            self.prefix_lengths.insert(rule.name.len());
+        }
+        self.by_name.entry(rule.name.clone()).or_default().push(rule);
+    }
+
+    /// All rules, in the order of their names.
+    pub fn iter(&self) -> impl Iterator<Item = &Rule> {
+        self.by_name.values().flatten()
+    }
+
+    /// A rule that denies wins over all that allow. Of those, one with the exact name comes first.
+    pub fn decide(
+        &self,
+        (principal, address): (&Principal, IpAddr),
+        operation: Operation,
+        Resource(kind, name): Resource<'_>,
+    ) -> Decision<'_> {
+        let prefixes = self.prefix_lengths.range(..name.len()).filter_map(|length| name.get(..*length));
+        let named = [name, "*"].into_iter().chain(prefixes).filter_map(|name| self.by_name.get(name));
+        let mut decision = Decision::NoRule;
+        for rule in named.flatten().filter(|rule| rule.resource == kind && rule.covers(name)) {
+            let fits = includes(rule, operation) && rule.is_for(principal, address);
+            decision = match decision {
+                Decision::By(_) if mutant("allow-before-deny") => decision,
+                _ if fits && rule.permission == Permission::Deny => return Decision::By(rule),
+                Decision::By(_) => decision,
+                _ if fits => Decision::By(rule),
+                _ => Decision::NoMatch,
+            };
+        }
+        decision
+    }
+}
+
+/// A client that may use a resource may also describe it. A rule that denies implies nothing.
+fn includes(rule: &Rule, operation: Operation) -> bool {
+    use Operation::{All, Alter, AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write};
+    match (rule.operation, operation) {
+        (Read | Write | Delete | Alter, Describe) | (AlterConfigs, DescribeConfigs) => {
+            rule.permission == Permission::Allow || mutant("deny-implies-describe")
+        }
+        (own, _) => own == All || own == operation,
+    }
+}

@@ -1,0 +1,12 @@
+//! What the broker and the client share of TLS, logins and access rules. This crate does no I/O.
+//!
+//! - [`tls`]: certificates, and the state of an encrypted connection;
+//! - [`sasl`]: both sides of each mechanism for logins;
+//! - [`access`]: users, rules and quotas, and the text in which they are stored and sent.
+#![forbid(unsafe_code)]
+
+pub mod access;
+pub mod sasl;
+#[cfg(feature = "testing")]
+pub mod testing;
+pub mod tls;

@@ -1,0 +1,165 @@
+//! Checks signed tokens (RFC 7515 and 7519) with the public keys of a JWKS file (RFC 7517).
+//!
+//! Only algorithms with a public key are known, so neither `none` nor an HMAC made with that key is valid. No
+//! claim is read before the signature is verified.
+
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use ring::signature::{self as algorithms, RsaPublicKeyComponents, UnparsedPublicKey};
+use ringlog_reactor::marks::mutant;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::mechanism::SaslError;
+
+/// The clocks of the issuer and of the broker may differ by so much.
+const TOLERANCE_MS: i64 = 30_000;
+const MALFORMED: SaslError = SaslError("the token is not a signed JWT");
+
+/// The public keys of an issuer.
+#[derive(Debug, Deserialize)]
+pub struct KeySet {
+    keys: Vec<Key>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Key {
+    kid: Option<String>,
+    alg: Option<String>,
+    r#use: Option<String>,
+    kty: String,
+    crv: String,
+    n: String,
+    e: String,
+    x: String,
+    y: String,
+}
+
+#[derive(Deserialize)]
+struct Header {
+    alg: String,
+    kid: Option<String>,
+    crit: Option<Value>,
+}
+
+/// What a token must say.
+#[derive(Clone, Debug)]
+pub struct Expected {
+    /// Its `iss`.
+    pub issuer: String,
+    /// One of its `aud`.
+    pub audience: String,
+    /// The claim with the groups of the user.
+    pub groups_claim: Option<String>,
+}
+
+/// What a valid token says.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Claims {
+    /// Its `sub`.
+    pub user: String,
+    /// The groups of the user.
+    pub groups: Vec<String>,
+    /// For how long it is valid, at least one second.
+    pub valid_ms: u64,
+}
+
+fn decode(text: &str) -> Option<Vec<u8>> {
+    BASE64_URL_SAFE_NO_PAD.decode(text.trim_end_matches('=')).ok()
+}
+
+fn json<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, SaslError> {
+    serde_json::from_slice(&decode(text).ok_or(MALFORMED)?).map_err(|_| MALFORMED)
+}
+
+/// A claim that is a string, or a list of them.
+fn strings(claim: &Value) -> Vec<String> {
+    let all = claim.as_array().map_or(std::slice::from_ref(claim), Vec::as_slice);
+    all.iter().filter_map(Value::as_str).map(str::to_owned).collect()
+}
+
+impl KeySet {
+    /// Reads the contents of a JWKS file.
+    ///
+    /// # Errors
+    /// If it has no public key for signatures.
+    pub fn read(file: &[u8]) -> Result<KeySet, String> {
+        let file = file.strip_prefix("\u{feff}".as_bytes()).unwrap_or(file);
+        let KeySet { mut keys } =
+            serde_json::from_slice(file).map_err(|error| format!("it is no JWKS: {error}"))?;
+        keys.retain(|key| {
+            ["RSA", "EC", "OKP"].contains(&&*key.kty) && key.r#use.as_ref().is_none_or(|it| it == "sig")
+        });
+        if keys.is_empty() {
+            Err("it has no public key for signatures".to_owned())
+        } else {
+            Ok(KeySet { keys })
+        }
+    }
+
+    /// Checks a token.
+    ///
+    /// # Errors
+    /// Why it is not valid now.
+    pub fn verify(&self, token: &str, expected: &Expected, now_ms: i64) -> Result<Claims, SaslError> {
+        let must = |holds: bool, otherwise| if holds { Ok(()) } else { Err(SaslError(otherwise)) };
+        let (signed, signature) = token.rsplit_once('.').ok_or(MALFORMED)?;
+        let (header, claims) = signed.split_once('.').ok_or(MALFORMED)?;
+        let (header, signature) = (json::<Header>(header)?, decode(signature).ok_or(MALFORMED)?);
+        must(header.crit.is_none(), "the token has a critical extension")?;
+        let mut keys =
+            self.keys.iter().filter(|key| header.kid.is_none() || key.kid == header.kid).peekable();
+        must(keys.peek().is_some(), "the key of the token is not in the JWKS file")?;
+        let is_signed = keys.any(|key| key.verify(&header.alg, signed.as_bytes(), &signature).is_some());
+        must(is_signed, "the signature of the token is wrong, or its algorithm is not that of the key")?;
+
+        let claims: Value = json(claims)?;
+        let in_ms = |name: &str| claims[name].as_f64().map(|at| ((at * 1e3) as i64).saturating_sub(now_ms));
+        must(claims["iss"] == *expected.issuer, "the token has another issuer")?;
+        let has_audience = strings(&claims["aud"]).contains(&expected.audience);
+        must(has_audience || mutant("audience-unchecked"), "the token is for another audience")?;
+        let valid_ms = in_ms("exp").ok_or(SaslError("the token has no `exp`"))?;
+        must(valid_ms > -TOLERANCE_MS, "the token has expired")?;
+        must(in_ms("nbf").is_none_or(|begins| begins <= TOLERANCE_MS), "the token is not valid yet")?;
+        let user = claims["sub"].as_str().filter(|user| !user.is_empty());
+        Ok(Claims {
+            user: user.ok_or(SaslError("the token has no `sub`"))?.to_owned(),
+            groups: expected.groups_claim.as_ref().map_or_else(Vec::new, |name| strings(&claims[name])),
+            valid_ms: valid_ms.max(1_000) as u64,
+        })
+    }
+}
+
+impl Key {
+    fn verify(&self, algorithm: &str, signed: &[u8], signature: &[u8]) -> Option<()> {
+        let rsa = |parameters| {
+            // Some issuers write a sign byte.
+            let number =
+                |text| Some(decode(text)?.into_iter().skip_while(|byte| *byte == 0).collect::<Vec<_>>());
+            RsaPublicKeyComponents { n: number(&self.n)?, e: number(&self.e)? }
+                .verify(parameters, signed, signature)
+                .ok()
+        };
+        let curve = |algorithm: &'static dyn algorithms::VerificationAlgorithm, form: &[u8]| {
+            let point = [form, &decode(&self.x)?, &decode(&self.y)?].concat();
+            UnparsedPublicKey::new(algorithm, point).verify(signed, signature).ok()
+        };
+        match (algorithm, &*self.kty, &*self.crv) {
+            ("HS256", ..) if mutant("hmac-with-public-key") => {
+                let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, &decode(&self.x)?);
+                ring::hmac::verify(&key, signed, signature).ok()
+            }
+            _ if self.alg.as_ref().is_some_and(|own| own != algorithm) => None,
+            ("RS256", "RSA", _) => rsa(&algorithms::RSA_PKCS1_2048_8192_SHA256),
+            ("RS384", "RSA", _) => rsa(&algorithms::RSA_PKCS1_2048_8192_SHA384),
+            ("RS512", "RSA", _) => rsa(&algorithms::RSA_PKCS1_2048_8192_SHA512),
+            ("PS256", "RSA", _) => rsa(&algorithms::RSA_PSS_2048_8192_SHA256),
+            ("PS384", "RSA", _) => rsa(&algorithms::RSA_PSS_2048_8192_SHA384),
+            ("PS512", "RSA", _) => rsa(&algorithms::RSA_PSS_2048_8192_SHA512),
+            ("ES256", "EC", "P-256") => curve(&algorithms::ECDSA_P256_SHA256_FIXED, &[4]),
+            ("ES384", "EC", "P-384") => curve(&algorithms::ECDSA_P384_SHA384_FIXED, &[4]),
+            ("EdDSA", "OKP", "Ed25519") => curve(&algorithms::ED25519, &[]),
+            _ => None,
+        }
+    }
+}

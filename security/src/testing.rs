@@ -1,0 +1,65 @@
+//! Certificates and tokens for tests. All keys are Ed25519, whose signatures have a fixed length: so a
+//! simulation sends the same number of bytes in each run of a seed.
+
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, PKCS_ED25519, SigningKey,
+};
+
+/// Signs certificates and tokens.
+pub struct Authority(CertifiedIssuer<'static, KeyPair>);
+
+fn unsigned(name: &str, hosts: &[&str]) -> (CertificateParams, KeyPair) {
+    let hosts: Vec<String> = hosts.iter().map(|host| host.to_string()).collect();
+    let mut certificate = CertificateParams::new(hosts).expect("valid names");
+    certificate.distinguished_name.push(DnType::CommonName, name);
+    certificate.serial_number = Some(1.into());
+    certificate.not_before = rcgen::date_time_ymd(1970, 1, 1);
+    (certificate, KeyPair::generate_for(&PKCS_ED25519).expect("a key"))
+}
+
+impl Authority {
+    /// An authority with a new key.
+    pub fn new(name: &str) -> Authority {
+        let (mut certificate, key) = unsigned(name, &[]);
+        certificate.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        Authority(CertifiedIssuer::self_signed(certificate, key).expect("a certificate"))
+    }
+
+    /// Its certificate in PEM.
+    pub fn pem(&self) -> String {
+        self.0.pem()
+    }
+
+    /// A certificate for `CN=name` and these hosts, and its key, in one PEM text.
+    pub fn issue(&self, name: &str, hosts: &[&str]) -> String {
+        self.issue_until(name, hosts, 4000)
+    }
+
+    /// The same for a certificate that expires when this year begins.
+    pub fn issue_until(&self, name: &str, hosts: &[&str], year: i32) -> String {
+        let (mut certificate, key) = unsigned(name, hosts);
+        certificate.not_after = rcgen::date_time_ymd(year, 1, 1);
+        certificate.signed_by(&key, &self.0).expect("a certificate").pem() + &key.serialize_pem()
+    }
+
+    /// Its public key as a JWKS file.
+    pub fn key_set(&self) -> String {
+        let key = BASE64.encode(self.0.key().public_key_raw());
+        format!(r#"{{"keys":[{{"kty":"OKP","crv":"Ed25519","kid":"1","x":"{key}"}}]}}"#)
+    }
+
+    /// A token with these claims. Only the algorithm `EdDSA` gives a valid one: `HS256` uses the public key as
+    /// its secret, and all others have no signature.
+    pub fn token(&self, algorithm: &str, claims: &serde_json::Value) -> String {
+        let header = format!(r#"{{"alg":"{algorithm}","kid":"1"}}"#);
+        let signed = format!("{}.{}", BASE64.encode(header), BASE64.encode(claims.to_string()));
+        let public = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, self.0.key().public_key_raw());
+        let signature = match algorithm {
+            "EdDSA" => self.0.key().sign(signed.as_bytes()).expect("a signature"),
+            "HS256" => ring::hmac::sign(&public, signed.as_bytes()).as_ref().to_vec(),
+            _ => Vec::new(),
+        };
+        format!("{signed}.{}", BASE64.encode(signature))
+    }
+}

@@ -1,0 +1,186 @@
+//! Certificates and keys from PEM files, and the settings of both sides.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustls::crypto::CryptoProvider;
+use rustls::crypto::ring::default_provider;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::time_provider::TimeProvider;
+use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConfig, ServerConnection};
+
+use super::nodes::NodeVerifier;
+use super::session::{Session, TlsError};
+
+/// The reactor's wall clock, which a simulation controls.
+#[derive(Debug)]
+struct Clock;
+
+impl TimeProvider for Clock {
+    fn current_time(&self) -> Option<UnixTime> {
+        let ms = u64::try_from(ringlog_reactor::wall_clock_ms()).ok()?;
+        Some(UnixTime::since_unix_epoch(Duration::from_millis(ms)))
+    }
+}
+
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(default_provider())
+}
+
+/// Editors add a byte order mark, and YAML files indent.
+fn clean(pem: &[u8]) -> String {
+    let text = String::from_utf8_lossy(pem).replace('\u{feff}', "");
+    text.lines().flat_map(|line| [line.trim(), "\n"]).collect()
+}
+
+fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    match CertificateDer::pem_slice_iter(clean(pem).as_bytes()).collect::<Result<Vec<_>, _>>() {
+        Ok(all) if all.is_empty() => {
+            Err(TlsError("there is no certificate in PEM format (`BEGIN CERTIFICATE`)".into()))
+        }
+        Ok(all) => Ok(all),
+        Err(_) => Err(TlsError("a certificate is incomplete, or not in base64".into())),
+    }
+}
+
+/// A certificate with its chain and its private key.
+#[derive(Clone, Debug)]
+pub struct Identity(Arc<CertifiedKey>);
+
+impl Identity {
+    /// Reads the contents of two PEM files, which may be the same one.
+    ///
+    /// # Errors
+    /// If one cannot be read, or the key does not belong to the first certificate.
+    pub fn from_pem(chain: &[u8], key: &[u8]) -> Result<Identity, TlsError> {
+        let (chain, key) = (certificates(chain)?, clean(key));
+        let key =
+            PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|_| match key.contains("ENCRYPTED") {
+                true => TlsError("the key has a password; remove it with `openssl pkey -in FILE`".into()),
+                false => TlsError("there is no key in PEM format (`BEGIN PRIVATE KEY`)".into()),
+            })?;
+        match CertifiedKey::from_der(chain, key, &provider()) {
+            Ok(both) => Ok(Identity(Arc::new(both))),
+            Err(rustls::Error::General(_)) => Err(TlsError(
+                "the key must be RSA with 2048 to 4096 bits, ECDSA with P-256 or P-384, or Ed25519".into(),
+            )),
+            Err(rustls::Error::InvalidCertificate(_)) => Err(TlsError(
+                "the certificate is not X.509 version 3; sign it with an extension, such as subjectAltName"
+                    .into(),
+            )),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// The first certificate, in DER.
+    pub fn certificate(&self) -> &[u8] {
+        &self.0.cert[0]
+    }
+
+    /// Whether the certificate is for this host name or IP address.
+    pub fn has_name(&self, host: &str) -> bool {
+        let parsed = rustls::server::ParsedCertificate::try_from(&self.0.cert[0]).ok();
+        parsed
+            .zip(server_name(host).ok())
+            .is_some_and(|(parsed, name)| rustls::client::verify_server_name(&parsed, &name).is_ok())
+    }
+
+    fn resolver(&self) -> Arc<SingleCertAndKey> {
+        Arc::new(Arc::clone(&self.0).into())
+    }
+}
+
+/// The authorities whose certificates are trusted.
+#[derive(Clone, Debug)]
+pub struct Authorities(Arc<RootCertStore>);
+
+impl Authorities {
+    /// Reads the contents of a PEM file with one certificate or more.
+    ///
+    /// # Errors
+    /// If none can be used.
+    pub fn from_pem(pem: &[u8]) -> Result<Authorities, TlsError> {
+        let mut store = RootCertStore::empty();
+        match store.add_parsable_certificates(certificates(pem)?) {
+            (0, _) => Err(TlsError("no certificate of an authority can be read".into())),
+            _ => Ok(Authorities(Arc::new(store))),
+        }
+    }
+
+    /// Whether one authority is in both.
+    pub fn overlaps(&self, other: &Authorities) -> bool {
+        self.0.roots.iter().any(|one| other.0.roots.contains(one))
+    }
+}
+
+/// The side that accepts connections.
+#[derive(Clone, Debug)]
+pub struct Acceptor(Arc<ServerConfig>);
+
+impl Acceptor {
+    /// `clients` has the authorities for certificates of clients, and whether each client needs one.
+    pub fn new(own: &Identity, clients: Option<(&Authorities, bool)>) -> Acceptor {
+        let verifier = clients.map_or_else(WebPkiClientVerifier::no_client_auth, |(trusted, is_required)| {
+            let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&trusted.0), provider());
+            let verifier = if is_required { verifier } else { verifier.allow_unauthenticated() };
+            verifier.build().expect("there is an authority")
+        });
+        let mut config = ServerConfig::builder_with_details(provider(), Arc::new(Clock))
+            .with_safe_default_protocol_versions()
+            .expect("the provider has both versions")
+            .with_client_cert_verifier(verifier)
+            .with_cert_resolver(own.resolver());
+        // A resumed session would not check whether the certificate of its client has expired since.
+        (config.session_storage, config.send_tls13_tickets) = (Arc::new(NoServerSessionStorage {}), 0);
+        Acceptor(Arc::new(config))
+    }
+
+    /// Begins a connection.
+    pub fn accept(&self) -> Session {
+        Session::new(ServerConnection::new(Arc::clone(&self.0)).expect("the settings are valid").into())
+    }
+}
+
+/// The side that connects.
+#[derive(Clone, Debug)]
+pub struct Connector(Arc<ClientConfig>);
+
+impl Connector {
+    /// Trusts these authorities, and shows `own` if the other side asks for a certificate.
+    pub fn new(trusted: &Authorities, own: Option<&Identity>) -> Connector {
+        let config = ClientConfig::builder_with_details(provider(), Arc::new(Clock))
+            .with_safe_default_protocol_versions()
+            .expect("the provider has both versions")
+            .with_root_certificates(Arc::clone(&trusted.0));
+        Connector(Arc::new(match own {
+            Some(own) => config.with_client_cert_resolver(own.resolver()),
+            None => config.with_no_client_auth(),
+        }))
+    }
+
+    /// The same between the nodes of a cluster: their certificates may have any name.
+    pub fn for_nodes(trusted: &Authorities, own: &Identity) -> Connector {
+        let Connector(mut config) = Connector::new(trusted, Some(own));
+        let (trusted, algorithms) = (Arc::clone(&trusted.0), provider().signature_verification_algorithms);
+        Arc::make_mut(&mut config)
+            .dangerous()
+            .set_certificate_verifier(Arc::new(NodeVerifier { trusted, algorithms }));
+        Connector(config)
+    }
+
+    /// Begins a connection to a host name or an IP address, which the other side's certificate must have.
+    ///
+    /// # Errors
+    /// If no certificate can have this name.
+    pub fn connect(&self, host: &str) -> Result<Session, TlsError> {
+        Ok(Session::new(ClientConnection::new(Arc::clone(&self.0), server_name(host)?)?.into()))
+    }
+}
+
+fn server_name(host: &str) -> Result<ServerName<'static>, TlsError> {
+    let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
+    name.map_err(|_| TlsError(format!("no certificate can have the name `{host}`")))
+}

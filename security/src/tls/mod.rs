@@ -1,0 +1,12 @@
+//! TLS 1.2 and 1.3. Only this folder names `rustls`.
+
+#[cfg(feature = "server")]
+pub mod certificate;
+mod config;
+#[cfg(feature = "server")]
+pub mod names;
+mod nodes;
+mod session;
+
+pub use config::{Acceptor, Authorities, Connector, Identity};
+pub use session::{Session, TlsError, begins_with_tls};

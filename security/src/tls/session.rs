@@ -1,0 +1,161 @@
+//! The state of one encrypted connection: bytes in, bytes out.
+
+use std::io::{BufRead, IoSlice, Write};
+
+use bytes::Bytes;
+use rustls::{AlertDescription, CertificateError, Connection, Error};
+
+/// A record begins with its type, a version and its length.
+const HEADER_BYTES: usize = 5;
+
+/// Whether these are the first bytes of TLS: a handshake record, and a version. As the length of a first
+/// frame they would be too large in all protocols of a broker.
+pub fn begins_with_tls(first: &[u8]) -> bool {
+    matches!(first, [0x16, 3, 1..=4, ..])
+}
+
+/// A certificate or a key cannot be used, or a connection has failed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct TlsError(pub(crate) String);
+
+impl From<Error> for TlsError {
+    fn from(error: Error) -> TlsError {
+        use AlertDescription::{
+            BadCertificate, CertificateExpired, CertificateRequired, CertificateUnknown, DecryptError,
+            UnknownCA,
+        };
+        let words = match &error {
+            Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
+                "its certificate is not signed by a trusted authority"
+            }
+            Error::InvalidCertificate(CertificateError::Other(why))
+                if format!("{why:?}").contains("CaUsedAsEndEntity") =>
+            {
+                "its certificate is that of an authority (CA:TRUE); let the authority sign another one"
+            }
+            Error::InvalidCertificate(why) => return TlsError(format!("its certificate is invalid: {why}")),
+            Error::NoCertificatesPresented => "it has no certificate",
+            Error::AlertReceived(CertificateRequired) => "it wants a client certificate",
+            Error::AlertReceived(UnknownCA | DecryptError) => {
+                "it does not trust the authority of this side's certificate"
+            }
+            Error::AlertReceived(CertificateExpired) => "it says that this side's certificate has expired",
+            Error::AlertReceived(BadCertificate | CertificateUnknown) => {
+                "it refuses this side's certificate; check its names and its authority"
+            }
+            Error::InvalidMessage(_) => "it sends bytes that are not TLS",
+            Error::InconsistentKeys(_) => "the key does not belong to the first certificate",
+            _ => return TlsError(error.to_string()),
+        };
+        TlsError(words.to_owned())
+    }
+}
+
+/// See the head of this file.
+#[derive(Debug)]
+pub struct Session {
+    connection: Box<Connection>,
+    is_closed: bool,
+    /// How many bytes of the present record were received, and its length after the header.
+    record: (usize, usize),
+}
+
+impl Session {
+    pub(super) fn new(mut connection: Connection) -> Session {
+        // Callers take the output after each call.
+        connection.set_buffer_limit(None);
+        Session { connection: Box::new(connection), is_closed: false, record: (0, 0) }
+    }
+
+    /// Whether the handshake needs more bytes of the other side.
+    pub fn is_handshaking(&self) -> bool {
+        self.connection.is_handshaking()
+    }
+
+    /// Whether the other side has said that it sends no more. It may still read.
+    pub fn is_closed(&self) -> bool {
+        self.is_closed
+    }
+
+    /// Whether only a part of a record was received.
+    pub fn is_within_record(&self) -> bool {
+        self.record.0 > 0
+    }
+
+    /// The verified certificate of the other side, in DER.
+    pub fn peer_certificate(&self) -> Option<&[u8]> {
+        Some(self.connection.peer_certificates()?.first()?)
+    }
+
+    /// Takes received bytes, and calls `plain` with the contents of each complete record.
+    ///
+    /// # Errors
+    /// If the connection must end. The output may then have an alert for the other side.
+    pub fn decrypt(&mut self, mut received: &[u8], mut plain: impl FnMut(&[u8])) -> Result<(), TlsError> {
+        self.follow_records(received);
+        while !received.is_empty() && !self.is_closed {
+            self.connection.read_tls(&mut received).map_err(|error| TlsError(error.to_string()))?;
+            self.is_closed = self.connection.process_new_packets()?.peer_has_closed();
+            let mut reader = self.connection.reader();
+            while let Ok(text @ [_, ..]) = reader.fill_buf() {
+                let length = text.len();
+                plain(text);
+                reader.consume(length);
+            }
+        }
+        Ok(())
+    }
+
+    /// `rustls` does not say whether it holds half a record.
+    fn follow_records(&mut self, mut received: &[u8]) {
+        while let [byte, ..] = received {
+            let (seen, length) = &mut self.record;
+            let taken = if *seen < HEADER_BYTES {
+                *length = (*length << 8 | usize::from(*byte)) & 0xFFFF;
+                1
+            } else {
+                received.len().min(HEADER_BYTES + *length - *seen)
+            };
+            *seen = (*seen + taken) % (HEADER_BYTES + *length);
+            received = &received[taken..];
+        }
+    }
+
+    /// Removes up to `most` bytes from the front of `pieces`, and returns them encrypted, after all other
+    /// output. Small pieces share a record.
+    pub fn encrypt(&mut self, pieces: &mut Vec<Bytes>, most: usize) -> Bytes {
+        assert!(!self.is_handshaking(), "nothing is sent before the other side is verified");
+        let (mut slices, mut left) = (Vec::new(), most);
+        for piece in pieces.iter() {
+            slices.push(IoSlice::new(&piece[..piece.len().min(left)]));
+            left -= piece.len().min(left);
+            if left == 0 {
+                break;
+            }
+        }
+        let written = self.connection.writer().write_vectored(&slices);
+        assert_eq!(written.ok(), Some(most - left), "the buffer has no limit");
+        let (mut whole, of_last) = (slices.len(), slices.last().map_or(0, |last| last.len()));
+        if whole > 0 && of_last < pieces[whole - 1].len() {
+            whole -= 1;
+            pieces[whole] = pieces[whole].slice(of_last..);
+        }
+        pieces.drain(..whole);
+        self.take_output()
+    }
+
+    /// Says in the next output that this side sends no more.
+    pub fn close(&mut self) {
+        self.connection.send_close_notify();
+    }
+
+    /// The bytes to send. Empty if there are none.
+    pub fn take_output(&mut self) -> Bytes {
+        let mut output = Vec::new();
+        while self.connection.wants_write() {
+            self.connection.write_tls(&mut output).expect("a vector takes everything");
+        }
+        output.into()
+    }
+}

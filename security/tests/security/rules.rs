@@ -1,0 +1,106 @@
+//! Access rules, quotas, and their entries.
+
+use ringlog_fuzz::{Random, Target};
+use ringlog_security::access::Operation::*;
+use ringlog_security::access::*;
+use ringlog_security::sasl::credential::{Credential, Hash};
+
+fn any<T: Copy>(random: &mut Random, of: &[T]) -> T {
+    of[random.below(of.len())]
+}
+
+#[test]
+pub fn rules_decide_as_a_plain_reading_of_them_does() {
+    let random = &mut Random::new(1);
+    let (names, operations) =
+        (["a", "ab", "aä", "b", "*", "*a"], [Read, Describe, AlterConfigs, DescribeConfigs]);
+    let alice = Principal { user: "alice".into(), groups: vec!["ops".into()] };
+    for _ in 0..20_000 {
+        let rule = |_| Rule {
+            resource: any(random, &[ResourceKind::Topic, ResourceKind::Topic, ResourceKind::Group]),
+            name: any(random, &names).into(),
+            pattern: any(random, Pattern::ALL),
+            principal: any(random, &["User:alice", "User:*", "Group:ops", "User:ops", "Group:*"]).into(),
+            host: any(random, &["*", "0:0:0:0:0:0:0:1", "10.0.0.1"]).into(),
+            operation: any(random, &[All, Read, Describe, AlterConfigs]),
+            permission: any(random, Permission::ALL),
+        };
+        let (all, mut rules): (Vec<Rule>, _) = ((0..6).map(rule).collect(), Rules::default());
+        all.iter().for_each(|rule| rules.add(rule.clone()));
+        let (name, wanted) = (any(random, &names), any(random, &operations));
+        let about = all.iter().filter(|rule| match (rule.resource, rule.pattern) {
+            (ResourceKind::Topic, Pattern::Prefixed) => name.starts_with(&rule.name),
+            (ResourceKind::Topic, _) => [name, "*"].contains(&&*rule.name),
+            _ => false,
+        });
+        let own = about
+            .clone()
+            .filter(|rule| !["User:ops", "Group:*"].contains(&&*rule.principal) && rule.host != "10.0.0.1");
+        let says = |permission, with: &[Operation]| {
+            own.clone().any(|rule| rule.permission == permission && with.contains(&rule.operation))
+        };
+        let implying = match wanted {
+            Describe => Read,
+            DescribeConfigs => AlterConfigs,
+            _ => wanted,
+        };
+        let is_allowed =
+            says(Permission::Allow, &[All, wanted, implying]) && !says(Permission::Deny, &[All, wanted]);
+        let decision = rules.decide((&alice, "::1".parse().unwrap()), wanted, Resource::topic(name));
+        let allows = matches!(decision, Decision::By(rule) if rule.permission == Permission::Allow);
+        assert_eq!(
+            (allows, decision == Decision::NoRule),
+            (is_allowed, about.count() == 0),
+            "{wanted} {name}: {all:?}"
+        );
+    }
+}
+
+#[test]
+fn the_most_exact_quota_counts() {
+    let names = |own: &str| [Name::Is(own.into()), Name::Default, Name::Any];
+    let order = [(0, 0), (0, 1), (0, 2), (1, 0), (1, 1), (1, 2), (2, 0), (2, 1)];
+    let mut quotas = Quotas::default();
+    for (limit, (user, client)) in (1..).map(f64::from).zip(order.into_iter().rev()) {
+        let entity = Entity { user: names("u")[user].clone(), client: names("c")[client].clone() };
+        quotas.0.insert((entity, Rate::Produce), limit);
+        let (sharing, found) = quotas.find("u", "c", Rate::Produce).unwrap();
+        assert_eq!(
+            (found, sharing.user == Name::Any, sharing.client == Name::Any),
+            (limit, user == 2, client == 2)
+        );
+    }
+    assert_eq!(quotas.find("u", "c", Rate::Consume), None);
+}
+
+fn entries() -> [Change; 3] {
+    [
+        Key::User("alice".into(), Hash::Sha256).put(&Credential::from_salted(
+            Hash::Sha256,
+            b"x",
+            b"salt",
+            4096,
+        )),
+        Key::Rule(Rule::allow("alice", Read, Resource::topic("orders"))).put(&()),
+        Key::Quota(Entity { user: Name::Is("alice".into()), client: Name::Any }, Rate::Produce).put(&1e6),
+    ]
+}
+
+#[test]
+fn entries_are_written_as_the_page_says() {
+    for (key, value) in entries() {
+        let row = format!("| `{key}` | `{}` |", value.unwrap());
+        assert!(include_str!("../../../docs/on_disk.md").contains(&row), "{row}");
+    }
+}
+
+#[test]
+fn fuzz_access_entries() {
+    Target::new("access-entries")
+        .seeds(entries().map(|(key, value)| format!("{key}\n{}", value.unwrap())))
+        .run(|bytes| {
+            let text = String::from_utf8_lossy(bytes);
+            let (key, value) = text.split_once('\n').ok_or("no value")?;
+            Access::read([(&key.to_owned(), &value.to_owned())]).map(drop)
+        });
+}

@@ -1,0 +1,129 @@
+//! The mechanisms for logins.
+
+use ringlog_fuzz::Target;
+use ringlog_security::sasl::credential::{Credential, Hash};
+use ringlog_security::sasl::jwt::{Expected, KeySet};
+use ringlog_security::sasl::scram::{Client, Server};
+use ringlog_security::sasl::single::{bearer, read_bearer, read_plain};
+use ringlog_security::testing::Authority;
+use serde_json::{Value, json};
+
+/// A broker that waits for the proof, the proof, and the answer that the client expects.
+fn exchange(hash: Hash, credential: &Credential, password: &str) -> (Server, String, String) {
+    let client = Client::new(hash, "a=2C,b");
+    let (server, challenge) = Server::begin(hash, client.first().as_bytes(), |_| credential.clone()).unwrap();
+    assert_eq!(server.user, "a=2C,b");
+    let (proof, answer) = client.prove(challenge.as_bytes(), password.as_bytes()).unwrap();
+    (server, proof, answer)
+}
+
+#[test]
+fn a_replaced_password_is_valid_until_its_time() {
+    for hash in Hash::ALL {
+        let old = Credential::new(hash, b"old");
+        let mut new = old.with_password(hash, b"new");
+        new.keep_old(&old, 10);
+        for (password, now_ms, is_valid) in
+            [("new", 10, true), ("old", 9, true), ("old", 10, false), ("", 0, false)]
+        {
+            let (server, proof, answer) = exchange(hash, &new, password);
+            assert_eq!(server.finish(proof.as_bytes(), now_ms).ok(), is_valid.then_some(answer));
+            assert_eq!(new.has_password(hash, password.as_bytes(), now_ms), is_valid);
+            let (later, ..) = exchange(hash, &new, password);
+            assert!(later.finish(proof.as_bytes(), now_ms).is_err(), "a proof counts once");
+        }
+    }
+}
+
+#[test]
+pub fn an_unknown_user_looks_like_a_known_one() {
+    let (unknown, known) =
+        (|name| Credential::of_unknown(Hash::Sha256, name, b"s"), Credential::new(Hash::Sha256, b"p"));
+    assert_eq!(unknown("a"), unknown("a"));
+    assert_ne!(unknown("a"), unknown("b"));
+    assert_eq!((unknown("a").salt.0.len(), unknown("a").rounds), (known.salt.0.len(), known.rounds));
+    let (server, proof, _) = exchange(Hash::Sha256, &unknown("a"), "");
+    assert!(server.finish(proof.as_bytes(), 0).is_err());
+}
+
+#[test]
+fn what_the_mechanisms_do_not_have_is_refused() {
+    for first in [
+        "p=tls-unique,,n=a,r=1",
+        "n,a=b,n=a,r=1",
+        "n,,m=x,n=a,r=1",
+        "n,,n=a\0,r=1",
+        "n,,n=a,r=1,tokenauth=true",
+    ] {
+        assert!(Server::begin(Hash::Sha256, first.as_bytes(), |_| unreachable!()).is_err(), "{first}");
+    }
+    assert_eq!(read_plain(b"a\0a\0p"), Ok(("a", &b"p"[..])));
+    for message in ["b\0a\0p", "\0\0p", "\0a\0", "\0a\0p\0", "a"] {
+        assert!(read_plain(message.as_bytes()).is_err(), "{message:?}");
+    }
+}
+
+fn issuer() -> (Authority, Expected, Value) {
+    let expected = Expected { issuer: "i".into(), audience: "a".into(), groups_claim: Some("groups".into()) };
+    (
+        Authority::new("i"),
+        expected,
+        json!({"iss": "i", "aud": ["b", "a"], "sub": "u", "exp": 160, "groups": ["g"]}),
+    )
+}
+
+#[test]
+pub fn only_a_valid_token_of_the_issuer_is_taken() {
+    let (issuer, expected, claims) = issuer();
+    let keys = KeySet::read(issuer.key_set().as_bytes()).unwrap();
+    let verify = |token: String| keys.verify(&token, &expected, 100_000);
+    let found = verify(issuer.token("EdDSA", &claims)).unwrap();
+    assert_eq!((&*found.user, found.groups, found.valid_ms), ("u", vec!["g".to_owned()], 60_000));
+    assert!(
+        verify(issuer.token("none", &claims)).is_err() && verify(issuer.token("HS256", &claims)).is_err()
+    );
+    assert!(verify(Authority::new("i").token("EdDSA", &claims)).is_err());
+    for (name, value) in [
+        ("iss", json!("j")),
+        ("aud", json!("b")),
+        ("sub", json!("")),
+        ("exp", json!(69)),
+        ("exp", json!(-1e300)),
+        ("exp", json!(null)),
+        ("nbf", json!(131)),
+    ] {
+        let mut claims = claims.clone();
+        claims[name] = value;
+        assert!(verify(issuer.token("EdDSA", &claims)).is_err(), "{claims}");
+    }
+}
+
+#[test]
+fn fuzz_logins() {
+    let (hash, (issuer, expected, claims)) = (Hash::Sha256, issuer());
+    let (credential, client) = (Credential::new(hash, b"p"), Client::new(hash, "u"));
+    let begin = |first: &[u8]| Server::begin(hash, first, |_| credential.clone());
+    Target::new("scram-first")
+        .seeds([client.first()])
+        .run(|first| Ok(begin(first).map(drop).map_err(|why| why.0)?));
+    let challenge = Target::new("scram-challenge").seeds([begin(client.first().as_bytes()).unwrap().1]);
+    challenge
+        .rounds(1_000)
+        .run(|challenge| Ok(client.prove(challenge, b"p").map(drop).map_err(|why| why.0)?));
+    let (server, proof, _) = exchange(hash, &credential, "p");
+    Target::new("scram-proof").seeds([proof.clone()]).run(|last| {
+        server.finish(last, 0).map_err(|why| why.0)?;
+        assert_eq!(last, proof.as_bytes());
+        Ok(())
+    });
+    Target::new("plain")
+        .seeds(["u\0u\0p"])
+        .run(|message| Ok(read_plain(message).map(drop).map_err(|why| why.0)?));
+    let (keys, valid) = (KeySet::read(issuer.key_set().as_bytes()).unwrap(), issuer.token("EdDSA", &claims));
+    Target::new("bearer").seeds([bearer(&valid)]).run(|message| {
+        let (token, _) = read_bearer(message).map_err(|why| why.0)?;
+        keys.verify(token, &expected, 0).map_err(|why| why.0)?;
+        assert_eq!(token.trim_end_matches('='), valid);
+        Ok(())
+    });
+}

@@ -1,0 +1,116 @@
+//! Handshakes, records and the names in certificates.
+
+use bytes::Bytes;
+use ringlog_fuzz::{Random, Target, mutate};
+use ringlog_security::testing::Authority;
+use ringlog_security::tls::certificate::subject;
+use ringlog_security::tls::names::NameRules;
+use ringlog_security::tls::{Acceptor, Authorities, Connector, Identity, Session, TlsError, begins_with_tls};
+
+fn identity(pem: &str) -> Identity {
+    Identity::from_pem(pem.as_bytes(), pem.as_bytes()).unwrap()
+}
+
+fn trusted(authority: &Authority) -> Authorities {
+    Authorities::from_pem(authority.pem().as_bytes()).unwrap()
+}
+
+fn connect(connector: &Connector, acceptor: &Acceptor) -> Result<(Session, Session), TlsError> {
+    let (mut client, mut server) = (connector.connect("broker")?, acceptor.accept());
+    while client.is_handshaking() || server.is_handshaking() {
+        server.decrypt(&client.take_output(), |_| unreachable!())?;
+        client.decrypt(&server.take_output(), |_| unreachable!())?;
+    }
+    Ok((client, server))
+}
+
+#[test]
+fn a_certificate_must_be_valid_trusted_and_for_the_host() {
+    let (ours, other) = (Authority::new("ours"), Authority::new("other"));
+    let good = identity(&ours.issue("a", &["broker"]));
+    let wrong = [
+        (other.issue("a", &["broker"]), "trusted authority"),
+        (ours.issue_until("a", &["broker"], 2000), "expired"),
+        (ours.issue("a", &["elsewhere"]), "elsewhere"),
+    ];
+    let mutual = Acceptor::new(&good, Some((&trusted(&ours), true)));
+    for (pem, words) in wrong {
+        let server = Acceptor::new(&identity(&pem), None);
+        let error = connect(&Connector::new(&trusted(&ours), None), &server).unwrap_err();
+        assert!(error.to_string().contains(words), "{error}");
+        let is_node = words == "elsewhere";
+        assert_eq!(connect(&Connector::for_nodes(&trusted(&ours), &good), &server).is_ok(), is_node);
+        assert_eq!(
+            connect(&Connector::for_nodes(&trusted(&ours), &identity(&pem)), &mutual).is_ok(),
+            is_node
+        );
+    }
+    assert!(connect(&Connector::new(&trusted(&ours), None), &mutual).is_err());
+}
+
+#[test]
+fn files_are_read_as_editors_save_them_and_a_key_must_fit() {
+    let (one, other) = (Authority::new("ca").issue("a", &[]), Authority::new("ca").issue("a", &[]));
+    identity(&format!("\u{feff}{}", one.replace('\n', " \r\n  ")));
+    assert!(Identity::from_pem(one.as_bytes(), other.as_bytes()).unwrap_err().to_string().contains("belong"));
+}
+
+#[test]
+fn fuzz_tls_records() {
+    let (authority, random) = (Authority::new("ca"), &mut Random::new(1));
+    let acceptor = Acceptor::new(&identity(&authority.issue("a", &["broker"])), None);
+    let connector = Connector::new(&trusted(&authority), None);
+    for round in 0..200 {
+        let (mut client, mut server) = connect(&connector, &acceptor).unwrap();
+        let mut pieces: Vec<Bytes> = [0, 7, 20_000, 1, 300].map(|length| random.bytes(length).into()).into();
+        let (sent, mut records, mut received) = (pieces.concat(), Vec::new(), Vec::new());
+        while !pieces.is_empty() {
+            records.push(client.encrypt(&mut pieces, 1 + random.below(20_000)));
+        }
+        let last = records.len() - 1;
+        match round % 4 {
+            1 => records.swap(0, last),
+            2 => records.insert(1, records[0].clone()),
+            _ => {}
+        }
+        let mut bytes = records.concat();
+        if round % 4 == 3 {
+            mutate(random, &mut bytes, &records[last]);
+        }
+        let mut parts = bytes.chunks(1 + random.below(3_000));
+        let read = parts.try_for_each(|part| server.decrypt(part, |plain| received.extend_from_slice(plain)));
+        assert!(sent.starts_with(&received), "round {round}");
+        assert!(
+            round % 4 > 0 || read.is_ok() && sent == received && !server.is_within_record(),
+            "round {round}"
+        );
+    }
+    let hello = connector.connect("broker").unwrap().take_output();
+    assert!(begins_with_tls(&hello));
+    let target = Target::new("tls-hello").seeds([hello]).rounds(2_000).allowing(256 << 10, 64);
+    target
+        .run(|hello| acceptor.accept().decrypt(hello, |_| unreachable!()).map_err(|error| error.to_string()));
+}
+
+#[test]
+fn a_subject_becomes_a_user_as_in_kafka() {
+    let of = |name| subject(identity(&Authority::new("ca").issue(name, &[])).certificate()).unwrap();
+    assert_eq!(of(" a,OU=b "), r"CN=\ a\,OU\=b\ ");
+    let rules: NameRules =
+        r"RULE:^CN=(.*?),OU=Apps.*$/$1_app/L, RULE:CN=(a\/b)/$1/U, DEFAULT".parse().unwrap();
+    let users =
+        ["CN=Shop,OU=Apps,O=x", "CN=a/b", "CN=a/b,O=x"].map(|subject| rules.user_of(subject).unwrap());
+    assert_eq!(users, ["shop_app", "A/B", "CN=a/b,O=x"]);
+    for wrong in ["", "RULE:a/b", "RULE:(?=a)/b/", "DEFAULT,x"] {
+        assert!(wrong.parse::<NameRules>().is_err(), "{wrong}");
+    }
+}
+
+#[test]
+fn fuzz_subjects() {
+    let own = identity(&Authority::new("ca").issue("a,b", &["c"]));
+    Target::new("subject")
+        .seeds([own.certificate()])
+        .rounds(5_000)
+        .run(|der| subject(der).map(drop).ok_or(String::new()));
+}
