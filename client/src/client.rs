@@ -130,6 +130,8 @@ pub struct ClientBuilder {
     driver: Driver,
     spin: Duration,
     listener: Option<Listener>,
+    #[cfg(feature = "tls")]
+    tls: Option<crate::security::Tls>,
 }
 
 impl fmt::Debug for ClientBuilder {
@@ -147,6 +149,8 @@ impl Default for ClientBuilder {
             driver: Driver::default(),
             spin: Duration::ZERO,
             listener: None,
+            #[cfg(feature = "tls")]
+            tls: None,
         }
     }
 }
@@ -167,6 +171,13 @@ impl ClientBuilder {
     /// How long a request may wait for its reply. After that the connection is closed; default 30 seconds.
     pub fn request_timeout(mut self, timeout: Duration) -> Self {
         self.request_timeout = timeout;
+        self
+    }
+
+    /// Encrypts all connections.
+    #[cfg(feature = "tls")]
+    pub fn tls(mut self, tls: crate::security::Tls) -> Self {
+        self.tls = Some(tls);
         self
     }
 
@@ -219,6 +230,8 @@ impl ClientBuilder {
             connect_timeout: self.connect_timeout,
             request_timeout: self.request_timeout,
             connections: Connections::new(self.listener),
+            #[cfg(feature = "tls")]
+            tls: self.tls,
         };
         let commands = driver::start(self.driver, self.spin, config)?;
         commands.request(|reply| Command::Connect { reply }).await?;

@@ -86,8 +86,8 @@ pub enum ConnectError {
         /// The address that was tried.
         address: Arc<str>,
     },
-    /// The other side does not speak the protocol.
-    #[error("{address} does not speak Ringlog's protocol: {reason}")]
+    /// The other side does not speak the protocol, or the handshake of TLS has failed.
+    #[error("{}", not_a_broker(address, reason))]
     NotABroker {
         /// The address that was tried.
         address: Arc<str>,
@@ -132,7 +132,22 @@ pub enum ConnectError {
     Closed,
 }
 
+/// How the reason begins if TLS has failed. A variant of its own would break programs that name all variants.
+pub(crate) const TLS_FAILED: &str = "TLS: ";
+
+fn not_a_broker(address: &str, reason: &str) -> String {
+    match reason.strip_prefix(TLS_FAILED) {
+        Some(reason) => format!("no TLS connection with {address}: {reason}"),
+        None => format!("{address} does not speak Ringlog's protocol: {reason}"),
+    }
+}
+
 impl ConnectError {
+    /// Whether one side has not accepted who the other one is.
+    pub(crate) fn is_about_identity(&self) -> bool {
+        matches!(self, Self::NotABroker { reason, .. } if reason.starts_with(TLS_FAILED))
+    }
+
     /// True if another attempt may succeed without a change of configuration.
     pub fn is_retryable(&self) -> bool {
         match self {

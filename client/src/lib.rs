@@ -62,6 +62,8 @@ mod position;
 pub mod probe;
 mod producer;
 mod record;
+#[cfg(feature = "tls")]
+mod security;
 mod session;
 mod ticket;
 mod transaction;
@@ -86,6 +88,8 @@ pub use position::Position;
 pub use producer::{Producer, ProducerBuilder};
 pub use record::{ConsumedBatch, ConsumedRecord, Header, Record};
 pub use ringlog_protocol::{Ack, batch::Compression};
+#[cfg(feature = "tls")]
+pub use security::{Tls, TlsError};
 pub use ticket::{Fate, NotATicket, Ticket};
 pub use transaction::{Transaction, TransactionBuilder};
 pub use upgrade::{NodeRelease, UpgradeAction, UpgradeInfo};

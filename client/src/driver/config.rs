@@ -11,4 +11,6 @@ pub(crate) struct DriverConfig {
     pub connect_timeout: Duration,
     pub request_timeout: Duration,
     pub connections: Connections,
+    #[cfg(feature = "tls")]
+    pub tls: Option<crate::security::Tls>,
 }

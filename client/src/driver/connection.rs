@@ -22,9 +22,11 @@ use super::config::DriverConfig;
 use super::lock::Lock;
 use super::node_shard::NodeShard;
 use super::notify::Notify;
+#[cfg(feature = "tls")]
+use super::runtime::tls::TlsTransport;
 use super::runtime::{Ended, Runtime, Transport};
 use crate::connection::Connections;
-use crate::error::{AdminError, ConnectError, Refusal};
+use crate::error::{AdminError, ConnectError, Refusal, TLS_FAILED};
 use crate::identity::OpenTransaction;
 use crate::limits;
 use crate::session::{Event, Reply, Session, SessionError};
@@ -153,7 +155,7 @@ impl Connection {
             routes: Lock::default(),
             ended: AtomicBool::new(false),
         });
-        runtime.start_io(address, Arc::clone(&connection));
+        connection.start_io(runtime, config);
         let opening = Opening(connection);
         let connection = &opening.0;
         while connection.welcome.get().is_none() {
@@ -168,6 +170,19 @@ impl Connection {
         let request_timeout = config.request_timeout;
         runtime.spawn(async move { watched.watch(&watching, request_timeout).await });
         Ok(Arc::clone(connection))
+    }
+
+    #[cfg_attr(not(feature = "tls"), expect(unused_variables))]
+    fn start_io(self: &Arc<Self>, runtime: &Runtime, config: &DriverConfig) {
+        #[cfg(feature = "tls")]
+        if let Some(tls) = &config.tls {
+            let host = self.name.rsplit_once(':').map_or(&*self.name, |(host, _)| host);
+            return match tls.connector.connect(host) {
+                Ok(session) => runtime.start_io(self.address, TlsTransport::new(Arc::clone(self), session)),
+                Err(error) => self.end(End::Io(std::io::Error::new(ErrorKind::InvalidData, error))),
+            };
+        }
+        runtime.start_io(self.address, Arc::clone(self));
     }
 
     /// The broker's address, as the application gave it.
@@ -516,6 +531,9 @@ impl End {
             // A broker that has no descriptor left for a client closes its connection unread.
             Self::Io(error) if matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::BrokenPipe) => {
                 ConnectError::ClosedEarly { address }
+            }
+            Self::Io(error) if error.kind() == ErrorKind::InvalidData => {
+                ConnectError::NotABroker { address, reason: format!("{TLS_FAILED}{error}").into() }
             }
             Self::Closed => ConnectError::ClosedEarly { address },
             Self::Io(error) => ConnectError::NoBroker { address, reason: plain_words(&error) },

@@ -270,6 +270,7 @@ impl Pool {
             let opened = self.runtime.timeout(limit, opening).await;
             failure = match opened {
                 Ok(Ok(connection)) => return Ok(connection),
+                Ok(Err(error)) if error.is_about_identity() => return Err(error),
                 Ok(Err(error)) => error,
                 Err(_) => ConnectError::NoAnswer {
                     address: Arc::clone(name),
@@ -420,6 +421,8 @@ fn joined(errors: Vec<ConnectError>) -> ConnectError {
             let reason = if old == reason { reason } else { format!("{old}; {reason}").into() };
             ConnectError::NoBroker { address: format!("{first}, {second}").into(), reason }
         }
+        // A broker that has answered says more than one that is away.
+        (error, ConnectError::NoBroker { .. }) if error.is_about_identity() => error,
         (_, error) => error,
     };
     errors.into_iter().reduce(merge).unwrap_or(ConnectError::NoAddress)

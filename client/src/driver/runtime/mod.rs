@@ -10,6 +10,8 @@ mod glommio;
 mod reactor;
 mod tasks;
 mod timers;
+#[cfg(feature = "tls")]
+pub(crate) mod tls;
 #[cfg(feature = "tokio")]
 mod tokio;
 mod transport;
