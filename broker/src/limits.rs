@@ -35,6 +35,19 @@ pub const STALLED_AFTER: Duration = Duration::from_secs(30);
 /// Time limit for a client to send its `Hello`.
 pub const HANDSHAKE_WITHIN: Duration = Duration::from_secs(10);
 
+/// So many bytes are encrypted at a time. More would block the core for longer than a durable produce takes,
+/// and a client that reads slowly holds them.
+pub const ENCRYPTED_BYTES: usize = 64 << 10;
+
+/// The most threads for handshakes of TLS and for logins.
+pub const HANDSHAKE_WORKERS: usize = 4;
+
+/// How often the files with certificates and other secrets are read again.
+pub const SECRETS_READ_EVERY: Duration = Duration::from_secs(10);
+
+/// The log warns so many days before a certificate expires.
+pub const CERTIFICATE_WARNING_DAYS: i64 = 30;
+
 /// Memory that each connection may use to reassemble frames without a permit. Larger frames need a permit
 /// from [`REASSEMBLY_BYTES`].
 pub const REASSEMBLY_FREE_BYTES: usize = 64 << 10;

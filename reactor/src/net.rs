@@ -173,7 +173,7 @@ impl TcpStream {
             sys::set_nodelay(descriptor.raw())?;
             sys::set_keepalive(descriptor.raw(), KEEPALIVE)?;
         }
-        Ok(TcpStream::from_parts(SocketParts { descriptor, peer }))
+        Ok(TcpStream::from_parts(SocketParts { descriptor, peer, rest: Bytes::new() }))
     }
 
     /// Connects to `address`. `TCP_NODELAY` and keep-alive are on.
@@ -280,6 +280,11 @@ impl TcpStream {
         Ok(buf)
     }
 
+    /// Gives received bytes back. The next receive returns them first, also on another core.
+    pub fn unread(&self, bytes: &[u8]) {
+        self.inner.rest.replace_with(|rest| [bytes, rest].concat().into());
+    }
+
     /// Takes at most `max` of the remaining received bytes.
     fn take_rest(&self, max: usize) -> Bytes {
         let mut rest = self.inner.rest.borrow_mut();
@@ -368,8 +373,7 @@ impl TcpStream {
     pub fn into_parts(self) -> SocketParts {
         let inner = Rc::into_inner(self.inner).expect("a socket is handed off by its only handle");
         assert!(inner.receiving.into_inner().is_none(), "a socket is handed off with nothing armed on it");
-        assert!(inner.rest.into_inner().is_empty(), "a socket is handed off with nothing unread");
-        SocketParts { descriptor: inner.descriptor, peer: inner.peer }
+        SocketParts { descriptor: inner.descriptor, peer: inner.peer, rest: inner.rest.into_inner() }
     }
 
     /// Adds a socket to the current core.
@@ -378,7 +382,7 @@ impl TcpStream {
             receiving: RefCell::new(None),
             descriptor: parts.descriptor,
             peer: parts.peer,
-            rest: RefCell::default(),
+            rest: RefCell::new(parts.rest),
             ended: Cell::new(false),
             has_reader: Cell::new(false),
             has_sender: Cell::new(false),
@@ -396,6 +400,7 @@ impl fmt::Debug for TcpStream {
 /// A socket that moves from one core to another.
 #[derive(Debug)]
 pub struct SocketParts {
+    rest: Bytes,
     descriptor: Descriptor,
     peer: SocketAddr,
 }

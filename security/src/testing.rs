@@ -49,8 +49,8 @@ impl Authority {
         format!(r#"{{"keys":[{{"kty":"OKP","crv":"Ed25519","kid":"1","x":"{key}"}}]}}"#)
     }
 
-    /// A token with these claims. Only the algorithm `EdDSA` gives a valid one: `HS256` uses the public key as
-    /// its secret, and all others have no signature.
+    /// A token with these claims. Only the algorithm `EdDSA` gives a valid one: `HS256` uses the public key
+    /// as its secret, and all others have no signature.
     pub fn token(&self, algorithm: &str, claims: &serde_json::Value) -> String {
         let header = format!(r#"{{"alg":"{algorithm}","kid":"1"}}"#);
         let signed = format!("{}.{}", BASE64.encode(header), BASE64.encode(claims.to_string()));

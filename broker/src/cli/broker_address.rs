@@ -4,11 +4,12 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use ringlog_client::{Client, ConnectError, ConnectionEvent, block_on, block_on_timeout};
+use ringlog_client::{Client, ClientBuilder, ConnectError, ConnectionEvent, block_on, block_on_timeout};
 use ringlog_reactor::say;
 use ringlog_reactor::stdio::log_line;
 use ringlog_reactor::units::parse_duration;
 
+use super::credentials::Credentials;
 use super::failure::Failure;
 use super::stop::{Stop, stopped_by};
 
@@ -43,6 +44,9 @@ pub struct BrokerAddress {
         hide_env_values = true
     )]
     connect_timeout: Duration,
+
+    #[command(flatten)]
+    credentials: Credentials,
 }
 
 /// Addresses, each as HOST:PORT.
@@ -79,10 +83,10 @@ impl BrokerAddress {
     }
 
     fn connect_or(&self, pause: impl Fn() -> Result<(), Failure>) -> Result<Client, Failure> {
-        let begin = Instant::now();
+        let (builder, begin) = (self.builder()?, Instant::now());
         let mut has_said = false;
         loop {
-            let error = match self.try_once() {
+            let error = match block_on(builder.clone().connect(self.addresses())) {
                 Ok(client) => return Ok(client),
                 Err(error) => error,
             };
@@ -103,12 +107,12 @@ impl BrokerAddress {
         }
     }
 
-    fn try_once(&self) -> Result<Client, ConnectError> {
+    fn builder(&self) -> Result<ClientBuilder, Failure> {
         // The client's own thread calls this, so it must not block.
         let say = |event: &ConnectionEvent| log_line(format!("ringlog: {event}\n").as_bytes());
         // `ringlog group describe` shows this name.
         let builder = Client::builder().client_id(format!("ringlog-{}", std::process::id()));
-        block_on(builder.on_connection_event(say).connect(self.addresses()))
+        self.credentials.apply(builder.on_connection_event(say))
     }
 
     fn addresses(&self) -> impl Iterator<Item = &str> {

@@ -8,6 +8,7 @@ mod check;
 mod cluster;
 mod consume;
 mod consume_in_group;
+mod credentials;
 mod demo;
 mod doctor;
 mod failure;
@@ -54,7 +55,7 @@ struct Cli {
 #[derive(Subcommand)]
 enum Command {
     Demo(demo::DemoArgs),
-    Serve(serve::ServeArgs),
+    Serve(Box<serve::ServeArgs>),
     Topic(topic::TopicArgs),
     Cluster(cluster::ClusterArgs),
     Produce(produce::ProduceArgs),

@@ -6,7 +6,8 @@ use std::path::{PathBuf, absolute};
 use clap::Args;
 use ringlog_broker::config::{
     self, BrokerConfig, ClusterConfig, ConfigError, Cores, DEFAULT_KAFKA_LISTEN, FileConfig, KafkaConfig,
-    KafkaListen, NodeAddress, data_folder, parse_advertise, parse_kafka_listen, parse_listen, parse_wait,
+    KafkaListen, NodeAddress, SecurityConfig, data_folder, parse_advertise, parse_kafka_listen, parse_listen,
+    parse_wait,
 };
 use ringlog_broker::{doctor, node::Node};
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
@@ -104,6 +105,13 @@ pub struct ServeArgs {
     /// TOML file with the same settings
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
+
+    /// Start although that file has keys that this version does not know, after a step back from a later one
+    #[arg(long)]
+    ignore_unknown_settings: bool,
+
+    #[command(flatten)]
+    security: SecurityConfig,
 }
 
 fn refuse_port(port: &str) -> Result<u16, String> {
@@ -116,6 +124,11 @@ pub fn run(args: &ServeArgs) -> Result<(), Failure> {
     signal::block_termination().map_err(|error| Failure::said(format!("cannot block signals: {error}")))?;
     raise_limits();
     let file = match &args.config {
+        Some(path) if args.ignore_unknown_settings => {
+            let (file, unknown) = config::load_known_settings(path).map_err(Failure::said)?;
+            unknown.iter().for_each(|key| warn!(key, "an unknown setting is ignored"));
+            file
+        }
         Some(path) => config::load_file(path).map_err(Failure::said)?,
         None => FileConfig::default(),
     };
@@ -177,6 +190,7 @@ fn merge_settings(args: &ServeArgs, file: FileConfig) -> Result<BrokerConfig, Co
         advertise: for_clients.map(|text| parse_advertise(text, listen.port())).transpose()?,
         kafka,
         kafka_is_optional,
+        security: args.security.clone().or(file.security),
         ..default
     })
 }

@@ -34,6 +34,9 @@ pub enum ConfigError {
     /// The settings of a cluster do not fit together.
     #[error("{0}")]
     Cluster(String),
+    /// The settings for TLS and logins do not fit together, or one of their files cannot be used.
+    #[error("{0}")]
+    Security(String),
     /// Clients of Kafka connect to the address that the broker names, so it must know one.
     #[error(
         "Kafka's clients cannot connect to {0}; name an address that they can reach with --kafka-advertise HOST:PORT"

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use clap::{Args, Command, FromArgMatches};
 use ringlog_reactor::WaitPolicy;
 use serde::Deserialize;
 
@@ -10,10 +11,11 @@ use super::cores::{Cores, parse_wait};
 use super::error::ConfigError;
 use super::listeners::{KafkaListen, parse_kafka_listen, parse_listen};
 use super::node_address::NodeAddress;
+use super::security::SecurityConfig;
 
 /// The configuration file: the flags of `ringlog serve`, in TOML. Flags override the file.
 #[derive(Clone, Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+#[serde(rename_all = "kebab-case")]
 pub struct FileConfig {
     /// `data = "/var/lib/ringlog"`
     pub data: Option<PathBuf>,
@@ -45,6 +47,12 @@ pub struct FileConfig {
     pub kafka_port_per_core: Option<bool>,
     /// `kafka-new-topics = 4`
     pub kafka_new_topics: Option<u32>,
+    /// `tls-cert = "/etc/ringlog/broker.pem"`, and the other flags for security
+    #[serde(skip)]
+    pub security: SecurityConfig,
+    /// All keys that the fields above do not have.
+    #[serde(flatten)]
+    pub others: toml::Table,
 }
 
 #[derive(Deserialize)]
@@ -78,8 +86,39 @@ fn read_wait<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<WaitPol
 ///
 /// # Errors If the file cannot be read, is not TOML, or has an unknown key or value. The error names it.
 pub fn load_file(path: &Path) -> Result<FileConfig, ConfigError> {
+    let (file, unknown) = load_known_settings(path)?;
+    let message = format!(
+        "unknown field `{}`; the keys are the flags in `ringlog serve --help`. For the file of a later version, add --ignore-unknown-settings",
+        unknown.join("`, `")
+    );
+    if unknown.is_empty() { Ok(file) } else { Err(ConfigError::File { path: path.to_path_buf(), message }) }
+}
+
+/// The same, but returns the unknown keys: they may be those of a later version.
+///
+/// # Errors As [`load_file`].
+pub fn load_known_settings(path: &Path) -> Result<(FileConfig, Vec<String>), ConfigError> {
+    let invalid = |message| ConfigError::File { path: path.to_path_buf(), message };
     let text = std::fs::read_to_string(path)
         .map_err(|source| ConfigError::Unreadable { path: path.to_path_buf(), source })?;
-    toml::from_str(&text)
-        .map_err(|error| ConfigError::File { path: path.to_path_buf(), message: error.to_string() })
+    let mut file: FileConfig = toml::from_str(&text).map_err(|error| invalid(error.to_string()))?;
+    let parser = SecurityConfig::augment_args(Command::new("").no_binary_name(true).disable_help_flag(true));
+    let (mut flags, mut unknown) = (Vec::new(), Vec::new());
+    for (key, value) in &file.others {
+        if parser.get_arguments().all(|flag| flag.get_long() != Some(key)) {
+            unknown.push(key.clone());
+            continue;
+        }
+        for value in value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice) {
+            flags.push(format!(
+                "--{key}={}",
+                value.as_str().map_or_else(|| value.to_string(), |text| text.trim().to_owned())
+            ));
+        }
+    }
+    let parsed =
+        parser.try_get_matches_from(flags).and_then(|found| SecurityConfig::from_arg_matches(&found));
+    file.security =
+        parsed.map_err(|error| invalid(error.to_string().replacen("error: ", "", 1).trim().to_owned()))?;
+    Ok((file, unknown))
 }

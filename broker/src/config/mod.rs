@@ -6,6 +6,7 @@ mod error;
 mod file;
 mod listeners;
 pub(crate) mod node_address;
+mod security;
 mod storage;
 
 use std::net::SocketAddr;
@@ -16,9 +17,10 @@ use ringlog_reactor::WaitPolicy;
 pub use self::cluster::{Begin, ClusterConfig};
 pub use self::cores::{Cores, parse_wait};
 pub use self::error::ConfigError;
-pub use self::file::{FileConfig, load_file};
+pub use self::file::{FileConfig, load_file, load_known_settings};
 pub use self::listeners::{KafkaConfig, KafkaListen, parse_advertise, parse_kafka_listen, parse_listen};
 pub use self::node_address::NodeAddress;
+pub use self::security::{Mode, PeerTls, SecurityConfig};
 pub use self::storage::{StorageSizes, data_folder};
 
 /// The default data folder.
@@ -54,6 +56,8 @@ pub struct BrokerConfig {
     pub kafka: Option<KafkaConfig>,
     /// If the port for Kafka's clients is not free, start without it.
     pub kafka_is_optional: bool,
+    /// TLS, logins and access rules.
+    pub security: SecurityConfig,
 }
 
 impl Default for BrokerConfig {
@@ -69,6 +73,7 @@ impl Default for BrokerConfig {
             advertise: None,
             kafka: None,
             kafka_is_optional: false,
+            security: SecurityConfig::default(),
         }
     }
 }
@@ -124,6 +129,8 @@ mod tests {
         std::fs::write(&path, "listen = \"127.0.0.1:1\"\nretention = 5\n").unwrap();
         let error = load_file(&path).unwrap_err().to_string();
         assert!(error.contains("retention"), "{error}");
+        let (file, unknown) = load_known_settings(&path).unwrap();
+        assert_eq!((file.listen.unwrap().port(), unknown), (1, vec!["retention".to_owned()]));
     }
 
     #[test]

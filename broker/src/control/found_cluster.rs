@@ -11,7 +11,7 @@ use std::path::Path;
 use std::rc::Rc;
 
 use ringlog_reactor::marks::reached;
-use ringlog_reactor::net::{Listener, TcpStream};
+use ringlog_reactor::net::Listener;
 use ringlog_reactor::{mailbox, now, random_u64, sleep, spawn, timeout};
 use ringlog_replication::packet::Packet;
 use ringlog_replication::quorum::bootstrap::{
@@ -25,10 +25,14 @@ use crate::limits::{
     PEER_RETRY_AFTER, SAY_WAITING_EVERY,
 };
 use crate::metadata::quorum_file::QuorumFile;
+use crate::net::ports::secure_node;
+use crate::net::stream::Stream;
 use crate::replica::packets::read_first;
+use crate::security::state::Security;
 
 /// The nodes that a cluster began with, and what this one knows of the cluster.
 pub struct Founder {
+    security: Rc<Security>,
     nodes: Vec<NodeAddress>,
     machine: RefCell<Bootstrap>,
     /// Why the last greeting of a node had no answer.
@@ -37,10 +41,10 @@ pub struct Founder {
 
 impl Founder {
     /// `nodes` has the address of each first node, in the order of their numbers.
-    pub fn new(nodes: Vec<NodeAddress>, file: &QuorumFile) -> Founder {
+    pub fn new(nodes: Vec<NodeAddress>, file: &QuorumFile, security: &Rc<Security>) -> Founder {
         let list = (1..).zip(&nodes).map(|(node, _)| node).chain([file.node]).collect();
         let machine = RefCell::new(Bootstrap::new(file.me(), list, file.founding()));
-        Founder { nodes, machine, silent: Rc::default() }
+        Founder { security: Rc::clone(security), nodes, machine, silent: Rc::default() }
     }
 
     /// Asks nodes of an existing cluster for its id and its first nodes, until one of them answers. The node
@@ -52,6 +56,7 @@ impl Founder {
     /// # Errors
     /// What is wrong, and what to do.
     pub async fn join(
+        security: &Rc<Security>,
         ask: &[NodeAddress],
         data_dir: &Path,
         file: &mut QuorumFile,
@@ -59,7 +64,7 @@ impl Founder {
         let mut said_at = None;
         loop {
             for address in ask {
-                let (nodes, cluster, voters) = match ask_member(address, file).await {
+                let (nodes, cluster, voters) = match ask_member(address, file, security).await {
                     Some(Packet::Greeting { nodes, founding: Some((cluster, voters)), .. })
                         if !nodes.is_empty() =>
                     {
@@ -90,6 +95,7 @@ impl Founder {
                 return Ok(Founder::new(
                     file.first_nodes.iter().copied().map(NodeAddress::from).collect(),
                     file,
+                    security,
                 ));
             }
             if is_due(&mut said_at) {
@@ -102,10 +108,14 @@ impl Founder {
     }
 
     /// The first of these nodes that belongs to another cluster than this one, if one answers.
-    pub async fn find_member<'a>(ask: &'a [NodeAddress], file: &QuorumFile) -> Option<&'a NodeAddress> {
+    pub async fn find_member<'a>(
+        ask: &'a [NodeAddress],
+        file: &QuorumFile,
+        security: &Security,
+    ) -> Option<&'a NodeAddress> {
         let own = file.founding().map(|founding| founding.cluster);
         for address in ask {
-            match ask_member(address, file).await {
+            match ask_member(address, file, security).await {
                 Some(Packet::Greeting { founding: Some((cluster, _)), .. }) if Some(cluster) == own => {}
                 Some(_) => return Some(address),
                 None => {}
@@ -131,7 +141,7 @@ impl Founder {
     ) -> Result<(), String> {
         let (heard, greetings) = mailbox::channel(MAX_PEER_HANDSHAKES);
         let mut complaint = String::new();
-        let _accepting = spawn(accept(listener, heard.clone()));
+        let _accepting = spawn(accept(listener, heard.clone(), Rc::clone(&self.security)));
         let mut said_at = None;
         loop {
             if self.machine.borrow().founding().is_some() {
@@ -244,8 +254,9 @@ impl Founder {
     fn greet(&self, node: NodeId, greeting: &Greeting, heard: &mailbox::Sender<Packet>) {
         let Some(address) = self.nodes.get(node as usize - 1).cloned() else { return };
         let (packet, heard, silent) = (self.packet(greeting), heard.clone(), Rc::clone(&self.silent));
+        let security = Rc::clone(&self.security);
         spawn(async move {
-            match timeout(PEER_CONNECT_WITHIN, exchange(&address, &packet)).await {
+            match timeout(PEER_CONNECT_WITHIN, exchange(&address, &packet, &security)).await {
                 Ok(Ok(answer)) => {
                     silent.borrow_mut().remove(&node);
                     if let Some(answer) = answer {
@@ -270,28 +281,34 @@ fn is_due(said_at: &mut Option<ringlog_reactor::Instant>) -> bool {
 }
 
 /// Asks a node for its cluster. `None`: it does not answer, or does not know one.
-async fn ask_member(address: &NodeAddress, file: &QuorumFile) -> Option<Packet> {
+async fn ask_member(address: &NodeAddress, file: &QuorumFile, security: &Security) -> Option<Packet> {
     let question = Packet::Greeting { from: file.me(), nodes: Vec::new(), founding: None };
-    timeout(PEER_CONNECT_WITHIN, exchange(address, &question)).await.ok()?.ok().flatten()
+    timeout(PEER_CONNECT_WITHIN, exchange(address, &question, security)).await.ok()?.ok().flatten()
 }
 
 /// Sends a greeting. Only a node that knows its cluster answers.
-async fn exchange(address: &NodeAddress, greeting: &Packet) -> io::Result<Option<Packet>> {
-    let stream = TcpStream::connect(address.find().await?).await?;
+async fn exchange(
+    address: &NodeAddress,
+    greeting: &Packet,
+    security: &Security,
+) -> io::Result<Option<Packet>> {
+    let stream = Stream::connect(address.find().await?, security.node().connector()).await?;
     stream.send(vec![greeting.encode(0).into()]).await?;
     Ok(read_first(&stream).await.ok())
 }
 
 /// Receives greetings, until the cluster exists.
-async fn accept(listener: Rc<Listener>, heard: mailbox::Sender<Packet>) {
+async fn accept(listener: Rc<Listener>, heard: mailbox::Sender<Packet>, security: Rc<Security>) {
     loop {
         let Ok((stream, _)) = listener.accept().await else {
             sleep(PEER_RETRY_AFTER).await;
             continue;
         };
-        let heard = heard.clone();
+        let (heard, security, mut stream) = (heard.clone(), Rc::clone(&security), stream.into());
         spawn(async move {
-            if let Ok(Ok(packet)) = timeout(HANDSHAKE_WITHIN, read_first(&stream)).await {
+            if secure_node(&mut stream, &security).await.is_ok()
+                && let Ok(Ok(packet)) = timeout(HANDSHAKE_WITHIN, read_first(&stream)).await
+            {
                 let _ = heard.try_send(packet);
             }
         })

@@ -9,7 +9,7 @@ use ringlog_kafka::messages::ApiKey;
 
 use super::fetch_session::{FetchSession, SessionBudget};
 use super::fetch_waits::FetchWaits;
-use super::unserved::{Served, Unserved};
+use super::unserved::Served;
 use crate::config::BrokerConfig;
 use crate::coordinators::groups::coordinator::GroupCoordinator;
 use crate::coordinators::registry::Coordinators;
@@ -34,8 +34,6 @@ pub struct Core {
     pub sessions: SessionBudget,
     /// The requests that are answered.
     pub served: Vec<Served>,
-    /// The clients that could not be served.
-    pub unserved: Unserved,
     /// The data folder of the node.
     pub data_dir: PathBuf,
     /// A topic is created with so many partitions when a client first names it. Zero: it is not.
@@ -53,7 +51,6 @@ impl Core {
             watches: FetchWaits::default(),
             sessions: SessionBudget::default(),
             served,
-            unserved: Unserved::default(),
             data_dir: config.data_dir.clone(),
             new_topics: config.kafka.as_ref().map_or(0, |kafka| kafka.new_topics),
         })

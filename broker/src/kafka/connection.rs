@@ -8,7 +8,6 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
 use ringlog_kafka::request::{Request, RequestError};
-use ringlog_reactor::net::TcpStream;
 use ringlog_reactor::{spawn, timeout};
 
 use super::client::{Client, Core};
@@ -17,12 +16,13 @@ use super::long_produce;
 use super::receiver::{Ending, Next, Received, Receiver};
 use super::reply_queue::{Reply, ReplyQueue};
 use super::table;
-use super::unserved::reason_of;
+use super::unserved::{WHO, reason_of};
 use crate::limits::STALLED_AFTER;
 use crate::net::client::Client as ClientOfCore;
 use crate::net::holder::Holder;
 use crate::net::outbox::Outbox;
 use crate::net::sending::send_all;
+use crate::net::stream::Stream;
 use crate::peers::ConnectionId;
 use crate::security::caller::Caller;
 
@@ -30,7 +30,7 @@ use crate::security::caller::Caller;
 pub struct Connection {
     client: Rc<Client>,
     this: Weak<Connection>,
-    stream: TcpStream,
+    stream: Stream,
     answers: ReplyQueue,
 }
 
@@ -57,7 +57,7 @@ impl ClientOfCore for Connection {
 
 impl Connection {
     /// A connection that is not served yet.
-    pub fn new(id: ConnectionId, stream: TcpStream, core: Rc<Core>) -> Rc<Connection> {
+    pub fn new(id: ConnectionId, stream: Stream, core: Rc<Core>) -> Rc<Connection> {
         let caller = RefCell::new(Arc::new(Caller::new(stream.peer_addr().ip(), String::new())));
         let (outbox, session, last_resort) = (Rc::default(), RefCell::default(), Rc::default());
         let client = Rc::new(Client { core, id, caller, outbox, session, last_resort });
@@ -80,7 +80,7 @@ impl Connection {
         if let Err(ending) = self.receive().await {
             tracing::debug!(connection = self.client.id.number, %ending, "connection ended");
             if let Some(reason) = reason_of(&ending, &self.client.core.served) {
-                self.client.core.unserved.note(&self.client.caller.borrow().host(), reason);
+                self.client.core.shard.security().unserved.note(WHO, self.stream.peer_addr().ip(), &reason);
             }
         }
         self.answers.end();

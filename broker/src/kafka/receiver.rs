@@ -8,12 +8,12 @@ use std::time::Duration;
 use bytes::{Buf, Bytes, BytesMut};
 use ringlog_kafka::request::{LENGTH_BYTES, RequestError};
 use ringlog_protocol::limits::MAX_FRAME_BYTES;
-use ringlog_reactor::net::TcpStream;
 use ringlog_reactor::{Elapsed, Instant, now, timeout};
 
 use crate::limits::{MAX_PRODUCE_BYTES, REASSEMBLY_FREE_BYTES, STALLED_AFTER};
 use crate::net::holder::Holder;
 use crate::net::reassembly_budget::{ReassemblyBudget, ReassemblyPermit};
+use crate::net::stream::Stream;
 
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]
@@ -58,7 +58,7 @@ pub struct Received {
 
 /// See the head of this file.
 pub struct Receiver<'a> {
-    stream: &'a TcpStream,
+    stream: &'a Stream,
     budget: &'a Rc<ReassemblyBudget>,
     /// The owner to disconnect if a large request arrives too slowly.
     holder: Weak<dyn Holder>,
@@ -70,7 +70,7 @@ pub struct Receiver<'a> {
 impl<'a> Receiver<'a> {
     /// The receive side of a new connection.
     pub fn new(
-        stream: &'a TcpStream,
+        stream: &'a Stream,
         budget: &'a Rc<ReassemblyBudget>,
         holder: Weak<dyn Holder>,
     ) -> Receiver<'a> {

@@ -35,6 +35,18 @@ pub struct Addresses {
     pub kafka: String,
 }
 
+impl Addresses {
+    /// Their hosts, each once.
+    pub fn hosts(&self) -> Vec<String> {
+        let mut hosts: Vec<_> = [&self.native, &self.kafka]
+            .iter()
+            .filter_map(|address| Some(address.rsplit_once(':')?.0.to_owned()))
+            .collect();
+        hosts.dedup();
+        hosts
+    }
+}
+
 /// The address for clients of a node that listens on this one. `advertise` is the address for clients, if it
 /// is another one. A node that listens on all addresses of its machine has the host of `for_nodes`, which is
 /// its address for the other nodes of its cluster.

@@ -6,7 +6,6 @@
 
 use std::rc::{Rc, Weak};
 
-use ringlog_reactor::net::TcpStream;
 use ringlog_reactor::timeout;
 
 use crate::limits::STALLED_AFTER;
@@ -17,6 +16,7 @@ use crate::net::client::Client;
 use crate::net::holder::Holder;
 use crate::net::outbox::Outbox;
 use crate::net::sending::send_all;
+use crate::net::stream::Stream;
 use crate::peers::ConnectionId;
 use crate::shard::state::Shard;
 
@@ -24,7 +24,7 @@ use crate::shard::state::Shard;
 pub struct Connection {
     id: ConnectionId,
     this: Weak<Connection>,
-    stream: TcpStream,
+    stream: Stream,
     session: Rc<Session>,
     forwarding: Forwarding,
 }
@@ -53,7 +53,7 @@ impl Client for Connection {
 
 impl Connection {
     /// A connection that is not served yet.
-    pub fn new(id: ConnectionId, stream: TcpStream) -> Rc<Connection> {
+    pub fn new(id: ConnectionId, stream: Stream) -> Rc<Connection> {
         let host = format!("/{}", stream.peer_addr().ip());
         let session = Session::new(id.home, id.version, host);
         Rc::new_cyclic(|this| Connection {

@@ -1,20 +1,21 @@
 //! The handshake. `Hello` is the first frame of a connection: it names the client's protocol versions and the
 //! shard it wants. The socket goes to that shard's core, which replies.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-
 use bytes::{Bytes, BytesMut};
 use ringlog_protocol::limits::{MAX_BATCH_BYTES, MAX_FRAME_BYTES, MAX_HANDSHAKE_BYTES};
 use ringlog_protocol::messages::{HELLO_MAGIC, Hello, Welcome};
 use ringlog_protocol::{
     ErrorCode, Kind, PROTOCOL_VERSION, PROTOCOL_VERSION_MIN, encode_error, split_frame, try_encode,
 };
-use ringlog_reactor::net::TcpStream;
 use ringlog_reactor::timeout;
+use ringlog_security::tls::begins_with_tls;
 
 use crate::limits::HANDSHAKE_WITHIN;
 use crate::native::request::{Handled, Request};
+use crate::net::ports::{NotSecured, secure_client};
+use crate::net::stream::Stream;
 use crate::peers::Introduced;
+use crate::security::state::Security;
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();
@@ -26,25 +27,33 @@ pub fn handle_another(request: Request<'_>) -> Handled {
 }
 
 /// Waits for a client's `Hello`. If it is late or invalid, sends an error and returns `None`.
-pub async fn receive(stream: &TcpStream, shards: u32) -> Option<Introduced> {
-    let refusal = match timeout(HANDSHAKE_WITHIN, read_hello(stream)).await {
+pub async fn receive(stream: &mut Stream, shards: u32, security: &Security) -> Option<Introduced> {
+    let secured = secure_client(stream, security.config().tls(), security).await;
+    if secured == Err(NotSecured::Failed) {
+        return None;
+    }
+    let (request, error) = match timeout(HANDSHAKE_WITHIN, read_hello(stream, security)).await {
+        Ok(Ok(Some((request, _)))) if secured.is_err() => {
+            let message = "this broker requires TLS; name the authority of its certificate with --tls-ca";
+            (request, (ErrorCode::NotHandshaken, message.to_owned()))
+        }
         Ok(Ok(Some((request, hello)))) => match agree(&hello, shards) {
             Ok((version, shard)) => return Some(Introduced { request, version, shard }),
-            Err((code, message)) => encode_error(request, 0, code, &message),
+            Err(error) => (request, error),
         },
         Ok(Ok(None)) => return None,
-        Ok(Err((code, message))) => encode_error(0, 0, code, &message),
+        Ok(Err(error)) => (0, error),
         Err(_) => {
-            let message = format!("no Hello within {} s", HANDSHAKE_WITHIN.as_secs());
-            encode_error(0, 0, ErrorCode::NotHandshaken, &message)
+            (0, (ErrorCode::NotHandshaken, format!("no Hello within {} s", HANDSHAKE_WITHIN.as_secs())))
         }
     };
-    refuse(stream, refusal.freeze()).await;
+    refuse(stream, request, error).await;
     None
 }
 
 /// Sends an error to a client that is not served, and closes the connection.
-pub async fn refuse(stream: &TcpStream, refusal: Bytes) {
+pub async fn refuse(stream: &Stream, request: u32, (code, message): HelloError) {
+    let refusal = encode_error(request, 0, code, &message).freeze();
     let _ = timeout(HANDSHAKE_WITHIN, stream.send(vec![refusal])).await;
     stream.shutdown();
 }
@@ -53,16 +62,19 @@ type HelloError = (ErrorCode, String);
 
 /// Reads exactly one frame. The client must wait for `Welcome`, so no bytes of a later frame are lost when
 /// the socket moves to another core.
-async fn read_hello(stream: &TcpStream) -> Result<Option<(u32, Hello)>, HelloError> {
+async fn read_hello(stream: &Stream, security: &Security) -> Result<Option<(u32, Hello)>, HelloError> {
     let mut received = BytesMut::new();
+    let note = |reason| security.unserved.note("a client", stream.peer_addr().ip(), reason);
     loop {
         if is_of_kafka(&received) {
-            static HAS_SAID: AtomicBool = AtomicBool::new(false);
-            if !HAS_SAID.swap(true, Ordering::Relaxed) {
-                let client = stream.peer_addr();
-                tracing::warn!(%client, "a client of Kafka connects to the port of Ringlog's clients; its port is that of --kafka-listen");
-            }
+            note(
+                "a client of Kafka connects to the port of Ringlog's clients; its port is that of --kafka-listen",
+            );
             return Ok(None);
+        }
+        if begins_with_tls(&received) {
+            note("it uses TLS, which this port does not have; give the broker --tls-cert");
+            return Err((ErrorCode::NotHandshaken, "this port has no TLS".into()));
         }
         match split_frame(&received) {
             Err(error) => return Err((error.code(), error.to_string())),

@@ -17,7 +17,7 @@ use std::time::Duration;
 use bytes::{Buf, Bytes};
 use ringlog_protocol::{ErrorCode, FrameError, FrameHeader, Kind, split_frame};
 use ringlog_reactor::marks::reached;
-use ringlog_reactor::net::{RecvBuf, TcpStream};
+use ringlog_reactor::net::RecvBuf;
 use ringlog_reactor::{Elapsed, Instant, now, timeout};
 
 use crate::limits::{PEEK_BYTES, REASSEMBLY_FREE_BYTES, STALLED_AFTER};
@@ -28,6 +28,7 @@ use crate::native::table::{handle, route};
 use crate::net::holder::Holder;
 use crate::net::reassembly::{Fill, PartialFrame};
 use crate::net::reassembly_budget::ReassemblyPermit;
+use crate::net::stream::Stream;
 use crate::ops::produce::Batch;
 use crate::ops::record_checks::{Verdict, check_on_worker};
 use crate::shard::state::Shard;
@@ -60,7 +61,7 @@ pub struct Parts<'a> {
     /// The shard of the core that has the socket.
     pub shard: &'a Rc<Shard>,
     /// The socket.
-    pub stream: &'a TcpStream,
+    pub stream: &'a Stream,
     /// The client's session on this core.
     pub session: &'a Rc<Session>,
     /// Its requests for other cores.

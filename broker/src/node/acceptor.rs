@@ -1,70 +1,126 @@
-//! Accepts clients on shard 0, does the handshake, and passes each connection to the core that the client
-//! asked for.
+//! Accepts connections on shard 0, and passes each client to its core after the handshake.
 
+use std::cell::RefCell;
 use std::collections::VecDeque;
-use std::ops::Range;
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use ringlog_protocol::{ErrorCode, encode_error};
-use ringlog_reactor::net::{Listener, TcpStream};
-use ringlog_reactor::{Task, sleep, spawn};
+use ringlog_protocol::ErrorCode;
+use ringlog_reactor::net::Listener;
+use ringlog_reactor::{Task, sleep, spawn, yield_now};
 
 use crate::limits::MAX_CONNECTIONS;
 use crate::native::handshake;
+use crate::net::stream::Stream;
 use crate::node::descriptors::Share;
-use crate::peers::call::Offers;
 use crate::peers::{PeerMessage, Peers};
+use crate::security::state::Security;
 
 /// Pause after a failed accept.
 const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
-/// Serves a client on its core.
-pub(super) type Serve = fn(&Offers, TcpStream);
-
-/// Accepts clients for ever, at most as many at a time as there are file descriptors for them.
-pub async fn accept(listener: Rc<Listener>, peers: Peers, share: Share) {
-    let mut handshakes = VecDeque::new();
-    accept_each(&listener, |stream| {
-        make_room(&mut handshakes, share.handshakes);
-        handshakes.push_back(spawn(introduce(stream, peers.clone(), share.connections)));
-    })
-    .await;
-}
-
-/// Accepts clients for ever, and distributes them over these cores, which serve them without a handshake.
-/// `most` is how many clients may be connected at a time, together with the others.
-pub async fn accept_directly(
-    listener: Rc<Listener>,
-    serve: Serve,
-    peers: Peers,
-    cores: Range<u32>,
+/// What the ports for clients share.
+pub(super) struct Acceptor {
+    /// The cores.
+    pub peers: Peers,
+    /// Those of all ports.
+    pub handshakes: Handshakes,
+    /// The most clients after their handshake.
     most: usize,
-) {
-    let mut shards = cores.cycle();
-    accept_each(&listener, |stream| {
-        // The protocol may have no error for this. Clients try again when the connection is closed.
-        if peers.connections().fetch_add(1, Ordering::Relaxed) >= most {
-            peers.connections().fetch_sub(1, Ordering::Relaxed);
-            return;
-        }
-        let (peers, shard) = (peers.clone(), shards.next().expect("a node has a shard"));
-        let parts = stream.into_parts();
-        let work = PeerMessage::Work(Box::new(move |offers| serve(offers, TcpStream::from_parts(parts))));
-        spawn(async move { peers.send(shard, work).await }).detach();
-    })
-    .await;
+    /// That of shard 0.
+    pub security: Rc<Security>,
 }
 
-/// Accepts connections for ever.
-pub async fn accept_each(listener: &Listener, mut take: impl FnMut(TcpStream)) {
+impl Acceptor {
+    /// For as many clients as there are descriptors.
+    pub fn new(peers: &Peers, share: Share, security: &Rc<Security>) -> Rc<Acceptor> {
+        let (peers, security, handshakes) =
+            (peers.clone(), Rc::clone(security), Handshakes::new(share.handshakes));
+        Rc::new(Acceptor { peers, handshakes, most: share.connections, security })
+    }
+
+    /// Accepts Ringlog's own clients for ever.
+    pub async fn accept(self: &Rc<Self>, listener: &Listener) {
+        accept_each(listener, &self.handshakes, |stream| Rc::clone(self).introduce(stream)).await;
+    }
+
+    async fn introduce(self: Rc<Self>, mut stream: Stream) {
+        let Some(introduced) = handshake::receive(&mut stream, self.peers.count(), &self.security).await
+        else {
+            return;
+        };
+        match self.count_client() {
+            Ok(()) => self.pass_on(introduced.shard, PeerMessage::NewClient(stream.into_parts(), introduced)),
+            Err(why) => handshake::refuse(&stream, introduced.request, (ErrorCode::Overloaded, why)).await,
+        }
+    }
+
+    /// Counts a client before it moves to its core, because it has a descriptor on its way too.
+    pub fn count_client(&self) -> Result<(), String> {
+        let most = self.most;
+        if self.peers.connections().fetch_add(1, Ordering::Relaxed) < most {
+            return Ok(());
+        }
+        self.peers.connections().fetch_sub(1, Ordering::Relaxed);
+        let because = if most == MAX_CONNECTIONS { "" } else { ", because of its limit of open files" };
+        Err(format!("this broker serves {most} connections at a time{because}; try again later"))
+    }
+
+    /// Ends a handshake. From now on the client is not dropped for a newer one.
+    pub fn pass_on(&self, core: u32, client: PeerMessage) {
+        let peers = self.peers.clone();
+        spawn(async move { peers.send(core, client).await }).detach();
+    }
+}
+
+/// The handshakes of some ports. If there are too many, the oldest one is dropped for a new one, so connections
+/// that send nothing cannot keep out others.
+pub struct Handshakes {
+    running: RefCell<VecDeque<Task<()>>>,
+    most: usize,
+}
+
+impl Handshakes {
+    /// At most so many at a time.
+    pub fn new(most: usize) -> Handshakes {
+        Handshakes { running: RefCell::default(), most }
+    }
+
+    async fn begin(&self, handshake: impl Future<Output = ()> + 'static) {
+        if self.running.borrow().len() >= self.most {
+            // Those that wait for nothing end in their first turn.
+            yield_now().await;
+            self.running.borrow_mut().retain(|handshake| !handshake.is_finished());
+        }
+        let mut running = self.running.borrow_mut();
+        if running.len() >= self.most {
+            running.pop_front();
+        }
+        // In a box, because a finished task keeps the memory of its future.
+        running.push_back(spawn(Box::pin(handshake)));
+    }
+}
+
+impl Drop for Handshakes {
+    /// Those that have begun still get their answer.
+    fn drop(&mut self) {
+        self.running.take().into_iter().for_each(Task::detach);
+    }
+}
+
+/// Accepts connections for ever, and begins a handshake for each.
+pub async fn accept_each<F: Future<Output = ()> + 'static>(
+    listener: &Listener,
+    handshakes: &Handshakes,
+    mut handshake: impl FnMut(Stream) -> F,
+) {
     let mut complained = false;
     loop {
         match listener.accept().await {
-            Ok((stream, _)) => {
+            Ok((socket, _)) => {
                 complained = false;
-                take(stream);
+                handshakes.begin(handshake(socket.into())).await;
             }
             // The listener skips connections that failed themselves. Other errors last: descriptors or memory
             // are exhausted, or a firewall rule forbids it.
@@ -80,35 +136,4 @@ pub async fn accept_each(listener: &Listener, mut take: impl FnMut(TcpStream)) {
             }
         }
     }
-}
-
-/// Drops the oldest handshake if there are too many. So clients that never send a `Hello` cannot keep out
-/// others. A normal handshake takes milliseconds and is never the oldest.
-pub fn make_room(handshakes: &mut VecDeque<Task<()>>, most: usize) {
-    if handshakes.len() >= most {
-        handshakes.retain(|handshake| !handshake.is_finished());
-    }
-    if handshakes.len() >= most {
-        handshakes.pop_front();
-    }
-}
-
-async fn introduce(stream: TcpStream, peers: Peers, most: usize) {
-    let Some(introduced) = handshake::receive(&stream, peers.count()).await else { return };
-    // Connections on their way to a shard have a descriptor too, so they are counted here.
-    if peers.connections().fetch_add(1, Ordering::Relaxed) >= most {
-        peers.connections().fetch_sub(1, Ordering::Relaxed);
-        let refusal = encode_error(introduced.request, 0, ErrorCode::Overloaded, &refusal(most));
-        return handshake::refuse(&stream, refusal.freeze()).await;
-    }
-    let shard = introduced.shard;
-    peers.send(shard, PeerMessage::NewClient(stream.into_parts(), introduced)).await;
-}
-
-fn refusal(most: usize) -> String {
-    let because = match most {
-        MAX_CONNECTIONS => "",
-        _ => ", because of its limit of open files",
-    };
-    format!("this broker serves {most} connections at a time{because}; try again later")
 }

@@ -8,7 +8,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ringlog_reactor::net::TcpStream;
 use ringlog_reactor::{Task, mailbox, spawn};
 use ringlog_storage::{Recovered, StoreConfig, recover};
 
@@ -23,9 +22,11 @@ use crate::native::connection::Connection;
 use crate::native::forwarded::ForwardedClients;
 use crate::native::handshake;
 use crate::net::freed_memory::give_back_when_quiet;
+use crate::net::stream::Stream;
 use crate::peers::call::Offers;
 use crate::peers::{ConnectionId, Introduced, PeerError, PeerMessage, Peers, RecoveryPlan};
 use crate::replica::replicas::Replicas;
+use crate::security::state::Security;
 use crate::shard::state::Shard;
 
 /// A shard and its clients.
@@ -43,7 +44,7 @@ struct Core {
 }
 
 impl Core {
-    fn accept_client(&self, stream: TcpStream, introduced: &Introduced) {
+    fn accept_client(&self, stream: Stream, introduced: &Introduced) {
         let (own, shards) = (self.shard.index(), self.shard.peers().count());
         let welcome = handshake::welcome(introduced, self.shard.node().number, own, shards);
         self.clients.serve(introduced.version, |id| {
@@ -60,7 +61,7 @@ impl Core {
     fn handle(self: &Rc<Self>, message: PeerMessage) {
         match message {
             PeerMessage::NewClient(parts, introduced) => {
-                self.accept_client(TcpStream::from_parts(parts), &introduced);
+                self.accept_client(Stream::from_parts(parts), &introduced);
             }
             PeerMessage::Work(work) => work(&self.offers),
             PeerMessage::Asked { question, done } => {
@@ -138,9 +139,16 @@ impl Core {
 }
 
 /// Runs a shard: recovery, activation, and then the main loop until [`PeerMessage::End`].
-pub async fn run(config: BrokerConfig, peers: Peers, inbox: mailbox::Receiver<PeerMessage>) {
+pub async fn run(
+    config: BrokerConfig,
+    security: Rc<Security>,
+    peers: Peers,
+    inbox: mailbox::Receiver<PeerMessage>,
+) {
     let Some((recovered, plan)) = await_recovery(&config, &peers, &inbox).await else { return };
-    let Some(shard) = await_activation(recovered, &plan, &config, peers, &inbox).await else { return };
+    let Some(shard) = await_activation(recovered, &plan, &config, security, peers, &inbox).await else {
+        return;
+    };
     let (following, freeing) = (shard.clone(), shard.clone());
     let kafka = kafka::client::Core::new(shard.clone(), &config, kafka::table::served());
     let clients = Clients::new(&shard);
@@ -219,6 +227,7 @@ async fn await_activation(
     mut recovered: Recovered,
     plan: &RecoveryPlan,
     config: &BrokerConfig,
+    security: Rc<Security>,
     peers: Peers,
     inbox: &mailbox::Receiver<PeerMessage>,
 ) -> Option<Rc<Shard>> {
@@ -242,7 +251,8 @@ async fn await_activation(
         metadata.map(|metadata| Rc::new(Controller::new(metadata, config.data_dir.clone(), peers.clone())));
     let replicas =
         plan.membership.as_ref().map(|membership| Replicas::new(membership, peers.clone(), store.clone()));
-    let shard = Rc::new(Shard::new(plan.this_node.clone(), peers, store, topics, controller, replicas));
+    let shard =
+        Rc::new(Shard::new(plan.this_node.clone(), security, peers, store, topics, controller, replicas));
     let _ = done.send(Ok(())).await;
     if is_home {
         let shard = shard.clone();

@@ -7,14 +7,17 @@ use std::rc::Rc;
 use ringlog_reactor::net::Listener;
 use ringlog_reactor::{Task, spawn};
 
-use super::acceptor::{Serve, accept_directly};
+use super::acceptor::{Acceptor, accept_each};
 use super::clients::Clients;
 use super::errors::StartError;
 use super::listen::listen;
-use crate::config::BrokerConfig;
+use crate::config::{BrokerConfig, Mode, SecurityConfig};
 use crate::kafka;
 use crate::kafka::connection::Connection as KafkaConnection;
-use crate::peers::Peers;
+use crate::net::ports::secure_client;
+use crate::net::stream::Stream;
+use crate::peers::PeerMessage;
+use crate::peers::call::Offers;
 
 /// A protocol.
 struct Row {
@@ -26,7 +29,10 @@ struct Row {
     port: fn(&BrokerConfig) -> Option<Port>,
     /// The error if that is not possible.
     failed: fn(SocketAddr, io::Error) -> StartError,
-    serve: Serve,
+    /// Whether its clients use TLS.
+    tls: fn(&SecurityConfig) -> Mode,
+    /// Serves a client on its core.
+    serve: fn(&Offers, Stream),
 }
 
 /// Where to listen for the clients of a protocol.
@@ -47,6 +53,7 @@ const ROWS: &[Row] = &[Row {
         Some(Port { address, is_per_core, is_optional: config.kafka_is_optional })
     },
     failed: |address, source| StartError::ListenForKafka { address, source },
+    tls: SecurityConfig::kafka_tls,
     serve: |offers, stream| {
         let (clients, core): (Rc<Clients>, Rc<kafka::client::Core>) = (offers.get(), offers.get());
         clients.serve(0, |id| {
@@ -90,18 +97,40 @@ impl Listeners {
         kafka.flat_map(|(_, listeners)| listeners).map(|listener| listener.local_addr()).collect()
     }
 
-    /// Accepts clients until the tasks are dropped. `most` is how many clients may be connected at a time.
-    pub fn accept(&self, peers: &Peers, most: usize) -> Vec<Task<()>> {
-        let accept = |(row, listeners): &(&'static Row, Vec<Rc<Listener>>)| {
-            let (serve, is_per_core) = (row.serve, listeners.len() > 1);
-            let listeners = (0..).zip(listeners.clone());
-            let accepting = listeners.map(move |(core, listener)| {
-                let cores = if is_per_core { core..core + 1 } else { 0..peers.count() };
-                spawn(accept_directly(listener, serve, peers.clone(), cores, most))
-            });
-            accepting.collect::<Vec<_>>()
-        };
-        self.0.iter().flat_map(accept).collect()
+    /// Accepts clients until the tasks are dropped, and distributes them over the cores.
+    pub fn accept(&self, acceptor: &Rc<Acceptor>) -> Vec<Task<()>> {
+        let mut tasks = Vec::new();
+        for (row, listeners) in &self.0 {
+            for (core, listener) in (0..).zip(listeners.clone()) {
+                let mut cores =
+                    if listeners.len() > 1 { core..core + 1 } else { 0..acceptor.peers.count() }.cycle();
+                let (row, acceptor, shared) = (*row, Rc::clone(acceptor), Rc::clone(acceptor));
+                let introduce = move |stream| {
+                    row.introduce(stream, cores.next().expect("a node has a shard"), Rc::clone(&acceptor))
+                };
+                tasks.push(spawn(async move { accept_each(&listener, &shared.handshakes, introduce).await }));
+            }
+        }
+        tasks
+    }
+}
+
+impl Row {
+    /// The protocol may have no error for a client that is refused. It tries again when its connection is
+    /// closed.
+    async fn introduce(&'static self, mut stream: Stream, core: u32, acceptor: Rc<Acceptor>) {
+        let security = &acceptor.security;
+        if secure_client(&mut stream, (self.tls)(security.config()), security).await.is_err() {
+            return;
+        }
+        if let Err(why) = acceptor.count_client() {
+            return security.unserved.note("a client", stream.peer_addr().ip(), &why);
+        }
+        let parts = stream.into_parts();
+        acceptor.pass_on(
+            core,
+            PeerMessage::Work(Box::new(move |offers| (self.serve)(offers, Stream::from_parts(parts)))),
+        );
     }
 }
 

@@ -34,12 +34,14 @@ use crate::metadata::this_node::Addresses;
 use crate::metadata::topic::{METADATA_TOPIC, METADATA_TOPIC_ID, Topic};
 use crate::peers::{JoinCluster, Membership, Peers};
 use crate::replica::role::cluster_id;
+use crate::security::state::Security;
 
 /// A node that knows its cluster.
 pub(super) struct Member {
     file: QuorumFile,
     founding: Founding,
     founder: Rc<Founder>,
+    security: Rc<Security>,
     /// For the other nodes.
     listener: Rc<Listener>,
     /// The address for other nodes, as it was typed.
@@ -61,6 +63,7 @@ pub(super) struct Member {
 pub(super) async fn find_cluster(
     config: &BrokerConfig,
     addresses: Addresses,
+    security: &Rc<Security>,
 ) -> Result<Option<Member>, StartError> {
     let data_dir = config.data_dir.as_path();
     let in_folder = |source| StartError::Metadata { path: data_dir.to_path_buf(), source };
@@ -82,7 +85,7 @@ pub(super) async fn find_cluster(
     let listener = Rc::new(listen(address).await.map_err(failed)?);
     let mut file = match stored {
         None => {
-            let mut file = enter_cluster(cluster, data_dir).await?;
+            let mut file = enter_cluster(cluster, data_dir, security).await?;
             file.store(data_dir).await.map_err(in_folder)?;
             file
         }
@@ -96,15 +99,15 @@ pub(super) async fn find_cluster(
         }
         Some(file) => file,
     };
-    refuse_if_others_run(cluster, &file).await?;
+    refuse_if_others_run(cluster, &file, security).await?;
     let (founder, members) = match &cluster.begin {
         Begin::With(nodes) => {
-            let founder = Founder::new(nodes.clone(), &file);
+            let founder = Founder::new(nodes.clone(), &file, security);
             founder.found(listener.clone(), data_dir, &mut file).await.map_err(wrong)?;
             (founder, Vec::new())
         }
         Begin::Join(nodes) => {
-            (Founder::join(nodes, data_dir, &mut file).await.map_err(wrong)?, nodes.clone())
+            (Founder::join(security, nodes, data_dir, &mut file).await.map_err(wrong)?, nodes.clone())
         }
     };
     let founding = file.founding().expect("the cluster was just found");
@@ -112,7 +115,6 @@ pub(super) async fn find_cluster(
     let (founder, own_address) = (Rc::new(founder), cluster.peer_address().clone());
     let peer_address = reachable(cluster, &own_address).await;
     let peer_address = peer_address.map_or_else(|| own_address.to_string(), |address| address.to_string());
-    let membership = None;
     Ok(Some(Member {
         file,
         founding,
@@ -123,7 +125,8 @@ pub(super) async fn find_cluster(
         members,
         addresses,
         starts,
-        membership,
+        membership: None,
+        security: Rc::clone(security),
     }))
 }
 
@@ -147,7 +150,11 @@ async fn reachable(cluster: &ClusterConfig, address: &NodeAddress) -> Option<Soc
 
 /// `ringlog cluster recover` has made the folder a cluster of its own, because the others were lost. If one
 /// of them runs, there would be two clusters with the same topics.
-async fn refuse_if_others_run(cluster: &ClusterConfig, file: &QuorumFile) -> Result<(), StartError> {
+async fn refuse_if_others_run(
+    cluster: &ClusterConfig,
+    file: &QuorumFile,
+    security: &Security,
+) -> Result<(), StartError> {
     let wrong = |why: String| Err(StartError::Cluster { why });
     let lost = match file.recovered() {
         Ok(None) => return Ok(()),
@@ -160,7 +167,7 @@ async fn refuse_if_others_run(cluster: &ClusterConfig, file: &QuorumFile) -> Res
     let known = lost.nodes.values().filter_map(|node| node.info.address(NODES).parse().ok());
     let mut others: Vec<NodeAddress> = nodes.iter().cloned().chain(known).collect();
     others.retain(|address| address != cluster.peer_address());
-    match Founder::find_member(&others, file).await {
+    match Founder::find_member(&others, file, security).await {
         None => Ok(()),
         Some(other) => wrong(format!(
             "the node at {other} still runs with its old data folder, and this one has become a cluster without it; stop that node, and start it with an empty folder"
@@ -170,7 +177,11 @@ async fn refuse_if_others_run(cluster: &ClusterConfig, file: &QuorumFile) -> Res
 
 /// The file `quorum` of a node that has none. A node that was alone begins a cluster with its topics. Only
 /// the first node may do that, and only if the others belong to no cluster yet. Otherwise there could be two.
-async fn enter_cluster(cluster: &ClusterConfig, data_dir: &Path) -> Result<QuorumFile, StartError> {
+async fn enter_cluster(
+    cluster: &ClusterConfig,
+    data_dir: &Path,
+    security: &Security,
+) -> Result<QuorumFile, StartError> {
     let in_folder = |source| StartError::Metadata { path: data_dir.to_path_buf(), source };
     let wrong = |why: &str| {
         let folder = data_dir.display();
@@ -196,7 +207,7 @@ async fn enter_cluster(cluster: &ClusterConfig, data_dir: &Path) -> Result<Quoru
     if read.lacks_cluster_file {
         return wrong("it is of an earlier version; start it once without --cluster, which converts it");
     }
-    if let Some(member) = Founder::find_member(&nodes[1..], &file).await {
+    if let Some(member) = Founder::find_member(&nodes[1..], &file, security).await {
         return wrong(&format!(
             "the node at {member} belongs to a cluster already; choose an empty folder with --data"
         ));
@@ -232,7 +243,8 @@ impl Member {
             history,
         };
         let (first_nodes, members) = (self.founder.nodes().to_vec(), self.members.clone());
-        let membership = Membership { identity, first_nodes, members, introduction };
+        let security = self.security.node().clone();
+        let membership = Membership { identity, first_nodes, members, introduction, security };
         Ok(self.membership.insert(membership).clone())
     }
 
@@ -258,8 +270,13 @@ impl Member {
             rack: String::new(),
         };
         let damaged = damaged.into_iter().map(cluster_id).collect();
-        let host =
-            Host { identity, history: introduction.history, founder: self.founder, peers: peers.clone() };
+        let host = Host {
+            identity,
+            history: introduction.history,
+            founder: self.founder,
+            security: self.security,
+            peers: peers.clone(),
+        };
         let accepting = spawn(peer_acceptor::accept(self.listener, host));
         let join = JoinCluster { file: self.file, starts: self.starts, info, damaged };
         let joined = peers.join_cluster(join).await;

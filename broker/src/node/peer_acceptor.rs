@@ -1,20 +1,23 @@
 //! Accepts the connections of other nodes, on a port of their own. So clients cannot keep other nodes out.
 
-use std::collections::VecDeque;
 use std::rc::Rc;
 
-use ringlog_reactor::net::{Listener, TcpStream};
-use ringlog_reactor::{Task, sleep, spawn, timeout};
+use ringlog_reactor::net::Listener;
+use ringlog_reactor::timeout;
 use ringlog_replication::introduction::{Denial, History, INTRODUCED, Introduction, Opening, Start};
 use ringlog_replication::levels;
 use ringlog_replication::packet::{Hello, Packet};
 
+use super::acceptor::{Handshakes, accept_each};
 use crate::control::found_cluster::Founder;
-use crate::limits::{HANDSHAKE_WITHIN, MAX_PEER_HANDSHAKES, PEER_RETRY_AFTER};
+use crate::limits::{HANDSHAKE_WITHIN, MAX_PEER_HANDSHAKES};
 use crate::metadata::identity::{Identity, OtherNode};
+use crate::net::ports::secure_node;
+use crate::net::stream::Stream;
 use crate::peers::{ClusterMessage, PeerMessage, Peers};
 use crate::replica::dialer::{answer_to, check_hello};
 use crate::replica::packets::{read_first, read_opening};
+use crate::security::state::Security;
 
 /// Who this node is, for those that connect to it.
 pub struct Host {
@@ -26,34 +29,32 @@ pub struct Host {
     pub founder: Rc<Founder>,
     /// The shards.
     pub peers: Peers,
+    /// Its certificates.
+    pub security: Rc<Security>,
 }
 
 /// Accepts nodes for ever.
 pub async fn accept(listener: Rc<Listener>, host: Host) {
     let host = Rc::new(host);
-    let mut handshakes: VecDeque<Task<()>> = VecDeque::new();
-    loop {
-        let Ok((stream, _)) = listener.accept().await else {
-            sleep(PEER_RETRY_AFTER).await;
-            continue;
-        };
-        handshakes.retain(|handshake| !handshake.is_finished());
-        if handshakes.len() >= MAX_PEER_HANDSHAKES {
-            handshakes.pop_front();
-        }
-        let host = Rc::clone(&host);
-        handshakes.push_back(spawn(async move { host.introduce(stream).await }));
-    }
+    let handshakes = Handshakes::new(MAX_PEER_HANDSHAKES);
+    accept_each(&listener, &handshakes, |stream| Rc::clone(&host).introduce(stream)).await;
 }
 
 impl Host {
-    async fn introduce(&self, stream: TcpStream) {
+    async fn introduce(self: Rc<Self>, mut stream: Stream) {
+        if secure_node(&mut stream, &self.security).await.is_err() {
+            return;
+        }
         match timeout(HANDSHAKE_WITHIN, read_first(&stream)).await {
             Ok(Ok(Packet::Hello(hello))) => self.greeted(stream, hello).await,
             Ok(Ok(greeting @ Packet::Greeting { .. })) => {
                 if let Some(answer) = self.founder.answer(greeting).await {
                     let _ = timeout(HANDSHAKE_WITHIN, stream.send(vec![answer.encode(0).into()])).await;
                 }
+            }
+            Ok(Err(error)) if error.kind() == std::io::ErrorKind::InvalidData && !stream.has_tls() => {
+                let reason = "it is no node, or it uses TLS and this node has no --peer-cert";
+                self.security.unserved.note("another node", stream.peer_addr().ip(), reason);
             }
             Ok(Ok(_) | Err(_)) | Err(_) => {
                 tracing::debug!("a connection to the port for nodes did not begin as that of a node");
@@ -62,7 +63,7 @@ impl Host {
     }
 
     /// Passes the connection of another node to the shard that it wants.
-    async fn greeted(&self, stream: TcpStream, hello: Hello) {
+    async fn greeted(&self, stream: Stream, hello: Hello) {
         let mut other = OtherNode {
             voter: hello.from,
             history: History::unknown(Start { generation: hello.generation, id: 0 }),

@@ -3,12 +3,12 @@
 use std::path::Path;
 use std::rc::Rc;
 
-use ringlog_reactor::net::TcpStream;
 use ringlog_reactor::{now, sleep, spawn};
 use ringlog_storage::{Health, Store};
 
 use crate::control::controller::HOME_SHARD;
 use crate::limits::{DISK_FULL_FOR, DISK_RETRY_AFTER, IN_SYNC_CHECK_EVERY};
+use crate::net::stream::Stream;
 use crate::peers::{ClusterChange, ClusterMessage, PeerError, Peers};
 use crate::replica::dialer;
 use crate::replica::replicas::Replicas;
@@ -21,7 +21,7 @@ pub(super) fn handle(shard: &Rc<Shard>, data_dir: &Path, message: ClusterMessage
     let replicas = shard.replicas().expect("the node belongs to a cluster");
     match message {
         ClusterMessage::NewNode(parts, other) => {
-            spawn(dialer::accept(replicas.clone(), TcpStream::from_parts(parts), *other)).detach();
+            spawn(dialer::accept(replicas.clone(), Stream::from_parts(parts), *other)).detach();
         }
         ClusterMessage::Changed { change, done } => {
             match change {

@@ -15,6 +15,8 @@ use ringlog_storage::{
     last_topic_id, prepare_generation, remove_generation,
 };
 
+use super::acceptor::Acceptor;
+use super::core_loop;
 use super::descriptors::Share;
 use super::errors::{NodeError, StartError, StopError};
 use super::folder::{end_accepted_loss, find_folders, lock_folder};
@@ -23,7 +25,6 @@ use super::listeners::Listeners;
 use super::membership::{Member, find_cluster, make_metadata_log};
 use super::refusing::Ports;
 use super::summary::StartSummary;
-use super::{acceptor, core_loop};
 use crate::config::{BrokerConfig, ClusterConfig};
 use crate::control::controller::HOME_SHARD;
 use crate::limits::{MAILBOX_MESSAGES, MAX_SHARDS};
@@ -34,6 +35,8 @@ use crate::metadata::load::{Metadata, ReadMetadata};
 use crate::metadata::node_file::NodeFile;
 use crate::metadata::this_node::{Addresses, ThisNode, address_for_clients};
 use crate::peers::{PeerError, PeerMessage, Peers, RecoveryPlan};
+use crate::security::node::NodeSecurity;
+use crate::security::state::Security;
 use crate::shard::state::Shard;
 
 /// Runs a node. The current core becomes shard 0 and launches the other cores. Works on a real machine and in
@@ -47,6 +50,7 @@ pub(super) async fn run(
     let started_at = now();
     let share = Share::of(config.open_files, cpus.len(), config.storage.journal_files as usize);
     let share = share.map_err(StartError::from)?;
+    let (security, files) = NodeSecurity::load(&config.security).await.map_err(StartError::from)?;
     let _lock = lock_folder(&config.data_dir).await?;
     let listener = listen(config.listen)
         .await
@@ -56,16 +60,18 @@ pub(super) async fn run(
     let others = Listeners::open(&config, cpus.len()).await?;
     let kafka_addresses = others.of_kafka();
     let addresses = addresses(&config, address, &kafka_addresses);
-    let ports = Ports { native: &listener, others: &others, has_cluster: config.cluster.is_some() };
+    let _reloading = spawn(security.clone().reload(files, addresses.hosts()));
+    let (security, has_cluster) = (&Security::new(security), config.cluster.is_some());
+    let ports = Ports { native: &listener, others: &others, has_cluster, security };
     let mut stop = pin!(stop);
-    let finding = ports.refuse_during(find_cluster(&config, addresses.clone()));
+    let finding = ports.refuse_during(find_cluster(&config, addresses.clone(), security));
     let mut member = match config.cluster {
         None => finding.await,
         // The other nodes may not be there for long.
         Some(_) => until(stop.as_mut(), finding).await.ok_or(StartError::Interrupted)?,
     }?;
 
-    let (peers, cores) = start_cores(&config, &cpus)?;
+    let (peers, cores) = start_cores(&config, &cpus, security)?;
     let starting = bring_up(&config, addresses, share.storage, &peers, member.as_mut());
     let (metadata, recovery) = match ports.refuse_during(starting).await {
         Ok(up) => up,
@@ -91,8 +97,9 @@ pub(super) async fn run(
             Some(member) => Some(ports.refuse_during(member.join(&peers, damaged)).await?),
         };
         ready(summary);
-        let _accepting = others.accept(&peers, share.connections);
-        acceptor::accept(listener.clone(), peers.clone(), share).await;
+        let acceptor = Acceptor::new(&peers, share, security);
+        let _accepting = others.accept(&acceptor);
+        acceptor.accept(&listener).await;
         Ok::<_, StartError>(())
     };
     let refused = until(stop, serving).await.transpose();
@@ -147,19 +154,23 @@ struct RunningCores {
     others: Vec<CoreThread>,
 }
 
-fn start_cores(config: &BrokerConfig, cpus: &[Option<usize>]) -> Result<(Peers, RunningCores), StartError> {
+fn start_cores(
+    config: &BrokerConfig,
+    cpus: &[Option<usize>],
+    security: &Rc<Security>,
+) -> Result<(Peers, RunningCores), StartError> {
     assert!((1..=MAX_SHARDS).contains(&cpus.len()), "a node has 1 to 256 shards");
     let (mailboxes, inboxes): (Vec<_>, Vec<_>) =
         cpus.iter().map(|_| mailbox::channel(MAILBOX_MESSAGES)).unzip();
     let peers = Peers::new(mailboxes);
     let mut inboxes = inboxes.into_iter();
     let own_inbox = inboxes.next().expect("there is at least one shard");
-    let first = spawn(core_loop::run(config.clone(), peers.clone(), own_inbox));
+    let first = spawn(core_loop::run(config.clone(), security.clone(), peers.clone(), own_inbox));
     let mut others = Vec::new();
     for (shard, inbox) in (1..).zip(inboxes) {
-        let (shard_config, peers) = (config.clone(), peers.seen_from(shard));
+        let (shard_config, node, peers) = (config.clone(), security.node().clone(), peers.seen_from(shard));
         let core = core_config(config, shard, cpus[shard as usize]);
-        let launched = launch(core, move || core_loop::run(shard_config, peers, inbox));
+        let launched = launch(core, move || core_loop::run(shard_config, Security::new(node), peers, inbox));
         others.push(launched.map_err(StartError::Core)?);
     }
     Ok((peers, RunningCores { first, others }))

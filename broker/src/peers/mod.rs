@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
 use bytes::Bytes;
-use ringlog_reactor::net::SocketParts;
 use ringlog_reactor::{mailbox, spawn};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::{Cluster, NodeInfo, PartitionId};
@@ -27,6 +26,8 @@ use crate::metadata::quorum_file::QuorumFile;
 use crate::metadata::starts_file::StartsFile;
 use crate::metadata::this_node::ThisNode;
 use crate::metadata::topic::Topic;
+use crate::net::stream::StreamParts;
+use crate::security::node::NodeSecurity;
 
 /// A client after its `Hello`.
 pub struct Introduced {
@@ -110,7 +111,7 @@ pub enum PeerMessage {
         done: ReplyTo<()>,
     },
     /// A client whose connection the receiving core serves.
-    NewClient(SocketParts, Introduced),
+    NewClient(StreamParts, Introduced),
     /// Do some work.
     Work(Work),
     /// A request from a client whose socket is on another core.
@@ -177,7 +178,7 @@ pub enum PeerMessage {
 /// A message between the cores of a node that belongs to a cluster.
 pub enum ClusterMessage {
     /// Another node has connected to the receiving shard.
-    NewNode(SocketParts, Box<OtherNode>),
+    NewNode(StreamParts, Box<OtherNode>),
     /// The cluster has changed.
     Changed {
         /// The change.
@@ -239,6 +240,8 @@ pub struct Membership {
     pub members: Vec<NodeAddress>,
     /// What this node says about itself to the others.
     pub introduction: Introduction,
+    /// Its certificates.
+    pub security: Arc<NodeSecurity>,
 }
 
 /// What all shards need for recovery.

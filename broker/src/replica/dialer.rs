@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
 
-use ringlog_reactor::net::TcpStream;
 use ringlog_reactor::{Instant, Task, now, sleep, spawn, timeout};
 use ringlog_replication::introduction::{Denial, History, INTRODUCED, Opening, Reception};
 use ringlog_replication::levels;
@@ -20,6 +19,7 @@ use super::session::Session;
 use crate::config::node_address::NodeAddress;
 use crate::limits::{HANDSHAKE_WITHIN, PEER_CONNECT_WITHIN, PEER_RETRY_AFTER, PEER_SILENT_AFTER};
 use crate::metadata::identity::{Identity, OtherNode};
+use crate::net::stream::Stream;
 
 /// Keeps a session with each shard of another node that this shard needs.
 pub async fn dial(replicas: Rc<Replicas>) {
@@ -114,10 +114,10 @@ async fn connect(
     replicas: &Replicas,
     address: &NodeAddress,
     (to, shard): (NodeId, u32),
-) -> Result<(TcpStream, Rc<Session>), Failure> {
+) -> Result<(Stream, Rc<Session>), Failure> {
     let shard = if shard == METADATA_LANE { 0 } else { shard };
     let address = address.find().await?;
-    let stream = TcpStream::connect(address).await?;
+    let stream = Stream::connect(address, replicas.security.connector()).await?;
     let Identity { cluster, me, generation, .. } = replicas.identity();
     let hello =
         |version| Packet::Hello(Hello { version, cluster, from: me, generation, to, shard }).encode(0);
@@ -127,7 +127,7 @@ async fn connect(
         Opening::Reception(reception) => reception,
         // Only a node of the first release with clusters answers so: it does not know this `Hello`.
         Opening::Packet(Packet::Refused { .. }) => {
-            let stream = TcpStream::connect(address).await?;
+            let stream = Stream::connect(address, replicas.security.connector()).await?;
             stream.send(vec![hello(VERSION).into()]).await?;
             return match read_first(&stream).await? {
                 Packet::Welcome { from } => {
@@ -155,7 +155,7 @@ async fn connect(
 }
 
 /// Serves the connection of another node to this shard. Its `Hello` was checked.
-pub async fn accept(replicas: Rc<Replicas>, stream: TcpStream, other: OtherNode) {
+pub async fn accept(replicas: Rc<Replicas>, stream: Stream, other: OtherNode) {
     let denial = match replicas.check_node(&other) {
         Ok(()) => None,
         // It tries again.
@@ -192,7 +192,7 @@ pub fn answer_to(other: &OtherNode, me: Voter, history: &History, denial: Option
     })
 }
 
-async fn serve(replicas: &Rc<Replicas>, session: &Rc<Session>, stream: TcpStream, mut reader: PacketReader) {
+async fn serve(replicas: &Rc<Replicas>, session: &Rc<Session>, stream: Stream, mut reader: PacketReader) {
     let sending = {
         let (session, stream) = (Rc::clone(session), stream.clone());
         spawn(async move { session.transmit(stream).await })

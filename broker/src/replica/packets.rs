@@ -4,10 +4,11 @@ use std::io;
 
 use bytes::{Bytes, BytesMut};
 use ringlog_protocol::limits::{MAX_FRAME_BYTES, MAX_HANDSHAKE_BYTES};
-use ringlog_reactor::net::TcpStream;
 use ringlog_replication::introduction::Opening;
 use ringlog_replication::packet::{HEADER_BYTES, Packet, lengths};
 use ringlog_replication::readiness::Readiness;
+
+use crate::net::stream::Stream;
 
 /// What another node sends after the start of a connection.
 pub enum Received {
@@ -19,13 +20,13 @@ pub enum Received {
 
 /// The packets of one connection.
 pub struct PacketReader {
-    stream: TcpStream,
+    stream: Stream,
     received: BytesMut,
 }
 
 impl PacketReader {
     /// Reads from this socket.
-    pub fn new(stream: TcpStream) -> PacketReader {
+    pub fn new(stream: Stream) -> PacketReader {
         PacketReader { stream, received: BytesMut::new() }
     }
 
@@ -67,7 +68,7 @@ impl PacketReader {
 ///
 /// # Errors
 /// As [`PacketReader::next`].
-pub async fn read_first(stream: &TcpStream) -> io::Result<Packet> {
+pub async fn read_first(stream: &Stream) -> io::Result<Packet> {
     match read_opening(stream).await? {
         Opening::Packet(packet) => Ok(packet),
         other => Err(no_packet(other)),
@@ -78,26 +79,14 @@ pub async fn read_first(stream: &TcpStream) -> io::Result<Packet> {
 ///
 /// # Errors
 /// As [`PacketReader::next`].
-pub async fn read_opening(stream: &TcpStream) -> io::Result<Opening> {
-    let header = read_exactly(stream, HEADER_BYTES).await?;
+pub async fn read_opening(stream: &Stream) -> io::Result<Opening> {
+    let header = stream.read_exactly(HEADER_BYTES).await?;
     let header = *header.first_chunk::<HEADER_BYTES>().expect("it was read");
     let (body, _) = lengths(header, 0).map_err(no_packet)?;
     if body > MAX_HANDSHAKE_BYTES {
         return Err(no_packet("a first packet is shorter"));
     }
-    Opening::decode(&read_exactly(stream, body).await?).map_err(no_packet)
-}
-
-async fn read_exactly(stream: &TcpStream, bytes: usize) -> io::Result<BytesMut> {
-    let mut received = BytesMut::with_capacity(bytes);
-    while received.len() < bytes {
-        let more = stream.recv_once(bytes - received.len()).await?;
-        if more.is_empty() {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        received.extend_from_slice(&more);
-    }
-    Ok(received)
+    Opening::decode(&stream.read_exactly(body).await?).map_err(no_packet)
 }
 
 fn no_packet(error: impl std::fmt::Debug) -> io::Error {

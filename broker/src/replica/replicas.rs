@@ -9,6 +9,7 @@
 use std::cell::{Cell, OnceCell, Ref, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use ringlog_reactor::marks::reached;
@@ -30,9 +31,11 @@ use crate::limits::{PEER_BEAT_EVERY, PEER_RETRY_AFTER};
 use crate::metadata::identity::Identity;
 use crate::metadata::topic::owner;
 use crate::peers::{Membership, Peers};
+use crate::security::node::NodeSecurity;
 
 /// See the head of this file.
 pub struct Replicas {
+    pub(super) security: Arc<NodeSecurity>,
     pub(super) identity: Identity,
     /// What this node says about itself to the others.
     introduction: Introduction,
@@ -80,10 +83,11 @@ pub struct Replicas {
 impl Replicas {
     /// The replicas of this shard, before the cluster's metadata is known.
     pub fn new(membership: &Membership, peers: Peers, store: Store) -> Rc<Replicas> {
-        let Membership { identity, first_nodes, members, introduction } = membership;
+        let Membership { identity, first_nodes, members, introduction, security } = membership;
         Rc::new(Replicas {
             identity: *identity,
             introduction: introduction.clone(),
+            security: Arc::clone(security),
             store,
             addresses: AddressBook::new(first_nodes, members),
             inbound: RefCell::default(),

@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
 use bytes::Bytes;
-use ringlog_reactor::net::TcpStream;
 use ringlog_reactor::{Instant, Notified, Notify, now, sleep, timeout};
 use ringlog_replication::introduction::{History, Opening};
 use ringlog_replication::levels::{self, Level};
@@ -22,6 +21,7 @@ use ringlog_storage::PartitionId;
 use crate::limits::{PEER_BEAT_EVERY, PEER_SILENT_AFTER};
 use crate::metadata::identity::OtherNode;
 use crate::net::outbox::Outbox;
+use crate::net::stream::Stream;
 
 /// How far a follower was sent the log of one partition.
 pub struct Cursor {
@@ -164,7 +164,7 @@ impl Session {
     }
 
     /// Sends what is in the outbox, until the session ends.
-    pub async fn transmit(&self, stream: TcpStream) {
+    pub async fn transmit(&self, stream: Stream) {
         let mut pieces = Vec::new();
         while self.outbox.take(&mut pieces).await {
             let bytes = pieces.iter().map(Bytes::len).sum();

@@ -20,11 +20,13 @@ use crate::net::reassembly_budget::ReassemblyBudget;
 use crate::net::reply_budget::ReplyBudget;
 use crate::peers::{JoinCluster, PeerError, Peers, TopicChange};
 use crate::replica::replicas::Replicas;
+use crate::security::state::Security;
 use crate::shard::acks::{AckSink, PendingAcks};
 use crate::shard::joining::Joining;
 
 /// The state of one core, after recovery.
 pub struct Shard {
+    security: Rc<Security>,
     node: ThisNode,
     peers: Peers,
     store: Store,
@@ -48,6 +50,7 @@ impl Shard {
     /// Creates the state with these topics. Only the controller's shard has a controller.
     pub fn new(
         node: ThisNode,
+        security: Rc<Security>,
         peers: Peers,
         store: Store,
         topics: TopicTable,
@@ -56,6 +59,7 @@ impl Shard {
     ) -> Shard {
         Shard {
             node,
+            security,
             peers,
             store,
             topics: RefCell::new(topics),
@@ -74,6 +78,11 @@ impl Shard {
     /// The node of this shard.
     pub fn node(&self) -> &ThisNode {
         &self.node
+    }
+
+    /// Who clients are, and what they may do.
+    pub fn security(&self) -> &Rc<Security> {
+        &self.security
     }
 
     /// This shard's number.

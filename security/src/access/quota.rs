@@ -32,7 +32,8 @@ pub struct Entity {
 pub struct Quotas(pub BTreeMap<(Entity, Rate), f64>);
 
 impl Quotas {
-    /// The most exact quota for a client, and the clients that share it. The user counts before the client id.
+    /// The most exact quota for a client, and the clients that share it. The user counts before the client
+    /// id.
     pub fn find(&self, user: &str, client: &str, rate: Rate) -> Option<(Entity, f64)> {
         let names = |name: &str| [Name::Is(name.to_owned()), Name::Default, Name::Any];
         let mut entities = names(user)

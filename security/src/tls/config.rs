@@ -171,6 +171,19 @@ impl Connector {
         Connector(config)
     }
 
+    /// Does a handshake in memory, to find wrong certificates of nodes before they are used.
+    ///
+    /// # Errors
+    /// Why one side refuses the other.
+    pub fn try_with(&self, acceptor: &Acceptor) -> Result<(), TlsError> {
+        let (mut client, mut server) = (self.connect("localhost")?, acceptor.accept());
+        while client.is_handshaking() || server.is_handshaking() {
+            server.decrypt(&client.take_output(), |_| ())?;
+            client.decrypt(&server.take_output(), |_| ())?;
+        }
+        Ok(())
+    }
+
     /// Begins a connection to a host name or an IP address, which the other side's certificate must have.
     ///
     /// # Errors

@@ -34,6 +34,13 @@ impl From<Error> for TlsError {
             {
                 "its certificate is that of an authority (CA:TRUE); let the authority sign another one"
             }
+            // Their own words have the present time, so each attempt would be a new line in the log.
+            Error::InvalidCertificate(CertificateError::ExpiredContext { .. }) => {
+                "its certificate has expired"
+            }
+            Error::InvalidCertificate(CertificateError::NotValidYetContext { .. }) => {
+                "its certificate is not valid yet"
+            }
             Error::InvalidCertificate(why) => return TlsError(format!("its certificate is invalid: {why}")),
             Error::NoCertificatesPresented => "it has no certificate",
             Error::AlertReceived(CertificateRequired) => "it wants a client certificate",

@@ -4,7 +4,8 @@ use ringlog_kafka::Code;
 use ringlog_kafka::messages::{SaslHandshakeRequest, SaslHandshakeResponse};
 
 use crate::kafka::client::Call;
-use crate::kafka::unserved::short;
+use crate::kafka::unserved::WHO;
+use crate::security::unserved::short;
 
 /// Refuses. After a disconnection instead, clients would try it again until their time is over.
 pub async fn refuse(call: &Call, asked: SaslHandshakeRequest) -> SaslHandshakeResponse {
@@ -12,6 +13,6 @@ pub async fn refuse(call: &Call, asked: SaslHandshakeRequest) -> SaslHandshakeRe
         "it uses SASL ({}), which this port does not have; set `security.protocol=PLAINTEXT`",
         short(&asked.mechanism)
     );
-    call.core.unserved.note(&call.caller.host(), reason);
+    call.shard().security().unserved.note(WHO, call.caller.address, &reason);
     SaslHandshakeResponse::default().with_error_code(Code::IllegalSaslState.code())
 }

@@ -1,0 +1,121 @@
+//! The settings for TLS, logins and access rules. Flags and the configuration file have the same parser.
+
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+
+use super::error::ConfigError;
+
+/// Whether clients may or must use something.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[allow(missing_docs, reason = "they would be repeated in the help of each flag")]
+pub enum Mode {
+    #[value(aliases = ["none", "false"])]
+    Off,
+    #[value(aliases = ["accepted", "requested"])]
+    Optional,
+    #[value(aliases = ["require", "on", "true"])]
+    Required,
+}
+
+/// TLS between nodes. A running cluster goes from one value to the next with a rolling restart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub enum PeerTls {
+    /// No TLS
+    Off,
+    /// Accept both, and connect without TLS
+    Accept,
+    /// Accept both, and connect with TLS
+    Prefer,
+    /// Only TLS
+    #[value(alias = "required")]
+    Require,
+}
+
+#[derive(Args, Clone, Debug, Default)]
+#[command(next_help_heading = "Security (see docs/security.md)")]
+#[allow(missing_docs, reason = "it would replace the help of `serve`")]
+pub struct SecurityConfig {
+    /// The certificate of this broker for clients, with its chain, in PEM. All these files are read again
+    /// every 10 seconds
+    #[arg(long, value_name = "FILE")]
+    pub tls_cert: Option<PathBuf>,
+    /// Its private key [default: in the file of --tls-cert]
+    #[arg(long, value_name = "FILE")]
+    pub tls_key: Option<PathBuf>,
+    /// TLS for clients; `optional` serves plain clients on the same port [default: required with --tls-cert]
+    #[arg(long, value_name = "MODE", ignore_case = true)]
+    pub tls: Option<Mode>,
+    /// The same for clients of Kafka [default: as --tls]
+    #[arg(long, value_name = "MODE", ignore_case = true)]
+    pub kafka_tls: Option<Mode>,
+    /// The authorities that sign the certificates of clients
+    #[arg(long, value_name = "FILE")]
+    pub tls_ca: Option<PathBuf>,
+    /// Whether clients with TLS show a certificate [default: optional with --tls-ca]
+    #[arg(long, value_name = "MODE", ignore_case = true)]
+    pub tls_client_cert: Option<Mode>,
+
+    /// The certificate of this node for the other nodes
+    #[arg(long, value_name = "FILE")]
+    pub peer_cert: Option<PathBuf>,
+    /// Its private key [default: in the file of --peer-cert]
+    #[arg(long, value_name = "FILE")]
+    pub peer_key: Option<PathBuf>,
+    /// The authority that signs the certificates of the nodes, and no others
+    #[arg(long, value_name = "FILE")]
+    pub peer_ca: Option<PathBuf>,
+    /// Mutual TLS between the nodes [default: require with --peer-cert]
+    #[arg(long, value_name = "MODE", ignore_case = true)]
+    pub peer_tls: Option<PeerTls>,
+}
+
+impl SecurityConfig {
+    /// These settings, and those of `other` where these have none.
+    pub fn or(self, other: SecurityConfig) -> SecurityConfig {
+        macro_rules! merged {
+            ($($field:ident)*) => { SecurityConfig { $($field: self.$field.or(other.$field),)* } };
+        }
+        merged!(
+            tls_cert tls_key tls kafka_tls tls_ca tls_client_cert peer_cert peer_key peer_ca peer_tls
+        )
+    }
+
+    /// TLS on the port of Ringlog's own clients.
+    pub fn tls(&self) -> Mode {
+        self.tls.unwrap_or(if self.tls_cert.is_some() { Mode::Required } else { Mode::Off })
+    }
+
+    /// TLS on the port of Kafka's clients.
+    pub fn kafka_tls(&self) -> Mode {
+        self.kafka_tls.unwrap_or(self.tls())
+    }
+
+    /// Certificates of clients.
+    pub fn tls_client_cert(&self) -> Mode {
+        self.tls_client_cert.unwrap_or(if self.tls_ca.is_some() { Mode::Optional } else { Mode::Off })
+    }
+
+    /// TLS between the nodes.
+    pub fn peer_tls(&self) -> PeerTls {
+        self.peer_tls.unwrap_or(if self.peer_cert.is_some() { PeerTls::Require } else { PeerTls::Off })
+    }
+
+    /// Checks that the settings fit together.
+    ///
+    /// # Errors
+    /// [`ConfigError::Security`] names what is missing.
+    pub fn check(&self) -> Result<(), ConfigError> {
+        let wants_tls = [self.tls(), self.kafka_tls(), self.tls_client_cert()] != [Mode::Off; 3];
+        let wants_peer_tls =
+            self.peer_tls() != PeerTls::Off || self.peer_key.is_some() || self.peer_ca.is_some();
+        let needs = [
+            (wants_tls || self.tls_key.is_some(), self.tls_cert.is_some(), "TLS needs --tls-cert"),
+            (self.tls_client_cert() != Mode::Off, self.tls_ca.is_some(), "--tls-client-cert needs --tls-ca"),
+            (wants_peer_tls, self.peer_cert.is_some(), "TLS between nodes needs --peer-cert"),
+            (wants_peer_tls, self.peer_ca.is_some(), "TLS between nodes needs --peer-ca"),
+        ];
+        let missing = needs.into_iter().find(|(is_wanted, is_given, _)| *is_wanted && !is_given);
+        missing.map_or(Ok(()), |(.., words)| Err(ConfigError::Security(words.to_owned())))
+    }
+}

@@ -1,0 +1,55 @@
+//! What a port does first with a new connection: it finds out whether it has TLS, and whether it may.
+
+use std::io::ErrorKind;
+
+use ringlog_reactor::marks::mutant;
+use ringlog_reactor::timeout;
+use ringlog_security::tls::Acceptor;
+
+use super::stream::Stream;
+use crate::config::{Mode, PeerTls};
+use crate::limits::HANDSHAKE_WITHIN;
+use crate::security::state::Security;
+
+/// Why a connection is not served. The log has the reason.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NotSecured {
+    /// It is plain, and the port requires TLS.
+    Plain,
+    /// It has ended, or its handshake has failed.
+    Failed,
+}
+
+/// For a port of clients.
+pub async fn secure_client(stream: &mut Stream, mode: Mode, security: &Security) -> Result<(), NotSecured> {
+    let acceptor = security.node().secrets().for_clients.clone().filter(|_| mode != Mode::Off);
+    secure(stream, acceptor, mode == Mode::Required, ("a client", security)).await
+}
+
+/// For the port of the other nodes.
+pub async fn secure_node(stream: &mut Stream, security: &Security) -> Result<(), NotSecured> {
+    let acceptor = security.node().secrets().for_nodes.as_ref().map(|(acceptor, _)| acceptor.clone());
+    let is_required = security.config().peer_tls() == PeerTls::Require && !mutant("plain-peer-taken");
+    secure(stream, acceptor, is_required, ("another node", security)).await
+}
+
+async fn secure(
+    stream: &mut Stream,
+    acceptor: Option<Acceptor>,
+    is_required: bool,
+    (who, security): (&str, &Security),
+) -> Result<(), NotSecured> {
+    let Some(acceptor) = acceptor else {
+        assert!(!is_required, "a node with TLS does not start without its certificate");
+        return Ok(());
+    };
+    let (why, reason) = match timeout(HANDSHAKE_WITHIN, stream.detect_tls(acceptor)).await {
+        Ok(Ok(())) if stream.has_tls() || !is_required => return Ok(()),
+        Ok(Ok(())) => (NotSecured::Plain, "it does not use TLS, which this port requires".to_owned()),
+        Ok(Err(error)) if error.kind() == ErrorKind::InvalidData => (NotSecured::Failed, error.to_string()),
+        // Health checks connect and leave.
+        Ok(Err(_)) | Err(_) => return Err(NotSecured::Failed),
+    };
+    security.unserved.note(who, stream.peer_addr().ip(), &reason);
+    Err(why)
+}

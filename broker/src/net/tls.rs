@@ -1,0 +1,142 @@
+//! Moves bytes between a socket and the state of TLS.
+//!
+//! A handshake computes on worker threads: a signature takes longer than a durable produce. Either side may
+//! close the socket without `close_notify`, because frames have lengths and cannot be cut unnoticed.
+
+use std::cell::RefCell;
+use std::io;
+
+use bytes::{Bytes, BytesMut};
+use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::net::{RecvBuf, TcpStream};
+use ringlog_reactor::{Instant, now, timeout};
+use ringlog_security::tls::{Session, TlsError};
+
+use crate::limits::{ENCRYPTED_BYTES, STALLED_AFTER};
+use crate::security::secrets::WORKERS;
+
+/// The most bytes of a single receive.
+const RECEIVE_BYTES: usize = 4 << 10;
+
+/// The state of an encrypted connection.
+pub struct Tls {
+    session: RefCell<Session>,
+    /// Decrypted bytes that were not read yet.
+    plain: RefCell<BytesMut>,
+}
+
+fn failed(error: TlsError) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("TLS: {error}"))
+}
+
+impl Tls {
+    /// Does the handshake of either side. The caller sets the time limit.
+    pub async fn handshake(
+        socket: &TcpStream,
+        begin: impl FnOnce() -> Result<Session, TlsError> + Send + 'static,
+    ) -> io::Result<Tls> {
+        let (mut session, mut plain, mut outcome) =
+            (WORKERS.run(begin).await?.map_err(failed)?, BytesMut::new(), Ok(()));
+        loop {
+            // After an error, this is the alert that names it to the other side.
+            let sent = socket.send(vec![session.take_output()]).await;
+            outcome.map_err(failed).and(sent)?;
+            if !session.is_handshaking() {
+                reached("connection with TLS");
+                if mutant("bytes-lost-at-handover") {
+                    plain.clear();
+                }
+                return Ok(Tls { session: session.into(), plain: plain.into() });
+            }
+            let received = socket.recv_once(RECEIVE_BYTES).await?;
+            if received.is_empty() {
+                let words = "it has closed the connection in the handshake of TLS";
+                return Err(io::Error::new(io::ErrorKind::UnexpectedEof, words));
+            }
+            let step =
+                move || (session.decrypt(&received, |text| plain.extend_from_slice(text)), session, plain);
+            (outcome, session, plain) = WORKERS.run(step).await?;
+        }
+    }
+
+    /// The next bytes; none if the other side sends no more. Only if `may_arm`, a receive may stay running.
+    pub async fn recv(&self, socket: &TcpStream, most: usize, may_arm: bool) -> io::Result<Bytes> {
+        let mut until = None;
+        while self.plain.borrow().is_empty() {
+            let Some(received) = self.receive(socket, may_arm, &mut until).await? else { break };
+            let mut plain = self.plain.borrow_mut();
+            self.session
+                .borrow_mut()
+                .decrypt(&received, |text| plain.extend_from_slice(text))
+                .map_err(failed)?;
+        }
+        Ok(self.take(most).freeze())
+    }
+
+    /// Decrypts so many bytes into a buffer; fewer if the other side sends no more.
+    pub async fn recv_into(
+        &self,
+        socket: &TcpStream,
+        mut buffer: BytesMut,
+        bytes: usize,
+    ) -> io::Result<BytesMut> {
+        let whole = buffer.len() + bytes;
+        buffer.extend_from_slice(&self.take(bytes));
+        while buffer.len() < whole {
+            let Some(received) = self.receive(socket, true, &mut None).await? else { break };
+            let keep = |text: &[u8]| {
+                let (wanted, rest) = text.split_at(text.len().min(whole - buffer.len()));
+                buffer.extend_from_slice(wanted);
+                self.plain.borrow_mut().extend_from_slice(rest);
+            };
+            self.session.borrow_mut().decrypt(&received, keep).map_err(failed)?;
+        }
+        Ok(buffer)
+    }
+
+    /// An idle connection keeps no buffer.
+    fn take(&self, most: usize) -> BytesMut {
+        if most < self.plain.borrow().len() {
+            self.plain.borrow_mut().split_to(most)
+        } else {
+            self.plain.take()
+        }
+    }
+
+    /// Half a record has a time limit of its own, because the protocols do not see it.
+    async fn receive(
+        &self,
+        socket: &TcpStream,
+        may_arm: bool,
+        until: &mut Option<Instant>,
+    ) -> io::Result<Option<RecvBuf>> {
+        if self.session.borrow().is_closed() {
+            if mutant("close-ends-both-sides") {
+                socket.shutdown();
+            }
+            return Ok(None);
+        }
+        let receiving = async {
+            if may_arm {
+                return socket.recv().await;
+            }
+            let bytes = socket.recv_once(RECEIVE_BYTES).await?;
+            Ok((!bytes.is_empty()).then(|| bytes.into()))
+        };
+        if !self.session.borrow().is_within_record() || mutant("half-record-for-ever") {
+            *until = None;
+            return receiving.await;
+        }
+        let left = *until.get_or_insert_with(|| now() + STALLED_AFTER) - now();
+        timeout(left, receiving).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+    }
+
+    /// Sends all pieces, and leaves the list empty.
+    pub async fn send(&self, socket: &TcpStream, pieces: &mut Vec<Bytes>) -> io::Result<()> {
+        while !pieces.is_empty() {
+            let encrypted = self.session.borrow_mut().encrypt(pieces, ENCRYPTED_BYTES);
+            socket.send(vec![encrypted]).await?;
+        }
+        Ok(())
+    }
+}

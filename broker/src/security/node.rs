@@ -1,0 +1,72 @@
+//! What all cores of a node share for security. They take its locks for new connections, and never for a
+//! record.
+
+use std::sync::{Arc, Mutex};
+
+use ringlog_reactor::sleep;
+use ringlog_security::tls::Connector;
+
+use super::secrets::{Files, Secrets, WORKERS};
+use crate::config::{ConfigError, PeerTls, SecurityConfig};
+use crate::limits::SECRETS_READ_EVERY;
+
+/// See the head of this file.
+#[derive(Debug)]
+pub struct NodeSecurity {
+    /// The settings.
+    pub config: SecurityConfig,
+    secrets: Mutex<Arc<Secrets>>,
+}
+
+impl NodeSecurity {
+    /// Checks the settings, and reads their files.
+    pub async fn load(config: &SecurityConfig) -> Result<(Arc<NodeSecurity>, Files), ConfigError> {
+        config.check()?;
+        let (files, mut secrets) = (Files::read(config).await, Secrets::default());
+        if let Some(error) = secrets.update(config, &files).into_iter().next() {
+            return Err(ConfigError::Security(error));
+        }
+        let node = NodeSecurity { config: config.clone(), secrets: Mutex::new(Arc::new(secrets)) };
+        Ok((Arc::new(node), files))
+    }
+
+    /// The newest usable contents of the files.
+    pub fn secrets(&self) -> Arc<Secrets> {
+        Arc::clone(&self.secrets.lock().expect("no holder panics"))
+    }
+
+    /// For connections to other nodes. `None`: they are plain.
+    pub fn connector(&self) -> Option<Connector> {
+        let (_, connector) = self.secrets().for_nodes.clone()?;
+        (self.config.peer_tls() >= PeerTls::Prefer).then_some(connector)
+    }
+
+    /// Uses changed files for new connections, for as long as the node runs. `hosts` are those that the node
+    /// names to its clients.
+    pub async fn reload(self: Arc<Self>, mut known: Files, hosts: Vec<String>) {
+        let (mut errors, mut logged) = (Vec::new(), Vec::new());
+        loop {
+            let mut warnings = self.secrets().warnings(&self.config, &hosts);
+            warnings.extend(errors.iter().map(|error| format!("{error}; the earlier contents stay in use")));
+            warnings.iter().filter(|one| !logged.contains(*one)).for_each(|one| tracing::warn!("{one}"));
+            logged = warnings;
+            sleep(SECRETS_READ_EVERY).await;
+            let (files, node) = (Files::read(&self.config).await, Arc::clone(&self));
+            // A certificate may have been refused only because it was not valid yet.
+            if files == known && errors.is_empty() {
+                continue;
+            }
+            let mut secrets = Secrets::clone(&self.secrets());
+            let Ok(updated) =
+                WORKERS.run(move || (secrets.update(&node.config, &files), files, secrets)).await
+            else {
+                continue;
+            };
+            (errors, known, secrets) = updated;
+            *self.secrets.lock().expect("no holder panics") = Arc::new(secrets);
+            if errors.is_empty() {
+                tracing::info!("certificates and secrets were read again");
+            }
+        }
+    }
+}
