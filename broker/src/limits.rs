@@ -45,6 +45,24 @@ pub const HANDSHAKE_WORKERS: usize = 4;
 /// How often the files with certificates and other secrets are read again.
 pub const SECRETS_READ_EVERY: Duration = Duration::from_secs(10);
 
+/// A failed login is answered after this time, as in Kafka.
+pub const FAILED_LOGIN_PAUSE: Duration = Duration::from_millis(100);
+
+/// After so many failed logins of an address, each further one waits a second longer.
+pub const QUICK_FAILURES: u64 = 5;
+
+/// The longest of these pauses. After five seconds, clients would report a time-out and not the failure.
+pub const MAX_LOGIN_PAUSE: Duration = Duration::from_secs(4);
+
+/// The failed logins of an address are forgotten after so long without one.
+pub const FAILURES_KEPT_FOR: Duration = Duration::from_secs(60);
+
+/// The most addresses whose failed logins are counted. Further ones get the longest pause.
+pub const MAX_FAILING_ADDRESSES: usize = 1_000;
+
+/// With authentication, another machine may have so many connections unless a setting says otherwise.
+pub const MAX_CONNECTIONS_PER_ADDRESS: usize = 1_000;
+
 /// The log warns so many days before a certificate expires.
 pub const CERTIFICATE_WARNING_DAYS: i64 = 30;
 

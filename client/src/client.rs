@@ -132,6 +132,8 @@ pub struct ClientBuilder {
     listener: Option<Listener>,
     #[cfg(feature = "tls")]
     tls: Option<crate::security::Tls>,
+    #[cfg(feature = "tls")]
+    login: Option<crate::security::Login>,
 }
 
 impl fmt::Debug for ClientBuilder {
@@ -151,6 +153,8 @@ impl Default for ClientBuilder {
             listener: None,
             #[cfg(feature = "tls")]
             tls: None,
+            #[cfg(feature = "tls")]
+            login: None,
         }
     }
 }
@@ -178,6 +182,13 @@ impl ClientBuilder {
     #[cfg(feature = "tls")]
     pub fn tls(mut self, tls: crate::security::Tls) -> Self {
         self.tls = Some(tls);
+        self
+    }
+
+    /// Logs in on each connection, and again whenever the broker wants that.
+    #[cfg(feature = "tls")]
+    pub fn login(mut self, login: crate::security::Login) -> Self {
+        self.login = Some(login);
         self
     }
 
@@ -232,6 +243,8 @@ impl ClientBuilder {
             connections: Connections::new(self.listener),
             #[cfg(feature = "tls")]
             tls: self.tls,
+            #[cfg(feature = "tls")]
+            login: self.login,
         };
         let commands = driver::start(self.driver, self.spin, config)?;
         commands.request(|reply| Command::Connect { reply }).await?;

@@ -145,7 +145,16 @@ fn not_a_broker(address: &str, reason: &str) -> String {
 impl ConnectError {
     /// Whether one side has not accepted who the other one is.
     pub(crate) fn is_about_identity(&self) -> bool {
-        matches!(self, Self::NotABroker { reason, .. } if reason.starts_with(TLS_FAILED))
+        match self {
+            Self::NotABroker { reason, .. } => reason.starts_with(TLS_FAILED),
+            Self::Refused { refusal, .. } => matches!(
+                refusal.code,
+                ErrorCode::NotHandshaken
+                    | ErrorCode::AUTHENTICATION_REQUIRED
+                    | ErrorCode::AUTHENTICATION_FAILED
+            ),
+            _ => false,
+        }
     }
 
     /// True if another attempt may succeed without a change of configuration.

@@ -130,6 +130,13 @@ codes! {
 }
 
 impl ErrorCode {
+    /// The client has not logged in, or its login has expired.
+    pub const AUTHENTICATION_REQUIRED: ErrorCode = ErrorCode::from_wire(WireCode::AuthenticationRequired);
+    /// The login has failed.
+    pub const AUTHENTICATION_FAILED: ErrorCode = ErrorCode::from_wire(WireCode::AuthenticationFailed);
+    /// The access rules do not allow the request; nothing was done.
+    pub const NOT_AUTHORIZED: ErrorCode = ErrorCode::from_wire(WireCode::NotAuthorized);
+
     /// The number on the wire.
     pub const fn number(self) -> u16 {
         self.on_wire().number()

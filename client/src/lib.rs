@@ -89,7 +89,7 @@ pub use producer::{Producer, ProducerBuilder};
 pub use record::{ConsumedBatch, ConsumedRecord, Header, Record};
 pub use ringlog_protocol::{Ack, batch::Compression};
 #[cfg(feature = "tls")]
-pub use security::{Tls, TlsError};
+pub use security::{Login, Tls, TlsError};
 pub use ticket::{Fate, NotATicket, Ticket};
 pub use transaction::{Transaction, TransactionBuilder};
 pub use upgrade::{NodeRelease, UpgradeAction, UpgradeInfo};

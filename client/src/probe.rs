@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use ringlog_protocol::messages::{Position, Welcome};
+use ringlog_protocol::messages::{Hello, Position, Welcome};
 use ringlog_protocol::{Ack, Kind, try_encode};
 use ringlog_reactor::Instant;
 
@@ -24,7 +24,8 @@ impl SessionProbe {
     #[allow(clippy::new_without_default, reason = "there is nothing that a default would mean")]
     pub fn new() -> SessionProbe {
         let now = ringlog_reactor::now();
-        let session = Session::new("probe", None, Duration::from_secs(60), now).expect("a short name fits");
+        let session = Session::new(&Hello::new("probe", None), Duration::from_secs(60), now)
+            .expect("a short name fits");
         let mut probe = SessionProbe { session, output: Vec::new(), now };
         let welcome = Welcome {
             version: ringlog_protocol::PROTOCOL_VERSION,

@@ -98,6 +98,7 @@ kinds! {
     OffsetFetchRequest => OffsetFetchResponse,
     OffsetForLeaderEpochRequest => OffsetForLeaderEpochResponse,
     ProduceRequest => ProduceResponse,
+    SaslAuthenticateRequest => SaslAuthenticateResponse,
     SaslHandshakeRequest => SaslHandshakeResponse,
     SyncGroupRequest => SyncGroupResponse,
     TxnOffsetCommitRequest => TxnOffsetCommitResponse,

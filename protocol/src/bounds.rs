@@ -4,7 +4,7 @@ use crate::body::fixed_body_bytes;
 use crate::kind::Kind;
 use crate::limits::{
     HEADER_BYTES, MAX_BATCH_BYTES, MAX_BODY_BYTES, MAX_CREATE_BODY_BYTES, MAX_ERROR_BODY_BYTES,
-    MAX_FRAME_BYTES, MAX_HANDSHAKE_BYTES, MAX_LONG_BODY_BYTES, MAX_TOPIC_BODY_BYTES,
+    MAX_FRAME_BYTES, MAX_HANDSHAKE_BYTES, MAX_LOGIN_BYTES, MAX_LONG_BODY_BYTES, MAX_TOPIC_BODY_BYTES,
 };
 use crate::messages::{
     ChangeClusterReply, Credit, Delivery, DescribeReplicas, Fetch, Fetched, ListOffsets, ListOffsetsReply,
@@ -24,6 +24,7 @@ impl Kind {
             | Kind::UpgradeReply
             | Kind::GroupReply => MAX_LONG_BODY_BYTES,
             Kind::CreateTopic | Kind::AlterTopic => MAX_CREATE_BODY_BYTES,
+            Kind::Authenticate | Kind::Authenticated => MAX_LOGIN_BYTES,
             Kind::Group => MAX_BODY_BYTES,
             Kind::DeleteTopic
             | Kind::Open

@@ -135,6 +135,12 @@ codes! {
     /// A transaction that has not ended has an offset that the group may commit. Readers wait for its end,
     /// because they would otherwise read the same records again.
     UnstableOffsets = 65, true, "unstable_offsets";
+    /// The client has not logged in, or its login has expired. The connection is closed.
+    AuthenticationRequired = 66, false, "authentication_required";
+    /// The login has failed. The connection is closed.
+    AuthenticationFailed = 67, false, "authentication_failed";
+    /// The access rules do not allow the request; nothing was done.
+    NotAuthorized = 68, false, "not_authorized";
 }
 
 impl std::fmt::Display for ErrorCode {

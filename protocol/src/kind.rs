@@ -47,6 +47,8 @@ kinds! {
     Transaction = 0x0B,
     /// Asks about the releases of the nodes, and decides when the level of the cluster rises.
     Upgrade = 0x0C,
+    /// One step of a login.
+    Authenticate = 0x0D,
     /// Opens a partition and returns a handle for it.
     Open = 0x10,
     /// Closes a handle.
@@ -91,6 +93,8 @@ kinds! {
     TransactionReply = 0x8B,
     /// The reply to `Upgrade`.
     UpgradeReply = 0x8C,
+    /// The reply to `Authenticate`.
+    Authenticated = 0x8D,
     /// The reply to `Open`; the header has the new handle.
     Opened = 0x90,
     /// The reply to `Close`; no body.

@@ -42,6 +42,8 @@ pub use kind::Kind;
 pub use names::{NameError, TopicName};
 
 /// The protocol version this crate speaks.
-pub const PROTOCOL_VERSION: u16 = 2;
+pub const PROTOCOL_VERSION: u16 = 3;
+/// The first version with logins, users, access rules and quotas. It has changed no earlier message.
+pub const SECURITY_VERSION: u16 = 3;
 /// The oldest protocol version that this broker supports. The messages of that version have not changed.
 pub const PROTOCOL_VERSION_MIN: u16 = 1;

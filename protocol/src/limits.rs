@@ -36,6 +36,9 @@ pub const MAX_SUBSCRIPTIONS: usize = 4_096;
 /// The largest `Hello` or `Welcome` frame, with its header. This limits the memory for clients before their
 /// handshake.
 pub const MAX_HANDSHAKE_BYTES: usize = 4096;
+
+/// The largest message of a login.
+pub const MAX_LOGIN_BYTES: usize = 64 << 10;
 /// The largest body whose length fits in the header's `body_words`: 65,534 words.
 pub const MAX_BODY_BYTES: usize = 0xFFFE * 8;
 /// The largest body of a reply with a list (metadata). It fills the whole frame, without a payload.

@@ -187,6 +187,8 @@ fn of_a_cluster() -> [Vec<u8>; 8] {
         variable(Kind::DescribeReplicasReply, &DescribeReplicasReply { replicas: vec![replica; 2] }),
         variable(Kind::Upgrade, &Upgrade { action: UpgradeAction::Now }),
         variable(Kind::UpgradeReply, &upgrade),
+        variable(Kind::Authenticate, &Authenticate { mechanism: "SCRAM-SHA-256".into(), token: vec![1; 9] }),
+        variable(Kind::Authenticated, &Authenticated { token: vec![2; 9], lifetime_ms: 3, is_done: true }),
     ]
 }
 
@@ -227,6 +229,8 @@ fn accepts(frame: Frame<'_>) -> bool {
         Kind::ChangeClusterReply => comes_back::<ChangeClusterReply>(frame),
         Kind::DescribeReplicas => comes_back::<DescribeReplicas>(frame),
         Kind::DescribeReplicasReply => comes_back::<DescribeReplicasReply>(frame),
+        Kind::Authenticate => comes_back::<Authenticate>(frame),
+        Kind::Authenticated => comes_back::<Authenticated>(frame),
         Kind::Upgrade => comes_back::<Upgrade>(frame),
         Kind::UpgradeReply => comes_back::<UpgradeReply>(frame),
         Kind::Group => comes_back::<GroupRequest>(frame),

@@ -1,9 +1,11 @@
 //! The certificates and the login with which a command connects.
 
+use std::io;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use ringlog_client::{ClientBuilder, Tls};
+use ringlog_client::{ClientBuilder, Login, Tls};
+use ringlog_security::sasl::credential::read_secret;
 
 use super::failure::Failure;
 
@@ -18,12 +20,31 @@ pub struct Credentials {
     /// Its private key [default: in the file of --tls-cert]
     #[arg(long, env = "RINGLOG_TLS_KEY", value_name = "FILE", global = true, help_heading = HEADING)]
     tls_key: Option<PathBuf>,
+    /// Log in as this user
+    #[arg(long, env = "RINGLOG_USER", value_name = "NAME", global = true, help_heading = HEADING)]
+    user: Option<String>,
+    /// Has the password of --user
+    #[arg(long, env = "RINGLOG_PASSWORD_FILE", value_name = "FILE", global = true, help_heading = HEADING)]
+    password_file: Option<PathBuf>,
+    /// How the password is proved
+    #[arg(long, env = "RINGLOG_MECHANISM", value_name = "NAME", global = true, help_heading = HEADING, ignore_case = true, value_parser = ["SCRAM-SHA-256", "SCRAM-SHA-512"], default_value = "SCRAM-SHA-256")]
+    mechanism: String,
+    /// Log in with the signed token in this file, which is read again before the token expires
+    #[arg(long, env = "RINGLOG_TOKEN_FILE", value_name = "FILE", global = true, help_heading = HEADING)]
+    token_file: Option<PathBuf>,
 }
 
 const HEADING: &str = "TLS and login";
 
 fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     std::fs::read(path).map_err(|error| Failure::refused(format!("cannot read {}: {error}", path.display())))
+}
+
+/// The password or the token in a file.
+pub fn secret_in(path: &Path) -> io::Result<String> {
+    let secret =
+        std::fs::read(path).and_then(|file| read_secret(&file).map(str::to_owned).map_err(io::Error::other));
+    secret.map_err(|error| io::Error::other(format!("cannot read {}: {error}", path.display())))
 }
 
 impl Credentials {
@@ -43,6 +64,18 @@ impl Credentials {
                 builder = builder.tls(tls);
             }
         }
-        Ok(builder)
+        Ok(match (self.token_file.clone(), &self.user, &self.password_file) {
+            (Some(path), ..) => {
+                secret_in(&path).map_err(Failure::refused)?;
+                builder.login(Login::token(move || secret_in(&path)))
+            }
+            (None, Some(user), Some(path)) => {
+                let login =
+                    if self.mechanism.ends_with("512") { Login::password_sha512 } else { Login::password };
+                builder.login(login(user.trim(), secret_in(path).map_err(Failure::refused)?))
+            }
+            (None, None, None) => builder,
+            _ => return Err(Failure::refused("a login needs both --user and --password-file")),
+        })
     }
 }

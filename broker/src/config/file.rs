@@ -103,6 +103,8 @@ pub fn load_known_settings(path: &Path) -> Result<(FileConfig, Vec<String>), Con
         .map_err(|source| ConfigError::Unreadable { path: path.to_path_buf(), source })?;
     let mut file: FileConfig = toml::from_str(&text).map_err(|error| invalid(error.to_string()))?;
     let parser = SecurityConfig::augment_args(Command::new("").no_binary_name(true).disable_help_flag(true));
+    // The flags have the variables of the environment already.
+    let parser = parser.mut_args(|flag| flag.env(None));
     let (mut flags, mut unknown) = (Vec::new(), Vec::new());
     for (key, value) in &file.others {
         if parser.get_arguments().all(|flag| flag.get_long() != Some(key)) {

@@ -1,8 +1,13 @@
 //! The settings for TLS, logins and access rules. Flags and the configuration file have the same parser.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
+use clap::builder::BoolishValueParser;
 use clap::{Args, ValueEnum};
+use ringlog_reactor::units::parse_duration;
+use ringlog_security::sasl::Mechanism;
+use ringlog_security::tls::names::NameRules;
 
 use super::error::ConfigError;
 
@@ -55,6 +60,10 @@ pub struct SecurityConfig {
     /// Whether clients with TLS show a certificate [default: optional with --tls-ca]
     #[arg(long, value_name = "MODE", ignore_case = true)]
     pub tls_client_cert: Option<Mode>,
+    /// Turns the subject of such a certificate into a user, such as `RULE:CN=([^,]*).*/$1/` [default: the
+    /// whole subject]
+    #[arg(long, value_name = "RULES")]
+    pub tls_principal: Option<NameRules>,
 
     /// The certificate of this node for the other nodes
     #[arg(long, value_name = "FILE")]
@@ -68,6 +77,39 @@ pub struct SecurityConfig {
     /// Mutual TLS between the nodes [default: require with --peer-cert]
     #[arg(long, value_name = "MODE", ignore_case = true)]
     pub peer_tls: Option<PeerTls>,
+
+    /// Has the password of the first user, `admin`; the same on all nodes
+    #[arg(long, value_name = "FILE", env = "RINGLOG_ADMIN_PASSWORD_FILE", hide_env_values = true)]
+    pub admin_password_file: Option<PathBuf>,
+    /// Logins and access rules; with `optional`, a client without a login is the user ANONYMOUS [default:
+    /// required with --admin-password-file, --oauth-jwks or --tls-ca]
+    #[arg(long, value_name = "MODE", ignore_case = true)]
+    pub authentication: Option<Mode>,
+    /// The mechanisms for logins, separated by commas [default: SCRAM-SHA-256, SCRAM-SHA-512, PLAIN, and
+    /// OAUTHBEARER with --oauth-jwks]
+    #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
+    pub sasl_mechanisms: Option<Vec<Mechanism>>,
+    /// Clients must log in again after this time, on the same connection [default: when their token expires]
+    #[arg(long, value_name = "DUR", value_parser = parse_duration)]
+    pub sasl_max_lifetime: Option<Duration>,
+    /// The public keys with which tokens are signed, as JWKS
+    #[arg(long, value_name = "FILE")]
+    pub oauth_jwks: Option<PathBuf>,
+    /// The issuer that tokens must name
+    #[arg(long, value_name = "TEXT")]
+    pub oauth_issuer: Option<String>,
+    /// The audience that tokens must name
+    #[arg(long, value_name = "TEXT")]
+    pub oauth_audience: Option<String>,
+    /// The claim with the groups of a user, for rules about `Group:NAME`
+    #[arg(long, value_name = "NAME")]
+    pub oauth_groups_claim: Option<String>,
+    /// The most connections from one other machine [default: 1000 with authentication]
+    #[arg(long, value_name = "N")]
+    pub max_connections_per_address: Option<std::num::NonZeroUsize>,
+    /// Trust the network: serve other machines without logins, and take passwords and tokens without TLS
+    #[arg(long, env = "RINGLOG_INSECURE", hide_env_values = true, value_name = "on|off", num_args = 0..=1, default_missing_value = "on", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    pub insecure: Option<bool>,
 }
 
 impl SecurityConfig {
@@ -78,6 +120,8 @@ impl SecurityConfig {
         }
         merged!(
             tls_cert tls_key tls kafka_tls tls_ca tls_client_cert peer_cert peer_key peer_ca peer_tls
+            tls_principal admin_password_file authentication sasl_mechanisms sasl_max_lifetime
+            oauth_jwks oauth_issuer oauth_audience oauth_groups_claim max_connections_per_address insecure
         )
     }
 
@@ -101,6 +145,15 @@ impl SecurityConfig {
         self.peer_tls.unwrap_or(if self.peer_cert.is_some() { PeerTls::Require } else { PeerTls::Off })
     }
 
+    /// Logins and access rules.
+    pub fn authentication(&self) -> Mode {
+        self.authentication.unwrap_or(if self.has_first_user() { Mode::Required } else { Mode::Off })
+    }
+
+    fn has_first_user(&self) -> bool {
+        self.admin_password_file.is_some() || self.oauth_jwks.is_some() || self.tls_client_cert() != Mode::Off
+    }
+
     /// Checks that the settings fit together.
     ///
     /// # Errors
@@ -109,11 +162,23 @@ impl SecurityConfig {
         let wants_tls = [self.tls(), self.kafka_tls(), self.tls_client_cert()] != [Mode::Off; 3];
         let wants_peer_tls =
             self.peer_tls() != PeerTls::Off || self.peer_key.is_some() || self.peer_ca.is_some();
+        let oauth = [self.oauth_jwks.is_some(), self.oauth_issuer.is_some(), self.oauth_audience.is_some()];
+        let wants_tokens = self.sasl_mechanisms.iter().flatten().any(|one| *one == Mechanism::OauthBearer);
         let needs = [
             (wants_tls || self.tls_key.is_some(), self.tls_cert.is_some(), "TLS needs --tls-cert"),
             (self.tls_client_cert() != Mode::Off, self.tls_ca.is_some(), "--tls-client-cert needs --tls-ca"),
             (wants_peer_tls, self.peer_cert.is_some(), "TLS between nodes needs --peer-cert"),
             (wants_peer_tls, self.peer_ca.is_some(), "TLS between nodes needs --peer-ca"),
+            (
+                wants_tokens || oauth.contains(&true),
+                oauth == [true; 3],
+                "tokens need --oauth-jwks, --oauth-issuer and --oauth-audience",
+            ),
+            (
+                self.authentication() != Mode::Off,
+                self.has_first_user(),
+                "--authentication needs --admin-password-file, --oauth-jwks or --tls-ca",
+            ),
         ];
         let missing = needs.into_iter().find(|(is_wanted, is_given, _)| *is_wanted && !is_given);
         missing.map_or(Ok(()), |(.., words)| Err(ConfigError::Security(words.to_owned())))

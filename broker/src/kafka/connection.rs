@@ -4,14 +4,14 @@
 //! and one sends. So a client can produce while its last batches are written.
 
 use std::cell::RefCell;
+use std::future::ready;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
-use ringlog_kafka::request::{Request, RequestError};
 use ringlog_reactor::{spawn, timeout};
 
 use super::client::{Client, Core};
-use super::handlers::versions;
+use super::login::{Dialogue, Step};
 use super::long_produce;
 use super::receiver::{Ending, Next, Received, Receiver};
 use super::reply_queue::{Reply, ReplyQueue};
@@ -57,8 +57,8 @@ impl ClientOfCore for Connection {
 
 impl Connection {
     /// A connection that is not served yet.
-    pub fn new(id: ConnectionId, stream: Stream, core: Rc<Core>) -> Rc<Connection> {
-        let caller = RefCell::new(Arc::new(Caller::new(stream.peer_addr().ip(), String::new())));
+    pub fn new(id: ConnectionId, stream: Stream, caller: Caller, core: Rc<Core>) -> Rc<Connection> {
+        let caller = RefCell::new(Arc::new(caller));
         let (outbox, session, last_resort) = (Rc::default(), RefCell::default(), Rc::default());
         let client = Rc::new(Client { core, id, caller, outbox, session, last_resort });
         Rc::new_cyclic(|this| Connection {
@@ -97,26 +97,27 @@ impl Connection {
     async fn receive(&self) -> Result<(), Ending> {
         let holder: Weak<dyn Holder> = self.this.clone();
         let mut receiver = Receiver::new(&self.stream, self.client.core.shard.reassembly_budget(), holder);
+        let mut login = Dialogue::new(self.client.core.shard.security(), &self.client.core.served);
         while let Some(next) = receiver.next().await? {
-            let Received { bytes, memory } = match next {
-                Next::Request(received) => received,
+            let caller = Arc::clone(&self.client.caller.borrow());
+            let answer = match next {
                 Next::Long(length) => {
-                    let shard = &self.client.core.shard;
-                    self.answers.add(long_produce::begin(shard, &mut receiver, length).await?).await;
-                    continue;
+                    login.admit(&caller)?;
+                    long_produce::begin(&self.client, &mut receiver, length).await?
                 }
+                Next::Request(Received { bytes, memory }) => match login.take(bytes, &caller).await? {
+                    Step::Serve(request) => table::begin(&self.client, request, memory).await?,
+                    Step::Reply(reply, logged_in) => {
+                        self.client.caller.replace(logged_in.map_or(caller, Arc::new));
+                        Box::pin(ready(reply.into()))
+                    }
+                    Step::Last(reply) => {
+                        self.answers.add(Box::pin(ready(reply.into()))).await;
+                        return Ok(());
+                    }
+                },
             };
-            match Request::read(bytes) {
-                Ok(request) => {
-                    let answer = table::begin(&self.client, request, memory).await?;
-                    self.answers.add(answer).await;
-                }
-                Err(RequestError::Unknown { key, correlation, .. }) if versions::is_asked(key) => {
-                    let reply = versions::unsupported(&self.client.core.served, correlation)?;
-                    self.answers.add(Box::pin(std::future::ready(reply.into()))).await;
-                }
-                Err(error) => return Err(error.into()),
-            }
+            self.answers.add(answer).await;
             if self.outbox().is_closed() {
                 return Ok(());
             }

@@ -2,8 +2,6 @@
 //! into one request, up to 100 MiB in all. They are appended as they arrive, so there is one of them in
 //! memory.
 
-use std::rc::Rc;
-
 use bytes::{Buf, Bytes};
 use ringlog_kafka::StrBytes;
 use ringlog_kafka::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -11,11 +9,11 @@ use ringlog_kafka::messages::{ApiKey, ProduceRequest, TopicName, TransactionalId
 use ringlog_kafka::request::RequestError;
 use ringlog_protocol::limits::MAX_FRAME_BYTES;
 
+use super::client::Client;
 use super::handlers::produce::{Begun, append_all};
 use super::receiver::{Ending, Received, Receiver};
 use super::reply_queue::Answer;
 use crate::limits::{MAX_PARTITIONS, REASSEMBLY_FREE_BYTES};
-use crate::shard::state::Shard;
 
 /// The first and the last version, and the first one in which lengths are compact.
 const VERSIONS: std::ops::RangeInclusive<i16> = 3..=12;
@@ -25,7 +23,7 @@ const FLEXIBLE: i16 = 9;
 ///
 /// # Errors
 /// If the client must be disconnected. Some batches may be in the log then.
-pub async fn begin(shard: &Rc<Shard>, receiver: &mut Receiver<'_>, length: usize) -> Result<Answer, Ending> {
+pub async fn begin(client: &Client, receiver: &mut Receiver<'_>, length: usize) -> Result<Answer, Ending> {
     let mut from = Fields { receiver, left: length, elements: 0, is_flexible: false };
     let (key, version, correlation) = (from.number(2).await?, from.number(2).await?, from.number(4).await?);
     let version = version as i16;
@@ -33,7 +31,7 @@ pub async fn begin(shard: &Rc<Shard>, receiver: &mut Receiver<'_>, length: usize
         return Err(Ending::Length(length as i32));
     }
     // The client's name. Its length is never compact.
-    from.text().await?;
+    let call = client.call(ApiKey::Produce, version, &from.text().await?);
     from.is_flexible = version >= FLEXIBLE;
     from.tags().await?;
     let transaction = Some(from.text().await?).filter(|id| !id.is_empty()).map(TransactionalId);
@@ -55,7 +53,7 @@ pub async fn begin(shard: &Rc<Shard>, receiver: &mut Receiver<'_>, length: usize
                 .with_transactional_id(transaction.clone())
                 .with_acks(acks)
                 .with_topic_data(vec![topic]);
-            begun.add(append_all(shard, request, version).await);
+            begun.add(append_all(&call, request).await);
             drop(memory);
         }
         from.tags().await?;

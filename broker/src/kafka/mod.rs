@@ -15,6 +15,7 @@ pub mod errors;
 mod fetch_session;
 pub mod fetch_waits;
 pub mod handlers;
+pub mod login;
 mod long_produce;
 pub mod owners;
 pub mod receiver;

@@ -26,6 +26,9 @@ pub enum Ending {
     /// A request is invalid.
     #[error("{0}")]
     Request(#[from] RequestError),
+    /// The client has no valid login.
+    #[error("{0}")]
+    Login(&'static str),
     /// The socket failed.
     #[error("{0}")]
     Io(#[from] std::io::Error),

@@ -13,8 +13,8 @@ use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 use super::client::{Call, Client};
 use super::handlers::{
     acls, cluster, configs, consumer_groups, epochs, fetch, group_members, group_offsets, group_questions,
-    log_dirs, metadata, moves, offsets, partitions, produce, records, sasl, topics, transaction_tools,
-    transactions, versions,
+    log_dirs, metadata, moves, offsets, partitions, produce, records, topics, transaction_tools,
+    transactions,
 };
 use super::receiver::Ending;
 use super::reply_queue::{Answer, Reply};
@@ -28,6 +28,8 @@ type Whole = Pin<Box<dyn Future<Output = Result<Bytes, RequestError>>>>;
 
 /// Where a request runs, and its handler.
 enum Runs {
+    /// Before this table, in `login.rs`.
+    Login,
     /// On the core that has the client's socket. The next request of the client begins when its batches are
     /// in the log.
     Produce,
@@ -78,8 +80,8 @@ const TABLE: &[(ApiKey, i16, i16, Runs)] = &[
     (SyncGroup, 0, 5, on!(Group, group_members::sync)),
     (DescribeGroups, 0, 6, on!(Socket, group_questions::describe)),
     (ListGroups, 0, 5, on!(Socket, group_questions::list)),
-    (SaslHandshake, 0, 1, on!(Socket, sasl::refuse)),
-    (ApiVersions, 0, 4, on!(Socket, versions::answer)),
+    (SaslHandshake, 0, 1, Runs::Login),
+    (ApiVersions, 0, 4, Runs::Login),
     (CreateTopics, 2, 7, on!(Controller, topics::create)),
     (DeleteTopics, 1, 6, on!(Controller, topics::delete)),
     (DeleteRecords, 0, 2, on!(Socket, records::delete)),
@@ -96,6 +98,7 @@ const TABLE: &[(ApiKey, i16, i16, Runs)] = &[
     (DescribeConfigs, 1, 4, on!(Socket, configs::describe)),
     (AlterConfigs, 0, 2, on!(Controller, configs::replace)),
     (DescribeLogDirs, 1, 4, on!(Socket, log_dirs::answer)),
+    (SaslAuthenticate, 0, 2, Runs::Login),
     (CreatePartitions, 0, 3, on!(Controller, topics::grow)),
     (DeleteGroups, 0, 2, on!(Socket, group_questions::delete)),
     (ElectLeaders, 0, 2, on!(Controller, moves::elect)),
@@ -138,7 +141,8 @@ pub async fn begin(
     let call = client.call(*kind, version, request.client.as_deref().unwrap_or_default());
     let close = |error: RequestError| Reply::Close(error.to_string());
     let answer: Answer = match *runs {
-        Runs::Produce => return Ok(produce::begin(call.shard(), &request).await?),
+        Runs::Produce => return Ok(produce::begin(&call, &request).await?),
+        Runs::Login => unreachable!("`Dialogue::take` has answered it"),
         Runs::Fetch => {
             let client = Rc::clone(client);
             Box::pin(async move { fetch::answer(&client, &call, &request).await.unwrap_or_else(close) })

@@ -31,6 +31,7 @@ pub fn reason_of(ending: &Ending, served: &[Served]) -> Option<String> {
             Some(format!("{}{name}", unknown(*key, *version, served)))
         }
         Ending::Request(error) => Some(error.to_string()),
+Ending::Login(why) => Some((*why).to_owned()),
         Ending::Io(_) | Ending::Stalled => None,
     }
 }
@@ -68,7 +69,7 @@ mod tests {
             (of_version(19, 1), "CreateTopics in version 1, and 2 to 7"),
             (of_version(19, 1), "`faust`"),
             (short("a\nb"), "a\\nb"),
-            (of_version(50, 0), "DescribeUserScramCredentials"),
+            (of_version(38, 0), "CreateDelegationToken"),
             (of_version(1000, 0), "kind 1000"),
         ] {
             assert!(reason.contains(words), "{reason}");

@@ -5,10 +5,12 @@
 //! `STALLED_AFTER`.
 
 use std::rc::{Rc, Weak};
+use std::sync::Arc;
 
+use ringlog_protocol::ErrorCode;
 use ringlog_reactor::timeout;
 
-use crate::limits::STALLED_AFTER;
+use crate::limits::{DRAIN_WITHIN, STALLED_AFTER};
 use crate::native::forwarding::Forwarding;
 use crate::native::receiver::{Ending, Parts, Receiver};
 use crate::native::session::Session;
@@ -18,6 +20,7 @@ use crate::net::outbox::Outbox;
 use crate::net::sending::send_all;
 use crate::net::stream::Stream;
 use crate::peers::ConnectionId;
+use crate::security::caller::{Caller, Proof};
 use crate::shard::state::Shard;
 
 /// A client whose socket is on this core.
@@ -53,15 +56,14 @@ impl Client for Connection {
 
 impl Connection {
     /// A connection that is not served yet.
-    pub fn new(id: ConnectionId, stream: Stream) -> Rc<Connection> {
-        let host = format!("/{}", stream.peer_addr().ip());
-        let session = Session::new(id.home, id.version, host);
+    pub fn new(id: ConnectionId, stream: Stream, caller: Arc<Caller>) -> Rc<Connection> {
+        let session = Session::new(id.home, id.version, caller.clone());
         Rc::new_cyclic(|this| Connection {
             id,
             this: this.clone(),
             stream,
             session,
-            forwarding: Forwarding::new(id),
+            forwarding: Forwarding::new(id, caller),
         })
     }
 
@@ -79,6 +81,9 @@ impl Connection {
     /// Serves the client until it disconnects, breaks the protocol, or is disconnected.
     pub async fn serve(self: Rc<Self>, shard: Rc<Shard>) {
         let sender = ringlog_reactor::spawn(self.clone().send());
+        assert!(!shard.security().needs_login(self.session.caller()), "a client is served after its login");
+        let has_login = matches!(self.session.caller().proof, Proof::Login(_));
+        let _expiring = has_login.then(|| ringlog_reactor::spawn(self.clone().expire()));
         let receiver = Receiver::new(Parts {
             shard: &shard,
             stream: &self.stream,
@@ -116,6 +121,16 @@ impl Connection {
         self.session.cancel_waiting();
         self.session.all_acked().await;
         self.session.outbox().drained().await;
+    }
+
+    /// Closes the connection at the end of its login. Subscriptions send no request at which that could be
+    /// noticed.
+    async fn expire(self: Rc<Self>) {
+        self.session.renewal.set_end(self.session.caller().expires);
+        self.session.renewal.ended().await;
+        self.session.close_with_error(ErrorCode::AuthenticationRequired, "the login has expired");
+        let _ = timeout(DRAIN_WITHIN, self.session.outbox().drained()).await;
+        self.close();
     }
 
     async fn send(self: Rc<Self>) {

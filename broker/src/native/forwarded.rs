@@ -8,6 +8,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use ringlog_protocol::split_frame;
@@ -19,6 +20,7 @@ use crate::native::session::Session;
 use crate::native::table::handle;
 use crate::ops::record_checks::check_on_worker;
 use crate::peers::{ConnectionId, PeerMessage};
+use crate::security::caller::Caller;
 use crate::shard::state::Shard;
 
 /// A client whose socket is on another core.
@@ -47,7 +49,7 @@ pub struct ForwardedClients {
 
 impl ForwardedClients {
     /// Queues a forwarded request. The first request of a client creates its session.
-    pub fn forwarded(&self, shard: &Rc<Shard>, from: ConnectionId, number: u64, frame: Bytes) {
+    pub fn forwarded(&self, shard: &Rc<Shard>, from: (ConnectionId, Arc<Caller>), number: u64, frame: Bytes) {
         let client = self.client(shard, from);
         client.requests.borrow_mut().push_back((number, frame));
         client.arrived.notify_all();
@@ -70,14 +72,19 @@ impl ForwardedClients {
         }
     }
 
-    fn client(&self, shard: &Rc<Shard>, id: ConnectionId) -> Rc<ForwardedClient> {
+    fn client(&self, shard: &Rc<Shard>, (id, caller): (ConnectionId, Arc<Caller>)) -> Rc<ForwardedClient> {
         if let Some(served) = self.clients.borrow().get(&id) {
             return served.client.clone();
         }
         reached("requests forwarded to another core");
+        let caller = if mutant("principal-not-forwarded") {
+            Arc::new(Caller::new(caller.address, false))
+        } else {
+            caller
+        };
         let client = Rc::new(ForwardedClient {
             id,
-            session: Session::new(shard.index(), id.version, String::new()),
+            session: Session::new(shard.index(), id.version, caller),
             requests: RefCell::default(),
             arrived: Notify::new(),
             reply_bytes: Cell::new(0),

@@ -4,6 +4,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use ringlog_reactor::Notify;
@@ -11,10 +12,12 @@ use ringlog_reactor::Notify;
 use crate::limits::FORWARD_BYTES;
 use crate::net::reassembly_budget::ReassemblyPermit;
 use crate::peers::{ConnectionId, PeerMessage, Peers};
+use crate::security::caller::Caller;
 
 /// See the head of this file.
 pub struct Forwarding {
     from: ConnectionId,
+    caller: Arc<Caller>,
     /// By number: the size of the request, and the memory permit of a large one.
     under_way: RefCell<BTreeMap<u64, (usize, Option<ReassemblyPermit>)>>,
     next: Cell<u64>,
@@ -26,9 +29,10 @@ pub struct Forwarding {
 
 impl Forwarding {
     /// Without requests.
-    pub fn new(from: ConnectionId) -> Forwarding {
+    pub fn new(from: ConnectionId, caller: Arc<Caller>) -> Forwarding {
         Forwarding {
             from,
+            caller,
             under_way: RefCell::default(),
             next: Cell::new(0),
             handled: Notify::new(),
@@ -46,7 +50,9 @@ impl Forwarding {
         self.next.set(number + 1);
         self.under_way.borrow_mut().insert(number, (frame.len(), permit));
         self.linked.borrow_mut().insert(to);
-        peers.send(to, PeerMessage::Forward { from: self.from, number, frame }).await;
+        peers
+            .send(to, PeerMessage::Forward { from: self.from, caller: self.caller.clone(), number, frame })
+            .await;
     }
 
     fn has_room(&self, more: usize) -> bool {

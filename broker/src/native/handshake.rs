@@ -1,11 +1,14 @@
 //! The handshake. `Hello` is the first frame of a connection: it names the client's protocol versions and the
 //! shard it wants. The socket goes to that shard's core, which replies.
 
+use std::sync::Arc;
+
 use bytes::{Bytes, BytesMut};
 use ringlog_protocol::limits::{MAX_BATCH_BYTES, MAX_FRAME_BYTES, MAX_HANDSHAKE_BYTES};
 use ringlog_protocol::messages::{HELLO_MAGIC, Hello, Welcome};
 use ringlog_protocol::{
-    ErrorCode, Kind, PROTOCOL_VERSION, PROTOCOL_VERSION_MIN, encode_error, split_frame, try_encode,
+    ErrorCode, Kind, PROTOCOL_VERSION, PROTOCOL_VERSION_MIN, SECURITY_VERSION, encode_error, split_frame,
+    try_encode,
 };
 use ringlog_reactor::timeout;
 use ringlog_security::tls::begins_with_tls;
@@ -15,6 +18,7 @@ use crate::native::request::{Handled, Request};
 use crate::net::ports::{NotSecured, secure_client};
 use crate::net::stream::Stream;
 use crate::peers::Introduced;
+use crate::security::caller::Caller;
 use crate::security::state::Security;
 
 /// This file, as `docs/wire.md` names it.
@@ -33,13 +37,17 @@ pub async fn receive(stream: &mut Stream, shards: u32, security: &Security) -> O
         return None;
     }
     let (request, error) = match timeout(HANDSHAKE_WITHIN, read_hello(stream, security)).await {
-        Ok(Ok(Some((request, _)))) if secured.is_err() => {
-            let message = "this broker requires TLS; name the authority of its certificate with --tls-ca";
-            (request, (ErrorCode::NotHandshaken, message.to_owned()))
-        }
-        Ok(Ok(Some((request, hello)))) => match agree(&hello, shards) {
-            Ok((version, shard)) => return Some(Introduced { request, version, shard }),
-            Err(error) => (request, error),
+        Ok(Ok(Some((request, hello)))) => match (secured, agree(&hello, shards)) {
+            (Ok(caller), Ok((version, shard))) => {
+                let logs_in = version >= SECURITY_VERSION && hello.credentials.is_some();
+                let caller = Arc::new(Caller { client: hello.client, ..caller });
+                return Some(Introduced { request, version, shard, logs_in, caller });
+            }
+            (Ok(_), Err(error)) => (request, error),
+            (Err(_), _) => {
+                let message = "this broker requires TLS; name the authority of its certificate with --tls-ca";
+                (request, (ErrorCode::NotHandshaken, message.to_owned()))
+            }
         },
         Ok(Ok(None)) => return None,
         Ok(Err(error)) => (0, error),
@@ -58,7 +66,8 @@ pub async fn refuse(stream: &Stream, request: u32, (code, message): HelloError) 
     stream.shutdown();
 }
 
-type HelloError = (ErrorCode, String);
+/// Why a client is not served.
+pub type HelloError = (ErrorCode, String);
 
 /// Reads exactly one frame. The client must wait for `Welcome`, so no bytes of a later frame are lost when
 /// the socket moves to another core.

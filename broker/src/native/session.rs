@@ -6,6 +6,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use ringlog_protocol::messages::Produced;
@@ -15,10 +16,12 @@ use ringlog_reactor::{Notified, Notify, Task};
 use ringlog_storage::{Partition, PartitionId};
 
 use crate::limits::{MAX_HANDLES, MAX_PARKED_REQUESTS, MAX_PENDING_ACKS, MAX_SUBSCRIPTIONS};
+use crate::native::renewal::Renewal;
 use crate::net::outbox::Outbox;
 use crate::net::reply_budget::ReplyPermit;
 use crate::ops::error::HasKind;
 use crate::ops::last_resort::LastResort;
+use crate::security::caller::Caller;
 use crate::shard::acks::{AckError, AckSink};
 
 const SLOT_BITS: u32 = 24;
@@ -72,8 +75,9 @@ impl Credit {
 pub struct Session {
     shard: u32,
     version: u16,
-    /// The client's address, as in Kafka: `/127.0.0.1`. Empty if its socket is on another core.
-    host: String,
+    caller: Arc<Caller>,
+    /// Only on the core that has the socket.
+    pub renewal: Renewal,
     outbox: Rc<Outbox>,
     handles: RefCell<Vec<Option<Rc<Partition>>>>,
     free_slots: RefCell<Vec<u32>>,
@@ -94,12 +98,13 @@ pub struct Session {
 }
 
 impl Session {
-    /// A new session on this shard, for a client at `host` that speaks this version of the protocol.
-    pub fn new(shard: u32, version: u16, host: String) -> Rc<Session> {
+    /// A new session on this shard, for a client that speaks this version of the protocol.
+    pub fn new(shard: u32, version: u16, caller: Arc<Caller>) -> Rc<Session> {
         Rc::new(Session {
             shard,
             version,
-            host,
+            caller,
+            renewal: Renewal::default(),
             outbox: Rc::default(),
             handles: RefCell::default(),
             free_slots: RefCell::default(),
@@ -121,9 +126,9 @@ impl Session {
         self.version
     }
 
-    /// The client's address, or nothing.
-    pub fn host(&self) -> &str {
-        &self.host
+    /// Who the client is.
+    pub fn caller(&self) -> &Arc<Caller> {
+        &self.caller
     }
 
     /// The queue of its replies.

@@ -8,9 +8,9 @@ use crate::native::handlers::{
     cluster, fetch, groups, metadata, offsets, open, produce, replicas, resume, subscribe, topics,
     transactions, upgrade,
 };
-use crate::native::handshake;
 use crate::native::request::{Handled, Request};
 use crate::native::session::shard_of;
+use crate::native::{handshake, login};
 use crate::shard::state::Shard;
 
 /// The core that must handle a request.
@@ -58,6 +58,7 @@ pub const fn row(kind: Kind) -> Option<Row> {
         Kind::Group => (Scope::Any, groups::FILE, groups::handle),
         Kind::Transaction => (Scope::Any, transactions::FILE, transactions::handle),
         Kind::Upgrade => (Scope::Controller, upgrade::FILE, upgrade::handle),
+        Kind::Authenticate => (Scope::Any, login::FILE, login::handle),
         Kind::Open => (Scope::Named, open::FILE, open::handle),
         Kind::Close => (Scope::Handle, open::FILE, open::handle_close),
         Kind::Produce => (Scope::Handle, produce::FILE, produce::handle),
@@ -79,6 +80,7 @@ pub const fn row(kind: Kind) -> Option<Row> {
         | Kind::DescribeReplicasReply
         | Kind::GroupReply
         | Kind::UpgradeReply
+        | Kind::Authenticated
         | Kind::TransactionReply
         | Kind::JoinReply
         | Kind::Resumed

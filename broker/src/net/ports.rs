@@ -4,12 +4,15 @@ use std::io::ErrorKind;
 
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::timeout;
+use ringlog_security::access::Principal;
 use ringlog_security::tls::Acceptor;
 
 use super::stream::Stream;
 use crate::config::{Mode, PeerTls};
 use crate::limits::HANDSHAKE_WITHIN;
+use crate::security::caller::{Caller, Proof};
 use crate::security::state::Security;
+use crate::security::unserved::short;
 
 /// Why a connection is not served. The log has the reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,10 +23,28 @@ pub enum NotSecured {
     Failed,
 }
 
-/// For a port of clients.
-pub async fn secure_client(stream: &mut Stream, mode: Mode, security: &Security) -> Result<(), NotSecured> {
+/// For a port of clients. Returns the client as its certificate names it.
+pub async fn secure_client(
+    stream: &mut Stream,
+    mode: Mode,
+    security: &Security,
+) -> Result<Caller, NotSecured> {
     let acceptor = security.node().secrets().for_clients.clone().filter(|_| mode != Mode::Off);
-    secure(stream, acceptor, mode == Mode::Required, ("a client", security)).await
+    secure(stream, acceptor, mode == Mode::Required, ("a client", security)).await?;
+    let caller = Caller::new(stream.peer_addr().ip(), stream.has_tls());
+    let Some(subject) = stream.subject() else { return Ok(caller) };
+    let user = security
+        .config()
+        .tls_principal
+        .as_ref()
+        .map_or(Some(subject.clone()), |rules| rules.user_of(&subject));
+    let Some(user) = user.filter(|user| !user.is_empty()) else {
+        let reason = format!("--tls-principal has no user for the subject `{}`", short(&subject));
+        security.unserved.note("a client", caller.address, &reason);
+        return Err(NotSecured::Failed);
+    };
+    let caller = Caller { principal: Principal::user(user), proof: Proof::Certificate, ..caller };
+    Ok(caller)
 }
 
 /// For the port of the other nodes.

@@ -9,20 +9,23 @@ use ringlog_reactor::net::{RecvBuf, SocketParts, TcpStream};
 use ringlog_security::tls::{Acceptor, Connector, begins_with_tls};
 
 use super::tls::Tls;
+use crate::security::addresses::Counted;
 
 /// Its methods are those of [`TcpStream`], with the same rules.
 #[derive(Clone)]
 pub struct Stream {
     socket: TcpStream,
     tls: Option<Rc<Tls>>,
+    /// Its part of the connections that its address may have.
+    pub counted: Option<Counted>,
 }
 
 /// A stream that moves to another core.
-pub struct StreamParts(SocketParts, Option<Tls>);
+pub struct StreamParts(SocketParts, Option<Tls>, Option<Counted>);
 
 impl From<TcpStream> for Stream {
     fn from(socket: TcpStream) -> Stream {
-        Stream { socket, tls: None }
+        Stream { socket, tls: None, counted: None }
     }
 }
 
@@ -46,6 +49,11 @@ impl Stream {
             self.tls = Some(Rc::new(Tls::handshake(&self.socket, move || Ok(acceptor.accept())).await?));
         }
         Ok(())
+    }
+
+    /// The subject of the other side's verified certificate.
+    pub fn subject(&self) -> Option<String> {
+        self.tls.as_ref()?.subject()
     }
 
     pub fn has_tls(&self) -> bool {
@@ -114,10 +122,10 @@ impl Stream {
 
     pub fn into_parts(self) -> StreamParts {
         let tls = self.tls.map(|tls| Rc::into_inner(tls).expect("a stream that moves has no clones"));
-        StreamParts(self.socket.into_parts(), tls)
+        StreamParts(self.socket.into_parts(), tls, self.counted)
     }
 
-    pub fn from_parts(StreamParts(socket, tls): StreamParts) -> Stream {
-        Stream { socket: TcpStream::from_parts(socket), tls: tls.map(Rc::new) }
+    pub fn from_parts(StreamParts(socket, tls, counted): StreamParts) -> Stream {
+        Stream { socket: TcpStream::from_parts(socket), tls: tls.map(Rc::new), counted }
     }
 }

@@ -10,6 +10,7 @@ use bytes::{Bytes, BytesMut};
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::net::{RecvBuf, TcpStream};
 use ringlog_reactor::{Instant, now, timeout};
+use ringlog_security::tls::certificate::subject;
 use ringlog_security::tls::{Session, TlsError};
 
 use crate::limits::{ENCRYPTED_BYTES, STALLED_AFTER};
@@ -57,6 +58,11 @@ impl Tls {
                 move || (session.decrypt(&received, |text| plain.extend_from_slice(text)), session, plain);
             (outcome, session, plain) = WORKERS.run(step).await?;
         }
+    }
+
+    /// The subject of the other side's verified certificate.
+    pub fn subject(&self) -> Option<String> {
+        subject(self.session.borrow().peer_certificate()?)
     }
 
     /// The next bytes; none if the other side sends no more. Only if `may_arm`, a receive may stay running.

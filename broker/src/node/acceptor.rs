@@ -10,8 +10,9 @@ use ringlog_protocol::ErrorCode;
 use ringlog_reactor::net::Listener;
 use ringlog_reactor::{Task, sleep, spawn, yield_now};
 
-use crate::limits::MAX_CONNECTIONS;
-use crate::native::handshake;
+use crate::config::Mode;
+use crate::limits::{MAX_CONNECTIONS, MAX_CONNECTIONS_PER_ADDRESS};
+use crate::native::{handshake, login};
 use crate::net::stream::Stream;
 use crate::node::descriptors::Share;
 use crate::peers::{PeerMessage, Peers};
@@ -22,6 +23,8 @@ const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
 /// What the ports for clients share.
 pub(super) struct Acceptor {
+    /// The number of this node.
+    node: u32,
     /// The cores.
     pub peers: Peers,
     /// Those of all ports.
@@ -34,10 +37,10 @@ pub(super) struct Acceptor {
 
 impl Acceptor {
     /// For as many clients as there are descriptors.
-    pub fn new(peers: &Peers, share: Share, security: &Rc<Security>) -> Rc<Acceptor> {
+    pub fn new(node: u32, peers: &Peers, share: Share, security: &Rc<Security>) -> Rc<Acceptor> {
         let (peers, security, handshakes) =
             (peers.clone(), Rc::clone(security), Handshakes::new(share.handshakes));
-        Rc::new(Acceptor { peers, handshakes, most: share.connections, security })
+        Rc::new(Acceptor { node, peers, handshakes, most: share.connections, security })
     }
 
     /// Accepts Ringlog's own clients for ever.
@@ -50,14 +53,28 @@ impl Acceptor {
         else {
             return;
         };
-        match self.count_client() {
+        let welcome = handshake::welcome(&introduced, self.node, introduced.shard, self.peers.count());
+        let Some(introduced) = login::admit(&stream, &self.security, introduced, welcome).await else {
+            return;
+        };
+        match self.count_client(&mut stream) {
             Ok(()) => self.pass_on(introduced.shard, PeerMessage::NewClient(stream.into_parts(), introduced)),
             Err(why) => handshake::refuse(&stream, introduced.request, (ErrorCode::Overloaded, why)).await,
         }
     }
 
     /// Counts a client before it moves to its core, because it has a descriptor on its way too.
-    pub fn count_client(&self) -> Result<(), String> {
+    pub fn count_client(&self, stream: &mut Stream) -> Result<(), String> {
+        let (config, address) = (self.security.config(), stream.peer_addr().ip().to_canonical());
+        let usual = (config.authentication() != Mode::Off).then_some(MAX_CONNECTIONS_PER_ADDRESS);
+        if let Some(most) = config.max_connections_per_address.map(usize::from).or(usual)
+            && !address.is_loopback()
+        {
+            let too_many =
+                || format!("one address may have {most} connections (--max-connections-per-address)");
+            stream.counted =
+                Some(self.security.node().addresses.connect(address, most).ok_or_else(too_many)?);
+        }
         let most = self.most;
         if self.peers.connections().fetch_add(1, Ordering::Relaxed) < most {
             return Ok(());
@@ -74,8 +91,8 @@ impl Acceptor {
     }
 }
 
-/// The handshakes of some ports. If there are too many, the oldest one is dropped for a new one, so connections
-/// that send nothing cannot keep out others.
+/// The handshakes of some ports. If there are too many, the oldest one is dropped for a new one, so
+/// connections that send nothing cannot keep out others.
 pub struct Handshakes {
     running: RefCell<VecDeque<Task<()>>>,
     most: usize,

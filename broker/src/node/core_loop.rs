@@ -48,8 +48,8 @@ impl Core {
         let (own, shards) = (self.shard.index(), self.shard.peers().count());
         let welcome = handshake::welcome(introduced, self.shard.node().number, own, shards);
         self.clients.serve(introduced.version, |id| {
-            let connection = Connection::new(id, stream);
-            connection.session().outbox().push_pieces([welcome]);
+            let connection = Connection::new(id, stream, introduced.caller.clone());
+            connection.session().outbox().push_pieces((!introduced.logs_in).then_some(welcome));
             (connection.clone(), connection.serve(self.shard.clone()))
         });
     }
@@ -71,8 +71,8 @@ impl Core {
                 })
                 .detach();
             }
-            PeerMessage::Forward { from, number, frame } => {
-                self.forwarded.forwarded(&self.shard, from, number, frame);
+            PeerMessage::Forward { from, caller, number, frame } => {
+                self.forwarded.forwarded(&self.shard, (from, caller), number, frame);
             }
             PeerMessage::ForwardHandled { connection, number } => {
                 if let Some(connection) = self.connection(connection) {

@@ -2,10 +2,11 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::rc::Rc;
 
 use ringlog_reactor::net::Listener;
-use ringlog_reactor::{Task, spawn};
+use ringlog_reactor::{Task, spawn, timeout};
 
 use super::acceptor::{Acceptor, accept_each};
 use super::clients::Clients;
@@ -14,10 +15,15 @@ use super::listen::listen;
 use crate::config::{BrokerConfig, Mode, SecurityConfig};
 use crate::kafka;
 use crate::kafka::connection::Connection as KafkaConnection;
+use crate::limits::HANDSHAKE_WITHIN;
 use crate::net::ports::secure_client;
 use crate::net::stream::Stream;
 use crate::peers::PeerMessage;
 use crate::peers::call::Offers;
+use crate::security::caller::Caller;
+use crate::security::state::Security;
+
+type LoggingIn<'a> = Pin<Box<dyn Future<Output = Option<Caller>> + 'a>>;
 
 /// A protocol.
 struct Row {
@@ -31,8 +37,10 @@ struct Row {
     failed: fn(SocketAddr, io::Error) -> StartError,
     /// Whether its clients use TLS.
     tls: fn(&SecurityConfig) -> Mode,
+    /// The login of a client that must have one, on shard 0. `None`: it has failed.
+    log_in: for<'a> fn(&'a Stream, &'a Security, Caller) -> LoggingIn<'a>,
     /// Serves a client on its core.
-    serve: fn(&Offers, Stream),
+    serve: fn(&Offers, Stream, Caller),
 }
 
 /// Where to listen for the clients of a protocol.
@@ -54,10 +62,13 @@ const ROWS: &[Row] = &[Row {
     },
     failed: |address, source| StartError::ListenForKafka { address, source },
     tls: SecurityConfig::kafka_tls,
-    serve: |offers, stream| {
+    log_in: |stream, security, caller| {
+        Box::pin(kafka::login::log_in(stream, security, caller, kafka::table::served()))
+    },
+    serve: |offers, stream, caller| {
         let (clients, core): (Rc<Clients>, Rc<kafka::client::Core>) = (offers.get(), offers.get());
         clients.serve(0, |id| {
-            let connection = KafkaConnection::new(id, stream, core);
+            let connection = KafkaConnection::new(id, stream, caller, core);
             (connection.clone(), connection.serve())
         });
     },
@@ -120,16 +131,25 @@ impl Row {
     /// closed.
     async fn introduce(&'static self, mut stream: Stream, core: u32, acceptor: Rc<Acceptor>) {
         let security = &acceptor.security;
-        if secure_client(&mut stream, (self.tls)(security.config()), security).await.is_err() {
+        let Ok(mut caller) = secure_client(&mut stream, (self.tls)(security.config()), security).await else {
             return;
+        };
+        if security.needs_login(&caller) {
+            let Ok(Some(known)) = timeout(HANDSHAKE_WITHIN, (self.log_in)(&stream, security, caller)).await
+            else {
+                return;
+            };
+            caller = known;
         }
-        if let Err(why) = acceptor.count_client() {
+        if let Err(why) = acceptor.count_client(&mut stream) {
             return security.unserved.note("a client", stream.peer_addr().ip(), &why);
         }
         let parts = stream.into_parts();
         acceptor.pass_on(
             core,
-            PeerMessage::Work(Box::new(move |offers| (self.serve)(offers, Stream::from_parts(parts)))),
+            PeerMessage::Work(Box::new(move |offers| {
+                (self.serve)(offers, Stream::from_parts(parts), caller)
+            })),
         );
     }
 }

@@ -97,7 +97,7 @@ pub(super) async fn run(
             Some(member) => Some(ports.refuse_during(member.join(&peers, damaged)).await?),
         };
         ready(summary);
-        let acceptor = Acceptor::new(&peers, share, security);
+        let acceptor = Acceptor::new(metadata.node.node, &peers, share, security);
         let _accepting = others.accept(&acceptor);
         acceptor.accept(&listener).await;
         Ok::<_, StartError>(())

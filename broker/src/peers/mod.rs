@@ -27,6 +27,7 @@ use crate::metadata::starts_file::StartsFile;
 use crate::metadata::this_node::ThisNode;
 use crate::metadata::topic::Topic;
 use crate::net::stream::StreamParts;
+use crate::security::caller::Caller;
 use crate::security::node::NodeSecurity;
 
 /// A client after its `Hello`.
@@ -37,6 +38,10 @@ pub struct Introduced {
     pub version: u16,
     /// The shard that gets the connection.
     pub shard: u32,
+    /// It logs in, so shard 0 sends the `Welcome`.
+    pub logs_in: bool,
+    /// Who it is.
+    pub caller: Arc<Caller>,
 }
 
 /// Takes the reply to a message that needs one.
@@ -118,6 +123,8 @@ pub enum PeerMessage {
     Forward {
         /// The client.
         from: ConnectionId,
+        /// Who it is.
+        caller: Arc<Caller>,
         /// The number that the client's core gave the request.
         number: u64,
         /// One whole frame.

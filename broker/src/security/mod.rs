@@ -1,6 +1,8 @@
 //! Who a client is, and what it may do. This folder knows neither frames nor storage.
 
+pub mod addresses;
 pub mod caller;
+pub mod login;
 pub mod node;
 pub mod secrets;
 pub mod state;

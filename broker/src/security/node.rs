@@ -1,11 +1,12 @@
 //! What all cores of a node share for security. They take its locks for new connections, and never for a
 //! record.
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use ringlog_reactor::sleep;
 use ringlog_security::tls::Connector;
 
+use super::addresses::Addresses;
 use super::secrets::{Files, Secrets, WORKERS};
 use crate::config::{ConfigError, PeerTls, SecurityConfig};
 use crate::limits::SECRETS_READ_EVERY;
@@ -15,6 +16,11 @@ use crate::limits::SECRETS_READ_EVERY;
 pub struct NodeSecurity {
     /// The settings.
     pub config: SecurityConfig,
+    /// Connections and failed logins.
+    pub addresses: Addresses,
+    /// From it come the salts of unknown users. It is the same on all nodes and at each start, and clients
+    /// learn it only after their login.
+    pub cluster_id: OnceLock<String>,
     secrets: Mutex<Arc<Secrets>>,
 }
 
@@ -26,7 +32,12 @@ impl NodeSecurity {
         if let Some(error) = secrets.update(config, &files).into_iter().next() {
             return Err(ConfigError::Security(error));
         }
-        let node = NodeSecurity { config: config.clone(), secrets: Mutex::new(Arc::new(secrets)) };
+        let node = NodeSecurity {
+            config: config.clone(),
+            addresses: Addresses::default(),
+            cluster_id: OnceLock::new(),
+            secrets: Mutex::new(Arc::new(secrets)),
+        };
         Ok((Arc::new(node), files))
     }
 

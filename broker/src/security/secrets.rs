@@ -3,14 +3,19 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use ringlog_reactor::{Workers, fs, wall_clock_ms};
+use ringlog_security::sasl::credential::{Credential, Hash, read_secret};
+use ringlog_security::sasl::jwt::{Expected, KeySet};
 use ringlog_security::tls::certificate::validity_ms;
 use ringlog_security::tls::{Acceptor, Authorities, Connector, Identity};
 
 use crate::config::{Mode, PeerTls, SecurityConfig};
 use crate::limits::{CERTIFICATE_WARNING_DAYS, HANDSHAKE_WORKERS};
 
+/// The user whose password is in a file, so that no rule and no lost quorum can lock it out.
+pub const ADMIN: &str = "admin";
 const DAY_MS: i64 = 86_400_000;
 
 /// For signatures and passwords. Many handshakes must not delay the checks of compressed batches, which have
@@ -28,6 +33,10 @@ pub struct Secrets {
     pub for_clients: Option<Acceptor>,
     /// TLS for the other nodes.
     pub for_nodes: Option<(Acceptor, Connector)>,
+    /// The credentials of the first user.
+    pub admin: BTreeMap<Hash, Credential>,
+    /// The keys for tokens, and what tokens must say.
+    pub tokens: Option<Arc<(KeySet, Expected)>>,
     /// The certificates of this node, by their files.
     identities: BTreeMap<PathBuf, Identity>,
 }
@@ -35,9 +44,22 @@ pub struct Secrets {
 impl Files {
     /// Reads all files that the settings name.
     pub async fn read(config: &SecurityConfig) -> Files {
-        let SecurityConfig { tls_cert, tls_key, tls_ca, peer_cert, peer_key, peer_ca, .. } = config;
+        let SecurityConfig {
+            tls_cert,
+            tls_key,
+            tls_ca,
+            peer_cert,
+            peer_key,
+            peer_ca,
+            admin_password_file,
+            oauth_jwks,
+            ..
+        } = config;
         let mut files = BTreeMap::new();
-        for path in [tls_cert, tls_key, tls_ca, peer_cert, peer_key, peer_ca].into_iter().flatten() {
+        for path in [tls_cert, tls_key, tls_ca, peer_cert, peer_key, peer_ca, admin_password_file, oauth_jwks]
+            .into_iter()
+            .flatten()
+        {
             let read =
                 fs::read(path).await.map_err(|error| format!("cannot read {}: {error}", path.display()));
             files.insert(path.clone(), read);
@@ -75,7 +97,12 @@ impl Secrets {
     /// Takes what can be used of the files, and returns what is wrong with the others. For those, the earlier
     /// contents stay.
     pub fn update(&mut self, config: &SecurityConfig, files: &Files) -> Vec<String> {
-        let parts = [Secrets::update_for_clients, Secrets::update_for_nodes];
+        let parts = [
+            Secrets::update_for_clients,
+            Secrets::update_for_nodes,
+            Secrets::update_admin,
+            Secrets::update_tokens,
+        ];
         parts.into_iter().filter_map(|update| update(self, config, files).err()).collect()
     }
 
@@ -111,6 +138,23 @@ impl Secrets {
         })?;
         self.for_nodes = Some((acceptor, connector));
         self.identities.insert(path.clone(), own);
+        Ok(())
+    }
+
+    fn update_admin(&mut self, config: &SecurityConfig, files: &Files) -> Result<(), String> {
+        let Some(path) = &config.admin_password_file else { return Ok(()) };
+        let password = files.parse(path, |file| read_secret(file).map(str::to_owned))?;
+        self.admin = Hash::ALL.map(|hash| (hash, Credential::new(hash, password.as_bytes()))).into();
+        Ok(())
+    }
+
+    fn update_tokens(&mut self, config: &SecurityConfig, files: &Files) -> Result<(), String> {
+        if let (Some(path), Some(issuer), Some(audience)) =
+            (&config.oauth_jwks, config.oauth_issuer.clone(), config.oauth_audience.clone())
+        {
+            let expected = Expected { issuer, audience, groups_claim: config.oauth_groups_claim.clone() };
+            self.tokens = Some(Arc::new((files.parse(path, KeySet::read)?, expected)));
+        }
         Ok(())
     }
 

@@ -57,6 +57,7 @@ impl Shard {
         controller: Option<Rc<Controller>>,
         replicas: Option<Rc<Replicas>>,
     ) -> Shard {
+        security.node().cluster_id.get_or_init(|| node.cluster.clone());
         Shard {
             node,
             security,

@@ -13,4 +13,15 @@ pub(crate) struct DriverConfig {
     pub connections: Connections,
     #[cfg(feature = "tls")]
     pub tls: Option<crate::security::Tls>,
+    #[cfg(feature = "tls")]
+    pub login: Option<crate::security::Login>,
+}
+
+impl DriverConfig {
+    pub fn has_login(&self) -> bool {
+        #[cfg(feature = "tls")]
+        return self.login.is_some();
+        #[cfg(not(feature = "tls"))]
+        false
+    }
 }

@@ -13,7 +13,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use ringlog_protocol::messages::{Opened, Position, Welcome};
+use ringlog_protocol::messages::{Hello, Opened, Position, Welcome};
 use ringlog_protocol::{Ack, Body, Kind, messages};
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Instant, now};
@@ -110,6 +110,8 @@ pub(crate) struct Connection {
     seats: AtomicUsize,
     /// The partitions that it was used for, and the epochs of their leaders.
     routes: Lock<BTreeMap<(Arc<str>, u32), i32>>,
+    /// Its first login is not complete, so the application has not got it.
+    pub logs_in: AtomicBool,
     ended: AtomicBool,
 }
 
@@ -133,10 +135,11 @@ impl Connection {
         address: SocketAddr,
         shard: Option<u32>,
     ) -> Result<Arc<Self>, ConnectError> {
-        let session =
-            Session::new(&config.client_id, shard, config.request_timeout, now()).map_err(|error| {
-                ConnectError::NotABroker { address: Arc::clone(name), reason: error.to_string().into() }
-            })?;
+        let hello =
+            Hello { credentials: config.has_login().then(Vec::new), ..Hello::new(&config.client_id, shard) };
+        let session = Session::new(&hello, config.request_timeout, now()).map_err(|error| {
+            ConnectError::NotABroker { address: Arc::clone(name), reason: error.to_string().into() }
+        })?;
         let connection = Arc::new(Self {
             name: Arc::clone(name),
             address,
@@ -153,6 +156,7 @@ impl Connection {
             answered: Lock::default(),
             seats: AtomicUsize::new(0),
             routes: Lock::default(),
+            logs_in: AtomicBool::new(config.has_login()),
             ended: AtomicBool::new(false),
         });
         connection.start_io(runtime, config);
@@ -204,6 +208,12 @@ impl Connection {
     /// The largest batch that the broker accepts, at most what the protocol allows.
     pub fn max_batch_bytes(&self) -> usize {
         (self.welcome().max_batch_bytes as usize).min(ringlog_protocol::limits::MAX_BATCH_BYTES)
+    }
+
+    /// Whether the broker knows logins, users, access rules and quotas.
+    #[cfg(feature = "tls")]
+    pub fn has_security(&self) -> bool {
+        self.welcome().version >= ringlog_protocol::SECURITY_VERSION
     }
 
     fn welcome(&self) -> &Welcome {
@@ -427,7 +437,7 @@ impl Connection {
         if matches!(&end, End::Session(error) if error.is_protocol_violation()) {
             reached("broker broke the protocol");
         }
-        if self.welcome.get().is_some() {
+        if self.welcome.get().is_some() && !self.logs_in.load(Ordering::Relaxed) {
             reached("connection lost");
             tracing::info!(broker = %self.address, reason = %end, "the connection ended");
             if !matches!(end, End::Unwanted) {

@@ -20,6 +20,8 @@ mod growth;
 mod heartbeats;
 mod known_topic;
 pub(crate) mod lock;
+#[cfg(feature = "tls")]
+mod login;
 mod named;
 mod next_leader;
 mod node_shard;

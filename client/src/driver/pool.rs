@@ -267,6 +267,8 @@ impl Pool {
         let mut failure = unknown_host(name, "it has no address");
         for address in resolve(name).await? {
             let opening = Connection::open(&self.runtime, &self.config, name, address, shard);
+            #[cfg(feature = "tls")]
+            let opening = super::login::after(opening, self.config.login.as_ref(), &self.runtime);
             let opened = self.runtime.timeout(limit, opening).await;
             failure = match opened {
                 Ok(Ok(connection)) => return Ok(connection),

@@ -83,13 +83,8 @@ struct Flow {
 
 impl<T> Session<T> {
     /// Creates a session, whose first output is `Hello`.
-    pub fn new(
-        client_id: &str,
-        shard: Option<u32>,
-        request_timeout: Duration,
-        now: Instant,
-    ) -> Result<Self, EncodeError> {
-        let hello = try_encode(Kind::Hello, 0, 0, 0, &Hello::new(client_id, shard))?.freeze();
+    pub fn new(hello: &Hello, request_timeout: Duration, now: Instant) -> Result<Self, EncodeError> {
+        let hello = try_encode(Kind::Hello, 0, 0, 0, hello)?.freeze();
         Ok(Self {
             welcomed: false,
             input: BytesMut::with_capacity(INPUT_BYTES),

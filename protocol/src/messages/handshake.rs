@@ -21,7 +21,7 @@ pub struct Hello {
     pub client: String,
     /// The shard for this connection; `None` for any.
     pub shard: Option<u32>,
-    /// Reserved for authentication; `None` now.
+    /// From version 3 on, `Some` says that a login follows the `Welcome`. The bytes have no meaning yet.
     pub credentials: Option<Vec<u8>>,
 }
 
@@ -30,7 +30,7 @@ impl Hello {
     pub fn new(client: impl Into<String>, shard: Option<u32>) -> Hello {
         Hello {
             magic: HELLO_MAGIC,
-            version_min: PROTOCOL_VERSION,
+            version_min: 2,
             version_max: PROTOCOL_VERSION,
             client: client.into(),
             shard,

@@ -8,6 +8,7 @@ mod cluster;
 mod groups;
 mod handshake;
 mod partition;
+mod security;
 mod subscription;
 mod topics;
 mod transactions;
@@ -31,6 +32,7 @@ pub use partition::{
     ArchivedOpened, ArchivedPosition, ArchivedProduced, Fetch, Fetched, FirstOpened, ListOffsets,
     ListOffsetsReply, Open, Opened, Position, Produced,
 };
+pub use security::{Authenticate, Authenticated};
 pub use subscription::{
     ArchivedCredit, ArchivedDelivery, ArchivedSubscribe, ArchivedSubscribed, ArchivedUnsubscribe, Credit,
     Delivery, Subscribe, Subscribed, Unsubscribe,
@@ -91,6 +93,8 @@ bodies! {
     Join: Join;
     Resume: Resume;
     UpgradeReply: UpgradeReply;
+    Authenticate: Authenticate;
+    Authenticated: Authenticated;
     ErrorReply: Error;
 }
 

@@ -147,6 +147,20 @@ impl Credential {
     }
 }
 
+/// The password or token in the contents of a file, without what editors and `echo` add.
+///
+/// # Errors
+/// If the file has not exactly one line.
+pub fn read_secret(file: &[u8]) -> Result<&str, &'static str> {
+    let text =
+        str::from_utf8(file).ok().filter(|text| !text.contains('\0')).ok_or("it is not text in UTF-8")?;
+    match text.trim_start_matches('\u{feff}').trim_matches(['\r', '\n']) {
+        "" => Err("it is empty"),
+        text if text.contains('\n') => Err("it has more than one line"),
+        text => Ok(text),
+    }
+}
+
 /// About 128 random bits. They must not be predictable, so they do not come from the reactor.
 pub(super) fn random_text() -> String {
     let random = rand::generate::<[u8; 32]>(&rand::SystemRandom::new());

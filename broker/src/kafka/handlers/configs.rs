@@ -18,6 +18,7 @@ use ringlog_kafka::messages::{
 use ringlog_kafka::{Code, StrBytes};
 use ringlog_protocol::TopicName;
 
+use crate::config::Mode;
 use crate::control::cluster_topics::{default_min_in_sync, default_replicas};
 use crate::coordinators::groups::consumer::{HEARTBEAT, SESSION};
 use crate::kafka::brokers::own_id;
@@ -111,7 +112,10 @@ fn settings_of_broker(core: &Core) -> Vec<Described> {
         let found = of_topics.iter().find(|setting| setting.key == topic_key);
         found.expect("a setting of topics").value.clone()
     };
-    let listener = format!("PLAINTEXT://{}", core.shard.node().addresses.kafka);
+    let config = core.shard.security().config();
+    let login = if config.authentication() == Mode::Off { "" } else { "SASL_" };
+    let transport = if config.kafka_tls() == Mode::Off { "PLAINTEXT" } else { "SSL" };
+    let listener = format!("{login}{transport}://{}", core.shard.node().addresses.kafka);
     let replicas = core.shard.replicas().map_or(1, |replicas| default_replicas(&replicas.cluster()) as u32);
     vec![
         Described { key: "advertised.listeners", value: listener, is_set: true },

@@ -17,7 +17,6 @@ pub mod offsets;
 pub mod partitions;
 pub mod produce;
 pub mod records;
-pub mod sasl;
 pub mod topics;
 pub mod transaction_tools;
 pub mod transactions;

@@ -20,6 +20,7 @@ use ringlog_reactor::spawn;
 use ringlog_storage::{AppendError, Partition, PartitionId, TopicAck};
 
 use crate::coordinators::transactions::joining::{JoinTransaction, TransactionOf, join_transaction};
+use crate::kafka::client::Call;
 use crate::kafka::errors::{Refusal, for_clients, refusal};
 use crate::kafka::owners::on_owners_as;
 use crate::kafka::reply_queue::{Answer, Reply};
@@ -32,8 +33,8 @@ use crate::ops::record_checks::{Unreadable, on_worker};
 use crate::shard::state::Shard;
 
 /// Appends the batches. The reply comes when they are acknowledged.
-pub async fn begin(shard: &Rc<Shard>, request: &Request) -> Result<Answer, RequestError> {
-    let begun = append_all(shard, request.body()?, request.version).await;
+pub async fn begin(call: &Call, request: &Request) -> Result<Answer, RequestError> {
+    let begun = append_all(call, request.body()?).await;
     Ok(Box::pin(begun.reply(request.version, request.correlation)))
 }
 
@@ -93,7 +94,8 @@ pub struct Begun {
 }
 
 /// Appends the batches of a request.
-pub async fn append_all(shard: &Rc<Shard>, asked: ProduceRequest, version: i16) -> Begun {
+pub async fn append_all(call: &Call, asked: ProduceRequest) -> Begun {
+    let (shard, version) = (call.shard(), call.version);
     let transaction = asked.transactional_id.as_ref();
     let transaction =
         transaction.map(|id| TransactionOf { id: Arc::from(id.as_str()), adds: version >= ADDS_PARTITIONS });

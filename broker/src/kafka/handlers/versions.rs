@@ -1,12 +1,11 @@
 //! ApiVersions: which requests the broker answers. It is the first request of most clients.
 
 use bytes::Bytes;
+use ringlog_kafka::messages::ApiVersionsResponse;
 use ringlog_kafka::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
-use ringlog_kafka::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
 use ringlog_kafka::request::RequestError;
 use ringlog_kafka::{Code, StrBytes, reply};
 
-use crate::kafka::client::Call;
 use crate::kafka::unserved::Served;
 
 /// Kafka's names for protocols that clients use only if the broker names them: consumer groups whose
@@ -16,18 +15,13 @@ const FEATURES: [(&str, i16); 2] = [("group.version", 1), ("transaction.version"
 const WITH_FEATURES: i16 = 3;
 const ZERO_IS_KNOWN: i16 = 4;
 
-/// Whether a request of this kind asks for the versions.
-pub fn is_asked(key: i16) -> bool {
-    key == ApiKey::ApiVersions as i16
-}
-
 /// Names all kinds and versions.
-pub async fn answer(call: &Call, _: ApiVersionsRequest) -> ApiVersionsResponse {
-    let mut response = all(&call.core.served);
-    if call.version >= WITH_FEATURES {
+pub fn answer(served: &[Served], version: i16) -> ApiVersionsResponse {
+    let mut response = all(served);
+    if version >= WITH_FEATURES {
         let supported = |(name, level): &(&'static str, i16)| {
             // Old clients cannot read a feature whose first version is 0 (KAFKA-17492).
-            let first = if call.version >= ZERO_IS_KNOWN { 0 } else { 1 };
+            let first = if version >= ZERO_IS_KNOWN { 0 } else { 1 };
             SupportedFeatureKey::default()
                 .with_name(StrBytes::from_static_str(name))
                 .with_min_version(first)

@@ -22,6 +22,7 @@ use crate::coordinators::transactions::coordinator::Place;
 use crate::coordinators::transactions::joining::TransactionOf;
 use crate::native::request::{Handled, Request};
 use crate::ops::error::ErrorKind;
+use crate::security::caller::Caller;
 use crate::shard::state::Shard;
 
 /// This file, as `docs/wire.md` names it.
@@ -32,7 +33,7 @@ pub fn handle(request: Request<'_>) -> Handled {
     let Some(asked) = request.message::<GroupRequest>() else { return Handled::Done };
     let (shard, session, number) = (Rc::clone(request.shard), Rc::clone(request.session), request.number());
     request.session.park(async move {
-        match answer(&shard, session.host(), asked).await {
+        match answer(&shard, session.caller(), asked).await {
             Ok(reply) => session.reply_long(Kind::GroupReply, number, &reply),
             Err(error) => session.refuse(number, &error),
         }
@@ -42,7 +43,7 @@ pub fn handle(request: Request<'_>) -> Handled {
 
 async fn answer(
     shard: &Rc<Shard>,
-    host: &str,
+    caller: &Caller,
     GroupRequest { group, action }: GroupRequest,
 ) -> Result<GroupReply, ErrorKind> {
     if action == GroupAction::List {
@@ -61,7 +62,7 @@ async fn answer(
             let id =
                 |owned: GroupPartition| PartitionId { topic: owned.topic_id, partition: owned.partition };
             let owned = owned.map(|owned| owned.into_iter().map(id).collect());
-            let host = host.to_owned();
+            let host = caller.host();
             let heartbeat = Heartbeat { member, epoch, client, host, topics, owned, ..Heartbeat::default() };
             let work =
                 async |groups: Rc<GroupCoordinator>, name: String| groups.heartbeat(&name, heartbeat).await;

@@ -1,0 +1,194 @@
+//! ApiVersions, SaslHandshake and SaslAuthenticate: the requests before a login, and those that renew it
+//! (KIP-368).
+//!
+//! Every request of a connection passes [`Dialogue`] before it gets to the table. A client that must log in
+//! does that in its handshake, before any core serves it.
+
+use bytes::{Buf, Bytes};
+use ringlog_kafka::Code;
+use ringlog_kafka::messages::{
+    ApiKey, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
+};
+use ringlog_kafka::reply::{encode, text};
+use ringlog_kafka::request::{LENGTH_BYTES, Request, RequestError};
+use ringlog_protocol::limits::MAX_LOGIN_BYTES;
+use ringlog_reactor::marks::mutant;
+use ringlog_reactor::now;
+use ringlog_security::sasl::Mechanism;
+
+use super::handlers::versions;
+use super::receiver::Ending;
+use super::unserved::{Served, WHO, reason_of};
+use crate::config::Mode;
+use crate::net::stream::Stream;
+use crate::security::caller::{Caller, Proof};
+use crate::security::login::{FAILED, Login, offered};
+use crate::security::state::Security;
+
+/// What a connection does with the bytes of a request.
+pub enum Step {
+    /// The request is not about the login, and may be served.
+    Serve(Request),
+    /// Sends this reply. With it, a login may be complete.
+    Reply(Bytes, Option<Caller>),
+    /// Sends this reply, and ends.
+    Last(Bytes),
+}
+
+/// The state of the login of one connection.
+pub struct Dialogue<'a> {
+    security: &'a Security,
+    served: &'a [Served],
+    state: State,
+    /// After SaslHandshake 0, the messages of a login have no header.
+    is_raw: bool,
+    /// A request was served, so the client cannot become another user.
+    has_served: bool,
+}
+
+enum State {
+    Idle,
+    Begun(Login),
+    /// A token was refused, and the client has to confirm that (RFC 7628).
+    Refused,
+}
+
+/// Lets a client log in, without reading a byte of its next request. `None`: it was refused.
+pub async fn log_in(
+    stream: &Stream,
+    security: &Security,
+    caller: Caller,
+    served: Vec<Served>,
+) -> Option<Caller> {
+    let mut dialogue = Dialogue::new(security, &served);
+    let exchange = async {
+        loop {
+            let length = stream.read_exactly(LENGTH_BYTES).await?.get_i32();
+            let bytes = usize::try_from(length).ok().filter(|bytes| *bytes <= MAX_LOGIN_BYTES);
+            let bytes = stream.read_exactly(bytes.ok_or(Ending::Length(length))?).await?;
+            let (reply, end) = match dialogue.take(bytes.freeze(), &caller).await? {
+                Step::Serve(_) => unreachable!("the client needs a login"),
+                Step::Reply(reply, done) => (reply, done.map(Some)),
+                Step::Last(reply) => (reply, Some(None)),
+            };
+            stream.send(vec![reply]).await?;
+            if let Some(caller) = end {
+                return Ok(caller);
+            }
+        }
+    };
+    exchange.await.unwrap_or_else(|ending| {
+        reason_of(&ending, &served).inspect(|reason| security.unserved.note(WHO, caller.address, reason));
+        None
+    })
+}
+
+impl<'a> Dialogue<'a> {
+    /// For a new connection.
+    pub fn new(security: &'a Security, served: &'a [Served]) -> Dialogue<'a> {
+        Dialogue { security, served, state: State::Idle, is_raw: false, has_served: false }
+    }
+
+    /// Takes a request without its length.
+    pub async fn take(&mut self, bytes: Bytes, caller: &Caller) -> Result<Step, Ending> {
+        if self.is_raw {
+            let (reply, done) = self.authenticate(&bytes, caller).await.ok_or(Ending::Login(FAILED))?;
+            self.is_raw = done.is_none();
+            let token = reply.auth_bytes;
+            return Ok(Step::Reply([&(token.len() as i32).to_be_bytes(), &token[..]].concat().into(), done));
+        }
+        let request = match Request::read(bytes) {
+            Err(RequestError::Unknown { key, correlation, .. }) if key == ApiKey::ApiVersions as i16 => {
+                return Ok(Step::Reply(versions::unsupported(self.served, correlation)?, None));
+            }
+            request => request?,
+        };
+        let Request { version, correlation, .. } = request;
+        Ok(match ApiKey::try_from(request.key) {
+            Ok(ApiKey::ApiVersions) => {
+                Step::Reply(encode(version, correlation, &versions::answer(self.served, version))?, None)
+            }
+            Ok(ApiKey::SaslHandshake) => {
+                let reply = self.begin(&request.body()?, caller);
+                self.is_raw = version == 0 && reply.error_code == 0;
+                Step::Reply(encode(version, correlation, &reply)?, None)
+            }
+            Ok(ApiKey::SaslAuthenticate) => {
+                let code = if matches!(self.state, State::Idle) {
+                    Code::IllegalSaslState
+                } else {
+                    Code::SaslAuthenticationFailed
+                };
+                let caller = Caller {
+                    client: request.client.as_deref().unwrap_or_default().to_owned(),
+                    ..caller.clone()
+                };
+                match self.authenticate(&request.body::<SaslAuthenticateRequest>()?.auth_bytes, &caller).await
+                {
+                    Some((reply, done)) => Step::Reply(encode(version, correlation, &reply)?, done),
+                    None => {
+                        let reply = SaslAuthenticateResponse::default().with_error_code(code.code());
+                        Step::Last(encode(
+                            version,
+                            correlation,
+                            &reply.with_error_message(Some(text(FAILED))),
+                        )?)
+                    }
+                }
+            }
+            _ => self.admit(caller).map(|()| Step::Serve(request))?,
+        })
+    }
+
+    /// Checks that the client may send any other request now.
+    pub fn admit(&mut self, caller: &Caller) -> Result<(), Ending> {
+        if self.security.needs_login(caller) {
+            return Err(Ending::Login(
+                "it does not log in; set `security.protocol` to SASL_SSL or SASL_PLAINTEXT",
+            ));
+        }
+        if !matches!(self.state, State::Idle) {
+            return Err(Ending::Login("it sends another request within its login"));
+        }
+        if caller.expires.is_some_and(|end| end < now()) && !mutant("expired-login-served") {
+            return Err(Ending::Login("its login has expired, and it has not renewed it"));
+        }
+        self.has_served = true;
+        Ok(())
+    }
+
+    /// After an error the connection stays open: franz-go tries its next mechanism on it.
+    fn begin(&mut self, asked: &SaslHandshakeRequest, caller: &Caller) -> SaslHandshakeResponse {
+        let may_renew = matches!(caller.proof, Proof::Login(_)) && !mutant("renewal-not-reset");
+        let is_possible = self.security.config().authentication() != Mode::Off
+            && matches!(self.state, State::Idle)
+            && (may_renew || !self.has_served);
+        let error = match Login::begin(self.security, caller, &asked.mechanism) {
+            _ if !is_possible => Code::IllegalSaslState.code(),
+            Err(_) => Code::UnsupportedSaslMechanism.code(),
+            Ok(login) => {
+                self.state = State::Begun(login);
+                0
+            }
+        };
+        let names = offered(self.security, caller).into_iter().map(|one| text(one.name()));
+        SaslHandshakeResponse::default().with_error_code(error).with_mechanisms(names.collect())
+    }
+
+    async fn authenticate(
+        &mut self,
+        token: &[u8],
+        caller: &Caller,
+    ) -> Option<(SaslAuthenticateResponse, Option<Caller>)> {
+        let State::Begun(mut login) = std::mem::replace(&mut self.state, State::Refused) else { return None };
+        let reply = SaslAuthenticateResponse::default().with_error_message(None);
+        let token = if token.len() <= MAX_LOGIN_BYTES { token } else { &[] };
+        let Some(answer) = login.step(self.security, caller, token).await else {
+            let reply = reply.with_auth_bytes(Bytes::from_static(br#"{"status":"invalid_token"}"#));
+            return (login.mechanism == Mechanism::OauthBearer).then_some((reply, None));
+        };
+        self.state = if answer.done.is_some() { State::Idle } else { State::Begun(login) };
+        let reply = reply.with_session_lifetime_ms(answer.lifetime_ms() as i64);
+        Some((reply.with_auth_bytes(answer.token.into()), answer.done))
+    }
+}

@@ -1,0 +1,133 @@
+//! Authenticate: the login of a client, and its renewal.
+//!
+//! The first login is a part of the handshake. So a client has no session on any core before it.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ringlog_protocol::limits::HEADER_BYTES;
+use ringlog_protocol::messages::{Authenticate, Authenticated};
+use ringlog_protocol::{ErrorCode, FrameHeader, Kind, try_encode};
+use ringlog_reactor::timeout;
+
+use super::handshake::{HelloError, refuse};
+use super::request::{Handled, Request};
+use crate::limits::HANDSHAKE_WITHIN;
+use crate::net::stream::Stream;
+use crate::peers::Introduced;
+use crate::security::caller::{Caller, Proof};
+use crate::security::login::{FAILED, Login};
+use crate::security::state::Security;
+
+/// This file, as `docs/wire.md` names it.
+pub const FILE: &str = file!();
+
+fn required() -> HelloError {
+    let message =
+        "this broker requires a login: use --user and --password-file, with a client of version 0.2 or later";
+    (ErrorCode::AuthenticationRequired, message.to_owned())
+}
+
+/// Lets a client log in, if it wants to or must. `None`: it was refused.
+pub async fn admit(
+    stream: &Stream,
+    security: &Security,
+    introduced: Introduced,
+    welcome: Bytes,
+) -> Option<Introduced> {
+    let mut request = introduced.request;
+    let error = if introduced.logs_in {
+        stream.send(vec![welcome]).await.ok()?;
+        match timeout(HANDSHAKE_WITHIN, log_in(stream, security, &introduced.caller, &mut request)).await {
+            Ok(Ok(caller)) => return Some(Introduced { caller: Arc::new(caller), ..introduced }),
+            Ok(Err(error)) => error,
+            Err(_) => required(),
+        }
+    } else if security.needs_login(&introduced.caller) {
+        security.unserved.note("a client", introduced.caller.address, "it does not log in");
+        required()
+    } else {
+        return Some(introduced);
+    };
+    refuse(stream, request, error).await;
+    None
+}
+
+/// `request` gets the number of the request that an error is for.
+async fn log_in(
+    stream: &Stream,
+    security: &Security,
+    caller: &Caller,
+    request: &mut u32,
+) -> Result<Caller, HelloError> {
+    let mut login = None;
+    loop {
+        *request = 0;
+        let asked;
+        (*request, asked) = receive(stream).await.ok_or_else(required)?;
+        let (reply, done) = answer(security, caller, &mut login, (*request, asked)).await?;
+        stream.send(vec![reply]).await.map_err(|_| required())?;
+        if let Some(caller) = done {
+            return Ok(caller);
+        }
+    }
+}
+
+/// The next frame and its number, if it belongs to a login.
+async fn receive(stream: &Stream) -> Option<(u32, Authenticate)> {
+    let mut bytes = stream.read_exactly(HEADER_BYTES).await.ok()?;
+    let header =
+        FrameHeader::decode(bytes.first_chunk()?).ok().filter(|header| header.kind == Kind::Authenticate)?;
+    bytes.unsplit(stream.read_exactly(header.length as usize).await.ok()?);
+    Some((header.request, header.frame(&bytes).message().ok()?))
+}
+
+/// Returns the reply, and the client if its login is complete.
+async fn answer(
+    security: &Security,
+    caller: &Caller,
+    begun: &mut Option<Login>,
+    (request, asked): (u32, Authenticate),
+) -> Result<(Bytes, Option<Caller>), HelloError> {
+    let failed = |why: String| (ErrorCode::AuthenticationFailed, why);
+    let mut login =
+        begun.take().map_or_else(|| Login::begin(security, caller, &asked.mechanism), Ok).map_err(failed)?;
+    let answer = login.step(security, caller, &asked.token).await.ok_or_else(|| failed(FAILED.to_owned()))?;
+    let body = Authenticated {
+        lifetime_ms: answer.lifetime_ms(),
+        is_done: answer.done.is_some(),
+        token: answer.token,
+    };
+    *begun = answer.done.is_none().then_some(login);
+    let reply =
+        try_encode(Kind::Authenticated, request, 0, 0, &body).map_err(|_| failed(FAILED.to_owned()))?;
+    Ok((reply.freeze(), answer.done))
+}
+
+/// Renews a login. Other requests go on meanwhile.
+pub fn handle(request: Request<'_>) -> Handled {
+    let Some(asked) = request.message::<Authenticate>() else { return Handled::Done };
+    let (security, session, number) =
+        (request.shard.security().clone(), request.session.clone(), request.number());
+    if !matches!(session.caller().proof, Proof::Login(_)) || session.renewal.is_checked.replace(true) {
+        let message = "the first login is announced in Hello, and each step waits for its reply";
+        session.close_with_error(ErrorCode::AuthenticationFailed, message);
+        return Handled::Done;
+    }
+    request.session.park(async move {
+        let (renewal, mut begun) = (&session.renewal, session.renewal.login.take());
+        match answer(&security, session.caller(), &mut begun, (number, asked)).await {
+            Ok((reply, done)) => {
+                session.outbox().push_pieces([reply]);
+                renewal.login.set(begun);
+                renewal.is_checked.set(false);
+                done.inspect(|caller| renewal.set_end(caller.expires));
+            }
+            Err((code, message)) => {
+                session.reply_error(number, code, &message);
+                renewal.set_end(Some(ringlog_reactor::now()));
+            }
+        }
+    });
+    Handled::Done
+}

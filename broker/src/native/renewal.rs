@@ -1,0 +1,37 @@
+//! When the login of a connection ends, and the next one that has begun.
+
+use std::cell::Cell;
+
+use ringlog_reactor::{Instant, Notify, now, timeout};
+
+use crate::security::login::Login;
+
+/// See the head of this file.
+#[derive(Default)]
+pub struct Renewal {
+    /// The login that waits for the client's next message.
+    pub login: Cell<Option<Login>>,
+    /// A message is being checked.
+    pub is_checked: Cell<bool>,
+    end: Cell<Option<Instant>>,
+    changed: Notify,
+}
+
+impl Renewal {
+    /// The login is valid until then.
+    pub fn set_end(&self, end: Option<Instant>) {
+        self.end.set(end);
+        self.changed.notify_all();
+    }
+
+    /// Waits until the login is not valid any more.
+    pub async fn ended(&self) {
+        loop {
+            match self.end.get() {
+                Some(end) if end <= now() => return,
+                Some(end) => drop(timeout(end - now(), self.changed.notified()).await),
+                None => self.changed.notified().await,
+            }
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! Counts connections and failed logins by address. Many users may share an address, so failures cause a
+//! pause and never a ban.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use ringlog_reactor::{Instant, now};
+
+use crate::limits::{
+    FAILED_LOGIN_PAUSE, FAILURES_KEPT_FOR, MAX_CONNECTIONS, MAX_FAILING_ADDRESSES, MAX_LOGIN_PAUSE,
+    QUICK_FAILURES,
+};
+
+/// A connection counts for its address until this is dropped.
+pub type Counted = Arc<()>;
+
+/// See the head of this file.
+#[derive(Debug, Default)]
+pub struct Addresses {
+    connections: Mutex<BTreeMap<IpAddr, Weak<()>>>,
+    /// Their number, and the time of the last one.
+    failures: Mutex<BTreeMap<IpAddr, (u64, Instant)>>,
+}
+
+impl Addresses {
+    /// Counts a connection, unless the address has `most` already.
+    pub fn connect(&self, address: IpAddr, most: usize) -> Option<Counted> {
+        let mut connections = self.connections.lock().expect("no holder panics");
+        if connections.len() > 2 * MAX_CONNECTIONS {
+            connections.retain(|_, open| open.strong_count() > 0);
+        }
+        let open = connections.entry(address).or_default();
+        let counted = open.upgrade().unwrap_or_default();
+        *open = Arc::downgrade(&counted);
+        (open.strong_count() <= most).then_some(counted)
+    }
+
+    /// Counts a failed login, and returns how long its answer waits.
+    pub fn fail(&self, address: IpAddr) -> Duration {
+        let (mut failures, now) = (self.failures.lock().expect("no holder panics"), now());
+        failures.retain(|_, (_, last)| now - *last < FAILURES_KEPT_FOR);
+        if failures.len() >= MAX_FAILING_ADDRESSES && !failures.contains_key(&address) {
+            return MAX_LOGIN_PAUSE;
+        }
+        let count = failures.get(&address).map_or(1, |(count, _)| count + 1);
+        failures.insert(address, (count, now));
+        Duration::from_secs(count.saturating_sub(QUICK_FAILURES)).clamp(FAILED_LOGIN_PAUSE, MAX_LOGIN_PAUSE)
+    }
+}

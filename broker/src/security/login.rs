@@ -1,0 +1,179 @@
+//! One login with SASL, for all protocols.
+//!
+//! Invariant: a client that logs in again on the same connection stays who it is. So other cores and running
+//! requests may keep what they know of it.
+
+use std::time::Duration;
+
+use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::{now, sleep, wall_clock_ms};
+use ringlog_security::access::Principal;
+use ringlog_security::sasl::credential::{Credential, Hash};
+use ringlog_security::sasl::single::{read_bearer, read_plain};
+use ringlog_security::sasl::{Mechanism, SaslError, scram};
+
+use super::caller::{Caller, Proof};
+use super::secrets::WORKERS;
+use super::state::Security;
+use super::unserved::short;
+use crate::config::Mode;
+
+/// All that a client learns of a failed login.
+pub const FAILED: &str = "authentication failed: the user, the password or the token is not valid";
+const NO_WORKER: SaslError = SaslError("the broker could not check it");
+
+/// A login that has begun.
+pub struct Login {
+    /// Its mechanism.
+    pub mechanism: Mechanism,
+    /// Who the client says it is.
+    user: String,
+    scram: Option<Box<scram::Server>>,
+}
+
+/// The answer to a message of the client.
+pub struct Answer {
+    /// The broker's message.
+    pub token: Vec<u8>,
+    /// The client, if the login is complete.
+    pub done: Option<Caller>,
+}
+
+impl Answer {
+    /// For how long the login is valid. 0: for ever, or it is not complete.
+    pub fn lifetime_ms(&self) -> u64 {
+        let expires = self.done.as_ref().and_then(|caller| caller.expires);
+        expires.map_or(0, |at| ((at - now()).as_millis() as u64).max(1))
+    }
+}
+
+/// The mechanisms for a client. Those that send the secret itself need a connection that others cannot read.
+pub fn offered(security: &Security, caller: &Caller) -> Vec<Mechanism> {
+    let config = security.config();
+    let is_private = caller.has_tls || caller.address.is_loopback() || config.insecure == Some(true);
+    let mut all = config.sasl_mechanisms.clone().unwrap_or(Mechanism::ALL.into());
+    all.retain(|mechanism| match mechanism {
+        _ if config.authentication() == Mode::Off => false,
+        Mechanism::Scram(_) => true,
+        Mechanism::Plain => is_private,
+        Mechanism::OauthBearer => is_private && config.oauth_jwks.is_some(),
+    });
+    all
+}
+
+impl Login {
+    /// Begins a login. The error says which mechanisms there are, and is in the log too.
+    pub fn begin(security: &Security, caller: &Caller, name: &str) -> Result<Login, String> {
+        let offered = offered(security, caller);
+        if let Some(&mechanism) = offered.iter().find(|one| one.name() == name) {
+            return Ok(Login { mechanism, user: String::new(), scram: None });
+        }
+        let offered = offered.iter().map(|one| one.name()).collect::<Vec<_>>().join(", ");
+        let why = match security.config().authentication() {
+            Mode::Off => {
+                "the broker has no logins; connect without SASL, or give the broker --admin-password-file"
+                    .to_owned()
+            }
+            _ if caller.has_tls => format!("the broker offers {offered}"),
+            _ => format!("without TLS the broker offers {offered}"),
+        };
+        let why = format!("the client wants to log in with `{}`, but {why}", short(name));
+        security.unserved.note("a client", caller.address, &why);
+        Err(why)
+    }
+
+    /// Answers the next message. `None`, after a pause: the login has failed, and the connection must end.
+    pub async fn step(&mut self, security: &Security, caller: &Caller, token: &[u8]) -> Option<Answer> {
+        let (token, principal, valid_for) = match self.verify(security, token).await {
+            Ok((token, Some((principal, valid_for)))) => (token.into_bytes(), principal, valid_for),
+            Ok((token, None)) => return Some(Answer { token: token.into_bytes(), done: None }),
+            Err(why) => return self.fail(security, caller, why).await,
+        };
+        let proof = Proof::Login(self.mechanism);
+        if matches!(caller.proof, Proof::Login(_)) {
+            reached("login renewed");
+            if (&principal, proof) != (&caller.principal, caller.proof) && !mutant("renewal-changes-user") {
+                return self
+                    .fail(
+                        security,
+                        caller,
+                        SaslError("the user or the mechanism is not that of the first login"),
+                    )
+                    .await;
+            }
+        }
+        // No connection lasts for a year, and a token may name any time.
+        let limits = [security.config().sasl_max_lifetime.filter(|most| !most.is_zero()), valid_for];
+        let expires = limits
+            .into_iter()
+            .flatten()
+            .min()
+            .map(|lifetime| now() + lifetime.min(Duration::from_hours(24 * 365)));
+        let caller = Caller { principal, proof, expires, ..caller.clone() };
+        Some(Answer { token, done: Some(caller) })
+    }
+
+    async fn fail(&self, security: &Security, caller: &Caller, why: SaslError) -> Option<Answer> {
+        let reason = format!("its login with {} has failed: {why}", self.mechanism.name());
+        let who = if self.user.is_empty() {
+            "a client".to_owned()
+        } else {
+            format!("user `{}`", short(&self.user))
+        };
+        security.unserved.note(&who, caller.address, &reason);
+        sleep(security.node().addresses.fail(caller.address)).await;
+        None
+    }
+
+    /// Returns the broker's message. At the end, also who the client is, and for how long its token is valid.
+    async fn verify(
+        &mut self,
+        security: &Security,
+        token: &[u8],
+    ) -> Result<(String, Option<(Principal, Option<Duration>)>), SaslError> {
+        let now_ms = wall_clock_ms();
+        let unknown = |hash, user: &str| {
+            let secret = security.node().cluster_id.get().expect("clients log in after the start");
+            Credential::of_unknown(hash, user, secret.as_bytes())
+        };
+        match (self.mechanism, self.scram.take()) {
+            (Mechanism::Scram(hash), None) => {
+                let find =
+                    |user: &str| security.credentials(user).remove(&hash).unwrap_or(unknown(hash, user));
+                let (server, challenge) = scram::Server::begin(hash, token, find)?;
+                (self.user, self.scram) = (server.user.clone(), Some(Box::new(server)));
+                Ok((challenge, None))
+            }
+            (Mechanism::Scram(_), Some(server)) => {
+                Ok((server.finish(token, now_ms)?, Some((Principal::user(server.user), None))))
+            }
+            (Mechanism::Plain, _) => {
+                let (user, password) = read_plain(token)?;
+                user.clone_into(&mut self.user);
+                let (mut known, password) = (security.credentials(user), password.to_vec());
+                // Always both, so that the time does not show which ones the user has.
+                let both = Hash::ALL.map(|hash| (hash, known.remove(&hash).unwrap_or(unknown(hash, user))));
+                let check =
+                    move || both.map(|(hash, credential)| credential.has_password(hash, &password, now_ms));
+                match WORKERS.run(check).await.map_err(|_| NO_WORKER)?.contains(&true) {
+                    true => Ok((String::new(), Some((Principal::user(user), None)))),
+                    false => Err(SaslError("the user is unknown, or the password is wrong")),
+                }
+            }
+            (Mechanism::OauthBearer, _) => {
+                let (token, named) = read_bearer(token)?;
+                let (issuer, token) =
+                    (security.node().secrets().tokens.clone().expect("it was offered"), token.to_owned());
+                let claims = WORKERS
+                    .run(move || issuer.0.verify(&token, &issuer.1, now_ms))
+                    .await
+                    .map_err(|_| NO_WORKER)??;
+                if named.is_some_and(|named| named != claims.user) {
+                    return Err(SaslError("a user cannot act for another one"));
+                }
+                let principal = Principal { user: claims.user, groups: claims.groups };
+                Ok((String::new(), Some((principal, Some(Duration::from_millis(claims.valid_ms))))))
+            }
+        }
+    }
+}

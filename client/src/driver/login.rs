@@ -1,0 +1,96 @@
+//! Logs in on a new connection, and again before the login ends.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use ringlog_protocol::Kind;
+use ringlog_protocol::messages::Authenticate;
+use ringlog_security::sasl::{Mechanism, scram, single};
+
+use super::connection::{Connection, End, RequestError, unexpected_reply};
+use super::runtime::{Runtime, Transport};
+use crate::error::{ConnectError, ErrorCode, Refusal};
+use crate::security::{Login, Method};
+use crate::session::{Reply, SessionError};
+
+/// Ends a connection whose first login has failed, or is not awaited any more.
+struct Unfinished<'a>(&'a Connection);
+
+impl Drop for Unfinished<'_> {
+    fn drop(&mut self) {
+        if self.0.logs_in.load(Ordering::Relaxed) {
+            self.0.end(End::Unwanted);
+        }
+    }
+}
+
+/// Waits for a new connection, and logs in if the client has a login.
+pub(crate) async fn after(
+    opening: impl Future<Output = Result<Arc<Connection>, ConnectError>>,
+    login: Option<&Login>,
+    runtime: &Arc<Runtime>,
+) -> Result<Arc<Connection>, ConnectError> {
+    let Some(login) = login else { return opening.await };
+    let connection = opening.await?;
+    let (_unfinished, address) = (Unfinished(&connection), Arc::clone(connection.name()));
+    let lifetime_ms = exchange(&connection, login).await.map_err(|error| match error {
+        RequestError::Lost { .. } => ConnectError::ClosedEarly { address },
+        RequestError::Refused(refusal) => ConnectError::Refused { address, refusal },
+        RequestError::Invalid(reason) => ConnectError::NotABroker { address, reason },
+    })?;
+    connection.logs_in.store(false, Ordering::Relaxed);
+    runtime.spawn(renew(Arc::clone(runtime), Arc::clone(&connection), login.clone(), lifetime_ms));
+    Ok(Arc::clone(&connection))
+}
+
+async fn renew(runtime: Arc<Runtime>, connection: Arc<Connection>, login: Login, mut lifetime_ms: u64) {
+    let pause = |lifetime_ms| Duration::from_millis(lifetime_ms / 4 * 3);
+    while lifetime_ms > 0 && runtime.timeout(pause(lifetime_ms), connection.ended()).await.is_err() {
+        match exchange(&connection, &login).await {
+            Ok(next) => lifetime_ms = next,
+            Err(RequestError::Refused(refusal)) => {
+                return connection.end(End::Session(SessionError::Refused(refusal)));
+            }
+            Err(_) => return connection.end(End::Closed),
+        }
+    }
+}
+
+fn failed(message: impl Into<Arc<str>>) -> RequestError {
+    RequestError::Refused(Refusal {
+        code: ErrorCode::AUTHENTICATION_FAILED,
+        retryable: false,
+        message: message.into(),
+    })
+}
+
+/// Returns for how long the login is valid.
+async fn exchange(connection: &Connection, login: &Login) -> Result<u64, RequestError> {
+    if !connection.has_security() {
+        return Err(failed("it is older than version 0.2, and has no logins"));
+    }
+    let send = |mechanism: Mechanism, token: String| async move {
+        let step = Authenticate { mechanism: mechanism.name().to_owned(), token: token.into_bytes() };
+        match connection.ask(Kind::Authenticate, 0, &step).await? {
+            Reply::Authenticated(reply) => Ok(reply),
+            other => Err(unexpected_reply(&other)),
+        }
+    };
+    match &*login.0 {
+        Method::Token(newest) => {
+            let token = (newest.0)().map_err(|error| failed(format!("the client has no token: {error}")))?;
+            Ok(send(Mechanism::OauthBearer, single::bearer(token.trim())).await?.lifetime_ms)
+        }
+        Method::Scram { hash, user, password } => {
+            let (mechanism, client) = (Mechanism::Scram(*hash), scram::Client::new(*hash, user));
+            let challenge = send(mechanism, client.first()).await?.token;
+            let (proof, expected) = client.prove(&challenge, password).map_err(|why| failed(why.0))?;
+            let last = send(mechanism, proof).await?;
+            match last.token == expected.as_bytes() {
+                true => Ok(last.lifetime_ms),
+                false => Err(failed("it cannot show that it knows the user")),
+            }
+        }
+    }
+}
