@@ -63,6 +63,25 @@ pub const MAX_FAILING_ADDRESSES: usize = 1_000;
 /// With authentication, another machine may have so many connections unless a setting says otherwise.
 pub const MAX_CONNECTIONS_PER_ADDRESS: usize = 1_000;
 
+/// The most bytes of all users, rules and quotas: about 7,000 users, or 25,000 rules. A snapshot of the
+/// metadata is one batch, and has 100,000 partitions too.
+pub const MAX_ACCESS_BYTES: usize = 4 << 20;
+
+/// The most bytes of one of them.
+pub const MAX_ACCESS_ENTRY_BYTES: usize = 2 << 10;
+
+/// So many changes of them are one command, which must fit into a packet between nodes.
+pub const ACCESS_CHANGES_TOGETHER: usize = 400;
+
+/// The most audit records of a core that wait to be written. Further ones are only counted.
+pub const MAX_AUDIT_RECORDS: usize = 1_000;
+
+/// Repetitions of a login or a refusal within this time are one audit record.
+pub const AUDIT_REPEATED_FOR: Duration = Duration::from_secs(10);
+
+/// A client may use its quota of so much time at once. It is also the longest pause at a time.
+pub const QUOTA_WINDOW: Duration = Duration::from_secs(1);
+
 /// The log warns so many days before a certificate expires.
 pub const CERTIFICATE_WARNING_DAYS: i64 = 30;
 

@@ -44,12 +44,17 @@ pub struct FetchedPartition {
 
 /// Encodes a reply with its length and its header. `session` has Kafka's number of an error, or 0, and the
 /// number of the fetch session, or 0.
-pub fn encode(version: i16, correlation: i32, session: (i16, i32), topics: &[FetchedTopic]) -> Vec<Bytes> {
+pub fn encode(
+    version: i16,
+    correlation: i32,
+    session: (i16, i32),
+    throttle_ms: i32,
+    topics: &[FetchedTopic],
+) -> Vec<Bytes> {
     // The first slice is the length, which is known at the end.
     let mut reply = Writer { pieces: vec![Bytes::new()], head: BytesMut::new(), version };
     put_header(&mut reply.head, correlation, version >= FLEXIBLE);
-    // No client is throttled.
-    reply.head.put_i32(0);
+    reply.head.put_i32(throttle_ms);
     if version >= 7 {
         reply.head.put_i16(session.0);
         reply.head.put_i32(session.1);

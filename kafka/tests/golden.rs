@@ -122,7 +122,7 @@ fn fetched_batches_have_kafkas_bytes() {
             FetchedTopic { name: topic.topic.0, id: topic.topic_id, partitions: partitions.collect() }
         });
         let session = (reply.error_code, reply.session_id);
-        let frame = fetched::encode(version, CORRELATION, session, &topics.collect::<Vec<_>>()).concat();
+        let frame = fetched::encode(version, CORRELATION, session, 0, &topics.collect::<Vec<_>>()).concat();
         assert_eq!(frame[..LENGTH_BYTES], (bytes[0].len() as i32).to_be_bytes());
         assert_eq!(frame[LENGTH_BYTES..], bytes[0], "version {version}");
     }

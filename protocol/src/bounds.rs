@@ -22,10 +22,11 @@ impl Kind {
             | Kind::DescribeClusterReply
             | Kind::DescribeReplicasReply
             | Kind::UpgradeReply
+            | Kind::AccessReply
             | Kind::GroupReply => MAX_LONG_BODY_BYTES,
             Kind::CreateTopic | Kind::AlterTopic => MAX_CREATE_BODY_BYTES,
             Kind::Authenticate | Kind::Authenticated => MAX_LOGIN_BYTES,
-            Kind::Group => MAX_BODY_BYTES,
+            Kind::Group | Kind::Access => MAX_BODY_BYTES,
             Kind::DeleteTopic
             | Kind::Open
             | Kind::DescribeCluster

@@ -1,13 +1,15 @@
-//! The topics in which the broker stores the state of its coordinators.
+//! The topics in which the broker stores the state of its coordinators, and its audit records.
 
 /// The topic with the records of all consumer groups.
 pub const GROUPS_TOPIC: &str = "__consumer_offsets";
 /// The topic with the records of all transactions.
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+/// The topic with logins, refusals and changes.
+pub const AUDIT_TOPIC: &str = "__audit";
 
 /// Whether the broker alone writes to a topic.
 pub fn is_internal(topic: &str) -> bool {
-    [GROUPS_TOPIC, TRANSACTIONS_TOPIC].contains(&topic)
+    [GROUPS_TOPIC, TRANSACTIONS_TOPIC, AUDIT_TOPIC].contains(&topic)
 }
 
 /// The partition of such a topic that has a group or a transaction. It is Kafka's choice, so that Kafka's

@@ -49,6 +49,8 @@ kinds! {
     Upgrade = 0x0C,
     /// One step of a login.
     Authenticate = 0x0D,
+    /// Asks about users, access rules and quotas, or changes them.
+    Access = 0x0E,
     /// Opens a partition and returns a handle for it.
     Open = 0x10,
     /// Closes a handle.
@@ -95,6 +97,8 @@ kinds! {
     UpgradeReply = 0x8C,
     /// The reply to `Authenticate`.
     Authenticated = 0x8D,
+    /// The reply to `Access`.
+    AccessReply = 0x8E,
     /// The reply to `Open`; the header has the new handle.
     Opened = 0x90,
     /// The reply to `Close`; no body.

@@ -187,6 +187,14 @@ fn of_a_cluster() -> [Vec<u8>; 8] {
         variable(Kind::DescribeReplicasReply, &DescribeReplicasReply { replicas: vec![replica; 2] }),
         variable(Kind::Upgrade, &Upgrade { action: UpgradeAction::Now }),
         variable(Kind::UpgradeReply, &upgrade),
+        variable(
+            Kind::Access,
+            &AccessRequest::Change { changes: vec![("key".into(), None)], old_valid_ms: 1 },
+        ),
+        variable(
+            Kind::AccessReply,
+            &AccessReply { entries: vec![("k".into(), "v".into())], ..Default::default() },
+        ),
         variable(Kind::Authenticate, &Authenticate { mechanism: "SCRAM-SHA-256".into(), token: vec![1; 9] }),
         variable(Kind::Authenticated, &Authenticated { token: vec![2; 9], lifetime_ms: 3, is_done: true }),
     ]
@@ -231,6 +239,8 @@ fn accepts(frame: Frame<'_>) -> bool {
         Kind::DescribeReplicasReply => comes_back::<DescribeReplicasReply>(frame),
         Kind::Authenticate => comes_back::<Authenticate>(frame),
         Kind::Authenticated => comes_back::<Authenticated>(frame),
+        Kind::Access => comes_back::<AccessRequest>(frame),
+        Kind::AccessReply => comes_back::<AccessReply>(frame),
         Kind::Upgrade => comes_back::<Upgrade>(frame),
         Kind::UpgradeReply => comes_back::<UpgradeReply>(frame),
         Kind::Group => comes_back::<GroupRequest>(frame),

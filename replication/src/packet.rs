@@ -111,6 +111,11 @@ pub enum Question {
         /// The records are committed, and not aborted.
         is_commit: bool,
     },
+    /// Append a batch to the audit topic. Only in a cluster of level 2 or later.
+    Audit {
+        /// The batch.
+        batch: Vec<u8>,
+    },
 }
 
 /// What one node sends to another.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::builder::BoolishValueParser;
 use clap::{Args, ValueEnum};
 use ringlog_reactor::units::parse_duration;
+use ringlog_security::access::Principal;
 use ringlog_security::sasl::Mechanism;
 use ringlog_security::tls::names::NameRules;
 
@@ -104,6 +105,15 @@ pub struct SecurityConfig {
     /// The claim with the groups of a user, for rules about `Group:NAME`
     #[arg(long, value_name = "NAME")]
     pub oauth_groups_claim: Option<String>,
+    /// Users that may do everything, separated by semicolons; the user of --admin-password-file always may
+    #[arg(long, value_name = "NAME;...", value_delimiter = ';', value_parser = |text: &str| Ok::<_, String>(Principal::typed(text)))]
+    pub super_users: Option<Vec<String>>,
+    /// All users may use what has no access rule, also the cluster itself
+    #[arg(long, value_name = "on|off", num_args = 0..=1, default_missing_value = "on", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    pub allow_if_no_rule: Option<bool>,
+    /// Record logins, refusals and changes in the topic __audit [default: on with authentication]
+    #[arg(long, value_name = "on|off", num_args = 0..=1, default_missing_value = "on", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    pub audit: Option<bool>,
     /// The most connections from one other machine [default: 1000 with authentication]
     #[arg(long, value_name = "N")]
     pub max_connections_per_address: Option<std::num::NonZeroUsize>,
@@ -122,6 +132,7 @@ impl SecurityConfig {
             tls_cert tls_key tls kafka_tls tls_ca tls_client_cert peer_cert peer_key peer_ca peer_tls
             tls_principal admin_password_file authentication sasl_mechanisms sasl_max_lifetime
             oauth_jwks oauth_issuer oauth_audience oauth_groups_claim max_connections_per_address insecure
+            super_users allow_if_no_rule audit
         )
     }
 

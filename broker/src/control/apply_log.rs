@@ -21,6 +21,7 @@ use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId, Topic
 use ringlog_replication::packet::Decision;
 use ringlog_replication::quorum::voter::Offset;
 
+use super::access::publish_access;
 use super::controller::TopicError;
 use super::local_topics::{self, WantedTopic};
 use super::log_entries::{Entry, entries};
@@ -216,6 +217,7 @@ impl Quorum {
         *self.moving.borrow_mut() = self.cluster().partitions.iter().filter_map(moving).collect();
         self.create_missing(&topics).await;
         let cluster = Arc::new(self.cluster().clone());
+        publish_access(&self.parts.peers, cluster.access.clone()).await;
         self.inform_shards(ClusterChange::Install(cluster)).await;
         self.remove_surplus(&topics).await;
         self.is_registered.set(true);
@@ -224,6 +226,10 @@ impl Quorum {
     /// Changes the topics and the roles of this node, and answers the proposals.
     async fn take_effect(&self, effects: Effects) {
         let Effects { commands, topics, decisions, end, .. } = effects;
+        if commands.iter().any(|command| matches!(command, Command::ChangeAccess(_))) {
+            let entries = self.cluster().access.clone();
+            publish_access(&self.parts.peers, entries).await;
+        }
         if !commands.is_empty() {
             self.create_missing(&topics).await;
             // The role for a partition ends before its files are removed.

@@ -10,16 +10,27 @@
 
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Instant, now, sleep, timeout};
+use ringlog_replication::levels::Level;
 use ringlog_replication::quorum::election::{ELECTION_SPREAD, ELECTION_TIMEOUT};
 use ringlog_replication::quorum::message::Role;
 use ringlog_replication::quorum::voter::{NodeId, Voter};
 
 use super::quorum::Quorum;
-use crate::limits::{FENCED_AFTER, QUORUM_TICK};
+use crate::limits::{DECIDED_WITHIN, FENCED_AFTER, QUORUM_TICK};
 use crate::peers::{ClusterMessage, PeerMessage};
 use crate::replica::metadata_log::MetadataLog;
 
 impl Quorum {
+    /// Whether the cluster has this level. A new cluster gets it a moment after its start, so this waits a
+    /// little.
+    pub async fn reaches_level(&self, level: Level) -> bool {
+        let until = now() + DECIDED_WITHIN / 2;
+        while self.cluster().level < level && now() < until {
+            let _ = timeout(until - now(), self.has_applied.notified()).await;
+        }
+        self.cluster().level >= level
+    }
+
     /// Informs the shards when this node loses the contact with the quorum, and when it has it again.
     pub(super) async fn watch_contact(&self) {
         while !self.is_registered.get() {

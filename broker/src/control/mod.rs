@@ -12,6 +12,7 @@
 //! recovery, as for a node alone → the node registers, and applies its own registration → its shards take
 //! their roles → clients are accepted.
 
+pub mod access;
 mod apply_log;
 mod at_once;
 pub mod cluster_topics;

@@ -8,9 +8,10 @@ use std::path::Path;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use ringlog_reactor::marks::reached;
+use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::sleep;
 use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId, Topic};
+use ringlog_replication::levels;
 use ringlog_replication::quorum::voter::Epoch;
 use ringlog_storage::{Partition as Log, Role, Store};
 
@@ -39,8 +40,8 @@ pub async fn take_over(store: &Store, log: &Rc<Log>, file: &mut QuorumFile, data
     }
 }
 
-/// Appends the snapshot, if this node has just begun a cluster and ever had a topic. Without a snapshot, the
-/// ids of deleted topics would be used again.
+/// Appends the snapshot, if this node has just begun a cluster and ever had a topic or a user. Without a
+/// snapshot, the ids of deleted topics would be used again.
 pub async fn append(store: &Store, log: &Rc<Log>, file: &QuorumFile, controller: &Controller) {
     let batch = {
         let metadata = controller.metadata();
@@ -49,7 +50,11 @@ pub async fn append(store: &Store, log: &Rc<Log>, file: &QuorumFile, controller:
         let had_topics =
             metadata.cluster.next_topic_id != ClusterFile::first_topic_id(metadata.cluster.cluster);
         let has_voted = file.epoch > 0;
-        if log.log_end() > 0 || has_voted || !is_first_node || !had_topics {
+        if log.log_end() > 0
+            || has_voted
+            || !is_first_node
+            || !had_topics && metadata.cluster.access.is_empty()
+        {
             return;
         }
         snapshot(file, &metadata)
@@ -89,6 +94,10 @@ pub fn snapshot(file: &QuorumFile, metadata: &Metadata) -> Bytes {
         last_topic_id: metadata.cluster.next_topic_id - 1,
         ..Cluster::default()
     };
+    if !metadata.cluster.access.is_empty() && !mutant("lone-users-forgotten") {
+        // No earlier version can read this folder anyway.
+        (cluster.level, cluster.access) = (levels::SECTIONS, metadata.cluster.access.clone());
+    }
     for topic in metadata.visible_topics() {
         let settings = settings(topic.config.clone(), 1, 1);
         cluster.topics.insert(topic.id, Topic { name: topic.name.clone(), settings });

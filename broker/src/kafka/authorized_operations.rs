@@ -1,13 +1,22 @@
-//! What clients may do, with Kafka's bit for each operation: everything, because there is no authentication.
+//! What a client may do with a resource, with Kafka's bit for each operation.
 
-/// With the cluster.
-pub const ON_CLUSTER: i32 = 8096;
-/// With a topic.
-pub const ON_TOPIC: i32 = 3576;
-/// With a consumer group.
-pub const ON_GROUP: i32 = 3400;
+use ringlog_security::access::Operation::*;
+use ringlog_security::access::{Resource, ResourceKind};
 
-/// The operations, if a client has asked for them.
-pub fn allowed(is_asked: bool, operations: i32) -> i32 {
-    if is_asked { operations } else { i32::MIN }
+use super::client::Call;
+
+/// The bits, if the client has asked for them.
+pub fn allowed(call: &Call, is_asked: bool, resource: Resource<'_>) -> i32 {
+    let possible: &[_] = match resource.0 {
+        _ if !is_asked => return i32::MIN,
+        ResourceKind::Topic => &[Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs],
+        ResourceKind::Group => &[Read, Delete, Describe, DescribeConfigs, AlterConfigs],
+        _ if !call.allows(Describe, resource) => &[],
+        _ => &[Create, Alter, Describe, ClusterAction, DescribeConfigs, AlterConfigs, IdempotentWrite],
+    };
+    possible
+        .iter()
+        .filter(|operation| call.allows(**operation, resource))
+        .map(|operation| 1 << *operation as i32)
+        .sum()
 }

@@ -1,23 +1,32 @@
 //! What the handlers of requests know of a client, and of the core that has its socket.
 
 use std::cell::RefCell;
+use std::fmt::Display;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlog_kafka::messages::ApiKey;
+use ringlog_reactor::marks::mutant;
+use ringlog_security::access::{Change, Operation, Resource};
+use ringlog_storage::PartitionId;
 
+use super::errors::{Refusal, refusal};
 use super::fetch_session::{FetchSession, SessionBudget};
 use super::fetch_waits::FetchWaits;
 use super::unserved::Served;
 use crate::config::BrokerConfig;
 use crate::coordinators::groups::coordinator::GroupCoordinator;
-use crate::coordinators::registry::Coordinators;
+use crate::coordinators::registry::{Coordinators, ask};
 use crate::coordinators::transactions::coordinator::TransactionCoordinator;
 use crate::net::outbox::Outbox;
+use crate::ops::error::{ErrorKind, HasKind};
 use crate::ops::last_resort::LastResort;
+use crate::ops::owners::locate;
+use crate::ops::{access, access_changes};
 use crate::peers::ConnectionId;
 use crate::security::caller::Caller;
+use crate::security::throttle::Throttle;
 use crate::shard::state::Shard;
 
 /// A core that serves Kafka's clients.
@@ -70,6 +79,8 @@ pub struct Client {
     pub id: ConnectionId,
     /// Who it is.
     pub caller: RefCell<Arc<Caller>>,
+    /// Its quotas, as they were at its last request.
+    pub throttle: RefCell<Rc<Throttle>>,
     /// Its replies.
     pub outbox: Rc<Outbox>,
     /// The partitions that it reads.
@@ -79,6 +90,15 @@ pub struct Client {
 }
 
 impl Client {
+    /// Its quotas. They depend on its name and its login.
+    pub fn throttle(&self) -> Rc<Throttle> {
+        let (caller, mut throttle) = (self.caller.borrow(), self.throttle.borrow_mut());
+        if !Arc::ptr_eq(&caller, &throttle.caller) {
+            *throttle = Rc::new(Throttle::new(self.core.shard.security(), Arc::clone(&caller)));
+        }
+        Rc::clone(&throttle)
+    }
+
     /// Begins a request. Each one has the client's name, which seldom changes.
     pub fn call(&self, kind: ApiKey, version: i16, name: &str) -> Call {
         let mut caller = self.caller.borrow_mut();
@@ -108,6 +128,65 @@ impl Call {
     /// The shard of this core.
     pub fn shard(&self) -> &Rc<Shard> {
         &self.core.shard
+    }
+
+    /// Checks what the client has asked for.
+    pub fn check(&self, operation: Operation, resource: Resource<'_>) -> Result<(), ErrorKind> {
+        access::check(self.shard(), &self.caller, operation, resource).map_err(|denied| denied.kind())
+    }
+
+    /// Whether the client may do something that it has not asked for by name.
+    pub fn allows(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        access::allows(self.shard(), &self.caller, operation, resource)
+    }
+
+    /// Records a change that the client has made.
+    pub fn audit(&self, action: &str, resource: impl Display) {
+        self.shard().security().audit.changed(&self.caller, action, resource);
+    }
+
+    /// Changes users, rules and quotas for the client, on the controller's core.
+    pub async fn change_access(&self, changes: impl Iterator<Item = Change>) -> Result<(), Refusal> {
+        access_changes::change(self.shard(), &self.caller, changes.collect())
+            .await
+            .map_err(|error| refusal(&error))
+    }
+
+    /// Finds a partition and its core, if the client may do this with it.
+    pub fn locate(
+        &self,
+        operation: Operation,
+        topic: &str,
+        partition: i32,
+    ) -> Result<(u32, PartitionId), ErrorKind> {
+        let found = locate(self.shard(), topic, partition);
+        if mutant("existence-shown") {
+            found?;
+        }
+        self.check(operation, Resource::topic(topic)).and(found)
+    }
+
+    /// The coordinator of a group on this core, if the client may be a member.
+    pub async fn group(&self, name: &str) -> Result<Rc<GroupCoordinator>, ErrorKind> {
+        self.check(Operation::Read, Resource::group(name))?;
+        self.core.groups.of(name).await
+    }
+
+    /// The coordinator of a transactional id on this core, if the client may use the id.
+    pub async fn transaction(&self, id: &str) -> Result<Rc<TransactionCoordinator>, ErrorKind> {
+        self.check(Operation::Write, Resource::transaction(id))?;
+        self.core.transactions.of(id).await
+    }
+
+    /// Lets the coordinator of a group work on its core, if the client may do this with the group.
+    pub async fn ask_group<R: Send + 'static, F: Future<Output = Result<R, ErrorKind>> + 'static>(
+        &self,
+        operation: Operation,
+        name: &str,
+        work: impl FnOnce(Rc<GroupCoordinator>, String) -> F + Send + 'static,
+    ) -> Result<R, ErrorKind> {
+        self.check(operation, Resource::group(name))?;
+        ask(self.shard(), name, work).await
     }
 
     /// Whether the client may read where other nodes may lead now.

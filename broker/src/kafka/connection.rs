@@ -25,6 +25,7 @@ use crate::net::sending::send_all;
 use crate::net::stream::Stream;
 use crate::peers::ConnectionId;
 use crate::security::caller::Caller;
+use crate::security::throttle::Throttle;
 
 /// See the head of this file.
 pub struct Connection {
@@ -59,8 +60,10 @@ impl Connection {
     /// A connection that is not served yet.
     pub fn new(id: ConnectionId, stream: Stream, caller: Caller, core: Rc<Core>) -> Rc<Connection> {
         let caller = RefCell::new(Arc::new(caller));
+        let throttle =
+            RefCell::new(Rc::new(Throttle::new(core.shard.security(), Arc::clone(&caller.borrow()))));
         let (outbox, session, last_resort) = (Rc::default(), RefCell::default(), Rc::default());
-        let client = Rc::new(Client { core, id, caller, outbox, session, last_resort });
+        let client = Rc::new(Client { core, id, caller, throttle, outbox, session, last_resort });
         Rc::new_cyclic(|this| Connection {
             client,
             this: this.clone(),

@@ -35,7 +35,12 @@ impl From<ErrorKind> for Code {
             InvalidTopicName => Code::InvalidTopicException,
             InvalidPartitionCount => Code::InvalidPartitions,
             InvalidConfig => Code::InvalidConfig,
-            InvalidClusterChange | InvalidRequest => Code::InvalidRequest,
+            TopicDenied => Code::TopicAuthorizationFailed,
+            GroupDenied => Code::GroupAuthorizationFailed,
+            TransactionDenied => Code::TransactionalIdAuthorizationFailed,
+            ClusterDenied => Code::ClusterAuthorizationFailed,
+            LevelTooLow => Code::UnsupportedVersion,
+            InvalidClusterChange | InvalidRequest | InvalidAccess => Code::InvalidRequest,
             NoQuorum => Code::NotController,
             Undecided | LeadershipLost | Overloaded => Code::RequestTimedOut,
             NotLeader | ShuttingDown => Code::NotLeaderOrFollower,
@@ -134,6 +139,11 @@ pub fn for_clients(request: ApiKey, version: i16, error: impl Into<Code>) -> Cod
         (ApiKey::OffsetCommit, Code::StaleMemberEpoch) if version < 9 => Code::IllegalGeneration,
         _ => code,
     }
+}
+
+/// The request is wrong.
+pub fn invalid(message: &str) -> Refusal {
+    Refusal { code: Code::InvalidRequest, message: message.to_owned() }
 }
 
 /// An error of an operation, for a client.

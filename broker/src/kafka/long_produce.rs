@@ -2,18 +2,22 @@
 //! into one request, up to 100 MiB in all. They are appended as they arrive, so there is one of them in
 //! memory.
 
+use std::sync::Arc;
+
 use bytes::{Buf, Bytes};
 use ringlog_kafka::StrBytes;
 use ringlog_kafka::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use ringlog_kafka::messages::{ApiKey, ProduceRequest, TopicName, TransactionalId};
 use ringlog_kafka::request::RequestError;
 use ringlog_protocol::limits::MAX_FRAME_BYTES;
+use ringlog_reactor::marks::mutant;
 
 use super::client::Client;
 use super::handlers::produce::{Begun, append_all};
 use super::receiver::{Ending, Received, Receiver};
 use super::reply_queue::Answer;
 use crate::limits::{MAX_PARTITIONS, REASSEMBLY_FREE_BYTES};
+use crate::security::secrets::ADMIN;
 
 /// The first and the last version, and the first one in which lengths are compact.
 const VERSIONS: std::ops::RangeInclusive<i16> = 3..=12;
@@ -31,7 +35,10 @@ pub async fn begin(client: &Client, receiver: &mut Receiver<'_>, length: usize) 
         return Err(Ending::Length(length as i32));
     }
     // The client's name. Its length is never compact.
-    let call = client.call(ApiKey::Produce, version, &from.text().await?);
+    let mut call = client.call(ApiKey::Produce, version, &from.text().await?);
+    if mutant("long-produce-unchecked") {
+        Arc::make_mut(&mut call.caller).principal.user = ADMIN.to_owned();
+    }
     from.is_flexible = version >= FLEXIBLE;
     from.tags().await?;
     let transaction = Some(from.text().await?).filter(|id| !id.is_empty()).map(TransactionalId);
@@ -53,7 +60,7 @@ pub async fn begin(client: &Client, receiver: &mut Receiver<'_>, length: usize) 
                 .with_transactional_id(transaction.clone())
                 .with_acks(acks)
                 .with_topic_data(vec![topic]);
-            begun.add(append_all(&call, request).await);
+            begun.add(append_all(&call, &client.throttle(), request).await);
             drop(memory);
         }
         from.tags().await?;

@@ -5,17 +5,20 @@ use std::convert::identity;
 use std::rc::Rc;
 
 use ringlog_kafka::{Code, Uuid};
+use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::{Partition, PartitionId};
 
+use super::client::Call;
 use crate::coordinators::topic_id::topic_of;
 use crate::ops::owners::place;
 use crate::shard::state::Shard;
 
-/// Finds a partition by the id of its topic, and the core that owns it.
-pub fn locate_by_id(shard: &Shard, topic: Uuid, partition: i32) -> Result<(u32, PartitionId), Code> {
-    let table = shard.topics().borrow();
-    let topic = topic_of(topic).and_then(|topic| table.find(topic));
-    Ok(place(shard, topic.ok_or(Code::UnknownTopicId)?, partition)?)
+/// Finds a partition by the id of its topic, and the core that owns it, if the client may read it.
+pub fn locate_by_id(call: &Call, topic: Uuid, partition: i32) -> Result<(u32, PartitionId), Code> {
+    let table = call.shard().topics().borrow();
+    let topic = topic_of(topic).and_then(|topic| table.find(topic)).ok_or(Code::UnknownTopicId)?;
+    call.check(Operation::Read, Resource::topic(&topic.name))?;
+    Ok(place(call.shard(), topic, partition)?)
 }
 
 /// Checks the epoch of the leader that a client knows. Negative: it knows none.

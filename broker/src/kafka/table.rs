@@ -9,12 +9,13 @@ use ringlog_kafka::messages::TxnOffsetCommitRequest;
 use ringlog_kafka::reply;
 use ringlog_kafka::request::{Request, RequestError};
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
+use ringlog_security::access::Rate;
 
 use super::client::{Call, Client};
 use super::handlers::{
     acls, cluster, configs, consumer_groups, epochs, fetch, group_members, group_offsets, group_questions,
-    log_dirs, metadata, moves, offsets, partitions, produce, records, topics, transaction_tools,
-    transactions,
+    log_dirs, metadata, moves, offsets, partitions, produce, quotas, records, topics, transaction_tools,
+    transactions, users,
 };
 use super::receiver::Ending;
 use super::reply_queue::{Answer, Reply};
@@ -92,9 +93,9 @@ const TABLE: &[(ApiKey, i16, i16, Runs)] = &[
     (EndTxn, 0, 5, on!(Transaction, transactions::end)),
     (WriteTxnMarkers, 1, 1, on!(Socket, transaction_tools::write_markers)),
     (TxnOffsetCommit, 0, 5, on!(SecondGroup, group_offsets::commit_in_transaction)),
-    (DescribeAcls, 1, 3, on!(Socket, acls::describe)),
-    (CreateAcls, 1, 3, on!(Socket, acls::create)),
-    (DeleteAcls, 1, 3, on!(Socket, acls::delete)),
+    (DescribeAcls, 1, 3, on!(Controller, acls::describe)),
+    (CreateAcls, 1, 3, on!(Controller, acls::create)),
+    (DeleteAcls, 1, 3, on!(Controller, acls::delete)),
     (DescribeConfigs, 1, 4, on!(Socket, configs::describe)),
     (AlterConfigs, 0, 2, on!(Controller, configs::replace)),
     (DescribeLogDirs, 1, 4, on!(Socket, log_dirs::answer)),
@@ -106,6 +107,10 @@ const TABLE: &[(ApiKey, i16, i16, Runs)] = &[
     (AlterPartitionReassignments, 0, 1, on!(Controller, moves::reassign)),
     (ListPartitionReassignments, 0, 0, on!(Socket, cluster::moves)),
     (OffsetDelete, 0, 0, on!(Group, group_offsets::delete)),
+    (DescribeClientQuotas, 0, 1, on!(Controller, quotas::describe)),
+    (AlterClientQuotas, 0, 1, on!(Controller, quotas::alter)),
+    (DescribeUserScramCredentials, 0, 0, on!(Controller, users::describe)),
+    (AlterUserScramCredentials, 0, 0, on!(Controller, users::alter)),
     (DescribeCluster, 0, 1, on!(Socket, cluster::describe)),
     (DescribeProducers, 0, 0, on!(Socket, transaction_tools::describe_producers)),
     (DescribeTransactions, 0, 0, on!(Socket, transaction_tools::describe)),
@@ -139,9 +144,11 @@ pub async fn begin(
         return Err(RequestError::Unknown { key, version, correlation, client }.into());
     };
     let call = client.call(*kind, version, request.client.as_deref().unwrap_or_default());
+    let throttle = client.throttle();
+    throttle.take(Rate::Requests, 1).await;
     let close = |error: RequestError| Reply::Close(error.to_string());
     let answer: Answer = match *runs {
-        Runs::Produce => return Ok(produce::begin(&call, &request).await?),
+        Runs::Produce => return Ok(produce::begin(&call, &throttle, &request).await?),
         Runs::Login => unreachable!("`Dialogue::take` has answered it"),
         Runs::Fetch => {
             let client = Rc::clone(client);

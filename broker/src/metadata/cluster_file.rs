@@ -5,15 +5,18 @@
 
 use std::path::Path;
 
+use ringlog_security::access::{Access, Entries};
 use serde::{Deserialize, Serialize};
 
-use crate::metadata::copied_file::CopiedFile;
+use crate::metadata::copied_file::{CopiedFile, Space};
 use crate::metadata::error::MetadataError;
 use crate::metadata::random_id::RandomId;
 use crate::metadata::topic::Topic;
 
 /// `cluster` and its copy.
-pub const CLUSTER_FILE: CopiedFile = CopiedFile { names: ["cluster", "cluster.copy"], format: 1 };
+pub const CLUSTER_FILE: CopiedFile = CopiedFile { names: ["cluster", "cluster.copy"], format: 2 };
+/// The format of a file without users, rules and quotas. Earlier versions can read it.
+const WITHOUT_ACCESS: u32 = 1;
 
 /// So many bits of a topic id count the topics of a cluster; those above are drawn. All together can be
 /// read exactly by programs that take a number in JSON for a double.
@@ -31,13 +34,16 @@ pub struct ClusterFile {
     pub next_topic_id: u64,
     /// All topics.
     pub topics: Vec<Topic>,
+    /// The users, rules and quotas of a node that is alone. A cluster has them in its metadata log.
+    #[serde(default, skip_serializing_if = "Entries::is_empty")]
+    pub access: Entries,
 }
 
 impl ClusterFile {
     /// The file of a new cluster.
     pub fn new(cluster: RandomId) -> ClusterFile {
         let next_topic_id = Self::first_topic_id(cluster);
-        ClusterFile { revision: 0, cluster, next_topic_id, topics: Vec::new() }
+        ClusterFile { revision: 0, cluster, next_topic_id, topics: Vec::new(), access: Entries::new() }
     }
 
     /// The id of the first topic of a cluster.
@@ -53,6 +59,7 @@ impl ClusterFile {
         let cluster: ClusterFile =
             serde_json::from_slice(json).map_err(|error| CLUSTER_FILE.damaged(error))?;
         cluster.topics.iter().try_for_each(Topic::check_settings)?;
+        Access::read(&cluster.access).map_err(|why| CLUSTER_FILE.damaged(why))?;
         Ok(cluster)
     }
 
@@ -61,6 +68,12 @@ impl ClusterFile {
     /// # Errors If one cannot be written. Each copy then has its old or its new contents.
     pub async fn store(&mut self, data_dir: &Path) -> Result<(), MetadataError> {
         self.revision += 1;
-        CLUSTER_FILE.store(data_dir, self).await
+        self.store_in(Space::Reserved, data_dir).await
+    }
+
+    /// The same without a new revision.
+    pub async fn store_in(&self, space: Space, data_dir: &Path) -> Result<(), MetadataError> {
+        let format = if self.access.is_empty() { WITHOUT_ACCESS } else { CLUSTER_FILE.format };
+        CopiedFile { format, ..CLUSTER_FILE }.store_in(space, data_dir, self).await
     }
 }

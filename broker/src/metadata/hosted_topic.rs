@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use ringlog_protocol::internal_topics::is_internal;
+use ringlog_protocol::internal_topics::{AUDIT_TOPIC, is_internal};
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
 use ringlog_storage::{PartitionConfig, PartitionId, PartitionSpec};
 use serde::{Deserialize, Serialize};
@@ -39,7 +39,8 @@ impl HostedTopic {
     /// The partitions that `shard` of `shards` owns, as the storage needs them.
     pub fn owned_by(&self, shard: u32, shards: u32) -> impl Iterator<Item = PartitionSpec> + '_ {
         // Whatever was set for the logs of coordinators: with an age limit, offsets would be lost.
-        let own = is_internal(&self.name).then(|| NewTopic::internal(&self.name).config);
+        let has_state = is_internal(&self.name) && self.name != AUDIT_TOPIC;
+        let own = has_state.then(|| NewTopic::internal(&self.name).config);
         let config = partition_config(own.as_ref().unwrap_or(&self.config));
         let config = config.expect("checked when the topic was made, or read");
         let config = PartitionConfig { is_replicated: self.is_replicated, ..config };

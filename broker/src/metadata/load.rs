@@ -99,6 +99,7 @@ impl Metadata {
     /// Converts a file of an old format, which had the topics in it.
     fn of_old(old: OldFile) -> Metadata {
         let cluster = ClusterFile {
+            access: Default::default(),
             next_topic_id: old.next_topic_id,
             topics: old.topics,
             ..ClusterFile::new(RandomId::draw())

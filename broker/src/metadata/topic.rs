@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ringlog_protocol::internal_topics::AUDIT_TOPIC;
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use serde::{Deserialize, Serialize};
 
@@ -30,6 +31,14 @@ pub struct NewTopic {
 impl NewTopic {
     /// A topic with the logs of coordinators. It is created when the first client needs it.
     pub fn internal(name: &str) -> NewTopic {
+        if name == AUDIT_TOPIC {
+            return NewTopic {
+                name: name.to_owned(),
+                partitions: 1,
+                config: BTreeMap::new(),
+                nodes: Vec::new(),
+            };
+        }
         let config = [("retention.ms", "-1".to_owned()), ("max.message.bytes", MAX_BATCH_BYTES.to_string())];
         let config = config.map(|(key, value)| (key.to_owned(), value)).into();
         NewTopic { name: name.to_owned(), partitions: INTERNAL_PARTITIONS, config, nodes: Vec::new() }

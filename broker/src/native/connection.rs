@@ -21,6 +21,7 @@ use crate::net::sending::send_all;
 use crate::net::stream::Stream;
 use crate::peers::ConnectionId;
 use crate::security::caller::{Caller, Proof};
+use crate::security::throttle::Throttle;
 use crate::shard::state::Shard;
 
 /// A client whose socket is on this core.
@@ -56,8 +57,8 @@ impl Client for Connection {
 
 impl Connection {
     /// A connection that is not served yet.
-    pub fn new(id: ConnectionId, stream: Stream, caller: Arc<Caller>) -> Rc<Connection> {
-        let session = Session::new(id.home, id.version, caller.clone());
+    pub fn new(id: ConnectionId, stream: Stream, caller: Arc<Caller>, shard: &Shard) -> Rc<Connection> {
+        let session = Session::new(id.home, id.version, Throttle::new(shard.security(), caller.clone()));
         Rc::new_cyclic(|this| Connection {
             id,
             this: this.clone(),

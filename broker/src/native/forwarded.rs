@@ -21,6 +21,7 @@ use crate::native::table::handle;
 use crate::ops::record_checks::check_on_worker;
 use crate::peers::{ConnectionId, PeerMessage};
 use crate::security::caller::Caller;
+use crate::security::throttle::Throttle;
 use crate::shard::state::Shard;
 
 /// A client whose socket is on another core.
@@ -84,7 +85,7 @@ impl ForwardedClients {
         };
         let client = Rc::new(ForwardedClient {
             id,
-            session: Session::new(shard.index(), id.version, caller),
+            session: Session::new(shard.index(), id.version, Throttle::new(shard.security(), caller)),
             requests: RefCell::default(),
             arrived: Notify::new(),
             reply_bytes: Cell::new(0),
@@ -130,6 +131,7 @@ impl ForwardedClient {
             let room = shard.store().room();
             match handle(Request::new(shard, &self.session, &frame, &mut verdict)) {
                 Handled::Done => return,
+                Handled::Throttled(rate) => self.session.throttle.take(rate, 0).await,
                 Handled::NoRoom => room.await,
                 Handled::Unchecked { limit } => {
                     let batch = request.slice_ref(frame.payload);

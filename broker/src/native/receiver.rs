@@ -18,7 +18,8 @@ use bytes::{Buf, Bytes};
 use ringlog_protocol::{ErrorCode, FrameError, FrameHeader, Kind, split_frame};
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::net::RecvBuf;
-use ringlog_reactor::{Elapsed, Instant, now, timeout};
+use ringlog_reactor::{Elapsed, Instant, now, sleep, timeout};
+use ringlog_security::access::Rate;
 
 use crate::limits::{PEEK_BYTES, REASSEMBLY_FREE_BYTES, STALLED_AFTER};
 use crate::native::forwarding::Forwarding;
@@ -112,6 +113,8 @@ enum WaitReason {
     Busy,
     /// The log memory or the journal is full.
     NoRoom,
+    /// The client has used up a quota.
+    Quota(Rate),
     /// Memory to reassemble a large frame with `whole` bytes, of which `have` are received.
     Memory { have: usize, whole: usize },
     /// A worker thread must check the records of the batch.
@@ -265,6 +268,7 @@ impl<'a> Receiver<'a> {
         }
         Ok(match handled {
             Handled::Done => None,
+            Handled::Throttled(rate) => Some(WaitReason::Quota(rate)),
             Handled::NoRoom => Some(WaitReason::NoRoom),
             Handled::Unchecked { limit } => Some(WaitReason::Check { limit }),
         })
@@ -325,6 +329,7 @@ impl<'a> Receiver<'a> {
         self.input.release_buffer();
         match reason {
             WaitReason::Busy => self.parts.session.wait_until_free().await,
+            WaitReason::Quota(rate) => sleep(self.parts.session.throttle.pause(rate)).await,
             WaitReason::NoRoom => self.parts.shard.store().room().await,
             WaitReason::Memory { have, whole } => self.wait_for_memory(have, whole).await,
             WaitReason::Check { limit } => self.check(limit).await?,

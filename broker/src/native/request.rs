@@ -3,9 +3,11 @@
 use std::rc::Rc;
 
 use ringlog_protocol::{Body, ErrorCode, Frame, FrameHeader};
+use ringlog_security::access::{Operation, Rate, Resource};
 use ringlog_storage::Partition;
 
 use crate::native::session::Session;
+use crate::ops::access::{Denied, Rights, check};
 use crate::ops::produce::Batch;
 use crate::ops::record_checks::Verdict;
 use crate::shard::state::Shard;
@@ -30,6 +32,8 @@ pub enum Handled {
     Done,
     /// Nothing was done. Call the handler again when the store has room.
     NoRoom,
+    /// Nothing was done. Call the handler again when the client is within this quota.
+    Throttled(Rate),
     /// Nothing was done. Check the records of the batch, and call the handler again with the verdict.
     Unchecked {
         /// The most bytes that the batch may have after decompression.
@@ -77,15 +81,32 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// The partition of the request's handle. If there is none, replies with an error.
-    pub fn partition(&self) -> Option<Rc<Partition>> {
+    /// Whether the client may do this. If not, replies with an error.
+    pub fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        self.passes(check(self.shard, self.session.caller(), operation, resource))
+    }
+
+    /// The same for another check.
+    pub fn passes(&self, checked: Result<(), Denied>) -> bool {
+        checked.inspect_err(|denied| self.session.refuse(self.number(), denied)).is_ok()
+    }
+
+    /// The partition of the request's handle, if the client may do this with it. If not, replies with an
+    /// error.
+    pub fn partition(&self, operation: Operation) -> Option<Rc<Partition>> {
         let handle = self.header.handle;
-        let partition = self.session.partition(handle);
-        if partition.is_none() {
+        let Some(open) = self.session.partition(handle) else {
             let message = format!("handle {handle:#x} is not open on this connection; open it again");
             self.session.reply_error(self.number(), ErrorCode::UnknownHandle, &message);
-        }
-        partition
+            return None;
+        };
+        let (partition, rights) = &*open;
+        self.passes(rights.check(self.shard, self.session.caller(), operation)).then(|| Rc::clone(partition))
+    }
+
+    /// The rights for that partition, for a request that checks them again after it has waited.
+    pub fn rights(&self) -> Rights {
+        self.session.partition(self.header.handle).expect("the handle is open").1.clone()
     }
 
     /// The payload, and the place for its verdict.

@@ -3,7 +3,7 @@
 //! A session belongs to the shard that owns its partitions. Its replies go to the client's socket if that is
 //! on the same core, and otherwise into a mailbox (`forwarded.rs`). Sessions and handlers do not know which.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, Ref, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -13,15 +13,18 @@ use ringlog_protocol::messages::Produced;
 use ringlog_protocol::{Body, ErrorCode, FixedBody, Kind, encode_error, encode_into, try_encode};
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Notified, Notify, Task};
+use ringlog_security::access::Rate;
 use ringlog_storage::{Partition, PartitionId};
 
 use crate::limits::{MAX_HANDLES, MAX_PARKED_REQUESTS, MAX_PENDING_ACKS, MAX_SUBSCRIPTIONS};
 use crate::native::renewal::Renewal;
 use crate::net::outbox::Outbox;
 use crate::net::reply_budget::ReplyPermit;
+use crate::ops::access::Rights;
 use crate::ops::error::HasKind;
 use crate::ops::last_resort::LastResort;
 use crate::security::caller::Caller;
+use crate::security::throttle::Throttle;
 use crate::shard::acks::{AckError, AckSink};
 
 const SLOT_BITS: u32 = 24;
@@ -30,6 +33,9 @@ const SLOT_BITS: u32 = 24;
 pub fn shard_of(handle: u32) -> u32 {
     handle >> SLOT_BITS
 }
+
+/// A partition, and what the client may do with it.
+pub type OpenPartition = (Rc<Partition>, Rights);
 
 /// A running subscription.
 pub struct Subscription {
@@ -75,11 +81,12 @@ impl Credit {
 pub struct Session {
     shard: u32,
     version: u16,
-    caller: Arc<Caller>,
+    /// The client, and its quotas.
+    pub throttle: Throttle,
     /// Only on the core that has the socket.
     pub renewal: Renewal,
     outbox: Rc<Outbox>,
-    handles: RefCell<Vec<Option<Rc<Partition>>>>,
+    handles: RefCell<Vec<Option<OpenPartition>>>,
     free_slots: RefCell<Vec<u32>>,
     /// The id and the epoch of the producer whose transaction has joined a partition, by its handle.
     joined: RefCell<BTreeMap<u32, (i64, i16)>>,
@@ -99,11 +106,11 @@ pub struct Session {
 
 impl Session {
     /// A new session on this shard, for a client that speaks this version of the protocol.
-    pub fn new(shard: u32, version: u16, caller: Arc<Caller>) -> Rc<Session> {
+    pub fn new(shard: u32, version: u16, throttle: Throttle) -> Rc<Session> {
         Rc::new(Session {
             shard,
             version,
-            caller,
+            throttle,
             renewal: Renewal::default(),
             outbox: Rc::default(),
             handles: RefCell::default(),
@@ -128,7 +135,7 @@ impl Session {
 
     /// Who the client is.
     pub fn caller(&self) -> &Arc<Caller> {
-        &self.caller
+        &self.throttle.caller
     }
 
     /// The queue of its replies.
@@ -156,7 +163,7 @@ impl Session {
     }
 
     /// Opens a partition and returns its handle. `None` if the session has too many open partitions.
-    pub fn open(&self, partition: Rc<Partition>) -> Option<u32> {
+    pub fn open(&self, partition: OpenPartition) -> Option<u32> {
         let mut handles = self.handles.borrow_mut();
         let slot = match self.free_slots.borrow_mut().pop() {
             Some(slot) => {
@@ -174,8 +181,8 @@ impl Session {
     }
 
     /// The partition of a handle.
-    pub fn partition(&self, handle: u32) -> Option<Rc<Partition>> {
-        self.handles.borrow().get(slot_of(handle))?.clone()
+    pub fn partition(&self, handle: u32) -> Option<Ref<'_, OpenPartition>> {
+        Ref::filter_map(self.handles.borrow(), |all| all.get(slot_of(handle))?.as_ref()).ok()
     }
 
     /// Lets this producer begin its transaction in a partition.
@@ -318,6 +325,7 @@ impl Session {
     /// Replies with record batches.
     pub fn reply_with_batches<T: FixedBody>(&self, kind: Kind, request: u32, body: &T, batches: Vec<Bytes>) {
         let payload = batches.iter().map(Bytes::len).sum();
+        self.throttle.charge(Rate::Consume, payload);
         self.outbox.push_small(|to| encode_into(to, kind, request, 0, 0, body, payload));
         self.outbox.push_pieces(batches);
     }

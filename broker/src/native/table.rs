@@ -1,11 +1,12 @@
 //! The table of requests: the core that must handle each kind, the largest body, and the handler.
 
 use ringlog_protocol::{ErrorCode, Frame, Kind};
+use ringlog_security::access::Rate;
 
 use crate::control::controller::HOME_SHARD;
 use crate::metadata::topic::owner;
 use crate::native::handlers::{
-    cluster, fetch, groups, metadata, offsets, open, produce, replicas, resume, subscribe, topics,
+    access, cluster, fetch, groups, metadata, offsets, open, produce, replicas, resume, subscribe, topics,
     transactions, upgrade,
 };
 use crate::native::request::{Handled, Request};
@@ -59,6 +60,7 @@ pub const fn row(kind: Kind) -> Option<Row> {
         Kind::Transaction => (Scope::Any, transactions::FILE, transactions::handle),
         Kind::Upgrade => (Scope::Controller, upgrade::FILE, upgrade::handle),
         Kind::Authenticate => (Scope::Any, login::FILE, login::handle),
+        Kind::Access => (Scope::Controller, access::FILE, access::handle),
         Kind::Open => (Scope::Named, open::FILE, open::handle),
         Kind::Close => (Scope::Handle, open::FILE, open::handle_close),
         Kind::Produce => (Scope::Handle, produce::FILE, produce::handle),
@@ -80,6 +82,7 @@ pub const fn row(kind: Kind) -> Option<Row> {
         | Kind::DescribeReplicasReply
         | Kind::GroupReply
         | Kind::UpgradeReply
+        | Kind::AccessReply
         | Kind::Authenticated
         | Kind::TransactionReply
         | Kind::JoinReply
@@ -126,7 +129,26 @@ pub fn handle(request: Request<'_>) -> Handled {
         request.session.close_with_error(ErrorCode::UnknownKind, &format!("only a broker may send {kind:?}"));
         return Handled::Done;
     };
-    handle(request)
+    if request.shard.security().has_quotas() { handle_within_quota(request, handle) } else { handle(request) }
+}
+
+fn handle_within_quota(request: Request<'_>, handle: fn(Request<'_>) -> Handled) -> Handled {
+    let (throttle, bytes) = (&request.session.throttle, request.header.payload_len());
+    let rate = match request.header.kind {
+        Kind::Ping | Kind::Credit | Kind::Authenticate => return handle(request),
+        Kind::Produce => Rate::Produce,
+        Kind::Fetch => Rate::Consume,
+        _ => Rate::Requests,
+    };
+    if let Some(rate) = [rate, Rate::Requests].into_iter().find(|rate| !throttle.pause(*rate).is_zero()) {
+        return Handled::Throttled(rate);
+    }
+    let handled = handle(request);
+    if handled == Handled::Done {
+        throttle.charge(Rate::Requests, 1);
+        throttle.charge(Rate::Produce, bytes);
+    }
+    handled
 }
 
 fn handle_ping(request: Request<'_>) -> Handled {

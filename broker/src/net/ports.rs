@@ -44,6 +44,7 @@ pub async fn secure_client(
         return Err(NotSecured::Failed);
     };
     let caller = Caller { principal: Principal::user(user), proof: Proof::Certificate, ..caller };
+    security.audit.tried(&caller, "login", "certificate", None);
     Ok(caller)
 }
 

@@ -23,6 +23,7 @@ use crate::native::forwarded::ForwardedClients;
 use crate::native::handshake;
 use crate::net::freed_memory::give_back_when_quiet;
 use crate::net::stream::Stream;
+use crate::ops::audit;
 use crate::peers::call::Offers;
 use crate::peers::{ConnectionId, Introduced, PeerError, PeerMessage, Peers, RecoveryPlan};
 use crate::replica::replicas::Replicas;
@@ -48,7 +49,7 @@ impl Core {
         let (own, shards) = (self.shard.index(), self.shard.peers().count());
         let welcome = handshake::welcome(introduced, self.shard.node().number, own, shards);
         self.clients.serve(introduced.version, |id| {
-            let connection = Connection::new(id, stream, introduced.caller.clone());
+            let connection = Connection::new(id, stream, introduced.caller.clone(), &self.shard);
             connection.session().outbox().push_pieces((!introduced.logs_in).then_some(welcome));
             (connection.clone(), connection.serve(self.shard.clone()))
         });
@@ -155,6 +156,7 @@ pub async fn run(
     let core = Rc::new(Core {
         offers: Offers::new([
             shard.clone() as Rc<dyn Any>,
+            shard.security().clone(),
             clients.clone(),
             kafka.clone(),
             kafka.groups.clone(),
@@ -185,6 +187,7 @@ pub async fn run(
     let coordinating = core.kafka.clone();
     // Readers wait for the end of transactions whose producers do not come back.
     let coordinators = spawn(async move { coordinating.transactions.start_all().await });
+    let _auditing = spawn(audit::write(core.shard.clone()));
     let freed = spawn(async move {
         give_back_when_quiet(freeing.reassembly_budget(), freeing.reply_budget()).await;
     });
@@ -253,6 +256,9 @@ async fn await_activation(
         plan.membership.as_ref().map(|membership| Replicas::new(membership, peers.clone(), store.clone()));
     let shard =
         Rc::new(Shard::new(plan.this_node.clone(), security, peers, store, topics, controller, replicas));
+    if let Some(access) = &plan.access {
+        shard.security().set_access(access.clone());
+    }
     let _ = done.send(Ok(())).await;
     if is_home {
         let shard = shard.clone();

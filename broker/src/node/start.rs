@@ -10,6 +10,7 @@ use std::task::Poll;
 
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{CoreConfig, CoreThread, fs, launch, mailbox, memory, now, spawn};
+use ringlog_security::access::Access;
 use ringlog_storage::{
     Damage, FolderTurn, PreviousGeneration, RecoverySummary, StoreError, keep_damaged_generation,
     last_topic_id, prepare_generation, remove_generation,
@@ -256,6 +257,7 @@ async fn bring_up(
         generation,
         previous,
         this_node: ThisNode::new(&metadata, founded, addresses),
+        access: Access::read(&metadata.cluster.access).ok().filter(|_| membership.is_none()).map(Arc::new),
         membership,
         hosted: metadata.node.hosted.clone(),
         topics: metadata.visible_topics().cloned().map(Arc::new).collect(),

@@ -59,6 +59,14 @@ kinds! {
     ShuttingDown = "the broker is shutting down";
     Internal = "this is not possible because of an error in the broker";
 
+    // Access.
+    TopicDenied = "the access rules do not allow this for the topic";
+    GroupDenied = "the access rules do not allow this for the group";
+    TransactionDenied = "the access rules do not allow this for the transactional id";
+    ClusterDenied = "the access rules do not allow this for the cluster";
+    InvalidAccess = "a user, a rule or a quota is invalid";
+    LevelTooLow = "users, rules, quotas and audit records need level 2 of the cluster; `ringlog cluster upgrade` shows what holds it back";
+
     // Coordinators.
     NotCoordinator = "another node has this group or transactional id now; try again";
     CoordinatorNotAvailable = "the state of this group or transactional id cannot be read or stored now; try again later";

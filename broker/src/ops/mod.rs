@@ -1,7 +1,10 @@
 //! The operations behind the requests, with typed arguments and results. They do not depend on a wire
 //! protocol.
 
+pub mod access;
+pub mod access_changes;
 pub mod append;
+pub mod audit;
 pub mod error;
 pub mod fetch;
 pub mod last_resort;

@@ -3,6 +3,7 @@
 use ringlog_reactor::marks::reached;
 use ringlog_storage::{Partition, ReadBatches, ReadError};
 
+use super::access::Denied;
 use super::error::{ErrorKind, HasKind};
 use crate::shard::state::Shard;
 
@@ -12,6 +13,9 @@ pub enum ReadFailure {
     /// The log cannot be read.
     #[error(transparent)]
     Read(#[from] ReadError),
+    /// The rules have changed while the client waited.
+    #[error(transparent)]
+    Denied(#[from] Denied),
     /// Another node leads the partition. This one may be late, or lose its replica.
     #[error("this node does not lead the partition any more; read at its new leader")]
     NotLeader,
@@ -21,6 +25,7 @@ impl HasKind for ReadFailure {
     fn kind(&self) -> ErrorKind {
         match self {
             ReadFailure::Read(error) => error.kind(),
+            ReadFailure::Denied(denied) => denied.kind(),
             ReadFailure::NotLeader => ErrorKind::NotLeader,
         }
     }

@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlog_protocol::internal_topics::is_internal;
+use ringlog_security::access::{Rate, Resource};
 use ringlog_storage::{Partition, PartitionId};
 
 use super::error::{ErrorKind, HasKind};
@@ -13,6 +14,8 @@ use crate::metadata::topic::{Growth, NewTopic, Topic};
 use crate::metadata::topic_config::SettingChange;
 use crate::ops::last_resort::LastResort;
 use crate::ops::owners::readable;
+use crate::security::caller::Caller;
+use crate::security::throttle::Throttle;
 use crate::shard::state::Shard;
 
 /// The result of a look-up by name.
@@ -98,18 +101,53 @@ pub fn list(shard: &Shard, names: Option<Vec<String>>) -> Listing {
 }
 
 /// Creates a topic: on this node, or in its cluster.
-pub async fn create(shard: &Shard, request: NewTopic) -> Result<Arc<Topic>, TopicError> {
-    create_all(shard, vec![request]).await.remove(0)
+pub async fn create(
+    shard: &Shard,
+    caller: &Arc<Caller>,
+    request: NewTopic,
+) -> Result<Arc<Topic>, TopicError> {
+    create_all(shard, caller, vec![request]).await.remove(0)
 }
 
-/// The same from any core.
+/// The same from any core, for the broker itself.
 pub async fn create_anywhere(shard: &Shard, request: NewTopic) -> Result<(), TopicError> {
-    let create = async move |home: Rc<Shard>| create(&home, request).await.map(drop);
+    let create = async move |home: Rc<Shard>| store_new(&home, vec![request]).await.remove(0).map(drop);
     shard.peers().call(HOME_SHARD, create).await.unwrap_or(Err(TopicError::Stopping))
 }
 
 /// The same for many topics, which takes hardly longer. Returns the results in their order.
-pub async fn create_all(shard: &Shard, requests: Vec<NewTopic>) -> Vec<Result<Arc<Topic>, TopicError>> {
+pub async fn create_all(
+    shard: &Shard,
+    caller: &Arc<Caller>,
+    requests: Vec<NewTopic>,
+) -> Vec<Result<Arc<Topic>, TopicError>> {
+    let topics = requests.iter().map(|new| (new.name.clone(), new.partitions)).collect();
+    mutate(shard, caller, ("create", topics), store_new(shard, requests)).await
+}
+
+/// Makes a change within the client's quota. Each topic, with the number of partitions that it gains or
+/// loses, gets an audit record if its change was made.
+async fn mutate<T>(
+    shard: &Shard,
+    caller: &Arc<Caller>,
+    (action, topics): (&str, Vec<(String, u32)>),
+    change: impl Future<Output = Vec<Result<T, TopicError>>>,
+) -> Vec<Result<T, TopicError>> {
+    let throttle = Throttle::new(shard.security(), Arc::clone(caller));
+    throttle.take(Rate::Mutations, 0).await;
+    let results = change.await;
+    for ((name, partitions), _) in topics.iter().zip(&results).filter(|(_, result)| result.is_ok()) {
+        throttle.charge(Rate::Mutations, *partitions as usize);
+        shard.security().audit.changed(caller, action, Resource::topic(name));
+    }
+    results
+}
+
+fn partitions_of(shard: &Shard, name: &str) -> u32 {
+    shard.topics().borrow().get(name).map_or(0, |topic| topic.partitions)
+}
+
+async fn store_new(shard: &Shard, requests: Vec<NewTopic>) -> Vec<Result<Arc<Topic>, TopicError>> {
     match shard.quorum() {
         Some(quorum) => quorum.create_topics(requests).await,
         None => shard.controller().create(requests).await,
@@ -126,11 +164,18 @@ pub fn check(shard: &Shard, request: &NewTopic) -> Result<(), TopicError> {
 }
 
 /// Changes settings of a topic.
-pub async fn alter(shard: &Shard, name: &str, changes: &[SettingChange]) -> Result<(), TopicError> {
+pub async fn alter(
+    shard: &Shard,
+    caller: &Caller,
+    name: &str,
+    changes: &[SettingChange],
+) -> Result<(), TopicError> {
     match shard.quorum() {
         Some(quorum) => quorum.alter_topic(name, changes).await,
         None => shard.controller().alter(name, changes).await,
-    }
+    }?;
+    shard.security().audit.changed(caller, "alter-configs", Resource::topic(name));
+    Ok(())
 }
 
 /// Checks whether a topic can have so many partitions, as far as that is possible without a change.
@@ -146,22 +191,35 @@ pub fn check_growth(shard: &Shard, name: &str, partitions: u32) -> Result<(), To
 }
 
 /// Adds partitions to a topic, so that it has so many.
-pub async fn grow(shard: &Shard, name: &str, partitions: u32) -> Result<(), TopicError> {
+pub async fn grow(
+    shard: &Shard,
+    caller: &Arc<Caller>,
+    name: &str,
+    partitions: u32,
+) -> Result<(), TopicError> {
     let wanted = Growth { name: name.to_owned(), partitions, nodes: Vec::new() };
-    grow_all(shard, vec![wanted]).await.remove(0)
+    grow_all(shard, caller, vec![wanted]).await.remove(0)
 }
 
 /// The same for many topics, which takes hardly longer. Returns the results in their order.
-pub async fn grow_all(shard: &Shard, wanted: Vec<Growth>) -> Vec<Result<(), TopicError>> {
+pub async fn grow_all(
+    shard: &Shard,
+    caller: &Arc<Caller>,
+    wanted: Vec<Growth>,
+) -> Vec<Result<(), TopicError>> {
     let check = |one: &Growth| check_growth(shard, &one.name, one.partitions);
     let checked: Vec<_> = wanted.iter().map(check).collect();
     let valid = wanted.into_iter().zip(&checked).filter(|(_, checked)| checked.is_ok());
     let valid: Vec<Growth> = valid.map(|(one, _)| one).collect();
-    let mut grown = match shard.quorum() {
-        Some(quorum) => quorum.grow_topics(&valid).await,
-        None => shard.controller().grow(&valid).await,
-    }
-    .into_iter();
+    let added = |one: &Growth| (one.name.clone(), one.partitions - partitions_of(shard, &one.name));
+    let grow = async {
+        match shard.quorum() {
+            Some(quorum) => quorum.grow_topics(&valid).await,
+            None => shard.controller().grow(&valid).await,
+        }
+    };
+    let mut grown =
+        mutate(shard, caller, ("alter", valid.iter().map(added).collect()), grow).await.into_iter();
     let result = |checked: Result<(), TopicError>| {
         checked.and_then(|()| grown.next().expect("each valid topic has a result"))
     };
@@ -169,16 +227,24 @@ pub async fn grow_all(shard: &Shard, wanted: Vec<Growth>) -> Vec<Result<(), Topi
 }
 
 /// Deletes a topic and all its records.
-pub async fn delete(shard: &Shard, name: &str) -> Result<(), TopicError> {
-    delete_all(shard, &[name.to_owned()]).await.remove(0)
+pub async fn delete(shard: &Shard, caller: &Arc<Caller>, name: &str) -> Result<(), TopicError> {
+    delete_all(shard, caller, &[name.to_owned()]).await.remove(0)
 }
 
 /// The same for many topics, which takes hardly longer. Returns the results in their order.
-pub async fn delete_all(shard: &Shard, names: &[String]) -> Vec<Result<(), TopicError>> {
-    match shard.quorum() {
-        Some(quorum) => quorum.delete_topics(names).await,
-        None => shard.controller().delete(names).await,
-    }
+pub async fn delete_all(
+    shard: &Shard,
+    caller: &Arc<Caller>,
+    names: &[String],
+) -> Vec<Result<(), TopicError>> {
+    let topics = names.iter().map(|name| (name.clone(), partitions_of(shard, name))).collect();
+    let delete = async {
+        match shard.quorum() {
+            Some(quorum) => quorum.delete_topics(names).await,
+            None => shard.controller().delete(names).await,
+        }
+    };
+    mutate(shard, caller, ("delete", topics), delete).await
 }
 
 /// Finds a partition that this shard leads.

@@ -14,6 +14,7 @@ use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::{Cluster, NodeInfo, PartitionId};
 use ringlog_replication::introduction::Introduction;
 use ringlog_replication::packet::{Decision, Question};
+use ringlog_security::access::Access;
 use ringlog_storage::{FolderTurn, PreviousGeneration, RecoveryError, RecoverySummary, StoreError};
 
 use self::call::Work;
@@ -266,6 +267,8 @@ pub struct RecoveryPlan {
     pub hosted: Vec<HostedTopic>,
     /// All topics of the cluster.
     pub topics: Vec<Arc<Topic>>,
+    /// The users, rules and quotas of a node that is alone.
+    pub access: Option<Arc<Access>>,
     /// The number of open files that each shard's storage may have.
     pub open_files: usize,
     /// Lets one shard at a time create partition folders.

@@ -110,6 +110,7 @@ impl Login {
             .min()
             .map(|lifetime| now() + lifetime.min(Duration::from_hours(24 * 365)));
         let caller = Caller { principal, proof, expires, ..caller.clone() };
+        security.audit.tried(&caller, "login", self.mechanism.name(), None);
         Some(Answer { token, done: Some(caller) })
     }
 
@@ -121,6 +122,8 @@ impl Login {
             format!("user `{}`", short(&self.user))
         };
         security.unserved.note(&who, caller.address, &reason);
+        let claimed = Caller { principal: Principal::user(&self.user), ..caller.clone() };
+        security.audit.tried(&claimed, "login", self.mechanism.name(), Some(why.0));
         sleep(security.node().addresses.fail(caller.address)).await;
         None
     }

@@ -1,9 +1,12 @@
 //! Who a client is, and what it may do. This folder knows neither frames nor storage.
 
 pub mod addresses;
+pub mod audit;
+mod buckets;
 pub mod caller;
 pub mod login;
 pub mod node;
 pub mod secrets;
 pub mod state;
+pub mod throttle;
 pub mod unserved;

@@ -7,6 +7,7 @@ use ringlog_reactor::sleep;
 use ringlog_security::tls::Connector;
 
 use super::addresses::Addresses;
+use super::buckets::Buckets;
 use super::secrets::{Files, Secrets, WORKERS};
 use crate::config::{ConfigError, PeerTls, SecurityConfig};
 use crate::limits::SECRETS_READ_EVERY;
@@ -18,6 +19,8 @@ pub struct NodeSecurity {
     pub config: SecurityConfig,
     /// Connections and failed logins.
     pub addresses: Addresses,
+    /// The use of quotas.
+    pub buckets: Buckets,
     /// From it come the salts of unknown users. It is the same on all nodes and at each start, and clients
     /// learn it only after their login.
     pub cluster_id: OnceLock<String>,
@@ -35,6 +38,7 @@ impl NodeSecurity {
         let node = NodeSecurity {
             config: config.clone(),
             addresses: Addresses::default(),
+            buckets: Buckets::default(),
             cluster_id: OnceLock::new(),
             secrets: Mutex::new(Arc::new(secrets)),
         };

@@ -32,7 +32,7 @@ pub use partition::{
     ArchivedOpened, ArchivedPosition, ArchivedProduced, Fetch, Fetched, FirstOpened, ListOffsets,
     ListOffsetsReply, Open, Opened, Position, Produced,
 };
-pub use security::{Authenticate, Authenticated};
+pub use security::{AccessReply, AccessRequest, Authenticate, Authenticated};
 pub use subscription::{
     ArchivedCredit, ArchivedDelivery, ArchivedSubscribe, ArchivedSubscribed, ArchivedUnsubscribe, Credit,
     Delivery, Subscribe, Subscribed, Unsubscribe,
@@ -95,6 +95,8 @@ bodies! {
     UpgradeReply: UpgradeReply;
     Authenticate: Authenticate;
     Authenticated: Authenticated;
+    AccessRequest: Access;
+    AccessReply: AccessReply;
     ErrorReply: Error;
 }
 

@@ -21,3 +21,37 @@ pub struct Authenticated {
     /// The login is complete.
     pub is_done: bool,
 }
+
+/// Asks about users, rules and quotas, or changes them. `docs/on_disk.md` describes their keys and values.
+#[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub enum AccessRequest {
+    /// Lists the users, without the keys of their passwords.
+    Users,
+    /// Lists the rules.
+    Rules,
+    /// Lists the quotas.
+    Quotas,
+    /// Sets and removes entries.
+    Change {
+        /// Keys and their new values. `None` removes a key.
+        changes: Vec<(String, Option<String>)>,
+        /// For how long replaced passwords stay valid.
+        old_valid_ms: u64,
+    },
+    /// Asks whether a client may do something.
+    Test {
+        /// The key of the rule that would allow exactly that.
+        rule: String,
+    },
+}
+
+/// The reply to [`AccessRequest`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct AccessReply {
+    /// Of a list: keys and values.
+    pub entries: Vec<(String, String)>,
+    /// Of a test: the rule or the other reason that decides.
+    pub reason: String,
+    /// Of a test: the answer.
+    pub is_allowed: bool,
+}

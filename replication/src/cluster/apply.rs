@@ -54,6 +54,10 @@ impl Cluster {
                 self.voters = voters.clone();
                 Ok(vec![Change::Voters])
             }
+            Command::ChangeAccess(changes) => {
+                changes.apply(&mut self.access);
+                Ok(Vec::new())
+            }
             Command::Leader { .. } => Ok(Vec::new()),
             Command::SetLevel(level) if *level <= self.level => Ok(Vec::new()),
             Command::SetLevel(level) => {

@@ -14,7 +14,7 @@ use rkyv::ser::allocator::ArenaHandle;
 use rkyv::util::AlignedVec;
 use rkyv::{Archive, Deserialize, Serialize};
 
-use crate::cluster::command::Command;
+use crate::cluster::command::{AccessChanges, Command};
 use crate::cluster::first_format::FirstInfo;
 use crate::cluster::state::Cluster;
 use crate::levels::{self, Level, SECTIONS};
@@ -66,6 +66,7 @@ pub fn encode(command: &Command, level: Level) -> Vec<u8> {
         Command::DiskFull { node, generation, is_full } => write(17, &(node, generation, is_full)),
         Command::GrowTopic { topic, present, replicas } => write(18, &(topic, present, replicas)),
         Command::SetLevel(level) => write_for(level, 19, &level),
+        Command::ChangeAccess(changes) => write_for(SECTIONS, 20, &changes.0),
     }
 }
 
@@ -129,6 +130,7 @@ fn decode_later(bytes: &[u8], level: Level, kind: u8, archive: &[u8]) -> Result<
             let (node, info, stopped_in_order, damaged) = read::<(_, _, _, Vec<_>)>(archive)?;
             Ok(Command::Register { node, info, stopped_in_order, damaged: damaged.into_iter().collect() })
         }
+        (SECTIONS, 20) => Ok(Command::ChangeAccess(AccessChanges(read(archive)?))),
         (_, 19) if read::<Level>(archive)? == level => Ok(Command::SetLevel(level)),
         _ => Err(DecodeError::Malformed),
     }

@@ -153,6 +153,31 @@ pub enum Command {
     },
     /// Raises the level of the cluster. Each node knows the new level, and its data folder says so.
     SetLevel(Level),
+    /// Changes users, access rules and quotas.
+    ChangeAccess(AccessChanges),
+}
+
+/// Keys and their new values. `None` removes a key.
+#[derive(Clone, PartialEq, Eq)]
+pub struct AccessChanges(pub Vec<(String, Option<String>)>);
+
+impl AccessChanges {
+    /// Makes the changes.
+    pub fn apply(&self, entries: &mut std::collections::BTreeMap<String, String>) {
+        for (key, value) in self.0.clone() {
+            match value {
+                Some(value) => entries.insert(key, value),
+                None => entries.remove(&key),
+            };
+        }
+    }
+}
+
+/// Commands are logged, and the values have credentials.
+impl std::fmt::Debug for AccessChanges {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_list().entries(self.0.iter().map(|(key, _)| key)).finish()
+    }
 }
 
 /// What a command has changed. The new state is in the [`Cluster`].

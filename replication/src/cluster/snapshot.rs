@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 
+use ringlog_reactor::marks::mutant;
 use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::cluster::codec::{DecodeError, archive_of, open_entry, read, write};
@@ -29,6 +30,7 @@ const NODES: u8 = 1;
 const TOPICS: u8 = 2;
 const VOTERS: u8 = 3;
 const COUNTERS: u8 = 4;
+const ACCESS: u8 = 5;
 
 /// The number of a section, and the length of its archive.
 const SECTION_HEADER_BYTES: usize = 5;
@@ -77,6 +79,9 @@ impl Cluster {
         put_section(&mut bytes, TOPICS, &archive_of(&topics));
         put_section(&mut bytes, VOTERS, &archive_of(&voters));
         put_section(&mut bytes, COUNTERS, &archive_of(&(last_topic_id, next_producer_id)));
+        if !self.access.is_empty() && !mutant("snapshot-without-access") {
+            put_section(&mut bytes, ACCESS, &archive_of(&Vec::from_iter(self.access.clone())));
+        }
         bytes
     }
 
@@ -113,6 +118,7 @@ impl Cluster {
                 NODES => cluster.nodes = read::<Vec<(NodeId, Node)>>(archive)?.into_iter().collect(),
                 TOPICS => cluster.add_stored(read(archive)?),
                 VOTERS => cluster.voters = read::<Vec<Voter>>(archive)?.into_iter().collect(),
+                ACCESS => cluster.access = read::<Vec<(String, String)>>(archive)?.into_iter().collect(),
                 COUNTERS => (cluster.last_topic_id, cluster.next_producer_id) = read(archive)?,
                 _ => return Err(DecodeError::Malformed),
             }

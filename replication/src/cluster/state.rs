@@ -158,6 +158,8 @@ pub struct Cluster {
     pub last_topic_id: TopicId,
     /// The first producer id that is not in use.
     pub next_producer_id: u64,
+    /// Users, access rules and quotas. The cluster does not look into these texts.
+    pub access: BTreeMap<String, String>,
 }
 
 impl Default for Cluster {
@@ -170,6 +172,7 @@ impl Default for Cluster {
             voters: Voters::default(),
             last_topic_id: 0,
             next_producer_id: 0,
+            access: BTreeMap::new(),
         }
     }
 }

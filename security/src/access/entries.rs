@@ -2,6 +2,7 @@
 //! the native protocol all carry these texts. `docs/on_disk.md` describes them.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use serde_json::from_str;
@@ -10,6 +11,7 @@ use super::quota::{Entity, Name, Quotas};
 use super::rule::Rule;
 use super::rules::Rules;
 use super::words::Rate;
+use crate::sasl::Mechanism;
 use crate::sasl::credential::{Credential, Hash, ROUNDS};
 
 /// All keys and their values.
@@ -51,6 +53,18 @@ impl Key {
     /// The change that removes it.
     pub fn remove(&self) -> Change {
         (json(self), None)
+    }
+}
+
+impl fmt::Display for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Key::User(name, hash) => write!(f, "{} of user `{name}`", Mechanism::Scram(*hash).name()),
+            Key::Rule(rule) => write!(f, "rule: {rule}"),
+            Key::Quota(Entity { user, client }, rate) => {
+                write!(f, "{rate} of user {user}, client id {client}")
+            }
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! Finds the quota of a client, in Kafka's order.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +17,16 @@ pub enum Name {
     Default,
     /// It does not matter: all share the quota.
     Any,
+}
+
+impl fmt::Display for Name {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Name::Is(name) => name,
+            Name::Default => "(default)",
+            Name::Any => "(any)",
+        })
+    }
 }
 
 /// The clients that a quota is for.

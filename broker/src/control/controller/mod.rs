@@ -19,15 +19,17 @@ use std::sync::Arc;
 
 use ringlog_reactor::Notify;
 use ringlog_reactor::marks::{mutant, reached};
+use ringlog_replication::cluster::command::AccessChanges;
 use ringlog_replication::levels::Level;
 use ringlog_storage::{make_topic, remove_topic};
 
+use super::access::publish_access;
 use super::at_once::at_once;
 use super::topic_checks::{Room, added_partitions, check_alone, check_room, partitions_of};
 use super::topic_error::StoreFailure;
 pub use super::topic_error::TopicError;
 use crate::limits::MAX_WAITING_CHANGES;
-use crate::metadata::cluster_file::{CLUSTER_FILE, ClusterFile};
+use crate::metadata::cluster_file::ClusterFile;
 use crate::metadata::copied_file::Space;
 use crate::metadata::error::MetadataError;
 use crate::metadata::hosted_topic::HostedTopic;
@@ -257,6 +259,17 @@ impl Controller {
         self.replace(vec![Topic { config, ..known }], Space::Reserved).await
     }
 
+    /// Changes users, rules and quotas. On a full disk too: a rule may have to go at once.
+    pub async fn change_access(&self, changes: &AccessChanges) -> Result<(), TopicError> {
+        let _turn = self.take_turn().await?;
+        let mut cluster = self.metadata.borrow().cluster.clone();
+        changes.apply(&mut cluster.access);
+        let entries = cluster.access.clone();
+        self.store_cluster(cluster, Space::Reserved).await?;
+        publish_access(&self.peers, entries).await;
+        Ok(())
+    }
+
     /// Adds partitions to topics. Those that can have more get them together.
     pub async fn grow(&self, wanted: &[Growth]) -> Vec<Result<(), TopicError>> {
         let _turn = match self.take_turn().await {
@@ -395,7 +408,7 @@ impl Controller {
     /// Writes the cluster's file.
     async fn store_cluster(&self, mut cluster: ClusterFile, space: Space) -> Result<(), StoreFailure> {
         cluster.revision += 1;
-        let stored = CLUSTER_FILE.store_in(space, &self.data_dir, &cluster).await;
+        let stored = cluster.store_in(space, &self.data_dir).await;
         let revision = cluster.revision;
         match stored {
             Ok(()) => {

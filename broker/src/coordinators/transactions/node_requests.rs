@@ -1,4 +1,4 @@
-//! What the nodes of a cluster ask each other about transactions.
+//! What the nodes of a cluster ask each other about transactions, and for the audit topic.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -12,6 +12,7 @@ use super::error_numbers::number_of;
 use super::joining::{self, JoinTransaction, TransactionOf};
 use crate::coordinators::groups::coordinator::GroupCoordinator;
 use crate::coordinators::registry::Coordinators;
+use crate::ops::audit;
 use crate::replica::role::stored_id;
 
 /// Answers another node with the number of an error, or 0.
@@ -21,6 +22,7 @@ pub async fn answer(
     question: Question,
 ) -> i16 {
     let answer = match question {
+        Question::Audit { batch } => audit::append_here(groups.shard().clone(), batch.into()).await,
         Question::Join { id, adds, producer, epoch, partition } => {
             let transaction = TransactionOf { id: Arc::from(id), adds };
             let (producer, partition) = ((producer, epoch), stored_id(partition));

@@ -1,35 +1,144 @@
-//! DescribeAcls, CreateAcls and DeleteAcls. There are no access rules, so all of them get the error that
-//! Kafka gives without an authorizer. Tools know it, and go on without rules.
+//! DescribeAcls, CreateAcls and DeleteAcls: the access rules. They run on the controller's core.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use ringlog_kafka::messages::create_acls_request::AclCreation;
 use ringlog_kafka::messages::create_acls_response::AclCreationResult;
-use ringlog_kafka::messages::delete_acls_response::DeleteAclsFilterResult;
+use ringlog_kafka::messages::delete_acls_request::DeleteAclsFilter;
+use ringlog_kafka::messages::delete_acls_response::{DeleteAclsFilterResult, DeleteAclsMatchingAcl};
+use ringlog_kafka::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 use ringlog_kafka::messages::{
     CreateAclsRequest, CreateAclsResponse, DeleteAclsRequest, DeleteAclsResponse, DescribeAclsRequest,
     DescribeAclsResponse,
 };
 use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, StrBytes};
+use ringlog_security::access::{Key, Operation, Pattern, Permission, Resource, ResourceKind, Rule};
 
 use crate::kafka::client::Call;
+use crate::kafka::errors::{Refusal, invalid, refusal, refused};
+use crate::ops::access_changes::{check_change, newest};
 
-/// The error, and its text in Kafka.
-fn refusal() -> (i16, Option<StrBytes>) {
-    (Code::SecurityDisabled.code(), Some(text("No Authorizer is configured.")))
+/// In a filter: any value.
+const ANY: i8 = 1;
+/// As the pattern of a filter: all rules that are about a resource with this name.
+const MATCH: i8 = 2;
+
+/// Without logins, the error is that of a Kafka without an authorizer. Tools know it, and go on without
+/// rules.
+fn check(call: &Call, operation: Operation) -> Result<(), Refusal> {
+    if !call.shard().security().is_enforced() {
+        return Err(Refusal {
+            code: Code::SecurityDisabled,
+            message: "No Authorizer is configured.".to_owned(),
+        });
+    }
+    Ok(call.check(operation, Resource::CLUSTER)?)
 }
 
-pub async fn describe(_: &Call, _: DescribeAclsRequest) -> DescribeAclsResponse {
-    let (code, message) = refusal();
-    DescribeAclsResponse::default().with_error_code(code).with_error_message(message)
+fn matches(filter: &DeleteAclsFilter, rule: &Rule) -> bool {
+    let is = |wanted: i8, own: i8| wanted == ANY || wanted == own;
+    let has = |wanted: &Option<StrBytes>, own: &str| wanted.as_deref().is_none_or(|wanted| wanted == own);
+    let has_name = match filter.pattern_type_filter {
+        MATCH => filter.resource_name_filter.as_deref().is_none_or(|name| rule.covers(name)),
+        pattern => is(pattern, rule.pattern as i8) && has(&filter.resource_name_filter, &rule.name),
+    };
+    has_name
+        && is(filter.resource_type_filter, rule.resource as i8)
+        && has(&filter.principal_filter, &rule.principal)
+        && has(&filter.host_filter, &rule.host)
+        && is(filter.operation, rule.operation as i8)
+        && is(filter.permission_type, rule.permission as i8)
 }
 
-pub async fn create(_: &Call, asked: CreateAclsRequest) -> CreateAclsResponse {
-    let (code, message) = refusal();
-    let result = AclCreationResult::default().with_error_code(code).with_error_message(message);
-    CreateAclsResponse::default().with_results(vec![result; asked.creations.len()])
+/// Lists the rules that match a filter.
+pub async fn describe(call: &Call, asked: DescribeAclsRequest) -> DescribeAclsResponse {
+    if let Err(error) = check(call, Operation::Describe) {
+        return refused!(DescribeAclsResponse::default(), error);
+    }
+    let filter = DeleteAclsFilter::default()
+        .with_resource_type_filter(asked.resource_type_filter)
+        .with_resource_name_filter(asked.resource_name_filter)
+        .with_pattern_type_filter(asked.pattern_type_filter)
+        .with_principal_filter(asked.principal_filter)
+        .with_host_filter(asked.host_filter)
+        .with_operation(asked.operation)
+        .with_permission_type(asked.permission_type);
+    let (access, mut by_resource) = (newest(call.shard()).await, BTreeMap::<_, Vec<_>>::new());
+    for rule in access.rules.iter().filter(|rule| matches(&filter, rule)) {
+        let described = AclDescription::default()
+            .with_principal(text(&rule.principal))
+            .with_host(text(&rule.host))
+            .with_operation(rule.operation as i8)
+            .with_permission_type(rule.permission as i8);
+        by_resource.entry((rule.resource as i8, &rule.name, rule.pattern as i8)).or_default().push(described);
+    }
+    let resources = by_resource.into_iter().map(|((kind, name, pattern), rules)| {
+        DescribeAclsResource::default()
+            .with_resource_type(kind)
+            .with_resource_name(text(name))
+            .with_pattern_type(pattern)
+            .with_acls(rules)
+    });
+    DescribeAclsResponse::default().with_resources(resources.collect())
 }
 
-pub async fn delete(_: &Call, asked: DeleteAclsRequest) -> DeleteAclsResponse {
-    let (code, message) = refusal();
-    let result = DeleteAclsFilterResult::default().with_error_code(code).with_error_message(message);
-    DeleteAclsResponse::default().with_filter_results(vec![result; asked.filters.len()])
+fn rule_of(asked: &AclCreation) -> Option<Rule> {
+    Some(Rule {
+        resource: ResourceKind::from_number(asked.resource_type)?,
+        name: asked.resource_name.to_string(),
+        pattern: Pattern::from_number(asked.resource_pattern_type)?,
+        principal: asked.principal.to_string(),
+        host: asked.host.to_string(),
+        operation: Operation::from_number(asked.operation)?,
+        permission: Permission::from_number(asked.permission_type)?,
+    })
+}
+
+/// Adds the valid rules.
+pub async fn create(call: &Call, asked: CreateAclsRequest) -> CreateAclsResponse {
+    let allowed = check(call, Operation::Alter);
+    let plan = |asked| {
+        allowed.clone()?;
+        let put =
+            Key::Rule(rule_of(asked).ok_or_else(|| invalid("a rule cannot have ANY, MATCH or UNKNOWN"))?)
+                .put(&());
+        check_change(call.shard(), &call.caller, &put).map(|_| put).map_err(|error| refusal(&error))
+    };
+    let planned: Vec<_> = asked.creations.iter().map(plan).collect();
+    let done = call.change_access(planned.iter().flatten().cloned()).await;
+    let results = planned.into_iter().map(|planned| match planned.and(done.clone()) {
+        Ok(()) => AclCreationResult::default(),
+        Err(error) => refused!(AclCreationResult::default(), error),
+    });
+    CreateAclsResponse::default().with_results(results.collect())
+}
+
+/// Removes the rules that match any filter.
+pub async fn delete(call: &Call, asked: DeleteAclsRequest) -> DeleteAclsResponse {
+    let access = newest(call.shard()).await;
+    let matching = |filter| access.rules.iter().filter(move |rule| matches(filter, rule));
+    let mut done = check(call, Operation::Alter);
+    if done.is_ok() {
+        let all: BTreeSet<&Rule> = asked.filters.iter().flat_map(matching).collect();
+        done = call.change_access(all.into_iter().map(|rule| Key::Rule(rule.clone()).remove())).await;
+    }
+    let describe = |rule: &Rule| {
+        DeleteAclsMatchingAcl::default()
+            .with_error_message(None)
+            .with_resource_type(rule.resource as i8)
+            .with_resource_name(text(&rule.name))
+            .with_pattern_type(rule.pattern as i8)
+            .with_principal(text(&rule.principal))
+            .with_host(text(&rule.host))
+            .with_operation(rule.operation as i8)
+            .with_permission_type(rule.permission as i8)
+    };
+    let results = asked.filters.iter().map(|filter| match done.clone() {
+        Ok(()) => DeleteAclsFilterResult::default()
+            .with_error_message(None)
+            .with_matching_acls(matching(filter).map(describe).collect()),
+        Err(error) => refused!(DeleteAclsFilterResult::default(), error),
+    });
+    DeleteAclsResponse::default().with_filter_results(results.collect())
 }

@@ -10,8 +10,9 @@ use ringlog_kafka::messages::{
 };
 use ringlog_kafka::{Code, StrBytes};
 use ringlog_replication::cluster::state::PartitionId;
+use ringlog_security::access::{Operation, Resource};
 
-use crate::kafka::authorized_operations::{ON_CLUSTER, allowed};
+use crate::kafka::authorized_operations::allowed;
 use crate::kafka::brokers::{Broker, Brokers, own_id};
 use crate::kafka::client::Call;
 use crate::kafka::errors::refused;
@@ -23,7 +24,7 @@ const CONTROLLERS: i8 = 2;
 
 /// Describes the nodes.
 pub async fn describe(call: &Call, asked: DescribeClusterRequest) -> DescribeClusterResponse {
-    let operations = allowed(asked.include_cluster_authorized_operations, ON_CLUSTER);
+    let operations = allowed(call, asked.include_cluster_authorized_operations, Resource::CLUSTER);
     let response = DescribeClusterResponse::default().with_cluster_authorized_operations(operations);
     if call.version >= 1 && asked.endpoint_type != BROKERS {
         let is_known = asked.endpoint_type == CONTROLLERS;
@@ -46,6 +47,9 @@ pub async fn moves(
     call: &Call,
     asked: ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {
+    if let Err(denied) = call.check(Operation::Describe, Resource::CLUSTER) {
+        return refused!(ListPartitionReassignmentsResponse::default(), denied);
+    }
     let is_asked = |name: &str, index: u32| match &asked.topics {
         None => true,
         Some(topics) => topics

@@ -17,6 +17,7 @@ use ringlog_kafka::messages::{
 };
 use ringlog_kafka::{Code, StrBytes};
 use ringlog_protocol::TopicName;
+use ringlog_security::access::{Operation, Resource};
 
 use crate::config::Mode;
 use crate::control::cluster_topics::{default_min_in_sync, default_replicas};
@@ -30,7 +31,6 @@ use crate::metadata::topic_config::{
     Described, REPLICAS, SettingChange, change_settings, describe_settings, is_list, is_own,
 };
 use crate::ops::topics;
-use crate::shard::state::Shard;
 
 /// Kinds of resources.
 const TOPIC: i8 = 2;
@@ -63,7 +63,9 @@ pub async fn describe(call: &Call, asked: DescribeConfigsRequest) -> DescribeCon
         let result = DescribeConfigsResult::default()
             .with_resource_type(resource.resource_type)
             .with_resource_name(resource.resource_name.clone());
-        match settings_of(&call.core, resource) {
+        let allowed =
+            check(call, Operation::DescribeConfigs, resource.resource_type, &resource.resource_name);
+        match allowed.and_then(|()| settings_of(&call.core, resource)) {
             Ok(settings) => {
                 let is_fixed = resource.resource_type != TOPIC;
                 // MirrorMaker gives changeable settings to topics of other clusters, which must know them.
@@ -79,6 +81,15 @@ pub async fn describe(call: &Call, asked: DescribeConfigsRequest) -> DescribeCon
         }
     });
     DescribeConfigsResponse::default().with_results(results.collect())
+}
+
+fn check(call: &Call, operation: Operation, resource_type: i8, name: &str) -> Result<(), Code> {
+    let resource = match resource_type {
+        TOPIC => Resource::topic(name),
+        GROUP => Resource::group(name),
+        _ => Resource::CLUSTER,
+    };
+    Ok(call.check(operation, resource)?)
 }
 
 fn settings_of(core: &Core, resource: &DescribeConfigsResource) -> Result<Vec<Described>, Code> {
@@ -181,7 +192,7 @@ fn describe_one(setting: &Described, source: i8, with_synonyms: bool) -> Describ
 pub async fn alter(call: &Call, asked: IncrementalAlterConfigsRequest) -> IncrementalAlterConfigsResponse {
     let mut responses = Vec::new();
     for resource in asked.resources {
-        let done = alter_one(call.shard(), &resource, asked.validate_only).await;
+        let done = alter_one(call, &resource, asked.validate_only).await;
         let response = AlterConfigsResourceResponse::default()
             .with_error_message(None)
             .with_resource_type(resource.resource_type)
@@ -194,13 +205,13 @@ pub async fn alter(call: &Call, asked: IncrementalAlterConfigsRequest) -> Increm
     IncrementalAlterConfigsResponse::default().with_responses(responses)
 }
 
-async fn alter_one(shard: &Shard, resource: &AlterConfigsResource, only_check: bool) -> Result<(), Refusal> {
+async fn alter_one(call: &Call, resource: &AlterConfigsResource, only_check: bool) -> Result<(), Refusal> {
     // `kafka-reassign-partitions` deletes limits that it may have set on brokers. There are none.
     let only_deletes = resource.configs.iter().all(|config| config.config_operation == DELETE);
     if resource.resource_type == BROKER && only_deletes {
-        return Ok(());
+        return Ok(call.check(Operation::AlterConfigs, Resource::CLUSTER)?);
     }
-    let topic = find_topic(shard, resource.resource_type, &resource.resource_name)?;
+    let topic = find_topic(call, resource.resource_type, &resource.resource_name)?;
     let present = describe_settings(&topic.config);
     let mut changes: Vec<SettingChange> = Vec::new();
     for config in &resource.configs {
@@ -224,21 +235,22 @@ async fn alter_one(shard: &Shard, resource: &AlterConfigsResource, only_check: b
         };
         changes.push((config.name.to_string(), value));
     }
-    change(shard, &topic, &changes, only_check).await
+    change(call, &topic, &changes, only_check).await
 }
 
-fn find_topic(shard: &Shard, resource_type: i8, name: &str) -> Result<Arc<Topic>, Refusal> {
+fn find_topic(call: &Call, resource_type: i8, name: &str) -> Result<Arc<Topic>, Refusal> {
+    check(call, Operation::AlterConfigs, resource_type, name)?;
     if resource_type != TOPIC {
         let message = "only the settings of topics can be changed; a broker has them from its command line";
         return Err(Refusal { code: Code::InvalidRequest, message: message.to_owned() });
     }
     let code = Code::UnknownTopicOrPartition;
-    let known = shard.topics().borrow().get(name).cloned();
+    let known = call.shard().topics().borrow().get(name).cloned();
     known.ok_or_else(|| Refusal { code, message: code.to_string() })
 }
 
 async fn change(
-    shard: &Shard,
+    call: &Call,
     topic: &Topic,
     changes: &[SettingChange],
     only_check: bool,
@@ -247,7 +259,7 @@ async fn change(
         let changed = change_settings(&topic.config, changes);
         return changed.map(drop).map_err(|message| Refusal { code: Code::InvalidConfig, message });
     }
-    topics::alter(shard, &topic.name, changes).await.map_err(|error| refusal(&error))
+    topics::alter(call.shard(), &call.caller, &topic.name, changes).await.map_err(|error| refusal(&error))
 }
 
 /// Replaces all settings of topics, on the controller's core. Those that the request does not name get their
@@ -255,7 +267,7 @@ async fn change(
 pub async fn replace(call: &Call, asked: AlterConfigsRequest) -> AlterConfigsResponse {
     let mut responses = Vec::new();
     for resource in asked.resources {
-        let done = match find_topic(call.shard(), resource.resource_type, &resource.resource_name) {
+        let done = match find_topic(call, resource.resource_type, &resource.resource_name) {
             Ok(topic) => {
                 let set = resource.configs.iter().map(|config| {
                     (config.name.to_string(), config.value.as_ref().map(|value| value.to_string()))
@@ -263,7 +275,7 @@ pub async fn replace(call: &Call, asked: AlterConfigsRequest) -> AlterConfigsRes
                 // Kafka's clients do not know our own settings, so they cannot name them.
                 let unset = topic.config.keys().filter(|key| !is_own(key)).map(|key| (key.clone(), None));
                 let changes: BTreeMap<_, _> = unset.chain(set).collect();
-                change(call.shard(), &topic, &Vec::from_iter(changes), asked.validate_only).await
+                change(call, &topic, &Vec::from_iter(changes), asked.validate_only).await
             }
             Err(refused) => Err(refused),
         };

@@ -14,14 +14,14 @@ use ringlog_kafka::messages::{
 use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, StrBytes};
 use ringlog_reactor::random_u64;
+use ringlog_security::access::{Operation, Resource};
 
 use crate::coordinators::groups::consumer::{by_topic, ids_of};
 use crate::coordinators::groups::coordinator::GroupCoordinator;
 use crate::coordinators::groups::described::{Described, DescribedMember};
 use crate::coordinators::groups::member::{Heard, Heartbeat};
-use crate::coordinators::registry::ask;
 use crate::coordinators::topic_id::uuid_of;
-use crate::kafka::authorized_operations::{ON_GROUP, allowed};
+use crate::kafka::authorized_operations::allowed;
 use crate::kafka::client::Call;
 use crate::kafka::errors::refused;
 use crate::ops::error::ErrorKind;
@@ -55,8 +55,11 @@ pub async fn heartbeat(call: &Call, asked: ConsumerGroupHeartbeatRequest) -> Con
         assignor: asked.server_assignor.as_ref().map(string),
         owned,
     };
-    let heard = match call.core.groups.of(&asked.group_id).await {
+    let heard = match call.group(&asked.group_id).await {
         Ok(_) if !is_valid(&asked, call.version) => Err(ErrorKind::InvalidRequest),
+        Ok(_) if heartbeat.topics.iter().flatten().any(|topic| is_hidden(call, topic)) => {
+            Err(ErrorKind::TopicDenied)
+        }
         Ok(coordinator) => coordinator.heartbeat(&asked.group_id, heartbeat).await,
         Err(code) => Err(code),
     };
@@ -78,6 +81,10 @@ pub async fn heartbeat(call: &Call, asked: ConsumerGroupHeartbeatRequest) -> Con
     }
 }
 
+fn is_hidden(call: &Call, topic: &str) -> bool {
+    call.check(Operation::Describe, Resource::topic(topic)).is_err()
+}
+
 /// Whether the fields fit together.
 fn is_valid(asked: &ConsumerGroupHeartbeatRequest, version: i16) -> bool {
     let names_topics = asked.subscribed_topic_names.is_some() || asked.subscribed_topic_regex.is_some();
@@ -94,15 +101,23 @@ fn is_valid(asked: &ConsumerGroupHeartbeatRequest, version: i16) -> bool {
 
 /// Describes groups and their members.
 pub async fn describe(call: &Call, asked: ConsumerGroupDescribeRequest) -> ConsumerGroupDescribeResponse {
-    let operations = allowed(asked.include_authorized_operations, ON_GROUP);
+    let reads_hidden = |one: &DescribedMember| {
+        one.partitions.iter().chain(&one.target).any(|(topic, _)| is_hidden(call, topic))
+    };
     let mut groups = Vec::new();
     for group in asked.group_ids {
-        let response = match ask(call.shard(), &group, GroupCoordinator::describe).await {
+        let response = match call.ask_group(Operation::Describe, &group, GroupCoordinator::describe).await {
+            Ok(Some(found)) if !found.is_classic && found.members.iter().any(reads_hidden) => {
+                refused!(DescribedGroup::default(), ErrorKind::TopicDenied)
+            }
             Ok(Some(found)) if !found.is_classic => describe_group(call.shard(), found, call.version),
             // Clients then ask for a classic group with this name.
             Ok(_) => refused!(DescribedGroup::default(), Code::GroupIdNotFound),
             Err(error) => refused!(DescribedGroup::default(), error),
         };
+        let is_asked = asked.include_authorized_operations
+            && response.error_code != Code::GroupAuthorizationFailed.code();
+        let operations = allowed(call, is_asked, Resource::group(&group));
         groups.push(response.with_group_id(group).with_authorized_operations(operations));
     }
     ConsumerGroupDescribeResponse::default().with_groups(groups)

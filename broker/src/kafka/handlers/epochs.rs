@@ -3,6 +3,7 @@
 
 use ringlog_kafka::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
 use ringlog_kafka::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
+use ringlog_security::access::{Operation, Resource};
 
 use super::offsets::{Sought, find_all};
 use crate::kafka::client::Call;
@@ -14,6 +15,9 @@ pub async fn answer(call: &Call, asked: OffsetForLeaderEpochRequest) -> OffsetFo
     let (shard, is_last_resort) = (call.shard(), call.is_last_resort());
     let partitions = asked.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|partition| {
+            if !call.allows(Operation::ClusterAction, Resource::CLUSTER) {
+                call.check(Operation::Describe, Resource::topic(&topic.topic))?;
+            }
             let (owner, id) = locate(shard, &topic.topic, partition.partition)?;
             let (at, leader_epoch) =
                 (Target::EndOfEpoch(partition.leader_epoch), partition.current_leader_epoch);

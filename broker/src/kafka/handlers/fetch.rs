@@ -9,7 +9,8 @@ use ringlog_kafka::Code;
 use ringlog_kafka::fetched::{FetchedPartition, FetchedTopic, encode};
 use ringlog_kafka::messages::FetchRequest;
 use ringlog_kafka::request::{Request, RequestError};
-use ringlog_reactor::{Instant, mailbox, now, spawn, timeout};
+use ringlog_reactor::{Instant, mailbox, now, sleep, spawn, timeout};
+use ringlog_security::access::{Operation, Rate};
 use ringlog_storage::{Partition, PartitionId, ReadError};
 
 use crate::kafka::client::{Call, Client, Core};
@@ -20,7 +21,7 @@ use crate::kafka::owners::{check_epoch, locate_by_id, on_owners};
 use crate::kafka::reply_queue::Reply;
 use crate::limits::{FETCH_BYTES, FETCH_MAX_WAIT};
 use crate::ops;
-use crate::ops::owners::{locate, readable};
+use crate::ops::owners::readable;
 use crate::ops::read::ReadFailure;
 use crate::shard::state::Shard;
 
@@ -75,25 +76,41 @@ pub async fn answer(client: &Client, call: &Call, request: &Request) -> Result<R
     let wanted = match begun {
         Ok(wanted) => wanted,
         Err(code) => {
-            let pieces = encode(version, correlation, (code.code(), 0), &[]);
+            let pieces = encode(version, correlation, (code.code(), 0), 0, &[]);
             return Ok(Reply::Frame { pieces, room: None });
         }
     };
     let shard = &client.core.shard;
     let is_committed = asked.isolation_level == READ_COMMITTED;
     let is_last_resort = call.is_last_resort();
-    let place = |asked| locate_asked(shard, asked, is_committed, is_last_resort);
+    let place = |asked| locate_asked(call, asked, is_committed, is_last_resort);
+    let rules = shard.security().version();
     let places: Vec<Place> = wanted.partitions.iter().map(place).collect();
     let reads: Vec<(u32, Read)> = places.iter().filter_map(|place| place.ok()).collect();
     let limit = |bytes: i32| usize::try_from(bytes).unwrap_or(0);
-    let most = limit(asked.max_bytes).clamp(1, FETCH_BYTES);
+    // A client that is still over its quota after a pause gets a reply without records, before its request
+    // times out.
+    let throttle = client.throttle();
+    let is_over = || !throttle.pause(Rate::Consume).is_zero();
+    if is_over() {
+        sleep(throttle.pause(Rate::Consume)).await;
+    }
+    let most = if is_over() { 0 } else { limit(asked.max_bytes).clamp(1, FETCH_BYTES) };
     let available: usize = reads.iter().map(|(_, read)| read.most).sum();
     let least = limit(asked.min_bytes).min(most).min(available);
     let until = now() + Duration::from_millis(asked.max_wait_ms.max(0) as u64).min(FETCH_MAX_WAIT);
     loop {
         let room = client.outbox.reserve(most).await;
         let read = move |shard, reads| read(shard, reads, most);
-        let found = on_owners(shard, reads.iter().copied(), read).await;
+        let mut found = on_owners(shard, reads.iter().copied(), read).await;
+        if shard.security().version() != rules {
+            let located = wanted.partitions.iter().zip(&places).filter(|(_, place)| place.is_ok());
+            for ((asked, _), found) in located.zip(&mut found) {
+                if let Err(code) = place(asked) {
+                    *found = Some(Found::refused(code));
+                }
+            }
+        }
         let bytes: usize = found.iter().flatten().flat_map(|found| &found.batches).map(Bytes::len).sum();
         // More bytes would not come by waiting.
         let has_more = found.iter().flatten().any(|found| found.has_more);
@@ -102,7 +119,10 @@ pub async fn answer(client: &Client, call: &Call, request: &Request) -> Result<R
             || found.iter().any(|found| found.as_ref().is_none_or(|found| found.error.is_some()));
         if bytes >= least || has_more || has_error || now() >= until || shard.is_stopping() {
             let topics = fill(client, &wanted, &places, found, most);
-            let pieces = encode(version, correlation, (0, wanted.session), &topics);
+            let sent = topics.iter().flat_map(|topic| &topic.partitions).flat_map(|one| &one.batches);
+            throttle.charge(Rate::Consume, sent.map(Bytes::len).sum());
+            let pause_ms = throttle.pause(Rate::Consume).as_millis() as i32;
+            let pieces = encode(version, correlation, (0, wanted.session), pause_ms, &topics);
             return Ok(Reply::Frame { pieces, room: Some(room) });
         }
         let ends = found.iter().flatten().map(|found| found.high_watermark);
@@ -113,10 +133,10 @@ pub async fn answer(client: &Client, call: &Call, request: &Request) -> Result<R
     }
 }
 
-fn locate_asked(shard: &Shard, asked: &Asked, is_committed: bool, is_last_resort: bool) -> Place {
+fn locate_asked(call: &Call, asked: &Asked, is_committed: bool, is_last_resort: bool) -> Place {
     let (owner, partition) = match asked.topic.name.is_empty() {
-        false => locate(shard, &asked.topic.name, asked.partition)?,
-        true => locate_by_id(shard, asked.topic.id, asked.partition)?,
+        false => call.locate(Operation::Read, &asked.topic.name, asked.partition)?,
+        true => locate_by_id(call, asked.topic.id, asked.partition)?,
     };
     let most = usize::try_from(asked.most).unwrap_or(0).max(1);
     let (offset, leader_epoch) = (asked.offset, asked.leader_epoch);

@@ -12,6 +12,7 @@ use ringlog_kafka::{Code, StrBytes};
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 use ringlog_reactor::now;
 use ringlog_replication::cluster::state::PartitionId;
+use ringlog_security::access::{Operation, Resource};
 
 use crate::coordinators::groups::member::{Join, Joined};
 use crate::coordinators::registry::create_logs;
@@ -35,7 +36,12 @@ pub async fn find_coordinator(call: &Call, asked: FindCoordinatorRequest) -> Fin
     if let Some(topic) = topic {
         create_logs(call.shard(), topic).await;
     }
-    let find = |name: &str| node_of(call.shard(), topic.ok_or(Code::InvalidRequest)?, name);
+    let find = |name: &str| {
+        let topic = topic.ok_or(Code::InvalidRequest)?;
+        let resource = if topic == GROUPS_TOPIC { Resource::group } else { Resource::transaction };
+        call.check(Operation::Describe, resource(name))?;
+        node_of(call.shard(), topic, name)
+    };
     let response = FindCoordinatorResponse::default();
     if call.version >= 4 {
         let found = asked.coordinator_keys.into_iter().map(|group| {
@@ -72,7 +78,7 @@ fn node_of(shard: &Shard, topic: &str, name: &str) -> Result<Broker, Code> {
 /// memory until then.
 pub async fn join(call: &Call, asked: JoinGroupRequest) -> JoinGroupResponse {
     let (version, (group, join)) = (call.version, read_join(call, asked));
-    let joined = match call.core.groups.of(&group).await {
+    let joined = match call.group(&group).await {
         Ok(coordinator) => coordinator.join(&group, join).await,
         Err(code) => Err((code, join.member)),
     };
@@ -135,7 +141,7 @@ pub async fn sync(call: &Call, asked: SyncGroupRequest) -> SyncGroupResponse {
     let assignments = asked.assignments.iter().map(|one| (one.member_id.to_string(), copy(&one.assignment)));
     let member = (&*asked.member_id, asked.group_instance_id.as_deref(), asked.generation_id);
     let (group, assignments) = (&*asked.group_id, assignments.collect());
-    let sync = async { call.core.groups.of(group).await?.sync(group, member, assignments).await };
+    let sync = async { call.group(group).await?.sync(group, member, assignments).await };
     match sync.await {
         Ok((protocol_type, protocol, assignment)) => {
             let response = SyncGroupResponse::default().with_assignment(assignment);
@@ -153,7 +159,7 @@ pub async fn sync(call: &Call, asked: SyncGroupRequest) -> SyncGroupResponse {
 /// Notes that a member runs, and says whether it must join again.
 pub async fn heartbeat(call: &Call, asked: HeartbeatRequest) -> HeartbeatResponse {
     let (member, instance) = (&*asked.member_id, asked.group_instance_id.as_deref());
-    let done = call.core.groups.of(&asked.group_id).await.and_then(|coordinator| {
+    let done = call.group(&asked.group_id).await.and_then(|coordinator| {
         coordinator
             .with(&asked.group_id, |group| group.heartbeat(member, instance, asked.generation_id, now()))
     });
@@ -162,7 +168,7 @@ pub async fn heartbeat(call: &Call, asked: HeartbeatRequest) -> HeartbeatRespons
 
 /// Removes members from a group.
 pub async fn leave(call: &Call, asked: LeaveGroupRequest) -> LeaveGroupResponse {
-    let coordinator = call.core.groups.of(&asked.group_id).await;
+    let coordinator = call.group(&asked.group_id).await;
     let response = LeaveGroupResponse::default();
     match coordinator {
         Err(error) => response.with_error_code(number(Some(error))),

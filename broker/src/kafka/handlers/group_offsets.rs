@@ -17,6 +17,7 @@ use ringlog_kafka::messages::{
     ApiKey, OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest, OffsetDeleteResponse,
     TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
+use ringlog_security::access::{Operation, Resource};
 
 use crate::coordinators::groups::group::Group;
 use crate::coordinators::groups::member::CommitAs;
@@ -26,7 +27,6 @@ use crate::kafka::client::Call;
 use crate::kafka::errors::{for_clients, number};
 use crate::limits::OFFSETS_KEPT_MS;
 use crate::ops::error::ErrorKind;
-use crate::ops::owners::locate;
 
 /// From this version on, the coordinator adds the offsets of the group to the transaction (KIP-890).
 const ADDS_OFFSETS: i16 = 5;
@@ -37,10 +37,12 @@ macro_rules! read_offsets {
     ($call:ident, $asked:ident) => {{
         let (mut offsets, mut codes) = (Vec::new(), Vec::new());
         for topic in &$asked.topics {
+            let allowed = $call.check(Operation::Read, Resource::topic(&topic.name));
             for one in &topic.partitions {
                 let metadata = one.committed_metadata.as_deref().unwrap_or_default();
                 let (place, at) = ((&*topic.name.0, one.partition_index), one.committed_offset);
                 let new = new_offset($call.shard(), place, (at, one.committed_leader_epoch), metadata);
+                let new = allowed.and(new);
                 codes.push(new.as_ref().err().copied());
                 offsets.extend(new);
             }
@@ -77,8 +79,7 @@ pub async fn commit(call: &Call, asked: OffsetCommitRequest) -> OffsetCommitResp
         generation: asked.generation_id_or_member_epoch,
     };
     let group = &*asked.group_id;
-    let commit =
-        async { offsets::commit(&*call.core.groups.of(group).await?, group, &client, new.collect()).await };
+    let commit = async { offsets::commit(&*call.group(group).await?, group, &client, new.collect()).await };
     let done = commit.await.err().map(|code| for_clients(ApiKey::OffsetCommit, call.version, code));
     let topics = describe!(asked, codes, done, OffsetCommitResponseTopic, OffsetCommitResponsePartition);
     OffsetCommitResponse::default().with_topics(topics)
@@ -97,7 +98,8 @@ pub async fn commit_in_transaction(call: &Call, asked: TxnOffsetCommitRequest) -
     let within = (transaction, (asked.producer_id.0, asked.producer_epoch));
     let group = &*asked.group_id;
     let commit = async {
-        offsets::commit_in_transaction(call.core.groups.of(group).await?, group, &client, new, within).await
+        call.check(Operation::Write, Resource::transaction(&asked.transactional_id))?;
+        offsets::commit_in_transaction(call.group(group).await?, group, &client, new, within).await
     };
     let done = commit.await.err().map(|code| for_clients(ApiKey::TxnOffsetCommit, call.version, code));
     let topics =
@@ -114,12 +116,14 @@ fn counts_from(now_ms: i64, kept_ms: i64) -> i64 {
 /// Deletes offsets of topics that no member of the group reads.
 pub async fn delete(call: &Call, asked: OffsetDeleteRequest) -> OffsetDeleteResponse {
     let done = async {
+        call.check(Operation::Delete, Resource::group(&asked.group_id))?;
         let coordinator = call.core.groups.of(&asked.group_id).await?;
-        let check = |group: &Group, topic: &str, partition| match locate(call.shard(), topic, partition) {
-            Ok((_, id)) if group.reads(topic, id.topic) => Code::GroupSubscribedToTopic.code(),
-            Ok(_) => 0,
-            Err(error) => number(Some(error)),
-        };
+        let check =
+            |group: &Group, topic: &str, partition| match call.locate(Operation::Read, topic, partition) {
+                Ok((_, id)) if group.reads(topic, id.topic) => Code::GroupSubscribedToTopic.code(),
+                Ok(_) => 0,
+                Err(error) => number(Some(error)),
+            };
         let topics = coordinator.look(&asked.group_id, |group| {
             group.check_delete()?;
             let topics = asked.topics.iter().map(|topic| {
@@ -140,6 +144,7 @@ pub async fn delete(call: &Call, asked: OffsetDeleteRequest) -> OffsetDeleteResp
             partitions.map(|one| ((topic.name.to_string(), one.partition_index), None))
         });
         coordinator.commit(&asked.group_id, deleted.collect()).await?;
+        call.audit("delete", format_args!("offsets of {}", Resource::group(&asked.group_id)));
         Ok(topics)
     };
     let response = OffsetDeleteResponse::default();

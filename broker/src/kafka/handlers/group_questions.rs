@@ -13,15 +13,17 @@ use ringlog_kafka::messages::offset_fetch_response::{
 use ringlog_kafka::messages::*;
 use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, StrBytes};
+use ringlog_security::access::{Operation, Resource};
 
 use crate::coordinators::groups::coordinator::GroupCoordinator;
 use crate::coordinators::groups::described::{Described, Listed};
 use crate::coordinators::offsets::{self, ByTopic, Found};
-use crate::coordinators::registry::{Coordinators, ask};
-use crate::kafka::authorized_operations::{ON_GROUP, allowed};
+use crate::coordinators::registry::Coordinators;
+use crate::kafka::authorized_operations::allowed;
 use crate::kafka::brokers::own_cores;
 use crate::kafka::client::Call;
 use crate::kafka::errors::{for_clients, number, refused};
+use crate::ops::access::may_list_group;
 use crate::ops::error::ErrorKind;
 
 fn describe_group(group: Described) -> DescribedGroup {
@@ -63,6 +65,17 @@ fn describe_offsets((topic, partitions): (String, Vec<Found>)) -> OffsetFetchRes
         .with_partitions(partitions.collect())
 }
 
+/// A topic that the client may not describe has an error if the client has named it, and is left out if not.
+fn visible(call: &Call, all: ByTopic<Found>, is_named: bool) -> impl Iterator<Item = (String, Vec<Found>)> {
+    let shown = all
+        .into_iter()
+        .filter(move |(topic, _)| is_named || call.allows(Operation::Describe, Resource::topic(topic)));
+    shown.map(|(topic, partitions)| {
+        let allowed = call.check(Operation::Describe, Resource::topic(&topic));
+        (topic, partitions.into_iter().map(|(partition, found)| (partition, allowed.and(found))).collect())
+    })
+}
+
 /// Returns committed offsets.
 pub async fn fetch_offsets(call: &Call, asked: OffsetFetchRequest) -> OffsetFetchResponse {
     // Older versions have one group.
@@ -86,8 +99,10 @@ pub async fn fetch_offsets(call: &Call, asked: OffsetFetchRequest) -> OffsetFetc
             offsets::read(&groups, &name, wanted, member.as_ref(), is_stable)
         };
         let response = OffsetFetchResponseGroup::default().with_group_id(group.clone());
-        found.push(match ask(call.shard(), &group, read).await {
-            Ok(topics) => response.with_topics(topics.into_iter().map(describe_offsets).collect()),
+        found.push(match call.ask_group(Operation::Describe, &group, read).await {
+            Ok(all) => {
+                response.with_topics(visible(call, all, topics.is_some()).map(describe_offsets).collect())
+            }
             // Old clients look for errors only in the partitions, so they are listed in any case.
             Err(error) => {
                 let nothing = |(topic, partitions): (String, Vec<i32>)| {
@@ -111,7 +126,11 @@ fn as_one_group(found: OffsetFetchResponseGroup, version: i16) -> OffsetFetchRes
                 .with_partition_index(one.partition_index)
                 .with_committed_offset(one.committed_offset)
                 .with_metadata(one.metadata)
-                .with_error_code(if version < 2 { found.error_code } else { one.error_code });
+                .with_error_code(if version < 2 && found.error_code != 0 {
+                    found.error_code
+                } else {
+                    one.error_code
+                });
             if version >= 5 {
                 response.with_committed_leader_epoch(one.committed_leader_epoch)
             } else {
@@ -126,10 +145,9 @@ fn as_one_group(found: OffsetFetchResponseGroup, version: i16) -> OffsetFetchRes
 
 /// Describes groups and their members.
 pub async fn describe(call: &Call, asked: DescribeGroupsRequest) -> DescribeGroupsResponse {
-    let operations = allowed(asked.include_authorized_operations, ON_GROUP);
     let mut groups = Vec::new();
     for group in asked.groups {
-        let response = match ask(call.shard(), &group, GroupCoordinator::describe).await {
+        let response = match call.ask_group(Operation::Describe, &group, GroupCoordinator::describe).await {
             Ok(Some(found)) if found.is_classic => describe_group(found),
             // Kafka describes unknown groups as dead, and those with the newer protocol too.
             Ok(_) => {
@@ -142,6 +160,9 @@ pub async fn describe(call: &Call, asked: DescribeGroupsRequest) -> DescribeGrou
             }
             Err(error) => DescribedGroup::default().with_error_code(number(Some(error))),
         };
+        let is_asked = asked.include_authorized_operations
+            && response.error_code != Code::GroupAuthorizationFailed.code();
+        let operations = allowed(call, is_asked, Resource::group(&group));
         groups.push(response.with_group_id(group).with_authorized_operations(operations));
     }
     DescribeGroupsResponse::default().with_groups(groups)
@@ -168,6 +189,7 @@ pub async fn list(call: &Call, asked: ListGroupsRequest) -> ListGroupsResponse {
     let is_in = |filter: &[StrBytes], value: &StrBytes| {
         filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(value))
     };
+    groups.retain(|group| may_list_group(call.shard(), &call.caller, &group.group_id));
     groups.retain(|group| {
         is_in(&asked.states_filter, &group.group_state) && is_in(&asked.types_filter, &group.group_type)
     });
@@ -179,8 +201,8 @@ pub async fn list(call: &Call, asked: ListGroupsRequest) -> ListGroupsResponse {
 pub async fn delete(call: &Call, asked: DeleteGroupsRequest) -> DeleteGroupsResponse {
     let mut results = Vec::new();
     for group in asked.groups_names {
-        let deleted = ask(call.shard(), &group, GroupCoordinator::delete).await;
-        let error = number(deleted.err());
+        let deleted = call.ask_group(Operation::Delete, &group, GroupCoordinator::delete).await;
+        let error = number(deleted.map(|()| call.audit("delete", Resource::group(&group))).err());
         results.push(DeletableGroupResult::default().with_group_id(group).with_error_code(error));
     }
     DeleteGroupsResponse::default().with_results(results)

@@ -6,14 +6,19 @@ use ringlog_kafka::messages::describe_log_dirs_response::{
 use ringlog_kafka::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse, TopicName};
 use ringlog_kafka::reply::text;
 use ringlog_reactor::fs;
+use ringlog_security::access::{Operation, Resource};
 
 use crate::kafka::brokers::own_cores;
 use crate::kafka::client::Call;
+use crate::kafka::errors::number;
 use crate::metadata::topic::owner;
 use crate::ops::replicas::on_node;
 
 /// Describes the data folder. A node has one.
 pub async fn answer(call: &Call, asked: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
+    if let Err(denied) = call.check(Operation::Describe, Resource::CLUSTER) {
+        return DescribeLogDirsResponse::default().with_error_code(number(Some(denied)));
+    }
     let is_asked = |name: &str, partition: u32| match &asked.topics {
         None => true,
         Some(topics) => topics

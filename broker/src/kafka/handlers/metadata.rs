@@ -10,12 +10,14 @@ use ringlog_kafka::messages::{BrokerId, MetadataRequest, MetadataResponse, Topic
 use ringlog_kafka::{Code, StrBytes};
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_replication::cluster::state::PartitionId;
+use ringlog_security::access::{Operation, Resource};
 
 use crate::coordinators::topic_id::{topic_of, uuid_of};
-use crate::kafka::authorized_operations::{ON_CLUSTER, ON_TOPIC, allowed};
+use crate::kafka::authorized_operations::allowed;
 use crate::kafka::brokers::{Broker, Brokers, own_id};
-use crate::kafka::client::{Call, Core};
+use crate::kafka::client::Call;
 use crate::metadata::topic::{NewTopic, Topic};
+use crate::ops::access::check_create;
 use crate::ops::topics::create_anywhere;
 use crate::shard::state::Shard;
 
@@ -23,16 +25,17 @@ use crate::shard::state::Shard;
 /// broker is set so.
 pub async fn answer(call: &Call, asked: MetadataRequest) -> MetadataResponse {
     let (core, shard) = (&call.core, call.shard());
-    if core.new_topics > 0 && asked.allow_auto_topic_creation {
+    let creates = core.new_topics > 0 && asked.allow_auto_topic_creation;
+    if creates {
         let names = asked.topics.iter().flatten().filter_map(|topic| topic.name.as_ref());
         for name in names {
-            create_missing(core, name).await;
+            create_missing(call, name).await;
         }
     }
     let is_last_resort = call.is_last_resort();
     let (brokers, table) = (Brokers::of(shard), shard.topics().borrow());
-    let on_topic = allowed(asked.include_topic_authorized_operations, ON_TOPIC);
     let known = |topic: &Topic| {
+        let on_topic = allowed(call, asked.include_topic_authorized_operations, Resource::topic(&topic.name));
         describe(shard, &brokers, topic, is_last_resort).with_topic_authorized_operations(on_topic)
     };
     let topics = match asked.topics {
@@ -43,11 +46,22 @@ pub async fn answer(call: &Call, asked: MetadataRequest) -> MetadataResponse {
                     Some(name) => table.get(name),
                     None => topic_of(wanted.topic_id).and_then(|id| table.find(id)),
                 };
-                topic.map_or_else(|| unknown(wanted, call.version), |topic| known(topic))
+                let name = name_of(wanted).map(|name| name.as_str()).or(topic.map(|topic| &*topic.name));
+                match topic {
+                    _ if name.is_some_and(|name| is_denied(call, name, creates && topic.is_none())) => {
+                        unknown(wanted, call.version).with_error_code(Code::TopicAuthorizationFailed.code())
+                    }
+                    None => unknown(wanted, call.version),
+                    Some(topic) => known(topic),
+                }
             });
             found.collect()
         }
-        _ => table.iter().map(|topic| known(topic)).collect::<Vec<_>>(),
+        _ => table
+            .iter()
+            .filter(|topic| call.allows(Operation::Describe, Resource::topic(&topic.name)))
+            .map(|topic| known(topic))
+            .collect::<Vec<_>>(),
     };
     let brokers = brokers.all().map(|Broker { id, host, port }| {
         MetadataResponseBroker::default().with_node_id(id).with_host(host).with_port(port)
@@ -58,11 +72,21 @@ pub async fn answer(call: &Call, asked: MetadataRequest) -> MetadataResponse {
         // Every node takes requests that are for the controller.
         .with_controller_id(own_id(shard))
         .with_topics(topics)
-        .with_cluster_authorized_operations(allowed(asked.include_cluster_authorized_operations, ON_CLUSTER))
+        .with_cluster_authorized_operations(allowed(
+            call,
+            asked.include_cluster_authorized_operations,
+            Resource::CLUSTER,
+        ))
 }
 
-async fn create_missing(core: &Core, name: &str) {
-    if core.shard.topics().borrow().get(name).is_some() {
+fn is_denied(call: &Call, name: &str, creates: bool) -> bool {
+    call.check(Operation::Describe, Resource::topic(name)).is_err()
+        || creates && check_create(call.shard(), &call.caller, name).is_err()
+}
+
+async fn create_missing(call: &Call, name: &str) {
+    let core = &call.core;
+    if core.shard.topics().borrow().get(name).is_some() || is_denied(call, name, true) {
         return;
     }
     let new = match is_internal(name) {
@@ -72,7 +96,9 @@ async fn create_missing(core: &Core, name: &str) {
             NewTopic { name: name.to_owned(), partitions: core.new_topics, config, nodes }
         }
     };
-    if let Err(error) = create_anywhere(&core.shard, new).await {
+    if let Err(error) =
+        create_anywhere(&core.shard, new).await.map(|()| call.audit("create", Resource::topic(name)))
+    {
         tracing::info!(topic = name, %error, "a topic that a client has named was not created");
     }
 }
@@ -83,8 +109,7 @@ fn name_of(wanted: &MetadataRequestTopic) -> Option<&TopicName> {
 }
 
 fn unknown(wanted: &MetadataRequestTopic, version: i16) -> MetadataResponseTopic {
-    let response =
-        MetadataResponseTopic::default().with_topic_authorized_operations(allowed(false, ON_TOPIC));
+    let response = MetadataResponseTopic::default();
     let Some(name) = name_of(wanted) else {
         let response = response.with_error_code(Code::UnknownTopicId.code()).with_topic_id(wanted.topic_id);
         // Older versions cannot have null.

@@ -15,11 +15,12 @@ use ringlog_kafka::messages::{
 use ringlog_kafka::reply::text;
 use ringlog_replication::cluster::command::{Command, Refusal as Refused};
 use ringlog_replication::cluster::state::TopicId;
+use ringlog_security::access::{Operation, Resource};
 
 use crate::control::quorum_error::QuorumError;
 use crate::kafka::brokers::node_of;
 use crate::kafka::client::Call;
-use crate::kafka::errors::{Refusal, refusal, refused};
+use crate::kafka::errors::{Refusal, number, refusal, refused};
 use crate::ops::owners::locate;
 use crate::replica::role::cluster_id;
 use crate::shard::state::Shard;
@@ -31,19 +32,19 @@ const UNCLEAN: i8 = 1;
 type Planned = Result<Option<Command>, Refusal>;
 
 /// Changes partitions, all at the same time.
-async fn change(shard: &Shard, planned: Vec<Planned>) -> Vec<Result<(), Refusal>> {
+async fn change(call: &Call, planned: Vec<Planned>) -> Vec<Result<(), Refusal>> {
     let commands: Vec<Command> = planned.iter().flatten().flatten().cloned().collect();
-    let decisions = match shard.quorum() {
+    let decisions = match call.shard().quorum() {
         Some(quorum) => quorum.change_all(&commands).await,
         None => Vec::new(),
     };
     let mut decisions = decisions.into_iter();
     let result = |planned: Planned| {
-        if planned?.is_none() {
-            return Ok(());
-        }
+        let Some(command) = planned? else { return Ok(()) };
         let decision = decisions.next().expect("there is one for each command");
-        QuorumError::check(decision).map_err(|error| match error {
+        let done = QuorumError::check(decision)
+            .map(|()| call.audit("alter", format_args!("the cluster: {command:?}")));
+        done.map_err(|error| match error {
             QuorumError::Refused(Refused::BadReplicas) => {
                 Refusal { code: Code::InvalidReplicaAssignment, message: error.to_string() }
             }
@@ -56,9 +57,11 @@ async fn change(shard: &Shard, planned: Vec<Planned>) -> Vec<Result<(), Refusal>
 
 /// Moves the leadership of partitions to their preferred nodes.
 pub async fn elect(call: &Call, asked: ElectLeadersRequest) -> ElectLeadersResponse {
+    let allowed = call.check(Operation::Alter, Resource::CLUSTER);
     let (is_all, is_unclean) = (asked.topic_partitions.is_none(), asked.election_type == UNCLEAN);
     let topics: Vec<(TopicName, Vec<i32>)> = match asked.topic_partitions {
         Some(topics) => topics.into_iter().map(|one| (one.topic, one.partitions)).collect(),
+        None if allowed.is_err() => Vec::new(),
         None => {
             let table = call.shard().topics().borrow();
             let all = |count: u32| (0..count as i32).collect();
@@ -67,9 +70,11 @@ pub async fn elect(call: &Call, asked: ElectLeadersRequest) -> ElectLeadersRespo
     };
     let partitions =
         topics.iter().flat_map(|(topic, partitions)| partitions.iter().map(move |one| (topic, one)));
-    let planned =
-        partitions.map(|(topic, partition)| plan_election(call.shard(), topic, *partition, is_unclean));
-    let mut elected = change(call.shard(), planned.collect()).await.into_iter();
+    let planned = partitions.map(|(topic, partition)| {
+        allowed?;
+        plan_election(call.shard(), topic, *partition, is_unclean)
+    });
+    let mut elected = change(call, planned.collect()).await.into_iter();
     let results = topics.into_iter().map(|(topic, partitions)| {
         let results = partitions.into_iter().zip(&mut elected).filter_map(|(partition, elected)| {
             let result = PartitionResult::default().with_partition_id(partition);
@@ -82,7 +87,8 @@ pub async fn elect(call: &Call, asked: ElectLeadersRequest) -> ElectLeadersRespo
         });
         ReplicaElectionResult::default().with_topic(topic).with_partition_result(results.collect())
     });
-    ElectLeadersResponse::default().with_replica_election_results(results.collect())
+    let error = number(allowed.err().filter(|_| call.version >= 1));
+    ElectLeadersResponse::default().with_error_code(error).with_replica_election_results(results.collect())
 }
 
 fn plan_election(shard: &Shard, topic: &str, partition: i32, is_unclean: bool) -> Planned {
@@ -112,6 +118,9 @@ pub async fn reassign(
     call: &Call,
     asked: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {
+    if let Err(denied) = call.check(Operation::Alter, Resource::CLUSTER) {
+        return refused!(AlterPartitionReassignmentsResponse::default(), denied);
+    }
     let partitions =
         asked.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |one| (topic, one)));
     let planned = partitions.map(|(topic, one)| {
@@ -123,7 +132,7 @@ pub async fn reassign(
         _ => None,
     });
     let topics: BTreeSet<TopicId> = moves.collect();
-    let mut moved = change(call.shard(), planned).await.into_iter();
+    let mut moved = change(call, planned).await.into_iter();
     if let Some(quorum) = call.shard().quorum() {
         for topic in topics {
             // If this fails, the next change of the topic does it.

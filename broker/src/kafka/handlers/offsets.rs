@@ -7,13 +7,14 @@ use ringlog_kafka::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
 };
 use ringlog_kafka::messages::{ApiKey, ListOffsetsRequest, ListOffsetsResponse};
+use ringlog_security::access::Operation;
 use ringlog_storage::PartitionId;
 
 use crate::kafka::client::Call;
 use crate::kafka::errors::{for_clients, for_readers};
 use crate::kafka::handlers::fetch::READ_COMMITTED;
 use crate::kafka::owners::{Located, ask_owners, check_epoch};
-use crate::ops::owners::{locate, readable};
+use crate::ops::owners::readable;
 use crate::ops::seek::{self, Position, Target};
 use crate::shard::state::Shard;
 
@@ -37,7 +38,7 @@ pub async fn answer(call: &Call, asked: ListOffsetsRequest) -> ListOffsetsRespon
     let (shard, is_last_resort) = (call.shard(), call.is_last_resort());
     let partitions = asked.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|partition| {
-            let (owner, id) = locate(shard, &topic.name, partition.partition_index)?;
+            let (owner, id) = call.locate(Operation::Describe, &topic.name, partition.partition_index)?;
             let at = match partition.timestamp {
                 -1 => Target::End,
                 // No record is anywhere else, so the first one on this disk is the first one at all.

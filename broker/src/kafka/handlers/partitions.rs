@@ -8,10 +8,11 @@ use ringlog_kafka::messages::{DescribeTopicPartitionsRequest, DescribeTopicParti
 use ringlog_kafka::reply::text;
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_replication::cluster::state::PartitionId;
+use ringlog_security::access::{Operation, Resource};
 
 use super::metadata::describe_partition;
 use crate::coordinators::topic_id::uuid_of;
-use crate::kafka::authorized_operations::ON_TOPIC;
+use crate::kafka::authorized_operations::allowed;
 use crate::kafka::brokers::Brokers;
 use crate::kafka::client::Call;
 use crate::shard::state::Shard;
@@ -24,7 +25,11 @@ pub async fn describe(call: &Call, asked: DescribeTopicPartitionsRequest) -> Des
     let (shard, is_last_resort) = (call.shard(), call.is_last_resort());
     let table = shard.topics().borrow();
     let mut names: Vec<String> = match asked.topics.is_empty() {
-        true => table.iter().map(|topic| topic.name.clone()).collect(),
+        true => table
+            .iter()
+            .map(|topic| topic.name.clone())
+            .filter(|name| call.allows(Operation::Describe, Resource::topic(name)))
+            .collect(),
         false => asked.topics.iter().map(|topic| topic.name.to_string()).collect(),
     };
     names.sort_unstable();
@@ -43,9 +48,12 @@ pub async fn describe(call: &Call, asked: DescribeTopicPartitionsRequest) -> Des
             response.next_cursor = Some(Cursor::default().with_topic_name(TopicName(text(&name))));
             break;
         }
-        let topic = DescribeTopicPartitionsResponseTopic::default()
-            .with_name(Some(TopicName(text(&name))))
-            .with_topic_authorized_operations(ON_TOPIC);
+        let topic = DescribeTopicPartitionsResponseTopic::default().with_name(Some(TopicName(text(&name))));
+        if call.check(Operation::Describe, Resource::topic(&name)).is_err() {
+            response.topics.push(topic.with_error_code(Code::TopicAuthorizationFailed.code()));
+            continue;
+        }
+        let topic = topic.with_topic_authorized_operations(allowed(call, true, Resource::topic(&name)));
         let Some(known) = table.get(&name) else {
             let code = Code::UnknownTopicOrPartition.code();
             response.topics.push(topic.with_error_code(code));

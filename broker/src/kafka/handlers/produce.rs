@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use ringlog_kafka::messages::produce_response::{
@@ -16,7 +17,9 @@ use ringlog_protocol::batch::compact::without_key;
 use ringlog_protocol::batch::correct::correct;
 use ringlog_protocol::batch::{BatchError, BatchHeader, Compression, RecordFault, RecordsError, verify_crc};
 use ringlog_protocol::internal_topics::is_internal;
+use ringlog_reactor::marks::mutant;
 use ringlog_reactor::spawn;
+use ringlog_security::access::{Operation, Rate, Resource};
 use ringlog_storage::{AppendError, Partition, PartitionId, TopicAck};
 
 use crate::coordinators::transactions::joining::{JoinTransaction, TransactionOf, join_transaction};
@@ -30,11 +33,12 @@ use crate::ops::error::ErrorKind;
 use crate::ops::owners::{led, locate};
 use crate::ops::produce::{ProduceError, Writer};
 use crate::ops::record_checks::{Unreadable, on_worker};
+use crate::security::throttle::Throttle;
 use crate::shard::state::Shard;
 
 /// Appends the batches. The reply comes when they are acknowledged.
-pub async fn begin(call: &Call, request: &Request) -> Result<Answer, RequestError> {
-    let begun = append_all(call, request.body()?).await;
+pub async fn begin(call: &Call, throttle: &Throttle, request: &Request) -> Result<Answer, RequestError> {
+    let begun = append_all(call, throttle, request.body()?).await;
     Ok(Box::pin(begun.reply(request.version, request.correlation)))
 }
 
@@ -91,12 +95,22 @@ type BegunBatch = (i32, Appended);
 pub struct Begun {
     topics: Vec<(TopicName, Vec<BegunBatch>)>,
     wants_no_reply: bool,
+    /// For how long the client is over its quota.
+    pause: Duration,
 }
 
 /// Appends the batches of a request.
-pub async fn append_all(call: &Call, asked: ProduceRequest) -> Begun {
+pub async fn append_all(call: &Call, throttle: &Throttle, asked: ProduceRequest) -> Begun {
     let (shard, version) = (call.shard(), call.version);
+    let sent = asked.topic_data.iter().flat_map(|topic| &topic.partition_data).flat_map(|data| &data.records);
+    throttle.take(Rate::Produce, sent.map(Bytes::len).sum()).await;
+    if mutant("throttle-before-answer") {
+        throttle.take(Rate::Produce, 0).await;
+    }
     let transaction = asked.transactional_id.as_ref();
+    let allowed = transaction
+        .filter(|id| !id.is_empty())
+        .map_or(Ok(()), |id| call.check(Operation::Write, Resource::transaction(id)));
     let transaction =
         transaction.map(|id| TransactionOf { id: Arc::from(id.as_str()), adds: version >= ADDS_PARTITIONS });
     let ack = match asked.acks {
@@ -108,9 +122,10 @@ pub async fn append_all(call: &Call, asked: ProduceRequest) -> Begun {
     let mut batches = Vec::new();
     let mut topics = Vec::new();
     for topic in asked.topic_data {
+        let allowed = allowed.and_then(|()| call.check(Operation::Write, Resource::topic(&topic.name)));
         let mut partitions = Vec::new();
         for data in topic.partition_data {
-            let is_begun = ack.and_then(|ack| {
+            let is_begun = allowed.map_err(Code::from).and(ack).and_then(|ack| {
                 if is_internal(&topic.name) {
                     return Err(Code::InvalidTopicException);
                 }
@@ -137,13 +152,17 @@ pub async fn append_all(call: &Call, asked: ProduceRequest) -> Begun {
     let topics = topics.into_iter().map(|(name, partitions)| {
         (name, partitions.into_iter().map(|(index, is_begun)| (index, later(is_begun))).collect())
     });
-    Begun { topics: topics.collect(), wants_no_reply: ack == Ok(Ack::None) }
+    Begun {
+        topics: topics.collect(),
+        wants_no_reply: ack == Ok(Ack::None),
+        pause: throttle.pause(Rate::Produce),
+    }
 }
 
 impl Begun {
     /// Adds the next batches of the same request.
     pub fn add(&mut self, next: Begun) {
-        self.wants_no_reply = next.wants_no_reply;
+        (self.wants_no_reply, self.pause) = (next.wants_no_reply, next.pause);
         for (name, partitions) in next.topics {
             match self.topics.last_mut() {
                 Some((last, all)) if *last == name => all.extend(partitions),
@@ -176,7 +195,9 @@ impl Begun {
             None if self.wants_no_reply => Reply::None,
             Some(why) if self.wants_no_reply => Reply::Close(why),
             _ => {
-                let response = ProduceResponse::default().with_responses(responses);
+                let response = ProduceResponse::default()
+                    .with_responses(responses)
+                    .with_throttle_time_ms(self.pause.as_millis() as i32);
                 match reply::encode(version, correlation, &response) {
                     Ok(reply) => reply.into(),
                     Err(error) => Reply::Close(error.to_string()),

@@ -8,6 +8,7 @@ use ringlog_kafka::messages::delete_records_response::{
 };
 use ringlog_kafka::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use ringlog_protocol::internal_topics::is_internal;
+use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::PartitionId;
 
 use crate::kafka::client::Call;
@@ -25,6 +26,7 @@ const END: i64 = -1;
 pub async fn delete(call: &Call, asked: DeleteRecordsRequest) -> DeleteRecordsResponse {
     let wanted = asked.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|partition| {
+            call.check(Operation::Delete, Resource::topic(&topic.name))?;
             if is_internal(&topic.name) {
                 return Err(Code::InvalidTopicException);
             }
@@ -38,7 +40,14 @@ pub async fn delete(call: &Call, asked: DeleteRecordsRequest) -> DeleteRecordsRe
             let result =
                 DeleteRecordsPartitionResult::default().with_partition_index(partition.partition_index);
             match start {
-                Ok(start) => result.with_low_watermark(start),
+                Ok(start) => {
+                    let (topic, index) = (Resource::topic(&topic.name), partition.partition_index);
+                    call.audit(
+                        "delete",
+                        format_args!("records before {start} in partition {index} of {topic}"),
+                    );
+                    result.with_low_watermark(start)
+                }
                 Err(code) => result.with_low_watermark(-1).with_error_code(code.code()),
             }
         });

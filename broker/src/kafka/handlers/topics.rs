@@ -17,17 +17,20 @@ use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, StrBytes};
 use ringlog_replication::cluster::command::Refusal as Refused;
 use ringlog_replication::cluster::state::PartitionId;
+use ringlog_security::access::{Operation, Resource};
 
 use super::configs::{source, value_of};
 use crate::control::controller::TopicError;
 use crate::control::quorum_error::QuorumError;
 use crate::coordinators::topic_id::{topic_of, uuid_of};
 use crate::kafka::brokers::{Brokers, node_of};
-use crate::kafka::client::{Call, Core};
-use crate::kafka::errors::{Refusal, refusal, refused};
+use crate::kafka::client::Call;
+use crate::kafka::errors::{Refusal, invalid, refusal, refused};
 use crate::limits::MAX_REPLICAS;
 use crate::metadata::topic::{Growth, NewTopic, Topic};
 use crate::metadata::topic_config::{REPLICAS, describe_settings, is_own};
+use crate::ops::access::check_create;
+use crate::ops::error::ErrorKind;
 use crate::ops::topics;
 use crate::shard::state::Shard;
 
@@ -43,20 +46,20 @@ pub async fn create(call: &Call, asked: CreateTopicsRequest) -> CreateTopicsResp
         let name = topic.name.clone();
         let checked = match is_repeated {
             true => Err(invalid("the topic is in the request twice")),
-            false => read_new(&call.core, topic),
+            false => read_new(call, topic),
         };
         new.push((name, checked.map(|topic| valid.push(topic))));
     }
     let shard = call.shard();
     let made = match asked.validate_only {
         true => valid.into_iter().map(|topic| check_only(shard, topic)).collect(),
-        false => topics::create_all(shard, valid).await,
+        false => topics::create_all(shard, &call.caller, valid).await,
     };
     let mut made = made.into_iter().map(|made| made.map_err(refuse_new));
     let results = new.into_iter().map(|(name, checked)| {
         let result = CreatableTopicResult::default().with_name(name).with_error_message(None);
         match checked.and_then(|()| made.next().expect("each valid topic has a result")) {
-            Ok(topic) => describe(result, &topic, call.version),
+            Ok(topic) => describe(call, result, &topic),
             Err(error) => refused!(result, error).with_num_partitions(-1).with_replication_factor(-1),
         }
     });
@@ -67,10 +70,6 @@ pub async fn create(call: &Call, asked: CreateTopicsRequest) -> CreateTopicsResp
 fn repeated<'a>(names: impl Iterator<Item = &'a TopicName>) -> BTreeSet<TopicName> {
     let mut seen = BTreeSet::new();
     names.filter(|name| !seen.insert(*name)).cloned().collect()
-}
-
-fn invalid(message: &str) -> Refusal {
-    Refusal { code: Code::InvalidRequest, message: message.to_owned() }
 }
 
 /// Checks nodes that a client has named for partitions of a broker that is alone.
@@ -123,7 +122,9 @@ fn check_new(shard: &Shard, asked: &CreatableTopic) -> Result<(), Refusal> {
     }
 }
 
-fn read_new(core: &Core, asked: CreatableTopic) -> Result<NewTopic, Refusal> {
+fn read_new(call: &Call, asked: CreatableTopic) -> Result<NewTopic, Refusal> {
+    let core = &call.core;
+    check_create(call.shard(), &call.caller, &asked.name).map_err(|denied| refusal(&denied))?;
     check_new(&core.shard, &asked)?;
     let configs = asked.configs.iter();
     let mut config: BTreeMap<String, String> = configs
@@ -162,7 +163,8 @@ fn refuse_new(error: TopicError) -> Refusal {
 }
 
 /// Newer clients expect all settings of the new topic.
-fn describe(result: CreatableTopicResult, topic: &Topic, version: i16) -> CreatableTopicResult {
+fn describe(call: &Call, result: CreatableTopicResult, topic: &Topic) -> CreatableTopicResult {
+    let version = call.version;
     if version < 5 {
         return result;
     }
@@ -175,6 +177,9 @@ fn describe(result: CreatableTopicResult, topic: &Topic, version: i16) -> Creata
     });
     let replicas = topic.config.get(REPLICAS).and_then(|count| count.parse().ok()).unwrap_or(1);
     let result = if version >= 7 { result.with_topic_id(uuid_of(topic.id)) } else { result };
+    if !call.allows(Operation::DescribeConfigs, Resource::topic(&topic.name)) {
+        return result.with_topic_config_error_code(Code::TopicAuthorizationFailed.code());
+    }
     result
         .with_num_partitions(topic.partitions as i32)
         .with_replication_factor(replicas)
@@ -192,7 +197,7 @@ pub async fn grow(call: &Call, asked: CreatePartitionsRequest) -> CreatePartitio
         }
         let checked = match is_repeated {
             true => Err(invalid("the topic is in the request twice")),
-            false => read_growth(call.shard(), &topic),
+            false => read_growth(call, &topic),
         };
         all.push((topic.name, checked.map(|growth| valid.push(growth))));
     }
@@ -200,7 +205,7 @@ pub async fn grow(call: &Call, asked: CreatePartitionsRequest) -> CreatePartitio
         true => {
             valid.iter().map(|one| topics::check_growth(call.shard(), &one.name, one.partitions)).collect()
         }
-        false => topics::grow_all(call.shard(), valid).await,
+        false => topics::grow_all(call.shard(), &call.caller, valid).await,
     };
     let mut grown = grown.into_iter().map(|grown| grown.map_err(refuse_new));
     let results = all.into_iter().map(|(name, checked)| {
@@ -213,7 +218,9 @@ pub async fn grow(call: &Call, asked: CreatePartitionsRequest) -> CreatePartitio
     CreatePartitionsResponse::default().with_results(results.collect())
 }
 
-fn read_growth(shard: &Shard, asked: &CreatePartitionsTopic) -> Result<Growth, Refusal> {
+fn read_growth(call: &Call, asked: &CreatePartitionsTopic) -> Result<Growth, Refusal> {
+    call.check(Operation::Alter, Resource::topic(&asked.name))?;
+    let shard = call.shard();
     let refuse = |message| Err(Refusal { code: Code::InvalidReplicaAssignment, message });
     let assigned = || asked.assignments.iter().flatten().map(|partition| &partition.broker_ids);
     let known = shard.topics().borrow().get(&asked.name).cloned();
@@ -250,20 +257,24 @@ pub async fn delete(call: &Call, asked: DeleteTopicsRequest) -> DeleteTopicsResp
             Some(_) if !wanted.topic_id.is_nil() => Err(invalid("a topic has either a name or an id here")),
             Some(name) => {
                 let known = call.shard().topics().borrow().get(name).map(|topic| uuid_of(topic.id));
+                let known = known.filter(|_| call.allows(Operation::Delete, Resource::topic(name)));
                 // Older versions have no ids.
                 wanted.topic_id = known.filter(|_| call.version >= 6).unwrap_or(wanted.topic_id);
                 Ok(name.to_string())
             }
-            None => name_of(call.shard(), &wanted).inspect(|name| wanted.name = Some(TopicName(text(name)))),
+            None => name_of(call, &wanted).inspect(|name| wanted.name = Some(TopicName(text(name)))),
         };
         let checked = match name {
+            Ok(name) if call.check(Operation::Delete, Resource::topic(&name)).is_err() => {
+                Err(ErrorKind::TopicDenied.into())
+            }
             Ok(name) if !seen.insert(name.clone()) => Err(invalid("the topic is in the request twice")),
             name => name.map(|name| names.push(name)),
         };
         let result = DeletableTopicResult::default().with_name(wanted.name).with_topic_id(wanted.topic_id);
         all.push((result, checked));
     }
-    let mut deleted = topics::delete_all(call.shard(), &names).await.into_iter();
+    let mut deleted = topics::delete_all(call.shard(), &call.caller, &names).await.into_iter();
     let results = all.into_iter().map(|(result, checked)| {
         let mut deleted = || deleted.next().expect("each name has a result").map_err(|error| refusal(&error));
         match checked.and_then(|()| deleted()) {
@@ -274,9 +285,9 @@ pub async fn delete(call: &Call, asked: DeleteTopicsRequest) -> DeleteTopicsResp
     DeleteTopicsResponse::default().with_responses(results.collect())
 }
 
-fn name_of(shard: &Shard, wanted: &DeleteTopicState) -> Result<String, Refusal> {
-    let table = shard.topics().borrow();
-    let topic = topic_of(wanted.topic_id).and_then(|id| table.find(id));
-    let code = Code::UnknownTopicId;
-    topic.map(|topic| topic.name.clone()).ok_or_else(|| Refusal { code, message: code.to_string() })
+fn name_of(call: &Call, wanted: &DeleteTopicState) -> Result<String, Refusal> {
+    let table = call.shard().topics().borrow();
+    let topic = topic_of(wanted.topic_id).and_then(|id| table.find(id)).ok_or(Code::UnknownTopicId)?;
+    call.check(Operation::Describe, Resource::topic(&topic.name))?;
+    Ok(topic.name.clone())
 }

@@ -17,6 +17,7 @@ use ringlog_kafka::transaction_log::{PHASES, Transaction};
 use ringlog_protocol::batch::Marker;
 use ringlog_protocol::internal_topics::TRANSACTIONS_TOPIC;
 use ringlog_reactor::{spawn, wall_clock_ms};
+use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::{ActiveProducer, PartitionId};
 
 use crate::coordinators::registry::Coordinators;
@@ -63,6 +64,7 @@ pub async fn list(call: &Call, asked: ListTransactionsRequest) -> ListTransactio
                 || asked.duration_filter < 0
                 || transaction.began_ms >= 0 && now_ms - transaction.began_ms > asked.duration_filter)
             && pattern.as_ref().is_none_or(|pattern| pattern.is_match(id))
+            && call.allows(Operation::Describe, Resource::transaction(id))
     };
     let listed = found.iter().filter(|one| is_wanted(one)).map(|(id, transaction)| {
         ListedTransaction::default()
@@ -81,7 +83,11 @@ pub async fn describe(call: &Call, asked: DescribeTransactionsRequest) -> Descri
     let shard = call.shard();
     let mut states = Vec::new();
     for id in asked.transactional_ids {
-        let found = match log_of(shard, TRANSACTIONS_TOPIC, &id) {
+        let found = match call.check(Operation::Describe, Resource::transaction(&id)).and(log_of(
+            shard,
+            TRANSACTIONS_TOPIC,
+            &id,
+        )) {
             Ok((core, _)) => all_of(shard, core).await,
             Err(error) => Err(error.into()),
         };
@@ -90,7 +96,7 @@ pub async fn describe(call: &Call, asked: DescribeTransactionsRequest) -> Descri
             found.map(|(_, transaction)| transaction).ok_or(Code::TransactionalIdNotFound)
         });
         let state = match found {
-            Ok(transaction) => describe_one(&transaction),
+            Ok(transaction) => describe_one(call, &transaction),
             Err(code) => TransactionState::default().with_error_code(code.code()),
         };
         states.push(state.with_transactional_id(id));
@@ -98,8 +104,12 @@ pub async fn describe(call: &Call, asked: DescribeTransactionsRequest) -> Descri
     DescribeTransactionsResponse::default().with_transaction_states(states)
 }
 
-fn describe_one(transaction: &Transaction) -> TransactionState {
-    let partitions: Vec<_> = transaction.partitions.iter().collect();
+fn describe_one(call: &Call, transaction: &Transaction) -> TransactionState {
+    let partitions: Vec<_> = transaction
+        .partitions
+        .iter()
+        .filter(|(topic, _)| call.allows(Operation::Describe, Resource::topic(topic)))
+        .collect();
     let topics = partitions.chunk_by(|one, next| one.0 == next.0).map(|partitions| {
         TopicData::default()
             .with_topic(TopicName(text(&partitions[0].0)))
@@ -124,7 +134,10 @@ async fn producers_here(shard: Rc<Shard>, ids: Vec<PartitionId>) -> Vec<Result<V
 pub async fn describe_producers(call: &Call, asked: DescribeProducersRequest) -> DescribeProducersResponse {
     let shard = call.shard();
     let partitions = asked.topics.iter().flat_map(|topic| {
-        topic.partition_indexes.iter().map(|partition| Ok(locate(shard, &topic.name, *partition)?))
+        topic
+            .partition_indexes
+            .iter()
+            .map(|partition| Ok(call.locate(Operation::Read, &topic.name, *partition)?))
     });
     let mut found = ask_owners(shard, partitions, producers_here).await.into_iter();
     let topics = asked.topics.iter().map(|topic| {
@@ -155,6 +168,8 @@ fn describe_producer(producer: ActiveProducer) -> ProducerState {
 /// Ends transactions in partitions, whatever their coordinators say.
 pub async fn write_markers(call: &Call, asked: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
     let (shard, mut results) = (call.shard(), Vec::new());
+    let is_node = call.allows(Operation::ClusterAction, Resource::CLUSTER);
+    let allowed = if is_node { Ok(()) } else { call.check(Operation::Alter, Resource::CLUSTER) };
     for wanted in asked.markers {
         let marker = Marker {
             producer_id: wanted.producer_id.0,
@@ -168,7 +183,7 @@ pub async fn write_markers(call: &Call, asked: WriteTxnMarkersRequest) -> WriteT
             for partition in &topic.partition_indexes {
                 let (shard, name, partition) = (Rc::clone(shard), topic.name.to_string(), *partition);
                 ending.push(spawn(async move {
-                    let (owner, id) = locate(&shard, &name, partition)?;
+                    let (owner, id) = allowed.and(locate(&shard, &name, partition))?;
                     let ended = shard.peers().call(owner, move |groups| end_in_partition(groups, id, marker));
                     ended.await.unwrap_or(Err(ErrorKind::NotLeader))
                 }));
@@ -177,6 +192,9 @@ pub async fn write_markers(call: &Call, asked: WriteTxnMarkersRequest) -> WriteT
         let mut ended = Vec::new();
         for one in ending {
             ended.push(one.await);
+        }
+        if ended.iter().any(Result::is_ok) {
+            call.audit("end", format_args!("the transaction of producer {}", marker.producer_id));
         }
         let mut ended = ended.into_iter();
         let topics = wanted.topics.iter().map(|topic| {

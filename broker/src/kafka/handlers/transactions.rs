@@ -9,12 +9,14 @@ use ringlog_kafka::messages::*;
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, is_internal, partition_of};
 use ringlog_protocol::producer_ids::random_producer_id;
 use ringlog_reactor::random_u64;
+use ringlog_security::access::{Operation, Resource};
 
 use crate::coordinators::registry::create_logs;
 use crate::coordinators::transactions::coordinator::{Place, Producer};
-use crate::kafka::client::{Call, Core};
+use crate::kafka::client::Call;
 use crate::kafka::errors::for_clients;
-use crate::ops::owners::locate;
+use crate::ops::access::may_write_any;
+use crate::ops::error::ErrorKind;
 
 /// From this version on, an ended transaction gives its producer a new epoch (KIP-890).
 const RENEWS: i16 = 5;
@@ -27,14 +29,20 @@ fn code_for(call: &Call, error: impl Into<Code>) -> i16 {
 /// Gives an id to an idempotent producer, or a transactional id to its next producer.
 pub async fn begin(call: &Call, asked: InitProducerIdRequest) -> InitProducerIdResponse {
     let Some(id) = asked.transactional_id else {
+        if !may_write_any(call.shard(), &call.caller)
+            && let Err(denied) = call.check(Operation::IdempotentWrite, Resource::CLUSTER)
+        {
+            return InitProducerIdResponse::default()
+                .with_error_code(code_for(call, denied))
+                .with_producer_epoch(-1);
+        }
         // A random id, so that no core has to ask another one.
         let id = ProducerId(random_producer_id(random_u64()));
         return InitProducerIdResponse::default().with_producer_id(id).with_producer_epoch(0);
     };
     let known = (asked.producer_id.0, asked.producer_epoch);
     let known = Some(known).filter(|known| call.version >= 3 && known.0 >= 0);
-    let begin =
-        async { call.core.transactions.of(&id).await?.begin(&id, asked.transaction_timeout_ms, known).await };
+    let begin = async { call.transaction(&id).await?.begin(&id, asked.transaction_timeout_ms, known).await };
     let response = InitProducerIdResponse::default();
     match begin.await {
         Ok((id, epoch)) => response.with_producer_id(ProducerId(id)).with_producer_epoch(epoch),
@@ -45,14 +53,17 @@ pub async fn begin(call: &Call, asked: InitProducerIdRequest) -> InitProducerIdR
     }
 }
 
-async fn join(core: &Core, id: &str, producer: Producer, partitions: Vec<Place>) -> Result<(), Code> {
-    Ok(core.transactions.of(id).await?.join(id, producer, partitions, true).await?)
+async fn join(call: &Call, id: &str, producer: Producer, partitions: Vec<Place>) -> Result<(), Code> {
+    Ok(call.transaction(id).await?.join(id, producer, partitions, true).await?)
 }
 
 /// Adds partitions to a transaction: all, or none.
 pub async fn add_partitions(call: &Call, asked: AddPartitionsToTxnRequest) -> AddPartitionsToTxnResponse {
     let topics = &asked.v3_and_below_topics;
-    let check = |topic: &str, partition| match locate(call.shard(), topic, partition) {
+    let allowed = call.check(Operation::Write, Resource::transaction(&asked.v3_and_below_transactional_id));
+    let check = |topic: &str, partition| match allowed
+        .and_then(|()| call.locate(Operation::Write, topic, partition))
+    {
         Ok(_) if is_internal(topic) => Err(Code::InvalidTopicException),
         located => Ok(located.map(drop)?),
     };
@@ -62,7 +73,7 @@ pub async fn add_partitions(call: &Call, asked: AddPartitionsToTxnRequest) -> Ad
         true => {
             let partitions = all().map(|(topic, partition)| (topic.to_owned(), partition)).collect();
             let producer = (asked.v3_and_below_producer_id.0, asked.v3_and_below_producer_epoch);
-            join(&call.core, &asked.v3_and_below_transactional_id, producer, partitions).await
+            join(call, &asked.v3_and_below_transactional_id, producer, partitions).await
         }
         false => Err(Code::OperationNotAttempted),
     };
@@ -85,12 +96,14 @@ pub async fn add_offsets(call: &Call, asked: AddOffsetsToTxnRequest) -> AddOffse
     // A producer may commit the offsets of the first group, and asks for its coordinator only after this.
     create_logs(call.shard(), GROUPS_TOPIC).await;
     let partitions = call.shard().topics().borrow().get(GROUPS_TOPIC).map(|topic| topic.partitions);
-    let done = match partitions {
-        None => Err(Code::CoordinatorNotAvailable),
-        Some(partitions) => {
+    let allowed = call.check(Operation::Write, Resource::transaction(&asked.transactional_id));
+    let allowed = allowed.and_then(|()| call.check(Operation::Read, Resource::group(&asked.group_id)));
+    let done = match allowed.and(partitions.ok_or(ErrorKind::CoordinatorNotAvailable)) {
+        Err(error) => Err(error.into()),
+        Ok(partitions) => {
             let place = (GROUPS_TOPIC.to_owned(), partition_of(&asked.group_id, partitions) as i32);
             let producer = (asked.producer_id.0, asked.producer_epoch);
-            join(&call.core, &asked.transactional_id, producer, vec![place]).await
+            join(call, &asked.transactional_id, producer, vec![place]).await
         }
     };
     let code = done.err().map_or(0, |code| code_for(call, code));
@@ -101,8 +114,7 @@ pub async fn add_offsets(call: &Call, asked: AddOffsetsToTxnRequest) -> AddOffse
 pub async fn end(call: &Call, asked: EndTxnRequest) -> EndTxnResponse {
     let (id, producer) = (&*asked.transactional_id, (asked.producer_id.0, asked.producer_epoch));
     let renews = call.version >= RENEWS;
-    let end =
-        async { call.core.transactions.of(id).await?.end_by(id, producer, asked.committed, renews).await };
+    let end = async { call.transaction(id).await?.end_by(id, producer, asked.committed, renews).await };
     let response = EndTxnResponse::default();
     match end.await {
         Ok((id, epoch)) if renews => response.with_producer_id(ProducerId(id)).with_producer_epoch(epoch),

@@ -7,6 +7,7 @@ use ringlog_protocol::messages::{
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::spawn;
 use ringlog_replication::cluster::state::{Cluster, NATIVE, Node};
+use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::Health;
 
 use crate::control::operations::OperationError;
@@ -21,16 +22,20 @@ pub const FILE: &str = file!();
 /// Changes the cluster. The reply is sent when the change is applied on this node.
 pub fn handle_change(request: Request<'_>) -> Handled {
     let Some(change) = request.message::<ChangeCluster>() else { return Handled::Done };
+    if !request.may(Operation::Alter, Resource::CLUSTER) {
+        return Handled::Done;
+    }
     let number = request.number();
     let Some(quorum) = request.shard.quorum().cloned() else {
         request.session.refuse(number, &OperationError::Alone);
         return Handled::Done;
     };
-    let session = request.session.clone();
+    let (session, security) = (request.session.clone(), request.shard.security().clone());
     // It must run to its end even if the client disconnects.
     spawn(async move {
-        match quorum.operate(change).await {
+        match quorum.operate(change.clone()).await {
             Ok(moving) => {
+                security.audit.changed(session.caller(), "alter", format_args!("the cluster: {change:?}"));
                 session.reply(Kind::ChangeClusterReply, number, 0, &ChangeClusterReply { moving });
             }
             Err(error) => session.refuse(number, &error),
@@ -44,6 +49,11 @@ pub fn handle_change(request: Request<'_>) -> Handled {
 /// names none, and the nodes that this one hears are running.
 pub fn handle_describe(request: Request<'_>) -> Handled {
     let Some(DescribeCluster { topic }) = request.message::<DescribeCluster>() else { return Handled::Done };
+    if let Some(name) = &topic
+        && !request.may(Operation::Describe, Resource::topic(name))
+    {
+        return Handled::Done;
+    }
     let (shard, session, number) = (request.shard.clone(), request.session.clone(), request.number());
     spawn(async move {
         let is_current = match shard.quorum() {

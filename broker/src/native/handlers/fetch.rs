@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages;
+use ringlog_security::access::Operation;
 
 use crate::native::request::{Handled, Request};
 use crate::native::session::Session;
@@ -15,7 +16,7 @@ pub const FILE: &str = file!();
 /// Replies at once if the batches are in memory. Otherwise the request waits in the background.
 pub fn handle(request: Request<'_>) -> Handled {
     let Some(asked) = request.message::<messages::Fetch>() else { return Handled::Done };
-    let Some(partition) = request.partition() else { return Handled::Done };
+    let Some(partition) = request.partition(Operation::Read) else { return Handled::Done };
     let wait = if request.shard.is_stopping() { 0 } else { asked.max_wait_ms };
     let wait = Duration::from_millis(wait.into());
     let args = Fetch::new(asked.offset, asked.min_bytes, asked.max_bytes, wait);
@@ -24,9 +25,10 @@ pub fn handle(request: Request<'_>) -> Handled {
         reply(request.session, number, fetched);
         return Handled::Done;
     }
-    let (shard, session) = (request.shard.clone(), request.session.clone());
+    let (shard, session, rights) = (request.shard.clone(), request.session.clone(), request.rights());
     request.session.park(async move {
-        match fetch(&shard, &partition, &args, session.outbox()).await {
+        let fetched = fetch(&shard, &partition, &args, session.outbox()).await;
+        match rights.check(&shard, session.caller(), Operation::Read).map_err(Into::into).and(fetched) {
             Ok(fetched) => reply(&session, number, fetched),
             Err(error) => session.refuse(number, &error),
         }

@@ -11,6 +11,7 @@ use ringlog_protocol::internal_topics::GROUPS_TOPIC;
 use ringlog_protocol::messages::{
     GroupAction, GroupMember, GroupOffset, GroupPartition, GroupReply, GroupRequest,
 };
+use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::PartitionId;
 
 use crate::coordinators::groups::coordinator::GroupCoordinator;
@@ -21,6 +22,7 @@ use crate::coordinators::registry::{Coordinator, Coordinators, ask, create_logs}
 use crate::coordinators::transactions::coordinator::Place;
 use crate::coordinators::transactions::joining::TransactionOf;
 use crate::native::request::{Handled, Request};
+use crate::ops::access::{allows, may_list_group};
 use crate::ops::error::ErrorKind;
 use crate::security::caller::Caller;
 use crate::shard::state::Shard;
@@ -31,6 +33,9 @@ pub const FILE: &str = file!();
 /// Passes the request to the core that has the group.
 pub fn handle(request: Request<'_>) -> Handled {
     let Some(asked) = request.message::<GroupRequest>() else { return Handled::Done };
+    if !is_allowed(&request, &asked) {
+        return Handled::Done;
+    }
     let (shard, session, number) = (Rc::clone(request.shard), Rc::clone(request.session), request.number());
     request.session.park(async move {
         match answer(&shard, session.caller(), asked).await {
@@ -41,23 +46,50 @@ pub fn handle(request: Request<'_>) -> Handled {
     Handled::Done
 }
 
+/// Replies with an error if the client lacks a right.
+fn is_allowed(request: &Request<'_>, GroupRequest { group, action }: &GroupRequest) -> bool {
+    use Operation::{Delete, Describe, Read, Write};
+    let on_group = |operation| request.may(operation, Resource::group(group));
+    let on_topic = |operation, name: &str| request.may(operation, Resource::topic(name));
+    let may_commit =
+        |offsets: &[GroupOffset]| on_group(Read) && offsets.iter().all(|one| on_topic(Read, &one.topic));
+    match action {
+        GroupAction::List => true,
+        GroupAction::Describe => on_group(Describe),
+        GroupAction::Offsets { partitions } => {
+            on_group(Describe) && partitions.iter().all(|(topic, _)| on_topic(Describe, topic))
+        }
+        GroupAction::Delete => on_group(Delete),
+        GroupAction::Heartbeat { topics, .. } => {
+            on_group(Read) && topics.iter().flatten().all(|topic| on_topic(Describe, topic))
+        }
+        GroupAction::Commit { offsets, .. } => may_commit(offsets),
+        GroupAction::CommitInTransaction { offsets, transaction, .. } => {
+            request.may(Write, Resource::transaction(transaction)) && may_commit(offsets)
+        }
+    }
+}
+
 async fn answer(
     shard: &Rc<Shard>,
     caller: &Caller,
     GroupRequest { group, action }: GroupRequest,
 ) -> Result<GroupReply, ErrorKind> {
     if action == GroupAction::List {
-        return list(shard).await;
+        return list(shard, caller).await;
     }
     create_logs(shard, GROUPS_TOPIC).await;
     match action {
-        GroupAction::List | GroupAction::Describe => return describe(shard, group).await,
+        GroupAction::List | GroupAction::Describe => return describe(shard, caller, group).await,
         GroupAction::Offsets { partitions } => {
             let numbers = |numbers: Vec<u32>| numbers.into_iter().map(|number| number as i32).collect();
             let wanted = partitions.into_iter().map(|(topic, all)| (topic, numbers(all))).collect();
             return Ok(GroupReply::Offsets { offsets: offsets_of(shard, &group, Some(wanted)).await? });
         }
-        GroupAction::Delete => ask(shard, &group, GroupCoordinator::delete).await?,
+        GroupAction::Delete => {
+            ask(shard, &group, GroupCoordinator::delete).await?;
+            shard.security().audit.changed(caller, "delete", Resource::group(&group));
+        }
         GroupAction::Heartbeat { member, epoch, client, topics, owned } => {
             let id =
                 |owned: GroupPartition| PartitionId { topic: owned.topic_id, partition: owned.partition };
@@ -126,15 +158,20 @@ fn new_offset(
     Ok((place, Some(new).filter(|_| offset >= 0)))
 }
 
-async fn describe(shard: &Shard, group: String) -> Result<GroupReply, ErrorKind> {
+async fn describe(shard: &Shard, caller: &Caller, group: String) -> Result<GroupReply, ErrorKind> {
     let described = ask(shard, &group, GroupCoordinator::describe).await?.ok_or(ErrorKind::UnknownGroup)?;
-    let offsets = offsets_of(shard, &group, None).await?;
+    let is_visible = |topic: &str| allows(shard, caller, Operation::Describe, Resource::topic(topic));
+    let mut offsets = offsets_of(shard, &group, None).await?;
+    offsets.retain(|one| is_visible(&one.topic));
     let numbers = |numbers: Vec<i32>| numbers.into_iter().map(|number| number as u32).collect();
     let member = |DescribedMember { id, client, host, partitions, .. }| GroupMember {
         id,
         client,
         host,
-        partitions: Vec::into_iter(partitions).map(|(topic, all)| (topic, numbers(all))).collect(),
+        partitions: Vec::into_iter(partitions)
+            .filter(|(topic, _)| is_visible(topic))
+            .map(|(topic, all)| (topic, numbers(all)))
+            .collect(),
     };
     Ok(GroupReply::Described {
         state: described.state.to_owned(),
@@ -166,12 +203,13 @@ async fn offsets_of(
     Ok(offsets)
 }
 
-async fn list(shard: &Shard) -> Result<GroupReply, ErrorKind> {
+async fn list(shard: &Shard, caller: &Caller) -> Result<GroupReply, ErrorKind> {
     let mut groups = Vec::new();
     for core in 0..shard.peers().count() {
         let listed =
             shard.peers().call(core, Coordinators::list).await.unwrap_or(Err(ErrorKind::NotCoordinator));
         groups.extend(listed?.into_iter().map(|group| (group.name, group.state.to_owned())));
     }
+    groups.retain(|(name, _)| may_list_group(shard, caller, name));
     Ok(GroupReply::Listed { groups })
 }

@@ -2,10 +2,12 @@
 
 use std::rc::Rc;
 
+use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 use ringlog_protocol::messages::{
     MetadataReply, MetadataRequest, NodeMetadata, PartitionMetadata, TopicMetadata,
 };
 use ringlog_protocol::{ErrorCode, Kind};
+use ringlog_security::access::{Operation, Resource};
 
 use ringlog_replication::cluster::state::{NATIVE, PartitionId};
 
@@ -16,6 +18,7 @@ use crate::metadata::topic_config::REPLICAS;
 use crate::metadata::topic_table::TopicTable;
 use crate::native::request::{Handled, Request};
 use crate::native::session::Session;
+use crate::ops::access::allows;
 use crate::ops::topics::{Listing, list};
 use crate::shard::state::Shard;
 
@@ -34,6 +37,12 @@ pub fn handle(request: Request<'_>) -> Handled {
     if let Some(names) = &mut wanted {
         names.sort_unstable();
         names.dedup();
+        // With these two topics, clients find the coordinators of their groups and transactions.
+        let mut guarded =
+            names.iter().filter(|name| ![GROUPS_TOPIC, TRANSACTIONS_TOPIC].contains(&name.as_str()));
+        if !guarded.all(|name| request.may(Operation::Describe, Resource::topic(name))) {
+            return Handled::Done;
+        }
     }
     answer(request.shard, request.session, request.number(), wanted);
     Handled::Done
@@ -43,10 +52,10 @@ fn answer(shard: &Rc<Shard>, session: &Rc<Session>, number: u32, wanted: Option<
     let addresses: usize = nodes(shard).iter().map(|node| 32 + node.address.len()).sum();
     let most = addresses + most_bytes(&shard.topics().borrow(), wanted.as_deref());
     if most <= SHORT_REPLY_BYTES {
-        return session.reply_long(Kind::MetadataReply, number, &reply(shard, wanted));
+        return session.reply_long(Kind::MetadataReply, number, &reply(shard, session, wanted));
     }
     if let Some(permit) = shard.reply_budget().try_take(most, session.outbox()) {
-        return session.reply_within(Kind::MetadataReply, number, &reply(shard, wanted), permit);
+        return session.reply_within(Kind::MetadataReply, number, &reply(shard, session, wanted), permit);
     }
     let names_bytes: usize = wanted.iter().flatten().map(String::len).sum();
     if names_bytes > MAX_WAITING_NAMES_BYTES {
@@ -56,12 +65,15 @@ fn answer(shard: &Rc<Shard>, session: &Rc<Session>, number: u32, wanted: Option<
     let (shard, waiting) = (shard.clone(), session.clone());
     session.park(async move {
         let permit = shard.reply_budget().take(most, waiting.outbox()).await;
-        waiting.reply_within(Kind::MetadataReply, number, &reply(&shard, wanted), permit);
+        waiting.reply_within(Kind::MetadataReply, number, &reply(&shard, &waiting, wanted), permit);
     });
 }
 
-fn reply(shard: &Shard, wanted: Option<Vec<String>>) -> MetadataReply {
-    let Listing { topics, unknown } = list(shard, wanted);
+fn reply(shard: &Shard, session: &Session, wanted: Option<Vec<String>>) -> MetadataReply {
+    let (is_checked, Listing { mut topics, unknown }) = (wanted.is_some(), list(shard, wanted));
+    topics.retain(|topic| {
+        is_checked || allows(shard, session.caller(), Operation::Describe, Resource::topic(&topic.name))
+    });
     let topics = topics.iter().map(|topic| topic_metadata(shard, topic)).collect();
     MetadataReply { nodes: nodes(shard), shards: shard.peers().count(), topics, unknown }
 }

@@ -1,6 +1,7 @@
 //! The handlers, one file for each kind of request. Each decodes the request, calls one operation, and
 //! encodes the result. The request table calls them on the shard that must handle the request.
 
+pub mod access;
 pub mod cluster;
 pub mod fetch;
 pub mod groups;

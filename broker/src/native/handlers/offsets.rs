@@ -2,6 +2,7 @@
 
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{ListOffsets, ListOffsetsReply, Position};
+use ringlog_security::access::Operation;
 
 use crate::native::request::{Handled, Request};
 use crate::ops::offsets::{Resolved, records_end, resolve};
@@ -15,7 +16,7 @@ const NO_TIMESTAMP: i64 = -1;
 /// Runs in the background, because the search for a time may read from the disk.
 pub fn handle(request: Request<'_>) -> Handled {
     let Some(ListOffsets { at }) = request.message::<ListOffsets>() else { return Handled::Done };
-    let Some(partition) = request.partition() else { return Handled::Done };
+    let Some(partition) = request.partition(Operation::Describe) else { return Handled::Done };
     let (session, number) = (request.session.clone(), request.number());
     let shard = request.shard.clone();
     request.session.park(async move {

@@ -2,10 +2,12 @@
 
 use ringlog_protocol::messages::{FirstOpened, Open, Opened};
 use ringlog_protocol::{Ack, ErrorCode, Frame, Kind};
+use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::TopicAck;
 
 use crate::limits::MAX_HANDLES;
 use crate::native::request::{Handled, Request};
+use crate::ops::access::Rights;
 use crate::ops::topics::find;
 
 /// This file, as `docs/wire.md` names it.
@@ -20,6 +22,9 @@ pub fn partition_named_in(frame: &Frame<'_>) -> Option<(String, u32)> {
 /// Opens a partition of this shard.
 pub fn handle(request: Request<'_>) -> Handled {
     let Some(open) = request.message::<Open>() else { return Handled::Done };
+    if !request.may(Operation::Describe, Resource::topic(&open.topic)) {
+        return Handled::Done;
+    }
     let (session, number) = (request.session, request.number());
     let (topic, partition) = match find(request.shard, &open.topic, open.partition, session.last_resort()) {
         Ok(found) => found,
@@ -36,7 +41,7 @@ pub fn handle(request: Request<'_>) -> Handled {
         ack: wire_ack(partition.config().ack),
         quarantined: partition.quarantined().is_some(),
     };
-    match session.open(partition) {
+    match session.open((partition, Rights::new(topic))) {
         Some(handle) if session.version() == 1 => {
             session.reply(Kind::Opened, number, handle, &FirstOpened::from(opened));
         }

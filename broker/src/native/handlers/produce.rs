@@ -4,6 +4,7 @@ use ringlog_protocol::batch::BatchHeader;
 use ringlog_protocol::frame::AT_BASE_OFFSET;
 use ringlog_protocol::messages;
 use ringlog_protocol::{Ack, ErrorCode, Kind};
+use ringlog_security::access::Operation;
 
 use crate::native::request::{Handled, Request};
 use crate::ops::produce::{Produce, ProduceError, Produced, Writer, produce};
@@ -16,7 +17,7 @@ pub const FILE: &str = file!();
 /// may keep the memory of a large batch.
 pub fn handle(request: Request<'_>) -> Handled {
     let (shard, session, number) = (request.shard, request.session, request.number());
-    let Some(partition) = request.partition() else { return Handled::Done };
+    let Some(partition) = request.partition(Operation::Write) else { return Handled::Done };
     let flags = request.header.flags;
     let Some(ack) = Ack::from_flags(flags & !AT_BASE_OFFSET) else {
         let message = format!("ack level {flags} is none of 0 (none), 1 (memory), 2 (disk)");

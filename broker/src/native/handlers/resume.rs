@@ -9,6 +9,7 @@ use ringlog_protocol::Kind;
 use ringlog_protocol::batch::Marker;
 use ringlog_protocol::messages::{Resume, Resumed};
 use ringlog_protocol::producer_ids::named_producer_id;
+use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::Partition;
 
 use crate::native::request::{Handled, Request};
@@ -22,7 +23,11 @@ pub const FILE: &str = file!();
 /// Begins a new epoch of the producer in a partition of this shard.
 pub fn handle(request: Request<'_>) -> Handled {
     let Some(Resume { name }) = request.message::<Resume>() else { return Handled::Done };
-    let Some(partition) = request.partition() else { return Handled::Done };
+    let Some(partition) = request.partition(Operation::Write) else { return Handled::Done };
+    // It ends the producer that has the name now.
+    if !request.may(Operation::Write, Resource::transaction(&name)) {
+        return Handled::Done;
+    }
     let (shard, session, number) = (Rc::clone(request.shard), Rc::clone(request.session), request.number());
     request.session.park(async move {
         match begin_epoch(&shard, &partition, &name).await {

@@ -7,10 +7,12 @@ use ringlog_protocol::messages::{Credit, Delivery, Subscribe, Subscribed, Unsubs
 use ringlog_protocol::{ErrorCode, Kind};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::spawn;
+use ringlog_security::access::{Operation, Rate};
 
 use crate::limits::{DELIVERY_BYTES, MAX_SUBSCRIPTIONS};
 use crate::native::request::{Handled, Request};
 use crate::native::session::{self, Session};
+use crate::ops::access::Denied;
 use crate::ops::offsets::Resolved;
 use crate::ops::read::ReadFailure;
 use crate::ops::subscribe::Cursor;
@@ -21,7 +23,7 @@ pub const FILE: &str = file!();
 /// Begins a subscription. Its id is the request number.
 pub fn handle(request: Request<'_>) -> Handled {
     let Some(subscribe) = request.message::<Subscribe>() else { return Handled::Done };
-    let Some(partition) = request.partition() else { return Handled::Done };
+    let Some(partition) = request.partition(Operation::Read) else { return Handled::Done };
     let (session, id) = (request.session, request.number());
     if !session.can_subscribe(id) {
         let message = match session.credit(id).is_some() {
@@ -37,9 +39,11 @@ pub fn handle(request: Request<'_>) -> Handled {
     credit.grant(subscribe.credit_bytes);
     let (shard, pushed, granted) = (request.shard.clone(), session.clone(), credit.clone());
     let is_committed = request.header.flags & COMMITTED != 0;
+    let rights = request.rights();
     let task = spawn(async move {
         let cursor = Cursor::open(&shard, partition, subscribe.from, is_committed).await;
-        if let Err(error) = deliver(&pushed, id, cursor, &granted).await {
+        let may_read = || rights.check(&shard, pushed.caller(), Operation::Read);
+        if let Err(error) = deliver(&pushed, id, cursor, &granted, may_read).await {
             pushed.refuse(id, &error);
         }
         pushed.subscription_ended(id);
@@ -77,14 +81,19 @@ async fn deliver(
     id: u32,
     cursor: Result<(Cursor, Resolved), ReadFailure>,
     credit: &session::Credit,
+    may_read: impl Fn() -> Result<(), Denied>,
 ) -> Result<(), ReadFailure> {
     let (mut cursor, at) = cursor?;
     let Resolved { offset: next_offset, start_offset, high_watermark, .. } = at;
     session.reply(Kind::Subscribed, id, 0, &Subscribed { next_offset, start_offset, high_watermark });
     loop {
         let most = credit.available().await.min(DELIVERY_BYTES);
+        session.throttle.take(Rate::Consume, 0).await;
         session.outbox().wait_for_room().await;
         let Some(next) = cursor.next(most, session.outbox()).await? else { continue };
+        if !mutant("subscription-keeps-rights") {
+            may_read()?;
+        }
         credit.spend(if mutant("credit-underspent") { next.bytes.min(most) } else { next.bytes });
         let body = Delivery { high_watermark: next.high_watermark };
         session.reply_with_batches(Kind::Delivery, id, &body, next.batches);

@@ -5,11 +5,13 @@ use std::rc::Rc;
 use ringlog_protocol::messages::{AlterTopic, CreateTopic, CreateTopicReply, DeleteTopic};
 use ringlog_protocol::{ErrorCode, Kind};
 use ringlog_reactor::spawn;
+use ringlog_security::access::{Operation, Resource};
 
 use crate::metadata::topic::NewTopic;
 use crate::native::handlers::metadata::topic_metadata;
 use crate::native::request::{Handled, Request};
 use crate::native::session::Session;
+use crate::ops::access::check_create;
 use crate::ops::topics;
 use crate::shard::state::Shard;
 
@@ -20,14 +22,19 @@ pub const FILE: &str = file!();
 pub fn handle_create(request: Request<'_>) -> Handled {
     let Some(create) = request.message::<CreateTopic>() else { return Handled::Done };
     let CreateTopic { name, partitions, config } = create;
+    if !request.passes(check_create(request.shard, request.session.caller(), &name)) {
+        return Handled::Done;
+    }
     let new = NewTopic { name, partitions, config: config.into_iter().collect(), nodes: Vec::new() };
     let number = request.number();
-    spawn_change(&request, async move |shard, session| match topics::create(&shard, new).await {
-        Ok(topic) => {
-            let reply = CreateTopicReply { topic: topic_metadata(&shard, &topic) };
-            session.reply_long(Kind::CreateTopicReply, number, &reply);
+    spawn_change(&request, async move |shard, session| {
+        match topics::create(&shard, session.caller(), new).await {
+            Ok(topic) => {
+                let reply = CreateTopicReply { topic: topic_metadata(&shard, &topic) };
+                session.reply_long(Kind::CreateTopicReply, number, &reply);
+            }
+            Err(error) => session.refuse(number, &error),
         }
-        Err(error) => session.refuse(number, &error),
     });
     Handled::Done
 }
@@ -37,14 +44,19 @@ pub fn handle_alter(request: Request<'_>) -> Handled {
     let Some(AlterTopic { partitions, name, config }) = request.message::<AlterTopic>() else {
         return Handled::Done;
     };
+    let (grows, configures) = (partitions > 0, partitions == 0 || !config.is_empty());
+    let may = |operation| request.may(operation, Resource::topic(&name));
+    if grows && !may(Operation::Alter) || configures && !may(Operation::AlterConfigs) {
+        return Handled::Done;
+    }
     let number = request.number();
     spawn_change(&request, async move |shard, session| {
         let grown = match partitions {
             0 => Ok(()),
-            _ => topics::grow(&shard, &name, partitions).await,
+            _ => topics::grow(&shard, session.caller(), &name, partitions).await,
         };
         let altered = match grown {
-            Ok(()) if partitions == 0 || !config.is_empty() => topics::alter(&shard, &name, &config).await,
+            Ok(()) if configures => topics::alter(&shard, session.caller(), &name, &config).await,
             grown => grown,
         };
         match altered {
@@ -58,10 +70,15 @@ pub fn handle_alter(request: Request<'_>) -> Handled {
 /// Deletes a topic. The reply is sent when all shards have removed its partitions.
 pub fn handle_delete(request: Request<'_>) -> Handled {
     let Some(DeleteTopic { name }) = request.message::<DeleteTopic>() else { return Handled::Done };
+    if !request.may(Operation::Delete, Resource::topic(&name)) {
+        return Handled::Done;
+    }
     let number = request.number();
-    spawn_change(&request, async move |shard, session| match topics::delete(&shard, &name).await {
-        Ok(()) => session.reply(Kind::DeleteTopicReply, number, 0, &()),
-        Err(error) => session.refuse(number, &error),
+    spawn_change(&request, async move |shard, session| {
+        match topics::delete(&shard, session.caller(), &name).await {
+            Ok(()) => session.reply(Kind::DeleteTopicReply, number, 0, &()),
+            Err(error) => session.refuse(number, &error),
+        }
     });
     Handled::Done
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ringlog_protocol::Kind;
 use ringlog_protocol::internal_topics::TRANSACTIONS_TOPIC;
 use ringlog_protocol::messages::{Join, TransactionAction, TransactionReply, TransactionRequest};
+use ringlog_security::access::{Operation, Resource};
 
 use crate::coordinators::registry::{ask, create_logs};
 use crate::coordinators::transactions::coordinator::TransactionCoordinator;
@@ -21,6 +22,9 @@ pub const FILE: &str = file!();
 /// Passes the request to the core that has the transactional id.
 pub fn handle(request: Request<'_>) -> Handled {
     let Some(asked) = request.message::<TransactionRequest>() else { return Handled::Done };
+    if !request.may(Operation::Write, Resource::transaction(&asked.id)) {
+        return Handled::Done;
+    }
     let (shard, session, number) = (Rc::clone(request.shard), Rc::clone(request.session), request.number());
     request.session.park(async move {
         match answer(&shard, asked).await {
@@ -51,7 +55,10 @@ async fn answer(shard: &Shard, asked: TransactionRequest) -> Result<(i64, i16), 
 /// Adds a partition of this shard to a transaction. The session may then send the first batch.
 pub fn handle_join(request: Request<'_>) -> Handled {
     let Some(Join { transaction, producer, epoch }) = request.message::<Join>() else { return Handled::Done };
-    let Some(partition) = request.partition() else { return Handled::Done };
+    if !request.may(Operation::Write, Resource::transaction(&transaction)) {
+        return Handled::Done;
+    }
+    let Some(partition) = request.partition(Operation::Write) else { return Handled::Done };
     let (shard, session, number) = (Rc::clone(request.shard), Rc::clone(request.session), request.number());
     if let Err(error) = check_topic(&shard, &partition) {
         session.refuse(number, &error);

@@ -1,0 +1,31 @@
+//! Gives all cores the users, rules and quotas.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use ringlog_reactor::Workers;
+use ringlog_security::access::{Access, Entries};
+
+use crate::peers::Peers;
+use crate::security::state::Security;
+
+/// Many entries need tens of milliseconds.
+static READER: Workers = Workers::new("access", 1);
+const FEW_ENTRIES: usize = 50;
+
+/// Returns when each core decides by these entries.
+pub async fn publish_access(peers: &Peers, entries: Entries) {
+    let (is_quick, entries) = (entries.len() <= FEW_ENTRIES, Arc::new(entries));
+    let read = move || Access::read(&*entries).map(Arc::new);
+    let access =
+        match if is_quick { read() } else { READER.run(read.clone()).await.unwrap_or_else(|_| read()) } {
+            Ok(access) => access,
+            Err(why) => {
+                return tracing::error!(why, "users and rules cannot be read; the earlier ones stay in use");
+            }
+        };
+    for core in 0..peers.count() {
+        let access = Arc::clone(&access);
+        peers.call(core, async |security: Rc<Security>| security.set_access(access)).await;
+    }
+}

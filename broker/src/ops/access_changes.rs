@@ -1,0 +1,134 @@
+//! Reads and changes users, rules and quotas, on the controller's core.
+
+use std::sync::Arc;
+
+use ringlog_reactor::marks::mutant;
+use ringlog_replication::cluster::command::{AccessChanges, Command};
+use ringlog_replication::levels;
+use ringlog_security::access::{Access, Change, Entries, Key, Operation, Resource};
+
+use super::access::check;
+use super::error::{ErrorKind, HasKind};
+use crate::control::quorum_error::QuorumError;
+use crate::limits::{ACCESS_CHANGES_TOGETHER, MAX_ACCESS_BYTES, MAX_ACCESS_ENTRY_BYTES};
+use crate::security::caller::Caller;
+use crate::security::secrets::ADMIN;
+use crate::shard::state::Shard;
+
+/// Why a change was not made.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{1}")]
+pub struct NotChanged(ErrorKind, String);
+
+impl HasKind for NotChanged {
+    fn kind(&self) -> ErrorKind {
+        self.0
+    }
+}
+
+impl NotChanged {
+    /// The request is wrong.
+    pub fn invalid(why: impl ToString) -> NotChanged {
+        NotChanged(ErrorKind::InvalidAccess, why.to_string())
+    }
+
+    /// For any other error.
+    pub fn of(error: impl HasKind) -> NotChanged {
+        NotChanged(error.kind(), error.to_string())
+    }
+}
+
+/// The users, rules and quotas with all changes that any node has confirmed. Without a quorum, what this node
+/// knows.
+pub async fn newest(shard: &Shard) -> Arc<Access> {
+    if let Some(quorum) = shard.quorum() {
+        quorum.catch_up().await;
+    }
+    shard.security().access().clone()
+}
+
+/// Checks one change, and that the client may make it.
+pub fn check_change(shard: &Shard, caller: &Caller, (text, value): &Change) -> Result<Key, NotChanged> {
+    let (key, security) = (Key::read(text).map_err(NotChanged::invalid)?, shard.security());
+    let operation = if matches!(key, Key::Quota(..)) { Operation::AlterConfigs } else { Operation::Alter };
+    check(shard, caller, operation, Resource::CLUSTER).map_err(NotChanged::of)?;
+    let why = match &key {
+        _ if bytes(text, value.as_ref()).max(text.len()) > MAX_ACCESS_ENTRY_BYTES => {
+            format!("a user, a rule or a quota may have {MAX_ACCESS_ENTRY_BYTES} bytes; choose shorter names")
+        }
+        Key::User(name, _)
+            if name == ADMIN && value.is_some() && security.config().admin_password_file.is_some() =>
+        {
+            "the password of `admin` is in the broker's --admin-password-file; change that file on all nodes"
+                .to_owned()
+        }
+        Key::Rule(_) if !security.is_enforced() => {
+            "this broker has no logins, so rules would have no effect; start it with --admin-password-file"
+                .to_owned()
+        }
+        _ => {
+            return Access::read(value.iter().map(|value| (text, value)))
+                .map(|_| key)
+                .map_err(NotChanged::invalid);
+        }
+    };
+    Err(NotChanged::invalid(why))
+}
+
+fn bytes(key: &str, value: Option<&String>) -> usize {
+    value.map_or(0, |value| key.len() + value.len())
+}
+
+/// Makes changes. When this returns, they are durable, and all cores of this node follow them.
+pub async fn change(shard: &Shard, caller: &Caller, changes: Vec<Change>) -> Result<(), NotChanged> {
+    let keys = changes.iter().map(|one| check_change(shard, caller, one)).collect::<Result<Vec<_>, _>>()?;
+    let stored = if changes.is_empty() { Ok(()) } else { store(shard, &changes).await };
+    if stored.is_ok() || mutant("audit-before-commit") {
+        for (key, (_, value)) in keys.iter().zip(&changes) {
+            let limit =
+                value.as_ref().filter(|_| matches!(key, Key::Quota(..))).map(|limit| format!(": {limit}"));
+            let action = if value.is_some() { "set" } else { "remove" };
+            shard.security().audit.changed(
+                caller,
+                action,
+                format_args!("{key}{}", limit.unwrap_or_default()),
+            );
+        }
+    }
+    stored
+}
+
+async fn store(shard: &Shard, changes: &[Change]) -> Result<(), NotChanged> {
+    let Some(quorum) = shard.quorum() else {
+        check_room(&shard.controller().metadata().cluster.access, changes)?;
+        return shard
+            .controller()
+            .change_access(&AccessChanges(changes.to_vec()))
+            .await
+            .map_err(NotChanged::of);
+    };
+    if !quorum.reaches_level(levels::SECTIONS).await {
+        return Err(NotChanged::of(ErrorKind::LevelTooLow));
+    }
+    check_room(&quorum.cluster().access, changes)?;
+    let commands = changes
+        .chunks(ACCESS_CHANGES_TOGETHER)
+        .map(|some| Command::ChangeAccess(AccessChanges(some.to_vec())));
+    let decisions = quorum.change_all(&commands.collect::<Vec<_>>()).await;
+    decisions.into_iter().try_for_each(QuorumError::check).map_err(NotChanged::of)
+}
+
+fn check_room(entries: &Entries, changes: &[Change]) -> Result<(), NotChanged> {
+    let present: usize = entries.iter().map(|(key, value)| bytes(key, Some(value))).sum();
+    let more: usize = changes
+        .iter()
+        .map(|(key, value)| bytes(key, value.as_ref()).saturating_sub(bytes(key, entries.get(key))))
+        .sum();
+    match more > 0 && present + more > MAX_ACCESS_BYTES {
+        true => Err(NotChanged::invalid(format!(
+            "users, rules and quotas may have {} MiB together; remove some, or use prefixed rules",
+            MAX_ACCESS_BYTES >> 20
+        ))),
+        false => Ok(()),
+    }
+}

@@ -1,0 +1,89 @@
+//! Writes the audit records of a core into the first partition of the audit topic.
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+use jiff::Timestamp;
+use ringlog_protocol::Ack;
+use ringlog_protocol::batch::BatchBuilder;
+use ringlog_protocol::internal_topics::AUDIT_TOPIC;
+use ringlog_protocol::limits::DEFAULT_MAX_BATCH_BYTES;
+use ringlog_reactor::sleep;
+use ringlog_replication::levels;
+use ringlog_replication::packet::Question;
+use serde::Serialize;
+
+use super::append::{acknowledged, append};
+use super::error::{ErrorKind, HasKind};
+use super::owners::{elsewhere, led, locate};
+use super::produce::Writer;
+use super::topics::create_anywhere;
+use crate::limits::{DISK_RETRY_AFTER, PEER_RETRY_AFTER};
+use crate::metadata::topic::NewTopic;
+use crate::security::audit::Record;
+use crate::shard::state::Shard;
+
+/// So many of the longest records fit into a packet between nodes.
+const RECORDS_TOGETHER: usize = 64;
+
+#[derive(Serialize)]
+struct Line<'a> {
+    time: String,
+    node: u32,
+    #[serde(flatten)]
+    record: &'a Record,
+}
+
+/// Writes for as long as the core runs. A batch whose outcome is unknown is written again.
+pub async fn write(shard: Rc<Shard>) {
+    loop {
+        for records in shard.security().audit.take().await.chunks(RECORDS_TOGETHER) {
+            let mut batch = BatchBuilder::new(DEFAULT_MAX_BATCH_BYTES);
+            for record in records {
+                let time = Timestamp::from_millisecond(record.at_ms).unwrap_or_default().to_string();
+                let line = serde_json::to_vec(&Line { time, node: shard.node().number, record })
+                    .expect("it is plain data");
+                batch.push(record.at_ms, None, Some(&line), []).expect("its texts are short");
+            }
+            let (batch, mut failures) = (batch.finish_plain(), 0_u64);
+            while let Err(error) = store(&shard, batch.clone()).await {
+                failures += 1;
+                // A new topic, or one whose leader has failed, needs a moment.
+                if failures == 20 {
+                    tracing::warn!(%error, "audit records cannot be written; the broker tries again");
+                }
+                sleep(if failures < 10 { PEER_RETRY_AFTER } else { DISK_RETRY_AFTER }).await;
+            }
+        }
+    }
+}
+
+async fn store(shard: &Shard, batch: Bytes) -> Result<(), ErrorKind> {
+    if shard.replicas().is_some_and(|replicas| replicas.cluster().level < levels::SECTIONS) {
+        return Err(ErrorKind::LevelTooLow);
+    }
+    if locate(shard, AUDIT_TOPIC, 0).is_err() {
+        create_anywhere(shard, NewTopic::internal(AUDIT_TOPIC)).await.map_err(|error| error.kind())?;
+    }
+    let (owner, partition) = locate(shard, AUDIT_TOPIC, 0)?;
+    match elsewhere(shard, partition) {
+        Some(replicas) => replicas
+            .ask(partition, Question::Audit { batch: batch.into() })
+            .await
+            .map_err(|_| ErrorKind::NotLeader),
+        None => shard
+            .peers()
+            .call(owner, |there| append_here(there, batch))
+            .await
+            .ok_or(ErrorKind::ShuttingDown)?,
+    }
+}
+
+/// Appends on the core that leads the partition.
+pub async fn append_here(shard: Rc<Shard>, batch: Bytes) -> Result<(), ErrorKind> {
+    let partition = led(&shard, locate(&shard, AUDIT_TOPIC, 0)?.1)?;
+    let stored = async {
+        acknowledged(append(&shard, &partition, (&batch, Ack::Disk), Writer::Coordinator, false).await?).await
+    };
+    stored.await.map(drop).map_err(|error| error.kind())
+}

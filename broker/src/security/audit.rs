@@ -1,0 +1,140 @@
+//! The audit records of a core that wait to be written. `ops/audit.rs` writes them.
+//!
+//! Invariant: no request waits for its record, and the queue is bounded. So a full disk stops no login: the
+//! next record that fits says how many are missing.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::net::IpAddr;
+
+use ringlog_reactor::{Instant, Notify, now, timeout, wall_clock_ms};
+use serde::Serialize;
+
+use super::caller::Caller;
+use crate::limits::{AUDIT_REPEATED_FOR, MAX_AUDIT_RECORDS};
+
+/// Clients choose the texts.
+const TEXT_BYTES: usize = 400;
+
+/// What a client has done.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+struct Event {
+    principal: String,
+    address: IpAddr,
+    client: String,
+    action: String,
+    resource: String,
+    result: &'static str,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    reason: String,
+}
+
+/// An event that has happened `count` times.
+#[derive(Serialize)]
+pub struct Record {
+    /// When, in Unix milliseconds.
+    #[serde(skip)]
+    pub at_ms: i64,
+    #[serde(flatten)]
+    event: Event,
+    count: u64,
+    /// So many events before this one have no record.
+    missing: u64,
+}
+
+/// See the head of this file.
+pub struct Audit {
+    is_on: bool,
+    queue: RefCell<Vec<Record>>,
+    missing: Cell<u64>,
+    /// Logins and refusals with a recent record, its time, and how often they were repeated since.
+    repeated: RefCell<BTreeMap<Event, (Instant, u64)>>,
+    added: Notify,
+}
+
+impl Event {
+    fn new(
+        caller: &Caller,
+        action: &dyn Display,
+        resource: &dyn Display,
+        (result, reason): (&'static str, &str),
+    ) -> Event {
+        let [principal, client, action, resource, reason] =
+            [&caller.principal, &caller.client as &dyn Display, action, resource, &reason].map(|text| {
+                let text = text.to_string();
+                text[..text.floor_char_boundary(TEXT_BYTES)].to_owned()
+            });
+        Event { principal, address: caller.address, client, action, resource, result, reason }
+    }
+}
+
+impl Audit {
+    /// If it is not on, it records nothing.
+    pub fn new(is_on: bool) -> Audit {
+        let (queue, missing, repeated, added) = Default::default();
+        Audit { is_on, queue, missing, repeated, added }
+    }
+
+    /// Records a change that is committed.
+    pub fn changed(&self, caller: &Caller, action: impl Display, resource: impl Display) {
+        if self.is_on {
+            self.add(Event::new(caller, &action, &resource, ("done", "")), 1);
+        }
+    }
+
+    /// Records a login, or a refusal with its reason.
+    pub fn tried(
+        &self,
+        caller: &Caller,
+        action: impl Display,
+        resource: impl Display,
+        refusal: Option<&str>,
+    ) {
+        if !self.is_on {
+            return;
+        }
+        let event =
+            Event::new(caller, &action, &resource, refusal.map_or(("done", ""), |why| ("refused", why)));
+        let mut repeated = self.repeated.borrow_mut();
+        if let Some((_, count)) = repeated.get_mut(&event) {
+            *count += 1;
+        } else if repeated.len() < MAX_AUDIT_RECORDS / 2 {
+            repeated.insert(event.clone(), (now(), 0));
+            self.add(event, 1);
+        } else {
+            // Strangers can cause these, so they must neither fill the disk nor displace changes.
+            self.missing.set(self.missing.get() + 1);
+        }
+    }
+
+    fn add(&self, event: Event, count: u64) {
+        let mut queue = self.queue.borrow_mut();
+        if queue.len() == MAX_AUDIT_RECORDS {
+            return self.missing.set(self.missing.get() + count);
+        }
+        queue.push(Record { at_ms: wall_clock_ms(), event, count, missing: self.missing.take() });
+        assert!(queue.len() <= MAX_AUDIT_RECORDS, "the queue is bounded");
+        self.added.notify_all();
+    }
+
+    /// Waits for records, and takes all.
+    pub async fn take(&self) -> Vec<Record> {
+        loop {
+            let is_due = |_: &Event, (since, _): &mut (Instant, u64)| now() - *since >= AUDIT_REPEATED_FOR;
+            for (event, (_, count)) in
+                self.repeated.borrow_mut().extract_if(.., is_due).filter(|(_, (_, count))| *count > 0)
+            {
+                self.add(event, count);
+            }
+            if !self.queue.borrow().is_empty() {
+                return self.queue.take();
+            }
+            if self.repeated.borrow().is_empty() {
+                self.added.notified().await;
+            } else {
+                let _ = timeout(AUDIT_REPEATED_FOR / 10, self.added.notified()).await;
+            }
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! What the clients of a quota have used, on all cores of the node. A rate that is divided among the cores
+//! would punish a client with one connection.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use ringlog_reactor::{Instant, now};
+use ringlog_security::access::{Entity, Rate};
+
+use crate::limits::QUOTA_WINDOW;
+
+/// The use of one quota.
+#[derive(Debug)]
+pub struct Bucket {
+    per_second: f64,
+    created: Instant,
+    /// The time that all use would have taken at this rate, in nanoseconds after `created`.
+    paid_until: AtomicU64,
+}
+
+impl Bucket {
+    /// Counts bytes, requests or partitions.
+    pub fn charge(&self, amount: usize) {
+        let (age, cost) =
+            (self.created.elapsed().as_nanos() as u64, (amount as f64 * 1e9 / self.per_second) as u64);
+        let _ =
+            self.paid_until.fetch_update(Relaxed, Relaxed, |until| Some(until.max(age).saturating_add(cost)));
+    }
+
+    /// How long its clients must wait.
+    pub fn debt(&self) -> Duration {
+        Duration::from_nanos(self.paid_until.load(Relaxed))
+            .saturating_sub(self.created.elapsed() + QUOTA_WINDOW)
+    }
+}
+
+/// The limit is a part of the key, so that a changed quota begins without a debt.
+type ByQuota = BTreeMap<(Entity, Rate, u64), Arc<Bucket>>;
+
+/// All buckets, and their number after the unused ones were last removed.
+#[derive(Debug, Default)]
+pub struct Buckets(Mutex<(ByQuota, usize)>);
+
+impl Buckets {
+    /// The bucket that these clients share. A debt stays when they disconnect.
+    pub fn of(&self, clients: Entity, rate: Rate, per_second: f64) -> Arc<Bucket> {
+        let (all, kept) = &mut *self.0.lock().expect("no holder panics");
+        if all.len() > 2 * *kept + 100 {
+            all.retain(|_, bucket| Arc::strong_count(bucket) > 1 || !bucket.debt().is_zero());
+            *kept = all.len();
+        }
+        let new = || Arc::new(Bucket { per_second, created: now(), paid_until: AtomicU64::new(0) });
+        Arc::clone(all.entry((clients, rate, per_second.to_bits())).or_insert_with(new))
+    }
+}

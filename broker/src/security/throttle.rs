@@ -1,0 +1,70 @@
+//! The quotas of one client. A request is counted when it is served, and the next one of its kind waits until
+//! the rate is kept (KIP-219).
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::sleep;
+use ringlog_security::access::Rate;
+
+use super::buckets::{Bucket, Buckets};
+use super::caller::Caller;
+use super::state::Security;
+use crate::limits::QUOTA_WINDOW;
+
+/// See the head of this file.
+pub struct Throttle {
+    security: Rc<Security>,
+    /// The client.
+    pub caller: Arc<Caller>,
+    /// By the number of the rate, for this version of the quotas.
+    buckets: RefCell<Vec<Option<Arc<Bucket>>>>,
+    version: Cell<u64>,
+}
+
+impl Throttle {
+    /// For a client on this core.
+    pub fn new(security: &Rc<Security>, caller: Arc<Caller>) -> Throttle {
+        Throttle { security: Rc::clone(security), caller, buckets: RefCell::default(), version: Cell::new(0) }
+    }
+
+    fn with<T>(&self, rate: Rate, work: impl FnOnce(&Bucket) -> T) -> Option<T> {
+        if !self.security.has_quotas() {
+            return None;
+        }
+        if self.version.replace(self.security.version()) != self.security.version() {
+            self.buckets.replace(Rate::ALL.iter().map(|rate| self.find(*rate)).collect());
+        }
+        self.buckets.borrow()[rate as usize].as_deref().map(work)
+    }
+
+    fn find(&self, rate: Rate) -> Option<Arc<Bucket>> {
+        let (clients, limit) =
+            self.security.access().quotas.find(&self.caller.principal.user, &self.caller.client, rate)?;
+        let buckets =
+            if mutant("rate-for-each-core") { &Buckets::default() } else { &self.security.node().buckets };
+        Some(buckets.of(clients, rate, limit))
+    }
+
+    /// Counts bytes, requests or partitions.
+    pub fn charge(&self, rate: Rate, amount: usize) {
+        self.with(rate, |bucket| bucket.charge(amount));
+    }
+
+    /// How long the client waits before it asks again. Its quota may change meanwhile.
+    pub fn pause(&self, rate: Rate) -> Duration {
+        self.with(rate, Bucket::debt).unwrap_or_default().min(QUOTA_WINDOW)
+    }
+
+    /// Waits until the client is within its quota, and then counts this amount.
+    pub async fn take(&self, rate: Rate, amount: usize) {
+        while !self.pause(rate).is_zero() {
+            reached("client throttled");
+            sleep(self.pause(rate)).await;
+        }
+        self.charge(rate, amount);
+    }
+}
