@@ -18,7 +18,7 @@ use crate::upgrade::{UpgradeAction, UpgradeInfo};
 /// Topic administration; from [`Client::admin`](crate::Client::admin).
 #[derive(Clone, Debug)]
 pub struct Admin {
-    commands: CommandSender,
+    pub(crate) commands: CommandSender,
 }
 
 impl Admin {

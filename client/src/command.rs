@@ -14,8 +14,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ringlog_protocol::messages::{
-    AlterTopic, ChangeCluster, DescribeClusterReply, GroupReply, GroupRequest, ListOffsetsReply, Opened,
-    Position, ReplicaState, TopicMetadata, TransactionReply, TransactionRequest, UpgradeAction, UpgradeReply,
+    AccessReply, AccessRequest, AlterTopic, ChangeCluster, DescribeClusterReply, GroupReply, GroupRequest,
+    ListOffsetsReply, Opened, Position, ReplicaState, TopicMetadata, TransactionReply, TransactionRequest,
+    UpgradeAction, UpgradeReply,
 };
 use ringlog_reactor::mailbox;
 
@@ -114,6 +115,11 @@ pub(crate) enum Command {
         node: u32,
         topic_id: u64,
         reply: ReplyTo<Vec<ReplicaState>, AdminError>,
+    },
+    #[cfg_attr(not(feature = "tls"), expect(dead_code))]
+    Access {
+        ask: AccessRequest,
+        reply: ReplyTo<AccessReply, AdminError>,
     },
     Upgrade {
         action: UpgradeAction,

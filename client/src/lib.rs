@@ -37,6 +37,8 @@
 //!   runtime that it runs on.
 #![forbid(unsafe_code)]
 
+#[cfg(feature = "tls")]
+pub mod access;
 mod accumulator;
 mod admin;
 mod block_on;

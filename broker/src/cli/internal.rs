@@ -1,6 +1,6 @@
 //! Topics that the broker has for itself: the offsets of consumer groups, and the states of transactions.
 
-use ringlog_protocol::internal_topics::is_internal;
+use ringlog_protocol::internal_topics::{AUDIT_TOPIC, is_internal};
 
 use super::failure::Failure;
 
@@ -18,6 +18,11 @@ pub fn check_writable(topic: &str) -> Result<(), Failure> {
 pub fn check(topic: &str, is_asked: bool) -> Result<(), Failure> {
     if !is_internal(topic) || is_asked {
         return Ok(());
+    }
+    if topic == AUDIT_TOPIC {
+        return Err(Failure::refused(format!(
+            "{topic} has the broker's audit records; use --internal if you are sure"
+        )));
     }
     Err(Failure::refused(format!(
         "{topic} belongs to the broker: without it, consumer groups lose their positions, and transactions their outcomes; \

@@ -3,6 +3,7 @@
 //! Exit codes: 0: done; 1: failed, or only partly done; 2: invalid command line, or there was nothing to
 //! check. Data goes to standard output, and all messages to standard error.
 
+mod access;
 mod broker_address;
 mod check;
 mod cluster;
@@ -61,6 +62,9 @@ enum Command {
     Produce(produce::ProduceArgs),
     Consume(consume::ConsumeArgs),
     Group(group::GroupArgs),
+    User(access::user::UserArgs),
+    Acl(access::acl::AclArgs),
+    Quota(access::quota::QuotaArgs),
     Doctor(doctor::DoctorArgs),
     Check(check::CheckArgs),
 }
@@ -83,6 +87,9 @@ pub fn main() -> ExitCode {
             None => consume::run(&args),
         },
         Command::Group(args) => group::run(&args),
+        Command::User(args) => access::user::run(&args),
+        Command::Acl(args) => access::acl::run(&args),
+        Command::Quota(args) => access::quota::run(&args),
         Command::Doctor(args) => doctor::run(&args),
         Command::Check(args) => check::run(&args),
     };

@@ -55,6 +55,26 @@ impl Output {
         self.flush()
     }
 
+    /// Writes a table whose columns line up. Control characters in a cell are escaped.
+    pub fn write_table<const N: usize>(
+        &mut self,
+        head: [&str; N],
+        rows: impl Iterator<Item = [String; N]>,
+    ) -> Result<(), Failure> {
+        let plain =
+            |cell: String| if cell.contains(char::is_control) { cell.escape_debug().collect() } else { cell };
+        let rows: Vec<_> =
+            [head.map(str::to_owned)].into_iter().chain(rows.map(|row| row.map(plain))).collect();
+        let widths: [_; N] =
+            std::array::from_fn(|at| rows.iter().map(|row| row[at].chars().count()).max().unwrap_or(0));
+        for row in &rows {
+            let line: String =
+                row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}  ")).collect();
+            self.write(|out| writeln!(out, "{}", line.trim_end()))?;
+        }
+        self.flush()
+    }
+
     /// Waits for `future`. If it is not ready at once, the buffer is written first, so that the reader sees
     /// all records up to now.
     pub fn wait_for<F: Future>(&mut self, future: F) -> Result<F::Output, Failure> {

@@ -8,9 +8,9 @@ use ringlog_protocol::batch::split_batches;
 use ringlog_protocol::codec::first_since;
 use ringlog_protocol::limits::MAX_DECOMPRESSED_BYTES;
 use ringlog_protocol::messages::{
-    AlterTopic, ChangeCluster, CreateTopic, DeleteTopic, DescribeCluster, DescribeClusterReply,
-    DescribeReplicas, Fetch, GroupAction, GroupReply, GroupRequest, ListOffsets, ListOffsetsReply, Opened,
-    Position, ReplicaState, TopicMetadata, Upgrade, UpgradeAction, UpgradeReply,
+    AccessReply, AccessRequest, AlterTopic, ChangeCluster, CreateTopic, DeleteTopic, DescribeCluster,
+    DescribeClusterReply, DescribeReplicas, Fetch, GroupAction, GroupReply, GroupRequest, ListOffsets,
+    ListOffsetsReply, Opened, Position, ReplicaState, TopicMetadata, Upgrade, UpgradeAction, UpgradeReply,
 };
 
 use super::connection::{Connection, RequestError, unexpected_reply};
@@ -91,6 +91,19 @@ pub(crate) async fn groups(pool: &Arc<Pool>) -> Result<Vec<(String, String)>, Ad
     }
     groups.sort();
     Ok(groups)
+}
+
+/// Lists, changes or tests users, rules and quotas.
+pub(crate) async fn access(pool: &Arc<Pool>, ask: &AccessRequest) -> Result<AccessReply, AdminError> {
+    let connection = pool.connection(None).await?;
+    if !connection.has_security() {
+        let message = "it is older than version 0.2, and has no users, rules or quotas".into();
+        return Err(Refusal { code: ErrorCode::UnsupportedVersion, retryable: false, message }.into());
+    }
+    match connection.ask(Kind::Access, 0, ask).await? {
+        Reply::Access(found) => Ok(found),
+        other => Err(unexpected_reply(&other).into()),
+    }
 }
 
 /// The replicas of a topic on one node.

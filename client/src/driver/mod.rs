@@ -177,6 +177,7 @@ impl Engine {
                 drop(reply.send(control::replicas(pool, node, topic_id).await));
             }
             Command::Upgrade { action, reply } => drop(reply.send(control::upgrade(pool, action).await)),
+            Command::Access { ask, reply } => drop(reply.send(control::access(pool, &ask).await)),
             Command::Transact { ask, reply } => drop(reply.send(coordinators::transact(pool, &ask).await)),
             Command::Resolve { source, after, records, reply } => {
                 drop(reply.send(named::resolve(pool, &source, after, &records).await));

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ringlog_protocol::messages::{
-    Authenticated, ChangeClusterReply, CreateTopicReply, DescribeClusterReply, DescribeReplicasReply,
-    Fetched, GroupReply, ListOffsetsReply, MetadataReply, Opened, Produced, ReplicaState, Resumed,
-    Subscribed, TopicMetadata, TransactionReply, UpgradeReply, Welcome,
+    AccessReply, Authenticated, ChangeClusterReply, CreateTopicReply, DescribeClusterReply,
+    DescribeReplicasReply, Fetched, GroupReply, ListOffsetsReply, MetadataReply, Opened, Produced,
+    ReplicaState, Resumed, Subscribed, TopicMetadata, TransactionReply, UpgradeReply, Welcome,
 };
 use ringlog_protocol::{Frame, FrameError, Kind};
 use thiserror::Error;
@@ -53,6 +53,7 @@ pub(crate) enum Reply {
     Group(GroupReply),
     Transaction(TransactionReply),
     Resumed(Resumed),
+    Access(AccessReply),
     Authenticated(Authenticated),
     /// A reply without content.
     Done,
@@ -88,6 +89,7 @@ impl Reply {
             Kind::TransactionReply => Self::Transaction(frame.message()?),
             Kind::Resumed => Self::Resumed(frame.message()?),
             Kind::Authenticated => Self::Authenticated(frame.message()?),
+            Kind::AccessReply => Self::Access(frame.message()?),
             _ => Self::Done,
         })
     }

@@ -1,0 +1,139 @@
+//! `ringlog user`: the users that log in with a password.
+
+use std::io::{self, IsTerminal};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use ringlog_client::block_on;
+use ringlog_reactor::say;
+use ringlog_reactor::units::parse_duration;
+use ringlog_security::sasl::credential::read_secret;
+use serde_json::json;
+
+use crate::cli::broker_address::BrokerAddress;
+use crate::cli::credentials::secret_in;
+use crate::cli::failure::Failure;
+use crate::cli::output::Output;
+
+/// Add, list and remove users, and change their passwords
+#[derive(Args)]
+#[command(after_help = "\
+A new user may do nothing: see `ringlog acl`. The password of `admin` is in the broker's --admin-password-file.
+
+Examples:
+  ringlog user add alice < alice.password
+  ringlog user passwd alice --new-password-file next.password --old-valid 24h
+  ringlog user list
+  ringlog user remove alice")]
+pub struct UserArgs {
+    #[command(subcommand)]
+    action: Action,
+    /// Print JSON
+    #[arg(long, global = true)]
+    json: bool,
+    #[command(flatten)]
+    broker: BrokerAddress,
+}
+
+#[derive(Subcommand)]
+enum Action {
+    /// Add a user
+    Add(NewPassword),
+    /// Replace the password of a user
+    Passwd {
+        #[command(flatten)]
+        new: NewPassword,
+        /// Accept the earlier password for this time too, while clients change theirs
+        #[arg(long, value_name = "DUR", default_value = "0", value_parser = parse_duration)]
+        old_valid: Duration,
+    },
+    /// Remove a user; its rules stay, and its connections until their logins end
+    Remove {
+        /// The user
+        #[arg(value_parser = parse_name)]
+        name: String,
+    },
+    /// List the users
+    List,
+}
+
+#[derive(Args)]
+struct NewPassword {
+    /// The user
+    #[arg(value_parser = parse_name)]
+    name: String,
+    /// Has the user's password [default: standard input]
+    #[arg(long, value_name = "FILE")]
+    new_password_file: Option<PathBuf>,
+}
+
+/// Takes the name as rules write it, too.
+pub fn parse_name(text: &str) -> Result<String, String> {
+    match text.trim().strip_prefix("User:").unwrap_or(text.trim()) {
+        name if name.is_empty() || name.contains(char::is_control) => {
+            Err("expected a name without control characters".into())
+        }
+        name => Ok(name.to_owned()),
+    }
+}
+
+impl NewPassword {
+    fn read(&self) -> Result<String, Failure> {
+        if let Some(path) = &self.new_password_file {
+            return secret_in(path).map_err(Failure::refused);
+        }
+        // A terminal would show the password.
+        let input = if io::stdin().is_terminal() {
+            Err(io::Error::other("it is a terminal"))
+        } else {
+            io::read_to_string(io::stdin())
+        };
+        let password =
+            input.and_then(|text| read_secret(text.as_bytes()).map(str::to_owned).map_err(io::Error::other));
+        password.map_err(|why| {
+            Failure::refused(format!("no password on standard input: {why}; use --new-password-file FILE"))
+        })
+    }
+}
+
+/// Runs the command.
+pub fn run(args: &UserArgs) -> Result<(), Failure> {
+    let (mut output, admin) = (Output::open()?, args.broker.connect()?.admin());
+    let users = block_on(admin.users()).map_err(Failure::said)?;
+    let exists = |name: &str| users.iter().any(|(known, _)| known == name);
+    let set = |new: &NewPassword, old_valid| {
+        block_on(admin.set_password(&new.name, new.read()?.as_bytes(), old_valid)).map_err(Failure::said)
+    };
+    let (name, done) = match &args.action {
+        Action::List if args.json => {
+            return output.write_json(&Vec::from_iter(
+                users.iter().map(|(name, own)| json!({"name": name, "mechanisms": own})),
+            ));
+        }
+        Action::List => {
+            return output.write_table(
+                ["USER", "MECHANISMS"],
+                users.iter().map(|(name, own)| [name.clone(), own.join(", ")]),
+            );
+        }
+        Action::Add(NewPassword { name, .. }) if exists(name) => {
+            return Err(Failure::said(format!(
+                "user `{name}` exists; `ringlog user passwd` replaces its password"
+            )));
+        }
+        Action::Passwd { new: NewPassword { name, .. }, .. } | Action::Remove { name } if !exists(name) => {
+            return Err(Failure::said(match name.as_str() {
+                "admin" => "`admin` and its password come from the broker's --admin-password-file".to_owned(),
+                _ => format!("there is no user `{name}`; `ringlog user list` names them"),
+            }));
+        }
+        Action::Add(new) => (&new.name, set(new, Duration::ZERO).map(|()| "added")?),
+        Action::Passwd { new, old_valid } => (&new.name, set(new, *old_valid).map(|()| "changed")?),
+        Action::Remove { name } => {
+            (name, block_on(admin.remove_user(name)).map(|()| "removed").map_err(Failure::said)?)
+        }
+    };
+    say!("{done} user `{name}`");
+    if args.json { output.write_json(&json!({"name": name, "result": done})) } else { Ok(()) }
+}

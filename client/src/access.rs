@@ -1,0 +1,125 @@
+//! Users, access rules and quotas: the types for these methods of [`Admin`].
+
+use std::time::Duration;
+
+use ringlog_protocol::messages::{AccessReply, AccessRequest};
+use ringlog_security::access::{Access, Change, Key};
+pub use ringlog_security::access::{
+    Entity, Name, Operation, Pattern, Permission, Rate, Resource, ResourceKind, Rule,
+};
+use ringlog_security::sasl::Mechanism;
+use ringlog_security::sasl::credential::{Credential, Hash};
+
+use crate::admin::Admin;
+use crate::command::Command;
+use crate::error::AdminError;
+
+/// So many of the longest changes fit into one request.
+const CHANGES_TOGETHER: usize = 200;
+
+impl Admin {
+    async fn access(&self, ask: AccessRequest) -> Result<AccessReply, AdminError> {
+        self.commands.request(|reply| Command::Access { ask, reply }).await
+    }
+
+    async fn list_access(&self, ask: AccessRequest) -> Result<Access, AdminError> {
+        let entries = self.access(ask).await?.entries;
+        Access::read(entries.iter().map(|(key, value)| (key, value)))
+            .map_err(|why| AdminError::BadAnswer { reason: why.into() })
+    }
+
+    async fn change_access(&self, changes: Vec<Change>, old_valid: Duration) -> Result<(), AdminError> {
+        let old_valid_ms = u64::try_from(old_valid.as_millis()).unwrap_or(u64::MAX);
+        for some in changes.chunks(CHANGES_TOGETHER) {
+            self.access(AccessRequest::Change { changes: some.to_vec(), old_valid_ms }).await?;
+        }
+        Ok(())
+    }
+
+    /// The users that have a password, with their mechanisms. The broker's first user is not among them.
+    pub async fn users(&self) -> Result<Vec<(String, Vec<&'static str>)>, AdminError> {
+        let users = self.list_access(AccessRequest::Users).await?.users.into_iter();
+        Ok(users
+            .map(|(name, own)| (name, own.into_keys().map(|hash| Mechanism::Scram(hash).name()).collect()))
+            .collect())
+    }
+
+    /// Adds a user, or replaces its password. The earlier one is accepted for `old_valid` more. The password
+    /// is hashed here, which takes some milliseconds, and is not sent.
+    pub async fn set_password(
+        &self,
+        user: &str,
+        password: &[u8],
+        old_valid: Duration,
+    ) -> Result<(), AdminError> {
+        let known = if old_valid.is_zero() {
+            Access::default()
+        } else {
+            self.list_access(AccessRequest::Users).await?
+        };
+        let changes = Hash::ALL.map(|hash| {
+            let old = known.users.get(user).and_then(|own| own.get(&hash));
+            let new =
+                old.map_or_else(|| Credential::new(hash, password), |old| old.with_password(hash, password));
+            Key::User(user.to_owned(), hash).put(&new)
+        });
+        self.change_access(changes.into(), old_valid).await
+    }
+
+    /// Removes the password of a user. Its rules stay, and so do its connections until their logins end.
+    pub async fn remove_user(&self, user: &str) -> Result<(), AdminError> {
+        self.change_access(
+            Hash::ALL.map(|hash| Key::User(user.to_owned(), hash).remove()).into(),
+            Duration::ZERO,
+        )
+        .await
+    }
+
+    /// All access rules.
+    pub async fn rules(&self) -> Result<Vec<Rule>, AdminError> {
+        Ok(self.list_access(AccessRequest::Rules).await?.rules.iter().cloned().collect())
+    }
+
+    /// Adds rules. One that exists stays.
+    pub async fn add_rules(&self, rules: &[Rule]) -> Result<(), AdminError> {
+        self.change_access(
+            rules.iter().map(|rule| Key::Rule(rule.clone()).put(&())).collect(),
+            Duration::ZERO,
+        )
+        .await
+    }
+
+    /// Removes rules, also for clients that are connected.
+    pub async fn remove_rules(&self, rules: &[Rule]) -> Result<(), AdminError> {
+        self.change_access(
+            rules.iter().map(|rule| Key::Rule(rule.clone()).remove()).collect(),
+            Duration::ZERO,
+        )
+        .await
+    }
+
+    /// Whether a client may do what `wish` would allow, and the rule or the other reason that decides.
+    pub async fn test_access(&self, wish: &Rule) -> Result<(bool, String), AdminError> {
+        let (rule, _) = Key::Rule(wish.clone()).remove();
+        self.access(AccessRequest::Test { rule }).await.map(|reply| (reply.is_allowed, reply.reason))
+    }
+
+    /// All quotas, in units a second for each node.
+    pub async fn quotas(&self) -> Result<Vec<(Entity, Rate, f64)>, AdminError> {
+        let quotas = self.list_access(AccessRequest::Quotas).await?.quotas.0.into_iter();
+        Ok(quotas.map(|((entity, rate), limit)| (entity, rate, limit)).collect())
+    }
+
+    /// Sets quotas of some clients. `None` removes one.
+    pub async fn set_quotas(
+        &self,
+        clients: &Entity,
+        limits: &[(Rate, Option<f64>)],
+    ) -> Result<(), AdminError> {
+        let changes = limits.iter().map(|(rate, limit)| {
+            let key = Key::Quota(clients.clone(), *rate);
+            limit.map_or_else(|| key.remove(), |limit| key.put(&limit))
+        });
+        self.change_access(changes.collect(), Duration::ZERO).await
+    }
+}
