@@ -26,8 +26,8 @@
 //! - `op` defines the operations and the memory they own; `core` has the table of operations in flight.
 //! - `driver::uring` passes operations to the kernel; `sim` simulates them.
 //! - `fs`, `net`, `timer`, `mailbox`, `notify` and `buffer` are for the other crates, and `marks` is for
-//!   their tests. `signal`, `stdio` and `units` are for the whole process. `workers` runs long computations
-//!   on other threads, and `names` looks up the addresses of hosts there.
+//!   their tests. `signal`, `stdio`, `units` and `command_line` (feature `clap`) are for the whole process.
+//!   `workers` runs long computations on other threads, and `names` looks up the addresses of hosts there.
 //!
 //! # Architecture invariants
 //! - This is the only crate of the workspace with `unsafe`, and it knows no logs and no protocols.
@@ -37,6 +37,8 @@
 
 mod buffer;
 mod clock;
+#[cfg(feature = "clap")]
+pub mod command_line;
 mod core;
 mod descriptor;
 mod driver;

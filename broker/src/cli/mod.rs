@@ -33,14 +33,11 @@ mod stop;
 mod topic;
 mod version;
 
-use std::env;
-use std::ffi::OsStr;
 use std::io::{self, Write};
 use std::process::ExitCode;
 
-use clap::builder::Resettable;
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-use ringlog_reactor::say;
+use clap::{CommandFactory, Parser, Subcommand};
+use ringlog_reactor::{command_line, say};
 
 use failure::Failure;
 use output::{Output, is_coloured};
@@ -71,7 +68,7 @@ enum Command {
 
 /// Parses the command line and runs the subcommand.
 pub fn main() -> ExitCode {
-    let cli = match parse() {
+    let cli = match command_line::parse::<Cli>(with_negative_values(Cli::command())) {
         Ok(cli) => cli,
         Err(error) => return show(&error).unwrap_or_else(Failure::report),
     };
@@ -99,25 +96,13 @@ pub fn main() -> ExitCode {
     }
 }
 
-fn parse() -> Result<Cli, clap::Error> {
-    let mut command = without_empty_variables(Cli::command());
-    let matches = command.try_get_matches_from_mut(env::args_os())?;
-    Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
-}
-
-/// Ignores empty environment variables, because scripts and service files leave a variable empty to unset it.
 /// Takes `-1` for a value and not for an option, so that its parser can name the valid ones.
-fn without_empty_variables(command: clap::Command) -> clap::Command {
-    let is_empty = |name: &OsStr| env::var_os(name).is_some_and(|value| value.is_empty());
+fn with_negative_values(command: clap::Command) -> clap::Command {
     let command = command.mut_args(|arg| {
         let takes_value = arg.get_action().takes_values() && !arg.is_positional();
-        let arg = if takes_value { arg.allow_negative_numbers(true) } else { arg };
-        match arg.get_env() {
-            Some(name) if is_empty(name) => arg.env(Resettable::Reset),
-            _ => arg,
-        }
+        if takes_value { arg.allow_negative_numbers(true) } else { arg }
     });
-    command.mut_subcommands(without_empty_variables)
+    command.mut_subcommands(with_negative_values)
 }
 
 /// Prints an error about the command line, or the help or version text.
@@ -143,7 +128,7 @@ fn show(error: &clap::Error) -> Result<ExitCode, Failure> {
 mod tests {
     use std::iter;
 
-    use clap::CommandFactory;
+    use clap::FromArgMatches;
 
     use super::*;
 

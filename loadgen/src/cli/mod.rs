@@ -5,8 +5,6 @@ mod args;
 mod session;
 mod sweep;
 
-use std::env;
-use std::ffi::OsStr;
 use std::io::{self, Write};
 use std::net::TcpStream;
 use std::process::ExitCode;
@@ -15,11 +13,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use clap::builder::Resettable;
 use clap::error::ErrorKind;
-use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{Args, CommandFactory, Parser, Subcommand};
 use ringlog_reactor::stdio::Stdout;
-use ringlog_reactor::{CoreConfig, say, signal};
+use ringlog_reactor::{CoreConfig, command_line, say, signal};
 
 use crate::report::compare::{CompareArgs, Outcome};
 use crate::report::{self, Outputs, ReportArgs, ReportError};
@@ -210,7 +207,7 @@ pub fn main() -> ExitCode {
         return fail(&format!("cannot block signals: {error}"));
     }
     signal::outlive_writes();
-    let cli = match parse() {
+    let cli = match command_line::parse::<Cli>(Cli::command()) {
         Ok(cli) => cli,
         Err(error) => return show_usage(&error),
     };
@@ -229,22 +226,6 @@ pub fn main() -> ExitCode {
 fn fail(words: &str) -> ExitCode {
     say!("ringlog-loadgen: {words}");
     ExitCode::from(FAILED)
-}
-
-fn parse() -> Result<Cli, clap::Error> {
-    let mut command = without_empty_variables(Cli::command());
-    let matches = command.try_get_matches_from_mut(env::args_os())?;
-    Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
-}
-
-/// Treats an empty environment variable as unset, because scripts and service files often cannot remove one.
-fn without_empty_variables(command: clap::Command) -> clap::Command {
-    let is_empty = |name: &OsStr| env::var_os(name).is_some_and(|value| value.is_empty());
-    let command = command.mut_args(|arg| match arg.get_env() {
-        Some(name) if is_empty(name) => arg.env(Resettable::Reset),
-        _ => arg,
-    });
-    command.mut_subcommands(without_empty_variables)
 }
 
 /// Prints an error in the command line, or the help or version that the user asked for.
