@@ -5,6 +5,7 @@
 //! checked before use, and no decoder allocates more than a small multiple of its input.
 //!
 //! - [`frame`]: the 16-byte header, and how received bytes are split into frames;
+//! - [`FrameReader`]: returns the frames of a connection, for clients in tests and tools;
 //! - [`messages`]: the bodies; [`body`]: their layout and validation;
 //! - [`mod@encode`]: encodes frames;
 //! - [`errors`]: error codes;
@@ -24,6 +25,7 @@ pub mod encode;
 pub mod errors;
 pub mod frame;
 mod frame_error;
+mod frame_reader;
 pub mod internal_topics;
 pub mod kind;
 pub mod limits;
@@ -38,6 +40,7 @@ pub use encode::{EncodeError, encode, encode_error, encode_into, encode_with_pay
 pub use errors::{ErrorCode, ErrorReply};
 pub use frame::{Frame, FrameHeader, frame_len, split_frame};
 pub use frame_error::FrameError;
+pub use frame_reader::{FrameReader, OwnedFrame};
 pub use kind::Kind;
 pub use names::{NameError, TopicName};
 

@@ -3,41 +3,42 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
+use std::ops::Deref;
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::Bytes;
 use ringlog_protocol::messages::{ErrorReply, Hello, Produced, Welcome};
 use ringlog_protocol::{
-    Ack, Body, ErrorCode, Frame, FrameHeader, Kind, encode_with_payload, split_frame, try_encode,
+    Ack, Body, ErrorCode, FrameHeader, FrameReader, Kind, OwnedFrame, encode_with_payload, try_encode,
 };
 use ringlog_reactor::net::TcpStream;
 
-/// A received frame, owned.
-pub struct OwnedFrame {
-    pub header: FrameHeader,
-    pub body: Bytes,
-    pub payload: Bytes,
+/// A frame from the broker. The test fails if it is not of the expected kind.
+pub struct Received(OwnedFrame);
+
+impl Deref for Received {
+    type Target = OwnedFrame;
+
+    fn deref(&self) -> &OwnedFrame {
+        &self.0
+    }
 }
 
-impl OwnedFrame {
+impl Received {
     pub fn message<T: Body>(&self) -> T {
-        let frame = Frame { header: self.header, body: &self.body, payload: &self.payload };
-        if self.header.kind == Kind::Error {
-            panic!("the broker said {:?}", frame.message::<ErrorReply>());
-        }
-        frame.message().expect("the broker sends sound frames")
+        assert_ne!(self.header.kind, Kind::Error, "the broker said {:?}", self.error());
+        self.as_frame().message().expect("the broker sends sound frames")
     }
 
     pub fn error(&self) -> ErrorReply {
-        let frame = Frame { header: self.header, body: &self.body, payload: &[] };
-        frame.message().expect("an error")
+        self.as_frame().message().expect("an error")
     }
 }
 
 pub struct WireClient {
     stream: TcpStream,
-    received: BytesMut,
+    received: FrameReader,
     /// Pushes that were received before an awaited reply.
-    pushed: VecDeque<OwnedFrame>,
+    pushed: VecDeque<Received>,
     next_request: u32,
     pub welcome: Welcome,
 }
@@ -70,7 +71,7 @@ impl WireClient {
         };
         let mut client = WireClient {
             stream,
-            received: BytesMut::new(),
+            received: FrameReader::default(),
             pushed: VecDeque::new(),
             next_request: 1,
             welcome,
@@ -93,23 +94,11 @@ impl WireClient {
         body: &Q,
     ) -> Result<(FrameHeader, A), ErrorReply> {
         let request = self.tell(kind, handle, body).await;
-        loop {
-            let frame = self.receive().await;
-            if frame.header.request == request && frame.header.kind == Kind::Error {
-                return Err(frame.error());
-            }
-            if frame.header.request == request && frame.header.kind != Kind::Delivery {
-                return Ok((frame.header, frame.message()));
-            }
-            self.pushed.push_back(frame);
-        }
+        self.reply(request).await
     }
 
     pub async fn ask<Q: Body, A: Body>(&mut self, kind: Kind, handle: u32, body: &Q) -> (FrameHeader, A) {
-        let request = self.take_request();
-        let frame = try_encode(kind, request, handle, 0, body).expect("a request fits").freeze();
-        self.stream.send(vec![frame]).await.expect("the broker reads");
-        self.reply(request).await
+        self.try_ask(kind, handle, body).await.expect("the broker accepts the request")
     }
 
     /// Sends bytes unchanged.
@@ -150,38 +139,32 @@ impl WireClient {
     /// Sends a batch, and returns the reply or the error.
     pub async fn try_send_batch(&mut self, handle: u32, batch: Bytes) -> Result<Produced, ErrorReply> {
         let request = self.tell_batch(handle, Ack::Disk, batch).await;
-        loop {
-            let frame = self.receive().await;
-            if frame.header.request == request && frame.header.kind == Kind::Produced {
-                return Ok(frame.message());
-            }
-            if frame.header.request == request && frame.header.kind == Kind::Error {
-                return Err(frame.error());
-            }
-            self.pushed.push_back(frame);
-        }
+        Ok(self.reply(request).await?.1)
     }
 
     pub async fn send_batch<A: Body>(&mut self, handle: u32, ack: Ack, batch: Bytes) -> (FrameHeader, A) {
         let request = self.tell_batch(handle, ack, batch).await;
-        self.reply(request).await
+        self.reply(request).await.expect("the broker accepts the batch")
     }
 
     /// The next push.
-    pub async fn next_frame(&mut self) -> OwnedFrame {
+    pub async fn next_frame(&mut self) -> Received {
         match self.pushed.pop_front() {
             Some(frame) => frame,
             None => self.receive().await,
         }
     }
 
-    async fn reply<A: Body>(&mut self, request: u32) -> (FrameHeader, A) {
+    async fn reply<A: Body>(&mut self, request: u32) -> Result<(FrameHeader, A), ErrorReply> {
         loop {
             let frame = self.receive().await;
-            if frame.header.request == request && frame.header.kind != Kind::Delivery {
-                return (frame.header, frame.message());
+            if frame.header.request != request || frame.header.kind == Kind::Delivery {
+                self.pushed.push_back(frame);
+            } else if frame.header.kind == Kind::Error {
+                return Err(frame.error());
+            } else {
+                return Ok((frame.header, frame.message()));
             }
-            self.pushed.push_back(frame);
         }
     }
 
@@ -190,19 +173,13 @@ impl WireClient {
         self.next_request
     }
 
-    async fn receive(&mut self) -> OwnedFrame {
+    async fn receive(&mut self) -> Received {
         loop {
-            if let Some((frame, used)) = split_frame(&self.received).expect("the broker sends sound frames") {
-                let owned = OwnedFrame {
-                    header: frame.header,
-                    body: Bytes::copy_from_slice(frame.body),
-                    payload: Bytes::copy_from_slice(frame.payload),
-                };
-                self.received.advance(used);
-                return owned;
+            if let Some(frame) = self.received.pop().expect("the broker sends sound frames") {
+                return Received(frame);
             }
             let more = self.stream.recv().await.expect("the connection holds").expect("the broker stays");
-            self.received.extend_from_slice(&more);
+            self.received.push(&more);
         }
     }
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use ringlog_protocol::batch::BatchBuilder;
 use ringlog_protocol::messages::{Hello, Open, Opened};
 use ringlog_protocol::{
-    Body, ErrorCode, ErrorReply, Frame, FrameHeader, Kind, encode_with_payload, frame_len, split_frame,
+    Body, ErrorCode, ErrorReply, Frame, FrameHeader, FrameReader, Kind, OwnedFrame, encode_with_payload,
     try_encode,
 };
 
@@ -17,7 +17,7 @@ use super::helpers::PATIENCE;
 #[derive(Debug)]
 pub enum Answer {
     /// A frame.
-    Frame { header: FrameHeader, body: Vec<u8>, payload: Vec<u8> },
+    Frame { header: FrameHeader, body: Bytes, payload: Bytes },
     /// The broker has closed the connection.
     Closed,
 }
@@ -50,7 +50,7 @@ impl Answer {
 /// A connection.
 pub struct Wire {
     stream: TcpStream,
-    received: Vec<u8>,
+    received: FrameReader,
 }
 
 impl Wire {
@@ -59,7 +59,7 @@ impl Wire {
         let stream = TcpStream::connect(address).expect("the broker accepts");
         stream.set_read_timeout(Some(PATIENCE)).expect("a time-out can be set");
         stream.set_write_timeout(Some(PATIENCE)).expect("a time-out can be set");
-        Wire { stream, received: Vec::new() }
+        Wire { stream, received: FrameReader::default() }
     }
 
     /// Connects and does the handshake.
@@ -120,26 +120,19 @@ impl Wire {
 
     /// The next frame, or the end of the connection.
     pub fn receive(&mut self) -> Answer {
-        while frame_len(&self.received)
-            .expect("the broker sends sound frames")
-            .is_none_or(|len| self.received.len() < len)
-        {
+        loop {
+            let frame = self.received.pop().expect("the broker sends sound frames");
+            if let Some(OwnedFrame { header, body, payload }) = frame {
+                return Answer::Frame { header, body, payload };
+            }
             let mut chunk = [0; 16 << 10];
             match self.stream.read(&mut chunk) {
                 Ok(0) => return Answer::Closed,
-                Ok(count) => self.received.extend_from_slice(&chunk[..count]),
+                Ok(count) => self.received.push(&chunk[..count]),
                 Err(error) if error.kind() == ErrorKind::ConnectionReset => return Answer::Closed,
                 Err(error) => panic!("neither an answer nor an end: {error}"),
             }
         }
-        let (frame, length) = split_frame(&self.received).expect("a sound frame").expect("a whole frame");
-        let answer = Answer::Frame {
-            header: frame.header,
-            body: frame.body.to_vec(),
-            payload: frame.payload.to_vec(),
-        };
-        self.received.drain(..length);
-        answer
     }
 }
 

@@ -4,7 +4,7 @@ use std::io::{IoSlice, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
 use ringlog_protocol::messages::{CreateTopic, CreateTopicReply, DeleteTopic, Hello, Open, Opened, Welcome};
-use ringlog_protocol::{Ack, Body, FrameHeader, Kind, try_encode};
+use ringlog_protocol::{Ack, Body, FrameHeader, FrameReader, Kind, try_encode};
 
 use super::SILENCE;
 use super::frames::take_reply;
@@ -14,7 +14,7 @@ const READ_BYTES: usize = 64 << 10;
 
 pub struct Connection {
     stream: TcpStream,
-    received: Vec<u8>,
+    received: FrameReader,
     chunk: Vec<u8>,
     request: u32,
 }
@@ -28,7 +28,8 @@ impl Connection {
         stream.set_write_timeout(Some(SILENCE))?;
         // These request numbers must differ from those that a pipeline gives to its batches.
         let request = 1 << 30;
-        let mut connection = Connection { stream, received: Vec::new(), chunk: vec![0; READ_BYTES], request };
+        let mut connection =
+            Connection { stream, received: FrameReader::default(), chunk: vec![0; READ_BYTES], request };
         connection.ask::<_, Welcome>(Kind::Hello, 0, &Hello::new("ringlog-perf", None))?;
         Ok(connection)
     }
@@ -68,7 +69,7 @@ impl Connection {
                 return Ok(reply);
             }
             let read = self.read()?;
-            self.received.extend_from_slice(&self.chunk[..read]);
+            self.received.push(&self.chunk[..read]);
         }
     }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use ringlog_protocol::batch::BatchBuilder;
 use ringlog_protocol::limits::HEADER_BYTES;
 use ringlog_protocol::messages::ErrorReply;
-use ringlog_protocol::{Ack, Body, Frame, FrameHeader, Kind, split_frame};
+use ringlog_protocol::{Ack, Body, Frame, FrameHeader, FrameReader, Kind, split_frame};
 use ringlog_reactor::wall_clock_ms;
 
 use crate::failure::Failure;
@@ -47,12 +47,10 @@ pub fn accepted(frame: &Frame<'_>) -> Result<(), Failure> {
 }
 
 /// Removes the first reply from the received bytes, if it is complete.
-pub fn take_reply<A: Body>(received: &mut Vec<u8>) -> Result<Option<(FrameHeader, A)>, Failure> {
-    let Some((frame, used)) = split_frame(received)? else { return Ok(None) };
-    accepted(&frame)?;
-    let reply = (frame.header, frame.message()?);
-    received.drain(..used);
-    Ok(Some(reply))
+pub fn take_reply<A: Body>(received: &mut FrameReader) -> Result<Option<(FrameHeader, A)>, Failure> {
+    let Some(reply) = received.pop()? else { return Ok(None) };
+    accepted(&reply.as_frame())?;
+    Ok(Some((reply.header, reply.as_frame().message()?)))
 }
 
 /// Calls `each` with the request number of every acknowledgement in `received`. Returns their size in bytes.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ringlog_protocol::messages::{Hello, Open, Opened, Welcome};
-use ringlog_protocol::{Ack, Body, FrameHeader, Kind, try_encode};
+use ringlog_protocol::{Ack, Body, FrameHeader, FrameReader, Kind, try_encode};
 use ringlog_reactor::net::TcpStream;
 use ringlog_reactor::{Instant, now, spawn, timeout};
 
@@ -86,7 +86,7 @@ async fn produce(
 /// A connection on a reactor core, after the handshake.
 pub struct ReactorConnection {
     pub stream: TcpStream,
-    received: Vec<u8>,
+    received: FrameReader,
     request: u32,
 }
 
@@ -94,7 +94,7 @@ impl ReactorConnection {
     /// Connects, and does the handshake.
     pub async fn open(address: SocketAddr) -> Result<ReactorConnection, Failure> {
         let stream = TcpStream::connect(address).await?;
-        let mut connection = ReactorConnection { stream, received: Vec::new(), request: 1 << 30 };
+        let mut connection = ReactorConnection { stream, received: FrameReader::default(), request: 1 << 30 };
         connection.ask::<_, Welcome>(Kind::Hello, &Hello::new("ringlog-perf", None)).await?;
         Ok(connection)
     }
@@ -115,7 +115,7 @@ impl ReactorConnection {
             }
             let piece =
                 timeout(SILENCE, self.stream.recv()).await.map_err(|_| "the broker does not respond")??;
-            self.received.extend_from_slice(&piece.ok_or("the broker closed the connection")?);
+            self.received.push(&piece.ok_or("the broker closed the connection")?);
         }
     }
 }

@@ -5,13 +5,10 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
-use bytes::BytesMut;
 use ringlog_client::Ack;
 use ringlog_protocol::batch::{BatchBuilder, split_batches};
 use ringlog_protocol::messages::{Credit, ErrorReply, Hello, Open, Opened, Position, Produced, Subscribe};
-use ringlog_protocol::{
-    Body, ErrorCode, Frame, Kind, encode_with_payload, frame_len, split_frame, try_encode,
-};
+use ringlog_protocol::{Body, ErrorCode, Frame, FrameReader, Kind, encode_with_payload, try_encode};
 use ringlog_reactor::net::TcpStream;
 use ringlog_reactor::{marks, timeout, wall_clock_ms};
 
@@ -67,7 +64,7 @@ struct Visit<'a> {
     place: Place,
     producer: u32,
     direct_write_bytes: usize,
-    input: BytesMut,
+    input: FrameReader,
     handle: u32,
     /// Batches without a reply, oldest first: their request numbers and records.
     sent: VecDeque<(u32, RecordId)>,
@@ -87,7 +84,7 @@ impl<'a> Visit<'a> {
             place,
             producer,
             direct_write_bytes,
-            input: BytesMut::new(),
+            input: FrameReader::default(),
             handle: 0,
             sent: VecDeque::new(),
             next_sequence: 0,
@@ -174,18 +171,13 @@ impl<'a> Visit<'a> {
         mut is_wanted: impl FnMut(&mut Self, &Frame<'_>) -> Result<bool, Ended>,
     ) -> Result<(), Ended> {
         loop {
-            let length = frame_len(&self.input).map_err(|_| self.broken("an invalid frame"))?;
-            if let Some(length) = length.filter(|length| *length <= self.input.len()) {
-                let whole = self.input.split_to(length).freeze();
-                let split = split_frame(&whole).map_err(|_| self.broken("an invalid frame"))?;
-                let (frame, _) = split.ok_or_else(|| self.broken("a frame shorter than its length"))?;
-                if is_wanted(self, &frame)? {
+            while let Some(frame) = self.input.pop().map_err(|_| self.broken("an invalid frame"))? {
+                if is_wanted(self, &frame.as_frame())? {
                     return Ok(());
                 }
-                continue;
             }
             let bytes = stream.recv().await?.ok_or(Ended)?;
-            self.input.extend_from_slice(&bytes);
+            self.input.push(&bytes);
         }
     }
 
