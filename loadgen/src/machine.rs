@@ -1,17 +1,17 @@
 //! Reads data about the machine, this process and the broker's process from /proc.
 
 use std::fs;
-use std::net::{SocketAddr, ToSocketAddrs, UdpSocket};
-use std::path::PathBuf;
+use std::net::{ToSocketAddrs, UdpSocket};
+use std::path::{Path, PathBuf};
 
+use procfs::net::{TcpState, tcp, tcp6};
+use procfs::process::{FDInfo, FDTarget, MountInfo, Process, Stat, all_processes};
+use procfs::{CpuInfo, CpuTime, Current, CurrentSI, KernelStats, Meminfo};
 use ringlog_reactor::probe;
 
 use crate::executor::now_ns;
 use crate::result::{Environment, Target};
 use crate::target::Description;
-
-/// Clock ticks a second in /proc: 100 on every Linux.
-const TICKS_PER_SECOND: f64 = 100.0;
 
 /// The CPU time used so far, in seconds of one core.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -31,12 +31,9 @@ impl CpuTimes {
     pub fn now(broker_pid: Option<u32>) -> CpuTimes {
         CpuTimes {
             at: now_ns() as f64 / 1e9,
-            own: of_process("self").unwrap_or(0.0),
-            broker: broker_pid.and_then(|pid| of_process(&pid.to_string())),
-            machine: fs::read_to_string("/proc/stat")
-                .ok()
-                .and_then(|stat| busy_seconds(&stat))
-                .unwrap_or(0.0),
+            own: Process::myself().and_then(|own| own.stat()).map_or(0.0, |stat| process_seconds(&stat)),
+            broker: broker_pid.and_then(|pid| Some(process_seconds(&process(pid)?.stat().ok()?))),
+            machine: KernelStats::current().map_or(0.0, |stats| busy_seconds(&stats.total)),
         }
     }
 
@@ -51,31 +48,23 @@ impl CpuTimes {
     }
 }
 
-fn of_process(pid: &str) -> Option<f64> {
-    process_seconds(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
+/// Converts clock ticks, the unit of CPU times in /proc, to seconds.
+pub fn seconds_of(ticks: u64) -> f64 {
+    ticks as f64 / procfs::ticks_per_second() as f64
 }
 
-/// utime and stime, fields 14 and 15 of proc_pid_stat(5).
-fn process_seconds(stat: &str) -> Option<f64> {
-    // The name of the command, in parentheses, may contain spaces.
-    let mut fields = stat.rsplit_once(") ")?.1.split(' ').skip(11);
-    let user: f64 = fields.next()?.parse().ok()?;
-    let system: f64 = fields.next()?.parse().ok()?;
-    Some((user + system) / TICKS_PER_SECOND)
+fn process(pid: u32) -> Option<Process> {
+    Process::new(pid.try_into().ok()?).ok()
 }
 
-/// All fields except idle and iowait in the first line of /proc/stat. User time already includes guest time.
-fn busy_seconds(stat: &str) -> Option<f64> {
-    let ticks: Vec<f64> = stat
-        .lines()
-        .next()?
-        .split_whitespace()
-        .skip(1)
-        .take(8)
-        .filter_map(|field| field.parse().ok())
-        .collect();
-    let idle = ticks.get(3)? + ticks.get(4)?;
-    Some((ticks.iter().sum::<f64>() - idle) / TICKS_PER_SECOND)
+fn process_seconds(stat: &Stat) -> f64 {
+    seconds_of(stat.utime + stat.stime)
+}
+
+/// All times except idle and iowait. User time already includes guest time.
+fn busy_seconds(cpu: &CpuTime) -> f64 {
+    let interrupted: u64 = [cpu.irq, cpu.softirq, cpu.steal].iter().flatten().sum();
+    seconds_of(cpu.user + cpu.nice + cpu.system + interrupted)
 }
 
 /// The process on this machine that listens at an address, if this user may see it.
@@ -84,54 +73,36 @@ pub fn process_that_listens(address: &str) -> Option<u32> {
     // Only an address of this machine can be bound. At another address, a local process with this port is not
     // the broker.
     UdpSocket::bind((address.ip(), 0)).ok()?;
-    let inode = listening_inode(address)?;
-    let wanted = format!("socket:[{inode}]");
-    let pids =
-        fs::read_dir("/proc").ok()?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<u32>().ok());
-    pids.into_iter().find(|pid| open_files(*pid).any(|(_, file)| file == wanted))
+    let mut sockets = [tcp(), tcp6()].into_iter().flatten().flatten();
+    let socket =
+        sockets.find(|one| one.state == TcpState::Listen && one.local_address.port() == address.port())?;
+    let is_socket = |file: FDInfo| matches!(file.target, FDTarget::Socket(inode) if inode == socket.inode);
+    let owner = all_processes().ok()?.flatten().find(|process| open_files(process).any(is_socket))?;
+    owner.pid.try_into().ok()
 }
 
-fn listening_inode(address: SocketAddr) -> Option<String> {
-    ["/proc/net/tcp", "/proc/net/tcp6"].iter().find_map(|table| {
-        let table = fs::read_to_string(table).ok()?;
-        table.lines().skip(1).find_map(|line| inode_if_listening(line, address.port()))
-    })
+/// The open files of a process, if this user may see them.
+fn open_files(process: &Process) -> impl Iterator<Item = FDInfo> {
+    process.fd().into_iter().flatten().map_while(Result::ok)
 }
 
-/// The columns of proc_net_tcp: the local address with its port in hexadecimal, the state (0A listens), the
-/// inode.
-fn inode_if_listening(line: &str, port: u16) -> Option<String> {
-    let fields: Vec<&str> = line.split_whitespace().collect();
-    let found = u16::from_str_radix(fields.get(1)?.rsplit_once(':')?.1, 16).ok()?;
-    (found == port && *fields.get(3)? == "0A").then(|| fields.get(9).map(|inode| (*inode).to_owned()))?
-}
-
-/// The open files of a process: their links in /proc, and the targets of those.
-fn open_files(pid: u32) -> impl Iterator<Item = (PathBuf, String)> {
-    let links = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten();
-    links.filter_map(|link| {
-        let link = link.ok()?.path();
-        let file = fs::read_link(&link).ok()?.to_str()?.to_owned();
-        Some((link, file))
-    })
+/// The release of the kernel, such as `6.1.0-18-amd64`. `procfs` has only its three numbers.
+pub fn kernel_release() -> std::io::Result<String> {
+    Ok(fs::read_to_string("/proc/sys/kernel/osrelease")?.trim().to_owned())
 }
 
 /// Describes the machine and the target of a run.
 pub fn environment(description: &Description, broker_pid: Option<u32>, client_driver: &str) -> Environment {
-    let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
-    let data = broker_pid.and_then(data_file);
+    let broker = broker_pid.and_then(process);
+    let data = broker.as_ref().and_then(data_file);
+    let cpus = CpuInfo::current().ok();
     Environment {
-        kernel: read("/proc/sys/kernel/osrelease").trim().to_owned(),
-        cpu: value_of(&read("/proc/cpuinfo"), "model name")
-            .unwrap_or_else(|| std::env::consts::ARCH.to_owned()),
+        kernel: kernel_release().unwrap_or_default(),
+        cpu: cpus.as_ref().and_then(|cpus| cpus.model_name(0)).unwrap_or(std::env::consts::ARCH).to_owned(),
         cpus: std::thread::available_parallelism().map_or(0, |count| count.get() as u64),
-        memory_bytes: value_of(&read("/proc/meminfo"), "MemTotal")
-            .and_then(|value| value.trim_end_matches(" kB").parse::<u64>().ok())
-            .map_or(0, |kib| kib << 10),
+        memory_bytes: Meminfo::current().map_or(0, |memory| memory.mem_total),
         filesystem: data.as_ref().and_then(|(link, _)| probe::file_system(link).ok()),
-        disk: broker_pid
-            .zip(data)
-            .and_then(|(pid, (_, path))| disk_of(&read(&format!("/proc/{pid}/mountinfo")), &path)),
+        disk: broker.zip(data).and_then(|(broker, (_, path))| disk_of(&broker.mountinfo().ok()?.0, &path)),
         loadgen_version: env!("CARGO_PKG_VERSION").to_owned(),
         target: Target {
             name: description.name.clone(),
@@ -148,45 +119,44 @@ pub fn environment(description: &Description, broker_pid: Option<u32>, client_dr
     }
 }
 
-fn value_of(text: &str, name: &str) -> Option<String> {
-    let line = text.lines().find(|line| line.starts_with(name))?;
-    Some(line.split_once(':')?.1.trim().to_owned())
-}
-
 /// An open file of the broker that is neither a library nor a device: its link in /proc, and its path.
-fn data_file(pid: u32) -> Option<(PathBuf, String)> {
-    open_files(pid).find(|(_, path)| {
-        path.starts_with('/')
-            && !["/dev/", "/proc/", "/sys/", "/usr/"].iter().any(|folder| path.starts_with(folder))
+fn data_file(broker: &Process) -> Option<(PathBuf, PathBuf)> {
+    let is_data = |path: &Path| {
+        path.is_absolute() && !["/dev", "/proc", "/sys", "/usr"].iter().any(|top| path.starts_with(top))
+    };
+    open_files(broker).find_map(|file| match file.target {
+        FDTarget::Path(path) if is_data(&path) => {
+            Some((format!("/proc/{}/fd/{}", broker.pid, file.fd).into(), path))
+        }
+        _ => None,
     })
 }
 
-/// The source of the mount that has a path: the second field after the dash in proc_pid_mountinfo(5).
-fn disk_of(mounts: &str, path: &str) -> Option<String> {
-    let has_path =
-        |point: &str| point == "/" || path.strip_prefix(point).is_some_and(|rest| rest.starts_with('/'));
-    let parse = |line: &str| {
-        let point = line.split(' ').nth(4)?.to_owned();
-        Some((point, line.split_once(" - ")?.1.split(' ').nth(1)?.to_owned()))
-    };
-    let mounts = mounts.lines().filter_map(parse).filter(|(point, _)| has_path(point));
+/// The source of the mount that has a path.
+fn disk_of(mounts: &[MountInfo], path: &Path) -> Option<String> {
+    let mounts = mounts.iter().filter(|mount| path.starts_with(&mount.mount_point));
     // Of several mounts at one point, the last one is visible.
-    mounts.max_by_key(|(point, _)| point.len()).map(|(_, source)| source)
+    let mount = mounts.max_by_key(|mount| mount.mount_point.as_os_str().len())?;
+    Some(mount.mount_source.as_deref().unwrap_or("none").to_owned())
 }
 
 #[cfg(test)]
 mod tests {
+    use procfs::{FromRead, FromReadSI};
+
     use super::*;
 
     #[test]
     fn a_process_with_a_strange_name_has_its_times() {
-        let stat = "12 (a) b (c) S 1 12 12 0 -1 4194560 100 0 0 0 250 150 0 0 20 0 1 0 5 0 0";
-        assert_eq!(process_seconds(stat), Some(4.0));
+        let stat = format!("12 (a) b (c) S 1 12 12 0 -1 4194560 100 0 0 0 250 150{}", " 0".repeat(37));
+        assert_eq!(process_seconds(&Stat::from_read(stat.as_bytes()).unwrap()), 4.0);
     }
 
     #[test]
     fn idle_time_and_waiting_for_disks_are_not_busy() {
-        assert_eq!(busy_seconds("cpu  100 20 30 9999 500 5 40 5 7 0\ncpu0 1 1 1\n"), Some(2.0));
+        let text = "cpu  100 20 30 9999 500 5 40 5 7 0\nctxt 1\nbtime 1\nprocesses 1\n";
+        let stats = KernelStats::from_read(text.as_bytes(), procfs::current_system_info()).unwrap();
+        assert_eq!(busy_seconds(&stats.total), 2.0);
     }
 
     #[test]
@@ -202,9 +172,15 @@ mod tests {
 
     #[test]
     fn a_path_is_on_the_disk_of_its_longest_mount_point() {
-        let mounts = "1 0 8:1 / / rw - ext4 /dev/vda rw\n2 1 8:2 / /data rw,x shared:1 - xfs /dev/vdb rw\n";
-        assert_eq!(disk_of(mounts, "/data/x").as_deref(), Some("/dev/vdb"));
-        assert_eq!(disk_of(mounts, "/database").as_deref(), Some("/dev/vda"));
+        let mounts = [
+            "1 0 8:1 / / rw - ext4 /dev/vda rw",
+            "2 1 8:2 / /data rw,x shared:1 - xfs /dev/vdb rw",
+            // Earlier versions of `procfs` failed on a mount without a source (its issue 333).
+            "3 1 0:9 / /run rw - tmpfs  rw",
+        ];
+        let mounts = mounts.map(|line| MountInfo::from_line(line).unwrap());
+        assert_eq!(disk_of(&mounts, Path::new("/data/x")).as_deref(), Some("/dev/vdb"));
+        assert_eq!(disk_of(&mounts, Path::new("/database")).as_deref(), Some("/dev/vda"));
     }
 
     #[test]

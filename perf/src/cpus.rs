@@ -1,8 +1,10 @@
 //! Assigns the work to CPUs, and measures how busy they are.
 
-use std::fs;
 use std::time::Instant;
 
+use procfs::process::{Stat, StatFlags, all_processes};
+use procfs::{CurrentSI, KernelStats};
+use ringlog_loadgen::machine::seconds_of;
 use ringlog_reactor::CoreConfig;
 
 use crate::failure::Failure;
@@ -11,11 +13,6 @@ use crate::failure::Failure;
 pub const SERVER_CPU: usize = 0;
 /// Where the measuring client runs.
 pub const CLIENT_CPU: usize = 1;
-
-/// Clock ticks a second in `/proc`: 100 on every Linux that Ringlog runs on.
-const TICKS_PER_SECOND: f64 = 100.0;
-/// `PF_KTHREAD` in the flags of `/proc/<pid>/stat`.
-const KERNEL_THREAD: u64 = 0x0020_0000;
 
 /// The configuration of a server's core.
 pub fn server_core(name: &str) -> CoreConfig {
@@ -77,57 +74,36 @@ impl Busy {
 /// The number of CPUs, and how long they were idle or used by other virtual machines since the machine
 /// started.
 fn idle_seconds() -> Result<(f64, f64), Failure> {
-    const IDLE: usize = 4;
-    const IOWAIT: usize = 5;
-    const STEAL: usize = 8;
-    let stat = fs::read_to_string("/proc/stat")?;
-    let ticks = |line: &str, field: usize| -> f64 {
-        line.split_whitespace().nth(field).and_then(|word| word.parse().ok()).unwrap_or(0.0)
-    };
-    let lines: Vec<&str> =
-        stat.lines().filter(|line| line.starts_with("cpu") && !line.starts_with("cpu ")).collect();
-    let idle: f64 =
-        lines.iter().map(|line| ticks(line, IDLE) + ticks(line, IOWAIT) + ticks(line, STEAL)).sum();
-    Ok((lines.len() as f64, idle / TICKS_PER_SECOND))
+    let cpus = KernelStats::current()?.cpu_time;
+    let idle = cpus.iter().map(|cpu| cpu.idle + cpu.iowait.unwrap_or(0) + cpu.steal.unwrap_or(0));
+    Ok((cpus.len() as f64, seconds_of(idle.sum())))
 }
 
 /// The CPU seconds that all other programs and their ended children have used so far.
 fn seconds_of_others(ours: &[u32]) -> Result<f64, Failure> {
-    let mut ticks = 0.0;
-    for entry in fs::read_dir("/proc")? {
-        let name = entry?.file_name();
-        let Some(pid) = name.to_str().and_then(|name| name.parse::<u32>().ok()) else { continue };
-        if ours.contains(&pid) {
-            continue;
-        }
-        // The process may have ended. Then its parent has its time.
-        let Ok(stat) = fs::read_to_string(format!("/proc/{pid}/stat")) else { continue };
-        ticks += user_ticks(&stat).unwrap_or(0.0);
-    }
-    Ok(ticks / TICKS_PER_SECOND)
+    // A process may have ended. Then its parent has its time.
+    let others = all_processes()?.flatten().filter(|process| !ours.contains(&(process.pid as u32)));
+    Ok(seconds_of(others.filter_map(|process| user_ticks(&process.stat().ok()?)).sum()))
 }
 
-/// utime, stime, cutime and cstime. `None` for a kernel thread.
-fn user_ticks(stat: &str) -> Option<f64> {
-    // Field 3 is the first after the command name, which is in parentheses and may contain spaces.
-    let fields: Vec<&str> = stat.rsplit_once(") ")?.1.split(' ').collect();
-    let field = |number: usize| fields.get(number - 3);
-    if field(9)?.parse::<u64>().ok()? & KERNEL_THREAD != 0 {
-        return None;
-    }
-    (14..=17).map(|number| field(number)?.parse::<f64>().ok()).sum()
+/// The CPU time of a program and its ended children. `None` for a kernel thread.
+fn user_ticks(stat: &Stat) -> Option<u64> {
+    // `Stat::flags` fails if the kernel has a flag that `procfs` does not know.
+    let is_program = stat.flags & StatFlags::PF_KTHREAD.bits() == 0;
+    is_program.then(|| (stat.utime + stat.stime).saturating_add_signed(stat.cutime + stat.cstime))
 }
 
 #[cfg(test)]
 mod tests {
+    use procfs::FromRead;
+
     use super::*;
 
     #[test]
     fn a_program_counts_and_a_kernel_thread_does_not() {
-        let program = "7 (a b) c) S 1 1 1 0 -1 4194304 1 2 3 4 10 20 30 40 20 0 1";
-        assert_eq!(user_ticks(program), Some(100.0));
-        let kernel = "7 (kworker) S 1 1 1 0 -1 2129984 1 2 3 4 10 20 30 40 20 0 1";
-        assert_eq!(user_ticks(kernel), None);
+        let stat = |front: &str| Stat::from_read((front.to_owned() + &" 0".repeat(35)).as_bytes()).unwrap();
+        assert_eq!(user_ticks(&stat("7 (a b) c) S 1 1 1 0 -1 4194304 1 2 3 4 10 20 30 40")), Some(100));
+        assert_eq!(user_ticks(&stat("7 (kworker) S 1 1 1 0 -1 2129984 1 2 3 4 10 20 30 40")), None);
     }
 
     #[test]

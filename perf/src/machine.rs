@@ -4,6 +4,8 @@ use std::fs;
 use std::os::linux::fs::MetadataExt;
 use std::path::Path;
 
+use procfs::{CpuInfo, Current, Meminfo};
+use ringlog_loadgen::machine::kernel_release;
 use ringlog_reactor::probe;
 use serde::Serialize;
 
@@ -23,16 +25,20 @@ pub struct Machine {
 impl Machine {
     /// This machine, with the disk that holds `folder`.
     pub fn describe(folder: &Path) -> Result<Machine, Failure> {
-        let cpuinfo = fs::read_to_string("/proc/cpuinfo")?;
-        let memory = fs::read_to_string("/proc/meminfo")?;
-        let kib: f64 = value(&memory, "MemTotal:").split(' ').next().unwrap_or("").parse().unwrap_or(0.0);
+        let cpus = CpuInfo::current()?;
+        let is_virtual = cpus.flags(0).is_some_and(|flags| flags.contains(&"hypervisor"));
+        let memory_gib = Meminfo::current()?.mem_total as f64 / f64::from(1 << 30);
         let device = fs::metadata(folder)?.st_dev();
         let (major, minor) = (device >> 8 & 0xFFF, device & 0xFF | device >> 12 & 0xFFF00);
         Ok(Machine {
-            cpu: format!("{}{}", value(&cpuinfo, "model name"), virtualized(&cpuinfo)),
-            cpus: cpuinfo.lines().filter(|line| line.starts_with("processor")).count(),
-            memory_gib: (kib / 104_857.6).round() / 10.0,
-            kernel: fs::read_to_string("/proc/sys/kernel/osrelease")?.trim().to_string(),
+            cpu: format!(
+                "{}{}",
+                cpus.model_name(0).unwrap_or(""),
+                if is_virtual { " (virtual)" } else { "" }
+            ),
+            cpus: cpus.num_cores(),
+            memory_gib: (memory_gib * 10.0).round() / 10.0,
+            kernel: kernel_release()?,
             disk: disk(&format!("{major}:{minor}")),
             filesystem: probe::file_system(folder)?,
         })
@@ -42,16 +48,6 @@ impl Machine {
         let Machine { cpu, cpus, memory_gib, kernel, disk, filesystem } = self;
         format!("{cpus} × {cpu}, {memory_gib} GiB, Linux {kernel}, {filesystem} on {disk}")
     }
-}
-
-/// The text after the label and a colon.
-fn value<'a>(text: &'a str, label: &str) -> &'a str {
-    let line = text.lines().find_map(|line| line.strip_prefix(label)).unwrap_or("");
-    line.trim_start_matches([' ', '\t', ':'])
-}
-
-fn virtualized(cpuinfo: &str) -> &'static str {
-    if value(cpuinfo, "flags").split(' ').any(|flag| flag == "hypervisor") { " (virtual)" } else { "" }
 }
 
 /// The type of the disk and of its write cache, from sysfs. The folder of a partition is in the folder of its

@@ -8,6 +8,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use clap::ValueEnum;
+use procfs::process::Process;
 use ringlog_broker::config::{Begin, BrokerConfig, ClusterConfig, Cores, KafkaConfig, NodeAddress};
 use ringlog_broker::node::Node;
 use ringlog_loadgen::machine::CpuTimes;
@@ -157,8 +158,7 @@ impl Server {
     }
 
     pub fn resident_bytes(&self) -> Result<u64, Failure> {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid()))?;
-        Ok(number_after(&status, "VmRSS:")? * 1024)
+        Ok(Process::new(self.pid().try_into()?)?.status()?.vmrss.ok_or("the server has ended")? * 1024)
     }
 
     /// CPU time used so far, user and system.
@@ -168,8 +168,8 @@ impl Server {
 
     /// Bytes read from and written to disks so far.
     pub fn disk_bytes(&self) -> Result<DiskBytes, Failure> {
-        let io = std::fs::read_to_string(format!("/proc/{}/io", self.pid()))?;
-        Ok(DiskBytes { read: number_after(&io, "read_bytes:")?, written: number_after(&io, "write_bytes:")? })
+        let io = Process::new(self.pid().try_into()?)?.io()?;
+        Ok(DiskBytes { read: io.read_bytes, written: io.write_bytes })
     }
 }
 
@@ -199,11 +199,4 @@ fn wait_for_all(nodes: &[Server]) -> Result<(), Failure> {
 pub struct DiskBytes {
     pub read: u64,
     pub written: u64,
-}
-
-/// The number after a label at the start of a line.
-fn number_after(text: &str, label: &str) -> Result<u64, Failure> {
-    let line = text.lines().find_map(|line| line.strip_prefix(label));
-    let word = line.and_then(|line| line.split_whitespace().next());
-    Ok(word.ok_or_else(|| format!("no {label} in /proc"))?.parse()?)
 }
