@@ -196,6 +196,7 @@ async fn put_in_place(
         let _ = fs::remove_file(compacted.path()).await;
         return Ok(false);
     }
+    assert!(old.iter().all(|segment| segment.is_sealed()), "only sealed segments are compacted");
     // Until the swap, no task opens the new file as the old segment.
     let opening = first.hold_opening().await;
     fs::rename(compacted.path(), first.path()).await.map_err(StoreError::io("renaming", compacted.path()))?;

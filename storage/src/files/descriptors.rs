@@ -281,6 +281,7 @@ impl Descriptors {
     async fn take(self: &Rc<Self>) -> Taken<'_> {
         loop {
             let freed = self.freed.notified();
+            assert!(self.kept.borrow().len() <= self.taken.get(), "every open file is counted");
             if self.taken.get() < self.limit {
                 self.taken.set(self.taken.get() + 1);
                 return Taken(self);

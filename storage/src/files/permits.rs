@@ -30,6 +30,11 @@ impl Permits {
             freed.await;
         }
     }
+
+    /// Whether all permits are taken.
+    pub(crate) fn is_held(&self) -> bool {
+        self.free.get() == 0
+    }
 }
 
 pub(crate) struct Permit {

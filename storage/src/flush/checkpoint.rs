@@ -152,6 +152,8 @@ pub(crate) async fn checkpoint_starts(inner: &Rc<Inner>) -> Result<(), StoreErro
 }
 
 async fn write(inner: &Rc<Inner>, clean: bool, journal_from: u64) -> Result<(), StoreError> {
+    assert!(inner.flusher.lock.is_held(), "no flush or cut runs during a checkpoint");
+    assert!(journal_from >= inner.flusher.journal_from.get(), "a checkpoint needs no frame that was freed");
     let journal = inner.committer.journal.borrow().identity();
     let partitions: Vec<_> = inner.partitions.borrow().values().map(|partition| partition.point()).collect();
     let (dir, checkpoint) = (&inner.dir, &Checkpoint { journal, clean, journal_from, partitions });

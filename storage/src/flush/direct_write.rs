@@ -314,6 +314,8 @@ impl DirectWrites {
             sleep(DISK_FULL_PAUSE).await;
             inner.health.check()?;
         }
+        let is_flushed = partition.flushed_end() >= first || partition.is_deleted();
+        assert!(is_flushed, "the entries in the journal are flushed before the first direct write");
         inner.check_for_space();
         self.position = partition.active_segment().map_or(0, |active| active.written());
         Ok(())

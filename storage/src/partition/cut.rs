@@ -81,6 +81,7 @@ impl Partition {
     pub(crate) fn cut(&self, record: &CutRecord, sequence: u64) -> CutSegments {
         let to = record.end;
         assert!(self.is_quiet(), "no append is in progress during a cut");
+        assert!(record.is_reset || to <= self.flushed_end(), "everything that a cut keeps is flushed");
         let mut segments = self.files.segments.borrow_mut();
         let kept = match record.is_reset {
             true => 0,

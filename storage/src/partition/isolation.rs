@@ -57,6 +57,7 @@ impl Partition {
         if header.is_transactional() {
             let mut transactions = self.transactions.borrow_mut();
             let all = transactions.get_or_insert_default();
+            all.check_append(header);
             all.note(header, Marker::read(header, batch));
             all.forget(self.high_watermark().min(self.files.synced.get().0), self.start_offset());
         }

@@ -133,15 +133,22 @@ impl Producers {
         })
     }
 
-    /// Remembers a batch that was appended. A batch that is remembered already changes nothing.
-    pub fn remember(&mut self, partition: PartitionId, header: &BatchHeader, now_ms: i64) {
-        let Some(stamp) = header.producer() else { return };
+    /// Remembers a batch that was appended just now.
+    pub fn remember_appended(&mut self, partition: PartitionId, header: &BatchHeader, now_ms: i64) {
+        let is_new = self.remember(partition, header, now_ms);
+        assert!(is_new, "{partition}: every remembered batch is in the log");
+    }
+
+    /// Remembers a batch of the log. Returns false, and changes nothing, if it is remembered already.
+    pub fn remember(&mut self, partition: PartitionId, header: &BatchHeader, now_ms: i64) -> bool {
+        let Some(stamp) = header.producer() else { return true };
         if header.is_control() {
-            return self.end_transaction(partition, stamp, now_ms);
+            self.end_transaction(partition, stamp, now_ms);
+            return true;
         }
         let state = self.state_of(partition, stamp, now_ms);
         if state.batches.back().is_some_and(|last| header.base_offset <= last.last_offset) {
-            return;
+            return false;
         }
         if stamp.epoch != state.epoch {
             state.epoch = stamp.epoch;
@@ -160,6 +167,8 @@ impl Producers {
         // Compaction may have removed records.
         state.next_sequence = stamp.sequence_after(header.last_offset_delta + 1);
         state.last_write_ms = now_ms;
+        state.check();
+        true
     }
 
     /// A marker has ended a transaction. If it has a later epoch, batches of the earlier ones are refused
@@ -258,6 +267,12 @@ impl Producers {
 }
 
 impl ProducerState {
+    fn check(&self) {
+        assert!(self.batches.len() <= REMEMBERED_BATCHES, "only the last batches are remembered");
+        let follows = |one: &&ProducedBatch, next: &&ProducedBatch| one.last_offset < next.base_offset;
+        debug_assert!(self.batches.iter().is_sorted_by(follows), "the batches are in the order of the log");
+    }
+
     /// Forgets the batches from `offset` on, because they are not in the log any more.
     pub(crate) fn cut(&mut self, offset: i64) {
         while let Some(batch) = self.batches.pop_back_if(|batch| batch.last_offset >= offset) {

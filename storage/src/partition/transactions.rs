@@ -112,6 +112,15 @@ impl Transactions {
         self.open.get(&producer).copied()
     }
 
+    /// Asserts that no cut has left a transaction or a marker at the offset of an appended batch or after it.
+    /// [`note`](Self::note) cannot do so, because recovery also calls it for damaged segments.
+    pub(crate) fn check_append(&self, header: &BatchHeader) {
+        let is_in_log = |offset: i64| offset < header.base_offset;
+        assert!(self.ended.back().is_none_or(|last| is_in_log(last.marker)), "a known marker is in the log");
+        assert!(self.aborted.back().is_none_or(|last| is_in_log(last.marker)), "a known abort is in the log");
+        debug_assert!(self.open.values().copied().all(is_in_log), "an open transaction begins in the log");
+    }
+
     /// Notes a batch of a transaction, or the marker that it has instead.
     pub fn note(&mut self, header: &BatchHeader, marker: Option<Marker>) {
         let Some(Marker { producer_id: producer, first_offset, is_commit, .. }) = marker else {

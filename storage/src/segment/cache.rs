@@ -60,6 +60,7 @@ impl ReadCache {
             self.bytes.set(left.expect("the runs keep what was counted"));
         }
         assert!(self.bytes.get() <= READ_CACHE_BYTES || runs.len() == 1, "only a single run may be larger");
+        debug_assert_eq!(self.bytes.get(), runs.iter().map(|kept| kept.run.bytes).sum::<usize>());
     }
 
     /// Returns batches that are kept, from the one that holds `offset` up to `until`. The limit is needed

@@ -311,6 +311,13 @@ impl Segment {
     pub(crate) fn dir(&self) -> &Path {
         &self.context.dir
     }
+
+    /// Moves `written` after a write from `from` to `end` has succeeded.
+    fn advance_written(&self, from: u64, end: u64) {
+        assert_eq!(from, self.written(), "a segment has one writer, so no block is written twice");
+        assert!((end - from).is_multiple_of(BLOCK_BYTES as u64), "a write has whole blocks");
+        self.written.set(end);
+    }
 }
 
 impl Drop for Segment {

@@ -52,6 +52,7 @@ impl PartialIndex {
     }
 
     pub(super) fn cover(&mut self, position: u64) {
+        assert!(position >= self.index.covered_bytes, "the covered bytes only grow");
         self.index.covered_bytes = position;
     }
 

@@ -107,6 +107,7 @@ impl Segment {
 
     /// Appends entries, with padding to the end of a block.
     pub(crate) async fn append(&self, entries: &[FlushEntry]) -> Result<(), StoreError> {
+        assert!(!self.is_sealed(), "a sealed segment is read-only");
         let from = self.written();
         let (block_run, positions) = lay_out(entries, from);
         let bytes = block_run.len() as u64;
@@ -125,7 +126,7 @@ impl Segment {
             self.end_offset.set(entry.last_offset + 1);
         }
         index.cover(from + bytes);
-        self.written.set(from + bytes);
+        self.advance_written(from, from + bytes);
         self.note_write();
         count(&self.context.counters.flushes);
         add(&self.context.counters.flushed_bytes, bytes);
@@ -201,7 +202,7 @@ impl Segment {
         }
         index.cover(end);
         self.end_offset.set(run.next_offset());
-        self.written.set(end);
+        self.advance_written(from, end);
         self.note_write();
     }
 

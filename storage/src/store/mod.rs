@@ -334,7 +334,7 @@ impl Store {
         let is_forgotten = partition.role() == Role::Follows && mutant("producers-lost-at-failover");
         if header.producer_id >= 0 && !is_forgotten {
             let shared = &self.inner.shared;
-            shared.producers.borrow_mut().remember(partition.id(), header, shared.agenda.wall_ms());
+            shared.producers.borrow_mut().remember_appended(partition.id(), header, shared.agenda.wall_ms());
         }
         let counters = &self.inner.shared.counters;
         count(&counters.appends);
