@@ -173,6 +173,7 @@ impl Inbox {
             return Err(failure.unwrap_or(ConsumeError::Closed));
         };
         partition.queued_bytes -= received.bytes.len();
+        assert!(!partition.batches.is_empty() || partition.queued_bytes == 0, "only queued bytes use credit");
         partition.freed_bytes += received.bytes.len();
         let due = partition.freed_bytes >= self.credit_bytes / 4;
         if due {

@@ -42,7 +42,9 @@ impl Pool {
                     let (pool, name, running) = (Arc::clone(self), Arc::clone(name), Arc::clone(&look_up));
                     self.runtime.spawn(async move {
                         let found = pool.fresh_topic(&name).await;
-                        pool.look_ups.lock().remove(&name);
+                        let ended = pool.look_ups.lock().remove(&name);
+                        let is_own = ended.is_none_or(|ended| Arc::ptr_eq(&ended, &running));
+                        assert!(is_own, "at most one look-up of a topic runs");
                         running.complete(found);
                     });
                     look_up

@@ -146,8 +146,14 @@ impl<B> Window<B> {
 
     /// Records that a batch was sent as `next_flight`.
     pub fn sent(&mut self, Returned { batch, in_doubt }: Returned<B>) {
+        debug_assert!(self.flights.iter().all(Flight::is_away), "no batch overtakes one that came back");
+        debug_assert!(
+            self.gap == Gap::None || in_doubt || self.resend.iter().any(|returned| returned.in_doubt),
+            "after a gap, batches are sent only to end a doubt"
+        );
         self.last_flight += 1;
         self.flights.push_back(Flight { id: self.last_flight, batch, in_doubt, state: State::Away });
+        self.check();
     }
 
     /// Records an answer, and adds the batch to `completed` if it now has its result.
@@ -215,6 +221,7 @@ impl<B> Window<B> {
                 self.resend.push_front(returned);
             }
         }
+        self.check();
         true
     }
 
@@ -227,6 +234,7 @@ impl<B> Window<B> {
             return None;
         }
         self.gap = Gap::None;
+        self.check();
         Some(self.resend.iter_mut().map(|returned| &mut returned.batch))
     }
 
@@ -246,6 +254,11 @@ impl<B> Window<B> {
                 (flight.batch, away || flight.in_doubt)
             }))
             .collect()
+    }
+
+    fn check(&self) {
+        let is_limited = self.probing && self.gap == Gap::None;
+        assert!(!is_limited || self.flights.len() <= 1, "after a refusal, only one batch is in flight");
     }
 }
 
