@@ -450,6 +450,7 @@ impl ClassicGroup {
                 let _ = reply.try_send(Ok(self.partitions_of(at)));
             }
         }
+        assert!(!self.members.iter().any(Member::waits), "a member that waits would never be lost");
     }
 
     // Staying and leaving.

@@ -416,12 +416,17 @@ impl TransactionCoordinator {
     }
 
     fn show(&self, id: &str, transaction: Transaction) {
+        debug_assert!(self.changing.borrow().contains(id), "an id is changed only during its turn");
         self.asked_with.borrow_mut().remove(id);
         self.replaced.borrow_mut().remove(id);
         if let Some(earlier) = self.transactions.borrow().get(id) {
             let is_later =
                 earlier.producer_id != transaction.producer_id || earlier.epoch <= transaction.epoch;
             assert!(is_later, "the epoch of a producer never falls");
+            if let Phase::Ending(outcome) = earlier.phase {
+                let is_same = [earlier.phase, Phase::Ended(outcome)].contains(&transaction.phase);
+                assert!(is_same, "an outcome stays until all its markers are durable");
+            }
         }
         self.know(id, transaction);
     }
