@@ -143,7 +143,7 @@ fn write_headers(out: &mut impl Write, headers: &[Header], null: &[u8]) -> io::R
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use bytes::Bytes;
 
     use super::*;
@@ -154,7 +154,7 @@ mod tests {
         String::from_utf8(out).unwrap()
     }
 
-    fn record() -> ConsumedRecord {
+    pub fn record() -> ConsumedRecord {
         let header = |name: &str, value: Option<&'static str>| Header {
             name: name.into(),
             value: value.map(Bytes::from),

@@ -1,7 +1,6 @@
 //! Fuzz targets for command-line arguments and for input lines.
 
-use bytes::Bytes;
-use ringlog_client::{ConsumedRecord, Header, Position};
+use ringlog_client::Position;
 use ringlog_fuzz::{Target, Verdict};
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use ringlog_reactor::units;
@@ -37,15 +36,7 @@ fn fuzz_position() {
 
 #[test]
 fn fuzz_format() {
-    let record = ConsumedRecord {
-        topic: "orders".into(),
-        partition: 3,
-        offset: 41,
-        timestamp_ms: 1_700_000_000_123,
-        key: Some("k".into()),
-        value: Some("v".into()),
-        headers: vec![Header { name: "a".into(), value: Some(Bytes::from_static(b"1")) }],
-    };
+    let record = super::format::tests::record();
     Target::new("format").seeds([r"%t %p %o %T %k %v %h%%\t.\\\n", "plain", "é%v"]).run(|bytes| -> Verdict {
         let format: Format = text(bytes)?.parse()?;
         format.write(&mut std::io::sink(), &record, "NULL").map_err(|error| error.to_string())

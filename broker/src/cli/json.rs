@@ -205,15 +205,7 @@ mod tests {
     use super::*;
 
     fn consumed() -> ConsumedRecord {
-        ConsumedRecord {
-            topic: "orders".into(),
-            partition: 3,
-            offset: 41,
-            timestamp_ms: 1_700_000_000_123,
-            key: Some("k".into()),
-            value: Some("v".into()),
-            headers: Vec::new(),
-        }
+        ConsumedRecord { headers: Vec::new(), ..crate::cli::format::tests::record() }
     }
 
     fn line(record: &ConsumedRecord) -> String {

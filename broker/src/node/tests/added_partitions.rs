@@ -1,13 +1,10 @@
 //! Producers and consumers that run while their topic gets more partitions.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
-use ringlog_client::{Client, Position, Record};
-use ringlog_reactor::sim::Simulation;
-use ringlog_reactor::{sleep, timeout};
+use ringlog_client::{Position, Record};
 
-use super::SimNode;
+use super::*;
 
 /// Longer than clients need to notice a change.
 const NOTICED_WITHIN: Duration = Duration::from_secs(12);
@@ -16,7 +13,7 @@ const NOTICED_WITHIN: Duration = Duration::from_secs(12);
 fn running_clients_use_partitions_that_are_added() {
     Simulation::new(31).run(async {
         let node = SimNode::start(2).await;
-        let client = Client::connect([node.address.to_string()]).await.unwrap();
+        let client = node.client().await;
         client.admin().create_topic("orders").partitions(1).send().await.unwrap();
         let mut all = client.consumer("orders").from(Position::End).build().await.unwrap();
         let first = client.consumer("orders").partitions([0]).from(Position::Begin).build().await.unwrap();

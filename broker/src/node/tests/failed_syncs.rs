@@ -1,14 +1,9 @@
 //! After a failed sync, its data may be lost even if a later sync succeeds. In these tests, each sync of a
 //! short run fails once. All records acknowledged before and after it must survive a power failure.
 
-use ringlog_protocol::messages::{CreateTopic, DeleteTopic, Produced};
-use ringlog_protocol::{Ack, Kind};
-use ringlog_reactor::sim::{SimDisk, Simulation};
-use ringlog_reactor::{mailbox, spawn, yield_now};
+use ringlog_reactor::yield_now;
 
 use super::*;
-use super::{batch_of, config, ends_of, fail_the_sync_of_a_change, open};
-use crate::native::wire_client::WireClient;
 use crate::node::StartSummary;
 
 const EIO: i32 = 5;
@@ -45,7 +40,7 @@ async fn promise(address: SocketAddr) {
     create(&mut client, "orders").await;
     for partition in 0..2 {
         let handle = open(&mut client, partition).await;
-        let (_, _): (_, Produced) = client.send_batch(handle, Ack::Disk, batch_of(&["promised"])).await;
+        client.try_send_batch(handle, batch_of(&["promised"])).await.unwrap();
     }
 }
 

@@ -1,17 +1,9 @@
 //! A node on a full disk. Operations that free space work, and refused operations succeed when there is space
 //! again.
 
-use std::time::Duration;
+use ringlog_reactor::sim::DiskFaults;
 
-use ringlog_protocol::messages::{CreateTopic, DeleteTopic, Produced};
-use ringlog_protocol::{Ack, ErrorCode, Kind};
-use ringlog_reactor::sim::{DiskFaults, SimDisk, Simulation};
-use ringlog_reactor::{sleep, timeout};
-
-use super::{SimNode, batch_of, config, create_topic, ends_of, open};
-use crate::config::{BrokerConfig, StorageSizes};
-use crate::native::wire_client::WireClient;
-use crate::node::serve;
+use super::*;
 use crate::offline::{self, OfflineError};
 
 const VALUE_BYTES: usize = 200 << 10;
@@ -30,6 +22,7 @@ async fn fill(client: &mut WireClient, handle: u32) -> i64 {
             Ok(produced) => acked = produced.base_offset + 1,
             Err(refused) => {
                 assert_eq!(refused.error_code(), ErrorCode::DiskFull);
+                assert!(refused.retryable);
                 return acked;
             }
         }
@@ -52,10 +45,7 @@ fn a_topic_is_deleted_on_a_disk_that_is_full_to_the_last_block() {
     let simulation = Simulation::new(12);
     let disk = simulation.disk();
     simulation.run(async {
-        let node = SimNode::start(1).await;
-        let mut client = WireClient::connect(node.address, None).await;
-        create_topic(&mut client, 1).await;
-        let handle = open(&mut client, 0).await;
+        let (node, mut client, handle) = start_and_open(1).await;
         sleep(Duration::from_secs(1)).await;
         leave(&disk, 10 << 20);
         assert!(fill(&mut client, handle).await > 0);
@@ -78,10 +68,7 @@ fn large_produces_that_wait_on_a_full_disk_are_refused_and_the_same_ones_are_tak
         let simulation = Simulation::new(seed);
         let disk = simulation.disk();
         simulation.run(async {
-            let node = SimNode::start(1).await;
-            let mut client = WireClient::connect(node.address, None).await;
-            create_topic(&mut client, 2).await;
-            let handle = open(&mut client, 0).await;
+            let (node, mut client, handle) = start_and_open(2).await;
             sleep(Duration::from_secs(1)).await;
             leave(&disk, (seed + 1) << 18);
             let value = "y".repeat(2 * VALUE_BYTES);
@@ -117,7 +104,7 @@ fn large_produces_that_wait_on_a_full_disk_are_refused_and_the_same_ones_are_tak
 /// A node fills its disk and is killed. Returns the end of the log.
 async fn fill_and_be_killed(disk: SimDisk, config: BrokerConfig) -> i64 {
     let node = SimNode::start_as(config.clone(), 1).await;
-    let mut client = WireClient::connect(node.address, None).await;
+    let mut client = node.connect().await;
     create_topic(&mut client, 2).await;
     let handle = open(&mut client, 0).await;
     produce_at_last(&mut client, handle).await;
@@ -125,8 +112,7 @@ async fn fill_and_be_killed(disk: SimDisk, config: BrokerConfig) -> i64 {
     node.stop().await;
     // The checkpoint now has a segment, but no sealed one.
     let node = SimNode::start_as(config, 1).await;
-    let mut client = WireClient::connect(node.address, None).await;
-    let handle = open(&mut client, 0).await;
+    let (mut client, handle) = node.open().await;
     sleep(Duration::from_secs(1)).await;
     leave(&disk, 3 << 20);
     fill(&mut client, handle).await
@@ -149,7 +135,7 @@ fn a_start_on_a_full_disk_takes_the_space_of_what_the_journal_needs_no_more() {
             let node = SimNode::start(1).await;
             let [found, _] = ends_of(node.address).await.unwrap();
             assert!(found >= end, "{found} of {end}");
-            let mut client = WireClient::connect(node.address, None).await;
+            let mut client = node.connect().await;
             let (_, ()) = client.ask(Kind::DeleteTopic, 0, &DeleteTopic { name: "orders".into() }).await;
             drop(client);
             node.stop().await;
@@ -174,10 +160,7 @@ fn a_folder_on_a_full_disk_says_what_a_start_needs_and_a_topic_of_it_can_be_dele
         let folder = config().data_dir;
         assert!(matches!(offline::delete(&folder, "other").await, Err(OfflineError::Unknown(_))));
         offline::delete(&folder, "orders").await.unwrap();
-        let node = SimNode::start(1).await;
-        let mut client = WireClient::connect(node.address, None).await;
-        create_topic(&mut client, 1).await;
-        let handle = open(&mut client, 0).await;
+        let (node, mut client, handle) = start_and_open(1).await;
         assert_eq!(produce_at_last(&mut client, handle).await, 0);
         drop(client);
         node.stop().await;
@@ -192,7 +175,7 @@ fn a_topic_that_a_full_disk_has_no_room_for_is_made_when_there_is_some() {
         let disk = simulation.disk();
         simulation.run(async {
             let node = SimNode::start(shards).await;
-            let mut client = WireClient::connect(node.address, None).await;
+            let mut client = node.connect().await;
             sleep(Duration::from_secs(1)).await;
             disk.set_full(true);
             let create = CreateTopic { name: "orders".into(), partitions: 6, config: vec![] };
@@ -204,6 +187,63 @@ fn a_topic_that_a_full_disk_has_no_room_for_is_made_when_there_is_some() {
             create_topic(&mut client, 6).await;
             drop(client);
             node.stop().await;
+        });
+    }
+}
+
+#[test]
+fn a_full_disk_refuses_produces_serves_reads_and_recovers_by_itself() {
+    let simulation = Simulation::new(11);
+    let disk = simulation.disk();
+    simulation.run(async {
+        let (node, mut client, handle) = start_and_open(1).await;
+        disk.set_full(true);
+        let acked = fill(&mut client, handle).await;
+        assert!(acked > 0, "the journal's files were made before the disk was full");
+        let (_, fetched): (_, Fetched) = client.ask(Kind::Fetch, handle, &fetch_from(acked - 1)).await;
+        assert_eq!(fetched.high_watermark, acked);
+
+        disk.set_full(false);
+        assert_eq!(produce_at_last(&mut client, handle).await, acked);
+        drop(client);
+        node.stop().await;
+    });
+}
+
+#[test]
+fn every_produce_is_answered_while_the_disk_is_full() {
+    for seed in 0..10 {
+        let simulation = Simulation::new(seed);
+        let disk = simulation.disk();
+        simulation.run(async {
+            let small =
+                StorageSizes { journal_file_bytes: 64 << 10, journal_files: 2, ..StorageSizes::default() };
+            let node = SimNode::start_as(BrokerConfig { storage: small, ..config() }, 1).await;
+            let mut client = node.connect().await;
+            create_topic(&mut client, 1).await;
+            let handle = open(&mut client, 0).await;
+            sleep(Duration::from_secs(1)).await;
+            disk.set_full(true);
+            // More than the journal has room for, and sent without waiting.
+            let batch = batch_of(&[&"y".repeat(6 << 10)]);
+            let asked = 100;
+            for request in 0..asked {
+                client.send_raw(produce_frame(1 + request, handle, Ack::Disk, &batch).into()).await.unwrap();
+            }
+            let (mut acked, mut refused) = (0, 0);
+            for _ in 0..asked {
+                let answer = timeout(Duration::from_secs(20), client.next_frame()).await.expect("an answer");
+                match answer.header.kind {
+                    Kind::Produced => acked += 1,
+                    _ => {
+                        assert_eq!(answer.error().error_code(), ErrorCode::DiskFull);
+                        refused += 1;
+                    }
+                }
+            }
+            assert!(acked > 0 && refused > 0, "{acked} acknowledged, {refused} refused");
+            let (_, fetched): (_, Fetched) = client.ask(Kind::Fetch, handle, &fetch_from(acked - 1)).await;
+            assert_eq!(fetched.high_watermark, acked);
         });
     }
 }

@@ -4,15 +4,8 @@
 use bytes::Bytes;
 use ringlog_fuzz::{Random, Target, Verdict};
 use ringlog_protocol::frame_len;
-use ringlog_protocol::messages::Hello;
-use ringlog_reactor::net::TcpStream;
-use ringlog_reactor::sim::Simulation;
-use ringlog_reactor::timeout;
 
-use super::{SimNode, batch_of, create_topic, open};
-use crate::limits::STALLED_AFTER;
-use crate::native::wire_client::WireClient;
-use std::time::Duration;
+use super::*;
 
 /// Sizes of the pieces: unusual ones, and large ones.
 const PIECES: [usize; 6] = [1, 15, 16, 17, 100, 1 << 16];
@@ -61,9 +54,7 @@ async fn stranger(address: std::net::SocketAddr, bytes: &[u8]) -> Verdict {
 fn check(bytes: &[u8]) -> Verdict {
     let seed = bytes.iter().fold(7, |sum: u64, byte| sum.wrapping_mul(31).wrapping_add(u64::from(*byte)));
     Simulation::new(seed).run(async {
-        let node = SimNode::start(2).await;
-        let mut honest = WireClient::connect(node.address, Some(1)).await;
-        create_topic(&mut honest, 2).await;
+        let (node, mut honest) = start_with_topic(2, Some(1), 2).await;
         let handle = open(&mut honest, 0).await;
         let verdict = timeout(4 * STALLED_AFTER, stranger(node.address, bytes)).await;
         let produced = honest.try_send_batch(handle, batch_of(&["still served"])).await;

@@ -1,15 +1,9 @@
 //! Batches that a producer sends again, before and after a crash.
 
-use std::cell::Cell;
-use std::rc::Rc;
-
 use bytes::Bytes;
-use ringlog_protocol::ErrorCode;
-use ringlog_protocol::batch::{BatchBuilder, ProducerStamp};
-use ringlog_reactor::sim::Simulation;
+use ringlog_protocol::batch::ProducerStamp;
 
-use super::{SimNode, create_topic, ends_of, open};
-use crate::native::wire_client::WireClient;
+use super::*;
 
 /// The records of each batch.
 const RECORDS: i64 = 2;
@@ -32,7 +26,7 @@ fn numbered(number: i64) -> Bytes {
 /// next one is in the log.
 async fn publish_for_ever(shards: usize, acked: Rc<Cell<i64>>) {
     let node = SimNode::start(shards).await;
-    let mut client = WireClient::connect(node.address, None).await;
+    let mut client = node.connect().await;
     if ends_of(node.address).await.is_none() {
         create_topic(&mut client, 2).await;
     }
@@ -50,16 +44,10 @@ fn crash_and_send_again(seeds: std::ops::Range<u64>, prepare: impl Fn(&Simulatio
     let mut acked_in_all = 0;
     for seed in seeds {
         let acked = Rc::new(Cell::new(0));
-        let mut disk = Simulation::new(seed).disk();
-        for life in 0..3 {
-            let simulation = Simulation::with_disk(seed * 3 + life, disk);
-            prepare(&simulation);
-            let shards = 1 + (seed + life) as usize % 3;
-            let polls = 600 + seed * 97;
-            assert!(simulation.run_for(polls, publish_for_ever(shards, acked.clone())).is_none());
-            simulation.crash();
-            disk = simulation.disk();
-        }
+        crash_repeatedly(seed, 3, 600 + seed * 97, |simulation, shards| {
+            prepare(simulation);
+            publish_for_ever(shards, acked.clone())
+        });
         acked_in_all += acked.get();
     }
     acked_in_all
@@ -85,10 +73,7 @@ fn a_batch_that_is_sent_again_after_a_crash_at_any_await_is_stored_once() {
 #[test]
 fn a_gap_an_unknown_producer_and_an_earlier_epoch_are_refused() {
     Simulation::new(1).run(async {
-        let node = SimNode::start(1).await;
-        let mut client = WireClient::connect(node.address, None).await;
-        create_topic(&mut client, 1).await;
-        let handle = open(&mut client, 0).await;
+        let (node, mut client, handle) = start_and_open(1).await;
         let mut refused = async |epoch, sequence| {
             let refused = client.try_send_batch(handle, stamped(epoch, sequence, b"x")).await;
             refused.err().map(|refused| refused.error_code())
@@ -104,13 +89,11 @@ fn a_gap_an_unknown_producer_and_an_earlier_epoch_are_refused() {
         // A header that was damaged on the way looks like that of the first batch.
         let mut damaged = stamped(1, 2, b"y").to_vec();
         damaged[53..57].fill(0);
-        let refused = client.try_send_batch(handle, damaged.into()).await;
-        assert_eq!(refused.unwrap_err().error_code(), ErrorCode::CorruptBatch);
+        assert_eq!(refusal_of(&mut client, handle, damaged.into()).await, ErrorCode::CorruptBatch);
         let mut other = BatchBuilder::new(1000);
         other.push(1, None, None, []).unwrap();
         other.set_producer(Some(ProducerStamp { id: 7, epoch: 1, sequence: 0 }));
-        let refused = client.try_send_batch(handle, other.finish_plain()).await;
-        assert_eq!(refused.unwrap_err().error_code(), ErrorCode::InvalidBatch);
+        assert_eq!(refusal_of(&mut client, handle, other.finish_plain()).await, ErrorCode::InvalidBatch);
         node.stop().await;
     });
 }

@@ -3,16 +3,11 @@
 
 use ringlog_kafka::messages::TopicName;
 use ringlog_kafka::{Code, StrBytes};
-use ringlog_protocol::messages::{
-    GroupAction, GroupReply, GroupRequest, Join, Open, Opened, Resume, Resumed,
-};
-use ringlog_protocol::{ErrorCode, Kind};
-use ringlog_reactor::sim::Simulation;
+use ringlog_protocol::messages::{GroupAction, GroupReply, GroupRequest, Join, Resume, Resumed};
 
 use super::kafka::{KafkaClient, produce};
-use super::{SimNode, batch_of, config};
-use crate::config::{BrokerConfig, KafkaConfig};
-use crate::native::wire_client::WireClient;
+use super::*;
+use crate::config::KafkaConfig;
 
 const TOPIC: &str = "__consumer_offsets";
 
@@ -22,7 +17,7 @@ fn clients_of_no_protocol_write_to_the_log_of_a_coordinator() {
         let address = "127.0.0.1:9092".parse().unwrap();
         let kafka = Some(KafkaConfig::on(address));
         let node = SimNode::start_as(BrokerConfig { kafka, ..config() }, 2).await;
-        let mut client = WireClient::connect(node.address, None).await;
+        let mut client = node.connect().await;
         // The first question about a group creates the topic.
         let group = GroupRequest { group: "g".into(), action: GroupAction::Describe };
         assert!(client.try_ask::<_, GroupReply>(Kind::Group, 0, &group).await.is_err());

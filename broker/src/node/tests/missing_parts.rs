@@ -1,14 +1,8 @@
 //! A data folder from which a part is missing at a start.
 
-use std::path::Path;
-
-use ringlog_protocol::ErrorCode;
 use ringlog_reactor::fs;
-use ringlog_reactor::sim::Simulation;
 
-use super::{SimNode, batch_of, config, create_topic, open};
-use crate::native::wire_client::WireClient;
-use crate::node::serve;
+use super::*;
 
 async fn refusal() -> String {
     serve(config(), 2, |_| panic!("it must not start"), std::future::ready(())).await.unwrap_err().to_string()
@@ -19,9 +13,7 @@ fn a_start_without_the_folder_of_a_topic_changes_nothing_until_an_operator_accep
     let simulation = Simulation::new(51);
     let disk = simulation.disk();
     simulation.run(async {
-        let node = SimNode::start(2).await;
-        let mut client = WireClient::connect(node.address, Some(0)).await;
-        create_topic(&mut client, 2).await;
+        let (node, mut client) = start_with_topic(2, Some(0), 2).await;
         let handle = open(&mut client, 0).await;
         client.try_send_batch(handle, batch_of(&["one"])).await.unwrap();
         drop(client);
@@ -41,8 +33,7 @@ fn a_start_without_the_folder_of_a_topic_changes_nothing_until_an_operator_accep
             assert!(!fs::exists("/data/accept-loss").await.unwrap(), "it is for one start");
             let mut client = WireClient::connect(node.address, Some(0)).await;
             let handle = open(&mut client, 0).await;
-            let refused = client.try_send_batch(handle, batch_of(&["two"])).await.unwrap_err();
-            assert_eq!(refused.error_code(), ErrorCode::Quarantined);
+            assert_eq!(refusal_of(&mut client, handle, batch_of(&["two"])).await, ErrorCode::Quarantined);
             drop(client);
             node.stop().await;
         }

@@ -2,15 +2,10 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::rc::Rc;
-use std::time::Duration;
 
-use ringlog_client::{Client, DeliveryError, ErrorCode, Fate, Position, Record, Ticket};
-use ringlog_reactor::sim::Simulation;
-use ringlog_reactor::timeout;
+use ringlog_client::{DeliveryError, ErrorCode, Fate, Position, Record, Ticket};
 
-use super::{SimNode, create_topic, ends_of};
-use crate::native::wire_client::WireClient;
+use super::*;
 
 const PARTITIONS: u32 = 2;
 
@@ -39,9 +34,9 @@ struct Sent {
 async fn import_for_ever(cores: usize, sent: Rc<RefCell<Sent>>) {
     let node = SimNode::start(cores).await;
     if ends_of(node.address).await.is_none() {
-        create_topic(&mut WireClient::connect(node.address, None).await, PARTITIONS).await;
+        create_topic(&mut node.connect().await, PARTITIONS).await;
     }
-    let client = Client::connect([node.address.to_string()]).await.unwrap();
+    let client = node.client().await;
     let earlier = std::mem::take(&mut sent.borrow_mut().tickets);
     let tickets: Vec<Ticket> =
         earlier.iter().map(|(_, ticket)| ticket.to_string().parse().unwrap()).collect();
@@ -85,15 +80,7 @@ fn an_import_goes_on_after_crashes_at_any_await() {
     let mut lives = 0;
     for seed in 0..12 {
         let sent = Rc::new(RefCell::new(Sent::default()));
-        let mut disk = Simulation::new(seed).disk();
-        for life in 0..4 {
-            let simulation = Simulation::with_disk(seed * 4 + life, disk);
-            let cores = 1 + (seed + life) as usize % 3;
-            let polls = 3_000 + seed * 397;
-            assert!(simulation.run_for(polls, import_for_ever(cores, sent.clone())).is_none());
-            simulation.crash();
-            disk = simulation.disk();
-        }
+        crash_repeatedly(seed, 4, 3_000 + seed * 397, |_, cores| import_for_ever(cores, sent.clone()));
         lives += sent.borrow().lives;
     }
     assert!(lives > 20, "only {lives} of 48 lives have found records: the crashes come too early");
@@ -103,8 +90,8 @@ fn an_import_goes_on_after_crashes_at_any_await() {
 fn an_earlier_producer_with_the_name_is_refused() {
     Simulation::new(1).run(async {
         let node = SimNode::start(2).await;
-        create_topic(&mut WireClient::connect(node.address, None).await, PARTITIONS).await;
-        let client = Client::connect([node.address.to_string()]).await.unwrap();
+        create_topic(&mut node.connect().await, PARTITIONS).await;
+        let client = node.client().await;
         let build = async || client.producer("orders").name("import").build().await.unwrap();
         let send = async |producer: &ringlog_client::Producer, value: &'static str| {
             producer.send(Record::new(value).partition(0)).await.unwrap().await
@@ -129,8 +116,8 @@ fn an_earlier_producer_with_the_name_is_refused() {
 fn of_several_clients_one_appends_at_an_offset() {
     Simulation::new(1).run(async {
         let node = SimNode::start(2).await;
-        create_topic(&mut WireClient::connect(node.address, None).await, PARTITIONS).await;
-        let client = Client::connect([node.address.to_string()]).await.unwrap();
+        create_topic(&mut node.connect().await, PARTITIONS).await;
+        let client = node.client().await;
         for offset in 0..5 {
             let mut deliveries = vec![];
             for claimant in ["a", "b", "c"] {

@@ -1,24 +1,11 @@
 //! Timestamps of records: who sets them, and which ones a topic accepts.
 
 use bytes::Bytes;
-use ringlog_protocol::batch::{
-    BatchBuilder, BatchHeader, Compression, RecordIter, records_section, split_batches, verify_crc,
-};
+use ringlog_protocol::batch::{BatchHeader, Compression, RecordIter, records_section, verify_crc};
 use ringlog_protocol::codec::{compress, decompress};
-use ringlog_protocol::messages::{CreateTopic, CreateTopicReply, Fetch};
-use ringlog_protocol::{ErrorCode, Kind};
-use ringlog_reactor::sim::Simulation;
 use ringlog_reactor::wall_clock_ms;
 
-use super::{SimNode, open};
-use crate::native::wire_client::WireClient;
-
-async fn create(client: &mut WireClient, settings: &[(&str, &str)]) -> u32 {
-    let config = settings.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
-    let create = CreateTopic { name: "orders".into(), partitions: 1, config };
-    let _: (_, CreateTopicReply) = client.ask(Kind::CreateTopic, 0, &create).await;
-    open(client, 0).await
-}
+use super::*;
 
 pub(super) fn batch_at(timestamps: &[i64], value_bytes: usize, codec: Compression) -> Bytes {
     let mut builder = BatchBuilder::new(4 << 20);
@@ -51,10 +38,8 @@ async fn fetch(client: &mut WireClient, handle: u32) -> Vec<(BatchHeader, Bytes)
 #[test]
 fn a_topic_with_log_append_time_gives_every_record_the_brokers_clock() {
     Simulation::new(21).run(async {
-        let node = SimNode::start(1).await;
-        let mut client = WireClient::connect(node.address, Some(0)).await;
         let settings = [("message.timestamp.type", "LogAppendTime"), ("max.message.bytes", "4194304")];
-        let handle = create(&mut client, &settings).await;
+        let (node, mut client, handle) = start_with_settings(&settings).await;
         let before = wall_clock_ms();
         // Written to the journal; written directly from a copy; and written directly from memory of its own.
         for (value_bytes, codec) in [
@@ -86,11 +71,9 @@ fn a_topic_with_log_append_time_gives_every_record_the_brokers_clock() {
 #[test]
 fn a_record_that_is_too_new_or_too_old_is_refused_and_nothing_is_appended() {
     Simulation::new(22).run(async {
-        let node = SimNode::start(1).await;
-        let mut client = WireClient::connect(node.address, Some(0)).await;
         let settings =
             [("message.timestamp.before.max.ms", "10000"), ("message.timestamp.after.max.ms", "3600000")];
-        let handle = create(&mut client, &settings).await;
+        let (node, mut client, handle) = start_with_settings(&settings).await;
         let now = wall_clock_ms();
         for codec in [Compression::None, Compression::Gzip] {
             for (timestamps, setting) in [
@@ -116,9 +99,7 @@ fn a_record_that_is_too_new_or_too_old_is_refused_and_nothing_is_appended() {
 #[test]
 fn records_for_the_future_are_taken_unless_the_topic_says_otherwise() {
     Simulation::new(23).run(async {
-        let node = SimNode::start(1).await;
-        let mut client = WireClient::connect(node.address, Some(0)).await;
-        let handle = create(&mut client, &[]).await;
+        let (node, mut client, handle) = start_with_settings(&[]).await;
         let in_a_year = wall_clock_ms() + 366 * 86_400_000;
         client.try_send_batch(handle, batch_at(&[in_a_year], 100, Compression::None)).await.unwrap();
         assert_eq!(fetch(&mut client, handle).await.len(), 1);

@@ -2,16 +2,10 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::rc::Rc;
-use std::time::Duration;
 
-use ringlog_client::{
-    AdminError, Client, Consumer, DeliveryError, ErrorCode, Position, Record, TransactionError,
-};
-use ringlog_reactor::sim::Simulation;
-use ringlog_reactor::{spawn, timeout};
+use ringlog_client::{AdminError, Consumer, DeliveryError, ErrorCode, Position, Record, TransactionError};
 
-use super::SimNode;
+use super::*;
 
 const FROM: &str = "orders";
 const TO: &str = "copies";
@@ -19,16 +13,18 @@ const TO: &str = "copies";
 const PARTITIONS: u32 = 2;
 const SILENCE: Duration = Duration::from_secs(2);
 
-async fn connect(node: &SimNode) -> Client {
-    Client::connect([node.address.to_string()]).await.unwrap()
-}
-
-async fn create(client: &Client, topic: &str) {
-    match client.admin().create_topic(topic).partitions(PARTITIONS).send().await {
-        Ok(_) => {}
-        Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::TopicExists => {}
-        Err(error) => panic!("{error}"),
+/// Starts a node, and creates the topics unless they exist.
+async fn start(cores: usize, topics: &[&str]) -> (SimNode, Client) {
+    let node = SimNode::start(cores).await;
+    let client = node.client().await;
+    for &topic in topics {
+        match client.admin().create_topic(topic).partitions(PARTITIONS).send().await {
+            Ok(_) => {}
+            Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::TopicExists => {}
+            Err(error) => panic!("{error}"),
+        }
     }
+    (node, client)
 }
 
 /// All committed records, by partition.
@@ -67,10 +63,7 @@ fn see_together_or_never(prepare: impl Fn(&Simulation)) {
         let simulation = Simulation::new(cores);
         prepare(&simulation);
         simulation.run(async {
-            let node = SimNode::start(cores as usize).await;
-            let client = connect(&node).await;
-            create(&client, FROM).await;
-            create(&client, TO).await;
+            let (node, client) = start(cores as usize, &[FROM, TO]).await;
             let mut transaction = client.transaction("both").build().await.unwrap();
             let mut expected = vec![];
             for round in 0..6 {
@@ -118,9 +111,7 @@ fn see_together_or_never(prepare: impl Fn(&Simulation)) {
 #[test]
 fn a_transaction_that_is_misused_says_so() {
     Simulation::new(1).run(async {
-        let node = SimNode::start(2).await;
-        let client = connect(&node).await;
-        create(&client, TO).await;
+        let (node, client) = start(2, &[TO]).await;
         let too_long = client.transaction("a").timeout(Duration::from_secs(3600)).build().await;
         assert!(too_long.unwrap_err().to_string().contains("15 minutes"));
 
@@ -158,10 +149,7 @@ fn a_transaction_that_is_misused_says_so() {
 #[test]
 fn a_transaction_does_not_commit_what_other_members_read_again() {
     Simulation::new(1).run(async {
-        let node = SimNode::start(2).await;
-        let client = connect(&node).await;
-        create(&client, FROM).await;
-        create(&client, TO).await;
+        let (node, client) = start(2, &[FROM, TO]).await;
         let producer = client.producer(FROM).build().await.unwrap();
         for partition in 0..PARTITIONS {
             producer.send(Record::new("x").partition(partition)).await.unwrap().await.unwrap();
@@ -201,16 +189,13 @@ fn a_transaction_does_not_commit_what_other_members_read_again() {
 #[test]
 fn a_transaction_whose_producer_is_gone_ends_after_a_restart() {
     Simulation::new(1).run(async {
-        let node = SimNode::start(2).await;
-        let client = connect(&node).await;
-        create(&client, TO).await;
+        let (node, client) = start(2, &[TO]).await;
         let begun = client.transaction("gone").timeout(Duration::from_secs(5)).build().await;
         let mut transaction = begun.unwrap();
         transaction.send(TO, Record::new("never").partition(1)).await.unwrap().await.unwrap();
         drop((client, transaction));
         node.stop().await;
-        let node = SimNode::start(2).await;
-        let client = connect(&node).await;
+        let (node, client) = start(2, &[]).await;
         let producer = client.producer(TO).build().await.unwrap();
         producer.send(Record::new("later").partition(1)).await.unwrap().await.unwrap();
         // Only the reader waits for the end. No client asks about the transaction.
@@ -228,10 +213,7 @@ type Written = Rc<RefCell<u32>>;
 
 /// Copies records for ever, one transaction after the other, with some that are given up.
 async fn copy_for_ever(cores: usize, written: Written) {
-    let node = SimNode::start(cores).await;
-    let client = connect(&node).await;
-    create(&client, FROM).await;
-    create(&client, TO).await;
+    let (_node, client) = start(cores, &[FROM, TO]).await;
     check(&client).await;
     let producer = client.producer(FROM).build().await.unwrap();
     let group = client.consumer_group("copier").topics([FROM]).read_committed().manual_commits();
@@ -269,15 +251,7 @@ fn every_record_is_copied_once_with_crashes_at_any_await() {
     let mut all = 0;
     for seed in 0..14 {
         let written = Written::default();
-        let mut disk = Simulation::new(seed).disk();
-        for life in 0..4 {
-            let simulation = Simulation::with_disk(seed * 4 + life, disk);
-            let cores = 1 + (seed + life) as usize % 3;
-            let polls = 6_000 + seed * 397;
-            assert!(simulation.run_for(polls, copy_for_ever(cores, written.clone())).is_none());
-            simulation.crash();
-            disk = simulation.disk();
-        }
+        crash_repeatedly(seed, 4, 6_000 + seed * 397, |_, cores| copy_for_ever(cores, written.clone()));
         all += *written.borrow();
     }
     assert!(all > 100, "only {all} records were written: the crashes come too early");
@@ -287,9 +261,7 @@ fn every_record_is_copied_once_with_crashes_at_any_await() {
 fn a_reader_finds_the_end_of_a_log_that_ends_with_the_ends_of_transactions() {
     for aborts in 0..4 {
         Simulation::new(40 + aborts).run(async {
-            let node = SimNode::start(1).await;
-            let client = connect(&node).await;
-            create(&client, FROM).await;
+            let (node, client) = start(1, &[FROM]).await;
             let mut open = Vec::new();
             for number in 0..=aborts {
                 let mut transaction = client.transaction(&number.to_string()).build().await.unwrap();

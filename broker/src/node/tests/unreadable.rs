@@ -1,14 +1,10 @@
 //! Batches that no reader could read are refused, on every code path.
 
 use bytes::{Bytes, BytesMut};
-use ringlog_protocol::batch::{BatchBuilder, Compression, HEADER_BYTES, Header, crc_of, records_section};
+use ringlog_protocol::batch::{Compression, HEADER_BYTES, Header, crc_of, records_section};
 use ringlog_protocol::codec::compress;
-use ringlog_protocol::messages::{CreateTopic, CreateTopicReply, Produced};
-use ringlog_protocol::{Ack, ErrorCode, Kind, encode_with_payload};
-use ringlog_reactor::sim::Simulation;
 
-use super::{SimNode, batch_of, create_topic, open};
-use crate::native::wire_client::WireClient;
+use super::*;
 
 const CODECS: [Compression; 4] =
     [Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd];
@@ -104,9 +100,7 @@ fn a_batch_that_nobody_could_read_is_refused_and_the_connection_goes_on() {
     let cases = unreadable();
     // The client of the first shard uses the second shard through another core.
     Simulation::new(0x0bad).run(async move {
-        let node = SimNode::start(2).await;
-        let mut client = WireClient::connect(node.address, Some(0)).await;
-        create_topic(&mut client, 2).await;
+        let (node, mut client) = start_with_topic(2, Some(0), 2).await;
         for partition in 0..2 {
             let handle = open(&mut client, partition).await;
             for (number, (batch, code, says)) in cases.iter().enumerate() {
@@ -127,9 +121,7 @@ fn what_a_codec_made_is_appended_in_the_order_in_which_it_was_sent() {
     for seed in 0..20 {
         let plain = plain.clone();
         Simulation::new(seed).run(async move {
-            let node = SimNode::start(2).await;
-            let mut client = WireClient::connect(node.address, Some(0)).await;
-            create_topic(&mut client, 2).await;
+            let (node, mut client) = start_with_topic(2, Some(0), 2).await;
             for partition in 0..2 {
                 let handle = open(&mut client, partition).await;
                 let mut sent = BytesMut::new();
@@ -138,16 +130,7 @@ fn what_a_codec_made_is_appended_in_the_order_in_which_it_was_sent() {
                         0 => plain.clone(),
                         _ => packed(CODECS[number as usize % 4], &plain, 3),
                     };
-                    let head = encode_with_payload(
-                        Kind::Produce,
-                        1000 + number,
-                        handle,
-                        Ack::Memory.flags(),
-                        &(),
-                        batch.len(),
-                    );
-                    sent.extend_from_slice(&head);
-                    sent.extend_from_slice(&batch);
+                    sent.extend(produce_frame(1000 + number, handle, Ack::Memory, &batch));
                 }
                 client.send_raw(sent.freeze()).await.unwrap();
                 for number in 0..40 {
@@ -164,12 +147,7 @@ fn what_a_codec_made_is_appended_in_the_order_in_which_it_was_sent() {
 #[test]
 fn the_topic_says_what_a_batch_may_unpack_to() {
     Simulation::new(7).run(async {
-        let node = SimNode::start(1).await;
-        let mut client = WireClient::connect(node.address, Some(0)).await;
-        let config = vec![("max.decompressed.bytes".to_owned(), "2000".to_owned())];
-        let create = CreateTopic { name: "orders".into(), partitions: 1, config };
-        let _: (_, CreateTopicReply) = client.ask(Kind::CreateTopic, 0, &create).await;
-        let handle = open(&mut client, 0).await;
+        let (node, mut client, handle) = start_with_settings(&[("max.decompressed.bytes", "2000")]).await;
         let (small, large) = (batch_of(&["x".repeat(1900).as_str()]), batch_of(&["x".repeat(2000).as_str()]));
         for codec in CODECS {
             assert!(client.try_send_batch(handle, packed(codec, &small, 1)).await.is_ok());
@@ -186,10 +164,7 @@ fn the_topic_says_what_a_batch_may_unpack_to() {
 #[test]
 fn a_record_of_more_headers_than_a_cores_thread_looks_at_is_appended() {
     Simulation::new(8).run(async {
-        let node = SimNode::start(1).await;
-        let mut client = WireClient::connect(node.address, Some(0)).await;
-        create_topic(&mut client, 1).await;
-        let handle = open(&mut client, 0).await;
+        let (node, mut client, handle) = start_and_open(1).await;
         let mut builder = BatchBuilder::new(1 << 20);
         builder.push(1, None, None, vec![Header::new("n", b"v"); 100_000]).unwrap();
         assert_eq!(client.try_send_batch(handle, builder.finish_plain()).await.unwrap().base_offset, 0);
