@@ -203,6 +203,11 @@ pub const MAX_PEER_HANDSHAKES: usize = 64;
 /// How often a start that waits for other nodes checks whether a signal asks it to end.
 pub const SIGNAL_CHECKED_EVERY: Duration = Duration::from_millis(50);
 
+/// How often a broker writes a heartbeat into a data folder that several machines can mount.
+pub const FOLDER_HEARTBEAT_EVERY: Duration = Duration::from_secs(1);
+/// After so many missing heartbeats, another broker may take the folder.
+pub const FOLDER_HEARTBEATS_MISSED: u32 = 5;
+
 /// How often a node that waits for others says so.
 pub const SAY_WAITING_EVERY: Duration = Duration::from_secs(10);
 

@@ -79,7 +79,7 @@ fn file_system(folder: &Path) -> Line {
         Ok(name) if name == "nfs" || name == "fuse" => Line::warning(
             WHAT,
             format!(
-                "{name}: a synced write is only as durable as on the remote side, and two machines may both start a broker on it"
+                "{name}: a synced write is only as durable as on the remote side, and if its locks are local, only a heartbeat in `LOCK` keeps a broker on another machine out"
             ),
             "for durable data, choose a folder on a local ext4 or xfs with --data",
         ),

@@ -97,10 +97,17 @@ pub enum StartError {
     },
 }
 
-/// A node did not stop cleanly. No acknowledged record is lost: the next start recovers them.
+/// Why a node did not stop cleanly.
 #[derive(Debug, thiserror::Error)]
-#[error("the broker did not stop cleanly: {0}; the next start recovers all acknowledged records")]
-pub struct StopError(pub(super) String);
+#[non_exhaustive]
+pub enum StopError {
+    /// A step of the stop failed. No acknowledged record is lost: the next start recovers them.
+    #[error("the broker did not stop cleanly: {0}; the next start recovers all acknowledged records")]
+    Failed(String),
+    /// Another broker uses the data folder now.
+    #[error("another broker has taken over the data folder {}; run only one broker on a folder", .0.display())]
+    TakenOver(PathBuf),
+}
 
 /// Why a node failed to start or to stop.
 #[derive(Debug, thiserror::Error)]

@@ -7,6 +7,7 @@
 pub mod descriptors;
 
 mod acceptor;
+mod claim;
 mod clients;
 mod core_loop;
 mod errors;
@@ -40,6 +41,8 @@ use start::{core_config, run};
 /// A running node.
 pub struct Node {
     summary: StartSummary,
+    /// Other machines may have mounted the data folder.
+    is_shared: bool,
     stop: mailbox::Sender<()>,
     thread: JoinHandle<Result<(), NodeError>>,
 }
@@ -61,15 +64,17 @@ impl Node {
         let open_files = config.open_files.min(usize::try_from(limit).unwrap_or(usize::MAX));
         let config = BrokerConfig { open_files, storage, ..config };
         let has_cluster = config.cluster.is_some();
+        let is_shared = claim::is_shared(&config.data_dir);
         let (ready, started) = mpsc::channel();
         let (stop, stopped) = mailbox::channel(1);
         let core = core_config(&config, 0, cpus[0]);
         let thread = std::thread::Builder::new()
             .name(core.name.clone())
             .spawn(move || {
-                let main = run(config, cpus, move |summary| drop(ready.send(summary)), async move {
-                    stopped.recv().await;
-                });
+                let main =
+                    run(config, cpus, is_shared, move |summary| drop(ready.send(summary)), async move {
+                        stopped.recv().await;
+                    });
                 ringlog_reactor::run(core, main).map_err(StartError::Core)?
             })
             .map_err(StartError::Core)?;
@@ -85,9 +90,10 @@ impl Node {
             }
         };
         match summary {
-            Ok(summary) => Ok(Node { summary, stop, thread }),
+            Ok(summary) => Ok(Node { summary, is_shared, stop, thread }),
             Err(_) => match join(thread) {
                 Err(NodeError::Start(error)) => Err(error),
+                Err(NodeError::Stop(StopError::TakenOver(path))) => Err(StartError::InUse { path }),
                 Err(NodeError::Stop(_)) => {
                     Err(StartError::Core(std::io::Error::other("the first core ended early")))
                 }
@@ -111,8 +117,15 @@ impl Node {
     ///
     /// # Errors If the node did not stop cleanly.
     pub fn wait(self) -> Result<(), StopError> {
+        // The node ends by itself if another broker takes over its folder.
+        while self.is_shared && !signal::is_termination_pending() {
+            if self.thread.is_finished() {
+                return self.stop();
+            }
+            std::thread::sleep(SIGNAL_CHECKED_EVERY);
+        }
         let signal = signal::wait_for_termination()
-            .map_err(|error| StopError(format!("cannot wait for signals: {error}")))?;
+            .map_err(|error| StopError::Failed(format!("cannot wait for signals: {error}")))?;
         tracing::info!("{}: stopping: finishing commits, writing a checkpoint", signal.name());
         self.stop()
     }
@@ -126,13 +139,13 @@ impl Node {
         match join(self.thread) {
             Ok(()) => Ok(()),
             Err(NodeError::Stop(error)) => Err(error),
-            Err(NodeError::Start(error)) => Err(StopError(error.to_string())),
+            Err(NodeError::Start(error)) => Err(StopError::Failed(error.to_string())),
         }
     }
 }
 
 fn join(thread: JoinHandle<Result<(), NodeError>>) -> Result<(), NodeError> {
-    thread.join().unwrap_or_else(|_| Err(NodeError::Stop(StopError("a core panicked".into()))))
+    thread.join().unwrap_or_else(|_| Err(NodeError::Stop(StopError::Failed("a core panicked".into()))))
 }
 
 /// Runs a node with this many shards on the current core, until `stop` is ready. For simulated machines;
@@ -147,5 +160,5 @@ pub async fn serve(
     ready: impl FnOnce(StartSummary),
     stop: impl Future<Output = ()>,
 ) -> Result<(), NodeError> {
-    run(config, vec![None; shards], ready, stop).await
+    run(config, vec![None; shards], false, ready, stop).await
 }

@@ -1,5 +1,6 @@
 //! The steps of a start and of a stop.
 
+use std::cell::Cell;
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -17,6 +18,7 @@ use ringlog_storage::{
 };
 
 use super::acceptor::Acceptor;
+use super::claim::Claim;
 use super::core_loop;
 use super::descriptors::Share;
 use super::errors::{NodeError, StartError, StopError};
@@ -37,22 +39,52 @@ use crate::metadata::node_file::NodeFile;
 use crate::metadata::this_node::{Addresses, ThisNode, address_for_clients};
 use crate::peers::{PeerError, PeerMessage, Peers, RecoveryPlan};
 use crate::security::node::NodeSecurity;
+use crate::security::secrets::Files;
 use crate::security::state::Security;
 use crate::shard::state::Shard;
 
 /// Runs a node. The current core becomes shard 0 and launches the other cores. Works on a real machine and in
-/// the simulation.
+/// the simulation. `is_shared`: other machines may have mounted the data folder.
 pub(super) async fn run(
     config: BrokerConfig,
     cpus: Vec<Option<usize>>,
+    is_shared: bool,
+    ready: impl FnOnce(StartSummary),
+    stop: impl Future<Output = ()>,
+) -> Result<(), NodeError> {
+    let share = Share::of(config.open_files, cpus.len(), config.storage.journal_files as usize);
+    let share = share.map_err(StartError::from)?;
+    let security = NodeSecurity::load(&config.security).await.map_err(StartError::from)?;
+    let data_dir = config.data_dir.clone();
+    let _lock = lock_folder(&data_dir).await?;
+    let started_cores = Cell::new(None);
+    let running = Box::pin(run_in_folder(config, cpus, share, security, &started_cores, ready, stop));
+    if !is_shared {
+        return running.await;
+    }
+    let claim = Claim::take(&data_dir).await?;
+    let Some(ended) = until(pin!(claim.keep()), running).await else {
+        // The cores end without a checkpoint, because the files belong to the other broker now.
+        if let Some(peers) = started_cores.take() {
+            send_end(&peers).await;
+        }
+        return Err(NodeError::Stop(StopError::TakenOver(data_dir)));
+    };
+    claim.release().await;
+    ended
+}
+
+/// Runs a node whose data folder is locked. Sets `started_cores`, so that the caller can end them early.
+async fn run_in_folder(
+    config: BrokerConfig,
+    cpus: Vec<Option<usize>>,
+    share: Share,
+    (security, files): (Arc<NodeSecurity>, Files),
+    started_cores: &Cell<Option<Peers>>,
     ready: impl FnOnce(StartSummary),
     stop: impl Future<Output = ()>,
 ) -> Result<(), NodeError> {
     let started_at = now();
-    let share = Share::of(config.open_files, cpus.len(), config.storage.journal_files as usize);
-    let share = share.map_err(StartError::from)?;
-    let (security, files) = NodeSecurity::load(&config.security).await.map_err(StartError::from)?;
-    let _lock = lock_folder(&config.data_dir).await?;
     let listener = listen(config.listen)
         .await
         .map(Rc::new)
@@ -73,6 +105,7 @@ pub(super) async fn run(
     }?;
 
     let (peers, cores) = start_cores(&config, &cpus, security)?;
+    started_cores.set(Some(peers.clone()));
     let starting = bring_up(&config, addresses, share.storage, &peers, member.as_mut());
     let (metadata, recovery) = match ports.refuse_during(starting).await {
         Ok(up) => up,
@@ -108,7 +141,7 @@ pub(super) async fn run(
     let stopped = stop_cores(&peers).await;
     end_cores(&peers, cores).await;
     refused?;
-    stopped.map(drop).map_err(|error| NodeError::Stop(StopError(error.to_string())))
+    stopped.map(drop).map_err(|error| NodeError::Stop(StopError::Failed(error.to_string())))
 }
 
 /// A core that stops sends its clients away. They must find the next leaders then.
@@ -177,10 +210,14 @@ fn start_cores(
     Ok((peers, RunningCores { first, others }))
 }
 
-async fn end_cores(peers: &Peers, cores: RunningCores) {
+async fn send_end(peers: &Peers) {
     for shard in 0..peers.count() {
         peers.send(shard, PeerMessage::End).await;
     }
+}
+
+async fn end_cores(peers: &Peers, cores: RunningCores) {
+    send_end(peers).await;
     cores.first.await;
     for core in cores.others {
         if core.join().await.is_err() {
