@@ -17,18 +17,26 @@ use super::output::Output;
 #[command(after_help = "\
 Examples:
   ringlog doctor
-  ringlog doctor --data /var/lib/ringlog")]
+  ringlog doctor --data /var/lib/ringlog
+  ringlog doctor --config ringlog.toml")]
 pub struct DoctorArgs {
     /// The data folder; if it does not exist, its nearest parent is checked
     #[arg(long, value_name = "DIR", default_value = config::DEFAULT_DATA_DIR)]
     data: PathBuf,
+
+    /// The configuration file of `ringlog serve`: check its data folder, and also its ports and certificates
+    #[arg(long, value_name = "FILE", conflicts_with = "data")]
+    config: Option<PathBuf>,
 }
 
 /// Runs the checks and prints the report.
 pub fn run(args: &DoctorArgs) -> Result<(), Failure> {
     let data = config::data_folder(args.data.clone()).map_err(Failure::refused)?;
     let mut output = Output::open()?;
-    let report = doctor::run(&data);
+    let report = match &args.config {
+        Some(path) => doctor::run_for(&super::serve::settings_in(path).map_err(Failure::refused)?),
+        None => doctor::run(&data),
+    };
     match output.write(|out| report.print(out)).and_then(|()| output.flush()) {
         // The exit code is the result of the checks, even if the reader closed the output early.
         Ok(()) | Err(Failure::OutputClosed) if report.is_fit() => Ok(()),

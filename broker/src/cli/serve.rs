@@ -1,13 +1,13 @@
 //! `ringlog serve`: runs a broker until a signal stops it.
 
 use std::net::SocketAddr;
-use std::path::{PathBuf, absolute};
+use std::path::{Path, PathBuf, absolute};
 
 use clap::Args;
 use ringlog_broker::config::{
     self, BrokerConfig, ClusterConfig, ConfigError, Cores, DEFAULT_KAFKA_LISTEN, FileConfig, KafkaConfig,
-    KafkaListen, NodeAddress, SecurityConfig, data_folder, parse_advertise, parse_kafka_listen, parse_listen,
-    parse_wait,
+    KafkaListen, Mode, NodeAddress, SecurityConfig, data_folder, parse_advertise, parse_kafka_listen,
+    parse_listen, parse_wait,
 };
 use ringlog_broker::{doctor, node::Node};
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
@@ -24,20 +24,21 @@ use super::failure::Failure;
 ///
 /// Logs go to standard error. If it cannot be written, lines are dropped and counted, and the broker
 /// continues.
-#[derive(Args)]
+#[derive(Args, Default)]
 #[command(after_help = "\
 Examples:
   ringlog serve
-  ringlog serve --data /var/lib/ringlog --listen 0.0.0.0:7171 --cores 0-3 --wait spin:50us
+  ringlog serve --data /var/lib/ringlog --cores 0-3 --wait spin:50us
+  ringlog serve --listen 0.0.0.0:7171 --tls-cert broker.pem --admin-password-file admin.password
   ringlog serve --config ringlog.toml
 
-A cluster of three nodes, one command on each machine. A topic then has three replicas:
-  ringlog serve --node 1 --cluster a:7172,b:7172,c:7172 --listen a:7171
-  ringlog serve --node 2 --cluster a:7172,b:7172,c:7172 --listen b:7171
-  ringlog serve --node 3 --cluster a:7172,b:7172,c:7172 --listen c:7171
+A cluster of three nodes on a trusted network, one command on each machine. A topic then has three replicas:
+  ringlog serve --node 1 --cluster a:7172,b:7172,c:7172 --listen a:7171 --insecure
+  ringlog serve --node 2 --cluster a:7172,b:7172,c:7172 --listen b:7171 --insecure
+  ringlog serve --node 3 --cluster a:7172,b:7172,c:7172 --listen c:7171 --insecure
 
 Add a fourth node to it, later:
-  ringlog serve --node 4 --join a:7172,b:7172 --peer-listen d:7172 --listen d:7171
+  ringlog serve --node 4 --join a:7172,b:7172 --peer-listen d:7172 --listen d:7171 --insecure
 
 The configuration file has the same settings; flags override it:
   data = \"/var/lib/ringlog\"
@@ -51,7 +52,8 @@ The configuration file has the same settings; flags override it:
   kafka-listen = \"0.0.0.0:9092\"
   kafka-advertise = \"a.example.com:9092\"
   kafka-port-per-core = true
-  kafka-new-topics = 4")]
+  kafka-new-topics = 4
+  insecure = true")]
 pub struct ServeArgs {
     /// Folder for the data; created if it does not exist [default: ringlog-data]
     #[arg(long, value_name = "DIR")]
@@ -134,10 +136,15 @@ pub fn run(args: &ServeArgs) -> Result<(), Failure> {
     };
     let config = merge_settings(args, file).map_err(Failure::refused)?;
     doctor::refuse_if_unfit(&config.data_dir).map_err(Failure::said)?;
+    config.security.check().map_err(Failure::refused)?;
+    for line in doctor::refuse_if_open(&config).map_err(Failure::refused)? {
+        warn!("{}: {}", line.detail, line.advice.unwrap_or_default());
+    }
+    let open = if config.security.authentication() == Mode::Off { ", open: no authentication" } else { "" };
     let folder = absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     info!("the data folder is {}", folder.display());
     let node = Node::start(config).map_err(Failure::said)?;
-    info!("ready: {}", node.summary());
+    info!("ready: {}{open}", node.summary());
     node.wait().map_err(Failure::said)?;
     info!("stopped");
     Ok(())
@@ -152,6 +159,11 @@ fn raise_limits() {
     if let Err(error) = probe::raise_locked_memory() {
         warn!("cannot raise the limit of locked memory: {error}");
     }
+}
+
+/// The settings of a broker that is started with only this file.
+pub fn settings_in(path: &Path) -> Result<BrokerConfig, ConfigError> {
+    merge_settings(&ServeArgs::default(), config::load_file(path)?)
 }
 
 /// Merges the settings: flags override the file, and the file overrides the defaults.

@@ -8,11 +8,14 @@
 mod folder;
 mod line;
 mod machine;
+mod security;
 mod synced_write;
 
 use std::fmt;
 use std::io::{self, Write};
 use std::path::Path;
+
+use crate::config::BrokerConfig;
 
 pub use line::{Line, Status};
 
@@ -60,6 +63,7 @@ impl fmt::Display for Unfit {
 pub fn run(data_dir: &Path) -> Report {
     let mut lines = machine::lines();
     lines.extend(folder::lines(data_dir));
+    lines.extend(security::folder_line(data_dir));
     let fit = Report { lines };
     if !fit.is_fit() {
         return fit;
@@ -67,6 +71,23 @@ pub fn run(data_dir: &Path) -> Report {
     let mut lines = fit.lines;
     lines.push(synced_write::line(data_dir));
     Report { lines }
+}
+
+/// The same for a broker with these settings.
+pub fn run_for(config: &BrokerConfig) -> Report {
+    Report {
+        lines: [run(&config.data_dir).lines, security::lines(config), security::file_lines(config)].concat(),
+    }
+}
+
+/// Checks who can reach a broker with these settings, and returns the warnings.
+///
+/// # Errors If a new folder would be open to other machines.
+pub fn refuse_if_open(config: &BrokerConfig) -> Result<Vec<Line>, Unfit> {
+    let lines = security::lines(config).into_iter().chain(security::folder_line(&config.data_dir));
+    let (failures, warnings): (Vec<_>, _) =
+        lines.filter(|line| line.status != Status::Ok).partition(|line| line.status == Status::Fail);
+    if failures.is_empty() { Ok(warnings) } else { Err(Unfit { failures }) }
 }
 
 /// Makes only the checks that can fail, without the measurement.

@@ -7,7 +7,7 @@ use std::cell::RefCell;
 use std::io;
 
 use bytes::{Bytes, BytesMut};
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::mutant;
 use ringlog_reactor::net::{RecvBuf, TcpStream};
 use ringlog_reactor::{Instant, now, timeout};
 use ringlog_security::tls::certificate::subject;
@@ -43,7 +43,6 @@ impl Tls {
             let sent = socket.send(vec![session.take_output()]).await;
             outcome.map_err(failed).and(sent)?;
             if !session.is_handshaking() {
-                reached("connection with TLS");
                 if mutant("bytes-lost-at-handover") {
                     plain.clear();
                 }

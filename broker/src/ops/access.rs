@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::sync::Arc;
 
 use ringlog_protocol::internal_topics::AUDIT_TOPIC;
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::mutant;
 use ringlog_security::access::{
     Decision, Operation, Pattern, Permission, Resource, ResourceKind, Rule, Rules,
 };
@@ -89,7 +89,6 @@ pub fn check(
     if allows(shard, caller, operation, resource) {
         return Ok(());
     }
-    reached("request denied");
     shard.security().audit.tried(
         caller,
         operation,

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{now, sleep, wall_clock_ms};
 use ringlog_security::access::Principal;
 use ringlog_security::sasl::credential::{Credential, Hash};
@@ -91,7 +91,6 @@ impl Login {
         };
         let proof = Proof::Login(self.mechanism);
         if matches!(caller.proof, Proof::Login(_)) {
-            reached("login renewed");
             if (&principal, proof) != (&caller.principal, caller.proof) && !mutant("renewal-changes-user") {
                 return self
                     .fail(

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::mutant;
 use ringlog_reactor::sleep;
 use ringlog_security::access::Rate;
 
@@ -62,7 +62,6 @@ impl Throttle {
     /// Waits until the client is within its quota, and then counts this amount.
     pub async fn take(&self, rate: Rate, amount: usize) {
         while !self.pause(rate).is_zero() {
-            reached("client throttled");
             sleep(self.pause(rate)).await;
         }
         self.charge(rate, amount);

@@ -345,7 +345,7 @@ fn prepare(op: &mut Op, scratch: &mut Scratch) -> squeue::Entry {
             let mask = libc::STATX_TYPE | libc::STATX_SIZE | libc::STATX_MTIME | libc::STATX_BTIME;
             opcode::Statx::new(folder, path.as_ptr(), scratch.statx()).flags(flags).mask(mask).build()
         }
-        Op::MakeDir { path } => opcode::MkDirAt::new(here, path.as_ptr()).mode(0o755).build(),
+        Op::MakeDir { path } => opcode::MkDirAt::new(here, path.as_ptr()).mode(0o700).build(),
         Op::Rename { from, to } => opcode::RenameAt::new(here, from.as_ptr(), here, to.as_ptr()).build(),
         Op::Unlink { path, folder } => {
             let flags = if *folder { libc::AT_REMOVEDIR } else { 0 };

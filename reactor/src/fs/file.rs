@@ -291,7 +291,7 @@ fn takes_blocks(descriptor: &Descriptor) -> bool {
 }
 
 async fn open_once(path: &Path, flags: i32) -> io::Result<Descriptor> {
-    let op = Op::Open { path: sys::c_path(path)?, flags, mode: 0o644, opened: None };
+    let op = Op::Open { path: sys::c_path(path)?, flags, mode: 0o600, opened: None };
     let (result, op) = Operation::start(op).await;
     result?;
     let Op::Open { opened, .. } = op else { unreachable!("an open comes back as an open") };

@@ -49,7 +49,7 @@ pub fn lock(path: impl AsRef<Path>) -> io::Result<Option<LockedFile>> {
         }
         return Ok(Some(LockedFile { _held: Held::Simulated { machine, path: path.to_path_buf() } }));
     }
-    let file = sys::open(&sys::c_path(path)?, libc::O_RDWR | libc::O_CREAT, 0o644)?;
+    let file = sys::open(&sys::c_path(path)?, libc::O_RDWR | libc::O_CREAT, 0o600)?;
     let locked = sys::try_lock(file.as_raw_fd())?;
     Ok(locked.then_some(LockedFile { _held: Held::Kernel { _file: file } }))
 }
