@@ -103,12 +103,12 @@ pub async fn fetch_offsets(call: &Call, asked: OffsetFetchRequest) -> OffsetFetc
             Ok(all) => {
                 response.with_topics(visible(call, all, topics.is_some()).map(describe_offsets).collect())
             }
-            // Old clients look for errors only in the partitions, so they are listed in any case.
+            // Old clients look for errors only in the partitions, so they are listed for them.
             Err(error) => {
                 let nothing = |(topic, partitions): (String, Vec<i32>)| {
                     describe_offsets((topic, partitions.into_iter().map(|one| (one, Ok(None))).collect()))
                 };
-                let topics = topics.into_iter().flatten().map(nothing);
+                let topics = topics.into_iter().flatten().filter(|_| call.version < 2).map(nothing);
                 response.with_error_code(number(Some(error))).with_topics(topics.collect())
             }
         });
