@@ -298,7 +298,7 @@ pub enum TopicChange {
 pub struct Peers {
     own: u32,
     mailboxes: Arc<[mailbox::Sender<PeerMessage>]>,
-    /// The number of clients on all cores. It is the only value that the cores share.
+    /// The number of clients on all cores.
     connections: Arc<AtomicUsize>,
 }
 

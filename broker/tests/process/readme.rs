@@ -16,6 +16,7 @@ const TOPICS: &str = include_str!("../../../docs/topics.md");
 const OPERATING: &str = include_str!("../../../docs/operating.md");
 const KAFKA: &str = include_str!("../../../docs/kafka.md");
 const CLUSTER: &str = include_str!("../../../docs/cluster.md");
+const SECURITY: &str = include_str!("../../../docs/security.md");
 
 /// Commands that the test does not run: they build something, measure for minutes, or are other programs. A
 /// shell reports each failed command, and goes on, as it does for a reader.
@@ -102,4 +103,16 @@ fn those_of_the_pages_for_a_single_broker_work_after_them() {
 #[test]
 fn those_of_the_page_for_clusters_work() {
     has(&run(&[CLUSTER]), &["replication.factor = 3"]);
+}
+
+#[test]
+fn those_of_the_page_for_security_work() {
+    let version = Command::new("openssl").arg("version").output().map(|ran| ran.stdout).unwrap_or_default();
+    if !version.starts_with(b"OpenSSL") || version.starts_with(b"OpenSSL 1") {
+        return eprintln!("docs/security.md was not run: OpenSSL 3 is not installed");
+    }
+    has(
+        &run(&[SECURITY]),
+        &["rule: allow User:alice write on topic `orders`", "request_rate", r#""action":"login""#],
+    );
 }

@@ -25,8 +25,10 @@ macro_rules! with_kinds {
         $then! {
             AddOffsetsToTxn: AddOffsetsToTxnRequest, AddOffsetsToTxnResponse;
             AddPartitionsToTxn: AddPartitionsToTxnRequest, AddPartitionsToTxnResponse;
+            AlterClientQuotas: AlterClientQuotasRequest, AlterClientQuotasResponse;
             AlterConfigs: AlterConfigsRequest, AlterConfigsResponse;
             AlterPartitionReassignments: AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse;
+            AlterUserScramCredentials: AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse;
             ApiVersions: ApiVersionsRequest, ApiVersionsResponse;
             ConsumerGroupDescribe: ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse;
             ConsumerGroupHeartbeat: ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse;
@@ -38,6 +40,7 @@ macro_rules! with_kinds {
             DeleteRecords: DeleteRecordsRequest, DeleteRecordsResponse;
             DeleteTopics: DeleteTopicsRequest, DeleteTopicsResponse;
             DescribeAcls: DescribeAclsRequest, DescribeAclsResponse;
+            DescribeClientQuotas: DescribeClientQuotasRequest, DescribeClientQuotasResponse;
             DescribeCluster: DescribeClusterRequest, DescribeClusterResponse;
             DescribeConfigs: DescribeConfigsRequest, DescribeConfigsResponse;
             DescribeGroups: DescribeGroupsRequest, DescribeGroupsResponse;
@@ -45,6 +48,7 @@ macro_rules! with_kinds {
             DescribeProducers: DescribeProducersRequest, DescribeProducersResponse;
             DescribeTopicPartitions: DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse;
             DescribeTransactions: DescribeTransactionsRequest, DescribeTransactionsResponse;
+            DescribeUserScramCredentials: DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse;
             ElectLeaders: ElectLeadersRequest, ElectLeadersResponse;
             EndTxn: EndTxnRequest, EndTxnResponse;
             Fetch: FetchRequest, FetchResponse;
@@ -64,6 +68,7 @@ macro_rules! with_kinds {
             OffsetFetch: OffsetFetchRequest, OffsetFetchResponse;
             OffsetForLeaderEpoch: OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse;
             Produce: ProduceRequest, ProduceResponse;
+            SaslAuthenticate: SaslAuthenticateRequest, SaslAuthenticateResponse;
             SaslHandshake: SaslHandshakeRequest, SaslHandshakeResponse;
             SyncGroup: SyncGroupRequest, SyncGroupResponse;
             TxnOffsetCommit: TxnOffsetCommitRequest, TxnOffsetCommitResponse;

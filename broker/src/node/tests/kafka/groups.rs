@@ -190,6 +190,16 @@ pub(super) async fn ask_all_versions(client: &mut KafkaClient, kind: ApiKey, ver
         ApiKey::AlterPartitionReassignments => {
             ask(client, versions, AlterPartitionReassignmentsRequest::default()).await;
         }
+        // Without a login that has begun, it ends the connection.
+        ApiKey::SaslAuthenticate => {}
+        ApiKey::DescribeClientQuotas => ask(client, versions, DescribeClientQuotasRequest::default()).await,
+        ApiKey::AlterClientQuotas => ask(client, versions, AlterClientQuotasRequest::default()).await,
+        ApiKey::DescribeUserScramCredentials => {
+            ask(client, versions, DescribeUserScramCredentialsRequest::default()).await
+        }
+        ApiKey::AlterUserScramCredentials => {
+            ask(client, versions, AlterUserScramCredentialsRequest::default()).await
+        }
         ApiKey::SaslHandshake => ask(client, versions, SaslHandshakeRequest::default()).await,
         ApiKey::DeleteGroups => ask(client, versions, DeleteGroupsRequest::default()).await,
         ApiKey::ConsumerGroupHeartbeat => {
