@@ -10,9 +10,10 @@ use ringlog_protocol::messages::{
 
 use crate::cluster::{ChangeCluster, ClusterInfo, GroupMember, ReplicaState};
 use crate::command::{Command, CommandSender};
-use crate::error::AdminError;
+use crate::error::{AdminError, ErrorCode};
 use crate::limits::NEXT_LEADER_WITHIN;
 use crate::position::Position;
+use crate::restart::NodeRestart;
 use crate::upgrade::{UpgradeAction, UpgradeInfo};
 
 /// Topic administration; from [`Client::admin`](crate::Client::admin).
@@ -86,10 +87,38 @@ impl Admin {
     }
 
     /// Describes the releases of the cluster's nodes, and decides when the level of the cluster rises.
-    /// Brokers before version 0.2 close the connection.
+    /// This is refused while a broker before version 0.2 leads the metadata quorum.
     pub async fn upgrade(&self, action: UpgradeAction) -> Result<UpgradeInfo, AdminError> {
         let action = action.into();
         self.commands.request(|reply| Command::Upgrade { action, reply }).await.map(UpgradeInfo::from)
+    }
+
+    /// The nodes in the order in which to restart them, and whether each may stop now. The leader of the
+    /// metadata quorum is the last one, because its successor would otherwise be restarted too.
+    pub async fn restart_plan(&self) -> Result<Vec<NodeRestart>, AdminError> {
+        let (topics, cluster) = (self.topics().await?, self.cluster(None).await?);
+        let mut running = Vec::new();
+        for known in cluster.nodes.iter().filter(|known| known.is_running) {
+            // The cluster notices the end of a node only after a while, so each one must answer a request.
+            match self.replicas(known.node, u64::MAX).await {
+                Err(AdminError::Connect(_) | AdminError::OutcomeUnknown) => {}
+                _ => running.push(known.node),
+            }
+        }
+        let plan = cluster.nodes.iter().map(|known| NodeRestart::new(known.node, &cluster, &running));
+        let mut plan: Vec<NodeRestart> = plan.collect();
+        for TopicInfo { name, config, .. } in topics {
+            let partitions = match self.cluster(Some(&name)).await {
+                // It was deleted since.
+                Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::UnknownTopic => continue,
+                described => described?.partitions,
+            };
+            let least = config.iter().find(|(key, _)| key == "min.insync.replicas");
+            let least = least.and_then(|(_, value)| value.parse().ok()).unwrap_or(1);
+            plan.iter_mut().for_each(|node| node.add(&name, least, &partitions, &running));
+        }
+        plan.sort_by_key(|node| node.leads_quorum);
+        Ok(plan)
     }
 
     /// The replicas of a topic on one node.

@@ -64,6 +64,7 @@ mod position;
 pub mod probe;
 mod producer;
 mod record;
+mod restart;
 #[cfg(feature = "tls")]
 mod security;
 mod session;
@@ -89,6 +90,7 @@ pub use plan::OffsetReset;
 pub use position::Position;
 pub use producer::{Producer, ProducerBuilder};
 pub use record::{ConsumedBatch, ConsumedRecord, Header, Record};
+pub use restart::NodeRestart;
 pub use ringlog_protocol::{Ack, batch::Compression};
 #[cfg(feature = "tls")]
 pub use security::{Login, Tls, TlsError};

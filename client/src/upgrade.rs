@@ -31,11 +31,11 @@ pub struct UpgradeInfo {
     pub rises_in: Option<Duration>,
     /// What holds the level back, and what to do.
     pub obstacle: Option<String>,
-    /// All nodes, in the order in which to restart them.
+    /// All nodes.
     pub nodes: Vec<NodeRelease>,
 }
 
-/// The release of a node, and what needs the node.
+/// The release of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NodeRelease {
@@ -45,25 +45,8 @@ pub struct NodeRelease {
     pub software: Option<String>,
     /// The newest level that it knows, if that is known.
     pub newest_level: Option<u8>,
-    /// Whether it runs.
-    pub is_running: bool,
-    /// Whether it leads the metadata quorum.
-    pub leads_quorum: bool,
-    /// Whether the metadata quorum would have no majority without it.
-    pub quorum_needs: bool,
-    /// How many partitions would take no records without it, until other replicas are in sync.
-    pub needed: u32,
-    /// How many partitions take no records without it, because they have too few replicas.
-    pub alone: u32,
-    /// The first partitions that need it.
-    pub examples: Vec<(String, u32)>,
-}
-
-impl NodeRelease {
-    /// Whether the node can stop, and everything goes on that ever goes on without it.
-    pub fn may_stop(&self) -> bool {
-        !self.is_running || !self.quorum_needs && self.needed == 0
-    }
+    /// The level that its data folder names, if that is known. Versions that do not know it refuse the folder.
+    pub folder_level: Option<u8>,
 }
 
 impl From<UpgradeAction> for messages::UpgradeAction {
@@ -83,12 +66,7 @@ impl From<UpgradeReply> for UpgradeInfo {
             node: known.node,
             software: Some(known.software).filter(|software| !software.is_empty()),
             newest_level: Some(known.newest).filter(|level| *level > 0),
-            is_running: known.is_running,
-            leads_quorum: known.leads_quorum,
-            quorum_needs: known.quorum_needs,
-            needed: known.needed,
-            alone: known.alone,
-            examples: known.examples,
+            folder_level: Some(known.stored).filter(|level| *level > 0),
         };
         UpgradeInfo {
             level: reply.level,

@@ -165,17 +165,7 @@ fn of_a_cluster() -> [Vec<u8>; 8] {
         bytes: 6,
         is_quarantined: false,
     };
-    let node = NodeUpgrade {
-        node: 1,
-        software: "0.2.0".into(),
-        newest: 2,
-        is_running: true,
-        leads_quorum: true,
-        quorum_needs: false,
-        needed: 1,
-        alone: 2,
-        examples: vec![("t".into(), 3)],
-    };
+    let node = NodeUpgrade { node: 1, software: "0.2.0".into(), newest: 2, stored: 1 };
     let obstacle = "node 2 is away".to_owned();
     let upgrade = UpgradeReply { level: 1, is_held: false, rises_in_s: Some(4), obstacle, nodes: vec![node] };
     [

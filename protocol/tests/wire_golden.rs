@@ -389,28 +389,15 @@ fn replicas_are_laid_out_as_the_page_says() {
 fn upgrades_are_laid_out_as_the_page_says() {
     let page = by_the_page(Kind::Upgrade, &Upgrade { action: UpgradeAction::Hold }, 1);
     assert_eq!(page.u8(page.root), 2);
-    let node = NodeUpgrade {
-        node: 3,
-        software: "0.2.0 (a longer name)".to_owned(),
-        newest: 2,
-        is_running: true,
-        leads_quorum: false,
-        quorum_needs: true,
-        needed: 7,
-        alone: 8,
-        examples: vec![("orders".to_owned(), 9)],
-    };
+    let node = NodeUpgrade { node: 3, software: "0.2.0 (a longer name)".to_owned(), newest: 2, stored: 1 };
     let obstacle = "node 2 does not run".to_owned();
     let reply = UpgradeReply { level: 1, is_held: true, rises_in_s: Some(60), obstacle, nodes: vec![node] };
     let page = by_the_page(Kind::UpgradeReply, &reply, 23);
     assert_eq!((page.u8(page.root), page.u8(page.root + 1), page.u8(page.root + 2)), (1, 1, 1));
     assert_eq!((page.u32(page.root + 3), page.string(page.root + 7)), (60, reply.obstacle));
-    let at = page.elements(page.root + 15, 32)[0];
+    let at = page.elements(page.root + 15, 14)[0];
     assert_eq!((page.u32(at), page.string(at + 4)), (3, "0.2.0 (a longer name)".to_owned()));
-    assert_eq!([12, 13, 14, 15].map(|field| page.u8(at + field)), [2, 1, 0, 1]);
-    assert_eq!((page.u32(at + 16), page.u32(at + 20)), (7, 8));
-    let example = page.elements(at + 24, 12)[0];
-    assert_eq!((page.string(example), page.u32(example + 8)), ("orders".to_owned(), 9));
+    assert_eq!((page.u8(at + 12), page.u8(at + 13)), (2, 1));
 }
 
 #[test]

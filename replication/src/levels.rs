@@ -18,7 +18,7 @@ use ringlog_reactor::marks::release;
 /// See the head of this file.
 pub type Level = u8;
 
-/// The level of the first release with clusters, and of every new cluster.
+/// The level of the first release with clusters. A new cluster has it until all its nodes have registered.
 pub const FIRST: Level = 1;
 /// The level that has listeners by name, and snapshots with sections.
 pub const SECTIONS: Level = 2;
@@ -29,4 +29,9 @@ pub const NEWEST: Level = SECTIONS;
 /// release.
 pub fn newest() -> Level {
     release().unwrap_or(NEWEST)
+}
+
+/// The version of the running software.
+pub fn software() -> &'static str {
+    if newest() == FIRST { "0.1.0" } else { env!("CARGO_PKG_VERSION") }
 }

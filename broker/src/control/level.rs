@@ -8,17 +8,16 @@
 //!   whose folders have never had an earlier one does not wait.
 
 use std::fmt;
-use std::rc::{Rc, Weak};
+use std::rc::Rc;
 use std::time::Duration;
 
+use ringlog_protocol::messages::NodeUpgrade;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{now, sleep};
 use ringlog_replication::cluster::codec::DecodeError;
 use ringlog_replication::cluster::command::Command;
-use ringlog_replication::cluster::state::Node;
 use ringlog_replication::levels::{self, Level};
 use ringlog_replication::packet::Decision;
-use ringlog_replication::quorum::message::Role;
 use ringlog_replication::quorum::voter::{NodeId, Offset, Voter};
 use ringlog_replication::readiness::{Hold, Readiness};
 
@@ -26,9 +25,6 @@ use super::quorum::Quorum;
 use crate::limits::{DECIDED_WITHIN, DISK_RETRY_AFTER, LEVEL_CHECKED_EVERY, LEVEL_RISES_AFTER};
 use crate::metadata::hold_file;
 use crate::replica::session::Session;
-
-/// The version of this software, for people.
-const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Why the level does not rise.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -57,25 +53,14 @@ pub enum Obstacle {
     OutOfSync(usize),
 }
 
-/// A node, as the leader of the quorum knows it.
-pub struct NodeRelease {
-    /// Its number.
-    pub node: NodeId,
-    /// Its software. Empty if unknown.
-    pub software: String,
-    /// The newest level that it knows. 0 if unknown.
-    pub newest: Level,
-}
-
 impl Quorum {
     /// What this node says about itself.
     pub(super) fn own_readiness(&self) -> Readiness {
-        let leads = matches!(self.role.get(), Role::Lead { .. });
         Readiness {
-            software: VERSION.to_owned(),
+            software: levels::software().to_owned(),
             newest: levels::newest(),
             stored: self.parts.controller.metadata().node.level,
-            wanted: if leads { self.next_level.wanted.get() } else { 0 },
+            wanted: if self.leads() { self.next_level.wanted.get() } else { 0 },
             hold: self.next_level.hold.get(),
         }
     }
@@ -83,7 +68,7 @@ impl Quorum {
     /// Another node has said something about itself.
     pub(super) fn note_readiness(&self, session: &Rc<Session>, readiness: Readiness) {
         let is_leader = self.machine.borrow().leader().1 == Some(session.peer);
-        if is_leader && !matches!(self.role.get(), Role::Lead { .. }) {
+        if is_leader && !self.leads() {
             self.next_level.wanted.set(readiness.wanted);
         }
         if readiness.hold.number > self.next_level.hold.get().number {
@@ -119,11 +104,6 @@ impl Quorum {
         self.take_hold(Hold { number, is_on });
     }
 
-    /// Whether an operator holds the level.
-    pub fn is_level_held(&self) -> bool {
-        self.next_level.hold.get().is_on
-    }
-
     /// Lets the level rise now.
     ///
     /// # Errors
@@ -147,7 +127,7 @@ impl Quorum {
         self.load_hold().await;
         loop {
             sleep(LEVEL_CHECKED_EVERY).await;
-            if matches!(self.role.get(), Role::Lead { .. }) {
+            if self.leads() {
                 self.raise_level().await;
             } else {
                 self.next_level.free_since.set(None);
@@ -221,11 +201,11 @@ impl Quorum {
             return Err(Obstacle::Newest);
         }
         let mut earlier = Obstacle::Newest;
-        for NodeRelease { node, software, newest } in self.releases() {
-            if newest == 0 && !mutant("down-node-not-counted") {
+        for NodeUpgrade { node, software, newest, .. } in self.releases() {
+            if newest == 0 {
                 return Err(Obstacle::Away(node));
             }
-            if (1..next).contains(&newest) {
+            if newest < next {
                 next = newest;
                 earlier = Obstacle::Earlier { node, software, newest };
             }
@@ -233,42 +213,46 @@ impl Quorum {
         if next > self.cluster().level { Ok(next) } else { Err(earlier) }
     }
 
-    /// The software of all nodes. What a node that is away has said counts if its folder refuses earlier
-    /// ones.
-    pub fn releases(&self) -> Vec<NodeRelease> {
-        let (cluster, others) = (self.cluster(), self.next_level.others.borrow());
-        let release = |(&node, known): (&NodeId, &Node)| {
-            let voter = Voter { node, data: known.info.data };
-            if voter == self.me() {
-                return NodeRelease { node, software: VERSION.to_owned(), newest: levels::newest() };
-            }
-            // A node that has gone may come back with an earlier release, unless its folder refuses that.
-            let is_there = |session: &Weak<Session>| session.upgrade().is_some_and(|it| !it.has_ended());
-            let said = others.get(&voter);
-            match said.filter(|(session, said)| is_there(session) || said.stored > cluster.level) {
-                Some((_, said)) => NodeRelease { node, software: said.software.clone(), newest: said.newest },
-                None if !self.hears(node) => NodeRelease { node, software: String::new(), newest: 0 },
-                None => {
-                    NodeRelease { node, software: "an earlier release".to_owned(), newest: levels::FIRST }
+    /// The registered nodes, and the voters that have never registered.
+    fn members(&self) -> Vec<Voter> {
+        let cluster = self.cluster();
+        let registered = cluster.nodes.iter().map(|(&node, known)| Voter { node, data: known.info.data });
+        let awaited = cluster.voters.iter().filter(|voter| !cluster.nodes.contains_key(&voter.node));
+        let counts = |member: &Voter| !mutant("down-node-not-counted") || self.hears(member.node);
+        registered.chain(awaited).filter(counts).collect()
+    }
+
+    /// What a node has said about itself, if its session is still there. A node that has gone may come back
+    /// with an earlier release, unless its folder refuses that.
+    fn said_by(&self, member: Voter, is_there: fn(&Session) -> bool) -> Option<Readiness> {
+        if member == self.me() {
+            return Some(self.own_readiness());
+        }
+        let others = self.next_level.others.borrow();
+        let (session, said) = others.get(&member)?;
+        let is_there = session.upgrade().is_some_and(|session| is_there(&session));
+        (is_there || said.stored > self.cluster().level).then(|| said.clone())
+    }
+
+    /// The software of all nodes.
+    pub(super) fn releases(&self) -> Vec<NodeUpgrade> {
+        let release = |member: Voter| {
+            let (software, newest, stored) = match self.said_by(member, |session| !session.has_ended()) {
+                Some(said) => (said.software, said.newest, said.stored),
+                None if self.parts.replicas.has_first_level(member) => {
+                    ("an earlier release".to_owned(), levels::FIRST, levels::FIRST)
                 }
-            }
+                None => (String::new(), 0, 0),
+            };
+            NodeUpgrade { node: member.node, software, newest, stored }
         };
-        cluster.nodes.iter().map(release).collect()
+        self.members().into_iter().map(release).collect()
     }
 
     /// Whether the data folder of each node names the level, and no other node is about to register.
     pub(super) fn may_rise_to(&self, level: Level) -> bool {
-        if mutant("level-before-stored") {
-            return true;
-        }
-        let others = self.next_level.others.borrow();
-        let names = |voter: Voter| match voter == self.me() {
-            true => self.parts.controller.metadata().node.level >= level,
-            false => others.get(&voter).is_some_and(|(_, said)| said.stored >= level),
-        };
-        let cluster = self.cluster();
-        let mut nodes = cluster.nodes.iter().map(|(&node, known)| Voter { node, data: known.info.data });
-        self.applied.get() == self.log.log_end() && nodes.all(names)
+        let is_named = self.releases().iter().all(|known| known.stored >= level);
+        is_named && self.applied.get() == self.log.log_end() || mutant("level-before-stored")
     }
 
     /// Whether a node must not register, because its software may not know the next level.

@@ -7,7 +7,7 @@ use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::{Cluster, Node, Partition, PartitionId};
 use ringlog_replication::packet::Decision;
 use ringlog_replication::quorum::membership::VoterChange;
-use ringlog_replication::quorum::message::{Event, Role};
+use ringlog_replication::quorum::message::Event;
 use ringlog_replication::quorum::voter::{NodeId, Voter, Voters};
 
 use super::quorum::Quorum;
@@ -24,7 +24,7 @@ impl Quorum {
         self.is_retired.set(true);
         if self.is_registered.get() && self.is_current() || mutant("refused-start-fences") {
             let _ = timeout(FENCED_AFTER, self.propose(self.own_fence())).await;
-            if matches!(self.role.get(), Role::Lead { .. }) {
+            if self.leads() {
                 // The next leaders must learn that this is committed. Otherwise they wait for an election.
                 sleep(HEARD_WITHIN).await;
             }
@@ -70,7 +70,7 @@ impl Quorum {
     // The leader of the quorum, for all nodes.
 
     pub(super) fn look_after_nodes(&self) {
-        if matches!(self.role.get(), Role::Lead { .. }) {
+        if self.leads() {
             self.fence_silent_nodes();
             self.change_voters();
         }
@@ -186,7 +186,7 @@ impl Quorum {
         let is_moving = |id: &PartitionId| cluster.partitions.get(id).is_some_and(Partition::is_moving);
         let mut reassigned = self.reassigned.borrow_mut();
         let ended: Vec<_> = reassigned.extract_if(.., |id| !is_moving(id)).collect();
-        let leads = matches!(self.role.get(), Role::Lead { .. });
+        let leads = self.leads();
         let is_due = |id: &PartitionId| {
             leads && cluster.partitions.get(id).is_some_and(|known| is_led_by_other(&cluster, known))
         };
@@ -195,7 +195,7 @@ impl Quorum {
 
     fn led_by_others(&self) -> Vec<PartitionId> {
         let cluster = self.cluster();
-        if !matches!(self.role.get(), Role::Lead { .. }) {
+        if !self.leads() {
             return Vec::new();
         }
         let led_by_others =

@@ -31,7 +31,6 @@ mod proposals;
 pub mod quorum;
 pub mod quorum_error;
 mod registration;
-mod restart;
 pub mod topic_checks;
 mod topic_error;
 pub mod topics_of_single_node;

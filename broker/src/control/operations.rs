@@ -1,7 +1,7 @@
-//! What operators ask of a cluster: to drain, empty and remove nodes, to move partitions, and to elect a
-//! leader that may lack records.
+//! What operators ask of a cluster: to drain, empty and remove nodes, to move partitions, to elect a
+//! leader that may lack records, and to decide about the level.
 
-use ringlog_protocol::messages::ChangeCluster;
+use ringlog_protocol::messages::{ChangeCluster, UpgradeAction, UpgradeReply};
 use ringlog_replication::cluster::command::{Command, Refusal};
 use ringlog_replication::cluster::placement::{self, Move};
 use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId};
@@ -82,6 +82,31 @@ impl Quorum {
             }
         }
         Ok(0)
+    }
+
+    /// Decides about the level of the cluster, and describes the releases of its nodes. Only the leader of
+    /// the quorum knows them.
+    ///
+    /// # Errors
+    /// See [`OperationError`].
+    pub async fn upgrade(&self, action: UpgradeAction) -> Result<UpgradeReply, OperationError> {
+        if !self.leads() || !self.catch_up().await {
+            return Err(QuorumError::NoQuorum.into());
+        }
+        match action {
+            UpgradeAction::Describe => {}
+            UpgradeAction::Now => self.raise_level_now().await?,
+            UpgradeAction::Hold => self.hold_level(true),
+            UpgradeAction::Allow => self.hold_level(false),
+        }
+        let obstacle = self.next_level_if_free().err().filter(|obstacle| *obstacle != Obstacle::Newest);
+        Ok(UpgradeReply {
+            level: self.cluster().level,
+            is_held: self.next_level.hold.get().is_on,
+            rises_in_s: self.rises_in().map(|left| u32::try_from(left.as_secs()).unwrap_or(u32::MAX)),
+            obstacle: obstacle.map_or_else(String::new, |obstacle| obstacle.to_string()),
+            nodes: self.releases(),
+        })
     }
 
     async fn empty(&self, node: NodeId) -> Result<u32, OperationError> {

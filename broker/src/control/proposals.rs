@@ -16,7 +16,7 @@ use ringlog_replication::cluster::command::{Command, Refusal};
 use ringlog_replication::levels::{self, Level};
 use ringlog_replication::packet::{Decision, Packet};
 use ringlog_replication::quorum::membership::{VoterChange, VoterChangeError};
-use ringlog_replication::quorum::message::{Event, Role};
+use ringlog_replication::quorum::message::Event;
 use ringlog_replication::quorum::voter::{NodeId, Voters};
 use ringlog_storage::{AppendError, Health};
 
@@ -260,7 +260,7 @@ impl Quorum {
 
     /// Refuses what must not be in the log at all.
     fn check(&self, command: &Command) -> Result<(), Refusal> {
-        if !matches!(self.role.get(), Role::Lead { .. }) {
+        if !self.leads() {
             return Ok(());
         }
         match command {
@@ -309,7 +309,7 @@ impl Quorum {
         let is_complete = self.applied.get() == self.log.log_end() && !self.skips.get();
         // A long snapshot has no place on a full disk, and later entries would wait for it.
         let has_space = self.parts.store.health() == Health::Ok;
-        if is_due && has_space && is_complete && matches!(self.role.get(), Role::Lead { .. }) {
+        if is_due && has_space && is_complete && self.leads() {
             reached("snapshot of the metadata");
             // If there is no room, the next entry tries again.
             let snapshot = log_entries::snapshot(&self.cluster());

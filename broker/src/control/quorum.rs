@@ -3,7 +3,7 @@
 //!
 //! The rules are in the crate `replication`: `quorum/` elects the leader, and `cluster/` says what an entry
 //! changes. This file connects the first to the log and to the other nodes. `proposals.rs` appends entries,
-//! `applying.rs` applies them, and `members.rs` looks after the nodes.
+//! `apply_log.rs` applies them, and `members.rs` looks after the nodes.
 //!
 //! Invariants:
 //! - The state machine learns of each change of the log at once and in order.
@@ -242,6 +242,11 @@ impl Quorum {
     pub fn leader(&self) -> (Epoch, Option<NodeId>) {
         let (epoch, leader) = self.machine.borrow().leader();
         (epoch, leader.map(|leader| leader.node))
+    }
+
+    /// Whether this node leads the quorum.
+    pub(super) fn leads(&self) -> bool {
+        matches!(self.role.get(), Role::Lead { .. })
     }
 
     /// This node, with its data folder.

@@ -11,7 +11,7 @@ use ringlog_replication::cluster::command::{Command, Refusal};
 use ringlog_replication::cluster::state::NodeInfo;
 use ringlog_replication::introduction::Start;
 use ringlog_replication::packet::Decision;
-use ringlog_replication::quorum::message::{Event, Role};
+use ringlog_replication::quorum::message::Event;
 use ringlog_replication::quorum::voter::{NodeId, Voter};
 
 use super::quorum::Quorum;
@@ -262,7 +262,7 @@ impl Quorum {
     }
 
     fn checks_proposers(&self) -> bool {
-        matches!(self.role.get(), Role::Lead { .. }) && !mutant("refused-start-fences")
+        self.leads() && !mutant("refused-start-fences")
     }
 
     /// Whether a node may propose this command, which is no registration. A node of the first release with

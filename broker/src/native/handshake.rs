@@ -139,7 +139,7 @@ fn agree(hello: &Hello, shards: u32) -> Result<(u16, u32), HelloError> {
 pub fn welcome(introduced: &Introduced, node: u32, shard: u32, shards: u32) -> Bytes {
     let welcome = Welcome {
         version: introduced.version,
-        broker: env!("CARGO_PKG_VERSION").to_string(),
+        broker: ringlog_replication::levels::software().to_string(),
         node,
         shard,
         shards,

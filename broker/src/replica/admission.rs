@@ -6,6 +6,8 @@
 
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_replication::introduction::{Denial, Start};
+use ringlog_replication::levels;
+use ringlog_replication::quorum::voter::Voter;
 
 use super::replicas::Replicas;
 use crate::metadata::identity::OtherNode;
@@ -90,6 +92,11 @@ impl Replicas {
         if let Some(log) = self.metadata_log.get() {
             log.denied(reason);
         }
+    }
+
+    /// Whether a node is connected, and knows only the first level.
+    pub fn has_first_level(&self, node: Voter) -> bool {
+        self.inbound.borrow().iter().any(|session| session.peer == node && session.newest == levels::FIRST)
     }
 
     /// Ends the sessions of nodes that do not know the level of the cluster. They have not registered.

@@ -215,6 +215,11 @@ impl Connection {
         self.welcome().version >= ringlog_protocol::SECURITY_VERSION
     }
 
+    /// Whether the broker is older than version 0.2. All those builds have the same version.
+    pub fn is_before_levels(&self) -> bool {
+        self.welcome().broker == "0.1.0"
+    }
+
     fn welcome(&self) -> &Welcome {
         self.welcome.get().expect("a connection is handed out after its handshake")
     }

@@ -124,6 +124,14 @@ pub(crate) async fn upgrade(pool: &Arc<Pool>, action: UpgradeAction) -> Result<U
     let leader = cluster(pool, None).await?.controller;
     let leader = (leader > 0).then_some(NodeShard { node: leader, shard: 0 });
     let connection = pool.connection(leader).await?;
+    if connection.is_before_levels() {
+        // It would close the connection.
+        let (node, code) = (connection.shard().node, ErrorCode::UnknownKind);
+        let message = format!(
+            "node {node} runs an earlier release, which knows only level 1, and only the leader of the metadata quorum can answer this; upgrade all nodes first: see `ringlog cluster restart-plan`"
+        );
+        return Err(Refusal { code, retryable: false, message: message.into() }.into());
+    }
     match connection.ask(Kind::Upgrade, 0, &Upgrade { action }).await? {
         Reply::Upgrade(found) => Ok(found),
         other => Err(unexpected_reply(&other).into()),

@@ -34,7 +34,7 @@ pub struct UpgradeReply {
     pub rises_in_s: Option<u32>,
     /// What holds it back, and what to do.
     pub obstacle: String,
-    /// All nodes, in the order in which to restart them.
+    /// All nodes.
     pub nodes: Vec<NodeUpgrade>,
 }
 
@@ -47,16 +47,6 @@ pub struct NodeUpgrade {
     pub software: String,
     /// The newest level that it knows; 0 if unknown.
     pub newest: u8,
-    /// Whether it runs.
-    pub is_running: bool,
-    /// Whether it leads the metadata quorum.
-    pub leads_quorum: bool,
-    /// Whether the metadata quorum needs it now.
-    pub quorum_needs: bool,
-    /// How many partitions would take no records without this node, until other replicas are in sync.
-    pub needed: u32,
-    /// How many partitions take no records without this node, because they have too few replicas.
-    pub alone: u32,
-    /// The first partitions that need the node.
-    pub examples: Vec<(String, u32)>,
+    /// The level that its data folder names; 0 if unknown.
+    pub stored: u8,
 }

@@ -9,6 +9,9 @@ use serde::Serialize;
 use super::super::failure::Failure;
 use super::super::output::Output;
 
+/// So many partitions that need a node are named.
+const EXAMPLES: usize = 10;
+
 #[derive(Serialize)]
 struct Upgrade<'a> {
     level: u8,
@@ -23,9 +26,7 @@ struct Node<'a> {
     node: u32,
     version: Option<&'a str>,
     newest_level: Option<u8>,
-    running: bool,
-    leads_quorum: bool,
-    may_stop: bool,
+    folder_level: Option<u8>,
 }
 
 impl<'a> Upgrade<'a> {
@@ -34,9 +35,7 @@ impl<'a> Upgrade<'a> {
             node: node.node,
             version: node.software.as_deref(),
             newest_level: node.newest_level,
-            running: node.is_running,
-            leads_quorum: node.leads_quorum,
-            may_stop: node.may_stop(),
+            folder_level: node.folder_level,
         };
         Upgrade {
             level: known.level,
@@ -51,12 +50,11 @@ impl<'a> Upgrade<'a> {
         let unknown = "unknown";
         let versions = self.nodes.iter().map(|node| node.version.unwrap_or(unknown).len());
         let width = versions.max().unwrap_or(0).max("VERSION".len());
-        writeln!(out, "NODE  {:width$}  NEWEST LEVEL", "VERSION")?;
-        let mut nodes: Vec<&Node<'_>> = self.nodes.iter().collect();
-        nodes.sort_unstable_by_key(|node| node.node);
-        for Node { node, version, newest_level, .. } in nodes {
-            let newest = newest_level.map_or_else(|| unknown.to_owned(), |level| level.to_string());
-            writeln!(out, "{node:4}  {:width$}  {newest:>12}", version.unwrap_or(unknown))?;
+        writeln!(out, "NODE  {:width$}  NEWEST LEVEL  LEVEL OF FOLDER", "VERSION")?;
+        let text = |level: &Option<u8>| level.map_or_else(|| unknown.to_owned(), |level| level.to_string());
+        for Node { node, version, newest_level, folder_level } in &self.nodes {
+            let (newest, folder) = (text(newest_level), text(folder_level));
+            writeln!(out, "{node:4}  {:width$}  {newest:>12}  {folder:>15}", version.unwrap_or(unknown))?;
         }
         match (self.rises_in_seconds, self.obstacle) {
             (Some(0), _) => {
@@ -64,7 +62,7 @@ impl<'a> Upgrade<'a> {
             }
             (Some(seconds), _) => writeln!(
                 out,
-                "the cluster has level {}, and the next one in {} minutes; until then, each node can go back to its earlier version",
+                "the cluster has level {}, and the next one in {} minutes; until then, each node can go back to a version that knows the level of its folder",
                 self.level,
                 seconds.div_ceil(60)
             ),
@@ -87,10 +85,10 @@ pub fn show(admin: &Admin, action: UpgradeAction, json: bool) -> Result<(), Fail
 
 /// Shows the order in which to restart the nodes.
 pub fn plan(admin: &Admin) -> Result<(), Failure> {
-    let known = block_on(admin.upgrade(UpgradeAction::Describe)).map_err(Failure::said)?;
-    let nodes: Vec<String> = known.nodes.iter().map(|node| node.node.to_string()).collect();
+    let known = block_on(admin.restart_plan()).map_err(Failure::said)?;
+    let nodes: Vec<String> = known.iter().map(|node| node.node.to_string()).collect();
     say!("restart the nodes in this order: {}", nodes.join(", "));
-    if let Some(leader) = known.nodes.iter().find(|node| node.leads_quorum) {
+    if let Some(leader) = known.iter().find(|node| node.leads_quorum) {
         say!("node {} leads the metadata quorum, so it is the last one", leader.node);
     }
     say!("before each one, wait until `ringlog cluster may-stop NODE` succeeds");
@@ -99,11 +97,11 @@ pub fn plan(admin: &Admin) -> Result<(), Failure> {
 
 /// Fails if the cluster needs a node now.
 pub fn may_stop(admin: &Admin, node: u32) -> Result<(), Failure> {
-    let known = block_on(admin.upgrade(UpgradeAction::Describe)).map_err(Failure::said)?;
-    let Some(found) = known.nodes.iter().find(|known| known.node == node) else {
+    let known = block_on(admin.restart_plan()).map_err(Failure::said)?;
+    let Some(found) = known.iter().find(|known| known.node == node) else {
         return Err(Failure::refused(format!("there is no node {node}; `ringlog cluster status` has all")));
     };
-    if found.alone > 0 && found.is_running {
+    if found.alone > 0 {
         say!(
             "partitions with too few replicas, which take no records while node {node} is away: {}",
             found.alone
@@ -114,14 +112,15 @@ pub fn may_stop(admin: &Admin, node: u32) -> Result<(), Failure> {
         return Ok(());
     }
     if found.quorum_needs {
-        say!("node {node} must not stop: without it, the metadata quorum has no majority");
+        say!("node {node} must not stop: the metadata quorum has no leader, or no majority without it");
     }
-    if found.needed > 0 {
-        let names: Vec<String> = found.examples.iter().map(|(topic, one)| format!("{topic}-{one}")).collect();
-        let more = if found.needed as usize > names.len() { " and others" } else { "" };
+    if !found.needed_by.is_empty() {
+        let names = found.needed_by.iter().take(EXAMPLES).map(|(topic, one)| format!("{topic}-{one}"));
+        let names: Vec<String> = names.collect();
+        let more = if found.needed_by.len() > EXAMPLES { " and others" } else { "" };
         say!(
             "node {node} must not stop: {} partitions would take no records until other replicas are in sync: {}{more}",
-            found.needed,
+            found.needed_by.len(),
             names.join(", ")
         );
     }

@@ -3,6 +3,7 @@
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{Upgrade, UpgradeAction};
 use ringlog_reactor::spawn;
+use ringlog_replication::levels;
 use ringlog_security::access::{Operation, Resource};
 
 use crate::control::operations::OperationError;
@@ -13,6 +14,7 @@ pub const FILE: &str = file!();
 
 /// Replies with the state after the action.
 pub fn handle(request: Request<'_>) -> Handled {
+    assert!(levels::newest() > levels::FIRST, "a simulated earlier release does not know this request");
     let Some(Upgrade { action }) = request.message::<Upgrade>() else { return Handled::Done };
     let is_change = action != UpgradeAction::Describe;
     if !request.may(if is_change { Operation::Alter } else { Operation::Describe }, Resource::CLUSTER) {

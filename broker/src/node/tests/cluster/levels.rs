@@ -4,14 +4,13 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlog_protocol::Kind;
-use ringlog_protocol::messages::{Upgrade, UpgradeAction, UpgradeReply};
+use ringlog_client::{AdminError, UpgradeAction, UpgradeInfo};
 use ringlog_reactor::{random_u64, sleep, timeout};
 use ringlog_replication::levels;
 
 #[cfg(feature = "mutants")]
 use super::finds;
-use super::{LATER, Machines, NODES, PAUSE, config_of, connect, peer_address, run};
+use super::{LATER, Machines, NODES, PAUSE, config_of, peer_address, run};
 use crate::config::Begin;
 use crate::node::serve;
 
@@ -19,23 +18,42 @@ const EARLIER: Option<u8> = Some(levels::FIRST);
 
 impl Machines {
     /// Asks the leader of the quorum about the level. The answer is an error if the level cannot rise.
-    async fn upgrade(&self, action: UpgradeAction) -> Result<UpgradeReply, String> {
+    async fn upgrade(&self, action: UpgradeAction) -> Result<UpgradeInfo, String> {
         loop {
-            let running = self.running.borrow().clone();
-            for node in running {
-                let mut client = connect(node).await;
-                match client.try_ask::<_, UpgradeReply>(Kind::Upgrade, 0, &Upgrade { action }).await {
-                    Ok((_, reply)) => return Ok(reply),
-                    Err(error) if error.retryable => {}
-                    Err(error) => return Err(error.message),
-                }
+            self.voters().await;
+            match self.client().await.admin().upgrade(action).await {
+                Ok(known) => return Ok(known),
+                Err(AdminError::Refused(refusal)) if !refusal.retryable => return Err(refusal.to_string()),
+                Err(_) => sleep(PAUSE).await,
             }
+        }
+    }
+
+    /// Begins a cluster with the earlier release.
+    pub(super) async fn begin_earlier(&self) {
+        self.hosts.values().for_each(|host| host.set_release(EARLIER));
+        self.begin().await;
+        self.wait_until_sound("orders", &[1, 2, 3]).await;
+    }
+
+    /// The same, and upgrades all nodes as `docs/upgrading.md` says.
+    async fn begin_upgraded(&self) {
+        self.begin_earlier().await;
+        for known in self.client().await.admin().restart_plan().await.unwrap() {
+            self.wait_until_it_may_stop(known.node).await;
+            self.restart_with(known.node, None);
+        }
+        self.wait_for_the_hour_to_begin().await;
+    }
+
+    async fn wait_for_the_hour_to_begin(&self) {
+        while !self.upgrade(UpgradeAction::Describe).await.is_ok_and(|known| known.rises_in.is_some()) {
             sleep(PAUSE).await;
         }
     }
 
     /// Raises the level, when all nodes have been heard.
-    async fn raise_level(&self) {
+    pub(super) async fn raise_level(&self) {
         while self.upgrade(UpgradeAction::Now).await.is_err() {
             sleep(PAUSE).await;
         }
@@ -97,17 +115,15 @@ fn a_new_cluster_has_the_newest_level_and_refuses_earlier_releases() {
 
 /// Upgrades a cluster node by node, takes one of them back, and raises the level at the end.
 async fn upgrade_node_by_node(machines: &Machines) {
-    machines.hosts.values().for_each(|host| host.set_release(EARLIER));
-    machines.begin().await;
-    machines.wait_until_sound("orders", &[1, 2, 3]).await;
+    machines.begin_earlier().await;
     let mut acked = 0;
     for (node, release) in [(1, None), (2, None), (1, EARLIER), (1, None), (3, None)] {
         machines.restart_with(node, release);
         assert_eq!(machines.open().await.produce("a record").await, acked);
         acked += 1;
         machines.wait_until_sound("orders", &[1, 2, 3]).await;
-        assert_eq!(machines.level().await, levels::FIRST);
     }
+    assert_eq!(machines.level().await, levels::FIRST);
     machines.raise_level().await;
     assert_eq!(machines.level().await, levels::NEWEST);
     for node in 1..=NODES {
@@ -124,11 +140,26 @@ fn a_cluster_is_upgraded_node_by_node_and_back() {
     run(3, &["level of the cluster raised"], upgrade_node_by_node);
 }
 
+#[test]
+fn restarts_are_planned_while_an_earlier_release_leads() {
+    run(2, &[], async |machines| {
+        machines.begin_earlier().await;
+        let [leader, first, _] = machines.voters().await;
+        machines.refused_because(&format!("node {leader} runs an earlier release")).await;
+        let plan = machines.client().await.admin().restart_plan().await.unwrap();
+        assert!(plan.iter().all(|known| known.may_stop()) && plan[2].node == leader, "{plan:?}");
+        // The cluster has not noticed this yet.
+        machines.kill(first);
+        for known in machines.client().await.admin().restart_plan().await.unwrap() {
+            let is_needed = known.node != first;
+            assert_eq!((known.quorum_needs, known.needed_by.len()), (is_needed, is_needed.into()));
+        }
+    });
+}
+
 /// The level must not rise while a node is away that may come back with the earlier release.
 async fn upgrade_without_a_node(machines: &Machines) {
-    machines.hosts.values().for_each(|host| host.set_release(EARLIER));
-    machines.begin().await;
-    machines.wait_until_sound("orders", &[1, 2, 3]).await;
+    machines.begin_earlier().await;
     machines.kill(3);
     for node in [1, 2] {
         machines.restart_with(node, None);
@@ -156,15 +187,7 @@ fn a_level_waits_for_all_nodes_and_for_the_operator() {
 /// Kills a node while the level rises, and starts the earlier release on it. That must work as before, or be
 /// refused because of the folder: the node must not meet an entry that it cannot read.
 async fn go_back_while_the_level_rises(machines: &Machines) {
-    machines.hosts.values().for_each(|host| host.set_release(EARLIER));
-    machines.begin().await;
-    machines.wait_until_sound("orders", &[1, 2, 3]).await;
-    for node in 1..=NODES {
-        machines.restart_with(node, None);
-        // Without a leader of the quorum, the other nodes send their clients away.
-        machines.open().await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
-    }
+    machines.begin_upgraded().await;
     let raising = machines.raise_level();
     let _ = timeout(Duration::from_micros(random_u64() % 3_000_000), raising).await;
     machines.kill(1);

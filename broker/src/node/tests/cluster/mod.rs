@@ -23,6 +23,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlog_client::Client;
 use ringlog_protocol::batch::split_batches;
 use ringlog_protocol::messages::{
     ChangeCluster, ChangeClusterReply, CreateTopic, CreateTopicReply, Credit, DeleteTopic, DescribeCluster,
@@ -179,6 +180,38 @@ impl Machines {
     async fn connect(&self) -> WireClient {
         let node = self.running.borrow()[0];
         connect(node).await
+    }
+
+    /// A client of the library, as soon as a node accepts it.
+    async fn client(&self) -> Client {
+        loop {
+            match Client::connect((1..=NODES).map(|node| client_address(node).to_string())).await {
+                Ok(client) => return client,
+                Err(error) if error.is_retryable() => sleep(PAUSE).await,
+                Err(error) => panic!("{error}"),
+            }
+        }
+    }
+
+    /// The leader of the quorum, as soon as there is one, and the two other voters.
+    async fn voters(&self) -> [u32; 3] {
+        loop {
+            match self.client().await.admin().cluster(None).await.map_or(0, |known| known.controller) {
+                0 => sleep(PAUSE).await,
+                leader => return [0, 1, 2].map(|place| (leader - 1 + place) % NODES + 1),
+            }
+        }
+    }
+
+    /// Waits until the cluster does not need a node.
+    async fn wait_until_it_may_stop(&self, node: u32) {
+        loop {
+            let plan = self.client().await.admin().restart_plan().await.unwrap();
+            if plan.iter().any(|known| known.node == node && known.may_stop()) {
+                return;
+            }
+            sleep(PAUSE).await;
+        }
     }
 
     async fn create(&self, name: &str, partitions: u32, min_in_sync: &str) {
