@@ -3,7 +3,7 @@
 //! Invariants:
 //! - The metadata log gets a level only after the data folder of each registered node names it. So an earlier
 //!   release refuses such a folder, and never meets an entry that it cannot read.
-//! - A node that is away and has not named the next level holds it back.
+//! - A node that is away and has not named the next level holds it back, and then no folder changes.
 //! - For an hour after the last node was upgraded, all of them can go back to the earlier release. A cluster
 //!   whose folders have never had an earlier one does not wait.
 
@@ -19,11 +19,12 @@ use ringlog_replication::cluster::command::Command;
 use ringlog_replication::levels::{self, Level};
 use ringlog_replication::packet::Decision;
 use ringlog_replication::quorum::voter::{NodeId, Offset, Voter};
-use ringlog_replication::readiness::{Hold, Readiness};
+use ringlog_replication::readiness::Readiness;
 
 use super::quorum::Quorum;
-use crate::limits::{DECIDED_WITHIN, DISK_RETRY_AFTER, LEVEL_CHECKED_EVERY, LEVEL_RISES_AFTER};
-use crate::metadata::hold_file;
+use crate::limits::{
+    DECIDED_WITHIN, DISK_RETRY_AFTER, LEVEL_CHECKED_EVERY, LEVEL_RISES_AFTER, PEER_BEAT_EVERY,
+};
 use crate::replica::session::Session;
 
 /// Why the level does not rise.
@@ -51,6 +52,11 @@ pub enum Obstacle {
     /// Some replicas are not in sync.
     #[error("{0} partitions have replicas that are not in sync")]
     OutOfSync(usize),
+    /// The nodes have not stored the level in time.
+    #[error(
+        "not all nodes have stored it in time; `ringlog cluster upgrade` shows which, and their logs why"
+    )]
+    NotStored,
 }
 
 impl Quorum {
@@ -61,7 +67,7 @@ impl Quorum {
             newest: levels::newest(),
             stored: self.parts.controller.metadata().node.level,
             wanted: if self.leads() { self.next_level.wanted.get() } else { 0 },
-            hold: self.next_level.hold.get(),
+            hold: self.next_level.stored_hold.get(),
         }
     }
 
@@ -71,55 +77,25 @@ impl Quorum {
         if is_leader && !self.leads() {
             self.next_level.wanted.set(readiness.wanted);
         }
-        if readiness.hold.number > self.next_level.hold.get().number {
-            self.take_hold(readiness.hold);
-        }
+        self.note_hold(readiness.hold);
         self.next_level.others.borrow_mut().insert(session.peer, (Rc::downgrade(session), readiness));
     }
 
-    /// Reads what an operator has decided before this start.
-    async fn load_hold(&self) {
-        match hold_file::load(&self.parts.data_dir).await {
-            Ok(hold) => self.next_level.hold.set(hold),
-            Err(error) => tracing::warn!(%error, "whether the level of the cluster is held is unknown"),
-        }
-    }
-
-    fn take_hold(&self, hold: Hold) {
-        self.next_level.hold.set(hold);
-        self.run(async move |quorum| {
-            while let Err(error) = hold_file::store(hold, &quorum.parts.data_dir).await {
-                tracing::error!(%error, "the decision about the level of the cluster cannot be written; it tries again");
-                sleep(DISK_RETRY_AFTER).await;
-                if quorum.next_level.hold.get() != hold {
-                    return;
-                }
-            }
-        });
-    }
-
-    /// Holds the level, or lets it rise again. All nodes learn of it.
-    pub fn hold_level(&self, is_on: bool) {
-        let number = self.next_level.hold.get().number + 1;
-        self.take_hold(Hold { number, is_on });
-    }
-
-    /// Lets the level rise now.
-    ///
-    /// # Errors
-    /// What holds it back.
-    pub async fn raise_level_now(&self) -> Result<(), Obstacle> {
-        self.next_level_of_all()?;
-        if self.next_level.hold.get().is_on {
-            return Err(Obstacle::Held);
-        }
-        self.next_level.is_asked.set(true);
+    /// Raises the level now, unless it is the newest one.
+    pub(super) async fn raise_level_now(&self) -> Result<(), Obstacle> {
         let (before, until) = (self.cluster().level, now() + DECIDED_WITHIN);
-        while self.cluster().level == before && now() < until {
-            sleep(LEVEL_CHECKED_EVERY / 4).await;
-        }
+        let result = loop {
+            self.next_level.is_asked.set(true);
+            match self.next_level_if_free() {
+                _ if self.cluster().level > before => break Ok(()),
+                Err(Obstacle::Newest) => break Ok(()),
+                Err(obstacle) => break Err(obstacle),
+                Ok(_) if now() > until => break Err(Obstacle::NotStored),
+                Ok(_) => sleep(LEVEL_CHECKED_EVERY / 4).await,
+            }
+        };
         self.next_level.is_asked.set(false);
-        if self.cluster().level > before { Ok(()) } else { self.next_level_of_all().map(drop) }
+        result
     }
 
     /// Raises the level of the cluster as its leader, and that of this data folder as its leader wants it.
@@ -133,31 +109,44 @@ impl Quorum {
                 self.next_level.free_since.set(None);
             }
             let wanted = self.next_level.wanted.get();
+            // The next try follows only if the level is still wanted then.
             if wanted <= levels::newest() {
-                self.name_level(wanted).await;
+                self.try_to_name(wanted).await;
             }
         }
     }
 
     /// The data folder names a level before it has data of it.
     pub(super) async fn name_level(&self, level: Level) {
-        while let Err(error) = self.parts.controller.raise_level(level).await {
-            tracing::error!(%error, level, "the new level of the cluster cannot be written into the data folder; it tries again");
+        while !self.try_to_name(level).await {
             sleep(DISK_RETRY_AFTER).await;
         }
+        assert!(self.own_readiness().stored >= level, "the folder names level {level}");
+    }
+
+    async fn try_to_name(&self, level: Level) -> bool {
+        let named = self.parts.controller.raise_level(level).await;
+        if let Err(error) = &named {
+            tracing::error!(%error, level, "the new level of the cluster cannot be written into the data folder; it tries again");
+        }
+        named.is_ok()
+    }
+
+    /// The next level, if it is time for it, and each node was heard a moment ago.
+    fn due_level(&self) -> Option<Level> {
+        let is_heard = |member| self.said_by(member, Session::is_alive).is_some();
+        let is_due = self.rises_in()?.is_zero() && self.members().into_iter().all(is_heard);
+        self.next_level_if_free().ok().filter(|_| is_due)
     }
 
     async fn raise_level(&self) {
-        let next = match self.next_level_if_free() {
-            Ok(next) => next,
-            Err(_) => {
-                self.next_level.free_since.set(None);
-                return self.next_level.wanted.set(0);
-            }
-        };
-        if self.rises_in().is_some_and(|left| !left.is_zero()) {
-            return;
+        if self.due_level().is_some_and(|next| next != self.next_level.wanted.get()) {
+            // A folder that names the level cannot go back. So a node that has just failed must be noticed first.
+            sleep(3 * PEER_BEAT_EVERY).await;
         }
+        let Some(next) = self.due_level().filter(|_| self.leads()) else {
+            return self.next_level.wanted.set(0);
+        };
         self.next_level.wanted.set(next);
         if !self.may_rise_to(next) {
             return;
@@ -170,12 +159,20 @@ impl Quorum {
 
     /// How long this leader waits until the level rises. `None` if something holds it back.
     pub fn rises_in(&self) -> Option<Duration> {
+        let since = self.next_level.free_since.take().unwrap_or_else(now);
         self.next_level_if_free().ok()?;
-        let since = self.next_level.free_since.get().unwrap_or_else(now);
         self.next_level.free_since.set(Some(since));
-        let is_new = self.cluster().nodes.values().all(|known| known.info.generation == 1);
-        let is_due = is_new || self.next_level.is_asked.get();
+        let is_due = self.is_new() || self.next_level.is_asked.get();
         Some(if is_due { Duration::ZERO } else { LEVEL_RISES_AFTER.saturating_sub(now() - since) })
+    }
+
+    /// Whether no node has ever run another release: the founders are there, and all are in their first start.
+    fn is_new(&self) -> bool {
+        let founding = self.parts.file.founding().expect("a node starts when its cluster is founded");
+        let nodes = &self.cluster().nodes;
+        let is_there =
+            |voter: Voter| nodes.get(&voter.node).is_some_and(|known| known.info.data == voter.data);
+        founding.voters.iter().all(is_there) && nodes.values().all(|known| known.info.generation == 1)
     }
 
     /// The level to which the cluster can rise.

@@ -20,6 +20,7 @@ mod contact;
 pub mod controller;
 mod decisions;
 pub mod found_cluster;
+mod hold_level;
 pub mod level;
 pub mod local_topics;
 pub mod log_entries;

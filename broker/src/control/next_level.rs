@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Weak;
 
-use ringlog_reactor::Instant;
+use ringlog_reactor::{Instant, Notify};
 use ringlog_replication::levels::Level;
 use ringlog_replication::quorum::voter::Voter;
 use ringlog_replication::readiness::{Hold, Readiness};
@@ -20,6 +20,10 @@ pub struct NextLevel {
     pub wanted: Cell<Level>,
     /// The newest decision of an operator.
     pub hold: Cell<Hold>,
+    /// Notified when there is a newer one.
+    pub has_hold: Notify,
+    /// The one in the data folder.
+    pub stored_hold: Cell<Hold>,
     /// Since when nothing holds the next level back, as far as this leader knows.
     pub free_since: Cell<Option<Instant>>,
     /// An operator does not want to wait.

@@ -96,8 +96,8 @@ impl Quorum {
         match action {
             UpgradeAction::Describe => {}
             UpgradeAction::Now => self.raise_level_now().await?,
-            UpgradeAction::Hold => self.hold_level(true),
-            UpgradeAction::Allow => self.hold_level(false),
+            UpgradeAction::Hold => self.hold_level(true).await?,
+            UpgradeAction::Allow => self.hold_level(false).await?,
         }
         let obstacle = self.next_level_if_free().err().filter(|obstacle| *obstacle != Obstacle::Newest);
         Ok(UpgradeReply {

@@ -128,12 +128,12 @@ impl Controller {
     ///
     /// # Errors If that is not durable.
     pub async fn raise_level(&self, level: Level) -> Result<(), TopicError> {
-        let _turn = self.take_turn().await?;
-        let mut node = self.metadata.borrow().node.clone();
-        if node.level >= level {
+        if self.metadata.borrow().node.level >= level {
             return Ok(());
         }
-        node.level = level;
+        let _turn = self.take_turn().await?;
+        let mut node = self.metadata.borrow().node.clone();
+        node.level = node.level.max(level);
         Ok(self.store_node(node, Space::Reserved).await?)
     }
 

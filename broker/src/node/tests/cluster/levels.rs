@@ -4,14 +4,16 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlog_client::{AdminError, UpgradeAction, UpgradeInfo};
+use ringlog_client::{AdminError, Client, UpgradeAction, UpgradeInfo};
+use ringlog_reactor::sim::{DiskFaults, SimDisk};
 use ringlog_reactor::{random_u64, sleep, timeout};
 use ringlog_replication::levels;
 
 #[cfg(feature = "mutants")]
 use super::finds;
-use super::{LATER, Machines, NODES, PAUSE, config_of, peer_address, run};
+use super::{LATER, Machines, NODES, PAUSE, client_address, config_of, peer_address, run};
 use crate::config::Begin;
+use crate::limits::LEVEL_RISES_AFTER;
 use crate::node::serve;
 
 const EARLIER: Option<u8> = Some(levels::FIRST);
@@ -184,12 +186,70 @@ fn a_level_waits_for_all_nodes_and_for_the_operator() {
     run(3, &["level of the cluster raised"], upgrade_without_a_node);
 }
 
+#[test]
+fn the_level_rises_after_the_hour_also_if_the_upgrade_has_replaced_all_disks() {
+    run(1, &[], async |machines| {
+        machines.begin_earlier().await;
+        for node in 1..=NODES {
+            machines.kill(node);
+            machines.hosts[&node].replace_disk(SimDisk::new(random_u64()));
+            machines.hosts[&node].set_release(None);
+            machines.start(node);
+            sleep(Duration::from_secs(8)).await;
+            machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        }
+        for level in [levels::FIRST, levels::NEWEST] {
+            sleep(LEVEL_RISES_AFTER * 2 / 3).await;
+            assert_eq!(machines.level().await, level);
+        }
+    });
+}
+
+#[test]
+fn raising_the_level_succeeds_exactly_if_the_cluster_has_it() {
+    run(1, &[], async |machines| {
+        machines.begin_upgraded().await;
+        let disk = machines.hosts[&machines.voters().await[1]].disk();
+        disk.set_faults(DiskFaults { stall: 1, stall_for: Duration::from_secs(20), ..DiskFaults::default() });
+        machines.refused_because("not all nodes have stored it").await;
+        disk.set_faults(DiskFaults::default());
+        machines.raise_level().await;
+        assert_eq!(machines.upgrade(UpgradeAction::Now).await.unwrap().level, levels::NEWEST);
+    });
+}
+
+#[test]
+fn a_hold_outlives_the_leader_that_has_answered_it() {
+    run(2, &[], async |machines| {
+        machines.begin_upgraded().await;
+        let [leader, others @ ..] = machines.voters().await;
+        machines.upgrade(UpgradeAction::Hold).await.unwrap();
+        machines.kill(leader);
+        others.into_iter().for_each(|node| machines.restart_with(node, None));
+        assert!(machines.upgrade(UpgradeAction::Describe).await.unwrap().is_held);
+    });
+}
+
+#[test]
+fn no_folder_changes_while_a_node_is_cut_off() {
+    run(3, &[], async |machines| {
+        machines.begin_upgraded().await;
+        let [leader, away, _] = machines.voters().await;
+        let client = Client::connect([client_address(leader).to_string()]).await.unwrap();
+        machines.cut_off(away, true);
+        let refused = client.admin().upgrade(UpgradeAction::Now).await.unwrap_err().to_string();
+        assert!(refused.contains(&format!("node {away} does not run")), "{refused}");
+        let nodes = client.admin().upgrade(UpgradeAction::Describe).await.unwrap().nodes;
+        assert!(nodes.iter().all(|known| known.folder_level <= Some(levels::FIRST)), "{nodes:?}");
+    });
+}
+
 /// Kills a node while the level rises, and starts the earlier release on it. That must work as before, or be
 /// refused because of the folder: the node must not meet an entry that it cannot read.
 async fn go_back_while_the_level_rises(machines: &Machines) {
     machines.begin_upgraded().await;
     let raising = machines.raise_level();
-    let _ = timeout(Duration::from_micros(random_u64() % 3_000_000), raising).await;
+    let _ = timeout(Duration::from_micros(random_u64() % 5_000_000), raising).await;
     machines.kill(1);
     let state = Rc::new(RefCell::new(None));
     let result = Rc::clone(&state);
