@@ -37,6 +37,7 @@ const MUTANTS: &[Mutant] = &[
         "7 liveness",
     )
     .found_by(Finder::Broker),
+    mutant("unknown-record-dropped", "the snapshot of a coordinator lacks the records of a later version", "13 groups").found_by(Finder::Broker),
     // The client.
     mutant(
         "resend-unknown-outcome",

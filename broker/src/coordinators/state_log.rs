@@ -4,7 +4,7 @@
 //! - A coordinator writes only while its node leads the log in the epoch in which it has read it.
 //! - The log begins with a snapshot of the whole state when it is much longer than one.
 //! - A record that this version does not know stays in the log: a later version may have written it, and may
-//!   come back.
+//!   come back. A later record with the same key replaces it, as any other.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ use bytes::Bytes;
 use ringlog_protocol::Ack;
 use ringlog_protocol::batch::{BatchBuilder, BatchHeader, Record, RecordIter, records_section};
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
-use ringlog_reactor::marks::reached;
+use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Notified, Notify, timeout, wall_clock_ms};
 use ringlog_storage::{Partition, PartitionId};
 
@@ -141,9 +141,8 @@ impl StateLog {
             for batch in &read.batches {
                 let header = BatchHeader::parse(batch).expect("the storage returns whole batches");
                 for record in RecordIter::new(&header, records_section(batch)).flatten() {
-                    if !see(&record) {
-                        self.unknown.borrow_mut().note(&record);
-                    }
+                    let is_known = see(&record);
+                    self.unknown.borrow_mut().read(&record, is_known);
                 }
             }
             self.note_written(read.bytes);
@@ -171,7 +170,12 @@ impl StateLog {
         while self.is_in_snapshot.get() {
             self.changed.notified().await;
         }
-        self.append_now(records).await
+        let keys = records.iter().map(|(key, _)| key);
+        let replaced: Vec<_> =
+            keys.filter(|key| self.unknown.borrow().records.contains_key(*key)).cloned().collect();
+        let appended = self.append_now(records).await?;
+        replaced.iter().for_each(|key| self.unknown.borrow_mut().note(key, None));
+        Ok(appended)
     }
 
     async fn append_now(&self, records: Vec<StateRecord>) -> Result<Appended<'_>, ErrorKind> {
@@ -241,16 +245,22 @@ impl StateLog {
 impl Unknown {
     /// Adds these records to those of a snapshot.
     fn after(&self, mut known: Vec<StateRecord>) -> Vec<StateRecord> {
+        if mutant("unknown-record-dropped") {
+            return known;
+        }
         known.extend(self.records.iter().map(|(key, value)| (key.clone(), Some(value.clone()))));
         known
     }
 
-    fn note(&mut self, record: &Record<'_>) {
+    fn read(&mut self, record: &Record<'_>, is_known: bool) {
+        self.note(record.key.unwrap_or_default(), record.value.filter(|_| !is_known));
+    }
+
+    fn note(&mut self, key: &[u8], value: Option<&[u8]>) {
         if self.bytes > UNKNOWN_BYTES {
             return;
         }
-        let key = record.key.unwrap_or_default();
-        let before = match record.value {
+        let before = match value {
             Some(value) => {
                 self.bytes += key.len() + value.len();
                 self.records.insert(key.to_vec(), value.to_vec())
@@ -308,7 +318,7 @@ mod tests {
         let batch = builder.finish_plain();
         let header = BatchHeader::parse(&batch).unwrap();
         let mut records = RecordIter::new(&header, records_section(&batch));
-        unknown.note(&records.next().unwrap().unwrap());
+        unknown.read(&records.next().unwrap().unwrap(), value == Some(b"known"));
     }
 
     #[test]
@@ -320,6 +330,25 @@ mod tests {
         let known = (b"known".to_vec(), None);
         assert_eq!(unknown.after(vec![known.clone()]), [known, (b"a".to_vec(), Some(b"3".to_vec()))]);
         assert_eq!(unknown.bytes, 2);
+    }
+
+    #[cfg(feature = "mutants")]
+    #[test]
+    fn a_snapshot_without_unknown_records_is_found() {
+        let found = std::panic::catch_unwind(|| {
+            let simulation = ringlog_reactor::sim::Simulation::new(0);
+            simulation.set_mutant(Some("unknown-record-dropped"));
+            simulation.run(async { a_snapshot_has_the_newest_records_that_this_version_does_not_know() });
+        });
+        assert!(found.is_err());
+    }
+
+    #[test]
+    fn a_known_record_replaces_an_unknown_one() {
+        let mut unknown = Unknown::default();
+        note(&mut unknown, b"a", Some(b"of a later version"));
+        note(&mut unknown, b"a", Some(b"known"));
+        assert_eq!((unknown.after(Vec::new()), unknown.bytes), (Vec::new(), 0));
     }
 
     #[test]
