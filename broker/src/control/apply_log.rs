@@ -145,12 +145,10 @@ impl Quorum {
             tracing::error!("the state of the cluster was not the same on all nodes; this one takes it over");
         }
         self.name_level(state.level).await;
-        let own = state.nodes.get(&self.me().node);
-        let knows_this_start = own.is_some_and(|known| known.info == self.parts.info);
         *self.cluster.borrow_mut() = state;
         self.cluster().nodes.values().for_each(|known| self.note_start(&known.info));
         self.parts.replicas.addresses().learn(&self.cluster());
-        if self.is_registered.get() || knows_this_start {
+        if self.is_registered.get() || self.is_current() {
             self.take_roles().await;
         }
     }
@@ -178,7 +176,7 @@ impl Quorum {
         if self.is_registered.get() {
             self.note_topics(&command, &changes, effects);
             effects.commands.push(command);
-        } else if matches!(&command, Command::Register { info, .. } if *info == self.parts.info) {
+        } else if matches!(&command, Command::Register { info, .. } if self.is_this_start(info)) {
             self.take_roles().await;
         } else if changes.iter().any(|change| matches!(change, Change::Node(_))) {
             // This node must find the others before it can register.

@@ -45,7 +45,13 @@ impl Quorum {
             let open: Vec<usize> = open.map(|(place, _)| place).collect();
             let proposed = open.iter().map(|place| &commands[*place]);
             let made = match self.leader().1 {
-                Some(leader) if leader == self.me().node => self.decide_all(proposed).await,
+                Some(leader) if leader == self.me().node => {
+                    // A registration is encoded for the level of the cluster, so that must be known.
+                    if !self.is_registered.get() {
+                        self.applies_earlier_entries().await;
+                    }
+                    self.decide_all(proposed).await
+                }
                 Some(leader) => self.ask(leader, proposed).await,
                 None => Vec::new(),
             };
@@ -85,10 +91,12 @@ impl Quorum {
         let first = self.last_number.get() + 1;
         let numbers = first..first + commands.len() as u64;
         self.last_number.set(numbers.end);
+        // This node may not know the level of the cluster yet. The leader encodes the entry again.
+        let level = session.newest.min(levels::newest());
         for (place, command) in commands.enumerate() {
             let number = first + place as u64;
             self.asked.borrow_mut().insert(number, decisions.answer(place));
-            session.send(&Packet::Propose { number, command: encode(command, self.entry_level()) });
+            session.send(&Packet::Propose { number, command: encode(command, level) });
             session.outbox().wait_for_room().await;
         }
         let until = now() + DECIDED_WITHIN;
@@ -116,8 +124,7 @@ impl Quorum {
     ) -> Vec<Decision> {
         let decisions = Decisions::new(commands.len());
         for (place, command) in commands.enumerate() {
-            let encoded = encode(command, self.entry_level());
-            self.append_soon(command.clone(), encoded, decisions.answer(place));
+            self.append_soon(command.clone(), decisions.answer(place));
         }
         loop {
             let all_made = decisions.all_made();
@@ -129,7 +136,8 @@ impl Quorum {
     }
 
     /// Appends a command as the leader. If this node does not lead, the answer is [`Decision::NotLeader`].
-    pub(super) fn append_soon(&self, command: Command, encoded: Vec<u8>, answer: Answer) {
+    pub(super) fn append_soon(&self, command: Command, answer: Answer) {
+        let encoded = encode(&command, self.entry_level());
         self.proposals.borrow_mut().push_back(Proposal { command, encoded, answer });
         self.has_proposals.notify_all();
     }
@@ -147,12 +155,15 @@ impl Quorum {
     }
 
     /// Another node proposes a command.
-    pub(super) fn proposed(&self, session: &Rc<Session>, number: u64, encoded: Vec<u8>) {
+    pub(super) fn proposed(&self, session: &Rc<Session>, number: u64, encoded: &[u8]) {
         let to = Rc::clone(session);
-        let answer = Box::new(move |decision| to.send(&Packet::Decided { number, decision }));
-        match decode(&encoded) {
-            // It asks again, and is refused when the cluster has that level.
-            Ok(Command::Register { .. }) if self.is_too_old(session) => answer(Decision::NotLeader),
+        let answer = Box::new(move |mut decision| {
+            if decision == Decision::Refused(Refusal::CannotApply) && to.newest == levels::FIRST {
+                decision = Decision::Refused(Refusal::BadReplicas);
+            }
+            to.send(&Packet::Decided { number, decision });
+        });
+        match decode(encoded) {
             // Only this check may have to wait.
             Ok(command @ Command::Register { .. }) => {
                 let session = Rc::clone(session);
@@ -160,18 +171,42 @@ impl Quorum {
                     let Command::Register { node, info, .. } = &command else {
                         unreachable!("it was matched")
                     };
-                    match quorum.check_registration(&session, (*node, info)).await {
-                        Ok(()) => quorum.append_soon(command, encoded, answer),
+                    // It asks again. If it is too old, it is refused when the cluster has that level.
+                    if !quorum.applies_earlier_entries().await || quorum.is_too_old(&session) {
+                        return answer(Decision::NotLeader);
+                    }
+                    match quorum.check_registration(&session, (*node, info)) {
+                        Ok(()) => quorum.append_soon(command, answer),
                         Err(refusal) => answer(Decision::Refused(refusal)),
                     }
                 });
             }
             Ok(command) => match self.check_proposer(session, &command) {
-                Ok(()) => self.append_soon(command, encoded, answer),
+                Ok(()) => self.append_soon(command, answer),
                 Err(refusal) => answer(Decision::Refused(refusal)),
             },
-            Err(_) => answer(Decision::NotLeader),
+            Err(why) => {
+                tracing::error!(
+                    node = session.peer.node,
+                    ?why,
+                    "a proposal of another node cannot be read; check the versions with `ringlog cluster upgrade`"
+                );
+                answer(Decision::Refused(Refusal::CannotApply));
+            }
         }
+    }
+
+    /// Waits until this leader has applied the entries of earlier ones. Before that, it may not know all
+    /// nodes, or the level. Returns false if it does not lead, or that takes too long.
+    async fn applies_earlier_entries(&self) -> bool {
+        let until = now() + DECIDED_WITHIN;
+        while self.leads() && now() < until {
+            if self.applied.get() > self.leads_from.get() {
+                return true;
+            }
+            let _ = timeout(PEER_RETRY_AFTER, self.has_applied.notified()).await;
+        }
+        false
     }
 
     /// Appends the proposals, for as long as the node runs. On a full disk, they wait for room, but not for
@@ -262,6 +297,15 @@ impl Quorum {
     fn check(&self, command: &Command) -> Result<(), Refusal> {
         if !self.leads() {
             return Ok(());
+        }
+        if let Some((partition, invariant)) = self.cluster().would_break(command) {
+            tracing::error!(
+                ?command,
+                ?partition,
+                invariant,
+                "a change is refused, because it would break an invariant of the cluster; this is a bug"
+            );
+            return Err(Refusal::CannotApply);
         }
         match command {
             // A refused entry would stay in the log, and clients may repeat such a request for ever.

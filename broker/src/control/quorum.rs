@@ -440,7 +440,7 @@ impl MetadataLog for Quorum {
                     if is_leader { Message::Leading { epoch } } else { Message::Led { epoch, leader } };
                 self.step(Event::Received { from: session.peer, message });
             }
-            Packet::Propose { number, command } => self.proposed(session, number, command),
+            Packet::Propose { number, command } => self.proposed(session, number, &command),
             Packet::Decided { number, decision } => {
                 let asked = self.asked.borrow_mut().remove(&number);
                 if let Some(answer) = asked {

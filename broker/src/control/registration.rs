@@ -6,7 +6,7 @@
 //!   cannot fence it.
 
 use ringlog_reactor::marks::{mutant, reached};
-use ringlog_reactor::{now, sleep, timeout};
+use ringlog_reactor::{now, sleep};
 use ringlog_replication::cluster::command::{Command, Refusal};
 use ringlog_replication::cluster::state::NodeInfo;
 use ringlog_replication::introduction::Start;
@@ -16,8 +16,8 @@ use ringlog_replication::quorum::voter::{NodeId, Voter};
 
 use super::quorum::Quorum;
 use crate::limits::{
-    DECIDED_WITHIN, DISK_KNOWN_WITHIN, DISK_RETRY_AFTER, NUMBER_FREE_WITHIN, PEER_BEAT_EVERY,
-    PEER_RETRY_AFTER, SAY_WAITING_EVERY,
+    DISK_KNOWN_WITHIN, DISK_RETRY_AFTER, NUMBER_FREE_WITHIN, PEER_BEAT_EVERY, PEER_RETRY_AFTER,
+    SAY_WAITING_EVERY,
 };
 use crate::metadata::error::MetadataError;
 use crate::replica::session::Session;
@@ -206,11 +206,12 @@ impl Quorum {
     /// Whether the cluster means this process by the number of this node, as far as this node has applied the
     /// metadata.
     pub(super) fn is_current(&self) -> bool {
-        let cluster = self.cluster();
-        let known = cluster.nodes.get(&self.me().node).map(|known| &known.info);
-        known.is_some_and(|known| {
-            known.data == self.me().data && Start::of(known) == Start::of(&self.parts.info)
-        })
+        self.cluster().nodes.get(&self.me().node).is_some_and(|known| self.is_this_start(&known.info))
+    }
+
+    /// Whether a registration is that of this process. It may lack what the level of the cluster cannot store.
+    pub(super) fn is_this_start(&self, info: &NodeInfo) -> bool {
+        info.data == self.me().data && Start::of(info) == Start::of(&self.parts.info)
     }
 
     fn replaced(&self, reason: &str) {
@@ -239,7 +240,7 @@ impl Quorum {
     ///
     /// # Errors
     /// The refusal that the node gets.
-    pub(super) async fn check_registration(
+    pub(super) fn check_registration(
         &self,
         session: &Session,
         (node, info): (NodeId, &NodeInfo),
@@ -251,8 +252,6 @@ impl Quorum {
         if !is_own || session.history.lacks(self.accepted_or(info)) {
             return Err(Refusal::OldGeneration);
         }
-        // Until this leader has applied the entries of earlier ones, it may not know the node yet.
-        let _ = timeout(DECIDED_WITHIN, self.applied(self.leads_from.get())).await;
         let is_known = self.cluster().nodes.contains_key(&node);
         if !is_known && session.history.was_accepted {
             reached("removed node refused");

@@ -32,6 +32,7 @@ impl Replicas {
         *self.cluster.borrow_mut() = cluster;
         ids.into_iter().for_each(|id| self.role_changed(id));
         self.node_changed();
+        self.end_earlier_sessions();
     }
 
     /// Applies the next entries of the metadata log.

@@ -2,7 +2,7 @@
 //! nothing.
 
 use crate::cluster::command::{Change, Command, Refusal};
-use crate::cluster::state::{Cluster, Generation, Node};
+use crate::cluster::state::{Cluster, Generation, Node, Partition, PartitionId};
 use crate::quorum::voter::NodeId;
 
 /// How many producer ids a node gets at once. The block is large enough that a node seldom asks, and small
@@ -15,6 +15,63 @@ impl Cluster {
     /// # Errors
     /// See [`Refusal`]. The state is then unchanged, on every node.
     pub fn apply(&mut self, command: &Command) -> Result<Vec<Change>, Refusal> {
+        let changes = self.execute(command)?;
+        changed_partitions(&changes).for_each(|id| self.check(id, &self.partitions[&id]));
+        Ok(changes)
+    }
+
+    /// Tries a command of a client or an operator on a copy, and returns the invariant that it would break.
+    /// In the log, such a command would end all nodes, and again at each start.
+    pub fn would_break(&self, command: &Command) -> Option<(PartitionId, &'static str)> {
+        let mut copy = self.touched_by(command)?;
+        let changes = copy.execute(command).ok()?;
+        changed_partitions(&changes)
+            .find_map(|id| Some((id, copy.broken_invariant(id, &copy.partitions[&id])?)))
+    }
+
+    /// A copy with only the partitions that the command may change: a whole copy for each of a thousand
+    /// elections would stop the shard for seconds. `None` if the command need not be tried.
+    fn touched_by(&self, command: &Command) -> Option<Cluster> {
+        let touched: Vec<(PartitionId, &Partition)> = match command {
+            Command::CreateTopic { .. } => Vec::new(),
+            Command::AlterTopic { topic, .. } | Command::GrowTopic { topic, .. } => {
+                self.partitions_of(*topic).collect()
+            }
+            Command::ElectPreferred { partition }
+            | Command::ElectUnclean { partition, .. }
+            | Command::Reassign { partition, .. } => {
+                vec![(*partition, self.partitions.get(partition)?)]
+            }
+            Command::Drain { node, .. } => {
+                let all = self.partitions.iter().map(|(id, known)| (*id, known));
+                all.filter(|(_, known)| known.leader == Some(*node)).collect()
+            }
+            // They leave no changed partition.
+            Command::DeleteTopic { .. }
+            | Command::Leave { .. }
+            | Command::Voters(_)
+            | Command::SetLevel(_) => return None,
+            // Nodes report facts with these, so a refusal would not help.
+            Command::Snapshot(_)
+            | Command::Register { .. }
+            | Command::Fence { .. }
+            | Command::Unfence { .. }
+            | Command::DiskFull { .. }
+            | Command::AlterIsr { .. }
+            | Command::ReplicaDamaged { .. }
+            | Command::AllocateProducerIds { .. }
+            | Command::Leader { .. } => return None,
+        };
+        let (level, nodes, last_topic_id) = (self.level, self.nodes.clone(), self.last_topic_id);
+        let mut copy = Cluster { level, nodes, last_topic_id, ..Cluster::default() };
+        for (id, partition) in touched {
+            copy.topics.entry(id.topic).or_insert_with(|| self.topics[&id.topic].clone());
+            copy.partitions.insert(id, partition.clone());
+        }
+        Some(copy)
+    }
+
+    fn execute(&mut self, command: &Command) -> Result<Vec<Change>, Refusal> {
         match command {
             Command::Snapshot(state) => {
                 *self = (**state).clone();
@@ -71,5 +128,48 @@ impl Cluster {
     pub(super) fn known(&mut self, node: NodeId, generation: Generation) -> Result<&mut Node, Refusal> {
         let node = self.nodes.get_mut(&node).ok_or(Refusal::UnknownNode)?;
         if node.info.generation == generation { Ok(node) } else { Err(Refusal::StaleGeneration) }
+    }
+}
+
+fn changed_partitions(changes: &[Change]) -> impl Iterator<Item = PartitionId> {
+    changes.iter().filter_map(|change| if let Change::Partition(id) = change { Some(*id) } else { None })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::state::{NodeInfo, TopicSettings};
+
+    /// Three nodes, and topics with a hundred partitions each.
+    fn cluster_with(topics: u32) -> Cluster {
+        let mut cluster = Cluster::default();
+        for node in 1..=3 {
+            let (listeners, rack) = Default::default();
+            let info = NodeInfo { data: node.into(), generation: 1, start_id: 0, listeners, shards: 1, rack };
+            cluster
+                .nodes
+                .insert(node, Node { info, is_fenced: false, is_draining: false, is_disk_full: false });
+        }
+        for topic in 0..topics {
+            let settings = TopicSettings { min_insync: 2, is_volatile: false, others: [].into() };
+            let replicas = (0..100).map(|first| (first..first + 3).map(|at| at % 3 + 1).collect()).collect();
+            cluster.apply(&Command::CreateTopic { name: topic.to_string(), settings, replicas }).unwrap();
+        }
+        cluster
+    }
+
+    #[test]
+    fn a_trial_finds_what_would_end_all_nodes() {
+        let (sound, partition) = (cluster_with(3), PartitionId { topic: 2, index: 0 });
+        // No known command breaks a sound state.
+        let mut wrong = sound.clone();
+        wrong.partitions.get_mut(&partition).unwrap().isr.insert(9);
+        let reassign = Command::Reassign { partition, replicas: vec![3, 2, 1] };
+        assert_eq!(sound.touched_by(&reassign).unwrap().partitions.len(), 1);
+        for command in [reassign, Command::Drain { node: 1, on: true }] {
+            assert_eq!(sound.would_break(&command), None);
+            assert_eq!(wrong.would_break(&command), Some((partition, "no fenced node is in sync")));
+            assert!(std::panic::catch_unwind(|| wrong.clone().apply(&command)).is_err());
+        }
     }
 }

@@ -250,6 +250,9 @@ pub enum Refusal {
     HasLeader,
     /// The voters of the metadata quorum cannot change so now.
     Voters(VoterChangeError),
+    /// The leader of the quorum cannot read the command, or it would break an invariant. Nodes that know only
+    /// level 1 cannot read this refusal.
+    CannotApply,
 }
 
 impl fmt::Display for Refusal {
@@ -273,6 +276,7 @@ impl fmt::Display for Refusal {
             Refusal::BadMembers => "the in-sync set must have the leader, and only running replicas",
             Refusal::NotEligible => "the replica does not run, or is not in sync",
             Refusal::HasLeader => "the partition has a leader",
+            Refusal::CannotApply => "the leader of the metadata quorum cannot apply it, and has logged why",
             Refusal::Voters(error) => return error.fmt(formatter),
         })
     }

@@ -54,7 +54,6 @@ impl Cluster {
         }
         partition.leader_epoch = before.leader_epoch + Epoch::from(partition.leader != before.leader);
         partition.partition_epoch = before.partition_epoch + 1;
-        self.check(id, &partition);
         self.partitions.insert(id, partition);
         changes.push(Change::Partition(id));
     }

@@ -199,18 +199,22 @@ impl Cluster {
 
     /// Asserts the invariants at the head of this file for one partition.
     pub fn check(&self, id: PartitionId, partition: &Partition) {
+        assert_eq!(self.broken_invariant(id, partition), None, "{id:?}: {partition:?}");
+    }
+
+    /// The first of these invariants that a partition breaks.
+    pub(super) fn broken_invariant(&self, id: PartitionId, partition: &Partition) -> Option<&'static str> {
         let Partition { replicas, leader, isr, elr, .. } = partition;
-        assert!(
-            leader.is_none_or(|leader| isr.contains(&leader)),
-            "{id:?}: {leader:?} leads, in sync: {isr:?}"
-        );
-        assert!(isr.iter().all(|node| self.is_active(*node)), "{id:?}: a fenced node is in sync: {isr:?}");
-        assert!(isr.is_disjoint(elr), "{id:?}: in sync {isr:?}, eligible {elr:?}");
-        let mut members = isr.union(elr);
-        assert!(members.all(|node| replicas.contains(node)), "{id:?}: {isr:?} and {elr:?} of {replicas:?}");
         let is_committing = isr.len() >= self.settings(id).min_insync as usize;
-        assert!(!is_committing || elr.is_empty(), "{id:?}: {elr:?} are eligible beside {isr:?}");
         let may_lead = isr.union(elr).any(|node| self.is_active(*node));
-        assert_eq!(leader.is_some(), may_lead, "{id:?}: leader, of {isr:?} and {elr:?}");
+        let invariants = [
+            (leader.is_none_or(|leader| isr.contains(&leader)), "the leader is in sync"),
+            (isr.iter().all(|node| self.is_active(*node)), "no fenced node is in sync"),
+            (isr.is_disjoint(elr), "no replica is in sync and eligible"),
+            (isr.union(elr).all(|node| replicas.contains(node)), "only replicas are in sync or eligible"),
+            (!is_committing || elr.is_empty(), "no replica is eligible while enough are in sync"),
+            (leader.is_some() == may_lead, "there is a leader if a replica can lead"),
+        ];
+        invariants.into_iter().find_map(|(holds, invariant)| (!holds).then_some(invariant))
     }
 }

@@ -14,6 +14,7 @@ mod new_topics;
 mod old_folders;
 mod operations;
 mod planned;
+mod proposals;
 mod starts;
 mod status;
 
