@@ -32,12 +32,14 @@ const MUTANTS: &[Mutant] = &[
     )
     .found_by(Finder::Broker),
     mutant(
-        "unreadable-entry-waits",
+        "unknown-entry-waits",
         "a node that cannot read an entry of the metadata log goes on to lead with an old state",
         "7 liveness",
     )
     .found_by(Finder::Broker),
     mutant("unknown-record-dropped", "the snapshot of a coordinator lacks the records of a later version", "13 groups").found_by(Finder::Broker),
+    mutant("voters-skipped", "a node goes on to vote with an entry that it cannot read, which may name other voters", "1 acked").found_by(Finder::Broker),
+    mutant("fence-before-handover", "a node that stops gives up its partitions while batches wait for their commit", "a planned stop leaves no unknown outcome").found_by(Finder::Broker),
     // The client.
     mutant(
         "resend-unknown-outcome",

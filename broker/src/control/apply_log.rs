@@ -123,9 +123,7 @@ impl Quorum {
                 }
                 Err(unknown) => {
                     self.take_effect(effects).await;
-                    if !mutant("unreadable-entry-waits") {
-                        self.cannot_apply(offset, unknown);
-                    }
+                    self.cannot_apply(offset, unknown);
                     return std::future::pending().await;
                 }
             }

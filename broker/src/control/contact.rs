@@ -59,7 +59,7 @@ impl Quorum {
             let is_now = match has_contact {
                 true => now() - heard_at < patience,
                 false => is_heard && self.has_caught_up(),
-            } && !self.lost_track.get();
+            } && self.lost_track.get().is_none();
             if is_now != has_contact {
                 has_contact = is_now;
                 self.inform_of_contact(has_contact).await;

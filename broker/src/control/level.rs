@@ -7,7 +7,6 @@
 //! - For an hour after the last node was upgraded, all of them can go back to the earlier release. A cluster
 //!   whose folders have never had an earlier one does not wait.
 
-use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -18,6 +17,7 @@ use ringlog_replication::cluster::codec::DecodeError;
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::levels::{self, Level};
 use ringlog_replication::packet::Decision;
+use ringlog_replication::quorum::message::Event;
 use ringlog_replication::quorum::voter::{NodeId, Offset, Voter};
 use ringlog_replication::readiness::Readiness;
 
@@ -257,36 +257,34 @@ impl Quorum {
         session.newest < self.cluster().level.max(self.next_level.wanted.get())
     }
 
-    /// This node cannot apply an entry of the metadata log, so it does not know any more who leads.
+    /// This node cannot read an entry of the metadata log, so it does not know any more who leads and who
+    /// votes. It stops voting now, and its process ends.
     pub(super) fn cannot_apply(&self, offset: Offset, why: DecodeError) {
-        let reason = Unreadable { offset, why }.to_string();
-        if !self.is_registered.get() {
-            return self.refuse(&reason);
+        if mutant("unknown-entry-waits") {
+            return;
         }
-        self.lost_track.set(true);
-        self.run(async move |quorum| quorum.retire(&reason).await);
-    }
-}
-
-/// Says why an entry cannot be read, and what to do.
-pub(super) struct Unreadable {
-    /// The entry.
-    pub offset: Offset,
-    /// What is wrong with it.
-    pub why: DecodeError,
-}
-
-impl fmt::Display for Unreadable {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (offset, known) = (self.offset, levels::newest());
-        match self.why {
-            DecodeError::Newer { level } => write!(
-                formatter,
-                "entry {offset} of the metadata log has level {level}, but this version knows levels up to {known}; use the version of the other nodes"
+        let reason = match why {
+            DecodeError::Newer { level } => format!(
+                "entry {offset} of the metadata log has level {level}, but this version knows levels up to {}; use the version of the other nodes",
+                levels::newest()
             ),
             DecodeError::Malformed => {
-                write!(formatter, "entry {offset} of the metadata log is damaged; see `ringlog check`")
+                format!("entry {offset} of the metadata log is damaged; see `ringlog check`")
             }
+        };
+        self.refuse(&reason);
+        let _ = self.lost_track.set(reason);
+        self.is_retired.set(true);
+    }
+
+    /// Waits until this node meets an entry that it cannot read. Returns the reason, and what to do.
+    pub async fn unreadable_entry(&self) -> String {
+        loop {
+            if let Some(reason) = self.lost_track.get() {
+                self.step(Event::Resign);
+                return reason.clone();
+            }
+            self.has_applied.notified().await;
         }
     }
 }

@@ -14,9 +14,15 @@ use super::quorum::Quorum;
 use crate::limits::{
     BALANCE_EVERY, ELECTED_TOGETHER, FENCED_AFTER, HEARD_WITHIN, LEADER_HEARD_WITHIN, MOVES_CHECKED_EVERY,
 };
+use crate::replica::metadata_log::MetadataLog;
 
 impl Quorum {
     // This node.
+
+    /// Before a stop: whether the quorum can elect other leaders for the partitions of this node now.
+    pub fn can_hand_over(&self) -> bool {
+        self.is_current() && !self.is_retired.get() && MetadataLog::leader(self).is_some()
+    }
 
     /// Before a stop: lets other nodes lead.
     pub async fn leave(&self) {
@@ -24,27 +30,22 @@ impl Quorum {
         self.is_retired.set(true);
         if self.is_registered.get() && self.is_current() || mutant("refused-start-fences") {
             let _ = timeout(FENCED_AFTER, self.propose(self.own_fence())).await;
-            if self.leads() {
-                // The next leaders must learn that this is committed. Otherwise they wait for an election.
-                sleep(HEARD_WITHIN).await;
-            }
+            // The next leaders must learn that this is committed, before clients ask them, and before this
+            // node stops leading the quorum.
+            sleep(HEARD_WITHIN).await;
         }
         self.step(Event::Resign);
     }
 
     /// The storage of a shard has failed, so this node acknowledges nothing more until its next start.
+    /// Others lead from now on, also the quorum.
     pub async fn storage_failed(&self) {
         reached("node retired because its storage failed");
-        self.retire("storage failed").await;
-    }
-
-    /// Others lead from now on, also the quorum.
-    pub(super) async fn retire(&self, reason: &str) {
         if self.is_retired.replace(true) {
             return;
         }
         tracing::error!(
-            "{reason}: other nodes take over the partitions of this one; start it again when the cause is found"
+            "storage failed: other nodes take over the partitions of this one; start it again when the cause is found"
         );
         self.step(Event::Resign);
         while self.is_current()

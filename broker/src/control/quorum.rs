@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::rc::{Rc, Weak};
 
-use ringlog_reactor::marks::reached;
+use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Instant, Notify, now, random_u64, sleep, spawn};
 use ringlog_replication::cluster::codec::DecodeError;
 use ringlog_replication::cluster::command::Command;
@@ -118,10 +118,10 @@ pub struct Quorum {
     /// The end of the log when this node began to lead.
     pub(super) leads_from: Cell<Offset>,
     pub(super) is_registered: Cell<bool>,
-    /// See [`Quorum::retire`].
+    /// This node leads nothing any more until its next start.
     pub(super) is_retired: Cell<bool>,
     /// See [`Quorum::cannot_apply`].
-    pub(super) lost_track: Cell<bool>,
+    pub(super) lost_track: OnceCell<String>,
     pub(super) next_level: NextLevel,
     /// The shards that have had no space for a while.
     pub(super) full_shards: RefCell<BTreeSet<u32>>,
@@ -194,7 +194,7 @@ impl Quorum {
             last_number: Cell::new(0),
             is_registered: Cell::new(false),
             is_retired: Cell::new(false),
-            lost_track: Cell::new(false),
+            lost_track: OnceCell::new(),
             next_level: NextLevel::default(),
             full_shards: RefCell::default(),
             refused: OnceCell::new(),
@@ -214,9 +214,7 @@ impl Quorum {
             self.lose_log();
         }
         if let Some((offset, why)) = unreadable {
-            // Its voters may not be those that this node knows, so it must not vote.
             self.cannot_apply(offset, why);
-            self.is_retired.set(true);
         }
         self.run(async |quorum| quorum.tick_regularly().await);
         self.run(async |quorum| quorum.balance_regularly().await);
@@ -360,7 +358,7 @@ impl MetadataLog for Quorum {
                     self.log_changed();
                     self.step(Event::VotersAppended { offset: entry.offset, voters });
                 }
-                Err(why) => self.cannot_apply(entry.offset, why),
+                Err(why) if !mutant("voters-skipped") => self.cannot_apply(entry.offset, why),
                 _ => {}
             }
         }
@@ -424,7 +422,7 @@ impl MetadataLog for Quorum {
 
     fn received(&self, session: &Rc<Session>, packet: Packet) {
         match packet {
-            Packet::Quorum { to, message } if to == self.me() => {
+            Packet::Quorum { to, message } if to == self.me() && self.lost_track.get().is_none() => {
                 self.step(Event::Received { from: session.peer, message });
             }
             Packet::Beat { leader: Some((epoch, leader, address)) } => {

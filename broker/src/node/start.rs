@@ -1,7 +1,7 @@
 //! The steps of a start and of a stop.
 
 use std::cell::Cell;
-use std::future::poll_fn;
+use std::future::{pending, poll_fn};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::pin::{Pin, pin};
@@ -125,35 +125,56 @@ async fn run_in_folder(
         recovery,
     };
 
+    let mut accepting = None;
     let serving = async {
-        let _membership = match member {
+        let membership = match member {
             None => None,
             Some(member) => Some(ports.refuse_during(member.join(&peers, damaged)).await?),
         };
         ready(summary);
         let acceptor = Acceptor::new(metadata.node.node, &peers, share, security);
-        let _accepting = others.accept(&acceptor);
-        acceptor.accept(&listener).await;
-        Ok::<_, StartError>(())
+        let (native, of_others) = (listener.clone(), others.accept(&acceptor));
+        accepting = Some((membership, of_others, spawn(async move { acceptor.accept(&native).await })));
+        Err::<(), _>(StartError::Cluster { why: unreadable_entry(&peers).await })
     };
     let refused = until(stop, serving).await.transpose();
-    drop((listener, others));
-    let stopped = stop_cores(&peers).await;
+    // Until other nodes lead, clients and followers must be able to reach this one.
+    leave_cluster(&peers).await;
+    drop((accepting, listener, others));
+    let stopped = peers.ask_all(|_, done| PeerMessage::Stop { done }).await;
     end_cores(&peers, cores).await;
     refused?;
     stopped.map(drop).map_err(|error| NodeError::Stop(StopError::Failed(error.to_string())))
 }
 
+/// Waits until this node cannot follow its cluster any more, and returns why.
+async fn unreadable_entry(peers: &Peers) -> String {
+    let wait = async |home: Rc<Shard>| Some(home.quorum()?.unreadable_entry().await);
+    match peers.call(HOME_SHARD, wait).await.flatten() {
+        Some(why) => why,
+        None => pending().await,
+    }
+}
+
 /// A core that stops sends its clients away. They must find the next leaders then.
-async fn stop_cores(peers: &Peers) -> Result<Vec<()>, PeerError> {
-    let leave = async |home: Rc<Shard>| {
-        if let Some(quorum) = home.quorum() {
-            quorum.leave().await;
-        }
+async fn leave_cluster(peers: &Peers) {
+    let hand_over = async |shard: Rc<Shard>| {
+        shard.replicas().expect("the node belongs to a cluster").hand_over().await;
     };
-    let left = peers.call(HOME_SHARD, leave).await.ok_or(PeerError::Ended(HOME_SHARD as usize));
-    let stopped = peers.ask_all(|_, done| PeerMessage::Stop { done }).await?;
-    left.map(|()| stopped)
+    let leave = async move |home: Rc<Shard>| {
+        let Some(quorum) = home.quorum() else { return };
+        if quorum.can_hand_over() && !mutant("fence-before-handover") {
+            let mut handing_over = Vec::new();
+            for shard in 0..home.peers().count() {
+                handing_over.push(home.peers().start(shard, hand_over).await);
+            }
+            for done in handing_over {
+                done.recv().await;
+            }
+        }
+        quorum.leave().await;
+    };
+    peers.call(HOME_SHARD, leave).await;
 }
 
 fn addresses(config: &BrokerConfig, native: SocketAddr, kafka: &[SocketAddr]) -> Addresses {

@@ -261,6 +261,9 @@ pub fn produce(
         return Err(ProduceError::OtherLargest);
     }
     check_for_topic(partition, &mut header, walked, is_of_kafka)?;
+    if shard.replicas().is_some_and(|replicas| replicas.holds_back(partition)) {
+        return Ok(Produced::NoRoom(Ok(walked)));
+    }
     let appended = match batch.append(shard, partition, &header) {
         Ok(appended) => appended,
         Err(AppendError::Full) => return Ok(Produced::NoRoom(Ok(walked))),

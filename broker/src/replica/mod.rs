@@ -12,6 +12,7 @@ mod admission;
 pub mod dialer;
 pub mod feed;
 mod following;
+mod hand_over;
 pub mod leading;
 pub mod metadata_log;
 mod metadata_role;

@@ -75,6 +75,8 @@ pub struct Replicas {
     pub(super) metadata_log: OnceCell<Rc<dyn MetadataLog>>,
     /// Whether this node hears the metadata quorum. If not, other nodes may lead its partitions.
     pub(super) has_contact: Cell<bool>,
+    /// The node is about to stop.
+    pub(super) hands_over: Cell<bool>,
     pub(super) questions: Questions,
     pub(super) peers: Peers,
     pub(super) started_at: Instant,
@@ -109,6 +111,7 @@ impl Replicas {
             proposals: Proposals::default(),
             metadata_log: OnceCell::new(),
             has_contact: Cell::new(true),
+            hands_over: Cell::new(false),
             questions: Questions::default(),
             peers,
             started_at: now(),

@@ -244,6 +244,8 @@ impl Shard {
     pub fn begin_to_stop(&self) {
         self.stopping.set(true);
         self.set_contact(false);
+        // Batches that were held back for the hand-over are refused now.
+        self.store.end_waits_for_room();
     }
 
     /// Whether new records are refused because the node is stopping.

@@ -50,6 +50,7 @@ impl Cluster {
             Command::DeleteTopic { .. }
             | Command::Leave { .. }
             | Command::Voters(_)
+            | Command::ChangeAccess(_)
             | Command::SetLevel(_) => return None,
             // Nodes report facts with these, so a refusal would not help.
             Command::Snapshot(_)

@@ -362,6 +362,11 @@ impl Store {
         self.inner.committer.room.notified()
     }
 
+    /// Resolves all futures of [`Store::room`].
+    pub fn end_waits_for_room(&self) {
+        self.inner.committer.room.notify_all();
+    }
+
     /// The last commit on stable storage.
     pub fn durable(&self) -> CommitSeq {
         self.inner.committer.journal.borrow().durable()

@@ -11,7 +11,7 @@ use ringlog_replication::levels;
 
 #[cfg(feature = "mutants")]
 use super::finds;
-use super::{LATER, Machines, NODES, PAUSE, client_address, config_of, peer_address, run};
+use super::{LATER, Machines, NODES, PAUSE, client_address, config_of, ip_of, peer_address, run};
 use crate::config::Begin;
 use crate::limits::LEVEL_RISES_AFTER;
 use crate::node::serve;
@@ -85,17 +85,23 @@ impl Machines {
 
     /// Starts an earlier release, which must refuse. Returns the reason.
     async fn refusal_of_earlier(&self, node: u32) -> String {
+        let reason = self.start_to_fail(node, EARLIER);
+        self.hosts[&node].ended().await;
+        reason.take()
+    }
+
+    /// Starts a node that may end with an error. The result has that error then.
+    fn start_to_fail(&self, node: u32, release: Option<u8>) -> Rc<RefCell<String>> {
         let reason: Rc<RefCell<String>> = Rc::default();
         let result = Rc::clone(&reason);
         let nodes = (1..=NODES).map(|node| peer_address(node).into()).collect();
         let begin = if node == LATER { Begin::Join(nodes) } else { Begin::With(nodes) };
-        self.hosts[&node].set_release(EARLIER);
+        self.hosts[&node].set_release(release);
         self.hosts[&node].start(move || async move {
             let stopped = serve(config_of(node, begin), 2, |_| {}, std::future::pending()).await;
             *result.borrow_mut() = stopped.expect_err("the node is refused").to_string();
         });
-        self.hosts[&node].ended().await;
-        reason.take()
+        reason
     }
 }
 
@@ -251,16 +257,9 @@ async fn go_back_while_the_level_rises(machines: &Machines) {
     let raising = machines.raise_level();
     let _ = timeout(Duration::from_micros(random_u64() % 5_000_000), raising).await;
     machines.kill(1);
-    let state = Rc::new(RefCell::new(None));
-    let result = Rc::clone(&state);
-    let nodes = (1..=NODES).map(|node| peer_address(node).into()).collect();
-    machines.hosts[&1].set_release(EARLIER);
-    machines.hosts[&1].start(move || async move {
-        let stopped = serve(config_of(1, Begin::With(nodes)), 2, |_| {}, std::future::pending()).await;
-        *result.borrow_mut() = stopped.err().map(|error| error.to_string());
-    });
+    let reason = machines.start_to_fail(1, EARLIER);
     let _ = timeout(Duration::from_secs(20), machines.hosts[&1].ended()).await;
-    let refused = state.take().unwrap_or_default();
+    let refused = reason.take();
     assert!(refused.is_empty() || refused.contains("data of level 2"), "{refused}");
 }
 
@@ -269,12 +268,43 @@ fn a_node_goes_back_at_any_time_before_the_level_rises() {
     run(4, &[], go_back_while_the_level_rises);
 }
 
+/// A running voter gets an entry that it cannot read, as after a bug in a later release. It must end, also if
+/// the entry is not committed: new voters count from the moment when they are appended.
+async fn meet_an_unreadable_entry(machines: &Machines, is_committed: bool) {
+    machines.begin().await;
+    machines.raise_level().await;
+    let [leader, node, other] = machines.voters().await;
+    machines.kill(node);
+    let reason = machines.start_to_fail(node, None);
+    machines.wait_until_it_may_stop(other).await;
+    machines.hosts[&node].set_release(EARLIER);
+    if !is_committed {
+        machines.kill(other);
+        machines.network.cut(ip_of(node), ip_of(leader));
+    }
+    // Its registration has level 2.
+    machines.start(LATER);
+    timeout(Duration::from_secs(10), machines.hosts[&node].ended()).await.expect("the node ends");
+    let reason = reason.take();
+    assert!(reason.contains("has level 2") && reason.contains("up to 1"), "{reason}");
+    if is_committed {
+        assert_eq!(machines.open().await.produce("served on").await, 0);
+    }
+}
+
+#[test]
+fn a_node_that_cannot_read_an_entry_ends() {
+    for is_committed in [true, false] {
+        run(2, &[], async |machines| meet_an_unreadable_entry(machines, is_committed).await);
+    }
+}
+
 #[cfg(feature = "mutants")]
 #[test]
 fn planted_bugs_of_levels_are_found() {
-    for mutant in ["written-before-level", "unreadable-entry-waits"] {
-        assert!(finds(mutant, upgrade_node_by_node), "{mutant}");
-    }
+    assert!(finds("unknown-entry-waits", async |machines| meet_an_unreadable_entry(machines, true).await));
+    assert!(finds("voters-skipped", async |machines| meet_an_unreadable_entry(machines, false).await));
+    assert!(finds("written-before-level", upgrade_node_by_node));
     assert!(finds("level-before-stored", go_back_while_the_level_rises));
     assert!(finds("down-node-not-counted", upgrade_without_a_node));
 }

@@ -379,19 +379,23 @@ fn run_prepared(prepare: impl Fn(&Simulation), seeds: u64, marks: &[&str], test:
     }
 }
 
-/// Whether one of fifty runs of the test fails with a planted bug.
+/// Whether one of fifty runs of the test fails with a planted bug. The same run must pass without it.
 #[cfg(feature = "mutants")]
 fn finds(mutant: &'static str, test: impl AsyncFn(&Machines)) -> bool {
-    (0..50).any(|seed| {
+    let fails = |seed, mutant| {
         let run = || {
             let simulation = Simulation::new(seed);
             let machines = Machines::new(&simulation, seed);
-            machines.hosts.values().for_each(|host| host.set_mutant(Some(mutant)));
+            machines.hosts.values().for_each(|host| host.set_mutant(mutant));
             let test = timeout(Duration::from_secs(300), test(&machines));
             simulation.run(test).expect("it ends");
         };
         std::panic::catch_unwind(std::panic::AssertUnwindSafe(run)).is_err()
-    })
+    };
+    let Some(seed) = (0..50).find(|seed| fails(*seed, Some(mutant))) else { return false };
+    assert!(!fails(seed, None), "seed {seed} also fails without {mutant}");
+    println!("seed {seed} finds {mutant}");
+    true
 }
 
 #[test]

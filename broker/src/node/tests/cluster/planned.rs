@@ -5,13 +5,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlog_client::{Client, Record};
+use ringlog_protocol::ErrorCode;
 use ringlog_protocol::messages::ChangeCluster;
 use ringlog_reactor::sim::DiskFaults;
 use ringlog_reactor::{Instant, now, sleep, spawn, timeout};
 
 #[cfg(feature = "mutants")]
 use super::finds;
-use super::{Machines, NODES, client_address, config_of, peer_address, run};
+use super::{Machines, NODES, batch_of, client_address, config_of, peer_address, run};
 use crate::config::Begin;
 use crate::node::serve;
 
@@ -122,6 +123,60 @@ async fn drain_and_stop_the_leader(machines: &Machines) {
 #[test]
 fn a_drain_and_a_stop_in_order_cost_a_tenth_of_a_second_at_most() {
     run(12, &[], drain_and_stop_the_leader);
+}
+
+/// Restarts the leader of the partition, a follower and the leader of the quorum, as soon as each may stop.
+#[test]
+fn a_rolling_restart_holds_a_partition_for_a_tenth_of_a_second_at_most() {
+    run(4, &[], async |machines| {
+        let stops: Vec<Rc<Cell<bool>>> = (0..=NODES).map(|_| Rc::default()).collect();
+        (1..=NODES).for_each(|node| machines.start_until(node, &stops[node as usize]));
+        machines.create("orders", 1, "2").await;
+        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        let gap = longest_gap(async {
+            for node in (1..=NODES).chain(1..=NODES) {
+                machines.wait_until_it_may_stop(node).await;
+                stops[node as usize].set(true);
+                machines.hosts[&node].ended().await;
+                stops[node as usize].set(false);
+                machines.start_until(node, &stops[node as usize]);
+            }
+        })
+        .await;
+        println!("longest gap: {gap:?}");
+        assert!(gap <= Duration::from_millis(100), "{gap:?}");
+    });
+}
+
+/// A producer without sequence numbers cannot send a batch again whose outcome is unknown.
+async fn stop_a_busy_leader(machines: &Machines) {
+    let stops: Vec<Rc<Cell<bool>>> = (0..=NODES).map(|_| Rc::default()).collect();
+    (1..=NODES).for_each(|node| machines.start_until(node, &stops[node as usize]));
+    machines.create("orders", 1, "2").await;
+    machines.wait_until_sound("orders", &[1, 2, 3]).await;
+    let mut open = machines.open().await;
+    let mut last = open.produce("first").await;
+    stops[open.leader as usize].set(true);
+    machines.running.borrow_mut().retain(|node| *node != open.leader);
+    let refused = loop {
+        match open.client.try_send_batch(open.handle, batch_of(&["more"])).await {
+            Ok(produced) => last = produced.base_offset,
+            Err(refused) => break refused,
+        }
+    };
+    assert_eq!(refused.error_code(), ErrorCode::NotLeader);
+    assert_eq!(machines.open().await.produce("again").await, last + 1);
+}
+
+#[test]
+fn a_stop_in_order_leaves_no_batch_with_an_unknown_outcome() {
+    run(8, &[], stop_a_busy_leader);
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn a_fence_before_the_hand_over_is_found() {
+    assert!(finds("fence-before-handover", stop_a_busy_leader));
 }
 
 #[cfg(feature = "mutants")]
