@@ -40,6 +40,7 @@ const MUTANTS: &[Mutant] = &[
     mutant("unknown-record-dropped", "the snapshot of a coordinator lacks the records of a later version", "13 groups").found_by(Finder::Broker),
     mutant("voters-skipped", "a node goes on to vote with an entry that it cannot read, which may name other voters", "1 acked").found_by(Finder::Broker),
     mutant("fence-before-handover", "a node that stops gives up its partitions while batches wait for their commit", "a planned stop leaves no unknown outcome").found_by(Finder::Broker),
+    mutant("new-rule-at-old-level", "leaders are chosen by another rule, without a new level", "nodes of two releases have the same state").found_by(Finder::Replication),
     // The client.
     mutant(
         "resend-unknown-outcome",
@@ -445,6 +446,7 @@ const MUTANTS: &[Mutant] = &[
         "1 acked",
     )
     .found_by(Finder::Replication),
+    mutant("compaction-forgets-replica", "compaction removes a deletion that a replica still needs", "a deleted key comes back").found_by(Finder::Broker),
     mutant("cut-to-hw", "a follower's log is cut to its high watermark", "1 acked")
         .found_by(Finder::Replication),
     mutant(

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use ringlog_reactor::marks::mutant;
 use ringlog_reactor::now;
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::{self, Cluster, TopicId};
@@ -133,7 +134,8 @@ impl Replicas {
         let me = self.identity.me.node;
         let is_here = known.replicas.contains(&me);
         let Some(replica) = self.replica_of(stored_id(id), is_here) else { return };
-        replica.partition.keep_deletes(known.isr.len() < known.replicas.len());
+        let is_one_behind = known.isr.len() < known.replicas.len();
+        replica.partition.keep_deletes(is_one_behind && !mutant("compaction-forgets-replica"));
         match known.leader {
             Some(leader) if leader == me => {
                 let incarnation = |node: &NodeId| cluster.nodes[node].info.generation;

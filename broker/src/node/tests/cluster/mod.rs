@@ -1,6 +1,7 @@
 //! Three nodes that are one cluster, on simulated machines.
 
 mod addresses;
+mod compaction;
 mod damaged_log;
 mod folders;
 mod followed;
