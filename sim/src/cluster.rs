@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ringlog_client::UpgradeAction;
 use ringlog_reactor::sim::SimDisk;
-use ringlog_reactor::{Task, marks, now, sleep, spawn};
+use ringlog_reactor::{Task, marks, now, sleep, spawn, timeout};
 use ringlog_replication::levels;
 
 use crate::machines::Scenario;
@@ -23,6 +23,8 @@ const DOWN_FOR: Duration = Duration::from_secs(10);
 
 /// After the last broker was upgraded, the level of the cluster can rise within this time.
 const RAISED_WITHIN: Duration = Duration::from_secs(60);
+/// How long that takes without faults.
+const RISES_FOR: Duration = Duration::from_secs(4);
 
 /// Runs the cluster. Returns false if it ended early.
 pub async fn run(nodes: &[Rc<Scenario>]) -> bool {
@@ -44,7 +46,7 @@ pub async fn run(nodes: &[Rc<Scenario>]) -> bool {
     let mut members = Members::new(nodes);
     let ended = async {
         restore(first).await?;
-        raise_level(first).await?;
+        raise_level(first, &members).await?;
         incidents::run(&mut members, &mut rng).await?;
         members.healed().await
     };
@@ -111,11 +113,21 @@ async fn restore(node: &Scenario) -> Result<(), String> {
 }
 
 /// Ends the upgrade of the cluster, so that the incidents and the checks find it with the new level.
-async fn raise_level(node: &Scenario) -> Result<(), String> {
+/// In every other run, a broker ends while the level rises.
+async fn raise_level(node: &Scenario, members: &Members) -> Result<(), String> {
     if !node.plan.is_mixed() {
         return Ok(());
     }
     let client = connect(&node.context.addresses()).await;
+    let mut rng = Rng::new(node.plan.seed ^ 0x2_15E5);
+    if rng.once_in(2) {
+        members.healed().await?;
+        let patience = Duration::from_micros(rng.within(0..RISES_FOR.as_micros() as u64));
+        let _ = timeout(patience, client.admin().upgrade(UpgradeAction::Now)).await;
+        let (one, _) = members.choose(&mut rng);
+        end(&one, &mut rng).await?;
+        start(&one, &mut rng).await?;
+    }
     let until = now() + RAISED_WITHIN;
     while let Err(error) = client.admin().upgrade(UpgradeAction::Now).await {
         if now() > until {

@@ -1,28 +1,24 @@
 //! A cluster whose nodes ran an earlier version until they were killed.
 
-use ringlog_client::Client;
-
 use super::*;
 use crate::node::tests::old_folders::OldFolder;
 
+/// The first start of the nodes is killed at a random time; with `RINGLOG_ALL_STEPS=1`, in many runs.
 #[test]
 fn a_cluster_of_an_earlier_version_is_whole() {
+    let seeds = if std::env::var_os("RINGLOG_ALL_STEPS").is_some() { 200 } else { 2 };
     for folder in OldFolder::all(true) {
         let disks = (1..=NODES).map(|node| (node, folder.disk(&node.to_string())));
         let disks: BTreeMap<u32, SimDisk> = disks.collect();
-        run(2, &[], async |machines| {
+        run(seeds, &[], async |machines| {
             for (node, disk) in &disks {
                 machines.hosts[node].replace_disk(disk.copy());
                 machines.start(*node);
             }
-            let connect = async |node| Client::connect([client_address(node).to_string()]).await;
-            let client = loop {
-                match connect(1).await {
-                    Ok(client) => break client,
-                    Err(error) if error.is_retryable() => sleep(PAUSE).await,
-                    Err(error) => panic!("{error}"),
-                }
-            };
+            sleep(Duration::from_micros(random_u64() % (4_000_000 >> (random_u64() % 12)))).await;
+            (1..=NODES).for_each(|node| machines.kill(node));
+            (1..=NODES).for_each(|node| machines.start(node));
+            let client = machines.client().await;
             let mut promises = folder.promises.clone();
             promises.check(&client).await;
             promises.write_more(&client).await;
