@@ -237,6 +237,7 @@ impl Quorum {
             self.has_applied.notify_all();
         }
         for (offset, decision) in decisions {
+            assert!(offset < self.applied.get(), "entry {offset} is answered before it is applied");
             let answer = self.pending.borrow_mut().remove(&offset);
             if let Some(answer) = answer {
                 answer(decision);
@@ -256,6 +257,7 @@ impl Quorum {
     // The topics on this node's disk.
 
     async fn create_missing(&self, topics: &BTreeSet<TopicId>) {
+        assert!(self.is_registered.get() || self.is_current(), "topics change after the registration");
         let of = |topic: &TopicId| WantedTopic::of(&self.cluster(), *topic, self.me().node);
         let wanted: Vec<WantedTopic> = topics.iter().filter_map(of).collect();
         // If the new ones cannot be created together, each is tried alone.
@@ -267,6 +269,7 @@ impl Quorum {
 
     /// The files are removed in the background. Meanwhile this node may be elected for other partitions.
     async fn remove_surplus(&self, topics: &BTreeSet<TopicId>) {
+        assert!(self.is_registered.get() || self.is_current(), "topics change after the registration");
         let mut deleted = Vec::new();
         for topic in topics {
             let wanted = WantedTopic::of(&self.cluster(), *topic, self.me().node);

@@ -124,6 +124,7 @@ impl Quorum {
     }
 
     async fn inform_of_contact(&self, has_contact: bool) {
+        assert!(!has_contact || self.has_caught_up(), "the shards know who leads before they serve again");
         match has_contact {
             true => tracing::info!("this node hears the metadata quorum again"),
             false => {

@@ -357,7 +357,8 @@ impl Quorum {
             reached("snapshot of the metadata");
             // If there is no room, the next entry tries again.
             let snapshot = log_entries::snapshot(&self.cluster());
-            if self.parts.store.append(&self.log, &snapshot).is_ok() {
+            if let Ok(appended) = self.parts.store.append(&self.log, &snapshot) {
+                assert_eq!(appended.base_offset, self.applied.get(), "a snapshot has all entries before it");
                 self.appended();
             }
         }

@@ -267,6 +267,8 @@ impl Quorum {
 
     /// Gives an event to the state machine, and executes its actions.
     pub(super) fn step(&self, event: Event) {
+        let is_of_log = matches!(event, Event::LogChanged { .. } | Event::HighWatermark(_));
+        assert!(!is_of_log || !self.lacks_snapshot.get(), "a log without its snapshot is unknown");
         self.events.borrow_mut().push_back(event);
         if self.is_stepping.replace(true) {
             return;

@@ -46,6 +46,7 @@ impl Quorum {
             return;
         }
         let (node, generation) = (self.me().node, self.parts.info.generation);
+        assert!(self.is_registered.get(), "only an accepted start asks to lead");
         let mut was_active = false;
         while !self.is_retired.get() {
             if !self.is_current() {

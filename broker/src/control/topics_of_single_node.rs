@@ -65,6 +65,7 @@ pub async fn append(store: &Store, log: &Rc<Log>, file: &QuorumFile, controller:
 
 /// Returns when the batch is on stable storage.
 async fn append_first(store: &Store, log: &Rc<Log>, batch: &[u8]) {
+    assert_eq!(log.log_end(), 0, "the snapshot is the first entry");
     log.set_role(Role::LeadsAlone { leader_epoch: 0 }).expect("the log is empty");
     while let Err(error) = store.append(log, batch) {
         tracing::error!(%error, "the topics of this node cannot be written into the metadata log; it tries again");

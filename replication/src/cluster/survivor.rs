@@ -51,6 +51,7 @@ pub fn survivor(known: &Cluster, me: Voter, logs: &BTreeMap<PartitionId, Remnant
             elr: [me.node].into(),
             ..Partition::default()
         };
+        assert!(partition.replicas.contains(&me.node), "{id:?}: the node that is left can lead");
     }
     cluster
 }

@@ -67,6 +67,10 @@ impl Leadership {
             return;
         }
         self.high_watermark = committed;
+        assert!(
+            self.has_committed() || mutant("old-epoch-committed-by-count"),
+            "only with an entry of this epoch"
+        );
     }
 
     /// Whether an entry of this epoch is committed. Only then does the leader know that no earlier change of
