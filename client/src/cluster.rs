@@ -1,18 +1,34 @@
 //! What the broker says about a cluster and its groups, and what an operator can change. The messages of the
-//! protocol have the same fields today. They are other types, so that they can get more.
+//! protocol have the same fields today, and may get more. These types are frozen: programs build them, and name
+//! all their fields and variants.
 
 use ringlog_protocol::messages;
 
-/// Takes the fields of a type from a message.
-macro_rules! from_message {
-    ($name:ident { $($field:ident)* }) => {
-        impl From<messages::$name> for $name {
-            fn from(message: messages::$name) -> Self {
-                Self { $($field: message.$field,)* }
+/// Converts between a type and the one of the protocol with the same name, in both directions.
+macro_rules! conversions {
+    ($name:ident $parts:tt) => {
+        conversions! { messages::$name => $name $parts }
+        conversions! { $name => messages::$name $parts }
+    };
+    ($from:ty => $to:ty { $($field:ident)* }) => {
+        impl From<$from> for $to {
+            fn from(value: $from) -> Self {
+                Self { $($field: value.$field,)* }
+            }
+        }
+    };
+    ($from:ty => $to:ty [ $($variant:ident $fields:tt)* ]) => {
+        impl From<$from> for $to {
+            fn from(value: $from) -> Self {
+                type Source = $from;
+                match value {
+                    $(Source::$variant $fields => Self::$variant $fields,)*
+                }
             }
         }
     };
 }
+pub(crate) use conversions;
 
 /// The nodes of a cluster, and the replicas of a topic. A broker without a cluster is its only node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,6 +50,17 @@ impl From<messages::DescribeClusterReply> for ClusterInfo {
             voters: message.voters,
             nodes: message.nodes.into_iter().map(ClusterNode::from).collect(),
             partitions: message.partitions.into_iter().map(PartitionReplicas::from).collect(),
+        }
+    }
+}
+
+impl From<ClusterInfo> for messages::DescribeClusterReply {
+    fn from(info: ClusterInfo) -> Self {
+        Self {
+            controller: info.controller,
+            voters: info.voters,
+            nodes: info.nodes.into_iter().map(Into::into).collect(),
+            partitions: info.partitions.into_iter().map(Into::into).collect(),
         }
     }
 }
@@ -64,7 +91,7 @@ pub struct ClusterNode {
     pub out_of_sync: u32,
 }
 
-from_message! { ClusterNode { node is_running is_draining is_disk_full address shards generation leads replicas out_of_sync } }
+conversions! { ClusterNode { node is_running is_draining is_disk_full address shards generation leads replicas out_of_sync } }
 
 /// The replicas of a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,7 +112,7 @@ pub struct PartitionReplicas {
     pub removing: Vec<u32>,
 }
 
-from_message! { PartitionReplicas { partition leader leader_epoch replicas in_sync eligible removing } }
+conversions! { PartitionReplicas { partition leader leader_epoch replicas in_sync eligible removing } }
 
 /// The log of one replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -106,7 +133,7 @@ pub struct ReplicaState {
     pub is_quarantined: bool,
 }
 
-from_message! { ReplicaState { partition last_epoch start_offset high_watermark end_offset bytes is_quarantined } }
+conversions! { ReplicaState { partition last_epoch start_offset high_watermark end_offset bytes is_quarantined } }
 
 /// A member of a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -121,7 +148,7 @@ pub struct GroupMember {
     pub partitions: Vec<(String, Vec<u32>)>,
 }
 
-from_message! { GroupMember { id client host partitions } }
+conversions! { GroupMember { id client host partitions } }
 
 /// Changes the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -165,17 +192,13 @@ pub enum ChangeCluster {
     },
 }
 
-impl From<ChangeCluster> for messages::ChangeCluster {
-    fn from(change: ChangeCluster) -> Self {
-        match change {
-            ChangeCluster::Drain { node, on } => Self::Drain { node, on },
-            ChangeCluster::Empty { node } => Self::Empty { node },
-            ChangeCluster::Remove { node } => Self::Remove { node },
-            ChangeCluster::Reassign { topic, partition, nodes } => Self::Reassign { topic, partition, nodes },
-            ChangeCluster::Balance => Self::Balance,
-            ChangeCluster::ElectUnclean { topic, partition, node } => {
-                Self::ElectUnclean { topic, partition, node }
-            }
-        }
-    }
+conversions! {
+    ChangeCluster [
+        Drain { node, on }
+        Empty { node }
+        Remove { node }
+        Reassign { topic, partition, nodes }
+        Balance {}
+        ElectUnclean { topic, partition, node }
+    ]
 }

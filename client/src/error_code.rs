@@ -171,6 +171,12 @@ impl From<WireCode> for ErrorCode {
     }
 }
 
+impl From<ErrorCode> for WireCode {
+    fn from(code: ErrorCode) -> WireCode {
+        code.on_wire()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -184,6 +190,7 @@ mod tests {
                 (number, wire.is_retryable(), wire.name())
             );
             assert_eq!(own.to_string(), wire.to_string());
+            assert_eq!((ErrorCode::from(wire), WireCode::from(own)), (own, wire));
         }
     }
 }

@@ -2,6 +2,8 @@
 
 use ringlog_protocol::messages;
 
+use crate::cluster::conversions;
+
 /// A position in a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Position {
@@ -15,13 +17,16 @@ pub enum Position {
     Time(i64),
 }
 
-impl From<Position> for messages::Position {
-    fn from(position: Position) -> Self {
-        match position {
-            Position::Begin => Self::Begin,
-            Position::End => Self::End,
-            Position::Offset(offset) => Self::Offset(offset),
-            Position::Time(time_ms) => Self::Time(time_ms),
+conversions! { Position [ Begin {} End {} Offset(offset) Time(time_ms) ] }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_position_converts_in_both_directions() {
+        for position in [Position::Begin, Position::End, Position::Offset(1), Position::Time(2)] {
+            assert_eq!(Position::from(messages::Position::from(position)), position);
         }
     }
 }
