@@ -8,7 +8,7 @@ use ringlog_client::{Client, Record};
 use ringlog_protocol::ErrorCode;
 use ringlog_protocol::messages::ChangeCluster;
 use ringlog_reactor::sim::DiskFaults;
-use ringlog_reactor::{Instant, now, sleep, spawn, timeout};
+use ringlog_reactor::{Instant, now, random_u64, sleep, spawn, timeout};
 
 #[cfg(feature = "mutants")]
 use super::finds;
@@ -22,6 +22,15 @@ const LONGEST_GAP: Duration = Duration::from_millis(50);
 const MANY: u32 = 150;
 
 impl Machines {
+    /// Begins a cluster. Returns the flags that stop its nodes, by their numbers.
+    async fn begin_until(&self) -> Vec<Rc<Cell<bool>>> {
+        let stops: Vec<Rc<Cell<bool>>> = (0..=NODES).map(|_| Rc::default()).collect();
+        (1..=NODES).for_each(|node| self.start_until(node, &stops[node as usize]));
+        self.create("orders", 1, "2").await;
+        self.wait_until_sound("orders", &[1, 2, 3]).await;
+        stops
+    }
+
     /// Starts a node that stops in order when the flag is set.
     fn start_until(&self, node: u32, stops: &Rc<Cell<bool>>) {
         let nodes = (1..=NODES).map(|node| peer_address(node).into()).collect();
@@ -71,11 +80,8 @@ async fn longest_gap(change: impl Future<Output = ()>) -> Duration {
 
 /// Each partition gets a record, so that the stop has to flush them all.
 async fn stop_a_leader_that_has_much_to_flush(machines: &Machines) {
-    let stops: Vec<Rc<Cell<bool>>> = (0..=NODES).map(|_| Rc::default()).collect();
-    (1..=NODES).for_each(|node| machines.start_until(node, &stops[node as usize]));
-    machines.create("orders", 1, "2").await;
+    let stops = machines.begin_until().await;
     machines.create("others", MANY, "2").await;
-    machines.wait_until_sound("orders", &[1, 2, 3]).await;
     machines.wait_until_sound("others", &[1, 2, 3]).await;
     let client = Client::connect((1..=NODES).map(|node| client_address(node).to_string())).await.unwrap();
     let producer = client.producer("others").build().await.unwrap();
@@ -100,11 +106,27 @@ fn clients_do_not_wait_until_a_stopping_leader_has_flushed() {
     run(3, &[], stop_a_leader_that_has_much_to_flush);
 }
 
+/// The follower has all records, and is still connected while its stop takes long.
+async fn stop_a_follower_of_a_quiet_partition(machines: &Machines) {
+    let stops = machines.begin_until().await;
+    let mut open = machines.open().await;
+    open.produce("first").await;
+    let follower = open.leader % NODES + 1;
+    stops[follower as usize].set(true);
+    // Its fence is committed then.
+    sleep(Duration::from_millis(5)).await;
+    machines.hosts[&follower].pause(Duration::from_secs(1));
+    sleep(Duration::from_millis(100 + random_u64() % 200)).await;
+    timeout(LONGEST_GAP, open.produce("second")).await.expect("the leader does not wait for it");
+}
+
+#[test]
+fn a_leader_does_not_wait_for_a_follower_that_stops() {
+    run(3, &[], stop_a_follower_of_a_quiet_partition);
+}
+
 async fn drain_and_stop_the_leader(machines: &Machines) {
-    let stops: Vec<Rc<Cell<bool>>> = (0..=NODES).map(|_| Rc::default()).collect();
-    (1..=NODES).for_each(|node| machines.start_until(node, &stops[node as usize]));
-    machines.create("orders", 1, "2").await;
-    machines.wait_until_sound("orders", &[1, 2, 3]).await;
+    let stops = machines.begin_until().await;
     let leader = machines.open().await.leader;
     let drained = longest_gap(machines.change(&ChangeCluster::Drain { node: leader, on: true })).await;
     machines.change(&ChangeCluster::Drain { node: leader, on: false }).await;
@@ -129,10 +151,7 @@ fn a_drain_and_a_stop_in_order_cost_a_tenth_of_a_second_at_most() {
 #[test]
 fn a_rolling_restart_holds_a_partition_for_a_tenth_of_a_second_at_most() {
     run(4, &[], async |machines| {
-        let stops: Vec<Rc<Cell<bool>>> = (0..=NODES).map(|_| Rc::default()).collect();
-        (1..=NODES).for_each(|node| machines.start_until(node, &stops[node as usize]));
-        machines.create("orders", 1, "2").await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        let stops = machines.begin_until().await;
         let gap = longest_gap(async {
             for node in (1..=NODES).chain(1..=NODES) {
                 machines.wait_until_it_may_stop(node).await;
@@ -150,10 +169,7 @@ fn a_rolling_restart_holds_a_partition_for_a_tenth_of_a_second_at_most() {
 
 /// A producer without sequence numbers cannot send a batch again whose outcome is unknown.
 async fn stop_a_busy_leader(machines: &Machines) {
-    let stops: Vec<Rc<Cell<bool>>> = (0..=NODES).map(|_| Rc::default()).collect();
-    (1..=NODES).for_each(|node| machines.start_until(node, &stops[node as usize]));
-    machines.create("orders", 1, "2").await;
-    machines.wait_until_sound("orders", &[1, 2, 3]).await;
+    let stops = machines.begin_until().await;
     let mut open = machines.open().await;
     let mut last = open.produce("first").await;
     stops[open.leader as usize].set(true);
@@ -188,7 +204,7 @@ fn followers_that_connect_late_are_found() {
 #[cfg(feature = "mutants")]
 #[test]
 fn a_leader_that_waits_for_a_node_that_stops_is_found() {
-    assert!(finds("fenced-node-proposed", stop_a_leader_that_has_much_to_flush));
+    assert!(finds("fenced-node-proposed", stop_a_follower_of_a_quiet_partition));
 }
 
 #[cfg(feature = "mutants")]
