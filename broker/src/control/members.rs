@@ -34,7 +34,12 @@ impl Quorum {
             // node stops leading the quorum.
             sleep(HEARD_WITHIN).await;
         }
+        let has_led = self.leads();
         self.step(Event::Resign);
+        if has_led {
+            // The stop closes the connections. A voter that misses this prevents an election for a second.
+            sleep(HEARD_WITHIN).await;
+        }
     }
 
     /// The storage of a shard has failed, so this node acknowledges nothing more until its next start.

@@ -16,6 +16,7 @@ use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Instant, Notify, now};
 use ringlog_replication::cluster::state::{self, Cluster};
 use ringlog_replication::introduction::Introduction;
+use ringlog_replication::leader::MAX_SILENCE_MS;
 use ringlog_replication::packet::Packet;
 use ringlog_replication::quorum::voter::{Epoch, NodeId, Voter};
 use ringlog_replication::readiness::Readiness;
@@ -332,7 +333,8 @@ impl Replicas {
         self.ms_of(now())
     }
 
+    /// The time for the state machines. A node that was last heard at 0 is silent, also directly after a start.
     pub(super) fn ms_of(&self, at: Instant) -> u64 {
-        at.saturating_since(self.started_at).as_millis() as u64
+        at.saturating_since(self.started_at).as_millis() as u64 + MAX_SILENCE_MS + 1
     }
 }

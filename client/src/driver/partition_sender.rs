@@ -303,8 +303,11 @@ impl PartitionSender {
             let mut state = self.state.lock();
             if state.window.collect_resends() {
                 reached("batch sent again");
-                let pause = state.backoff.next_pause();
-                state.not_before = Some(now + pause);
+                // The next leader can have it at once. `serve` decides about a pause then.
+                if !state.reopen {
+                    let pause = state.backoff.next_pause();
+                    state.not_before = Some(now + pause);
+                }
             }
         }
         self.expire(now);
