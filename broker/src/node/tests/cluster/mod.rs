@@ -586,7 +586,9 @@ fn strangers_on_the_port_for_nodes_cost_nothing() {
         };
         let stranger = TcpStream::connect(port).await.unwrap();
         stranger.send(vec![Packet::Hello(hello).encode(0).into()]).await.unwrap();
-        let Ok(Packet::Refused { reason }) = read_first(&stranger).await else { panic!("it is refused") };
+        let Ok(Packet::Refused { reason }) = read_first(&stranger.into()).await else {
+            panic!("it is refused")
+        };
         assert!(reason.contains("belongs to cluster"), "{reason}");
         assert_eq!(open.produce("a").await, 0);
     });

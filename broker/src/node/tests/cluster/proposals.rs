@@ -10,6 +10,7 @@ use ringlog_replication::packet::Decision;
 
 use super::*;
 use crate::metadata::quorum_file::QuorumFile;
+use crate::net::stream::Stream;
 
 /// A node of the first release, which these tests imitate.
 const PROPOSER: Voter = Voter { node: LATER, data: 4 };
@@ -29,7 +30,7 @@ async fn cluster_of(machines: &Machines, node: u32) -> u128 {
 
 /// Proposes an entry until the node decides about it. `None`: the connection has ended.
 async fn propose(cluster: u128, to: u32, command: &[u8]) -> Option<Decision> {
-    let stream = TcpStream::connect(peer_address(to)).await.ok()?;
+    let stream = Stream::connect(peer_address(to), None).await.ok()?;
     let send = async |packet: Packet| stream.send(vec![packet.encode(0).into()]).await.ok();
     send(Packet::Hello(Hello { version: VERSION, cluster, from: PROPOSER, generation: 1, to, shard: 0 }))
         .await?;
