@@ -121,6 +121,8 @@ pub(crate) async fn replicas(
 
 /// Decides about the level of the cluster, and describes the releases of its nodes.
 pub(crate) async fn upgrade(pool: &Arc<Pool>, action: UpgradeAction) -> Result<UpgradeReply, AdminError> {
+    // The client may not know the address of the leader yet.
+    pool.refresh(Vec::new()).await?;
     let leader = cluster(pool, None).await?.controller;
     let leader = (leader > 0).then_some(NodeShard { node: leader, shard: 0 });
     let connection = pool.connection(leader).await?;

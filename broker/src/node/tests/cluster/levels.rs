@@ -154,7 +154,8 @@ fn restarts_are_planned_while_an_earlier_release_leads() {
         machines.begin_earlier().await;
         let [leader, first, _] = machines.voters().await;
         machines.refused_because(&format!("node {leader} runs an earlier release")).await;
-        let plan = machines.client().await.admin().restart_plan().await.unwrap();
+        let client = Client::connect([client_address(first).to_string()]).await.unwrap();
+        let plan = client.admin().restart_plan().await.unwrap();
         assert!(plan.iter().all(|known| known.may_stop()) && plan[2].node == leader, "{plan:?}");
         // The cluster has not noticed this yet.
         machines.kill(first);
@@ -229,7 +230,9 @@ fn a_hold_outlives_the_leader_that_has_answered_it() {
     run(2, &[], async |machines| {
         machines.begin_upgraded().await;
         let [leader, others @ ..] = machines.voters().await;
-        machines.upgrade(UpgradeAction::Hold).await.unwrap();
+        // An operator names one node, which need not be the leader.
+        let client = Client::connect([client_address(others[0]).to_string()]).await.unwrap();
+        client.admin().upgrade(UpgradeAction::Hold).await.unwrap();
         machines.kill(leader);
         others.into_iter().for_each(|node| machines.restart_with(node, None));
         assert!(machines.upgrade(UpgradeAction::Describe).await.unwrap().is_held);
