@@ -82,6 +82,8 @@ pub(crate) async fn change_cluster(pool: &Arc<Pool>, change: &ChangeCluster) -> 
 pub(crate) async fn groups(pool: &Arc<Pool>) -> Result<Vec<(String, String)>, AdminError> {
     let request = GroupRequest { group: String::new(), action: GroupAction::List };
     let mut groups = Vec::new();
+    // The client may not know the addresses of the other nodes yet.
+    pool.refresh(Vec::new()).await?;
     for node in cluster(pool, None).await?.nodes.into_iter().filter(|node| node.is_running) {
         let connection = pool.connection(Some(NodeShard { node: node.node, shard: 0 })).await?;
         match connection.ask(Kind::Group, 0, &request).await? {

@@ -815,3 +815,12 @@ fn a_node_that_was_away_for_long_takes_a_snapshot_of_the_metadata() {
         assert_eq!(machines.open().await.produce("b").await, 1);
     });
 }
+
+#[test]
+fn a_client_that_knows_one_node_lists_the_groups_of_all() {
+    run(1, &[], async |machines| {
+        machines.begin().await;
+        let client = Client::connect([client_address(1).to_string()]).await.unwrap();
+        assert_eq!(client.admin().groups().await, Ok(Vec::new()));
+    });
+}
