@@ -220,11 +220,11 @@ pub const QUORUM_TICK: Duration = Duration::from_millis(100);
 /// The most partitions that move to other nodes at the same time when a node is emptied.
 pub const MAX_MOVES: usize = 100;
 
-/// A node that stops waits this long after its fence, and after it has resigned, so that all nodes learn of it.
+/// A node that stops waits this long after its fence and its resignation, so that all nodes learn of it.
 pub const HEARD_WITHIN: Duration = Duration::from_millis(10);
 
-/// A node that stops waits at most this long for the commit of its batches. All new batches wait meanwhile, so
-/// one slow replica must not make it longer.
+/// A node that stops waits at most this long for the commit of its batches. All new batches wait meanwhile,
+/// so one slow replica must not make it longer.
 pub const HANDED_OVER_WITHIN: Duration = Duration::from_millis(40);
 /// How often it checks that.
 pub const HAND_OVER_CHECKED_EVERY: Duration = Duration::from_millis(1);

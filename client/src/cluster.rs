@@ -1,6 +1,6 @@
 //! What the broker says about a cluster and its groups, and what an operator can change. The messages of the
-//! protocol have the same fields today, and may get more. These types are frozen: programs build them, and name
-//! all their fields and variants.
+//! protocol have the same fields today, and may get more. These types are frozen: programs build them, and
+//! name all their fields and variants.
 
 use ringlog_protocol::messages;
 

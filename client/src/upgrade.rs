@@ -45,7 +45,7 @@ pub struct NodeRelease {
     pub software: Option<String>,
     /// The newest level that it knows, if that is known.
     pub newest_level: Option<u8>,
-    /// The level that its data folder names, if that is known. Versions that do not know it refuse the folder.
+    /// The level that its data folder names, if that is known. Earlier versions refuse the folder.
     pub folder_level: Option<u8>,
 }
 

@@ -141,7 +141,7 @@ impl Quorum {
 
     async fn raise_level(&self) {
         if self.due_level().is_some_and(|next| next != self.next_level.wanted.get()) {
-            // A folder that names the level cannot go back. So a node that has just failed must be noticed first.
+            // A folder that names the level cannot go back. So a failure must be noticed before that.
             sleep(3 * PEER_BEAT_EVERY).await;
         }
         let Some(next) = self.due_level().filter(|_| self.leads()) else {
@@ -166,7 +166,7 @@ impl Quorum {
         Some(if is_due { Duration::ZERO } else { LEVEL_RISES_AFTER.saturating_sub(now() - since) })
     }
 
-    /// Whether no node has ever run another release: the founders are there, and all are in their first start.
+    /// Whether no node has ever run another release: the founders are there, and none has restarted.
     fn is_new(&self) -> bool {
         let founding = self.parts.file.founding().expect("a node starts when its cluster is founded");
         let nodes = &self.cluster().nodes;

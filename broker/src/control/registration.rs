@@ -210,7 +210,7 @@ impl Quorum {
         self.cluster().nodes.get(&self.me().node).is_some_and(|known| self.is_this_start(&known.info))
     }
 
-    /// Whether a registration is that of this process. It may lack what the level of the cluster cannot store.
+    /// Whether a registration is that of this process. It may lack what an earlier level cannot store.
     pub(super) fn is_this_start(&self, info: &NodeInfo) -> bool {
         info.data == self.me().data && Start::of(info) == Start::of(&self.parts.info)
     }

@@ -138,7 +138,6 @@ async fn run_in_folder(
         Err::<(), _>(StartError::Cluster { why: unreadable_entry(&peers).await })
     };
     let refused = until(stop, serving).await.transpose();
-    // Until other nodes lead, clients and followers must be able to reach this one.
     leave_cluster(&peers).await;
     drop((accepting, listener, others));
     let stopped = peers.ask_all(|_, done| PeerMessage::Stop { done }).await;
@@ -156,7 +155,8 @@ async fn unreadable_entry(peers: &Peers) -> String {
     }
 }
 
-/// A core that stops sends its clients away. They must find the next leaders then.
+/// A core that stops sends its clients away. They must find the next leaders then. Until those lead, the
+/// ports must stay open for clients and followers.
 async fn leave_cluster(peers: &Peers) {
     let hand_over = async |shard: Rc<Shard>| {
         shard.replicas().expect("the node belongs to a cluster").hand_over().await;

@@ -23,8 +23,8 @@ impl Replicas {
         }
     }
 
-    /// Whether a batch must wait until another node leads. After a refusal now, its client would find no other
-    /// leader, and pause. A partition that no other node can lead is served until the end.
+    /// Whether a batch must wait until another node leads. After a refusal now, its client would find no
+    /// other leader, and pause. A partition that no other node can lead is served until the end.
     pub fn holds_back(&self, partition: &Partition) -> bool {
         self.hands_over.get() && self.has_other_leader(partition.id())
     }

@@ -333,7 +333,7 @@ impl Replicas {
         self.ms_of(now())
     }
 
-    /// The time for the state machines. A node that was last heard at 0 is silent, also directly after a start.
+    /// The time for the state machines. A node last heard at 0 is silent, also directly after a start.
     pub(super) fn ms_of(&self, at: Instant) -> u64 {
         at.saturating_since(self.started_at).as_millis() as u64 + MAX_SILENCE_MS + 1
     }
