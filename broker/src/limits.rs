@@ -223,6 +223,9 @@ pub const MAX_MOVES: usize = 100;
 /// A node that stops waits this long after its fence and its resignation, so that all nodes learn of it.
 pub const HEARD_WITHIN: Duration = Duration::from_millis(10);
 
+/// Within this time after a refusal, a producer has the answer, and begins again with the refused batch.
+pub const SENT_AGAIN_WITHIN: Duration = Duration::from_secs(3);
+
 /// A node that stops waits at most this long for the commit of its batches. All new batches wait meanwhile,
 /// so one slow replica must not make it longer.
 pub const HANDED_OVER_WITHIN: Duration = Duration::from_millis(40);

@@ -79,7 +79,7 @@ pub fn readable(
     };
     let led = replicas.led(id).filter(|partition| !replicas.gives_up(partition));
     let led = led.filter(|partition| !replicas.may_be_replaced(partition) || is_last_resort());
-    led.ok_or(ErrorKind::NotLeader)
+    led.ok_or(ErrorKind::NotLeader).inspect_err(|_| replicas.note_refusal(id))
 }
 
 /// The replicas of this shard, if another node leads a partition.

@@ -94,8 +94,8 @@ pub enum ProduceError {
     /// Another node leads the partition, or too few replicas are in sync.
     #[error(transparent)]
     NotAdmitted(#[from] NotAdmitted),
-    /// Batches before it are missing here, but a replica may have them.
-    #[error("this node has just begun to lead, and does not know all replicas yet; send it again")]
+    /// Batches before it are missing here, but a replica may have them, or this node has just refused them.
+    #[error("this node has just begun to serve the partition, and may lack earlier batches; send it again")]
     NewLeader,
     /// It is not the next batch of its producer.
     #[error(transparent)]
@@ -202,7 +202,9 @@ fn admit(shard: &Shard, partition: &Partition) -> Result<(), ProduceError> {
             Err(NotAdmitted::NotLeader.into())
         }
         _ if shard.is_stopping() => Err(ProduceError::Stopping),
-        Some(replicas) => Ok(replicas.admit(partition)?),
+        Some(replicas) => {
+            Ok(replicas.admit(partition).inspect_err(|_| replicas.note_refusal(partition.id()))?)
+        }
         None => Ok(()),
     }
 }
@@ -226,10 +228,7 @@ pub fn produce(
         // The producer relies on this reply, so a damaged header must not cause it. An append checks the CRC.
         verify_crc(&header, batch.bytes()).map_err(Unreadable::from)?;
     }
-    if found.is_err()
-        && let Some(replicas) = shard.replicas()
-        && !replicas.has_compared_logs(partition)
-    {
+    if found.as_ref().is_err_and(|error| may_pass(shard, partition, error, is_of_kafka)) {
         return Err(ProduceError::NewLeader);
     }
     if let Some(appended) = found? {
@@ -275,6 +274,14 @@ pub fn produce(
         replicas.appended(partition, ack);
     }
     Ok(acknowledge(shard, partition, appended, ack, sink, ticket))
+}
+
+/// Whether a batch with a wrong sequence number may be right later. If librdkafka hears of a gap, it sends
+/// all its open batches again in a new epoch, and those that are in a log already are doubled.
+fn may_pass(shard: &Shard, partition: &Partition, error: &SequenceError, is_of_kafka: bool) -> bool {
+    let Some(replicas) = shard.replicas() else { return false };
+    let is_gap = matches!(error, SequenceError::OutOfOrder { .. } | SequenceError::Unknown(_));
+    !replicas.has_compared_logs(partition) || is_of_kafka && is_gap && replicas.has_just_refused(partition)
 }
 
 /// Checks what the topic wants of records. The header may get the broker's time.

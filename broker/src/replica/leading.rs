@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use ringlog_protocol::Ack;
 use ringlog_reactor::marks::mutant;
+use ringlog_reactor::now;
 use ringlog_replication::cluster::state;
 use ringlog_replication::leader::NotEnoughReplicas;
 use ringlog_replication::messages::{Answer, Attach, Attachment, Ends};
@@ -16,6 +17,7 @@ use super::role::{AttachRequest, Leads, Replica, Role, cluster_id};
 use super::session::{Cursor, Session};
 
 use super::replicas::Replicas;
+use crate::limits::SENT_AGAIN_WITHIN;
 
 /// The answer of a node that does not lead a partition at all.
 const NO_EPOCH: Epoch = -1;
@@ -108,6 +110,19 @@ impl Replicas {
             Role::Leads(leads) => Ok(leads.leader.admit()?),
             Role::Idle | Role::Follows(_) => Err(NotAdmitted::NotLeader),
         }
+    }
+
+    /// This node has refused a request for a partition, and may accept the next one.
+    pub fn note_refusal(&self, id: PartitionId) {
+        if let Some(replica) = self.replica(id) {
+            replica.refused_at.set(Some(now()));
+        }
+    }
+
+    /// Whether batches may still arrive that were sent after a refused one.
+    pub fn has_just_refused(&self, partition: &Partition) -> bool {
+        let refused_at = self.replica(partition.id()).and_then(|replica| replica.refused_at.get());
+        refused_at.is_some_and(|at| now() - at < SENT_AGAIN_WITHIN)
     }
 
     /// This node has appended a batch as the leader. Its producer waits for `ack`.

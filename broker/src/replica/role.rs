@@ -28,6 +28,8 @@ pub struct Replica {
     pub is_proposing: Cell<bool>,
     /// The next review looks at this replica.
     pub is_watched: Cell<bool>,
+    /// When this node has last refused a request that its client may send again.
+    pub refused_at: Cell<Option<Instant>>,
 }
 
 /// See the head of this file.
@@ -117,6 +119,7 @@ impl Replica {
             is_shortening: Cell::new(false),
             is_proposing: Cell::new(false),
             is_watched: Cell::new(false),
+            refused_at: Cell::new(None),
         })
     }
 

@@ -15,6 +15,7 @@ use ringlog_kafka::messages::{
     DeleteTopicsRequest, ElectLeadersRequest, MetadataRequest, TopicName,
 };
 use ringlog_kafka::reply::text;
+use ringlog_protocol::batch::{ProducerStamp, restamp};
 use ringlog_reactor::{now, sleep};
 
 use super::super::batch_of;
@@ -49,6 +50,27 @@ fn a_group_outlives_its_coordinators() {
             machines.wait_until_sound("__consumer_offsets", &[1, 2, 3]).await;
             member = next;
         }
+    });
+}
+
+#[test]
+fn a_batch_after_a_refused_one_may_be_sent_again() {
+    run(1, &[], async |machines| {
+        machines.begin().await;
+        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        let send = async |node, sequence| {
+            let batch = restamp(&batch_of(&["a"]), ProducerStamp { id: 7, epoch: 0, sequence });
+            let mut client = KafkaClient::connect_to(kafka_address(node)).await.unwrap();
+            client.ask(9, &produce(-1, &[(0, batch)])).await.responses[0].partition_responses[0].error_code
+        };
+        let leader = machines.open().await.leader;
+        let next = leader % NODES + 1;
+        assert_eq!((send(leader, 0).await, send(next, 1).await), (0, Code::NotLeaderOrFollower.code()));
+        machines.reassign(vec![next, leader]).await;
+        sleep(Duration::from_secs(1)).await;
+        assert_eq!(send(next, 2).await, Code::NotEnoughReplicas.code());
+        sleep(crate::limits::SENT_AGAIN_WITHIN).await;
+        assert_eq!(send(next, 2).await, Code::OutOfOrderSequenceNumber.code());
     });
 }
 
