@@ -349,9 +349,11 @@ impl Quorum {
             Message::Resigned { epoch } => {
                 if epoch == self.epoch && self.leader().1 == Some(from) {
                     self.state = State::Unattached;
-                    // After a short random pause, so that not all voters start at once. An election takes a
-                    // few milliseconds.
-                    self.stands_at = now + (time_out(draw) - ELECTION_TIMEOUT) / 4;
+                    // One after the other, by their numbers. Random pauses can be the same, and split votes
+                    // cost a whole time-out.
+                    let is_before = |voter: &Voter| *voter != from && voter.node < self.me.node;
+                    let place = self.membership.current().iter().filter(is_before).count() as u32;
+                    self.stands_at = now + place * BEAT_INTERVAL;
                 }
             }
             Message::Outdated { epoch } => self.adopt(now, draw, epoch),
@@ -605,16 +607,16 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_stands_soon_when_its_leader_resigns() {
-        let mut quorum = started(ONE, &[ONE, TWO, THREE]);
+    fn a_follower_stands_in_its_turn_when_its_leader_resigns() {
+        let mut quorum = started(THREE, &[ONE, TWO, THREE]);
         quorum.step(at(0), 900, received(TWO, Message::Leading { epoch: 1 }));
         quorum.step(at(0), 0, Event::Persisted);
         let actions = quorum.step(at(10), 200, received(TWO, Message::Resigned { epoch: 1 }));
         assert_eq!(actions, [Action::Become(Role::Idle)]);
-        assert_eq!(quorum.step(at(50), 0, Event::Tick), []);
+        assert_eq!(quorum.step(at(250), 0, Event::Tick), []);
         let asks =
             |action: &Action| matches!(action, Action::Send { message: Message::AskPreVote { .. }, .. });
-        let actions = quorum.step(at(60), 0, Event::Tick);
+        let actions = quorum.step(at(260), 0, Event::Tick);
         assert!(actions.len() == 2 && actions.iter().all(asks), "{actions:?}");
     }
 
