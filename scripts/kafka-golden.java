@@ -76,6 +76,7 @@ class Golden {
             case "INT16", "UINT16" -> JSON.numberNode(0x100 + last);
             case "INT32" -> JSON.numberNode(0x1000000 + last);
             case "INT64" -> JSON.numberNode(0x100000000000000L + last);
+            case "FLOAT64" -> JSON.numberNode(last + 0.5);
             case "UUID" -> JSON.textNode(new Uuid(last, ~last).toString());
             // The last letter has two bytes.
             case "STRING" -> JSON.textNode("s" + last + "\u00e9");

@@ -130,7 +130,7 @@ fn of_producers() -> [Vec<u8>; 6] {
     ]
 }
 
-fn of_a_cluster() -> [Vec<u8>; 8] {
+fn of_a_cluster() -> [Vec<u8>; 12] {
     let node = ClusterNode {
         node: 1,
         is_running: true,

@@ -228,6 +228,8 @@ mod tests {
             kafka_port_per_core: false,
             kafka_new_topics: None,
             config: None,
+            ignore_unknown_settings: false,
+            security: Default::default(),
         }
     }
 

@@ -90,16 +90,10 @@ impl Login {
             Err(why) => return self.fail(security, caller, why).await,
         };
         let proof = Proof::Login(self.mechanism);
-        if matches!(caller.proof, Proof::Login(_)) {
-            if (&principal, proof) != (&caller.principal, caller.proof) && !mutant("renewal-changes-user") {
-                return self
-                    .fail(
-                        security,
-                        caller,
-                        SaslError("the user or the mechanism is not that of the first login"),
-                    )
-                    .await;
-            }
+        let is_renewal = matches!(caller.proof, Proof::Login(_)) && !mutant("renewal-changes-user");
+        if is_renewal && (&principal, proof) != (&caller.principal, caller.proof) {
+            let why = SaslError("the user or the mechanism is not that of the first login");
+            return self.fail(security, caller, why).await;
         }
         // No connection lasts for a year, and a token may name any time.
         let limits = [security.config().sasl_max_lifetime.filter(|most| !most.is_zero()), valid_for];
