@@ -25,9 +25,11 @@ const SECOND: u64 = 1_000_000_000;
 /// # Errors
 /// What was expected.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    parse_span(text)
-        .filter(|span| *span <= LONGEST_WAIT)
-        .ok_or_else(|| "expected a number and a unit, such as `5ms`, `10s`, `1h` or `1m30s`".to_owned())
+    match parse_span(text) {
+        Some(span) if span <= LONGEST_WAIT => Ok(span),
+        Some(_) => Err("expected at most a year".to_owned()),
+        None => Err("expected a number and a unit, such as `5ms`, `10s`, `1h` or `1m30s`".to_owned()),
+    }
 }
 
 /// Parses a time span of any length: `0`, `50us`, `1.5 s`, `2 min`, `1h30m`, `7d`. `None` if it is none.
@@ -49,9 +51,16 @@ pub fn parse_span(text: &str) -> Option<Duration> {
 }
 
 /// Parses milliseconds: a plain number, as Kafka's settings have it, or a time span with its units.
+///
+/// These settings decide when records are deleted. So `6M`, which may mean months, is refused, and so is a
+/// span that would become zero.
 pub fn parse_millis(text: &str) -> Option<u64> {
     let text = text.trim();
-    text.parse().ok().or_else(|| u64::try_from(parse_span(text)?.as_millis()).ok())
+    if text.split(|letter: char| !letter.is_alphabetic()).any(|unit| unit == "M") {
+        return None;
+    }
+    let span = || parse_span(text).filter(|span| span.is_zero() || span.as_millis() > 0);
+    text.parse().ok().or_else(|| u64::try_from(span()?.as_millis()).ok())
 }
 
 /// Parses a number of bytes: `4096`, `64k`, `1.5 MiB`, `2G` (powers of 1024; `KiB`, `kb` and so on mean the
@@ -63,10 +72,10 @@ pub fn parse_bytes(text: &str) -> Result<u64, String> {
     let bytes = split_quantity(text.trim()).and_then(|(number, unit, rest)| {
         let shift = match unit.to_lowercase().as_str() {
             "" | "b" | "byte" | "bytes" => 0,
-            "k" | "kb" | "kib" => 10,
-            "m" | "mb" | "mib" => 20,
-            "g" | "gb" | "gib" => 30,
-            "t" | "tb" | "tib" => 40,
+            "k" | "kb" | "ki" | "kib" => 10,
+            "m" | "mb" | "mi" | "mib" => 20,
+            "g" | "gb" | "gi" | "gib" => 30,
+            "t" | "tb" | "ti" | "tib" => 40,
             _ => return None,
         };
         let bytes = scaled(number, 1 << shift).filter(|_| rest.is_empty())?;
@@ -157,6 +166,7 @@ mod tests {
             (" 1GB ", 1 << 30),
             ("1.5m", 3 << 19),
             ("2 TiB", 2 << 40),
+            ("10Gi", 10 << 30),
         ] {
             assert_eq!(parse_bytes(typed), Ok(bytes), "{typed}");
         }
@@ -196,7 +206,7 @@ mod tests {
         assert_eq!(parse_millis("10y"), Some(315_360_000_000));
         assert_eq!(parse_millis("9223372036854775807"), Some(i64::MAX as u64));
         assert!(
-            ["", "-1", "x", "7 apples", "99999999999999999999y"]
+            ["", "-1", "x", "6M", "500us", "7 apples", "99999999999999999999y"]
                 .iter()
                 .all(|one| parse_millis(one).is_none())
         );

@@ -96,10 +96,10 @@ const LEADER_WITHIN: Duration = Duration::from_secs(10);
 pub const PRINT_WITHIN: Duration = Duration::from_secs(5);
 
 fn parse_reset(text: &str) -> Result<OffsetReset, String> {
-    match text.trim().to_lowercase().as_str() {
-        "earliest" | "begin" => Ok(OffsetReset::Earliest),
-        "latest" | "end" => Ok(OffsetReset::Latest),
-        "error" => Ok(OffsetReset::Error),
+    match position::parse(text) {
+        Ok(Place::At(Position::Begin)) => Ok(OffsetReset::Earliest),
+        Ok(Place::At(Position::End)) => Ok(OffsetReset::Latest),
+        _ if text.trim().eq_ignore_ascii_case("error") => Ok(OffsetReset::Error),
         _ => Err("expected `earliest`, `latest` or `error`".to_owned()),
     }
 }

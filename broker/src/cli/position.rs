@@ -54,7 +54,7 @@ fn parse_at(text: &str, now_ms: i64) -> Result<Place, String> {
     let at = |position| Ok(Place::At(position));
     match text.to_lowercase().as_str() {
         "begin" | "beginning" | "start" | "earliest" | "oldest" => return at(Position::Begin),
-        "end" | "latest" | "newest" => return at(Position::End),
+        "end" | "latest" | "newest" | "now" => return at(Position::End),
         _ => {}
     }
     let digits = text.strip_prefix('-').unwrap_or(text);
@@ -84,7 +84,10 @@ fn parse_digits(text: &str) -> Option<i64> {
 /// before now.
 fn parse_time(text: &str, now_ms: i64) -> Option<i64> {
     let text = text.trim();
-    if let Some(number) = parse_digits(text) {
+    // `20260131` is a date: as seconds, it would be in 1970.
+    if let Some(number) = parse_digits(text)
+        && text.parse::<DateTime>().is_err()
+    {
         return Some(if number < LEAST_MILLIS { number * 1_000 } else { number });
     }
     let ago = text.strip_prefix('-').or_else(|| text.strip_suffix(" ago")).unwrap_or(text);
@@ -117,6 +120,7 @@ mod tests {
             ("time:1970-01-01T00:00:01.5Z", at(Position::Time(1_500))),
             ("time:1970-01-01T01:00:00+01:00", at(Position::Time(0))),
             ("time:1970-01-02", at(Position::Time(86_400_000))),
+            ("time:19700102", at(Position::Time(86_400_000))),
             ("1970-01-02 00:00", at(Position::Time(86_400_000))),
             ("time:1699999999123", at(Position::Time(1_699_999_999_123))),
             ("time:1699999999", at(Position::Time(1_699_999_999_000))),
