@@ -129,10 +129,13 @@ pub fn run(args: &GroupArgs) -> Result<(), Failure> {
         Action::ResetOffsets { name, topic, partition, to, dry_run } => {
             let offsets = block_on(find_offsets(&admin, topic, partition, *to));
             let offsets = offsets.map_err(|error| misspelled::about(&admin, topic, error))?;
+            if let Some(hint) = misspelled::hint_for_group(&admin, name) {
+                say!("{name} is a new group{hint}");
+            }
             let mut output = Output::open()?;
             if !dry_run {
                 let set = block_on(admin.set_group_offsets(name, offsets.clone()));
-                set.map_err(|error| in_use(&admin, name, error))?;
+                set.map_err(|error| explain(&admin, name, error))?;
             }
             output.write(|out| writeln!(out, "PARTITION        OFFSET"))?;
             for ((_, partition), offset) in &offsets {
@@ -146,16 +149,22 @@ pub fn run(args: &GroupArgs) -> Result<(), Failure> {
             Ok(())
         }
         Action::Delete { name } => {
-            block_on(admin.delete_group(name)).map_err(|error| in_use(&admin, name, error))?;
+            block_on(admin.delete_group(name)).map_err(|error| explain(&admin, name, error))?;
             say!("deleted {name}");
             Ok(())
         }
     }
 }
 
-/// The failure of a change of a group. If it has members, names them.
-fn in_use(admin: &Admin, name: &str, error: AdminError) -> Failure {
-    if !matches!(&error, AdminError::Refused(refusal) if refusal.code == ErrorCode::GroupInUse) {
+/// The failure of a request about a group. It names the members that are in the way, or a similar group.
+fn explain(admin: &Admin, name: &str, error: AdminError) -> Failure {
+    let is = |code| matches!(&error, AdminError::Refused(refusal) if refusal.code == code);
+    if is(ErrorCode::UnknownGroup)
+        && let Some(hint) = misspelled::hint_for_group(admin, name)
+    {
+        return Failure::said(format!("{error}{hint}"));
+    }
+    if !is(ErrorCode::GroupInUse) {
         return Failure::said(error);
     }
     let members = block_on(admin.group(name)).map(|group| group.members).unwrap_or_default();
@@ -208,7 +217,7 @@ fn list(admin: &Admin, json: bool) -> Result<(), Failure> {
 }
 
 fn describe(admin: &Admin, name: &str, json: bool) -> Result<(), Failure> {
-    let found = block_on(look_at(admin, name)).map_err(Failure::said)?;
+    let found = block_on(look_at(admin, name)).map_err(|error| explain(admin, name, error))?;
     let mut output = Output::open()?;
     if json {
         return output.write_json(&found);

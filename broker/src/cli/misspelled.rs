@@ -1,4 +1,4 @@
-//! Errors about topics that do not exist. They name the topic that is probably meant.
+//! Errors about topics and groups that do not exist. They name the one that is probably meant.
 
 use std::fmt;
 
@@ -55,6 +55,15 @@ pub fn about(admin: &Admin, topic: &str, error: impl MayLackTopic) -> Failure {
             "there is no topic `{topic}`; `ringlog topic list` shows all, and `ringlog topic create {topic}` creates it"
         ),
     })
+}
+
+/// A hint for the end of a message, if there is no group with this name but a similar one.
+pub fn hint_for_group(admin: &Admin, group: &str) -> Option<String> {
+    let groups = block_on(admin.groups()).ok()?;
+    let groups: Vec<String> = groups.into_iter().map(|(name, _)| name).collect();
+    let names: Vec<&str> = groups.iter().map(String::as_str).collect();
+    let meant = meant(group, &names).filter(|_| !names.contains(&group))?;
+    Some(format!("; did you mean `{}`?", meant.escape_debug()))
 }
 
 /// The name that is most similar to `typed`, if there is one.

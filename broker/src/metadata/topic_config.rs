@@ -158,8 +158,16 @@ pub fn is_list(key: &str) -> bool {
 
 fn find_setting(key: &str) -> Result<&'static Setting, String> {
     SETTINGS.iter().find(|setting| setting.key == key).ok_or_else(|| {
-        let known: Vec<&str> = SETTINGS.iter().map(|setting| setting.key).collect();
-        format!("unknown setting `{key}`; valid settings are {}", known.join(", "))
+        let known = SETTINGS.iter().map(|setting| setting.key).chain(COMPACTION.map(|(key, _)| key));
+        let mut known: Vec<&str> = known.collect();
+        known.sort_unstable();
+        let is_similar = |name: &&&str| key.len() <= name.len() + 2 && strsim::osa_distance(name, key) <= 2;
+        let hint = known.iter().find(is_similar).map(|meant| format!(" (did you mean `{meant}`?)"));
+        format!(
+            "unknown setting `{key}`; valid settings are {}{}",
+            known.join(", "),
+            hint.unwrap_or_default()
+        )
     })
 }
 
@@ -601,6 +609,12 @@ mod tests {
         let lags = |least| settings(&[(LEAST_LAG, least), (MOST_LAG, "10")]);
         assert!(check_new(&lags("10")).is_ok());
         assert!(check_new(&lags("11")).unwrap_err().contains(MOST_LAG));
+    }
+
+    #[test]
+    fn a_misspelled_setting_is_answered_with_the_right_one() {
+        let words = partition_config(&settings(&[("cleanup.polcy", "compact")])).unwrap_err();
+        assert!(words.contains("did you mean `cleanup.policy`") && words.contains("segment.ms"), "{words}");
     }
 
     #[test]
