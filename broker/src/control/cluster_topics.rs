@@ -7,6 +7,7 @@ use ringlog_reactor::{now, sleep, timeout, yield_now};
 use ringlog_replication::cluster::command::{Command, Refusal};
 use ringlog_replication::cluster::placement::{PlacementError, place};
 use ringlog_replication::cluster::state::{Cluster, TopicId, TopicSettings};
+use ringlog_replication::levels;
 use ringlog_replication::quorum::voter::NodeId;
 
 use super::controller::TopicError;
@@ -16,7 +17,7 @@ use super::quorum_error::QuorumError;
 use super::topic_checks::{added_partitions, check_request, check_room};
 use crate::limits::{NODES_START_WITHIN, PEER_RETRY_AFTER};
 use crate::metadata::topic::{Growth, NewTopic, Topic};
-use crate::metadata::topic_config::{REPLICAS, ReplicaSettings, SettingChange, change_settings};
+use crate::metadata::topic_config::{REPLICAS, ReplicaSettings, SettingChange, change_settings, name_policy};
 
 /// See [`default_replicas`]; there may be fewer nodes.
 const DEFAULT_REPLICAS: usize = 3;
@@ -72,7 +73,7 @@ impl Quorum {
             }
             Some(placed) => placed?,
         };
-        let settings = settings_for(config, placed[0].len() as u32);
+        let settings = settings_for(&self.cluster(), config, placed[0].len() as u32);
         Ok(Command::CreateTopic { name, settings, replicas: placed })
     }
 
@@ -116,7 +117,7 @@ impl Quorum {
             let mut config = seen.others.clone();
             config.insert(REPLICAS.to_owned(), replicas.to_string());
             let config = change_settings(&config, changes).map_err(TopicError::Config)?;
-            let settings = settings_for(config, replicas);
+            let settings = settings_for(&self.cluster(), config, replicas);
             match self.change(Command::AlterTopic { topic, seen, settings }).await {
                 // This node has not seen another change yet.
                 Err(QuorumError::Refused(Refusal::StaleSettings)) => sleep(PEER_RETRY_AFTER).await,
@@ -246,7 +247,10 @@ fn fewest_replicas(cluster: &Cluster, topic: TopicId) -> u32 {
 }
 
 /// The settings of a topic with so many replicas.
-fn settings_for(config: BTreeMap<String, String>, replicas: u32) -> TopicSettings {
+fn settings_for(cluster: &Cluster, mut config: BTreeMap<String, String>, replicas: u32) -> TopicSettings {
+    if cluster.level == levels::FIRST {
+        name_policy(&mut config);
+    }
     let wanted = ReplicaSettings::of(&config).min_in_sync.unwrap_or(default_min_in_sync(replicas));
     // As in Kafka, a record never needs more replicas than there are.
     TopicSettings { min_insync: wanted.min(replicas), ..settings(config, replicas, wanted) }

@@ -8,7 +8,7 @@ use ringlog_replication::quorum::voter::NodeId;
 use super::controller::{Controller, TopicError};
 use crate::metadata::hosted_topic::{HostedTopic, ranges};
 use crate::metadata::topic::{METADATA_TOPIC_ID, Topic};
-use crate::metadata::topic_config::{MIN_IN_SYNC, REPLICAS, name_policy};
+use crate::metadata::topic_config::{MIN_IN_SYNC, REPLICAS};
 
 /// A topic of the cluster, and the partitions of it that this node has to store. A topic without any is known
 /// to the node, but has no files.
@@ -102,7 +102,7 @@ pub fn describe(cluster: &Cluster, id: TopicId, topic: &ClusterTopic) -> Topic {
 pub fn settings(mut config: BTreeMap<String, String>, replicas: u32, min_insync: u32) -> TopicSettings {
     config.insert(REPLICAS.to_owned(), replicas.to_string());
     config.insert(MIN_IN_SYNC.to_owned(), min_insync.to_string());
-    name_policy(&mut config);
+
     let is_volatile = config.get("ack").is_some_and(|ack| ack == "memory");
     TopicSettings { min_insync, is_volatile, others: config }
 }

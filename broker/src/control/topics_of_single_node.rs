@@ -22,6 +22,7 @@ use crate::limits::DISK_RETRY_AFTER;
 use crate::metadata::cluster_file::ClusterFile;
 use crate::metadata::load::Metadata;
 use crate::metadata::quorum_file::QuorumFile;
+use crate::metadata::topic_config::name_policy;
 
 /// Begins the log with the state that `ringlog cluster recover` has stored. If this is interrupted, the next
 /// start does it again. The log of the earlier cluster ends.
@@ -100,7 +101,8 @@ pub fn snapshot(file: &QuorumFile, metadata: &Metadata) -> Bytes {
         (cluster.level, cluster.access) = (levels::SECTIONS, metadata.cluster.access.clone());
     }
     for topic in metadata.visible_topics() {
-        let settings = settings(topic.config.clone(), 1, 1);
+        let mut settings = settings(topic.config.clone(), 1, 1);
+        name_policy(&mut settings.others);
         cluster.topics.insert(topic.id, Topic { name: topic.name.clone(), settings });
         let ids = (0..topic.partitions).map(|index| PartitionId { topic: topic.id, index });
         cluster.partitions.extend(ids.map(|id| (id, partition.clone())));
