@@ -56,6 +56,20 @@ impl Quorum {
         names.into_iter().map(result).collect()
     }
 
+    /// Checks that the cluster has the nodes for a new topic.
+    pub fn check_placement(&self, request: &NewTopic) -> Result<(), TopicError> {
+        let cluster = self.cluster();
+        if request.nodes.is_empty() {
+            let replicas = ReplicaSettings::of(&request.config).replicas;
+            let replicas = replicas.map_or_else(|| default_replicas(&cluster), |count| count as usize);
+            return place_new(&cluster, request.partitions, replicas).map(drop);
+        }
+        match request.nodes.iter().flatten().all(|node| cluster.nodes.contains_key(node)) {
+            true => check_room(cluster.partitions.len(), request.partitions),
+            false => Err(TopicError::Quorum(QuorumError::Refused(Refusal::BadReplicas))),
+        }
+    }
+
     /// The command that creates a topic. `planned` is the cluster as it will be then, if it changes before.
     async fn plan_topic(&self, request: NewTopic, planned: Option<&Cluster>) -> Result<Command, TopicError> {
         check_request(&request)?;

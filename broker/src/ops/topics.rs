@@ -159,7 +159,7 @@ pub fn check(shard: &Shard, request: &NewTopic) -> Result<(), TopicError> {
     check_request(request)?;
     match shard.topics().borrow().get(&request.name) {
         Some(topic) => Err(TopicError::Exists(topic.name.clone())),
-        None => Ok(()),
+        None => shard.quorum().map_or(Ok(()), |quorum| quorum.check_placement(request)),
     }
 }
 
