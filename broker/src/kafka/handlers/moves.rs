@@ -123,8 +123,9 @@ pub async fn reassign(
     }
     let partitions =
         asked.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |one| (topic, one)));
+    let may_resize = asked.allow_replication_factor_change;
     let planned = partitions.map(|(topic, one)| {
-        plan_move(call.shard(), &topic.name, one.partition_index, one.replicas.as_deref())
+        plan_move(call.shard(), &topic.name, one.partition_index, one.replicas.as_deref(), may_resize)
     });
     let planned: Vec<Planned> = planned.collect();
     let moves = planned.iter().flatten().flatten().filter_map(|command| match command {
@@ -152,12 +153,19 @@ pub async fn reassign(
             .with_partitions(partitions.collect())
     });
     AlterPartitionReassignmentsResponse::default()
+        .with_allow_replication_factor_change(may_resize)
         .with_error_message(None)
         .with_responses(responses.collect())
 }
 
 /// `wanted` has the new nodes. `None`: the partition stays where it was.
-fn plan_move(shard: &Shard, topic: &str, partition: i32, wanted: Option<&[BrokerId]>) -> Planned {
+fn plan_move(
+    shard: &Shard,
+    topic: &str,
+    partition: i32,
+    wanted: Option<&[BrokerId]>,
+    may_resize: bool,
+) -> Planned {
     let (_, id) = locate(shard, topic, partition)?;
     let wanted = wanted.map(|nodes| nodes.iter().map(|node| node_of(*node)).collect::<Vec<_>>());
     let Some(replicas) = shard.replicas() else {
@@ -171,6 +179,9 @@ fn plan_move(shard: &Shard, topic: &str, partition: i32, wanted: Option<&[Broker
     let id = cluster_id(id);
     let known = cluster.partitions.get(&id).ok_or(Code::UnknownTopicOrPartition)?;
     let replicas = match wanted {
+        Some(nodes) if !may_resize && nodes.len() != known.target().count() => {
+            return Err(Code::InvalidReplicationFactor.into());
+        }
         Some(nodes) => nodes,
         None if !known.is_moving() => return Err(Code::NoReassignmentInProgress.into()),
         None => known.replicas.iter().copied().filter(|node| !known.adding.contains(node)).collect(),
