@@ -103,13 +103,13 @@ pub(crate) enum Command {
         records: Vec<RecordNumber>,
         reply: ReplyTo<Vec<Fate>, AdminError>,
     },
-    /// Finds the last record of a producer with a name.
+    /// Finds the last batch of a producer with a name.
     LastWritten {
         topic: Arc<str>,
         topic_id: u64,
         partition: u32,
         start: NamedStart,
-        reply: ReplyTo<Option<ConsumedRecord>, AdminError>,
+        reply: ReplyTo<Vec<ConsumedRecord>, AdminError>,
     },
     Replicas {
         node: u32,

@@ -227,11 +227,16 @@ impl Producer {
     /// none, or if it is not found: it has expired, or others have written hundreds of thousands of records
     /// since. An import can compare it with its input, to notice that the input is another one.
     pub async fn last_written(&self, partition: u32) -> Result<Option<ConsumedRecord>, AdminError> {
+        Ok(self.last_batch_written(partition).await?.pop())
+    }
+
+    /// As [`last_written`](Producer::last_written), with the records that directly precede it in its batch.
+    pub async fn last_batch_written(&self, partition: u32) -> Result<Vec<ConsumedRecord>, AdminError> {
         let shared = &self.endpoint.shared;
-        let Identity::Named(_, starts) = &shared.settings.identity else { return Ok(None) };
+        let Identity::Named(_, starts) = &shared.settings.identity else { return Ok(Vec::new()) };
         let Some(start) = starts.get(partition as usize).copied().filter(|start| start.stamp.sequence > 0)
         else {
-            return Ok(None);
+            return Ok(Vec::new());
         };
         let (topic, topic_id) = (Arc::clone(&shared.topic), shared.topic_id);
         let find = |reply| Command::LastWritten { topic, topic_id, partition, start, reply };

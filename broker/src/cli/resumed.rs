@@ -1,9 +1,12 @@
 //! Imports with a name: `produce --name NAME --resume FILE` goes on where earlier runs have stopped.
 //!
 //! Invariant: before anything is sent, the file has all records that are in the log under this name, and the
-//! last one of each partition is equal. Otherwise it is another file.
+//! last batch of each partition is equal. Otherwise it is another file.
 
-use ringlog_client::{ConsumedRecord, Producer, Record, block_on};
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use ringlog_client::{Producer, Record, block_on};
 use ringlog_reactor::say;
 use ringlog_reactor::units::grouped;
 
@@ -20,8 +23,8 @@ pub struct Written {
 
 /// What becomes of a record.
 pub enum Passed {
-    /// It is in the log. True: it is the last one of its partition.
-    Written(u32, bool),
+    /// It is in the log. The numbers are its partition, and how many records follow it there.
+    Written(u32, u32),
     /// It is not in the log, and goes to its partition.
     New(Record),
 }
@@ -47,7 +50,7 @@ impl Written {
         match self.left.get_mut(partition as usize) {
             Some(left @ 1..) => {
                 *left -= 1;
-                Passed::Written(partition, *left == 0)
+                Passed::Written(partition, *left)
             }
             _ => Passed::New(record.partition(partition)),
         }
@@ -65,28 +68,39 @@ pub fn check(
     if total == 0 {
         return Ok(());
     }
+    let mut last_batches = BTreeMap::new();
     for record in records {
         let (line, record) = record?;
-        if let Passed::Written(partition, true) = written.pass(record.clone(), producer) {
-            // Without an answer, the records themselves will fail too.
-            let last = block_on(producer.last_written(partition)).unwrap_or_default();
-            if last.is_some_and(|last| !is_equal(&record, &last)) {
-                return Err(another(
-                    name,
-                    &format!("line {line} is not the last record of partition {partition}"),
-                ));
-            }
-            if written.total() == 0 {
-                say!("ringlog: {} records are in the log already; the others follow", grouped(total));
-                return Ok(());
-            }
+        let Passed::Written(partition, following) = written.pass(record.clone(), producer) else { continue };
+        let last = last_batches.entry(partition).or_insert_with(|| last_hashes(producer, partition));
+        if last
+            .get(following as usize)
+            .is_some_and(|hash| *hash != hash_of((record.key_bytes(), record.value_bytes())))
+        {
+            return Err(another(
+                name,
+                &format!("line {line} differs from its record in partition {partition}"),
+            ));
+        }
+        if following == 0 && written.total() == 0 {
+            say!("ringlog: {} records are in the log already; the others follow", grouped(total));
+            return Ok(());
         }
     }
     Err(another(name, &format!("the log has {} records, and the file has fewer", grouped(total))))
 }
 
-fn is_equal(record: &Record, last: &ConsumedRecord) -> bool {
-    record.key_bytes() == last.key.as_ref() && record.value_bytes() == last.value.as_ref()
+/// Hashes of the last records of a partition, the newest first.
+fn last_hashes(producer: &Producer, partition: u32) -> Vec<u64> {
+    // Without an answer, the records themselves will fail too.
+    let last = block_on(producer.last_batch_written(partition)).unwrap_or_default();
+    last.iter().rev().map(|record| hash_of((record.key.as_ref(), record.value.as_ref()))).collect()
+}
+
+fn hash_of(contents: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    contents.hash(&mut hasher);
+    hasher.finish()
 }
 
 fn another(name: &str, why: &str) -> Failure {

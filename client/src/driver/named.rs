@@ -104,7 +104,7 @@ async fn find(
     Ok(places)
 }
 
-/// The last record that earlier producers with a name have written to a partition. `None` if it is not among
+/// The last batch that earlier producers with a name have written to a partition. Empty if it is not among
 /// the last records of the log.
 pub(crate) async fn last_written(
     pool: &Arc<Pool>,
@@ -112,7 +112,7 @@ pub(crate) async fn last_written(
     topic_id: u64,
     partition: u32,
     start: NamedStart,
-) -> Result<Option<ConsumedRecord>, AdminError> {
+) -> Result<Vec<ConsumedRecord>, AdminError> {
     let (_, connection) = pool.route(topic, partition).await?;
     let (handle, opened) = connection.open_partition(topic, partition).await?;
     let found = async {
@@ -129,11 +129,14 @@ pub(crate) async fn last_written(
     };
     let found = found.await;
     connection.close_partition(handle);
-    let Some(received) = found? else { return Ok(None) };
+    let Some(received) = found? else { return Ok(Vec::new()) };
     let inbox = Inbox::new(Arc::clone(topic), topic_id, &[partition], 0, Reading::default());
-    let wanted = received.header.last_offset();
+    let (wanted, last) = (received.header.base_offset, received.header.last_offset());
     let taken = Taken { place: 0, partition, received, wanted, not_before_ms: None, ring: false };
-    Ok(unpack(&inbox, &taken).ok().and_then(|batch| batch.records.into_iter().next_back()))
+    let mut records = unpack(&inbox, &taken).map(|batch| batch.records).unwrap_or_default();
+    // Compaction leaves gaps.
+    let in_a_row = records.iter().rev().zip(0..).take_while(|(one, back)| one.offset == last - back).count();
+    Ok(records.split_off(records.len() - in_a_row))
 }
 
 /// The last batch of a producer between two offsets, if the next one has this stamp.
