@@ -33,12 +33,12 @@ Examples:
   ringlog serve --config ringlog.toml
 
 A cluster of three nodes on a trusted network, one command on each machine. A topic then has three replicas:
-  ringlog serve --node 1 --cluster a:7172,b:7172,c:7172 --listen a:7171 --insecure
-  ringlog serve --node 2 --cluster a:7172,b:7172,c:7172 --listen b:7171 --insecure
-  ringlog serve --node 3 --cluster a:7172,b:7172,c:7172 --listen c:7171 --insecure
+  ringlog serve --node 1 --cluster a:7172,b:7172,c:7172 --listen 0.0.0.0:7171 --insecure
+  ringlog serve --node 2 --cluster a:7172,b:7172,c:7172 --listen 0.0.0.0:7171 --insecure
+  ringlog serve --node 3 --cluster a:7172,b:7172,c:7172 --listen 0.0.0.0:7171 --insecure
 
 Add a fourth node to it, later:
-  ringlog serve --node 4 --join a:7172,b:7172 --peer-listen d:7172 --listen d:7171 --insecure
+  ringlog serve --node 4 --join a:7172,b:7172 --peer-listen d:7172 --listen 0.0.0.0:7171 --insecure
 
 The configuration file has the same settings; flags override it:
   data = \"/var/lib/ringlog\"
@@ -76,8 +76,7 @@ pub struct ServeArgs {
     /// form a cluster, which replicates the topics
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',')]
     cluster: Option<Vec<NodeAddress>>,
-    /// Join an existing cluster: the addresses of some of its nodes for each other, separated by commas. The
-    /// new node votes in the metadata quorum only when it replaces a voter
+    /// Join an existing cluster: the addresses of some of its nodes for each other, separated by commas
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', conflicts_with = "cluster")]
     join: Option<Vec<NodeAddress>>,
     /// The number of this node: its place in --cluster, from 1; with --join, any free number

@@ -2,6 +2,8 @@
 
 use std::net::{SocketAddr, ToSocketAddrs};
 
+use ringlog_reactor::say;
+
 use super::error::ConfigError;
 use super::node_address::NodeAddress;
 
@@ -73,7 +75,18 @@ pub fn parse_listen(text: &str) -> Result<SocketAddr, ConfigError> {
     let bad = |why: String| ConfigError::Listen { text: text.to_string(), why };
     let addresses: Vec<_> = text.trim().to_socket_addrs().map_err(|error| bad(error.to_string()))?.collect();
     let address = addresses.iter().find(|address| address.is_ipv4()).or(addresses.first());
-    address.copied().ok_or_else(|| bad("the name has no address".to_string()))
+    let address = *address.ok_or_else(|| bad("the name has no address".to_string()))?;
+    // Debian's /etc/hosts gives a machine's own name the address 127.0.1.1.
+    if address.ip().is_loopback()
+        && text.trim().parse::<SocketAddr>().is_err()
+        && !text.to_lowercase().contains("localhost")
+    {
+        say!(
+            "ringlog: {text} is {address} here, which other machines cannot reach; for them, listen on 0.0.0.0:{} and advertise the name",
+            address.port()
+        );
+    }
+    Ok(address)
 }
 
 /// Reads an address that clients are to use. Without a port, it has the one that the broker listens on.
