@@ -21,6 +21,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use ringlog_broker::config::SecurityConfig;
 use ringlog_reactor::{say, stdio};
 
 use crate::limits::echo::EchoSize;
@@ -72,6 +73,8 @@ enum Command {
         /// Its cores, and its ports for these clients
         #[arg(long, default_value = "one")]
         kafka_ports: KafkaPorts,
+        #[command(flatten)]
+        security: Box<SecurityConfig>,
     },
     /// Run a server that writes each request, while its followers do the same
     #[command(hide = true)]
@@ -101,9 +104,9 @@ fn main() -> ExitCode {
     let done = match Arguments::parse().command {
         Command::Limits(options) => limits::run(&options),
         Command::Goals(options) => goals::run(&options),
-        Command::Serve { data_dir, wait, node, cluster, kafka_listen, kafka_ports } => {
+        Command::Serve { data_dir, wait, node, cluster, kafka_listen, kafka_ports, security } => {
             let kafka = kafka_listen.map(|listen| (listen, kafka_ports));
-            process::serve(&data_dir, wait, node.map(|node| (node, cluster)), kafka)
+            process::serve(&data_dir, wait, node.map(|node| (node, cluster)), kafka, *security)
         }
         Command::Echo { request, reply, wait } => limits::echo::serve(EchoSize { request, reply }, wait),
         Command::Chain { file, followers, wait } => limits::chain::serve(file, followers, wait),

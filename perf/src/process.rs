@@ -9,7 +9,9 @@ use std::time::{Duration, Instant};
 
 use clap::ValueEnum;
 use procfs::process::Process;
-use ringlog_broker::config::{Begin, BrokerConfig, ClusterConfig, Cores, KafkaConfig, NodeAddress};
+use ringlog_broker::config::{
+    Begin, BrokerConfig, ClusterConfig, Cores, KafkaConfig, NodeAddress, SecurityConfig,
+};
 use ringlog_broker::node::Node;
 use ringlog_loadgen::machine::CpuTimes;
 use ringlog_protocol::Kind;
@@ -29,6 +31,7 @@ pub fn serve(
     wait: Wait,
     cluster: Option<(u32, Vec<SocketAddr>)>,
     kafka: Option<(SocketAddr, KafkaPorts)>,
+    security: SecurityConfig,
 ) -> Result<(), Failure> {
     signal::block_termination()?;
     // A broker needs an open file for each partition.
@@ -50,6 +53,7 @@ pub fn serve(
             listen: nodes[node as usize - 1].into(),
             begin: Begin::With(nodes.into_iter().map(NodeAddress::from).collect()),
         }),
+        security,
         ..BrokerConfig::default()
     };
     let node = Node::start(config)?;
@@ -88,6 +92,13 @@ impl Server {
             OsStr::new("--wait"),
             wait.to_string().as_ref(),
         ])
+    }
+
+    /// Starts a broker that serves clients with and without TLS.
+    pub fn with_tls(data_dir: &Path, wait: Wait, certificate: &Path) -> Result<Server, Failure> {
+        let wait = wait.to_string();
+        let options = ["serve", "--wait", &wait, "--tls", "optional", "--tls-cert"].map(OsStr::new);
+        Server::start(options.into_iter().chain([certificate, data_dir].map(Path::as_os_str)))
     }
 
     /// Starts a broker that also listens for clients of Kafka's protocol.

@@ -13,6 +13,7 @@ mod partitions;
 mod producers;
 mod replicas;
 mod rounds;
+mod tls;
 mod world;
 
 use std::fs::OpenOptions;
@@ -39,7 +40,7 @@ pub struct Options {
     /// Folder on the disk to measure; a temporary folder is created in it and removed at the end
     #[arg(long, default_value = ".", value_name = "DIR")]
     dir: PathBuf,
-    /// Measure only these goals, 1 to 12 and 16 to 18; 0 is the measurement with 32 producers, without a goal
+    /// Measure only these goals, 1 to 12 and 16 to 19; 0 is the measurement with 32 producers, without a goal
     #[arg(long, value_name = "N,...", value_delimiter = ',', value_parser = parse_goal)]
     goal: Vec<u32>,
     /// Number of rounds A B B A; each has two pairs [default: 10]
@@ -113,13 +114,14 @@ const CASES: &[(&[u32], Start)] = &[
     (&[16], |world| Ok(Box::new(kafka::PortsCase::start(world)?))),
     (&[17], |world| Ok(Box::new(partitions::FullNodeCase::start(world)?))),
     (&[18], |world| Ok(Box::new(compaction::CompactionCase::start(world)?))),
+    (&[19], |world| Ok(Box::new(tls::TlsCase::start(world)?))),
     (&[0], |world| Ok(Box::new(producers::ProducersCase::start(world)?))),
 ];
 
 fn parse_goal(text: &str) -> Result<u32, String> {
     match text.parse() {
-        Ok(goal @ (0..=12 | 16..=18)) => Ok(goal),
-        _ => Err("goals are 0 to 12, and 16 to 18".to_owned()),
+        Ok(goal @ (0..=12 | 16..=19)) => Ok(goal),
+        _ => Err("goals are 0 to 12, and 16 to 19".to_owned()),
     }
 }
 

@@ -5,6 +5,10 @@ use std::net::{SocketAddr, TcpStream};
 
 use ringlog_protocol::messages::{CreateTopic, CreateTopicReply, DeleteTopic, Hello, Open, Opened, Welcome};
 use ringlog_protocol::{Ack, Body, FrameHeader, FrameReader, Kind, try_encode};
+use rustls::crypto::ring::default_provider;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 use super::SILENCE;
 use super::frames::take_reply;
@@ -12,8 +16,13 @@ use crate::failure::Failure;
 
 const READ_BYTES: usize = 64 << 10;
 
+/// A socket, with or without TLS.
+trait Stream: Read + Write + Send {}
+
+impl<T: Read + Write + Send> Stream for T {}
+
 pub struct Connection {
-    stream: TcpStream,
+    stream: Box<dyn Stream>,
     received: FrameReader,
     chunk: Vec<u8>,
     request: u32,
@@ -22,10 +31,22 @@ pub struct Connection {
 impl Connection {
     /// Connects, and does the handshake.
     pub fn open(address: SocketAddr) -> Result<Connection, Failure> {
-        let stream = TcpStream::connect(address)?;
-        stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(SILENCE))?;
-        stream.set_write_timeout(Some(SILENCE))?;
+        Connection::on(Box::new(connect(address)?))
+    }
+
+    /// The same over TLS. `authority` is the PEM certificate that has signed the broker's.
+    pub fn open_tls(address: SocketAddr, authority: &str) -> Result<Connection, Failure> {
+        let mut trusted = RootCertStore::empty();
+        trusted.add(CertificateDer::from_pem_slice(authority.as_bytes())?)?;
+        let config = ClientConfig::builder_with_provider(default_provider().into())
+            .with_safe_default_protocol_versions()?
+            .with_root_certificates(trusted)
+            .with_no_client_auth();
+        let session = ClientConnection::new(config.into(), address.ip().into())?;
+        Connection::on(Box::new(StreamOwned::new(session, connect(address)?)))
+    }
+
+    fn on(stream: Box<dyn Stream>) -> Result<Connection, Failure> {
         // These request numbers must differ from those that a pipeline gives to its batches.
         let request = 1 << 30;
         let mut connection =
@@ -106,4 +127,12 @@ impl Connection {
             read => Ok(read),
         }
     }
+}
+
+fn connect(address: SocketAddr) -> Result<TcpStream, Failure> {
+    let stream = TcpStream::connect(address)?;
+    stream.set_nodelay(true)?;
+    stream.set_read_timeout(Some(SILENCE))?;
+    stream.set_write_timeout(Some(SILENCE))?;
+    Ok(stream)
 }
