@@ -34,6 +34,8 @@ pub enum Finder {
     Client,
     /// Unit tests of the broker, in `broker/src/`.
     Broker,
+    /// Tests of rules and logins alone, in `security/tests/`.
+    Security,
 }
 
 /// A mutant that runs of whole nodes must find.

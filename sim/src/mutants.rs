@@ -1,5 +1,6 @@
 //! Known bugs that can be switched on in the code. The tests must find each of them.
 
+mod security;
 mod storage;
 
 use crate::mutant::{Finder, Mutant, mutant};
@@ -7,7 +8,7 @@ use crate::plan::Incident;
 
 /// All mutants, from the client down to the disk.
 pub fn all() -> impl Iterator<Item = &'static Mutant> {
-    MUTANTS.iter().chain(storage::MUTANTS)
+    MUTANTS.iter().chain(security::MUTANTS).chain(storage::MUTANTS)
 }
 
 /// Those above the storage.
@@ -480,7 +481,9 @@ mod tests {
     fn the_table_has_exactly_the_switches_of_the_code() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace");
         let mut switches = BTreeSet::new();
-        for folder in ["reactor/src", "replication/src", "storage/src", "broker/src", "client/src"] {
+        for folder in
+            ["reactor/src", "replication/src", "storage/src", "broker/src", "client/src", "security/src"]
+        {
             collect(&root.join(folder), &mut switches);
         }
         let table: BTreeSet<String> = all().map(|mutant| mutant.name.to_owned()).collect();
