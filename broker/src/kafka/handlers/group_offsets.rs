@@ -51,13 +51,22 @@ macro_rules! read_offsets {
     }};
 }
 
-/// The topics of the reply. If nothing was `done`, all partitions have that error.
+/// The error of a partition. A missing right comes first, as in Kafka: trying again would not help.
+fn error_of(whole: Option<Code>, own: Option<ErrorKind>) -> Option<Code> {
+    match (whole, own) {
+        (Some(Code::GroupAuthorizationFailed | Code::TransactionalIdAuthorizationFailed), _) => whole,
+        (None, _) | (_, Some(ErrorKind::TopicDenied)) => own.map(Code::from),
+        _ => whole,
+    }
+}
+
+/// The topics of the reply. `done` has the error of the whole request.
 macro_rules! describe {
     ($asked:ident, $codes:ident, $done:ident, $topic:ident, $partition:ident) => {{
         let mut codes = $codes.into_iter();
         let topics = $asked.topics.iter().map(|topic| {
             let partitions = topic.partitions.iter().zip(&mut codes).map(|(one, code)| {
-                let code = number($done.or(code.map(Code::from)));
+                let code = number(error_of($done, code));
                 $partition::default().with_partition_index(one.partition_index).with_error_code(code)
             });
             $topic::default().with_name(topic.name.clone()).with_partitions(partitions.collect())
