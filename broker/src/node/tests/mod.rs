@@ -16,6 +16,7 @@ mod named_producers;
 mod old_folders;
 mod records;
 mod restarts;
+mod security;
 mod shared_folder;
 mod timestamps;
 mod topics;

@@ -80,7 +80,7 @@ impl KafkaClient {
     }
 
     /// The same for a broker that may stop meanwhile.
-    async fn try_ask<R: Request>(&mut self, version: i16, body: &R) -> Option<R::Response> {
+    pub(super) async fn try_ask<R: Request>(&mut self, version: i16, body: &R) -> Option<R::Response> {
         self.sent += 1;
         self.stream.send(vec![request(version, self.sent, body)]).await.ok()?;
         self.next::<R>(version).await
