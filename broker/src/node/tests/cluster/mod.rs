@@ -16,6 +16,7 @@ mod old_folders;
 mod operations;
 mod planned;
 mod proposals;
+mod security;
 mod starts;
 mod status;
 
