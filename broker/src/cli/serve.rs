@@ -162,7 +162,10 @@ fn raise_limits() {
 
 /// The settings of a broker that is started with only this file.
 pub fn settings_in(path: &Path) -> Result<BrokerConfig, ConfigError> {
-    merge_settings(&ServeArgs::default(), config::load_file(path)?)
+    let file = config::load_file(path)?;
+    // All nodes may share one file, and get their numbers by a flag.
+    let node = file.node.or(file.cluster.as_ref().map(|_| 1));
+    merge_settings(&ServeArgs { node, ..ServeArgs::default() }, file)
 }
 
 /// Merges the settings: flags override the file, and the file overrides the defaults.

@@ -40,7 +40,7 @@ pub async fn write(shard: Rc<Shard>) {
         for records in shard.security().audit.take().await.chunks(RECORDS_TOGETHER) {
             let mut batch = BatchBuilder::new(DEFAULT_MAX_BATCH_BYTES);
             for record in records {
-                let time = Timestamp::from_millisecond(record.at_ms).unwrap_or_default().to_string();
+                let time = format!("{:.3}", Timestamp::from_millisecond(record.at_ms).unwrap_or_default());
                 let line = serde_json::to_vec(&Line { time, node: shard.node().number, record })
                     .expect("it is plain data");
                 batch.push(record.at_ms, None, Some(&line), []).expect("its texts are short");

@@ -34,6 +34,11 @@ impl From<Error> for TlsError {
             {
                 "its certificate is that of an authority (CA:TRUE); let the authority sign another one"
             }
+            Error::InvalidCertificate(CertificateError::Other(why))
+                if format!("{why:?}").contains("UnsupportedCertVersion") =>
+            {
+                "its certificate is not X.509 version 3; sign it with an extension"
+            }
             // Their own words have the present time, so each attempt would be a new line in the log.
             Error::InvalidCertificate(CertificateError::ExpiredContext { .. }) => {
                 "its certificate has expired"

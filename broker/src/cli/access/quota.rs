@@ -18,9 +18,9 @@ use crate::cli::output::Output;
 A quota is a rate for each node. A client over its quota is slowed down, and gets no error.
 
 Examples:
-  ringlog quota set alice --produce 10MB --consume 50MB
+  ringlog quota set alice --produce 10MiB --consume 50MiB
   ringlog quota set '*' --requests 5000
-  ringlog quota set --client-id backup --consume 5MB
+  ringlog quota set --client-id backup --consume 5MiB
   ringlog quota list
   ringlog quota remove alice")]
 pub struct QuotaArgs {
