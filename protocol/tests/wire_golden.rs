@@ -401,6 +401,28 @@ fn upgrades_are_laid_out_as_the_page_says() {
 }
 
 #[test]
+fn logins_and_rules_are_laid_out_as_the_page_says() {
+    let login = Authenticate { mechanism: "SCRAM-SHA-256".to_owned(), token: vec![7] };
+    let page = by_the_page(Kind::Authenticate, &login, 16);
+    assert_eq!((page.string(page.root), page.u8(page.elements(page.root + 8, 1)[0])), (login.mechanism, 7));
+    let done = Authenticated { token: vec![8], lifetime_ms: 9, is_done: true };
+    let page = by_the_page(Kind::Authenticated, &done, 17);
+    assert_eq!(page.u8(page.elements(page.root, 1)[0]), 8);
+    assert_eq!((page.u64(page.root + 8), page.u8(page.root + 16)), (9, 1));
+
+    let change = AccessRequest::Change { changes: vec![("k".into(), Some("v".into()))], old_valid_ms: 5 };
+    let page = by_the_page(Kind::Access, &change, 17);
+    assert_eq!((page.u8(page.root), page.u64(page.root + 9)), (3, 5));
+    let at = page.elements(page.root + 1, 17)[0];
+    assert_eq!((page.string(at), page.u8(at + 8), page.string(at + 9)), ("k".into(), 1, "v".into()));
+    let reply =
+        AccessReply { entries: vec![("k".into(), "v".into())], reason: "why".into(), is_allowed: true };
+    let page = by_the_page(Kind::AccessReply, &reply, 17);
+    assert_eq!(page.string(page.elements(page.root, 16)[0] + 8), "v");
+    assert_eq!((page.string(page.root + 8), page.u8(page.root + 16)), (reply.reason, 1));
+}
+
+#[test]
 fn metadata_is_laid_out_as_the_page_says() {
     let all = by_the_page(Kind::Metadata, &MetadataRequest { topics: None }, 9);
     assert_eq!(all.u8(all.root), 0);

@@ -92,12 +92,27 @@ fn an_import_notices_another_file() {
     };
     let (monday, tuesday) = (many_lines(1_000), many_lines(3_000));
     import(&monday).ok();
-    for (lines, why) in [(&tuesday[monday.len()..], "is not the last record"), ("1\n2\n", "has fewer")] {
+    for (lines, why) in [(&tuesday[monday.len()..], "differs from its record"), ("1\n2\n", "has fewer")] {
         let refused = import(lines).code(1);
         assert!(refused.last_words().contains(why), "{}", refused.stderr);
     }
     assert_eq!(import(&tuesday).ok().last_words(), "acked 2000 of 2000 records", "the file has grown");
     assert_eq!(broker.run(&["consume", "t", "--until-end"]).text().lines().count(), 3_000);
+}
+
+#[test]
+fn an_import_notices_another_file_with_the_same_last_line() {
+    let data = folder();
+    let broker = Broker::start(&data.path().join("data"));
+    broker.create_topic("t", 1);
+    let path = data.path().join("lines");
+    let import = |lines: &str| {
+        fs::write(&path, lines).expect("a file can be written");
+        let file = path.to_str().expect("a temporary path is text");
+        run(&mut broker.ringlog(&["produce", "t", "--linger", "1s", "--name", "daily", "--resume", file]))
+    };
+    import("a\nb\nEND\n").ok();
+    assert!(import("c\nd\nEND\n").code(1).last_words().contains("differs from its record"));
 }
 
 #[test]
