@@ -1,8 +1,10 @@
 //! Reads the data folders in `compat/folders`, which brokers of earlier versions have written.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 
 use bytes::Bytes;
 
@@ -12,6 +14,7 @@ const BLOCK: usize = 512;
 const PAGE: usize = 4096;
 
 /// A file or a folder in an archive.
+#[derive(Clone)]
 pub struct Packed {
     pub path: PathBuf,
     /// The length of a file, and its pages by their offsets.
@@ -23,10 +26,12 @@ pub fn compat(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../compat").join(path)
 }
 
-/// The content of a data folder.
+/// The content of a data folder. It is unpacked only once, because its journals have many megabytes of zeros.
 pub fn unpack(name: &str) -> Vec<Packed> {
+    static UNPACKED: Mutex<BTreeMap<String, Vec<Packed>>> = Mutex::new(BTreeMap::new());
     let archive = File::open(compat(&format!("folders/{name}.tar.zst"))).expect("the folder is there");
-    zstd::Decoder::new(archive).and_then(files_of).expect("an archive")
+    let read = || zstd::Decoder::new(archive).and_then(files_of).expect("an archive");
+    UNPACKED.lock().expect("no archive was damaged").entry(name.to_owned()).or_insert_with(read).clone()
 }
 
 /// Reads a tar archive.

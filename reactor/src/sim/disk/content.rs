@@ -66,7 +66,7 @@ impl Content {
         for (page, within, span) in pages(offset, bytes.len()) {
             let piece = &bytes[span];
             let known = self.now.contains_key(&page) || self.durable.contains_key(&page);
-            if !known && piece.iter().all(|&byte| byte == 0) {
+            if !known && piece == &[0; PAGE][..piece.len()] {
                 continue;
             }
             if let Ok(whole) = <[u8; PAGE]>::try_from(piece) {
