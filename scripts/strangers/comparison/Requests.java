@@ -66,6 +66,7 @@ final class Requests {
             case "short" -> (short) json.asInt();
             case "int", "Integer" -> json.asInt();
             case "long", "Long" -> json.asLong();
+            case "double" -> json.asDouble();
             case "String" -> json.asText();
             case "byte[]" -> bytes(json.asText());
             case "Uuid" -> Uuid.fromString(json.asText());
