@@ -70,6 +70,8 @@ impl Changes {
 struct Member {
     info: MemberInfo,
     pattern: Option<Regex>,
+    /// Topics of the group that it may not see, so its pattern does not match them.
+    hidden: BTreeSet<u64>,
     epoch: i32,
     previous_epoch: i32,
     assigned: BTreeSet<PartitionId>,
@@ -165,6 +167,7 @@ impl ConsumerGroup {
         heartbeat: Heartbeat,
         topics: &TopicTable,
         now: Instant,
+        may_see: impl Fn(&str) -> bool,
     ) -> Result<Heard, ErrorKind> {
         let Heartbeat { member: ref id, epoch, .. } = heartbeat;
         if epoch < 0 {
@@ -178,6 +181,7 @@ impl ConsumerGroup {
         if self.update(heartbeat, now)? {
             self.assign(topics, true);
         }
+        self.hide_topics(&id, topics, may_see);
         let has_moved = self.reconcile(&id, owned.as_ref(), now);
         let is_settled = self.is_settled();
         let member = &self.members[&id];
@@ -189,6 +193,17 @@ impl ConsumerGroup {
             next: if is_settled { HEARTBEAT } else { HEARTBEAT_DURING_MOVES },
             partitions: has_news.then(|| member.assigned.clone()),
         })
+    }
+
+    /// Limits a member's pattern to the topics that the access rules show it now.
+    fn hide_topics(&mut self, id: &str, table: &TopicTable, may_see: impl Fn(&str) -> bool) {
+        let Some(member) = self.members.get_mut(id).filter(|member| member.pattern.is_some()) else { return };
+        let is_hidden = |topic: &u64| table.find(*topic).is_some_and(|topic| !may_see(&topic.name));
+        let hidden = self.topics.keys().chain(&member.hidden).copied().filter(is_hidden).collect();
+        if member.hidden != hidden {
+            member.hidden = hidden;
+            self.assign(table, false);
+        }
     }
 
     /// Finds the member, or adds it.
@@ -303,7 +318,7 @@ impl ConsumerGroup {
                 let found = by_pattern.entry(text).or_insert_with(|| {
                     table.iter().filter(|topic| regex.is_match(&topic.name)).map(|topic| topic.id).collect()
                 });
-                topics.extend(found.iter().copied());
+                topics.extend(found.iter().filter(|topic| !member.hidden.contains(topic)));
             }
             wanted.push(topics);
         }
@@ -598,29 +613,47 @@ mod tests {
     #[test]
     fn a_member_that_has_missed_a_reply_learns_of_its_partitions_with_the_next_one() {
         let (mut group, table, now) = (ConsumerGroup::default(), topics(), now());
-        assert_eq!(group.heartbeat(beat("a", 0, owned([])), &table, now).unwrap().partitions, owned(0..4));
-        assert_eq!(group.heartbeat(beat("b", 0, owned([])), &table, now).unwrap().partitions, owned([]));
+        assert_eq!(
+            group.heartbeat(beat("a", 0, owned([])), &table, now, |_| true).unwrap().partitions,
+            owned(0..4)
+        );
+        assert_eq!(
+            group.heartbeat(beat("b", 0, owned([])), &table, now, |_| true).unwrap().partitions,
+            owned([])
+        );
         for _ in 0..2 {
-            let heard = group.heartbeat(beat("a", 1, owned(0..4)), &table, now).unwrap();
+            let heard = group.heartbeat(beat("a", 1, owned(0..4)), &table, now, |_| true).unwrap();
             assert_eq!((heard.epoch, heard.partitions), (1, owned(0..2)));
         }
-        assert_eq!(group.heartbeat(beat("a", 1, owned(0..2)), &table, now).unwrap().epoch, 2);
+        assert_eq!(group.heartbeat(beat("a", 1, owned(0..2)), &table, now, |_| true).unwrap().epoch, 2);
         for _ in 0..2 {
-            let heard = group.heartbeat(beat("b", 2, owned([])), &table, now).unwrap();
+            let heard = group.heartbeat(beat("b", 2, owned([])), &table, now, |_| true).unwrap();
             assert_eq!(heard.partitions, owned(2..4));
         }
+    }
+
+    #[test]
+    fn a_pattern_matches_only_topics_that_the_member_may_see() {
+        let (mut group, table, now) = (ConsumerGroup::default(), topics(), now());
+        let joins = Heartbeat { topics: None, pattern: Some(".*".to_owned()), ..beat("a", 0, owned([])) };
+        let heard = group.heartbeat(joins, &table, now, |_| false).unwrap();
+        assert_eq!(heard.partitions, owned([]));
+        let heard = group.heartbeat(beat("a", heard.epoch, owned([])), &table, now, |_| true).unwrap();
+        assert_eq!(heard.partitions, owned(0..4));
+        let heard = group.heartbeat(beat("a", heard.epoch, owned(0..4)), &table, now, |_| false).unwrap();
+        assert_eq!(heard.partitions, owned([]));
     }
 
     #[test]
     fn a_member_has_minutes_to_give_partitions_back() {
         let (mut group, table, begun) = (ConsumerGroup::default(), topics(), now());
         for member in ["a", "b", "a"] {
-            group.heartbeat(beat(member, 0, None), &table, begun).unwrap();
+            group.heartbeat(beat(member, 0, None), &table, begun, |_| true).unwrap();
         }
         for seconds in (0..400).step_by(10) {
             let now = begun + Duration::from_secs(seconds);
             group.tick(&table, now);
-            let known = group.heartbeat(beat("a", 1, None), &table, now);
+            let known = group.heartbeat(beat("a", 1, None), &table, now, |_| true);
             assert_eq!(known.is_ok(), seconds < REBALANCE.as_secs(), "{seconds}");
             if known.is_err() {
                 return;
@@ -633,9 +666,9 @@ mod tests {
     fn a_group_is_the_same_after_its_records_are_read() {
         let (mut group, table, now) = (ConsumerGroup::default(), topics(), now());
         for member in ["a", "b"] {
-            group.heartbeat(beat(member, 0, owned([])), &table, now).unwrap();
+            group.heartbeat(beat(member, 0, owned([])), &table, now, |_| true).unwrap();
         }
-        group.heartbeat(beat("a", 1, owned(0..4)), &table, now).unwrap();
+        group.heartbeat(beat("a", 1, owned(0..4)), &table, now, |_| true).unwrap();
         let mut restored = ConsumerGroup::default();
         for entry in group.all_entries("g") {
             match entry {
@@ -646,7 +679,7 @@ mod tests {
             }
         }
         assert_eq!(restored.all_entries("g"), group.all_entries("g"));
-        let heard = restored.heartbeat(beat("b", 2, owned([])), &table, now).unwrap();
+        let heard = restored.heartbeat(beat("b", 2, owned([])), &table, now, |_| true).unwrap();
         assert_eq!(heard.partitions, None, "the other member may still read them");
     }
 }

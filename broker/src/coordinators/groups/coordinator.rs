@@ -315,7 +315,12 @@ impl GroupCoordinator {
     ///
     /// # Errors
     /// If it must join again, or asks for something that is not possible.
-    pub async fn heartbeat(&self, group: &str, heartbeat: Heartbeat) -> Result<Heard, ErrorKind> {
+    pub async fn heartbeat(
+        &self,
+        group: &str,
+        heartbeat: Heartbeat,
+        may_see: impl Fn(&str) -> bool,
+    ) -> Result<Heard, ErrorKind> {
         self.has_changed(group);
         let heard = {
             let mut groups = self.groups.borrow_mut();
@@ -328,7 +333,7 @@ impl GroupCoordinator {
                 true => groups.entry(group.to_owned()).or_default().joined_by_consumer()?,
                 false => groups.get_mut(group).ok_or(ErrorKind::UnknownMember)?.consumers()?,
             };
-            let heard = members.heartbeat(heartbeat, &self.log.shard().topics().borrow(), now());
+            let heard = members.heartbeat(heartbeat, &self.log.shard().topics().borrow(), now(), may_see);
             if heard.is_err() && is_new {
                 // A client that may not join makes no group.
                 groups.remove(group);

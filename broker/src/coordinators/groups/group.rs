@@ -255,7 +255,7 @@ mod tests {
                 owned: Some(of(owned).into_iter().collect()),
                 ..Heartbeat::default()
             };
-            group.joined_by_consumer().unwrap().heartbeat(beat, &table, now()).unwrap();
+            group.joined_by_consumer().unwrap().heartbeat(beat, &table, now(), |_| true).unwrap();
         }
         let commit = |epoch, partition| group.check_commit(&commit_as("a", epoch), &of(&[partition]));
         assert_eq!((commit(2, 0), commit(1, 0)), (Ok(()), Ok(())));
@@ -309,7 +309,7 @@ mod tests {
             topics: Some(vec!["read".to_owned()]),
             ..Heartbeat::default()
         };
-        group.joined_by_consumer().unwrap().heartbeat(joins, &table, now()).unwrap();
+        group.joined_by_consumer().unwrap().heartbeat(joins, &table, now(), |_| true).unwrap();
         assert_eq!(expired(&group), [("left".to_owned(), 0)]);
         group.members = Members::Classic(ClassicGroup::default());
         group.idle_since_ms = Some(20);

@@ -60,7 +60,10 @@ pub async fn heartbeat(call: &Call, asked: ConsumerGroupHeartbeatRequest) -> Con
         Ok(_) if heartbeat.topics.iter().flatten().any(|topic| is_hidden(call, topic)) => {
             Err(ErrorKind::TopicDenied)
         }
-        Ok(coordinator) => coordinator.heartbeat(&asked.group_id, heartbeat).await,
+        Ok(coordinator) => {
+            let may_see = |topic: &str| call.allows(Operation::Describe, Resource::topic(topic));
+            coordinator.heartbeat(&asked.group_id, heartbeat, may_see).await
+        }
         Err(code) => Err(code),
     };
     match heard {

@@ -96,8 +96,10 @@ async fn answer(
             let owned = owned.map(|owned| owned.into_iter().map(id).collect());
             let host = caller.host();
             let heartbeat = Heartbeat { member, epoch, client, host, topics, owned, ..Heartbeat::default() };
-            let work =
-                async |groups: Rc<GroupCoordinator>, name: String| groups.heartbeat(&name, heartbeat).await;
+            let work = async |groups: Rc<GroupCoordinator>, name: String| {
+                // Members of this protocol have no patterns.
+                groups.heartbeat(&name, heartbeat, |_| false).await
+            };
             return ask(shard, &group, work).await.map(heard);
         }
         GroupAction::Commit { member, epoch, offsets } => {
