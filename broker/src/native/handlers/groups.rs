@@ -97,7 +97,6 @@ async fn answer(
             let host = caller.host();
             let heartbeat = Heartbeat { member, epoch, client, host, topics, owned, ..Heartbeat::default() };
             let work = async |groups: Rc<GroupCoordinator>, name: String| {
-                // Members of this protocol have no patterns.
                 groups.heartbeat(&name, heartbeat, |_| false).await
             };
             return ask(shard, &group, work).await.map(heard);
