@@ -408,11 +408,11 @@ fn logins_and_rules_are_laid_out_as_the_page_says() {
     let done = Authenticated { token: vec![8], lifetime_ms: 9, is_done: true };
     let page = by_the_page(Kind::Authenticated, &done, 17);
     assert_eq!(page.u8(page.elements(page.root, 1)[0]), 8);
-    assert_eq!((page.u64(page.root + 8), page.u8(page.root + 16)), (9, 1));
+    assert_eq!((page.i64(page.root + 8), page.u8(page.root + 16)), (9, 1));
 
     let change = AccessRequest::Change { changes: vec![("k".into(), Some("v".into()))], old_valid_ms: 5 };
     let page = by_the_page(Kind::Access, &change, 17);
-    assert_eq!((page.u8(page.root), page.u64(page.root + 9)), (3, 5));
+    assert_eq!((page.u8(page.root), page.i64(page.root + 9)), (3, 5));
     let at = page.elements(page.root + 1, 17)[0];
     assert_eq!((page.string(at), page.u8(at + 8), page.string(at + 9)), ("k".into(), 1, "v".into()));
     let reply =
