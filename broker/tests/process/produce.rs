@@ -92,7 +92,9 @@ fn an_import_notices_another_file() {
     };
     let (monday, tuesday) = (many_lines(1_000), many_lines(3_000));
     import(&monday).ok();
-    for (lines, why) in [(&tuesday[monday.len()..], "differs from its record"), ("1\n2\n", "has fewer")] {
+    for (lines, why) in
+        [(&tuesday[monday.len()..], "differs from its record"), (&many_lines(2)[..], "has fewer")]
+    {
         let refused = import(lines).code(1);
         assert!(refused.last_words().contains(why), "{}", refused.stderr);
     }
