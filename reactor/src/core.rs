@@ -6,13 +6,14 @@
 //! - A core is the current one whenever its tasks are polled or dropped, and while its last operations
 //!   complete. A real core is always the current one of its thread; the cores of a simulation alternate.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::os::fd::RawFd;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 
+use crate::activity::Activity;
 use crate::clock::{Instant, Random, now};
 use crate::driver::Driver;
 use crate::executor::Executor;
@@ -104,6 +105,9 @@ pub(crate) struct Core {
     closing: RefCell<Vec<RawFd>>,
     random: Random,
     machine: Option<Rc<Machine>>,
+    activity: RefCell<Activity>,
+    /// `None` in a simulation, which has no turns.
+    turn_began: Cell<Option<Instant>>,
 }
 
 impl Core {
@@ -123,6 +127,8 @@ impl Core {
             closing: RefCell::default(),
             random,
             machine,
+            activity: RefCell::default(),
+            turn_began: Cell::new(None),
         }
     }
 
@@ -146,6 +152,14 @@ impl Core {
         &self.driver
     }
 
+    pub(crate) fn activity(&self) -> &RefCell<Activity> {
+        &self.activity
+    }
+
+    pub(crate) fn turn_began(&self) -> &Cell<Option<Instant>> {
+        &self.turn_began
+    }
+
     pub(crate) fn random(&self) -> u64 {
         self.random.next()
     }
@@ -166,6 +180,7 @@ impl Core {
     /// Starts an operation.
     pub(crate) fn start(&self, op: Op) -> Key {
         let mut ops = self.ops.borrow_mut();
+        self.activity.borrow_mut().submissions += 1;
         let key = ops.insert(Entry::new(op));
         let entry = ops.get_mut(key).expect("it was inserted just now");
         self.driver.borrow_mut().start(key, &mut entry.op);
@@ -208,9 +223,10 @@ impl Core {
     /// Stops an operation early, if possible. It stays in the table until it has completed and its result was
     /// read.
     pub(crate) fn cancel(&self, key: Key) {
-        let begin = self.ops.borrow_mut().get_mut(key).is_some_and(Entry::begin_cancel);
-        if begin {
-            self.driver.borrow_mut().cancel(key);
+        if let Some(entry) = self.ops.borrow_mut().get_mut(key)
+            && entry.begin_cancel()
+        {
+            self.driver.borrow_mut().cancel(key, &entry.op);
         }
     }
 
@@ -220,13 +236,10 @@ impl Core {
         let mut ops = self.ops.borrow_mut();
         let Some(entry) = ops.get_mut(key) else { return };
         let (completed, waker, unread) = entry.abandon();
-        let cancel = entry.begin_cancel();
         let finished = if completed { ops.remove(key) } else { None };
         drop(ops);
         drop((finished, waker, unread));
-        if cancel {
-            self.driver.borrow_mut().cancel(key);
-        }
+        self.cancel(key);
     }
 
     pub(crate) fn close_later(&self, fd: RawFd) {
@@ -266,7 +279,7 @@ impl Core {
         let entry = ops.get_mut(key).expect("an operation stays in the table until its last completion");
         let aftermath = entry.apply(completion);
         if aftermath.cancel {
-            driver.cancel(key);
+            driver.cancel(key, &entry.op);
         }
         let finished = if aftermath.remove { ops.remove(key) } else { None };
         drop((ops, driver));

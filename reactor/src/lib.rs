@@ -2,8 +2,9 @@
 //!
 //! A *core* is one thread that owns one ring. Everything in this crate belongs to the core that made it and
 //! stays on its thread; only [`mailbox`]es, [`net::SocketParts`], [`CoreThread`] and [`Workers`] cross
-//! threads. The same API runs over two backends, and the crates above never see which: the real ring
-//! ([`run`]), and a simulated machine with a virtual clock, disk and network ([`sim::Simulation`]).
+//! threads. The same API runs over three drivers, and the crates above never see which: the real ring or
+//! epoll ([`run`], [`Backend`]), and a simulated machine with a virtual clock, disk and network
+//! ([`sim::Simulation`]).
 //!
 //! ```
 //! use std::time::Duration;
@@ -24,7 +25,7 @@
 //! - `runtime` starts a core and runs its loop; `executor` has its tasks; `shared` wakes it from other
 //!   threads.
 //! - `op` defines the operations and the memory they own; `core` has the table of operations in flight.
-//! - `driver::uring` passes operations to the kernel; `sim` simulates them.
+//! - `driver::uring` and `driver::epoll` pass operations to the kernel; `sim` simulates them.
 //! - `fs`, `net`, `timer`, `mailbox`, `notify` and `buffer` are for the other crates, and `marks` is for
 //!   their tests. `signal`, `stdio`, `units` and `command_line` (feature `clap`) are for the whole process.
 //!   `workers` runs long computations on other threads, and `names` looks up the addresses of hosts there.
@@ -35,6 +36,8 @@
 //!   a future cancels the operation, but does not free its memory.
 //! - Nothing blocks a core's thread, except functions marked as "only for start-up".
 
+mod activity;
+mod backend;
 mod buffer;
 mod clock;
 #[cfg(feature = "clap")]
@@ -65,6 +68,8 @@ mod timer;
 pub mod units;
 mod workers;
 
+pub use activity::{Activity, activity, turn_began};
+pub use backend::Backend;
 pub use buffer::{DIRECT_ALIGN, aligned};
 pub use clock::{Instant, Random, now, random_u64, wall_clock_ms};
 pub use executor::{Task, spawn, yield_now};

@@ -373,6 +373,7 @@ impl TcpStream {
     pub fn into_parts(self) -> SocketParts {
         let inner = Rc::into_inner(self.inner).expect("a socket is handed off by its only handle");
         assert!(inner.receiving.into_inner().is_none(), "a socket is handed off with nothing armed on it");
+        core::with(|core| core.driver().borrow_mut().release(inner.descriptor.raw()));
         SocketParts { descriptor: inner.descriptor, peer: inner.peer, rest: inner.rest.into_inner() }
     }
 

@@ -31,8 +31,7 @@ pub(crate) const MAX_SLICES: usize = 1024;
 pub(crate) enum Op {
     /// open(2)
     Open { path: CString, flags: i32, mode: u32, opened: Option<Descriptor> },
-    /// Reads at most `len` bytes into the free capacity of `buf`. `offset` is `u64::MAX` for descriptors
-    /// without a position.
+    /// Reads at most `len` bytes into the free capacity of `buf`.
     Read { file: Rc<Descriptor>, buf: BytesMut, offset: u64, len: u32 },
     /// Writes the first bytes of `data`. With `sync` they are on stable storage at the completion
     /// (`RWF_DSYNC`).
@@ -58,7 +57,7 @@ pub(crate) enum Op {
     /// recv(2), repeatedly, into the core's buffers: each result is an [`Item::Received`].
     ReceiveMany { fd: RawFd },
     /// recv(2) of at most `len` bytes into the free capacity of `buf`. With `whole` (`MSG_WAITALL`) there are
-    /// usually fewer bytes only at the end of the stream
+    /// usually fewer bytes only at the end of the stream. Epoll returns what has arrived.
     Receive { fd: RawFd, buf: BytesMut, len: u32, whole: bool },
     /// Sends the first bytes of `data`.
     Send { fd: RawFd, data: Gather },
@@ -78,19 +77,21 @@ impl Op {
         }
     }
 
-    /// Whether it reads from a file at an offset.
-    pub(crate) fn reads_file(&self) -> bool {
-        matches!(self, Op::Read { offset, .. } if *offset != u64::MAX)
+    /// The socket that it works on.
+    pub(crate) fn socket(&self) -> Option<RawFd> {
+        match *self {
+            Op::Connect { fd, .. }
+            | Op::AcceptMany { fd }
+            | Op::ReceiveMany { fd }
+            | Op::Receive { fd, .. }
+            | Op::Send { fd, .. } => Some(fd),
+            _ => None,
+        }
     }
 
     /// Whether it can be cancelled. File operations always run to their end.
     pub(crate) fn is_cancellable(&self) -> bool {
-        match self {
-            Op::Connect { .. } | Op::Receive { .. } | Op::Send { .. } => true,
-            // Reads without an offset wait for an event, such as a signal. File reads do not wait.
-            Op::Read { offset, .. } => *offset == u64::MAX,
-            _ => self.is_multishot(),
-        }
+        self.socket().is_some()
     }
 }
 

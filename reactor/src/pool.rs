@@ -11,6 +11,7 @@
 use std::alloc::{Layout, alloc_zeroed, dealloc, handle_alloc_error};
 use std::cell::Cell;
 use std::fmt;
+use std::mem::MaybeUninit;
 use std::ops::Deref;
 use std::ptr::NonNull;
 use std::rc::Rc;
@@ -68,6 +69,30 @@ impl Pool {
         self.count
     }
 
+    /// The number of buffers in the ring.
+    pub(crate) fn free(&self) -> u16 {
+        self.count - self.out.get()
+    }
+
+    /// For a pool that no io_uring uses: lets `receive` write to the next buffer, and takes it out if the
+    /// result is a length above zero.
+    pub(crate) fn fill(
+        self: &Rc<Self>,
+        receive: impl FnOnce(&mut [MaybeUninit<u8>]) -> i32,
+    ) -> (i32, Option<RecvBuf>) {
+        assert!(self.free() > 0, "at most half of the buffers stay in use");
+        let slot = usize::from(self.tail.get().wrapping_sub(self.free()) & (self.count - 1));
+        // SAFETY: `slot` < `count`, and `put_back` has written that entry. Its buffer is in the ring, so no
+        // `RecvBuf` reads it, and no kernel writes to it.
+        let (id, room) = unsafe {
+            let id = (*self.ring.as_ptr().add(slot)).bid();
+            let start = self.memory.as_ptr().add(usize::from(id) * self.buffer_bytes as usize);
+            (id, std::slice::from_raw_parts_mut(start.cast(), self.buffer_bytes as usize))
+        };
+        let result = receive(room);
+        (result, (result > 0).then(|| self.take_out(id, result as u32)))
+    }
+
     /// The kernel has written `len` bytes to buffer `id`. The buffer stays in use until the result is
     /// dropped. If too many are in use, the bytes are copied instead.
     pub(crate) fn take_out(self: &Rc<Self>, id: u16, len: u32) -> RecvBuf {
@@ -119,7 +144,7 @@ impl Drop for Pool {
 }
 
 /// The size of a page of memory.
-fn page_bytes() -> usize {
+pub fn page_bytes() -> usize {
     // SAFETY: the call takes no pointers.
     let bytes = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
     usize::try_from(bytes).ok().filter(|bytes| bytes.is_power_of_two()).unwrap_or(4096)

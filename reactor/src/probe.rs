@@ -13,6 +13,7 @@ use io_uring::{Probe, opcode};
 use crate::buffer::{DIRECT_ALIGN, aligned};
 use crate::driver::uring::{RingSize, register_pool, set_up};
 use crate::pool::Pool;
+pub use crate::pool::page_bytes;
 use crate::runtime::CoreConfig;
 use crate::sys;
 
@@ -289,10 +290,13 @@ mod tests {
 
     #[test]
     fn this_machine_can_run_a_core() {
-        let report = ring();
-        assert!(report.is_good(), "{report:?}");
+        // With epoll, the tests also run where io_uring is forbidden.
+        if crate::Backend::from_environment() != Some(crate::Backend::Epoll) {
+            let report = ring();
+            assert!(report.is_good(), "{report:?}");
+            assert_ne!(io_uring_disabled(), Some(2));
+        }
         assert!(kernel_version().expect("a version") >= OLDEST_KERNEL);
-        assert_ne!(io_uring_disabled(), Some(2));
         assert!(!allowed_cpus().expect("a set").is_empty());
     }
 

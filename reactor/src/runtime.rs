@@ -14,10 +14,11 @@ use std::task::{Context, Poll, Waker};
 use std::thread;
 use std::time::Duration;
 
+use crate::backend::Backend;
 use crate::clock::{Instant, now};
 use crate::core::{self, Core};
 use crate::driver::uring::RingSize;
-use crate::driver::{Driver, Uring};
+use crate::driver::{Driver, Epoll, Uring};
 use crate::executor::spawn;
 use crate::pool::Pool;
 use crate::shared::{MainWaker, Shared};
@@ -32,6 +33,8 @@ pub struct CoreConfig {
     pub cpu: Option<usize>,
     /// What an idle core does.
     pub wait: WaitPolicy,
+    /// `None`: the one that `RINGLOG_IO` names; without that, io_uring if it works here, and otherwise epoll.
+    pub backend: Option<Backend>,
     /// The most submissions of one system call.
     pub submission_entries: u32,
     /// The most completions in the ring. The kernel keeps further ones, which is slower.
@@ -48,6 +51,7 @@ impl Default for CoreConfig {
             name: "core".to_owned(),
             cpu: None,
             wait: WaitPolicy::Block,
+            backend: None,
             submission_entries: 512,
             completion_entries: 4096,
             receive_buffers: 256,
@@ -92,12 +96,8 @@ pub fn run<F: Future>(config: CoreConfig, main: F) -> io::Result<F::Output> {
         sys::pin_to_cpu(cpu)?;
     }
     check_pool(&config)?;
-    let doorbell = sys::eventfd()?;
-    let shared = Arc::new(Shared::new(Some(doorbell)));
-    let doorbell = shared.doorbell().expect("it was put there just now");
-    let size = RingSize { submissions: config.submission_entries, completions: config.completion_entries };
-    let pool = Pool::new(config.receive_buffers, config.receive_buffer_bytes);
-    let driver = Driver::Uring(Box::new(Uring::new(size, pool, doorbell)?));
+    let shared = Arc::new(Shared::new(Some(sys::eventfd()?)));
+    let driver = open_driver(&config, &shared)?;
     let entered = core::enter(Rc::new(Core::new(shared, driver)));
     // Declared after `entered`, so the future is dropped before the core.
     let mut main = pin!(main);
@@ -116,13 +116,33 @@ pub fn run<F: Future>(config: CoreConfig, main: F) -> io::Result<F::Output> {
         poll_ready(core);
         core.fire_timers();
         core.close_dropped();
-        if core.executor().ready() > 0 || waker.is_woken() || core.shared().is_pending() {
-            uring(core, Uring::poke)?;
+        let worked_until = now();
+        let began = if core.executor().ready() > 0 || waker.is_woken() || core.shared().is_pending() {
+            core.driver().borrow_mut().poke()?;
+            worked_until
         } else {
+            core.activity().borrow_mut().waits += 1;
             idle(core, config.wait, &mut share)?;
+            now()
+        };
+        if let Some(before) = core.turn_began().replace(Some(began)) {
+            core.activity().borrow_mut().busy += worked_until - before;
         }
-        share.give();
+        share.give(began);
         core.complete();
+    }
+}
+
+fn open_driver(config: &CoreConfig, shared: &Arc<Shared>) -> io::Result<Driver> {
+    let pool = || Pool::new(config.receive_buffers, config.receive_buffer_bytes);
+    let size = RingSize { submissions: config.submission_entries, completions: config.completion_entries };
+    let doorbell = shared.doorbell().expect("a real core has a doorbell");
+    let uring = || Uring::new(size, pool(), doorbell).map(|uring| Driver::Uring(Box::new(uring)));
+    let epoll = || Epoll::new(pool(), shared).map(|epoll| Driver::Epoll(Box::new(epoll)));
+    match config.backend.or_else(Backend::from_environment) {
+        Some(Backend::Uring) => uring(),
+        Some(Backend::Epoll) => epoll(),
+        None => uring().or_else(|_| epoll()),
     }
 }
 
@@ -137,8 +157,8 @@ impl CpuShare {
     }
 
     /// Yields the CPU if it is time.
-    fn give(&mut self) {
-        if self.given.elapsed() >= YIELD_EVERY {
+    fn give(&mut self, now: Instant) {
+        if now - self.given >= YIELD_EVERY {
             self.give_now();
         }
     }
@@ -165,13 +185,6 @@ fn poll_ready(core: &Core) {
     }
 }
 
-fn uring<R>(core: &Core, f: impl FnOnce(&mut Uring) -> R) -> R {
-    match &mut *core.driver().borrow_mut() {
-        Driver::Uring(uring) => f(uring),
-        Driver::Sim(_) => unreachable!("a simulated core is turned by its simulation"),
-    }
-}
-
 /// No task is ready: waits for a completion, a timer or a wake-up.
 fn idle(core: &Core, policy: WaitPolicy, share: &mut CpuShare) -> io::Result<()> {
     let spin_for = match policy {
@@ -189,7 +202,8 @@ fn idle(core: &Core, policy: WaitPolicy, share: &mut CpuShare) -> io::Result<()>
 fn spin(core: &Core, limit: Duration, share: &mut CpuShare) -> io::Result<bool> {
     let end = now() + limit;
     loop {
-        let completed = uring(core, |uring| uring.poke().map(|()| uring.has_completions()))?;
+        core.driver().borrow_mut().poke()?;
+        let completed = core.driver().borrow_mut().has_completions();
         let time = now();
         let timer_due = core.next_deadline().is_some_and(|deadline| deadline <= time);
         if completed || timer_due || core.shared().is_pending() {
@@ -206,9 +220,9 @@ fn spin(core: &Core, limit: Duration, share: &mut CpuShare) -> io::Result<bool> 
 fn block(core: &Core) -> io::Result<()> {
     let limit = core.next_deadline().map(|deadline| deadline - now());
     if limit == Some(Duration::ZERO) || !core.shared().fall_asleep() {
-        return uring(core, Uring::poke);
+        return core.driver().borrow_mut().poke();
     }
-    let waited = uring(core, |uring| uring.wait(limit));
+    let waited = core.driver().borrow_mut().wait(limit);
     core.shared().awake();
     waited
 }

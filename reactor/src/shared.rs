@@ -21,7 +21,7 @@ pub(crate) struct Shared {
     pending: AtomicBool,
     /// The core sleeps in the kernel, or is about to.
     sleeping: AtomicBool,
-    /// An eventfd that the core's ring reads. A simulated core has none, because it never sleeps.
+    /// An eventfd that the core's driver watches. A simulated core has none, because it never sleeps.
     doorbell: Option<OwnedFd>,
 }
 
@@ -46,7 +46,7 @@ impl Shared {
     }
 
     /// Wakes the core. Rings the doorbell only if the core sleeps.
-    fn alert(&self) {
+    pub(crate) fn alert(&self) {
         self.pending.store(true, SeqCst);
         if self.sleeping.swap(false, SeqCst)
             && let Some(doorbell) = &self.doorbell

@@ -3,11 +3,30 @@
 //! for them.
 
 use std::net::SocketAddr;
+use std::os::fd::RawFd;
 
 use io_uring::types;
 
-use crate::op::{FileTimes, Gather, Kind, MAX_SLICES, Metadata};
+use crate::descriptor::Descriptor;
+use crate::op::{FileTimes, Gather, Kind, MAX_SLICES, Metadata, Op};
+use crate::slab::Key;
 use crate::sys::{self, Address};
+
+/// What a stat asks for.
+pub(crate) const STAT_MASK: u32 = libc::STATX_TYPE | libc::STATX_SIZE | libc::STATX_MTIME | libc::STATX_BTIME;
+
+/// The scratch for each slot of the operation table.
+#[derive(Default)]
+pub(crate) struct Scratches(Vec<Scratch>);
+
+impl Scratches {
+    pub(crate) fn of(&mut self, key: Key) -> &mut Scratch {
+        if self.0.len() <= key.index() {
+            self.0.resize_with(key.index() + 1, Scratch::default);
+        }
+        &mut self.0[key.index()]
+    }
+}
 
 /// Every structure that the kernel has a pointer to is allocated separately, so that a `Scratch` may move.
 #[derive(Default)]
@@ -73,8 +92,34 @@ impl Scratch {
         (&raw mut **statx).cast()
     }
 
+    /// The descriptor and the flags for a stat of an open file, or of a path.
+    pub(crate) fn stat_from(file: Option<&Descriptor>, follow: bool) -> (RawFd, i32) {
+        match (file, follow) {
+            (Some(file), _) => (file.raw(), libc::AT_EMPTY_PATH),
+            (None, true) => (libc::AT_FDCWD, 0),
+            (None, false) => (libc::AT_FDCWD, libc::AT_SYMLINK_NOFOLLOW),
+        }
+    }
+
+    /// Updates an operation that has one result with what the kernel has returned for it.
+    pub(crate) fn finish(&self, op: &mut Op, result: i32) {
+        match op {
+            _ if result < 0 => {}
+            Op::Open { opened, .. } => *opened = Some(Descriptor::new(result)),
+            Op::Read { buf, .. } | Op::Receive { buf, .. } => {
+                let len = buf.len() + result as usize;
+                assert!(len <= buf.capacity(), "the kernel writes no more than it was asked for");
+                // SAFETY: `len` is within the capacity, and the kernel has just initialized the bytes up to
+                // it.
+                unsafe { buf.set_len(len) };
+            }
+            Op::Stat { found, .. } => *found = self.metadata(),
+            _ => {}
+        }
+    }
+
     /// The metadata that the kernel wrote.
-    pub(crate) fn metadata(&self) -> Metadata {
+    fn metadata(&self) -> Metadata {
         let statx = self.statx.as_ref().expect("a stat was prepared in this slot");
         let kind = match u32::from(statx.stx_mode) & libc::S_IFMT {
             libc::S_IFREG => Kind::File,

@@ -20,7 +20,7 @@ use io_uring::types::{Fd, FsyncFlags, SubmitArgs, Timespec};
 use io_uring::{IoUring, cqueue, opcode, squeue};
 
 use crate::descriptor::Descriptor;
-use crate::driver::scratch::{Outgoing, Scratch};
+use crate::driver::scratch::{Outgoing, STAT_MASK, Scratch, Scratches};
 use crate::op::{Completion, Entry, Item, Op};
 use crate::pool::Pool;
 use crate::slab::{Key, Slab};
@@ -42,8 +42,7 @@ pub(crate) struct Uring {
     // The first field is dropped first, so the ring is freed before the memory that it may use.
     ring: IoUring,
     pool: Rc<Pool>,
-    /// The scratch for each slot of the operation table.
-    scratch: Vec<Scratch>,
+    scratch: Scratches,
     /// Submissions that did not fit into the queue.
     backlog: VecDeque<squeue::Entry>,
     /// The submissions of this turn, before they are sorted.
@@ -54,6 +53,7 @@ pub(crate) struct Uring {
     rung: Box<u64>,
     in_flight: usize,
     draining: bool,
+    overflows: u64,
 }
 
 /// The submissions of one turn whose order changes.
@@ -111,7 +111,7 @@ impl Uring {
         let mut uring = Uring {
             ring,
             pool: Rc::new(pool),
-            scratch: Vec::new(),
+            scratch: Scratches::default(),
             backlog: VecDeque::new(),
             turn: Turn::default(),
             reaped: VecDeque::new(),
@@ -119,21 +119,28 @@ impl Uring {
             rung: Box::new(0),
             in_flight: 0,
             draining: false,
+            overflows: 0,
         };
         uring.listen_for_doorbell();
         Ok(uring)
     }
 
+    pub(crate) fn pool(&self) -> &Pool {
+        &self.pool
+    }
+
+    /// How often the completion queue was too short.
+    pub(crate) fn overflows(&self) -> u64 {
+        self.overflows
+    }
+
     pub(crate) fn start(&mut self, key: Key, op: &mut Op) {
-        if self.scratch.len() <= key.index() {
-            self.scratch.resize_with(key.index() + 1, Scratch::default);
-        }
-        let entry = prepare(op, &mut self.scratch[key.index()]).user_data(key.to_u64());
+        let entry = prepare(op, self.scratch.of(key)).user_data(key.to_u64());
         self.in_flight += 1;
         match op {
             Op::Send { .. } => self.turn.sends.push(entry),
             Op::Write { .. } => self.turn.writes.push(entry),
-            op if op.reads_file() => self.turn.last.push(entry),
+            Op::Read { .. } => self.turn.last.push(entry),
             _ => self.enqueue(entry),
         }
     }
@@ -225,6 +232,7 @@ impl Uring {
     }
 
     pub(crate) fn reap(&mut self) {
+        self.overflows += u64::from(self.ring.submission().cq_overflow());
         self.reaped.extend(self.ring.completion());
     }
 
@@ -260,22 +268,10 @@ impl Uring {
             // An empty buffer is returned at once.
             return if result > 0 { Some(Item::Received(received)) } else { None };
         }
-        if result < 0 {
-            return None;
+        if matches!(op, Op::AcceptMany { .. }) && result >= 0 {
+            return Some(Item::Socket(Descriptor::new(result)));
         }
-        match op {
-            Op::Open { opened, .. } => *opened = Some(Descriptor::new(result)),
-            Op::AcceptMany { .. } => return Some(Item::Socket(Descriptor::new(result))),
-            Op::Read { buf, .. } | Op::Receive { buf, .. } => {
-                let len = buf.len() + result as usize;
-                assert!(len <= buf.capacity(), "the kernel writes no more than it was asked for");
-                // SAFETY: `len` is within the capacity, and the kernel has just initialized the bytes up to
-                // it.
-                unsafe { buf.set_len(len) };
-            }
-            Op::Stat { found, .. } => *found = self.scratch[key.index()].metadata(),
-            _ => {}
-        }
+        self.scratch.of(key).finish(op, result);
         None
     }
 
@@ -336,14 +332,11 @@ fn prepare(op: &mut Op, scratch: &mut Scratch) -> squeue::Entry {
         }
         Op::Truncate { file, len } => opcode::Ftruncate::new(Fd(file.raw()), *len).build(),
         Op::Stat { file, path, follow, .. } => {
-            let flags = match (&file, follow) {
-                (Some(_), _) => libc::AT_EMPTY_PATH,
-                (None, true) => 0,
-                (None, false) => libc::AT_SYMLINK_NOFOLLOW,
-            };
-            let folder = file.as_ref().map_or(here, |file| Fd(file.raw()));
-            let mask = libc::STATX_TYPE | libc::STATX_SIZE | libc::STATX_MTIME | libc::STATX_BTIME;
-            opcode::Statx::new(folder, path.as_ptr(), scratch.statx()).flags(flags).mask(mask).build()
+            let (folder, flags) = Scratch::stat_from(file.as_deref(), *follow);
+            opcode::Statx::new(Fd(folder), path.as_ptr(), scratch.statx())
+                .flags(flags)
+                .mask(STAT_MASK)
+                .build()
         }
         Op::MakeDir { path } => opcode::MkDirAt::new(here, path.as_ptr()).mode(0o700).build(),
         Op::Rename { from, to } => opcode::RenameAt::new(here, from.as_ptr(), here, to.as_ptr()).build(),
