@@ -114,9 +114,7 @@ pub enum ConnectError {
         refusal: Refusal,
     },
     /// The client's own thread could not start its event loop.
-    #[error(
-        "the client could not start its I/O thread: {reason}; run `ringlog doctor` to find the cause; where io_uring is forbidden, as in many containers, use `Driver::Tokio`"
-    )]
+    #[error("the client could not start its I/O thread: {reason}; run `ringlog doctor` to find the cause")]
     NoReactor {
         /// The operating system's error message.
         reason: Arc<str>,

@@ -49,7 +49,7 @@ pub fn run(args: &CheckArgs) -> Result<(), Failure> {
     let checked = ringlog_reactor::run(CoreConfig::default(), check::check(&data, &mut progress));
     bar.finish_and_clear();
     let checked = checked
-        .map_err(|error| Failure::refused(format!("cannot use io_uring: {error}; see `ringlog doctor`")))?;
+        .map_err(|error| Failure::refused(format!("cannot start a core: {error}; see `ringlog doctor`")))?;
     let found = checked.map_err(Failure::refused)?;
     match print_report(&found, args.json, begun, output) {
         // The exit code is the result of the check, even if the reader closed the output early.

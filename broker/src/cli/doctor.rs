@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use ringlog_broker::{config, doctor};
+use ringlog_reactor::Backend;
 
 use super::failure::Failure;
 use super::output::Output;
@@ -18,6 +19,7 @@ use super::output::Output;
 Examples:
   ringlog doctor
   ringlog doctor --data /var/lib/ringlog
+  ringlog doctor --io epoll
   ringlog doctor --config ringlog.toml")]
 pub struct DoctorArgs {
     /// The data folder; if it does not exist, its nearest parent is checked
@@ -27,6 +29,10 @@ pub struct DoctorArgs {
     /// The configuration file of `ringlog serve`: check its data folder, and also its ports and certificates
     #[arg(long, value_name = "FILE", conflicts_with = "data")]
     config: Option<PathBuf>,
+
+    /// The interface of the kernel that the broker is to use [default: uring]
+    #[arg(long, value_name = "uring|epoll", env = "RINGLOG_IO", hide_env_values = true)]
+    io: Option<Backend>,
 }
 
 /// Runs the checks and prints the report.
@@ -34,8 +40,11 @@ pub fn run(args: &DoctorArgs) -> Result<(), Failure> {
     let data = config::data_folder(args.data.clone()).map_err(Failure::refused)?;
     let mut output = Output::open()?;
     let report = match &args.config {
-        Some(path) => doctor::run_for(&super::serve::settings_in(path).map_err(Failure::refused)?),
-        None => doctor::run(&data),
+        Some(path) => {
+            let settings = super::serve::settings_in(path).map_err(Failure::refused)?;
+            doctor::run_for(&config::BrokerConfig { io: args.io.unwrap_or(settings.io), ..settings })
+        }
+        None => doctor::run(&data, args.io.unwrap_or(Backend::Uring)),
     };
     match output.write(|out| report.print(out)).and_then(|()| output.flush()) {
         // The exit code is the result of the checks, even if the reader closed the output early.

@@ -11,7 +11,7 @@ use ringlog_broker::config::{
 };
 use ringlog_broker::{doctor, node::Node};
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
-use ringlog_reactor::{WaitPolicy, probe, signal};
+use ringlog_reactor::{Backend, WaitPolicy, probe, signal};
 use tracing::{info, warn};
 
 use super::failure::Failure;
@@ -45,6 +45,7 @@ The configuration file has the same settings; flags override it:
   listen = \"0.0.0.0:7171\"
   cores = \"0-3\"
   wait = \"block\"
+  io = \"uring\"
   node = 1
   cluster = [\"a:7172\", \"b:7172\", \"c:7172\"]
   peer-listen = \"0.0.0.0:7172\"
@@ -72,6 +73,10 @@ pub struct ServeArgs {
     /// block]
     #[arg(long, value_name = "block|spin:50us|busy", value_parser = parse_wait)]
     wait: Option<WaitPolicy>,
+    /// The interface of the kernel. `epoll` works where io_uring is forbidden, as in most containers; it is
+    /// as durable, and slower [default: uring]
+    #[arg(long, value_name = "uring|epoll", env = "RINGLOG_IO", hide_env_values = true)]
+    io: Option<Backend>,
     /// The addresses of all nodes for each other, separated by commas, the same on each node. The nodes then
     /// form a cluster, which replicates the topics
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',')]
@@ -134,7 +139,7 @@ pub fn run(args: &ServeArgs) -> Result<(), Failure> {
         None => FileConfig::default(),
     };
     let config = merge_settings(args, file).map_err(Failure::refused)?;
-    doctor::refuse_if_unfit(&config.data_dir).map_err(Failure::said)?;
+    doctor::refuse_if_unfit(&config.data_dir, config.io).map_err(Failure::said)?;
     config.security.check().map_err(Failure::refused)?;
     for line in doctor::refuse_if_open(&config).map_err(Failure::refused)? {
         warn!("{}: {}", line.detail, line.advice.unwrap_or_default());
@@ -142,6 +147,9 @@ pub fn run(args: &ServeArgs) -> Result<(), Failure> {
     let open = if config.security.authentication() == Mode::Off { ", open: no authentication" } else { "" };
     let folder = absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     info!("the data folder is {}", folder.display());
+    if config.io == Backend::Epoll {
+        info!("using epoll: {}", doctor::COST_OF_EPOLL);
+    }
     let node = Node::start(config).map_err(Failure::said)?;
     info!("ready: {}{open}", node.summary());
     node.wait().map_err(Failure::said)?;
@@ -200,6 +208,7 @@ fn merge_settings(args: &ServeArgs, file: FileConfig) -> Result<BrokerConfig, Co
         listen,
         cores: args.cores.clone().or(file.cores).unwrap_or(default.cores),
         wait: args.wait.or(file.wait).unwrap_or(default.wait),
+        io: args.io.or(file.io).unwrap_or(default.io),
         cluster,
         advertise: for_clients.map(|text| parse_advertise(text, listen.port())).transpose()?,
         kafka,
@@ -213,31 +222,9 @@ fn merge_settings(args: &ServeArgs, file: FileConfig) -> Result<BrokerConfig, Co
 mod tests {
     use super::*;
 
-    fn flags() -> ServeArgs {
-        ServeArgs {
-            data: None,
-            listen: None,
-            port: None,
-            cores: None,
-            wait: None,
-            cluster: None,
-            join: None,
-            node: None,
-            peer_listen: None,
-            advertise: None,
-            kafka_listen: None,
-            kafka_advertise: None,
-            kafka_port_per_core: false,
-            kafka_new_topics: None,
-            config: None,
-            ignore_unknown_settings: false,
-            security: Default::default(),
-        }
-    }
-
     #[test]
     fn a_flag_wins_over_the_file_and_the_file_over_the_default() {
-        let args = ServeArgs { data: Some("flag".into()), ..flags() };
+        let args = ServeArgs { data: Some("flag".into()), ..ServeArgs::default() };
         let file =
             FileConfig { data: Some("file".into()), cores: Some(Cores::Count(3)), ..FileConfig::default() };
         let config = merge_settings(&args, file).unwrap();
@@ -250,9 +237,9 @@ mod tests {
     fn only_the_default_port_for_kafka_may_be_taken() {
         let is_optional =
             |args: &ServeArgs| merge_settings(args, FileConfig::default()).unwrap().kafka_is_optional;
-        assert!(is_optional(&flags()));
+        assert!(is_optional(&ServeArgs::default()));
         let kafka_listen = Some(parse_kafka_listen(DEFAULT_KAFKA_LISTEN).unwrap());
-        assert!(!is_optional(&ServeArgs { kafka_listen, ..flags() }));
-        assert!(!is_optional(&ServeArgs { kafka_new_topics: Some(4), ..flags() }));
+        assert!(!is_optional(&ServeArgs { kafka_listen, ..ServeArgs::default() }));
+        assert!(!is_optional(&ServeArgs { kafka_new_topics: Some(4), ..ServeArgs::default() }));
     }
 }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Command, FromArgMatches};
-use ringlog_reactor::WaitPolicy;
+use ringlog_reactor::{Backend, WaitPolicy};
 use serde::Deserialize;
 
 use super::cores::{Cores, parse_wait};
@@ -28,6 +28,9 @@ pub struct FileConfig {
     /// `wait = "spin:50us"`
     #[serde(default, deserialize_with = "read_wait")]
     pub wait: Option<WaitPolicy>,
+    /// `io = "epoll"`
+    #[serde(default, deserialize_with = "read_io")]
+    pub io: Option<Backend>,
     /// `cluster = ["a:7172", "b:7172", "c:7172"]`
     pub cluster: Option<Vec<NodeAddress>>,
     /// `join = ["a:7172"]`
@@ -80,6 +83,10 @@ fn read_kafka_listen<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option
 
 fn read_wait<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<WaitPolicy>, D::Error> {
     parse_wait(&String::deserialize(from)?).map(Some).map_err(serde::de::Error::custom)
+}
+
+fn read_io<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<Backend>, D::Error> {
+    String::deserialize(from)?.parse().map(Some).map_err(serde::de::Error::custom)
 }
 
 /// Reads a configuration file.

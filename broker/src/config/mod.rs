@@ -12,7 +12,7 @@ mod storage;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use ringlog_reactor::WaitPolicy;
+use ringlog_reactor::{Backend, WaitPolicy};
 
 pub use self::cluster::{Begin, ClusterConfig};
 pub use self::cores::{Cores, parse_wait};
@@ -44,6 +44,8 @@ pub struct BrokerConfig {
     pub cores: Cores,
     /// How a shard waits when it has no work.
     pub wait: WaitPolicy,
+    /// The interface of the kernel for sockets and files.
+    pub io: Backend,
     /// Sizes of the journals and of the log memory.
     pub storage: StorageSizes,
     /// The most files and sockets to have open; the limit of the process may be lower.
@@ -67,6 +69,8 @@ impl Default for BrokerConfig {
             listen: DEFAULT_LISTEN.parse().expect("the default address is one"),
             cores: Cores::All,
             wait: WaitPolicy::Block,
+            // A slower broker must be a choice, so there is no fall-back.
+            io: Backend::from_environment().unwrap_or(Backend::Uring),
             storage: StorageSizes::default(),
             open_files: DEFAULT_OPEN_FILES,
             cluster: None,

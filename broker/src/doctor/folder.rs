@@ -76,6 +76,11 @@ fn file_system(folder: &Path) -> Line {
             "tmpfs is memory: nothing on it survives a power cut or a reboot",
             "for durable data, choose a folder on a disk with --data",
         ),
+        Ok(name) if name == "overlayfs" => Line::warning(
+            WHAT,
+            "overlayfs is the container's own file system: all records are lost with the container",
+            "mount a volume for the data folder, such as docker run -v ringlog:/data",
+        ),
         Ok(name) if name == "nfs" || name == "fuse" => Line::warning(
             WHAT,
             format!(

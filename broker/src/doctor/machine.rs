@@ -2,11 +2,11 @@
 
 use std::io;
 
+use ringlog_reactor::Backend;
 use ringlog_reactor::probe::{self, Limit, OLDEST_KERNEL};
-
 use ringlog_storage::limits::DEFAULT_JOURNAL_FILES;
 
-use super::line::Line;
+use super::line::{Line, Status};
 use crate::config::StorageSizes;
 use crate::node::descriptors::{self, Share};
 
@@ -17,9 +17,40 @@ const OTHER_RINGS: u64 = 16;
 /// For connections, segments and journals. With a lower limit, a busy broker often closes and reopens files.
 const ENOUGH_FILES: u64 = 4_096;
 
+/// What a broker without io_uring loses. docs/performance.md has the measurement.
+pub const COST_OF_EPOLL: &str =
+    "records are as durable as with io_uring, but each acknowledgement takes longer and needs more CPU time";
+
 /// One line for each check.
-pub fn lines() -> Vec<Line> {
-    vec![kernel(), allowed(), ring(), locked_memory(), open_files(), cpus(), memory()]
+pub fn lines(io: Backend) -> Vec<Line> {
+    let of_backend = match io {
+        Backend::Uring => [kernel(), allowed(), ring(), locked_memory()].map(or_epoll).into(),
+        Backend::Epoll => vec![epoll()],
+    };
+    [of_backend, vec![open_files(), cpus(), memory(), pages()]].concat()
+}
+
+/// Each reason against io_uring has this way out.
+fn or_epoll(mut line: Line) -> Line {
+    if let Some(advice) = line.advice.as_mut().filter(|_| line.status == Status::Fail) {
+        advice.push_str("; or run slower with --io epoll");
+    }
+    line
+}
+
+fn epoll() -> Line {
+    const WHAT: &str = "epoll";
+    match probe::ring().is_good() {
+        true => Line::warning(WHAT, COST_OF_EPOLL, "io_uring works here: use it with --io uring"),
+        false => Line::ok(WHAT, COST_OF_EPOLL),
+    }
+}
+
+fn pages() -> Line {
+    Line::ok(
+        "pages",
+        format!("{} KiB; a data folder works with pages of any size", probe::page_bytes() >> 10),
+    )
 }
 
 fn kernel() -> Line {
@@ -74,7 +105,7 @@ fn advice_for(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::PermissionDenied => {
             "something forbids it: the sysctl above, or a seccomp filter (containers: allow io_uring_setup, \
-             io_uring_enter and io_uring_register in the profile, for Docker by --security-opt seccomp=FILE)"
+             io_uring_enter and io_uring_register in the profile, for Docker by --security-opt seccomp=ringlog.json)"
                 .to_owned()
         }
         io::ErrorKind::OutOfMemory => {
@@ -190,7 +221,6 @@ fn memory() -> Line {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::doctor::Status;
 
     #[test]
     fn a_low_limit_is_a_warning_with_advice() {

@@ -15,9 +15,12 @@ use std::fmt;
 use std::io::{self, Write};
 use std::path::Path;
 
+use ringlog_reactor::Backend;
+
 use crate::config::BrokerConfig;
 
 pub use line::{Line, Status};
+pub use machine::COST_OF_EPOLL;
 
 /// The results of all checks.
 #[derive(Clone, Debug)]
@@ -60,8 +63,8 @@ impl fmt::Display for Unfit {
 
 /// Makes all checks, and measures for two seconds how long a synced write takes in `data_dir`. It blocks the
 /// calling thread, which must not be a core's, and leaves no files.
-pub fn run(data_dir: &Path) -> Report {
-    let mut lines = machine::lines();
+pub fn run(data_dir: &Path, io: Backend) -> Report {
+    let mut lines = machine::lines(io);
     lines.extend(folder::lines(data_dir));
     lines.extend(security::folder_line(data_dir));
     let fit = Report { lines };
@@ -69,14 +72,19 @@ pub fn run(data_dir: &Path) -> Report {
         return fit;
     }
     let mut lines = fit.lines;
-    lines.push(synced_write::line(data_dir));
+    lines.push(synced_write::line(data_dir, io));
     Report { lines }
 }
 
 /// The same for a broker with these settings.
 pub fn run_for(config: &BrokerConfig) -> Report {
     Report {
-        lines: [run(&config.data_dir).lines, security::lines(config), security::file_lines(config)].concat(),
+        lines: [
+            run(&config.data_dir, config.io).lines,
+            security::lines(config),
+            security::file_lines(config),
+        ]
+        .concat(),
     }
 }
 
@@ -93,8 +101,8 @@ pub fn refuse_if_open(config: &BrokerConfig) -> Result<Vec<Line>, Unfit> {
 /// Makes only the checks that can fail, without the measurement.
 ///
 /// # Errors The failed checks, with the same messages as in [`run`].
-pub fn refuse_if_unfit(data_dir: &Path) -> Result<(), Unfit> {
-    let lines = machine::lines().into_iter().chain(folder::lines(data_dir));
+pub fn refuse_if_unfit(data_dir: &Path, io: Backend) -> Result<(), Unfit> {
+    let lines = machine::lines(io).into_iter().chain(folder::lines(data_dir));
     let failures: Vec<Line> = lines.filter(|line| line.status == Status::Fail).collect();
     if failures.is_empty() { Ok(()) } else { Err(Unfit { failures }) }
 }
@@ -106,7 +114,7 @@ mod tests {
     #[test]
     fn a_sound_machine_is_fit_and_is_measured() {
         let folder = tempfile::tempdir().unwrap();
-        let report = run(&folder.path().join("not/there/yet"));
+        let report = run(&folder.path().join("not/there/yet"), BrokerConfig::default().io);
         assert!(report.is_fit(), "{report:?}");
         assert_eq!(report.lines().last().map(|line| line.what), Some(synced_write::WHAT));
         assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0, "something was left behind");
@@ -117,8 +125,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("file");
         std::fs::write(&file, "").unwrap();
-        let report = run(&file.join("data"));
-        let refusal = refuse_if_unfit(&file.join("data")).unwrap_err().to_string();
+        let report = run(&file.join("data"), Backend::Epoll);
+        let refusal = refuse_if_unfit(&file.join("data"), Backend::Epoll).unwrap_err().to_string();
         let failure = report.lines().iter().find(|line| line.status == Status::Fail).unwrap();
         assert!(refusal.contains(&failure.to_string()), "{refusal}");
     }

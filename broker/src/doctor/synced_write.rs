@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use hdrhistogram::Histogram;
 use ringlog_reactor::fs::{File, OpenOptions, Sync};
-use ringlog_reactor::{CoreConfig, DIRECT_ALIGN, aligned, fs, now, run};
+use ringlog_reactor::{Backend, CoreConfig, DIRECT_ALIGN, aligned, fs, now, run};
 
 use super::folder::nearest;
 use super::line::Line;
@@ -25,9 +25,9 @@ const SLOW: Duration = Duration::from_millis(2);
 const TOO_FAST: Duration = Duration::from_micros(8);
 
 /// Measures for two seconds.
-pub fn line(data_dir: &Path) -> Line {
+pub fn line(data_dir: &Path, io: Backend) -> Line {
     let path = nearest(data_dir).join(format!(".ringlog-probe-{}", std::process::id()));
-    let config = CoreConfig { name: "doctor".to_owned(), ..CoreConfig::default() };
+    let config = CoreConfig { name: "doctor".to_owned(), backend: Some(io), ..CoreConfig::default() };
     match run(config, measure_and_remove(path)).and_then(|measured| measured) {
         Ok(latencies) => judge(&latencies),
         Err(error) => Line::warning(WHAT, format!("cannot be measured: {error}"), "look at the lines above"),

@@ -23,7 +23,7 @@ use ringlog_client::{
     Acked, Client, ConsumeError, ConsumedBatch, Consumer, Position, Producer, Record, block_on,
 };
 use ringlog_reactor::units::{grouped, span};
-use ringlog_reactor::{say, signal};
+use ringlog_reactor::{Backend, probe, say, signal};
 
 use super::failure::Failure;
 use super::output::Output;
@@ -77,12 +77,14 @@ pub fn run(args: &DemoArgs) -> Result<(), Failure> {
     signal::block_termination().map_err(|error| Failure::said(format!("cannot block signals: {error}")))?;
     let mut output = Output::open()?;
     let workspace = Workspace::create(args.dir.as_deref())?;
-    doctor::refuse_if_unfit(workspace.path()).map_err(Failure::said)?;
+    let io = backend();
+    doctor::refuse_if_unfit(workspace.path(), io).map_err(Failure::said)?;
     workspace.remove_on_signal()?;
     let mut source = Source::open(args.file.as_deref(), args.records)?;
     let listen = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
     let cores = args.cores.clone();
-    let config = BrokerConfig { data_dir: workspace.path().into(), listen, cores, ..BrokerConfig::default() };
+    let config =
+        BrokerConfig { data_dir: workspace.path().into(), listen, cores, io, ..BrokerConfig::default() };
     let node = Node::start(config).map_err(Failure::said)?;
     let measured = measure(&node, args, &mut source);
     let stopped =
@@ -91,6 +93,20 @@ pub fn run(args: &DemoArgs) -> Result<(), Failure> {
     stopped?;
     output.write(|out| figures.write(out, workspace.file_system()))?;
     output.flush()
+}
+
+/// The demo keeps no data, so it also runs where a broker would have to be started with `--io epoll`.
+fn backend() -> Backend {
+    Backend::from_environment().unwrap_or_else(|| {
+        if probe::ring().is_good() {
+            return Backend::Uring;
+        }
+        say!(
+            "io_uring does not work here (`ringlog doctor` says why); using epoll: {}",
+            doctor::COST_OF_EPOLL
+        );
+        Backend::Epoll
+    })
 }
 
 fn measure(node: &Node, args: &DemoArgs, source: &mut Source) -> Result<Figures, Failure> {

@@ -36,7 +36,8 @@ pub(crate) use transport::{Ended, Transport};
 #[non_exhaustive]
 pub enum Driver {
     /// On a background thread of the client. This works under every runtime and without one. It costs two
-    /// thread wake-ups for each record whose ack is awaited.
+    /// thread wake-ups for each record whose ack is awaited. The thread uses io_uring, or epoll where that
+    /// is forbidden, as in most containers.
     #[default]
     Thread,
     /// As a task of the tokio runtime in which `connect` is called, without another thread.
