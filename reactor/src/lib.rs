@@ -29,6 +29,7 @@
 //! - `fs`, `net`, `timer`, `mailbox`, `notify` and `buffer` are for the other crates, and `marks` is for
 //!   their tests. `signal`, `stdio`, `units` and `command_line` (feature `clap`) are for the whole process.
 //!   `workers` runs long computations on other threads, and `names` looks up the addresses of hosts there.
+//!   `activity` and `latencies` are for metrics.
 //!
 //! # Architecture invariants
 //! - This is the only crate of the workspace with `unsafe`, and it knows no logs and no protocols.
@@ -47,6 +48,7 @@ mod descriptor;
 mod driver;
 mod executor;
 pub mod fs;
+mod latencies;
 mod lines;
 pub mod mailbox;
 pub mod marks;
@@ -73,6 +75,7 @@ pub use backend::Backend;
 pub use buffer::{DIRECT_ALIGN, aligned};
 pub use clock::{Instant, Random, now, random_u64, wall_clock_ms};
 pub use executor::{Task, spawn, yield_now};
+pub use latencies::Latencies;
 pub use names::look_up;
 pub use notify::{Notified, Notify};
 pub use runtime::{CoreConfig, CorePanic, CoreThread, WaitPolicy, launch, run};

@@ -1,5 +1,5 @@
 //! Marks and mutants in production code, for tests in the simulation. A mark counts a rare state. A mutant is
-//! a known bug that a test can switch on. Outside of a simulation they do nothing.
+//! a known bug that a test can switch on. Outside of a simulation, marks do nothing.
 
 use crate::core;
 
@@ -31,10 +31,14 @@ pub fn release() -> Option<u8> {
 
 /// Whether this simulation has asked for the known bug `name`, by
 /// [`Simulation::set_mutant`](crate::sim::Simulation::set_mutant) or, for this machine,
-/// [`Host::set_mutant`](crate::sim::Host::set_mutant): a test that does not find it is too weak.
+/// [`Host::set_mutant`](crate::sim::Host::set_mutant): a test that does not find it is too weak. On a real
+/// machine, the variable `RINGLOG_REAL_MUTANT` names it.
 #[cfg(feature = "mutants")]
 pub fn mutant(name: &'static str) -> bool {
-    core::try_with(|core| core.machine().is_some_and(|machine| machine.has_mutant(name))).unwrap_or(false)
+    static REAL: std::sync::LazyLock<Option<String>> =
+        std::sync::LazyLock::new(|| std::env::var("RINGLOG_REAL_MUTANT").ok());
+    let simulated = core::try_with(|core| core.machine().map(|machine| machine.has_mutant(name)));
+    simulated.flatten().unwrap_or_else(|| REAL.as_deref() == Some(name))
 }
 
 /// Whether the mutant `name` is switched on. Always false without the feature `mutants`.

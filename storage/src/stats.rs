@@ -1,6 +1,8 @@
 //! Counters of a store since its start. Tests also use them to check that rare states were reached.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+
+use ringlog_reactor::Latencies;
 
 macro_rules! stats {
     ($($(#[$doc:meta])* $name:ident,)*) => {
@@ -10,7 +12,10 @@ macro_rules! stats {
 
         /// The running counters of [`StoreStats`].
         #[derive(Debug, Default)]
-        pub(crate) struct Counters { $(pub(crate) $name: Cell<u64>,)* }
+        pub(crate) struct Counters {
+            $(pub(crate) $name: Cell<u64>,)*
+            pub(crate) commit_latencies: RefCell<Latencies>,
+        }
 
         impl Counters {
             pub(crate) fn snapshot(&self) -> StoreStats {

@@ -1,6 +1,5 @@
 //! The offset that a position means now.
 
-use ringlog_protocol::batch::BatchHeader;
 use ringlog_protocol::codec::first_since;
 use ringlog_protocol::limits::MAX_DECOMPRESSED_BYTES;
 use ringlog_protocol::messages::Position;
@@ -59,35 +58,6 @@ pub async fn newest_record(partition: &Partition) -> Result<Option<(i64, i64)>, 
             None => none_since = Some(time),
         }
     }
-}
-
-/// The offset after the last record that a reader gets: the high watermark, without the ends of transactions
-/// that come directly before it. A reader that waits for the record before the high watermark would wait for
-/// ever. If the log cannot be read, it is the high watermark.
-pub async fn records_end(partition: &Partition) -> i64 {
-    /// Enough for the ends of some transactions.
-    const READ_BYTES: usize = 16 << 10;
-    let (start, end) = (partition.start_offset(), partition.high_watermark());
-    let (mut upper, mut step) = (end, 1);
-    while upper > start {
-        let from = (upper - step).max(start);
-        let (mut at, mut last) = (from, None);
-        while at < upper {
-            let Ok(read) = partition.read(at, READ_BYTES).await else { return end };
-            let headers = read.batches.iter().filter_map(|batch| BatchHeader::parse(batch).ok());
-            let with_records = headers.filter(|header| !header.is_control() && header.record_count > 0);
-            last = with_records.map(|header| header.next_offset()).last().or(last);
-            if read.next_offset <= at {
-                break;
-            }
-            at = read.next_offset;
-        }
-        if let Some(last) = last {
-            return last.min(end);
-        }
-        (upper, step) = (from, step * 2);
-    }
-    start
 }
 
 /// Finds the offset for a position. An offset is returned unchanged, even if it is out of range. The search

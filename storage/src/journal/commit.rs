@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use ringlog_reactor::fs::Sync;
 use ringlog_reactor::marks::{mutant, reached};
-use ringlog_reactor::{Notified, spawn, timeout};
+use ringlog_reactor::{Notified, spawn, timeout, turn_began};
 
 use crate::journal::files::FrameLocation;
 use crate::journal::frames::{PartitionEnd, SealedFrame};
@@ -43,6 +43,7 @@ async fn pause(inner: &Inner, wake: Notified) {
 
 async fn commit(inner: Rc<Inner>, frame: SealedFrame, location: FrameLocation) {
     let sync = if mutant("ack-before-sync") { Sync::None } else { Sync::Data };
+    let began = turn_began();
     let written = location.file.write_at(frame.pieces, location.position, sync).await;
     if inner.health.failure().is_some() {
         return;
@@ -53,6 +54,7 @@ async fn commit(inner: Rc<Inner>, frame: SealedFrame, location: FrameLocation) {
         return inner.health.fail(format!("writing the journal: {error}"));
     }
     count(&inner.shared.counters.commits);
+    inner.shared.counters.commit_latencies.borrow_mut().record(turn_began() - began);
     if frame.overlaps {
         count(&inner.shared.counters.overlapped_commits);
     }

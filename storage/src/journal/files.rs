@@ -130,6 +130,12 @@ impl JournalFiles {
         self.state.borrow().free.is_empty()
     }
 
+    /// The bytes of frames that a checkpoint has not freed yet.
+    pub(crate) fn used_bytes(&self) -> u64 {
+        let state = self.state.borrow();
+        state.full.len() as u64 * self.file_bytes + state.active.as_ref().map_or(0, |active| active.position)
+    }
+
     /// Frees all files whose last frame is not after `upto`.
     pub(crate) fn free_upto(&self, upto: CommitSeq) {
         let mut state = self.state.borrow_mut();

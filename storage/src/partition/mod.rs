@@ -32,6 +32,7 @@ mod role;
 mod runs;
 mod tail;
 pub(crate) mod transactions;
+mod unread;
 
 use std::cell::{Cell, Ref, RefCell};
 use std::collections::VecDeque;

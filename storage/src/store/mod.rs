@@ -8,11 +8,13 @@ pub(crate) mod health;
 pub(crate) mod inner;
 pub(crate) mod shutdown;
 
+use std::ops::Bound;
 use std::rc::Rc;
 
 use bytes::BytesMut;
 use ringlog_protocol::TopicName;
 use ringlog_protocol::batch::{BatchError, BatchHeader, Marker, check_for_produce};
+use ringlog_reactor::Latencies;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Notified, fs, yield_now};
 
@@ -46,6 +48,12 @@ impl Store {
     /// A partition of this shard.
     pub fn partition(&self, id: PartitionId) -> Option<Rc<Partition>> {
         self.inner.partitions.borrow().get(&id).cloned()
+    }
+
+    /// The partition with the next id after `before`, or the first one. For a walk with pauses.
+    pub fn partition_after(&self, before: Option<PartitionId>) -> Option<Rc<Partition>> {
+        let from = before.map_or(Bound::Unbounded, Bound::Excluded);
+        self.inner.partitions.borrow().range((from, Bound::Unbounded)).next().map(|(_, next)| Rc::clone(next))
     }
 
     /// All partitions of this shard, sorted by id.
@@ -415,6 +423,23 @@ impl Store {
     /// Whether appends are accepted.
     pub fn health(&self) -> Health {
         self.inner.health.now()
+    }
+
+    /// How long the writes of commits have taken.
+    pub fn commit_latencies(&self) -> Latencies {
+        *self.inner.shared.counters.commit_latencies.borrow()
+    }
+
+    /// The part of the journal that waits for a checkpoint, from 0 to 1. At 1, appends wait.
+    pub fn journal_used(&self) -> f64 {
+        let config = &self.inner.config;
+        let size = config.journal_file_bytes * u64::from(config.journal_files);
+        (self.inner.committer.files.used_bytes() as f64 / size as f64).min(1.0)
+    }
+
+    /// The most bytes of log memory.
+    pub fn log_memory_limit(&self) -> u64 {
+        self.inner.config.tail_bytes
     }
 
     /// The counters since the start.

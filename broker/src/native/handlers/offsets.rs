@@ -5,7 +5,7 @@ use ringlog_protocol::messages::{ListOffsets, ListOffsetsReply, Position};
 use ringlog_security::access::Operation;
 
 use crate::native::request::{Handled, Request};
-use crate::ops::offsets::{Resolved, records_end, resolve};
+use crate::ops::offsets::{Resolved, resolve};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();
@@ -22,7 +22,7 @@ pub fn handle(request: Request<'_>) -> Handled {
     request.session.park(async move {
         match resolve(&shard, &partition, at).await {
             Ok(Resolved { offset, timestamp, start_offset, high_watermark }) => {
-                let end = records_end(&partition).await;
+                let end = partition.records_end().await;
                 session.told_end(partition.id(), end, high_watermark);
                 let is_end = !matches!(at, Position::Offset(_)) && offset == high_watermark;
                 let (offset, high_watermark) = (if is_end { end } else { offset }, end);

@@ -1,0 +1,49 @@
+//! What a reader has left to read.
+
+use ringlog_protocol::batch::BatchHeader;
+
+use super::Partition;
+
+impl Partition {
+    /// The offset after the last record that a reader gets: the high watermark, without the ends of
+    /// transactions that come directly before it. A reader that waits for the record before the high
+    /// watermark would wait for ever. If the log cannot be read, it is the high watermark.
+    pub async fn records_end(&self) -> i64 {
+        /// Enough for the ends of some transactions.
+        const READ_BYTES: usize = 16 << 10;
+        let (start, end) = (self.start_offset(), self.high_watermark());
+        let (mut upper, mut step) = (end, 1);
+        while upper > start {
+            let from = (upper - step).max(start);
+            let (mut at, mut last) = (from, None);
+            while at < upper {
+                let Ok(read) = self.read(at, READ_BYTES).await else { return end };
+                let headers = read.batches.iter().filter_map(|batch| BatchHeader::parse(batch).ok());
+                let with_records = headers.filter(|header| !header.is_control() && header.record_count > 0);
+                last = with_records.map(|header| header.next_offset()).last().or(last);
+                if read.next_offset <= at {
+                    break;
+                }
+                at = read.next_offset;
+            }
+            if let Some(last) = last {
+                return last.min(end);
+            }
+            (upper, step) = (from, step * 2);
+        }
+        start
+    }
+
+    /// The largest timestamp in the first batch with records from `offset` on. `None` if there is none, or
+    /// the log cannot be read.
+    pub async fn time_at(&self, mut offset: i64) -> Option<i64> {
+        loop {
+            let read = self.read(offset, 1).await.ok()?;
+            let header = BatchHeader::parse(read.batches.first()?).ok()?;
+            if !header.is_control() && header.record_count > 0 {
+                return Some(header.max_timestamp).filter(|time| *time >= 0);
+            }
+            offset = read.next_offset;
+        }
+    }
+}
