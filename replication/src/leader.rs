@@ -360,6 +360,15 @@ impl Leader {
         self.in_sync.due(self.leader_epoch, now_ms)
     }
 
+    /// For each follower: its node, how many offsets it lacks if it has reported, and for how many
+    /// milliseconds it has lacked some.
+    pub fn lags(&self, now_ms: u64) -> impl Iterator<Item = (u32, Option<i64>, u64)> {
+        self.followers.iter().map(move |follower| {
+            let lacks = (follower.ends != Ends::UNKNOWN).then(|| self.own.log_end - follower.ends.log_end);
+            (follower.node, lacks, follower.lag.ms(now_ms))
+        })
+    }
+
     /// Whether a replica has lacked records for longer than one that almost keeps up.
     pub fn falls_back(&self, node: u32, now_ms: u64) -> bool {
         self.followers.iter().any(|follower| follower.node == node && follower.lag.ms(now_ms) > NEAR_MS)

@@ -21,6 +21,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod backlog;
 pub mod cluster;
 pub mod epochs;
 pub mod follower;

@@ -1,0 +1,90 @@
+//! What a node asks the leader of a partition for the lag of consumer groups. `docs/wire.md` describes the
+//! packets.
+//!
+//! They are the payload of an answer to question 0, which is never asked. Earlier releases ignore that, so
+//! they need no level: the lag in partitions that such a node leads is just not known.
+
+use rkyv::{Archive, Deserialize, Serialize};
+
+use crate::cluster::codec::{DecodeError, open, read, write};
+use crate::cluster::state::PartitionId;
+use crate::packet::Packet;
+use crate::quorum::voter::Offset;
+
+/// The kind of the archive.
+const BACKLOG: u8 = 4;
+/// The packet whose payload is a [`BacklogPacket`].
+pub const ENVELOPE: Packet = Packet::Answered { number: 0, error: 0 };
+
+/// What a reader has left to read in a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct Backlog {
+    /// The next offset that it reads.
+    pub next: Offset,
+    /// The offset after the last record.
+    pub end: Offset,
+    /// The high watermark when `end` was found.
+    pub high_watermark: Offset,
+    /// The timestamp of the record at `next`, in Unix milliseconds.
+    pub oldest_ms: Option<i64>,
+}
+
+/// A committed offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct Reader {
+    /// Its partition.
+    pub partition: PartitionId,
+    /// The offset.
+    pub offset: Offset,
+    /// The last answer for it. What is still true in it need not be read from the disk again.
+    pub known: Option<Backlog>,
+}
+
+/// See the head of this file.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub enum BacklogPacket {
+    /// A number for the answer, and readers of partitions that the receiving shard leads.
+    Ask(u64, Vec<Reader>),
+    /// The same number, and a backlog for each reader whose partition is led there.
+    Answered(u64, Vec<Option<Backlog>>),
+}
+
+impl BacklogPacket {
+    /// Encodes the payload.
+    pub fn encode(&self) -> Vec<u8> {
+        write(BACKLOG, self)
+    }
+
+    /// Decodes a payload. `None` if it is of another kind, from a later release.
+    ///
+    /// # Errors
+    /// See [`DecodeError`].
+    pub fn decode(payload: &[u8]) -> Result<Option<BacklogPacket>, DecodeError> {
+        match open(payload)? {
+            (BACKLOG, archive) => read(archive).map(Some),
+            _ => Ok(None),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Any bytes are refused, are of another kind, or can be sent again.
+    #[test]
+    fn fuzz_backlog() {
+        let known = Some(Backlog { next: 1, end: 2, high_watermark: 3, oldest_ms: Some(4) });
+        let reader = Reader { partition: PartitionId { topic: 5, index: 6 }, offset: 1, known };
+        let seeds = [BacklogPacket::Ask(7, vec![reader]), BacklogPacket::Answered(7, vec![known, None])];
+        for seed in &seeds {
+            assert_eq!(BacklogPacket::decode(&seed.encode()).unwrap().as_ref(), Some(seed));
+        }
+        ringlog_fuzz::Target::new("backlog").seeds(seeds.map(|seed| seed.encode())).run(|bytes| {
+            if let Some(packet) = BacklogPacket::decode(bytes).map_err(|error| format!("{error:?}"))? {
+                assert_eq!(BacklogPacket::decode(&packet.encode()), Ok(Some(packet)));
+            }
+            Ok(())
+        });
+    }
+}
