@@ -17,6 +17,7 @@ use crate::error::{AdminError, ConnectError};
 use crate::group::GroupBuilder;
 use crate::limits;
 use crate::producer::ProducerBuilder;
+use crate::statistics::{Callback, Counters, Statistics};
 use crate::ticket::{Fate, Source, Ticket};
 use crate::transaction::TransactionBuilder;
 
@@ -26,6 +27,7 @@ use crate::transaction::TransactionBuilder;
 #[derive(Clone, Debug)]
 pub struct Client {
     commands: CommandSender,
+    counters: Counters,
 }
 
 impl Client {
@@ -45,6 +47,11 @@ impl Client {
     /// Creates, deletes and describes topics, and looks up offsets.
     pub fn admin(&self) -> Admin {
         Admin::new(self.commands.clone())
+    }
+
+    /// What this client and its clones have done so far, for the application's metrics.
+    pub fn statistics(&self) -> Statistics {
+        self.counters.lock().clone()
     }
 
     /// Prepares a producer for a topic.
@@ -130,6 +137,7 @@ pub struct ClientBuilder {
     driver: Driver,
     spin: Duration,
     listener: Option<Listener>,
+    report: Option<(Duration, Callback)>,
     #[cfg(feature = "tls")]
     tls: Option<crate::security::Tls>,
     #[cfg(feature = "tls")]
@@ -151,6 +159,7 @@ impl Default for ClientBuilder {
             driver: Driver::default(),
             spin: Duration::ZERO,
             listener: None,
+            report: None,
             #[cfg(feature = "tls")]
             tls: None,
             #[cfg(feature = "tls")]
@@ -221,6 +230,22 @@ impl ClientBuilder {
         self
     }
 
+    /// Calls `callback` with [`Client::statistics`] after each `interval`, which is at least ten milliseconds.
+    /// The call comes from the driver and must not block.
+    pub fn on_statistics(
+        mut self,
+        interval: Duration,
+        callback: impl Fn(&Statistics) + Send + Sync + 'static,
+    ) -> Self {
+        let callback = AssertUnwindSafe(callback);
+        let callback: Callback = Arc::new(move |statistics| {
+            let AssertUnwindSafe(callback) = &callback;
+            callback(statistics);
+        });
+        self.report = Some((interval.max(Duration::from_millis(10)), callback));
+        self
+    }
+
     /// Starts the driver and connects to the first address that answers. Each address is tried once.
     ///
     /// The system's resolver looks up host names, on a thread of its own.
@@ -235,12 +260,14 @@ impl ClientBuilder {
         }
         let mut client_id = self.client_id;
         client_id.truncate(client_id.floor_char_boundary(limits::MAX_CLIENT_ID_BYTES));
+        let counters = Counters::new(self.report);
         let config = DriverConfig {
             addresses,
             client_id,
             connect_timeout: self.connect_timeout,
             request_timeout: self.request_timeout,
             connections: Connections::new(self.listener),
+            counters: counters.clone(),
             #[cfg(feature = "tls")]
             tls: self.tls,
             #[cfg(feature = "tls")]
@@ -248,6 +275,6 @@ impl ClientBuilder {
         };
         let commands = driver::start(self.driver, self.spin, config)?;
         commands.request(|reply| Command::Connect { reply }).await?;
-        Ok(Client { commands })
+        Ok(Client { commands, counters })
     }
 }

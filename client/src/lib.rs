@@ -68,6 +68,7 @@ mod restart;
 #[cfg(feature = "tls")]
 mod security;
 mod session;
+mod statistics;
 mod ticket;
 mod transaction;
 mod unpack;
@@ -94,6 +95,7 @@ pub use restart::NodeRestart;
 pub use ringlog_protocol::{Ack, batch::Compression};
 #[cfg(feature = "tls")]
 pub use security::{Login, Tls, TlsError};
+pub use statistics::{Histogram, Statistics};
 pub use ticket::{Fate, NotATicket, Ticket};
 pub use transaction::{Transaction, TransactionBuilder};
 pub use upgrade::{NodeRelease, UpgradeAction, UpgradeInfo};

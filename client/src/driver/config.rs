@@ -2,6 +2,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::connection::Connections;
+use crate::statistics::Counters;
 
 /// The settings of a client's builder, as its driver needs them.
 #[derive(Clone, Debug)]
@@ -11,6 +12,7 @@ pub(crate) struct DriverConfig {
     pub connect_timeout: Duration,
     pub request_timeout: Duration,
     pub connections: Connections,
+    pub counters: Counters,
     #[cfg(feature = "tls")]
     pub tls: Option<crate::security::Tls>,
     #[cfg(feature = "tls")]

@@ -13,6 +13,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use ringlog_protocol::batch::BatchHeader;
 use ringlog_protocol::messages::{Hello, Opened, Position, Welcome};
 use ringlog_protocol::{Ack, Body, Kind, messages};
 use ringlog_reactor::marks::reached;
@@ -30,6 +31,7 @@ use crate::error::{AdminError, ConnectError, Refusal, TLS_FAILED};
 use crate::identity::OpenTransaction;
 use crate::limits;
 use crate::session::{Event, Reply, Session, SessionError};
+use crate::statistics::Counters;
 
 /// Sends record batches, and receives their results.
 pub(crate) trait BatchSender: Send + Sync {
@@ -56,7 +58,7 @@ pub(crate) trait BatchReceiver: Send + Sync {
 /// The owner of a request, who gets the reply.
 pub(crate) enum Token {
     Asker(flume::Sender<Result<Reply, RequestError>>),
-    Batch { sender: Arc<dyn BatchSender>, flight: u64 },
+    Batch { sender: Arc<dyn BatchSender>, flight: u64, sent_at: Instant },
 }
 
 /// Why a request has no reply.
@@ -89,6 +91,7 @@ pub(crate) struct Connection {
     name: Arc<str>,
     address: SocketAddr,
     connections: Connections,
+    counters: Counters,
     session: Lock<Session<Token>>,
     welcome: OnceLock<Welcome>,
     /// Why the connection ended before the broker's `Welcome`.
@@ -144,6 +147,7 @@ impl Connection {
             name: Arc::clone(name),
             address,
             connections: config.connections.clone(),
+            counters: config.counters.clone(),
             session: Lock::new(session),
             welcome: OnceLock::new(),
             failure: Lock::default(),
@@ -314,8 +318,11 @@ impl Connection {
         sender: Arc<dyn BatchSender>,
         flight: u64,
     ) {
-        let token = Token::Batch { sender, flight };
-        let unanswered = self.session.lock().produce(now(), handle, ack, at_offset, batch, token);
+        self.counters.lock().sent_records +=
+            BatchHeader::parse(&batch).map_or(0, |header| header.record_count as u64);
+        let sent_at = now();
+        let token = Token::Batch { sender, flight, sent_at };
+        let unanswered = self.session.lock().produce(sent_at, handle, ack, at_offset, batch, token);
         if let Some(token) = unanswered {
             if let Token::Batch { sender, .. } = &token {
                 self.unacked.lock().insert(handle, Arc::downgrade(sender));
@@ -397,9 +404,27 @@ impl Connection {
         }
     }
 
-    fn dispatch(&self, senders: &mut Vec<Arc<dyn BatchSender>>) {
+    /// Counts an event that was received at this time.
+    fn count(&self, event: &Event<Token>, received_at: Instant) {
+        let mut counted = self.counters.lock();
+        match event {
+            Event::Reply { token: Token::Batch { sent_at, .. }, .. } => {
+                counted.produce_ack.0.record(received_at - *sent_at)
+            }
+            Event::Reply { .. } => {}
+            Event::Delivery { payload, .. } => counted.read_bytes += payload.len() as u64,
+            Event::Refused { refusal, .. }
+            | Event::SubscriptionEnded { refusal, .. }
+            | Event::Complaint(refusal) => {
+                *counted.request_errors.entry(format!("{:?}", refusal.code)).or_default() += 1;
+            }
+            Event::Welcome(_) => counted.connections += u64::from(!self.has_ended()),
+        }
+    }
+
+    fn dispatch(&self, received_at: Instant, senders: &mut Vec<Arc<dyn BatchSender>>) {
         loop {
-            let event = self.session.lock().next_event();
+            let event = self.session.lock().next_event().inspect(|event| self.count(event, received_at));
             match event {
                 None => return,
                 Some(Event::Reply { token, reply }) => token.answer(Ok(reply), senders),
@@ -440,6 +465,11 @@ impl Connection {
         }
         if matches!(&end, End::Session(error) if error.is_protocol_violation()) {
             reached("broker broke the protocol");
+        }
+        if self.welcome.get().is_some() {
+            let mut counted = self.counters.lock();
+            counted.connections = counted.connections.saturating_sub(1);
+            counted.connections_lost += u64::from(!matches!(end, End::Unwanted));
         }
         if self.welcome.get().is_some() && !self.logs_in.load(Ordering::Relaxed) {
             reached("connection lost");
@@ -492,9 +522,11 @@ impl Transport for Connection {
         if self.has_ended() {
             return;
         }
-        let received = self.session.lock().receive(now(), bytes);
+        self.counters.lock().received_bytes += bytes.len() as u64;
+        let received_at = now();
+        let received = self.session.lock().receive(received_at, bytes);
         // Frames before the bad one are valid.
-        self.wake_after(|senders| self.dispatch(senders));
+        self.wake_after(|senders| self.dispatch(received_at, senders));
         if let Err(error) = received {
             Connection::end(self, End::Session(error));
         }
@@ -508,6 +540,7 @@ impl Transport for Connection {
             }
             self.session.lock().take_output(output);
             if !output.is_empty() {
+                self.counters.lock().sent_bytes += output.iter().map(|piece| piece.len() as u64).sum::<u64>();
                 std::mem::swap(&mut *self.unacked_output.lock(), &mut *self.unacked_sending.lock());
                 return true;
             }
@@ -573,7 +606,7 @@ impl fmt::Display for End {
 impl Token {
     /// See [`BatchSender::sent_without_ack`].
     fn sent_without_ack(self, senders: &mut Vec<Arc<dyn BatchSender>>) {
-        if let Token::Batch { sender, flight } = self {
+        if let Token::Batch { sender, flight, .. } = self {
             sender.sent_without_ack(flight);
             note(sender, senders);
         }
@@ -583,7 +616,7 @@ impl Token {
         match self {
             // Sending fails only if the receiver was dropped.
             Token::Asker(asker) => drop(asker.send(answer)),
-            Token::Batch { sender, flight } => {
+            Token::Batch { sender, flight, .. } => {
                 sender.answer(flight, answer);
                 note(sender, senders);
             }

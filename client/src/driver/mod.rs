@@ -53,6 +53,7 @@ use crate::error::{ConnectError, OpenError};
 use crate::inbox::Inbox;
 use crate::limits;
 use crate::plan::{ConsumerPlan, OffsetReset};
+use crate::statistics::Counters;
 use config::DriverConfig;
 use connection::BatchReceiver;
 use lock::Lock;
@@ -72,6 +73,15 @@ pub(crate) fn start(
     let serve = |runtime| async move { Engine::run(&runtime, config, receiver).await };
     runtime::start(driver, spin, serve)?;
     Ok(commands)
+}
+
+/// Passes the statistics to the application's callback, if it has one.
+async fn report(runtime: Arc<Runtime>, counters: Counters) {
+    while let Some((interval, callback)) = &counters.report {
+        runtime.sleep(*interval).await;
+        let statistics = counters.lock().clone();
+        callback(&statistics);
+    }
 }
 
 struct Engine {
@@ -111,6 +121,7 @@ struct ConsumerEntry {
 impl Engine {
     /// Runs until the last command sender is dropped and all remaining batches are sent or given up.
     pub async fn run(runtime: &Arc<Runtime>, config: DriverConfig, commands: CommandReceiver) {
+        let reporting = runtime.spawn_cancellable(report(Arc::clone(runtime), config.counters.clone()));
         let engine = Arc::new(Self {
             runtime: Arc::clone(runtime),
             pool: Pool::new(Arc::clone(runtime), config),
@@ -127,7 +138,7 @@ impl Engine {
         while let Some(command) = commands.queue.recv().await {
             runtime.spawn(Arc::clone(&engine).execute(command));
         }
-        drop((answering, watching));
+        drop((answering, watching, reporting));
         // Endpoints that were dropped have rung; nothing else reads those rings now.
         engine.answer_all(&commands.doorbell, &mut Vec::new());
         engine.shut_down();
