@@ -5,6 +5,7 @@
 //! this path.
 #![forbid(unsafe_code)]
 
+pub mod admin;
 pub mod check;
 pub mod config;
 mod control;
@@ -13,6 +14,7 @@ pub mod doctor;
 mod kafka;
 pub mod limits;
 mod metadata;
+mod meters;
 mod native;
 mod net;
 pub mod node;

@@ -343,3 +343,24 @@ const _: () = assert!(REPLY_BYTES >= MAX_FRAME_BYTES, "the longest reply fits");
 const _: () = assert!(SEND_BYTES <= OUTBOX_BYTES);
 const _: () = assert!(FENCED_AFTER.as_millis() > ELECTION_TIMEOUT.as_millis());
 const _: () = assert!(MAX_HANDLES < 1 << 24, "a handle keeps 24 bits for the slot");
+
+// The admin port.
+
+/// The most connections at a time. A new one replaces the oldest, so that idle ones keep no probe out.
+pub const MAX_ADMIN_CONNECTIONS: usize = 64;
+/// The most bytes of a request. It has no body.
+pub const MAX_ADMIN_REQUEST_BYTES: usize = 64 << 10;
+/// The most bytes of pages that clients have not read yet. One longer page is still sent.
+pub const MAX_ADMIN_PAGE_BYTES: usize = 128 << 20;
+/// A connection has one request, and ends after this time, also if its client has not read the reply.
+pub const ADMIN_REPLY_WITHIN: Duration = Duration::from_secs(30);
+/// A core that does not answer within this time is missing in the metrics, and its node is not ready.
+pub const CORE_ANSWERS_WITHIN: Duration = Duration::from_secs(2);
+/// A node with a core that does not answer for this time is not alive.
+pub const CORE_HANGS_AFTER: Duration = Duration::from_secs(30);
+/// The most consumer groups with series of their own.
+pub const MAX_NAMED_GROUPS: usize = 1_000;
+/// The most committed offsets in one question about their lag.
+pub const MAX_BACKLOGS: usize = 512;
+/// Time limit for the answer of another node to it.
+pub const BACKLOGS_WITHIN: Duration = Duration::from_secs(5);

@@ -4,6 +4,7 @@
 //! check. Data goes to standard output, and all messages to standard error.
 
 mod access;
+mod admin_port;
 mod broker_address;
 mod check;
 mod cluster;
@@ -17,11 +18,13 @@ mod format;
 #[cfg(test)]
 mod fuzz;
 mod group;
+mod health;
 mod input;
 mod internal;
 mod json;
 mod lines;
 mod log;
+mod manual;
 mod missing;
 mod misspelled;
 mod output;
@@ -29,7 +32,9 @@ mod position;
 mod produce;
 mod resumed;
 mod serve;
+mod service_manager;
 mod stop;
+mod top;
 mod topic;
 mod version;
 
@@ -62,8 +67,12 @@ enum Command {
     User(access::user::UserArgs),
     Acl(access::acl::AclArgs),
     Quota(access::quota::QuotaArgs),
+    Top(top::TopArgs),
+    Health(health::HealthArgs),
     Doctor(doctor::DoctorArgs),
     Check(check::CheckArgs),
+    Completions(manual::CompletionsArgs),
+    Man(manual::ManArgs),
 }
 
 /// Parses the command line and runs the subcommand.
@@ -89,6 +98,10 @@ pub fn main() -> ExitCode {
         Command::Quota(args) => access::quota::run(&args),
         Command::Doctor(args) => doctor::run(&args),
         Command::Check(args) => check::run(&args),
+        Command::Top(args) => top::run(&args),
+        Command::Health(args) => health::run(&args),
+        Command::Completions(args) => manual::completions(&args, Cli::command()),
+        Command::Man(args) => manual::man(&args, Cli::command()),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

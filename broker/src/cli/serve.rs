@@ -4,10 +4,11 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf, absolute};
 
 use clap::Args;
+use ringlog_broker::admin::{self, Stage};
 use ringlog_broker::config::{
-    self, BrokerConfig, ClusterConfig, ConfigError, Cores, DEFAULT_KAFKA_LISTEN, FileConfig, KafkaConfig,
-    KafkaListen, Mode, NodeAddress, SecurityConfig, data_folder, parse_advertise, parse_kafka_listen,
-    parse_listen, parse_wait,
+    self, AdminConfig, BrokerConfig, ClusterConfig, ConfigError, Cores, DEFAULT_ADMIN_LISTEN,
+    DEFAULT_KAFKA_LISTEN, FileConfig, KafkaConfig, Mode, NodeAddress, OptionalListen, SecurityConfig,
+    data_folder, parse_advertise, parse_listen, parse_optional_listen, parse_wait,
 };
 use ringlog_broker::{doctor, node::Node};
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
@@ -15,6 +16,7 @@ use ringlog_reactor::{Backend, WaitPolicy, probe, signal};
 use tracing::{info, warn};
 
 use super::failure::Failure;
+use super::service_manager;
 
 /// Run a broker
 ///
@@ -54,6 +56,7 @@ The configuration file has the same settings; flags override it:
   kafka-advertise = \"a.example.com:9092\"
   kafka-port-per-core = true
   kafka-new-topics = 4
+  admin-listen = \"0.0.0.0:9644\"
   insecure = true")]
 pub struct ServeArgs {
     /// Folder for the data; created if it does not exist [default: ringlog-data]
@@ -95,8 +98,8 @@ pub struct ServeArgs {
     #[arg(long, value_name = "HOST:PORT")]
     advertise: Option<String>,
     /// Address to listen on for clients of Kafka, or `none` [default: 127.0.0.1:9092, if it is free]
-    #[arg(long, value_name = "HOST:PORT|none", env = "RINGLOG_KAFKA_LISTEN", hide_env_values = true, value_parser = parse_kafka_listen)]
-    kafka_listen: Option<KafkaListen>,
+    #[arg(long, value_name = "HOST:PORT|none", env = "RINGLOG_KAFKA_LISTEN", hide_env_values = true, value_parser = parse_optional_listen)]
+    kafka_listen: Option<OptionalListen>,
     /// The address of this node for clients of Kafka, if it is not the one of --kafka-listen
     #[arg(long, value_name = "HOST:PORT")]
     kafka_advertise: Option<String>,
@@ -108,6 +111,14 @@ pub struct ServeArgs {
     /// not create it]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(..=i64::from(MAX_PARTITIONS_PER_TOPIC)))]
     kafka_new_topics: Option<u32>,
+    /// Address for health checks, metrics and `ringlog top`, or `none` [default: 127.0.0.1:9644, if it is
+    /// free]
+    #[arg(long, value_name = "HOST:PORT|none", env = "RINGLOG_ADMIN_LISTEN", hide_env_values = true, value_parser = parse_optional_listen)]
+    admin_listen: Option<OptionalListen>,
+    /// The host names under which that port shows metrics, separated by commas. IP addresses, `localhost` and
+    /// the host of --advertise always work
+    #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
+    admin_names: Option<Vec<String>>,
     /// TOML file with the same settings
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
@@ -138,7 +149,7 @@ pub fn run(args: &ServeArgs) -> Result<(), Failure> {
         Some(path) => config::load_file(path).map_err(Failure::said)?,
         None => FileConfig::default(),
     };
-    let config = merge_settings(args, file).map_err(Failure::refused)?;
+    let mut config = merge_settings(args, file).map_err(Failure::refused)?;
     doctor::refuse_if_unfit(&config.data_dir, config.io).map_err(Failure::said)?;
     config.security.check().map_err(Failure::refused)?;
     for line in doctor::refuse_if_open(&config).map_err(Failure::refused)? {
@@ -150,8 +161,12 @@ pub fn run(args: &ServeArgs) -> Result<(), Failure> {
     if config.io == Backend::Epoll {
         info!("using epoll: {}", doctor::COST_OF_EPOLL);
     }
-    let node = Node::start(config).map_err(Failure::said)?;
+    let stage = Stage::default();
+    service_manager::ask_for_time(&stage);
+    admin::start(&mut config, &stage);
+    let node = Node::start_watched(config, stage).map_err(Failure::said)?;
     info!("ready: {}{open}", node.summary());
+    service_manager::ready();
     node.wait().map_err(Failure::said)?;
     info!("stopped");
     Ok(())
@@ -192,17 +207,25 @@ fn merge_settings(args: &ServeArgs, file: FileConfig) -> Result<BrokerConfig, Co
         && args.kafka_new_topics.or(file.kafka_new_topics).is_none()
         && !args.kafka_port_per_core
         && file.kafka_port_per_core.is_none();
-    let default_kafka = || parse_kafka_listen(DEFAULT_KAFKA_LISTEN).expect("the default address is one");
+    let default_kafka = || parse_optional_listen(DEFAULT_KAFKA_LISTEN).expect("the default address is one");
     let kafka = args.kafka_listen.or(file.kafka_listen).unwrap_or_else(default_kafka);
     let new_topics = args.kafka_new_topics.or(file.kafka_new_topics).unwrap_or(0);
     let advertise = match (args.kafka_advertise.as_ref().or(file.kafka_advertise.as_ref()), kafka) {
-        (Some(text), KafkaListen::On(address)) => Some(parse_advertise(text, address.port())?),
+        (Some(text), OptionalListen::On(address)) => Some(parse_advertise(text, address.port())?),
         _ => None,
     };
     let port_per_core = args.kafka_port_per_core || file.kafka_port_per_core.unwrap_or(false);
     let kafka = KafkaConfig::new(kafka, advertise, port_per_core, new_topics)?;
     let listen = args.listen.or(file.listen).unwrap_or(default.listen);
     let for_clients = args.advertise.as_ref().or(file.advertise.as_ref());
+    let default_admin = || parse_optional_listen(DEFAULT_ADMIN_LISTEN).expect("the default address is one");
+    let admin = match args.admin_listen.or(file.admin_listen).unwrap_or_else(default_admin) {
+        OptionalListen::On(listen) => Some(AdminConfig {
+            listen,
+            names: args.admin_names.clone().or(file.admin_names).unwrap_or_default(),
+        }),
+        OptionalListen::Off => None,
+    };
     Ok(BrokerConfig {
         data_dir: data_folder(args.data.clone().or(file.data).unwrap_or(default.data_dir))?,
         listen,
@@ -213,6 +236,7 @@ fn merge_settings(args: &ServeArgs, file: FileConfig) -> Result<BrokerConfig, Co
         advertise: for_clients.map(|text| parse_advertise(text, listen.port())).transpose()?,
         kafka,
         kafka_is_optional,
+        admin,
         security: args.security.clone().or(file.security),
         ..default
     })
@@ -238,7 +262,7 @@ mod tests {
         let is_optional =
             |args: &ServeArgs| merge_settings(args, FileConfig::default()).unwrap().kafka_is_optional;
         assert!(is_optional(&ServeArgs::default()));
-        let kafka_listen = Some(parse_kafka_listen(DEFAULT_KAFKA_LISTEN).unwrap());
+        let kafka_listen = Some(parse_optional_listen(DEFAULT_KAFKA_LISTEN).unwrap());
         assert!(!is_optional(&ServeArgs { kafka_listen, ..ServeArgs::default() }));
         assert!(!is_optional(&ServeArgs { kafka_new_topics: Some(4), ..ServeArgs::default() }));
     }

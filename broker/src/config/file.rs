@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use super::cores::{Cores, parse_wait};
 use super::error::ConfigError;
-use super::listeners::{KafkaListen, parse_kafka_listen, parse_listen};
+use super::listeners::{OptionalListen, parse_listen, parse_optional_listen};
 use super::node_address::NodeAddress;
 use super::security::SecurityConfig;
 
@@ -42,14 +42,20 @@ pub struct FileConfig {
     /// `advertise = "a.example.com:7171"`
     pub advertise: Option<String>,
     /// `kafka-listen = "0.0.0.0:9092"`, or `"none"`
-    #[serde(default, deserialize_with = "read_kafka_listen")]
-    pub kafka_listen: Option<KafkaListen>,
+    #[serde(default, deserialize_with = "read_optional_listen")]
+    pub kafka_listen: Option<OptionalListen>,
     /// `kafka-advertise = "a.example.com:9092"`
     pub kafka_advertise: Option<String>,
     /// `kafka-port-per-core = true`
     pub kafka_port_per_core: Option<bool>,
     /// `kafka-new-topics = 4`
     pub kafka_new_topics: Option<u32>,
+    /// `admin-listen = "0.0.0.0:9644"`, or `"none"`
+    #[serde(default, deserialize_with = "read_optional_listen")]
+    pub admin_listen: Option<OptionalListen>,
+    /// `admin-names = ["a.example.com"]`, or separated by commas
+    #[serde(default, deserialize_with = "read_names")]
+    pub admin_names: Option<Vec<String>>,
     /// `tls-cert = "/etc/ringlog/broker.pem"`, and the other flags for security
     #[serde(skip)]
     pub security: SecurityConfig,
@@ -77,8 +83,24 @@ fn read_listen<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<Socke
     parse_listen(&String::deserialize(from)?).map(Some).map_err(serde::de::Error::custom)
 }
 
-fn read_kafka_listen<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<KafkaListen>, D::Error> {
-    parse_kafka_listen(&String::deserialize(from)?).map(Some).map_err(serde::de::Error::custom)
+fn read_optional_listen<'de, D: serde::Deserializer<'de>>(
+    from: D,
+) -> Result<Option<OptionalListen>, D::Error> {
+    parse_optional_listen(&String::deserialize(from)?).map(Some).map_err(serde::de::Error::custom)
+}
+
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum ListOrText {
+    List(Vec<String>),
+    Text(String),
+}
+
+fn read_names<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<Vec<String>>, D::Error> {
+    Ok(Some(match ListOrText::deserialize(from)? {
+        ListOrText::List(names) => names,
+        ListOrText::Text(text) => text.split(',').map(str::to_owned).collect(),
+    }))
 }
 
 fn read_wait<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<WaitPolicy>, D::Error> {

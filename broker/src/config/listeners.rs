@@ -31,24 +31,35 @@ impl KafkaConfig {
     /// # Errors
     /// [`ConfigError::KafkaAddress`] when clients could not reach the node.
     pub fn new(
-        listen: KafkaListen,
+        listen: OptionalListen,
         advertise: Option<String>,
         port_per_core: bool,
         new_topics: u32,
     ) -> Result<Option<KafkaConfig>, ConfigError> {
         match listen {
-            KafkaListen::Off => Ok(None),
-            KafkaListen::On(listen) if listen.ip().is_unspecified() && advertise.is_none() => {
+            OptionalListen::Off => Ok(None),
+            OptionalListen::On(listen) if listen.ip().is_unspecified() && advertise.is_none() => {
                 Err(ConfigError::KafkaAddress(listen))
             }
-            KafkaListen::On(listen) => Ok(Some(KafkaConfig { listen, advertise, port_per_core, new_topics })),
+            OptionalListen::On(listen) => {
+                Ok(Some(KafkaConfig { listen, advertise, port_per_core, new_topics }))
+            }
         }
     }
 }
 
-/// Where to listen for Kafka's clients.
+/// The port for health checks and metrics.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AdminConfig {
+    /// The address to listen on. Port 0 chooses a free port.
+    pub listen: SocketAddr,
+    /// The host names under which it shows metrics, besides IP addresses and `localhost`.
+    pub names: Vec<String>,
+}
+
+/// Where to listen, for a port that can be switched off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum KafkaListen {
+pub enum OptionalListen {
     /// Nowhere.
     Off,
     /// On this address.
@@ -59,11 +70,11 @@ pub enum KafkaListen {
 ///
 /// # Errors
 /// Those of [`parse_listen`].
-pub fn parse_kafka_listen(text: &str) -> Result<KafkaListen, ConfigError> {
+pub fn parse_optional_listen(text: &str) -> Result<OptionalListen, ConfigError> {
     if text.trim().eq_ignore_ascii_case("none") {
-        Ok(KafkaListen::Off)
+        Ok(OptionalListen::Off)
     } else {
-        parse_listen(text).map(KafkaListen::On)
+        parse_listen(text).map(OptionalListen::On)
     }
 }
 

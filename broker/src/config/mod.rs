@@ -18,7 +18,9 @@ pub use self::cluster::{Begin, ClusterConfig};
 pub use self::cores::{Cores, parse_wait};
 pub use self::error::ConfigError;
 pub use self::file::{FileConfig, load_file, load_known_settings};
-pub use self::listeners::{KafkaConfig, KafkaListen, parse_advertise, parse_kafka_listen, parse_listen};
+pub use self::listeners::{
+    AdminConfig, KafkaConfig, OptionalListen, parse_advertise, parse_listen, parse_optional_listen,
+};
 pub use self::node_address::NodeAddress;
 pub use self::security::{Mode, PeerTls, SecurityConfig};
 pub use self::storage::{StorageSizes, data_folder};
@@ -29,6 +31,8 @@ pub const DEFAULT_DATA_DIR: &str = "ringlog-data";
 pub const DEFAULT_LISTEN: &str = "127.0.0.1:7171";
 /// The default address for Kafka's clients.
 pub const DEFAULT_KAFKA_LISTEN: &str = "127.0.0.1:9092";
+/// The default address for health checks and metrics.
+pub const DEFAULT_ADMIN_LISTEN: &str = "127.0.0.1:9644";
 /// The most open files the broker asks for: 10,000 connections, and a segment for each of the most
 /// partitions.
 pub const DEFAULT_OPEN_FILES: usize = 131_072;
@@ -58,6 +62,8 @@ pub struct BrokerConfig {
     pub kafka: Option<KafkaConfig>,
     /// If the port for Kafka's clients is not free, start without it.
     pub kafka_is_optional: bool,
+    /// The port for health checks and metrics. `None`: there is none.
+    pub admin: Option<AdminConfig>,
     /// TLS, logins and access rules.
     pub security: SecurityConfig,
 }
@@ -77,6 +83,7 @@ impl Default for BrokerConfig {
             advertise: None,
             kafka: None,
             kafka_is_optional: false,
+            admin: None,
             security: SecurityConfig::default(),
         }
     }

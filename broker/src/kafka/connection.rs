@@ -8,7 +8,8 @@ use std::future::ready;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
-use ringlog_reactor::{spawn, timeout};
+use ringlog_kafka::messages::ApiKey;
+use ringlog_reactor::{spawn, timeout, turn_began};
 
 use super::client::{Client, Core};
 use super::login::{Dialogue, Step};
@@ -18,6 +19,7 @@ use super::reply_queue::{Reply, ReplyQueue};
 use super::table;
 use super::unserved::{WHO, reason_of};
 use crate::limits::STALLED_AFTER;
+use crate::meters::Listener;
 use crate::net::client::Client as ClientOfCore;
 use crate::net::holder::Holder;
 use crate::net::outbox::Outbox;
@@ -46,6 +48,18 @@ impl Holder for Connection {
 }
 
 impl ClientOfCore for Connection {
+    fn listener(&self) -> Listener {
+        Listener::Kafka
+    }
+
+    fn caller(&self) -> Arc<Caller> {
+        Arc::clone(&self.client.caller.borrow())
+    }
+
+    fn stream(&self) -> &Stream {
+        &self.stream
+    }
+
     fn outbox(&self) -> &Rc<Outbox> {
         &self.client.outbox
     }
@@ -103,24 +117,30 @@ impl Connection {
         let mut login = Dialogue::new(self.client.core.shard.security(), &self.client.core.served);
         while let Some(next) = receiver.next().await? {
             let caller = Arc::clone(&self.client.caller.borrow());
+            let (began, mut kind) = (turn_began(), None);
             let answer = match next {
                 Next::Long(length) => {
                     login.admit(&caller)?;
+                    kind = Some(ApiKey::Produce);
                     long_produce::begin(&self.client, &mut receiver, length).await?
                 }
                 Next::Request(Received { bytes, memory }) => match login.take(bytes, &caller).await? {
-                    Step::Serve(request) => table::begin(&self.client, request, memory).await?,
+                    Step::Serve(request) => {
+                        kind = ApiKey::try_from(request.key).ok();
+                        table::begin(&self.client, request, memory).await?
+                    }
                     Step::Reply(reply, logged_in) => {
                         self.client.caller.replace(logged_in.map_or(caller, Arc::new));
                         Box::pin(ready(reply.into()))
                     }
                     Step::Last(reply) => {
-                        self.answers.add(Box::pin(ready(reply.into()))).await;
+                        self.answers.add(Box::pin(ready(reply.into())), None).await;
                         return Ok(());
                     }
                 },
             };
-            self.answers.add(answer).await;
+            kind.inspect(|kind| self.client.core.shard.meters().requested(*kind));
+            self.answers.add(answer, kind.map(|kind| (kind, began))).await;
             if self.outbox().is_closed() {
                 return Ok(());
             }
@@ -131,12 +151,14 @@ impl Connection {
     /// Waits for the answers, and passes them to the sender.
     async fn answer(&self) {
         let outbox = self.outbox();
-        while let Some(answer) = self.answers.next().await {
+        while let Some((answer, arrival)) = self.answers.next().await {
             outbox.wait_for_room().await;
             match answer.await {
                 Reply::Frame { pieces, room } => {
                     outbox.push_pieces(pieces);
                     drop(room);
+                    arrival
+                        .inspect(|(kind, at)| self.client.core.shard.meters().replied(*kind, at.elapsed()));
                 }
                 Reply::None => {}
                 Reply::Close(why) => {

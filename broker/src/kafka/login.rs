@@ -20,6 +20,7 @@ use super::handlers::versions;
 use super::receiver::Ending;
 use super::unserved::{Served, WHO, reason_of};
 use crate::config::Mode;
+use crate::meters::Listener;
 use crate::net::stream::Stream;
 use crate::security::caller::{Caller, Proof};
 use crate::security::login::{FAILED, Login, offered};
@@ -163,7 +164,7 @@ impl<'a> Dialogue<'a> {
         let is_possible = self.security.config().authentication() != Mode::Off
             && matches!(self.state, State::Idle)
             && (may_renew || !self.has_served);
-        let error = match Login::begin(self.security, caller, &asked.mechanism) {
+        let error = match Login::begin(self.security, Listener::Kafka.name(), caller, &asked.mechanism) {
             _ if !is_possible => Code::IllegalSaslState.code(),
             Err(_) => Code::UnsupportedSaslMechanism.code(),
             Ok(login) => {

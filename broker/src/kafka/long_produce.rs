@@ -69,7 +69,7 @@ pub async fn begin(client: &Client, receiver: &mut Receiver<'_>, length: usize) 
     while from.left > 0 {
         from.take(from.left.min(REASSEMBLY_FREE_BYTES)).await?;
     }
-    Ok(Box::pin(begun.reply(version, correlation as i32)))
+    Ok(Box::pin(begun.reply(call.shard().meters().clone(), version, correlation as i32)))
 }
 
 /// The fields of a request that is still arriving.

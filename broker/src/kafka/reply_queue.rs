@@ -5,8 +5,10 @@ use std::collections::VecDeque;
 use std::pin::Pin;
 
 use bytes::Bytes;
-use ringlog_reactor::Notify;
+use ringlog_kafka::messages::ApiKey;
+use ringlog_reactor::{Instant, Notify};
 
+use crate::meters::{Listener, RequestKind};
 use crate::net::outbox::Reservation;
 
 /// The most requests of a client that wait for their replies.
@@ -36,10 +38,21 @@ impl From<Bytes> for Reply {
 /// What gives the reply to a request.
 pub type Answer = Pin<Box<dyn Future<Output = Reply>>>;
 
+/// The kind of a request and when it has arrived, for metrics. The steps of a login have none.
+pub type Arrival = (ApiKey, Instant);
+
+impl RequestKind for ApiKey {
+    const LISTENER: Listener = Listener::Kafka;
+
+    fn number(self) -> u8 {
+        self as u8
+    }
+}
+
 /// See the head of this file.
 #[derive(Default)]
 pub struct ReplyQueue {
-    queue: RefCell<VecDeque<Answer>>,
+    queue: RefCell<VecDeque<(Answer, Option<Arrival>)>>,
     /// Those in the queue, and the one that is worked on.
     waiting: Cell<usize>,
     is_last: Cell<bool>,
@@ -48,8 +61,8 @@ pub struct ReplyQueue {
 
 impl ReplyQueue {
     /// Adds an answer, and waits while there are too many.
-    pub async fn add(&self, answer: Answer) {
-        self.queue.borrow_mut().push_back(answer);
+    pub async fn add(&self, answer: Answer, arrival: Option<Arrival>) {
+        self.queue.borrow_mut().push_back((answer, arrival));
         self.waiting.set(self.waiting.get() + 1);
         self.changed.notify_all();
         while self.waiting.get() >= MOST {
@@ -64,7 +77,7 @@ impl ReplyQueue {
     }
 
     /// The next answer. `None` after the last one.
-    pub async fn next(&self) -> Option<Answer> {
+    pub async fn next(&self) -> Option<(Answer, Option<Arrival>)> {
         loop {
             let changed = self.changed.notified();
             let next = self.queue.borrow_mut().pop_front();

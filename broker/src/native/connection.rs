@@ -11,6 +11,7 @@ use ringlog_protocol::ErrorCode;
 use ringlog_reactor::timeout;
 
 use crate::limits::{DRAIN_WITHIN, STALLED_AFTER};
+use crate::meters::Listener;
 use crate::native::forwarding::Forwarding;
 use crate::native::receiver::{Ending, Parts, Receiver};
 use crate::native::session::Session;
@@ -21,7 +22,6 @@ use crate::net::sending::send_all;
 use crate::net::stream::Stream;
 use crate::peers::ConnectionId;
 use crate::security::caller::{Caller, Proof};
-use crate::security::throttle::Throttle;
 use crate::shard::state::Shard;
 
 /// A client whose socket is on this core.
@@ -44,6 +44,18 @@ impl Holder for Connection {
 }
 
 impl Client for Connection {
+    fn listener(&self) -> Listener {
+        Listener::Native
+    }
+
+    fn caller(&self) -> Arc<Caller> {
+        Arc::clone(self.session.caller())
+    }
+
+    fn stream(&self) -> &Stream {
+        &self.stream
+    }
+
     fn outbox(&self) -> &Rc<Outbox> {
         self.session.outbox()
     }
@@ -58,7 +70,7 @@ impl Client for Connection {
 impl Connection {
     /// A connection that is not served yet.
     pub fn new(id: ConnectionId, stream: Stream, caller: Arc<Caller>, shard: &Shard) -> Rc<Connection> {
-        let session = Session::new(id.home, id.version, Throttle::new(shard.security(), caller.clone()));
+        let session = Session::new(shard, id.version, caller.clone());
         Rc::new_cyclic(|this| Connection {
             id,
             this: this.clone(),

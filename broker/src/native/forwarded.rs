@@ -21,7 +21,6 @@ use crate::native::table::handle;
 use crate::ops::record_checks::check_on_worker;
 use crate::peers::{ConnectionId, PeerMessage};
 use crate::security::caller::Caller;
-use crate::security::throttle::Throttle;
 use crate::shard::state::Shard;
 
 /// A client whose socket is on another core.
@@ -85,7 +84,7 @@ impl ForwardedClients {
         };
         let client = Rc::new(ForwardedClient {
             id,
-            session: Session::new(shard.index(), id.version, Throttle::new(shard.security(), caller)),
+            session: Session::new(shard, id.version, caller),
             requests: RefCell::default(),
             arrived: Notify::new(),
             reply_bytes: Cell::new(0),

@@ -13,6 +13,7 @@ use ringlog_reactor::timeout;
 use super::handshake::{HelloError, refuse};
 use super::request::{Handled, Request};
 use crate::limits::HANDSHAKE_WITHIN;
+use crate::meters::Listener;
 use crate::net::stream::Stream;
 use crate::peers::Introduced;
 use crate::security::caller::{Caller, Proof};
@@ -89,8 +90,10 @@ async fn answer(
     (request, asked): (u32, Authenticate),
 ) -> Result<(Bytes, Option<Caller>), HelloError> {
     let failed = |why: String| (ErrorCode::AuthenticationFailed, why);
-    let mut login =
-        begun.take().map_or_else(|| Login::begin(security, caller, &asked.mechanism), Ok).map_err(failed)?;
+    let mut login = begun
+        .take()
+        .map_or_else(|| Login::begin(security, Listener::Native.name(), caller, &asked.mechanism), Ok)
+        .map_err(failed)?;
     let answer = login.step(security, caller, &asked.token).await.ok_or_else(|| failed(FAILED.to_owned()))?;
     let body = Authenticated {
         lifetime_ms: answer.lifetime_ms(),
@@ -117,6 +120,7 @@ pub fn handle(request: Request<'_>) -> Handled {
         let (renewal, mut begun) = (&session.renewal, session.renewal.login.take());
         match answer(&security, session.caller(), &mut begun, (number, asked)).await {
             Ok((reply, done)) => {
+                session.timing.replied(number, None);
                 session.outbox().push_pieces([reply]);
                 renewal.login.set(begun);
                 renewal.is_checked.set(false);

@@ -12,5 +12,6 @@ mod renewal;
 pub mod request;
 pub mod session;
 pub mod table;
+mod timing;
 #[cfg(test)]
 pub mod wire_client;

@@ -18,7 +18,7 @@ use bytes::{Buf, Bytes};
 use ringlog_protocol::{ErrorCode, FrameError, FrameHeader, Kind, split_frame};
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::net::RecvBuf;
-use ringlog_reactor::{Elapsed, Instant, now, sleep, timeout};
+use ringlog_reactor::{Elapsed, Instant, now, timeout};
 use ringlog_security::access::Rate;
 
 use crate::limits::{PEEK_BYTES, REASSEMBLY_FREE_BYTES, STALLED_AFTER};
@@ -329,7 +329,7 @@ impl<'a> Receiver<'a> {
         self.input.release_buffer();
         match reason {
             WaitReason::Busy => self.parts.session.wait_until_free().await,
-            WaitReason::Quota(rate) => sleep(self.parts.session.throttle.pause(rate)).await,
+            WaitReason::Quota(rate) => self.parts.session.throttle.wait(rate).await,
             WaitReason::NoRoom => self.parts.shard.store().room().await,
             WaitReason::Memory { have, whole } => self.wait_for_memory(have, whole).await,
             WaitReason::Check { limit } => self.check(limit).await?,

@@ -18,6 +18,7 @@ use ringlog_storage::{Partition, PartitionId};
 
 use crate::limits::{MAX_HANDLES, MAX_PARKED_REQUESTS, MAX_PENDING_ACKS, MAX_SUBSCRIPTIONS};
 use crate::native::renewal::Renewal;
+use crate::native::timing::Timing;
 use crate::net::outbox::Outbox;
 use crate::net::reply_budget::ReplyPermit;
 use crate::ops::access::Rights;
@@ -26,6 +27,7 @@ use crate::ops::last_resort::LastResort;
 use crate::security::caller::Caller;
 use crate::security::throttle::Throttle;
 use crate::shard::acks::{AckError, AckSink};
+use crate::shard::state::Shard;
 
 const SLOT_BITS: u32 = 24;
 
@@ -85,6 +87,8 @@ pub struct Session {
     pub throttle: Throttle,
     /// Only on the core that has the socket.
     pub renewal: Renewal,
+    /// For metrics.
+    pub timing: Timing,
     outbox: Rc<Outbox>,
     handles: RefCell<Vec<Option<OpenPartition>>>,
     free_slots: RefCell<Vec<u32>>,
@@ -106,11 +110,12 @@ pub struct Session {
 
 impl Session {
     /// A new session on this shard, for a client that speaks this version of the protocol.
-    pub fn new(shard: u32, version: u16, throttle: Throttle) -> Rc<Session> {
+    pub fn new(shard: &Shard, version: u16, caller: Arc<Caller>) -> Rc<Session> {
         Rc::new(Session {
-            shard,
+            shard: shard.index(),
             version,
-            throttle,
+            throttle: Throttle::new(shard.security(), caller),
+            timing: Timing::new(shard.meters()),
             renewal: Renewal::default(),
             outbox: Rc::default(),
             handles: RefCell::default(),
@@ -287,6 +292,7 @@ impl Session {
 
     /// Replies with an error code and a message.
     pub fn reply_error(&self, request: u32, code: ErrorCode, message: &str) {
+        self.timing.replied(request, Some(code));
         self.outbox.push_pieces([encode_error(request, 0, code, message).freeze()]);
     }
 
@@ -303,13 +309,17 @@ impl Session {
 
     /// Replies with a body of fixed size.
     pub fn reply<T: FixedBody>(&self, kind: Kind, request: u32, handle: u32, body: &T) {
+        self.timing.replied(request, None);
         self.outbox.push_small(|to| encode_into(to, kind, request, handle, 0, body, 0));
     }
 
     /// Replies with a body of any size.
     pub fn reply_long<T: Body>(&self, kind: Kind, request: u32, body: &T) {
         match try_encode(kind, request, 0, 0, body) {
-            Ok(frame) => self.outbox.push_pieces([frame.freeze()]),
+            Ok(frame) => {
+                self.timing.replied(request, None);
+                self.outbox.push_pieces([frame.freeze()]);
+            }
             Err(error) => self.reply_error(request, ErrorCode::Internal, &error.to_string()),
         }
     }
@@ -317,7 +327,10 @@ impl Session {
     /// Replies with a body for which the shard's budget has reserved memory.
     pub fn reply_within<T: Body>(&self, kind: Kind, request: u32, body: &T, permit: ReplyPermit) {
         match try_encode(kind, request, 0, 0, body) {
-            Ok(frame) => self.outbox.push_long(frame.freeze(), permit),
+            Ok(frame) => {
+                self.timing.replied(request, None);
+                self.outbox.push_long(frame.freeze(), permit);
+            }
             Err(error) => self.reply_error(request, ErrorCode::Internal, &error.to_string()),
         }
     }
@@ -325,6 +338,7 @@ impl Session {
     /// Replies with record batches.
     pub fn reply_with_batches<T: FixedBody>(&self, kind: Kind, request: u32, body: &T, batches: Vec<Bytes>) {
         let payload = batches.iter().map(Bytes::len).sum();
+        self.timing.replied(request, None);
         self.throttle.charge(Rate::Consume, payload);
         self.outbox.push_small(|to| encode_into(to, kind, request, 0, 0, body, payload));
         self.outbox.push_pieces(batches);
@@ -377,7 +391,7 @@ fn slot_of(handle: u32) -> usize {
     (handle & ((1 << SLOT_BITS) - 1)) as usize
 }
 
-/// A ticket is the number of a produce request.
+/// A ticket is that of [`Timing::ticket`].
 impl AckSink for Session {
     fn ack_due(&self) {
         self.acks_due.set(self.acks_due.get() + 1);
@@ -385,11 +399,16 @@ impl AckSink for Session {
 
     fn acked(&self, ticket: u64, base_offset: i64, start_offset: i64) {
         self.one_acked();
-        self.reply(Kind::Produced, ticket as u32, 0, &Produced { base_offset, start_offset });
+        self.reply(
+            Kind::Produced,
+            self.timing.redeem(ticket, None),
+            0,
+            &Produced { base_offset, start_offset },
+        );
     }
 
     fn failed(&self, ticket: u64, why: &AckError) {
         self.one_acked();
-        self.refuse(ticket as u32, why);
+        self.refuse(self.timing.redeem(ticket, Some(why.kind().into())), why);
     }
 }

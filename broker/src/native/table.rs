@@ -129,7 +129,13 @@ pub fn handle(request: Request<'_>) -> Handled {
         request.session.close_with_error(ErrorCode::UnknownKind, &format!("only a broker may send {kind:?}"));
         return Handled::Done;
     };
-    if request.shard.security().has_quotas() { handle_within_quota(request, handle) } else { handle(request) }
+    let (timing, has_quotas) = (&request.session.timing, request.shard.security().has_quotas());
+    timing.begin(request.number(), kind);
+    let handled = if has_quotas { handle_within_quota(request, handle) } else { handle(request) };
+    if handled == Handled::Done {
+        timing.end();
+    }
+    handled
 }
 
 fn handle_within_quota(request: Request<'_>, handle: fn(Request<'_>) -> Handled) -> Handled {

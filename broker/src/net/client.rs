@@ -2,11 +2,21 @@
 
 use std::any::Any;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use super::outbox::Outbox;
+use super::stream::Stream;
+use crate::meters::Listener;
+use crate::security::caller::Caller;
 
 /// A client whose socket is on this core.
 pub trait Client: Any {
+    /// Where it has connected.
+    fn listener(&self) -> Listener;
+    /// Who it is.
+    fn caller(&self) -> Arc<Caller>;
+    /// Its connection.
+    fn stream(&self) -> &Stream;
     /// The queue of its replies.
     fn outbox(&self) -> &Rc<Outbox>;
     /// Shuts its socket down. The task that serves it then ends.

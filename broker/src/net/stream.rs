@@ -1,5 +1,6 @@
 //! A connection, plain or with TLS. The rest of the broker uses no socket directly.
 
+use std::cell::Cell;
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -9,6 +10,7 @@ use ringlog_reactor::net::{RecvBuf, SocketParts, TcpStream};
 use ringlog_security::tls::{Acceptor, Connector, begins_with_tls};
 
 use super::tls::Tls;
+use crate::meters::Transferred;
 use crate::security::addresses::Counted;
 
 /// Its methods are those of [`TcpStream`], with the same rules.
@@ -18,6 +20,8 @@ pub struct Stream {
     tls: Option<Rc<Tls>>,
     /// Its part of the connections that its address may have.
     pub counted: Option<Counted>,
+    /// On this core.
+    transferred: Rc<Cell<Transferred>>,
 }
 
 /// A stream that moves to another core.
@@ -25,7 +29,7 @@ pub struct StreamParts(SocketParts, Option<Tls>, Option<Counted>);
 
 impl From<TcpStream> for Stream {
     fn from(socket: TcpStream) -> Stream {
-        Stream { socket, tls: None, counted: None }
+        Stream { socket, tls: None, counted: None, transferred: Rc::default() }
     }
 }
 
@@ -77,28 +81,43 @@ impl Stream {
         self.socket.peer_addr()
     }
 
+    /// The bytes since the stream came to this core.
+    pub fn transferred(&self) -> Transferred {
+        self.transferred.get()
+    }
+
+    fn count(&self, received: usize, sent: usize) {
+        let mut all = self.transferred.get();
+        all += Transferred { received: received as u64, sent: sent as u64 };
+        self.transferred.set(all);
+    }
+
     pub async fn recv(&self) -> io::Result<Option<RecvBuf>> {
-        match &self.tls {
-            None => self.socket.recv().await,
+        let received = match &self.tls {
+            None => self.socket.recv().await?,
             Some(tls) => {
                 let plain = tls.recv(&self.socket, usize::MAX, true).await?;
-                Ok((!plain.is_empty()).then(|| plain.into()))
+                (!plain.is_empty()).then(|| plain.into())
             }
-        }
+        };
+        Ok(received.inspect(|bytes| self.count(bytes.len(), 0)))
     }
 
     pub async fn recv_once(&self, most: usize) -> io::Result<Bytes> {
-        match &self.tls {
+        let received = match &self.tls {
             None => self.socket.recv_once(most).await,
             Some(tls) => tls.recv(&self.socket, most, false).await,
-        }
+        };
+        received.inspect(|bytes| self.count(bytes.len(), 0))
     }
 
     pub async fn recv_into(&self, buffer: BytesMut, bytes: usize) -> io::Result<BytesMut> {
-        match &self.tls {
+        let before = buffer.len();
+        let received = match &self.tls {
             None => self.socket.recv_into(buffer, bytes).await,
             Some(tls) => tls.recv_into(&self.socket, buffer, bytes).await,
-        }
+        };
+        received.inspect(|buffer| self.count(buffer.len() - before, 0))
     }
 
     pub fn is_armed(&self) -> bool {
@@ -110,6 +129,7 @@ impl Stream {
     }
 
     pub async fn send_from(&self, pieces: &mut Vec<Bytes>) -> io::Result<()> {
+        self.count(0, pieces.iter().map(Bytes::len).sum());
         match &self.tls {
             None => self.socket.send_from(pieces).await,
             Some(tls) => tls.send(&self.socket, pieces).await,
@@ -126,6 +146,11 @@ impl Stream {
     }
 
     pub fn from_parts(StreamParts(socket, tls, counted): StreamParts) -> Stream {
-        Stream { socket: TcpStream::from_parts(socket), tls: tls.map(Rc::new), counted }
+        Stream {
+            socket: TcpStream::from_parts(socket),
+            tls: tls.map(Rc::new),
+            counted,
+            transferred: Rc::default(),
+        }
     }
 }

@@ -12,6 +12,7 @@ use ringlog_reactor::{Task, sleep, spawn, yield_now};
 
 use crate::config::Mode;
 use crate::limits::{MAX_CONNECTIONS, MAX_CONNECTIONS_PER_ADDRESS};
+use crate::meters;
 use crate::native::{handshake, login};
 use crate::net::stream::Stream;
 use crate::node::descriptors::Share;
@@ -57,14 +58,19 @@ impl Acceptor {
         let Some(introduced) = login::admit(&stream, &self.security, introduced, welcome).await else {
             return;
         };
-        match self.count_client(&mut stream) {
+        match self.count_client(meters::Listener::Native, &mut stream) {
             Ok(()) => self.pass_on(introduced.shard, PeerMessage::NewClient(stream.into_parts(), introduced)),
             Err(why) => handshake::refuse(&stream, introduced.request, (ErrorCode::Overloaded, why)).await,
         }
     }
 
     /// Counts a client before it moves to its core, because it has a descriptor on its way too.
-    pub fn count_client(&self, stream: &mut Stream) -> Result<(), String> {
+    pub fn count_client(&self, listener: meters::Listener, stream: &mut Stream) -> Result<(), String> {
+        self.make_room(stream)
+            .inspect_err(|_| self.security.counts.borrow_mut().refused[listener as usize] += 1)
+    }
+
+    fn make_room(&self, stream: &mut Stream) -> Result<(), String> {
         let (config, address) = (self.security.config(), stream.peer_addr().ip().to_canonical());
         let usual = (config.authentication() != Mode::Off).then_some(MAX_CONNECTIONS_PER_ADDRESS);
         if let Some(most) = config.max_connections_per_address.map(usize::from).or(usual)

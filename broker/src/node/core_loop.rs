@@ -11,7 +11,6 @@ use bytes::Bytes;
 use ringlog_reactor::{Task, mailbox, spawn};
 use ringlog_storage::{Recovered, StoreConfig, recover};
 
-use super::clients::Clients;
 use super::replication;
 use crate::config::BrokerConfig;
 use crate::control::controller::{Controller, HOME_SHARD};
@@ -28,6 +27,7 @@ use crate::peers::call::Offers;
 use crate::peers::{ConnectionId, Introduced, PeerError, PeerMessage, Peers, RecoveryPlan};
 use crate::replica::replicas::Replicas;
 use crate::security::state::Security;
+use crate::shard::clients::Clients;
 use crate::shard::state::Shard;
 
 /// A shard and its clients.

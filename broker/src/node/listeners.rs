@@ -9,19 +9,20 @@ use ringlog_reactor::net::Listener;
 use ringlog_reactor::{Task, spawn, timeout};
 
 use super::acceptor::{Acceptor, accept_each};
-use super::clients::Clients;
 use super::errors::StartError;
 use super::listen::listen;
 use crate::config::{BrokerConfig, Mode, SecurityConfig};
 use crate::kafka;
 use crate::kafka::connection::Connection as KafkaConnection;
 use crate::limits::HANDSHAKE_WITHIN;
+use crate::meters;
 use crate::net::ports::secure_client;
 use crate::net::stream::Stream;
 use crate::peers::PeerMessage;
 use crate::peers::call::Offers;
 use crate::security::caller::Caller;
 use crate::security::state::Security;
+use crate::shard::clients::Clients;
 
 type LoggingIn<'a> = Pin<Box<dyn Future<Output = Option<Caller>> + 'a>>;
 
@@ -29,6 +30,8 @@ type LoggingIn<'a> = Pin<Box<dyn Future<Output = Option<Caller>> + 'a>>;
 struct Row {
     /// What its clients speak.
     name: &'static str,
+    /// Its place in the metrics.
+    listener: meters::Listener,
     /// The option with its address.
     option: &'static str,
     /// Where to listen. `None`: nowhere.
@@ -54,6 +57,7 @@ struct Port {
 
 const ROWS: &[Row] = &[Row {
     name: KAFKA,
+    listener: meters::Listener::Kafka,
     option: "--kafka-listen",
     port: |config| {
         let kafka = config.kafka.as_ref()?;
@@ -141,7 +145,7 @@ impl Row {
             };
             caller = known;
         }
-        if let Err(why) = acceptor.count_client(&mut stream) {
+        if let Err(why) = acceptor.count_client(self.listener, &mut stream) {
             return security.unserved.note("a client", stream.peer_addr().ip(), &why);
         }
         let parts = stream.into_parts();

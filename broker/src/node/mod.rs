@@ -8,7 +8,6 @@ pub mod descriptors;
 
 mod acceptor;
 mod claim;
-mod clients;
 mod core_loop;
 mod errors;
 mod folder;
@@ -34,6 +33,7 @@ pub use errors::{NodeError, StartError, StopError};
 pub(crate) use folder::{LOCK_NAME, find_folders};
 pub use summary::StartSummary;
 
+use crate::admin::Stage;
 use crate::config::{BrokerConfig, StorageSizes};
 use crate::limits::SIGNAL_CHECKED_EVERY;
 use start::{core_config, run};
@@ -53,6 +53,13 @@ impl Node {
     /// # Errors If it cannot start. The data folder is then unchanged, or the next start recovers the same
     /// records from it.
     pub fn start(config: BrokerConfig) -> Result<Node, StartError> {
+        Node::start_watched(config, Stage::default())
+    }
+
+    /// The same, and the node reports each of its steps to `stage`.
+    ///
+    /// # Errors As [`Node::start`].
+    pub fn start_watched(config: BrokerConfig, stage: Stage) -> Result<Node, StartError> {
         if let Some(mount_point) = mount::missing_mount(&config.data_dir) {
             return Err(StartError::NotMounted { path: config.data_dir, mount_point });
         }
@@ -71,10 +78,16 @@ impl Node {
         let thread = std::thread::Builder::new()
             .name(core.name.clone())
             .spawn(move || {
-                let main =
-                    run(config, cpus, is_shared, move |summary| drop(ready.send(summary)), async move {
+                let main = run(
+                    config,
+                    cpus,
+                    is_shared,
+                    stage,
+                    move |summary| drop(ready.send(summary)),
+                    async move {
                         stopped.recv().await;
-                    });
+                    },
+                );
                 ringlog_reactor::run(core, main).map_err(StartError::Core)?
             })
             .map_err(StartError::Core)?;
@@ -160,5 +173,5 @@ pub async fn serve(
     ready: impl FnOnce(StartSummary),
     stop: impl Future<Output = ()>,
 ) -> Result<(), NodeError> {
-    run(config, vec![None; shards], false, ready, stop).await
+    run(config, vec![None; shards], false, Stage::default(), ready, stop).await
 }

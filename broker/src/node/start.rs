@@ -1,6 +1,5 @@
 //! The steps of a start and of a stop.
 
-use std::cell::Cell;
 use std::future::{pending, poll_fn};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -28,6 +27,7 @@ use super::listeners::Listeners;
 use super::membership::{Member, find_cluster, make_metadata_log};
 use super::refusing::Ports;
 use super::summary::StartSummary;
+use crate::admin::{Phase, Stage};
 use crate::config::{BrokerConfig, ClusterConfig};
 use crate::control::controller::HOME_SHARD;
 use crate::limits::{MAILBOX_MESSAGES, MAX_SHARDS};
@@ -49,23 +49,24 @@ pub(super) async fn run(
     config: BrokerConfig,
     cpus: Vec<Option<usize>>,
     is_shared: bool,
+    stage: Stage,
     ready: impl FnOnce(StartSummary),
     stop: impl Future<Output = ()>,
 ) -> Result<(), NodeError> {
     let share = Share::of(config.open_files, cpus.len(), config.storage.journal_files as usize);
     let share = share.map_err(StartError::from)?;
     let security = NodeSecurity::load(&config.security).await.map_err(StartError::from)?;
+    stage.set_security(&security.0);
     let data_dir = config.data_dir.clone();
     let _lock = lock_folder(&data_dir).await?;
-    let started_cores = Cell::new(None);
-    let running = Box::pin(run_in_folder(config, cpus, share, security, &started_cores, ready, stop));
+    let running = Box::pin(run_in_folder(config, cpus, share, security, &stage, ready, stop));
     if !is_shared {
         return running.await;
     }
     let claim = Claim::take(&data_dir).await?;
     let Some(ended) = until(pin!(claim.keep()), running).await else {
         // The cores end without a checkpoint, because the files belong to the other broker now.
-        if let Some(peers) = started_cores.take() {
+        if let Some(peers) = stage.cores() {
             send_end(&peers).await;
         }
         return Err(NodeError::Stop(StopError::TakenOver(data_dir)));
@@ -74,13 +75,13 @@ pub(super) async fn run(
     ended
 }
 
-/// Runs a node whose data folder is locked. Sets `started_cores`, so that the caller can end them early.
+/// Runs a node whose data folder is locked.
 async fn run_in_folder(
     config: BrokerConfig,
     cpus: Vec<Option<usize>>,
     share: Share,
     (security, files): (Arc<NodeSecurity>, Files),
-    started_cores: &Cell<Option<Peers>>,
+    stage: &Stage,
     ready: impl FnOnce(StartSummary),
     stop: impl Future<Output = ()>,
 ) -> Result<(), NodeError> {
@@ -105,7 +106,7 @@ async fn run_in_folder(
     }?;
 
     let (peers, cores) = start_cores(&config, &cpus, security)?;
-    started_cores.set(Some(peers.clone()));
+    stage.recover(&peers);
     let starting = bring_up(&config, addresses, share.storage, &peers, member.as_mut());
     let (metadata, recovery) = match ports.refuse_during(starting).await {
         Ok(up) => up,
@@ -115,22 +116,19 @@ async fn run_in_folder(
         }
     };
     let damaged: Vec<_> = recovery.iter().flat_map(|shard| shard.quarantined.clone()).collect();
-    let summary = StartSummary {
-        address,
-        kafka_addresses,
-        shards: peers.count(),
-        topics: metadata.visible_topics().count(),
-        partitions: metadata.visible_topics().map(|topic| topic.partitions as usize).sum(),
-        took: now() - started_at,
-        recovery,
-    };
+    let topics = metadata.visible_topics().count();
+    let partitions = metadata.visible_topics().map(|topic| topic.partitions as usize).sum();
+    let (shards, took) = (peers.count(), now() - started_at);
+    let summary = StartSummary { address, kafka_addresses, shards, topics, partitions, took, recovery };
 
+    stage.enter(Phase::Joining);
     let mut accepting = None;
     let serving = async {
         let membership = match member {
             None => None,
             Some(member) => Some(ports.refuse_during(member.join(&peers, damaged)).await?),
         };
+        stage.enter(Phase::Serving);
         ready(summary);
         let acceptor = Acceptor::new(metadata.node.node, &peers, share, security);
         let (native, of_others) = (listener.clone(), others.accept(&acceptor));
@@ -138,6 +136,7 @@ async fn run_in_folder(
         Err::<(), _>(StartError::Cluster { why: unreadable_entry(&peers).await })
     };
     let refused = until(stop, serving).await.transpose();
+    stage.enter(Phase::Stopping);
     leave_cluster(&peers).await;
     drop((accepting, listener, others));
     let stopped = peers.ask_all(|_, done| PeerMessage::Stop { done }).await;

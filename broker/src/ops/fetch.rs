@@ -43,9 +43,9 @@ impl Fetch {
 }
 
 /// Reads from memory. `None` if the batches are not in memory, or not enough bytes are there.
-pub fn try_fetch(partition: &Partition, args: &Fetch) -> Option<Fetched> {
+pub fn try_fetch(shard: &Shard, partition: &Partition, args: &Fetch) -> Option<Fetched> {
     let read = partition.try_read_tail(args.offset, args.max_bytes)?;
-    (read.bytes >= args.min_bytes).then(|| fetched(partition, read, None))
+    (read.bytes >= args.min_bytes).then(|| fetched(shard, partition, read, None))
 }
 
 /// Waits until there are enough bytes or the time has passed, and then reads.
@@ -63,7 +63,7 @@ pub async fn fetch(
         let found = read(shard, partition, (args.offset, args.max_bytes), false).await?;
         let left = until - now();
         if found.bytes >= args.min_bytes || left.is_zero() {
-            return Ok(fetched(partition, found, Some(room)));
+            return Ok(fetched(shard, partition, found, Some(room)));
         }
         drop((found, room));
         // The result does not matter: the loop reads once more in both cases.
@@ -71,7 +71,8 @@ pub async fn fetch(
     }
 }
 
-fn fetched(partition: &Partition, read: ReadBatches, room: Option<Reservation>) -> Fetched {
+fn fetched(shard: &Shard, partition: &Partition, read: ReadBatches, room: Option<Reservation>) -> Fetched {
+    shard.meters().read(partition.id().topic, read.bytes);
     Fetched {
         batches: read.batches,
         start_offset: partition.start_offset(),

@@ -6,6 +6,7 @@
 //! - Only coordinators write to their logs. A record of a client would count there at the next start.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use bytes::BytesMut;
 use ringlog_protocol::Ack;
@@ -241,12 +242,7 @@ pub fn produce(
             return Err(ProduceError::OtherEnd { wanted, end: header.base_offset });
         }
     }
-    let is_outside = header.is_transactional() && !may_begin && !mutant("transaction-unasked");
-    match partition.transaction_of(header.producer_id) {
-        None if is_outside => return Err(ProduceError::NotInTransaction),
-        Some(_) if !header.is_transactional() => return Err(ProduceError::InTransaction),
-        _ => {}
-    }
+    check_transaction(partition, &header, may_begin)?;
     let walked = match verdict.or_else(|| check_here(&header, batch.bytes())) {
         Some(Ok(walked)) => walked,
         _ if mutant("records-unchecked") => Walked { earliest_ms: None, lacks_key: false, has_largest: true },
@@ -263,17 +259,33 @@ pub fn produce(
     if shard.replicas().is_some_and(|replicas| replicas.holds_back(partition)) {
         return Ok(Produced::NoRoom(Ok(walked)));
     }
+    let bytes = batch.bytes().len();
     let appended = match batch.append(shard, partition, &header) {
         Ok(appended) => appended,
         Err(AppendError::Full) => return Ok(Produced::NoRoom(Ok(walked))),
         Err(error) => return Err(error.into()),
     };
+    shard.meters().appended(partition.id().topic, header.record_count as u64, bytes);
     if let Some(replicas) = shard.replicas() {
         // The followers get the batch, so a full disk must not remove it from the log again.
         partition.acked_early(&appended);
         replicas.appended(partition, ack);
     }
     Ok(acknowledge(shard, partition, appended, ack, sink, ticket))
+}
+
+/// A batch belongs to the open transaction of its producer, begins one that has the partition, or neither.
+fn check_transaction(
+    partition: &Partition,
+    header: &BatchHeader,
+    may_begin: bool,
+) -> Result<(), ProduceError> {
+    let is_outside = header.is_transactional() && !may_begin && !mutant("transaction-unasked");
+    match partition.transaction_of(header.producer_id) {
+        None if is_outside => Err(ProduceError::NotInTransaction),
+        Some(_) if !header.is_transactional() => Err(ProduceError::InTransaction),
+        _ => Ok(()),
+    }
 }
 
 /// Whether a batch with a wrong sequence number may be right later. If librdkafka hears of a gap, it sends
@@ -343,6 +355,7 @@ fn acknowledge(
             Produced::WhenCommitted
         }
         Ack::Disk | Ack::Memory => {
+            shard.meters().acked(Ack::Memory, Duration::ZERO);
             partition.acked_early(&appended);
             let (base_offset, start_offset) = (appended.base_offset, partition.start_offset());
             Produced::Acked { base_offset, start_offset }

@@ -92,6 +92,7 @@ impl Cursor {
                 return Ok(None);
             }
         }
+        self.shard.meters().read(self.partition.id().topic, found.bytes);
         Ok(Some(Delivery { batches: found.batches, bytes: found.bytes, high_watermark, _room: room }))
     }
 }

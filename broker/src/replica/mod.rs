@@ -9,6 +9,7 @@
 
 pub mod address_book;
 mod admission;
+pub mod backlogs;
 pub mod dialer;
 pub mod feed;
 mod following;
@@ -21,6 +22,7 @@ mod open_requests;
 pub mod packets;
 pub mod proposals;
 pub mod replicas;
+pub mod report;
 mod review;
 pub mod role;
 mod roles;

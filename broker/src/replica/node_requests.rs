@@ -28,22 +28,26 @@ impl Replicas {
         self.cluster.borrow().partitions.get(&cluster_id(id)).and_then(|partition| partition.leader)
     }
 
+    /// Waits for a session with the leader of a partition, which is another node.
+    pub(super) async fn session_to_leader(&self, partition: PartitionId) -> Option<Rc<Session>> {
+        let until = now() + DECIDED_WITHIN;
+        loop {
+            let leader = self.leader_of(partition)?;
+            self.questions.need((leader, self.shard_of(leader, partition)?));
+            match self.session_to(leader, partition) {
+                None if now() <= until => sleep(PEER_RETRY_AFTER).await,
+                session => return session,
+            }
+        }
+    }
+
     /// Asks the leader of a partition, which is another node.
     ///
     /// # Errors
     /// The number of the leader's error, or [`NOT_LEADER`] if there is no answer.
     pub async fn ask(&self, partition: PartitionId, question: Question) -> Result<(), i16> {
         let until = now() + DECIDED_WITHIN;
-        let session = loop {
-            let leader = self.leader_of(partition).ok_or(NOT_LEADER)?;
-            let shard = self.shard_of(leader, partition).ok_or(NOT_LEADER)?;
-            self.questions.need((leader, shard));
-            match self.session_to(leader, partition) {
-                Some(session) => break session,
-                None if now() > until => return Err(NOT_LEADER),
-                None => sleep(PEER_RETRY_AFTER).await,
-            }
-        };
+        let session = self.session_to_leader(partition).await.ok_or(NOT_LEADER)?;
         let (done, answer) = mailbox::channel(1);
         let open = self.questions.begin(done);
         session.send(&Packet::Ask { number: open.number, question });

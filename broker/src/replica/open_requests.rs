@@ -1,4 +1,4 @@
-//! The questions to other nodes that have no answer yet. `node_requests.rs` sends them.
+//! The questions to other nodes that have no answer yet. `node_requests.rs` and `backlogs.rs` send them.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,24 +6,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use ringlog_reactor::mailbox;
 use ringlog_replication::quorum::voter::NodeId;
 
-/// The questions of one shard.
+/// The questions of one shard whose answers are a `T`.
 #[derive(Default)]
-pub struct Questions {
+pub struct Questions<T> {
     last_number: Cell<u64>,
     /// Those without an answer.
-    open: RefCell<BTreeMap<u64, mailbox::Sender<i16>>>,
+    open: RefCell<BTreeMap<u64, mailbox::Sender<T>>>,
     /// The shards of other nodes that were asked. The sessions with them stay.
     asked: RefCell<BTreeSet<(NodeId, u32)>>,
 }
 
-impl Questions {
+impl<T> Questions<T> {
     /// The shards of other nodes that were asked.
     pub fn asked(&self) -> Vec<(NodeId, u32)> {
         self.asked.borrow().iter().copied().collect()
     }
 
-    /// Numbers a question. `answer` gets the number of an error, or 0.
-    pub fn begin(&self, answer: mailbox::Sender<i16>) -> Open<'_> {
+    /// Numbers a question, from 1.
+    pub fn begin(&self, answer: mailbox::Sender<T>) -> Open<'_, T> {
         let number = self.last_number.get() + 1;
         self.last_number.set(number);
         self.open.borrow_mut().insert(number, answer);
@@ -36,21 +36,21 @@ impl Questions {
     }
 
     /// An answer has come.
-    pub fn answered(&self, number: u64, error: i16) {
+    pub fn answered(&self, number: u64, answer: T) {
         if let Some(waiting) = self.open.borrow_mut().remove(&number) {
-            let _ = waiting.try_send(error);
+            let _ = waiting.try_send(answer);
         }
     }
 }
 
 /// A question without an answer. It is forgotten when no task waits for it any more.
-pub struct Open<'a> {
-    questions: &'a Questions,
+pub struct Open<'a, T> {
+    questions: &'a Questions<T>,
     /// Its number.
     pub number: u64,
 }
 
-impl Drop for Open<'_> {
+impl<T> Drop for Open<'_, T> {
     fn drop(&mut self) {
         self.questions.open.borrow_mut().remove(&self.number);
     }

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Instant, Notify, now};
+use ringlog_replication::backlog::{Backlog, ENVELOPE};
 use ringlog_replication::cluster::state::{self, Cluster};
 use ringlog_replication::introduction::Introduction;
 use ringlog_replication::leader::MAX_SILENCE_MS;
@@ -26,6 +27,7 @@ use super::address_book::AddressBook;
 use super::metadata_log::{METADATA_LANE, METADATA_PARTITION, MetadataLog};
 use super::open_requests::Questions;
 use super::proposals::Proposals;
+use super::report::Changes;
 use super::role::{AttachRequest, Replica, Role, stored_id};
 use super::session::Session;
 use crate::limits::{PEER_BEAT_EVERY, PEER_RETRY_AFTER};
@@ -78,7 +80,9 @@ pub struct Replicas {
     pub(super) has_contact: Cell<bool>,
     /// The node is about to stop.
     pub(super) hands_over: Cell<bool>,
-    pub(super) questions: Questions,
+    pub(super) questions: Questions<i16>,
+    pub(super) backlog_questions: Questions<Vec<Option<Backlog>>>,
+    pub(super) changes: RefCell<Changes>,
     pub(super) peers: Peers,
     pub(super) started_at: Instant,
 }
@@ -114,6 +118,8 @@ impl Replicas {
             has_contact: Cell::new(true),
             hands_over: Cell::new(false),
             questions: Questions::default(),
+            backlog_questions: Questions::default(),
+            changes: RefCell::default(),
             peers,
             started_at: now(),
         })
@@ -208,6 +214,7 @@ impl Replicas {
                 self.append(&replica, attachment, (high_watermark, start), is_awaited, &payload).await;
             }
             Packet::Ask { number, question } => self.answer(session, number, question),
+            packet if packet == ENVELOPE => self.received_backlogs(session, &payload),
             Packet::Answered { number, error } => self.questions.answered(number, error),
             Packet::Beat { .. } | Packet::Quorum { .. } | Packet::Propose { .. } | Packet::Decided { .. } => {
                 if let Some(log) = self.metadata_log.get() {

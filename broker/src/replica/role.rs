@@ -30,6 +30,8 @@ pub struct Replica {
     pub is_watched: Cell<bool>,
     /// When this node has last refused a request that its client may send again.
     pub refused_at: Cell<Option<Instant>>,
+    /// The size of the in-sync set when this node last led, for metrics.
+    pub in_sync: Cell<usize>,
 }
 
 /// See the head of this file.
@@ -120,6 +122,7 @@ impl Replica {
             is_proposing: Cell::new(false),
             is_watched: Cell::new(false),
             refused_at: Cell::new(None),
+            in_sync: Cell::new(0),
         })
     }
 

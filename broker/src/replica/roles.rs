@@ -151,6 +151,7 @@ impl Replicas {
                         members: known.isr.iter().map(member).collect(),
                     },
                 };
+                self.count_change(&replica, known);
                 drop(cluster);
                 self.lead(&replica, leadership);
             }

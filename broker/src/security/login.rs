@@ -26,6 +26,8 @@ const NO_WORKER: SaslError = SaslError("the broker could not check it");
 pub struct Login {
     /// Its mechanism.
     pub mechanism: Mechanism,
+    /// The port of the client, for metrics.
+    listener: &'static str,
     /// Who the client says it is.
     user: String,
     scram: Option<Box<scram::Server>>,
@@ -63,10 +65,15 @@ pub fn offered(security: &Security, caller: &Caller) -> Vec<Mechanism> {
 
 impl Login {
     /// Begins a login. The error says which mechanisms there are, and is in the log too.
-    pub fn begin(security: &Security, caller: &Caller, name: &str) -> Result<Login, String> {
+    pub fn begin(
+        security: &Security,
+        listener: &'static str,
+        caller: &Caller,
+        name: &str,
+    ) -> Result<Login, String> {
         let offered = offered(security, caller);
         if let Some(&mechanism) = offered.iter().find(|one| one.name() == name) {
-            return Ok(Login { mechanism, user: String::new(), scram: None });
+            return Ok(Login { mechanism, listener, user: String::new(), scram: None });
         }
         let offered = offered.iter().map(|one| one.name()).collect::<Vec<_>>().join(", ");
         let why = match security.config().authentication() {
@@ -104,7 +111,13 @@ impl Login {
             .map(|lifetime| now() + lifetime.min(Duration::from_hours(24 * 365)));
         let caller = Caller { principal, proof, expires, ..caller.clone() };
         security.audit.tried(&caller, "login", self.mechanism.name(), None);
+        self.count(security, false);
         Some(Answer { token, done: Some(caller) })
+    }
+
+    fn count(&self, security: &Security, has_failed: bool) {
+        let logins = &mut security.counts.borrow_mut().logins;
+        logins.entry((self.listener, self.mechanism.name())).or_default()[usize::from(has_failed)] += 1;
     }
 
     async fn fail(&self, security: &Security, caller: &Caller, why: SaslError) -> Option<Answer> {
@@ -117,6 +130,7 @@ impl Login {
         security.unserved.note(&who, caller.address, &reason);
         let claimed = Caller { principal: Principal::user(&self.user), ..caller.clone() };
         security.audit.tried(&claimed, "login", self.mechanism.name(), Some(why.0));
+        self.count(security, true);
         sleep(security.node().addresses.fail(caller.address)).await;
         None
     }

@@ -94,6 +94,12 @@ fn days_left(own: &Identity) -> i64 {
 }
 
 impl Secrets {
+    /// The files with certificates of this node, and when each expires, in Unix milliseconds.
+    pub fn expirations(&self) -> impl Iterator<Item = (&Path, i64)> {
+        let end = |own: &Identity| validity_ms(own.certificate()).map(|valid| *valid.end());
+        self.identities.iter().filter_map(move |(path, own)| Some((path.as_path(), end(own)?)))
+    }
+
     /// Takes what can be used of the files, and returns what is wrong with the others. For those, the earlier
     /// contents stay.
     pub fn update(&mut self, config: &SecurityConfig, files: &Files) -> Vec<String> {

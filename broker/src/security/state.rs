@@ -11,6 +11,7 @@ use ringlog_security::sasl::credential::{Credential, Hash};
 
 use super::audit::Audit;
 use super::caller::{Caller, Proof};
+use super::counts::Counts;
 use super::node::NodeSecurity;
 use super::secrets::ADMIN;
 use super::unserved::Unserved;
@@ -29,6 +30,8 @@ pub struct Security {
     pub audit: Audit,
     /// The connections that could not be served.
     pub unserved: Unserved,
+    /// For metrics.
+    pub counts: RefCell<Counts>,
 }
 
 impl Security {
@@ -37,7 +40,16 @@ impl Security {
         let is_enforced = node.config.authentication() != Mode::Off;
         let audit = Audit::new(node.config.audit.unwrap_or(is_enforced));
         let (has_quotas, access, version, unserved) = Default::default();
-        Rc::new(Security { node, is_enforced, has_quotas, access, version, audit, unserved })
+        Rc::new(Security {
+            node,
+            is_enforced,
+            has_quotas,
+            access,
+            version,
+            audit,
+            unserved,
+            counts: RefCell::default(),
+        })
     }
 
     /// What all cores share.

@@ -62,8 +62,15 @@ impl Throttle {
     /// Waits until the client is within its quota, and then counts this amount.
     pub async fn take(&self, rate: Rate, amount: usize) {
         while !self.pause(rate).is_zero() {
-            sleep(self.pause(rate)).await;
+            self.wait(rate).await;
         }
         self.charge(rate, amount);
+    }
+
+    /// Waits for one [`pause`](Throttle::pause).
+    pub async fn wait(&self, rate: Rate) {
+        let pause = self.pause(rate);
+        *self.security.counts.borrow_mut().throttled.entry(rate).or_default() += pause;
+        sleep(pause).await;
     }
 }

@@ -10,8 +10,12 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
+use ringlog_protocol::Ack;
 use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::{Instant, turn_began};
 use ringlog_storage::{Appended, Partition, StoreFailure};
+
+use crate::meters::Meters;
 
 /// Receives the results of appends. Each append has a ticket.
 pub trait AckSink {
@@ -45,26 +49,34 @@ struct PendingAck {
     ticket: u64,
     appended: Appended,
     start_offset: i64,
+    since: Instant,
 }
 
 impl PendingAck {
-    fn give(self) {
-        self.sink.acked(self.ticket, self.appended.base_offset, self.start_offset);
-    }
-
     fn refuse(self, why: &AckError) {
         self.sink.failed(self.ticket, why);
     }
 }
 
 /// See the head of this file.
-#[derive(Default)]
 pub struct PendingAcks {
+    level: Ack,
+    meters: Rc<Meters>,
     /// By the [index](Partition::index) of the partition.
     queues: RefCell<Vec<VecDeque<PendingAck>>>,
 }
 
 impl PendingAcks {
+    /// For requests of this ack level.
+    pub fn new(level: Ack, meters: &Rc<Meters>) -> PendingAcks {
+        PendingAcks { level, meters: Rc::clone(meters), queues: RefCell::default() }
+    }
+
+    fn give(&self, ack: PendingAck) {
+        self.meters.acked(self.level, turn_began() - ack.since);
+        ack.sink.acked(ack.ticket, ack.appended.base_offset, ack.start_offset);
+    }
+
     /// Notifies `sink` when an append to `partition` is committed. Now, everything before `committed` is.
     pub fn wait_for(
         &self,
@@ -74,10 +86,16 @@ impl PendingAcks {
         (sink, ticket): (Rc<dyn AckSink>, u64),
     ) {
         sink.ack_due();
-        let ack = PendingAck { sink, ticket, appended, start_offset: partition.start_offset() };
+        let ack = PendingAck {
+            sink,
+            ticket,
+            appended,
+            start_offset: partition.start_offset(),
+            since: turn_began(),
+        };
         if appended.last_offset < committed || appended.commit.is_none() && mutant("direct-write-acked-early")
         {
-            return ack.give();
+            return self.give(ack);
         }
         let mut queues = self.queues.borrow_mut();
         let index = partition.index();
@@ -98,7 +116,7 @@ impl PendingAcks {
     /// Acknowledges the requests of one partition whose batches are before `committed`.
     pub fn answer(&self, partition: &Partition, committed: i64) {
         while let Some(ack) = self.next_if(partition, |ack| ack.appended.last_offset < committed) {
-            ack.give();
+            self.give(ack);
         }
     }
 

@@ -1,5 +1,6 @@
 //! The state of one core. This folder knows no sockets.
 
 pub mod acks;
+pub mod clients;
 pub mod joining;
 pub mod state;

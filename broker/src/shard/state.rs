@@ -5,6 +5,7 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::path::PathBuf;
 use std::rc::Rc;
 
+use ringlog_protocol::Ack;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::timeout;
 use ringlog_replication::messages::Ends;
@@ -16,6 +17,7 @@ use crate::limits::END_KNOWN_WITHIN;
 use crate::metadata::hosted_topic::HostedTopic;
 use crate::metadata::this_node::ThisNode;
 use crate::metadata::topic_table::TopicTable;
+use crate::meters::Meters;
 use crate::net::reassembly_budget::ReassemblyBudget;
 use crate::net::reply_budget::ReplyBudget;
 use crate::peers::{JoinCluster, PeerError, Peers, TopicChange};
@@ -36,6 +38,7 @@ pub struct Shard {
     /// Produce requests that wait for the memory of other nodes.
     memory_acks: PendingAcks,
     joining: Joining,
+    meters: Rc<Meters>,
     reassembly: Rc<ReassemblyBudget>,
     replies: Rc<ReplyBudget>,
     stopping: Cell<bool>,
@@ -58,14 +61,16 @@ impl Shard {
         replicas: Option<Rc<Replicas>>,
     ) -> Shard {
         security.node().cluster_id.get_or_init(|| node.cluster.clone());
+        let meters = Rc::default();
         Shard {
             node,
             security,
             peers,
             store,
             topics: RefCell::new(topics),
-            disk_acks: PendingAcks::default(),
-            memory_acks: PendingAcks::default(),
+            disk_acks: PendingAcks::new(Ack::Disk, &meters),
+            memory_acks: PendingAcks::new(Ack::Memory, &meters),
+            meters,
             joining: Joining::default(),
             reassembly: Rc::default(),
             replies: Rc::default(),
@@ -84,6 +89,11 @@ impl Shard {
     /// Who clients are, and what they may do.
     pub fn security(&self) -> &Rc<Security> {
         &self.security
+    }
+
+    /// What it counts for metrics.
+    pub fn meters(&self) -> &Rc<Meters> {
+        &self.meters
     }
 
     /// This shard's number.
@@ -289,6 +299,7 @@ impl Shard {
             }
             TopicChange::Withdraw(topic) => {
                 self.topics.borrow_mut().remove(&topic.name, topic.id);
+                self.meters.forget(topic.id);
                 self.remove_partitions(&topic).await?;
             }
             TopicChange::Remove(topic) => {

@@ -44,7 +44,10 @@ pub fn ringlog() -> Command {
     // A test knows whether its broker runs.
     command.env("RINGLOG_CONNECT_TIMEOUT", "0");
     // Brokers of several tests run at the same time.
-    command.env("RINGLOG_KAFKA_LISTEN", "none");
+    command
+        .env("RINGLOG_KAFKA_LISTEN", "none")
+        .env("RINGLOG_ADMIN_LISTEN", "127.0.0.1:0")
+        .env_remove("RINGLOG_ADMIN");
     command
 }
 
@@ -213,6 +216,8 @@ pub struct Broker {
     pub address: SocketAddr,
     /// The log line that says the broker is ready.
     pub ready: String,
+    /// The lines before it.
+    pub said: String,
 }
 
 impl Broker {
@@ -249,7 +254,7 @@ impl Broker {
         };
         let address = ready.split("listening on ").nth(1).and_then(|rest| rest.split(',').next());
         let address = address.and_then(|address| address.parse().ok());
-        Broker { running, log, address: address.expect("the ready line has the address"), ready }
+        Broker { running, log, address: address.expect("the ready line has the address"), ready, said }
     }
 
     /// A command line for a client of this broker.

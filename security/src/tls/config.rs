@@ -138,6 +138,11 @@ impl Acceptor {
         Acceptor(Arc::new(config))
     }
 
+    /// For a server on another runtime.
+    pub fn settings(&self) -> Arc<ServerConfig> {
+        Arc::clone(&self.0)
+    }
+
     /// Begins a connection.
     pub fn accept(&self) -> Session {
         Session::new(ServerConnection::new(Arc::clone(&self.0)).expect("the settings are valid").into())

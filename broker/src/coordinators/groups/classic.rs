@@ -113,6 +113,11 @@ impl ClassicGroup {
         self.generation
     }
 
+    /// The number of its members.
+    pub fn size(&self) -> usize {
+        self.members.len()
+    }
+
     /// Whether it has members, or clients that are about to join.
     pub fn has_members(&self) -> bool {
         !self.members.is_empty() || !self.expected.is_empty()

@@ -110,6 +110,11 @@ impl ConsumerGroup {
         self.epoch
     }
 
+    /// The number of its members.
+    pub fn size(&self) -> usize {
+        self.members.len()
+    }
+
     /// How its partitions are assigned.
     pub fn assignor(&self) -> &'static str {
         self.assignor.name()

@@ -4,6 +4,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -397,7 +398,16 @@ impl GroupCoordinator {
         self.groups.borrow().get(group).map(look)
     }
 
-    /// The same. A group that does not exist has neither members nor offsets.
+    /// The name of the next group after `before`. No group has an empty name. For a walk with pauses.
+    pub fn group_after(&self, before: &str) -> Option<String> {
+        let groups = self.groups.borrow();
+        groups
+            .range::<str, _>((Bound::Excluded(before), Bound::Unbounded))
+            .next()
+            .map(|(name, _)| name.clone())
+    }
+
+    /// As [`look`](Self::look). A group that does not exist has neither members nor offsets.
     pub fn look_at<T>(&self, group: &str, look: impl FnOnce(&Group) -> T) -> T {
         look(self.groups.borrow().get(group).unwrap_or(&Group::default()))
     }

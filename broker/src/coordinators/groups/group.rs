@@ -53,6 +53,14 @@ impl Group {
         }
     }
 
+    /// The number of its members, and of its rebalances.
+    pub fn size_and_epoch(&self) -> (usize, i32) {
+        match &self.members {
+            Members::Classic(group) => (group.size(), group.generation()),
+            Members::Consumer(group) => (group.size(), group.epoch()),
+        }
+    }
+
     /// The members, if they assign the partitions among themselves.
     ///
     /// # Errors

@@ -7,9 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use ringlog_kafka::Code;
 use ringlog_kafka::fetched::{FetchedPartition, FetchedTopic, encode};
-use ringlog_kafka::messages::FetchRequest;
+use ringlog_kafka::messages::{ApiKey, FetchRequest};
 use ringlog_kafka::request::{Request, RequestError};
-use ringlog_reactor::{Instant, mailbox, now, sleep, spawn, timeout};
+use ringlog_reactor::{Instant, mailbox, now, spawn, timeout};
 use ringlog_security::access::{Operation, Rate};
 use ringlog_storage::{Partition, PartitionId, ReadError};
 
@@ -93,7 +93,7 @@ pub async fn answer(client: &Client, call: &Call, request: &Request) -> Result<R
     let throttle = client.throttle();
     let is_over = || !throttle.pause(Rate::Consume).is_zero();
     if is_over() {
-        sleep(throttle.pause(Rate::Consume)).await;
+        throttle.wait(Rate::Consume).await;
     }
     let most = if is_over() { 0 } else { limit(asked.max_bytes).clamp(1, FETCH_BYTES) };
     let available: usize = reads.iter().map(|(_, read)| read.most).sum();
@@ -151,7 +151,7 @@ fn fill(
     found: Vec<Option<Found>>,
     most: usize,
 ) -> Vec<FetchedTopic> {
-    let mut session = client.session.borrow_mut();
+    let (mut session, meters) = (client.session.borrow_mut(), client.core.shard.meters());
     let (mut found, mut total) = (found.into_iter(), 0);
     let mut topics: Vec<FetchedTopic> = Vec::new();
     for (asked, place) in wanted.partitions.iter().zip(places) {
@@ -163,6 +163,8 @@ fn fill(
         let fits = total == 0 || total + bytes <= most;
         let batches = if fits { found.batches } else { Vec::new() };
         total += if fits { bytes } else { 0 };
+        place.iter().filter(|_| fits).for_each(|(_, read)| meters.read(read.partition.topic, bytes));
+        found.error.inspect(|error| meters.failed(ApiKey::Fetch, error));
         let error = number(found.error);
         let ends = (found.high_watermark, found.start_offset);
         let has_news = session.note(asked, !batches.is_empty(), error, ends);

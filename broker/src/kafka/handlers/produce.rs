@@ -28,6 +28,7 @@ use crate::kafka::errors::{Refusal, for_clients, refusal};
 use crate::kafka::owners::on_owners_as;
 use crate::kafka::reply_queue::{Answer, Reply};
 use crate::limits::MAX_NAMED_RECORDS;
+use crate::meters::Meters;
 use crate::ops::append::{Stored, StoredLater, acknowledged, append};
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::{led, locate};
@@ -39,7 +40,7 @@ use crate::shard::state::Shard;
 /// Appends the batches. The reply comes when they are acknowledged.
 pub async fn begin(call: &Call, throttle: &Throttle, request: &Request) -> Result<Answer, RequestError> {
     let begun = append_all(call, throttle, request.body()?).await;
-    Ok(Box::pin(begun.reply(request.version, request.correlation)))
+    Ok(Box::pin(begun.reply(Rc::clone(call.shard().meters()), request.version, request.correlation)))
 }
 
 /// From this version on, the coordinator adds the partitions of a request to its transaction (KIP-890).
@@ -172,7 +173,7 @@ impl Begun {
     }
 
     /// Waits for the acknowledgements.
-    pub async fn reply(self, version: i16, correlation: i32) -> Reply {
+    pub async fn reply(self, meters: Rc<Meters>, version: i16, correlation: i32) -> Reply {
         let (mut responses, mut failed) = (Vec::new(), None);
         for (name, partitions) in self.topics {
             let mut response = TopicProduceResponse::default().with_name(name);
@@ -184,6 +185,7 @@ impl Begun {
                 let stored = stored.map_err(|mut refused| {
                     let code = &mut refused.refusal.code;
                     *code = for_clients(ApiKey::Produce, version, *code);
+                    meters.failed(ApiKey::Produce, *code);
                     refused
                 });
                 failed = stored.as_ref().err().map(|refused| refused.refusal.message.clone()).or(failed);

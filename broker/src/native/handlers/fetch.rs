@@ -21,7 +21,7 @@ pub fn handle(request: Request<'_>) -> Handled {
     let wait = Duration::from_millis(wait.into());
     let args = Fetch::new(asked.offset, asked.min_bytes, asked.max_bytes, wait);
     let number = request.number();
-    if let Some(fetched) = try_fetch(&partition, &args) {
+    if let Some(fetched) = try_fetch(request.shard, &partition, &args) {
         reply(request.session, number, fetched);
         return Handled::Done;
     }

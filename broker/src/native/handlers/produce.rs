@@ -46,7 +46,7 @@ pub fn handle(request: Request<'_>) -> Handled {
         is_conditional,
         writer: Writer::Client,
     };
-    match produce(shard, args, session, number.into()) {
+    match produce(shard, args, session, session.timing.ticket()) {
         Ok(Produced::Acked { base_offset, start_offset }) => {
             session.reply(Kind::Produced, number, 0, &messages::Produced { base_offset, start_offset });
         }

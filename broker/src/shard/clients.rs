@@ -9,21 +9,29 @@ use std::sync::atomic::Ordering;
 use ringlog_reactor::{spawn, timeout};
 
 use crate::limits::DRAIN_WITHIN;
+use crate::meters::{Listener, Transferred};
 use crate::net::client::Client;
 use crate::peers::ConnectionId;
 use crate::shard::state::Shard;
 
 /// See the head of this file.
-pub(super) struct Clients {
+pub struct Clients {
     shard: Rc<Shard>,
     next: Cell<u64>,
     connected: RefCell<BTreeMap<u64, Rc<dyn Client>>>,
+    /// The bytes of the clients that have disconnected, by listener.
+    departed: RefCell<[Transferred; Listener::ALL.len()]>,
 }
 
 impl Clients {
     /// No clients yet.
     pub fn new(shard: &Rc<Shard>) -> Rc<Clients> {
-        Rc::new(Clients { shard: Rc::clone(shard), next: Cell::new(0), connected: RefCell::default() })
+        Rc::new(Clients {
+            shard: Rc::clone(shard),
+            next: Cell::new(0),
+            connected: RefCell::default(),
+            departed: RefCell::default(),
+        })
     }
 
     /// Serves a client until it has disconnected. `begin` returns it with what serves it. `version` is as in
@@ -39,7 +47,8 @@ impl Clients {
         let this = Rc::clone(self);
         spawn(async move {
             serving.await;
-            this.connected.borrow_mut().remove(&number);
+            let client = this.connected.borrow_mut().remove(&number).expect("it was inserted");
+            this.departed.borrow_mut()[client.listener() as usize] += client.stream().transferred();
             this.shard.peers().connections().fetch_sub(1, Ordering::Relaxed);
         })
         .detach();
@@ -51,9 +60,24 @@ impl Clients {
         client.downcast().ok()
     }
 
+    /// The shard of their core.
+    pub fn shard(&self) -> &Shard {
+        &self.shard
+    }
+
+    /// The clients that are connected now.
+    pub fn connected(&self) -> Vec<Rc<dyn Client>> {
+        self.connected.borrow().values().cloned().collect()
+    }
+
+    /// The bytes of the others, by listener.
+    pub fn departed(&self) -> [Transferred; Listener::ALL.len()] {
+        *self.departed.borrow()
+    }
+
     /// Sends the replies that are due, and disconnects all clients.
     pub async fn disconnect(&self) {
-        let clients: Vec<_> = self.connected.borrow().values().cloned().collect();
+        let clients = self.connected();
         let drained = async {
             for client in &clients {
                 client.outbox().drained().await;

@@ -1,0 +1,208 @@
+//! The copies of its state that a core makes for the admin port. All functions here run on that core.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::ops::Bound;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use ringlog_reactor::{Activity, Instant, Latencies, activity, now};
+use ringlog_replication::quorum::voter::NodeId;
+use ringlog_storage::{Health, PartitionId, Role, StoreStats};
+
+use super::pace::Pace;
+use crate::metadata::topic::Topic;
+use crate::meters::{Listener, Requests, Traffic, Transferred};
+use crate::replica::report::{Changes, FollowerLag};
+use crate::security::caller::Caller;
+use crate::security::counts::Counts;
+use crate::shard::clients::Clients;
+use crate::shard::state::Shard;
+
+/// The counters of a core.
+pub struct CoreReport {
+    pub at: Instant,
+    pub activity: Activity,
+    pub store: StoreStats,
+    pub health: Health,
+    pub commits: Latencies,
+    pub journal_used: f64,
+    pub log_memory_limit: u64,
+    /// In memory, and on disk.
+    pub acks: [Latencies; 2],
+    pub requests: [Vec<Requests>; Listener::ALL.len()],
+    pub clients: Vec<ClientReport>,
+    /// The bytes of all clients since the start.
+    pub transferred: [Transferred; Listener::ALL.len()],
+    pub security: Counts,
+    pub traffic: BTreeMap<u64, Traffic>,
+    pub logs: Logs,
+    pub changes: Changes,
+    /// The other node of each connection.
+    pub peer_connections: Vec<NodeId>,
+}
+
+/// A connected client.
+pub struct ClientReport {
+    pub listener: Listener,
+    pub address: SocketAddr,
+    pub caller: Arc<Caller>,
+    pub transferred: Transferred,
+}
+
+/// Sums over the partitions of a core.
+#[derive(Default)]
+pub struct Logs {
+    pub quarantined: u64,
+    /// By the id of the topic.
+    pub bytes: BTreeMap<u64, u64>,
+    pub followers: BTreeMap<NodeId, FollowerLag>,
+}
+
+/// One partition on this node.
+pub struct PartitionReport {
+    pub id: PartitionId,
+    pub is_leader: bool,
+    pub start: i64,
+    pub high_watermark: i64,
+    pub bytes: u64,
+}
+
+/// The cluster, as the controller's core knows it. A node without a cluster is a cluster of one.
+#[derive(Default)]
+pub struct ClusterReport {
+    pub node: NodeId,
+    pub topics: BTreeMap<u64, Arc<Topic>>,
+    pub without_leader: u64,
+    pub under_replicated: u64,
+    pub under_min_insync: u64,
+    /// By node: the replicas that move there.
+    pub arriving: BTreeMap<NodeId, u64>,
+    pub active_nodes: u64,
+    /// The nodes that do not run.
+    pub fenced: Vec<NodeId>,
+    pub has_leader: bool,
+    pub is_leader: bool,
+}
+
+/// Why this core cannot serve clients, if it cannot.
+pub async fn trouble(shard: Rc<Shard>) -> Option<String> {
+    if let Health::Failed(reason) = shard.store().health() {
+        return Some(format!("the storage of core {} has failed: {reason}", shard.index()));
+    }
+    if shard.replicas().is_some_and(|replicas| !replicas.has_contact()) {
+        return Some("this node hears no leader of the metadata quorum".to_owned());
+    }
+    let is_fenced = shard.quorum().is_some_and(|quorum| !quorum.cluster().is_active(shard.node().number));
+    is_fenced.then(|| "the cluster counts this node as down".to_owned())
+}
+
+/// The counters of this core.
+pub async fn of_core(clients: Rc<Clients>) -> CoreReport {
+    let (shard, mut pace) = (clients.shard(), Pace::new());
+    let logs = logs(shard, &mut pace).await;
+    // A client that leaves during the walk is in one of the two.
+    let (connected, mut transferred, mut reports) = (clients.connected(), clients.departed(), Vec::new());
+    for client in connected {
+        let (listener, stream) = (client.listener(), client.stream());
+        transferred[listener as usize] += stream.transferred();
+        let (address, caller) = (stream.peer_addr(), client.caller());
+        reports.push(ClientReport { listener, address, caller, transferred: stream.transferred() });
+        pace.step().await;
+    }
+    let (store, meters, replicas) = (shard.store(), shard.meters(), shard.replicas());
+    CoreReport {
+        at: now(),
+        activity: activity(),
+        store: store.stats(),
+        health: store.health(),
+        commits: store.commit_latencies(),
+        journal_used: store.journal_used(),
+        log_memory_limit: store.log_memory_limit(),
+        acks: meters.acks(),
+        requests: Listener::ALL.map(|listener| meters.requests(listener)),
+        clients: reports,
+        transferred,
+        security: shard.security().counts.borrow().clone(),
+        traffic: meters.traffic(),
+        logs,
+        changes: replicas.map(|replicas| replicas.changes()).unwrap_or_default(),
+        peer_connections: replicas.map(|replicas| replicas.connections()).unwrap_or_default(),
+    }
+}
+
+async fn logs(shard: &Shard, pace: &mut Pace) -> Logs {
+    let (mut logs, mut last) = (Logs::default(), None);
+    while let Some(partition) = shard.store().partition_after(last) {
+        last = Some(partition.id());
+        logs.quarantined += u64::from(partition.quarantined().is_some());
+        *logs.bytes.entry(partition.id().topic).or_default() += partition.stored_bytes();
+        shard.replicas().inspect(|replicas| replicas.add_follower_lags(&partition, &mut logs.followers));
+        pace.step().await;
+    }
+    logs
+}
+
+/// Each partition of this core.
+pub async fn of_partitions(shard: Rc<Shard>) -> Vec<PartitionReport> {
+    let (mut all, mut pace) = (Vec::<PartitionReport>::new(), Pace::new());
+    while let Some(partition) = shard.store().partition_after(all.last().map(|last| last.id)) {
+        all.push(PartitionReport {
+            id: partition.id(),
+            is_leader: partition.role() != Role::Follows,
+            start: partition.start_offset(),
+            high_watermark: partition.high_watermark(),
+            bytes: partition.stored_bytes(),
+        });
+        pace.step().await;
+    }
+    all
+}
+
+/// Only on the controller's core.
+pub async fn of_cluster(home: Rc<Shard>) -> ClusterReport {
+    let (node, mut pace) = (home.node().number, Pace::new());
+    let topics: Vec<_> = home.topics().borrow().iter().cloned().collect();
+    let mut report = ClusterReport { node, ..ClusterReport::default() };
+    for topic in topics {
+        report.topics.insert(topic.id, topic);
+        pace.step().await;
+    }
+    let Some(replicas) = home.replicas() else {
+        return ClusterReport { active_nodes: 1, has_leader: true, is_leader: true, ..report };
+    };
+    let Some(quorum) = home.quorum() else { return report };
+    let mut from = Bound::Unbounded;
+    loop {
+        {
+            let cluster = quorum.cluster();
+            let Some((id, partition)) = cluster.partitions.range((from, Bound::Unbounded)).next() else {
+                break;
+            };
+            from = Bound::Excluded(*id);
+            // As in Kafka, new replicas of a move do not count.
+            let wanted = partition.replicas.len() - partition.adding.len();
+            report.without_leader += u64::from(partition.leader.is_none());
+            report.under_replicated += u64::from(partition.isr.len() < wanted);
+            report.under_min_insync +=
+                u64::from(partition.isr.len() < cluster.settings(*id).min_insync as usize);
+            partition.adding.iter().for_each(|node| *report.arriving.entry(*node).or_default() += 1);
+        }
+        pace.step().await;
+    }
+    let cluster = quorum.cluster();
+    report.fenced = cluster.nodes.keys().copied().filter(|node| !cluster.is_active(*node)).collect();
+    report.active_nodes = (cluster.nodes.len() - report.fenced.len()) as u64;
+    let leader = quorum.leader().1.filter(|_| replicas.has_contact());
+    ClusterReport { has_leader: leader.is_some(), is_leader: leader == Some(node), ..report }
+}
+
+/// The same, after this node has applied all that the quorum has committed.
+pub async fn of_current_cluster(home: Rc<Shard>) -> ClusterReport {
+    let is_current = match home.quorum() {
+        Some(quorum) => quorum.catch_up().await,
+        None => true,
+    };
+    let report = of_cluster(home).await;
+    ClusterReport { has_leader: report.has_leader && is_current, ..report }
+}

@@ -1,0 +1,164 @@
+//! Decides who gets the pages that show names and figures. The health checks are open to all.
+
+use std::net::IpAddr;
+use std::rc::Rc;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use hyper::StatusCode;
+use ringlog_reactor::marks::mutant;
+use ringlog_security::access::{Operation, Resource};
+use ringlog_security::sasl::Mechanism;
+use ringlog_security::sasl::single::bearer;
+
+use super::observer::Observer;
+use crate::config::Mode;
+use crate::control::controller::HOME_SHARD;
+use crate::ops::access;
+use crate::security::caller::Caller;
+use crate::security::login::{FAILED, Login};
+use crate::shard::state::Shard;
+
+/// Why a request is not answered.
+pub type Refusal = (StatusCode, String);
+
+/// The host names of this port. A web page can give its own name the address of this machine, and a browser
+/// would then let it read the answers (DNS rebinding).
+pub struct Hosts(Vec<String>);
+
+impl Hosts {
+    /// These names, with or without ports, besides `localhost` and IP addresses.
+    pub fn new<'a>(names: impl Iterator<Item = &'a String>) -> Hosts {
+        Hosts(names.map(|name| host_of(name)).chain(["localhost".to_owned()]).collect())
+    }
+
+    /// Checks the header `Host`. Only programs send none.
+    pub fn check(&self, header: Option<&str>) -> Result<(), Refusal> {
+        let Some(host) = header.map(host_of) else { return Ok(()) };
+        if host.parse::<IpAddr>().is_ok() || self.0.contains(&host) || mutant("host-unchecked") {
+            return Ok(());
+        }
+        let why = "this port does not know that host name; use an IP address, or give the broker --admin-names NAME";
+        Err((StatusCode::MISDIRECTED_REQUEST, why.to_owned()))
+    }
+}
+
+fn host_of(address: &str) -> String {
+    let address = address.trim();
+    let host = match address.strip_prefix('[') {
+        Some(rest) => rest.split(']').next(),
+        None => address.split(':').next(),
+    };
+    host.unwrap_or_default().trim_end_matches('.').to_ascii_lowercase()
+}
+
+/// Lets a client of another machine in as the ports for records would, if it may describe the cluster.
+pub async fn admit(observer: &Observer, caller: Caller, authorization: Option<&str>) -> Result<(), Refusal> {
+    let config = &observer.config.security;
+    if caller.address.is_loopback() && authorization.is_none() {
+        return Ok(());
+    }
+    if config.tls() == Mode::Required && !caller.has_tls && !caller.address.is_loopback() {
+        return Err((StatusCode::FORBIDDEN, "this broker requires TLS; use https".to_owned()));
+    }
+    if config.authentication() == Mode::Off || mutant("admin-ignores-user") {
+        return Ok(());
+    }
+    let message = authorization.map(|header| sasl_message(header).ok_or_else(login_needed)).transpose()?;
+    let not_now = || {
+        (
+            StatusCode::SERVICE_UNAVAILABLE,
+            format!("logins are not possible now: {}", observer.stage.describe()),
+        )
+    };
+    let cores = observer.stage.active_cores().ok_or_else(not_now)?;
+    cores.call(HOME_SHARD, move |home| log_in(home, caller, message)).await.ok_or_else(not_now)?
+}
+
+fn login_needed() -> Refusal {
+    let why = "this broker requires a login: a user and a password (Basic), or a token (Bearer)";
+    (StatusCode::UNAUTHORIZED, why.to_owned())
+}
+
+/// The same credentials as the ports for records get them.
+fn sasl_message(authorization: &str) -> Option<(Mechanism, Vec<u8>)> {
+    let (scheme, rest) = authorization.trim().split_once(' ')?;
+    if scheme.eq_ignore_ascii_case("bearer") {
+        return Some((Mechanism::OauthBearer, bearer(rest.trim()).into_bytes()));
+    }
+    let mut pair = STANDARD.decode(rest.trim()).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+    *pair.iter_mut().find(|byte| **byte == b':')? = 0;
+    Some((Mechanism::Plain, [&[0], &pair[..]].concat()))
+}
+
+/// Runs on a core, so that failures are slowed down, counted and audited like all others.
+async fn log_in(
+    home: Rc<Shard>,
+    mut caller: Caller,
+    message: Option<(Mechanism, Vec<u8>)>,
+) -> Result<(), Refusal> {
+    let (security, has_login) = (home.security(), message.is_some());
+    if let Some((mechanism, message)) = message {
+        let refused = |why: String| (StatusCode::UNAUTHORIZED, why);
+        let mut login = Login::begin(security, "admin", &caller, mechanism.name()).map_err(refused)?;
+        let done = login.step(security, &caller, &message).await.and_then(|answer| answer.done);
+        caller = done.ok_or_else(|| refused(FAILED.to_owned()))?;
+    } else if security.needs_login(&caller) {
+        return Err(login_needed());
+    }
+    let checked = access::check(&home, &caller, Operation::Describe, Resource::CLUSTER);
+    checked.map_err(
+        |denied| if has_login { (StatusCode::FORBIDDEN, denied.to_string()) } else { login_needed() },
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::admin::Stage;
+    use crate::config::{BrokerConfig, SecurityConfig};
+
+    #[test]
+    fn only_addresses_and_known_names_are_hosts() {
+        let hosts = Hosts::new([" A.Example:7171 ".to_owned()].iter());
+        for known in ["127.0.0.1:9644", "[::1]:9644", "10.0.0.1", "LocalHost:1", "a.example.:9644"] {
+            assert_eq!(hosts.check(Some(known)), Ok(()), "{known}");
+        }
+        for other in ["", "b.example", "a.example.org:9644", "127.0.0.1.example", "[a.example.org]"] {
+            assert!(hosts.check(Some(other)).is_err(), "{other}");
+        }
+    }
+
+    #[test]
+    fn other_machines_get_nothing_from_a_locked_broker_that_cannot_check_them() {
+        let status = |security: &SecurityConfig, address: [u8; 4], has_tls| {
+            let observer = Observer::new(
+                Stage::default(),
+                BrokerConfig { security: security.clone(), ..BrokerConfig::default() },
+            );
+            let admitted =
+                ringlog_client::block_on(admit(&observer, Caller::new(address.into(), has_tls), None));
+            admitted.err().map(|(status, _)| status.as_u16())
+        };
+        let locked = SecurityConfig {
+            admin_password_file: Some("p".into()),
+            tls_cert: Some("c".into()),
+            ..SecurityConfig::default()
+        };
+        assert_eq!(status(&SecurityConfig::default(), [192, 0, 2, 1], false), None);
+        assert_eq!(status(&locked, [127, 0, 0, 1], false), None);
+        assert_eq!(status(&locked, [192, 0, 2, 1], false), Some(403));
+        assert_eq!(status(&locked, [192, 0, 2, 1], true), Some(503));
+    }
+
+    #[test]
+    fn fuzz_headers() {
+        assert_eq!(sasl_message("basic YTpiOmM="), Some((Mechanism::Plain, b"\0a\0b:c".to_vec())));
+        let seeds = ["Basic YTpiOmM=", "Bearer a.b.c", "[::1]:9644"].map(|seed| seed.as_bytes().to_vec());
+        ringlog_fuzz::Target::new("admin-headers").seeds(seeds).run(|bytes| {
+            let text = String::from_utf8_lossy(bytes);
+            let _known = Hosts(Vec::new()).check(Some(&text));
+            sasl_message(&text).map(drop).ok_or_else(|| "no credentials".to_owned())
+        });
+    }
+}

@@ -1,0 +1,57 @@
+//! The three health checks. An error is the reason, for people.
+
+use ringlog_reactor::marks::mutant;
+
+use super::core_report::ClusterReport;
+use super::observer::{Observer, Pulse};
+use super::stage::Phase;
+use crate::limits::{CORE_ANSWERS_WITHIN, CORE_HANGS_AFTER};
+
+/// Whether a restart would not help. It would not shorten a recovery, and not repair a disk.
+pub async fn live(observer: &Observer) -> Result<(), String> {
+    match observer.stage.phase() {
+        Phase::Serving => silent_core(&observer.pulses().await, CORE_HANGS_AFTER),
+        _ if mutant("live-fails-in-recovery") => Err(observer.stage.describe()),
+        _ => Ok(()),
+    }
+}
+
+/// Whether clients should come to this node. With a full disk they should, because reads work.
+pub async fn ready(observer: &Observer) -> Result<(), String> {
+    if observer.stage.phase() != Phase::Serving {
+        return Err(observer.stage.describe());
+    }
+    let pulses = observer.pulses().await;
+    silent_core(&pulses, CORE_ANSWERS_WITHIN)?;
+    pulses.into_iter().find_map(|pulse| pulse.trouble).map_or(Ok(()), Err)
+}
+
+/// Whether the cluster is whole, so that one more node may be restarted.
+pub async fn cluster(observer: &Observer) -> Result<(), String> {
+    ready(observer).await?;
+    let report = observer.current_cluster().await.ok_or("the state of the cluster is not known in time")?;
+    let faults = faults(&report);
+    if faults.is_empty() { Ok(()) } else { Err(faults.join("; ")) }
+}
+
+/// What is wrong with a cluster, the worst first.
+pub fn faults(report: &ClusterReport) -> Vec<String> {
+    let partitions = |count: u64, what: &str| {
+        (count > 0).then(|| format!("{count} partition{} {what}", if count == 1 { "" } else { "s" }))
+    };
+    let all = [
+        (!report.has_leader).then(|| "the metadata quorum has no leader".to_owned()),
+        partitions(report.without_leader, "without a leader"),
+        partitions(report.under_replicated, "with a replica out of sync"),
+    ];
+    all.into_iter().flatten().chain(report.fenced.iter().map(|node| format!("node {node} is down"))).collect()
+}
+
+fn silent_core(pulses: &[Pulse], limit: std::time::Duration) -> Result<(), String> {
+    match pulses.iter().enumerate().find(|(_, pulse)| pulse.silent_for >= limit) {
+        Some((core, pulse)) => {
+            Err(format!("core {core} has not answered for {} s", pulse.silent_for.as_secs()))
+        }
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,200 @@
+//! The lag of the consumer groups that this node coordinates.
+//!
+//! The core of each coordinator copies the committed offsets. The core that owns a partition here then finds
+//! out what is left to read, or asks the node that leads it.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use ringlog_protocol::internal_topics::GROUPS_TOPIC;
+use ringlog_replication::backlog::{Backlog, Reader};
+use ringlog_storage::PartitionId;
+
+use super::pace::Pace;
+use crate::coordinators::groups::coordinator::GroupCoordinator;
+use crate::coordinators::groups::group::Group;
+use crate::coordinators::registry::Coordinators;
+use crate::limits::{MAX_BACKLOGS, MAX_NAMED_GROUPS};
+use crate::metadata::topic::owner;
+use crate::ops::owners::{locate, logs_on};
+use crate::peers::Peers;
+use crate::replica::backlogs::measure;
+use crate::replica::role::{cluster_id, stored_id};
+use crate::shard::state::Shard;
+
+/// The name for the sum of the groups that have no series of their own.
+const OTHERS: &str = "other";
+/// A longer name of a group is cut off.
+const NAME_BYTES: usize = 256;
+
+/// The lag of all groups.
+#[derive(Default)]
+pub struct Lags {
+    /// By name.
+    pub groups: BTreeMap<String, GroupLag>,
+    /// By partition and committed offset, for the next time.
+    backlogs: BTreeMap<(PartitionId, i64), Backlog>,
+}
+
+/// The lag of one group.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct GroupLag {
+    pub members: usize,
+    pub rebalances: u64,
+    /// By the id of the topic. `None`: it is not known for some partition.
+    pub topics: BTreeMap<u64, Option<TopicLag>>,
+}
+
+/// What a group has left to read in the partitions of a topic for which it has committed an offset.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TopicLag {
+    pub records: i64,
+    /// The timestamp of the oldest of them, in Unix milliseconds.
+    pub oldest_ms: Option<i64>,
+}
+
+impl TopicLag {
+    /// The age of the oldest unread record. Producers set its timestamp, so it may be in the future.
+    pub fn seconds(&self, now_ms: i64) -> f64 {
+        self.oldest_ms.map_or(0.0, |oldest| now_ms.saturating_sub(oldest).max(0) as f64 / 1000.0)
+    }
+}
+
+/// A group, as its coordinator has copied it.
+struct Committed {
+    name: String,
+    members: usize,
+    epoch: i32,
+    offsets: Vec<(PartitionId, i64)>,
+}
+
+/// Finds the lags. `None`: the node is stopping.
+pub async fn measure_all(cores: &Peers, before: &Lags) -> Option<Lags> {
+    let mut groups = Vec::new();
+    for core in 0..cores.count() {
+        groups.extend(cores.call(core, copy_groups).await?);
+    }
+    let mut by_core: BTreeMap<u32, BTreeSet<(PartitionId, i64)>> = BTreeMap::new();
+    for (id, offset) in groups.iter().flat_map(|group| &group.offsets) {
+        by_core.entry(owner(id.topic, id.partition, cores.count())).or_default().insert((*id, *offset));
+    }
+    let mut backlogs = BTreeMap::new();
+    for (core, offsets) in by_core {
+        for some in Vec::from_iter(offsets).chunks(MAX_BACKLOGS) {
+            let reader = |key @ (id, offset): &(PartitionId, i64)| Reader {
+                partition: cluster_id(*id),
+                offset: *offset,
+                known: before.backlogs.get(key).copied(),
+            };
+            let readers = some.iter().map(reader).collect();
+            let found = cores.call(core, move |shard| find_backlogs(shard, readers)).await?;
+            backlogs.extend(some.iter().zip(found).filter_map(|(key, found)| Some((*key, found?))));
+        }
+    }
+    Some(Lags { groups: sum(groups, &backlogs), backlogs })
+}
+
+/// Runs on a core. A log that cannot be read now has no groups.
+async fn copy_groups(coordinators: Rc<Coordinators<GroupCoordinator>>) -> Vec<Committed> {
+    let (shard, mut all, mut pace) = (coordinators.shard(), Vec::new(), Pace::new());
+    for log in logs_on(shard, GROUPS_TOPIC) {
+        let Ok(coordinator) = coordinators.at(log).await else { continue };
+        let mut name = String::new();
+        while let Some(next) = coordinator.group_after(&name) {
+            name = next;
+            all.push(coordinator.look_at(&name, |group| copy(shard, &name, group)));
+            for _ in 0..=all.last().map_or(0, |group| group.offsets.len()) {
+                pace.step().await;
+            }
+        }
+    }
+    all
+}
+
+fn copy(shard: &Shard, name: &str, group: &Group) -> Committed {
+    let offsets = group.offsets.iter().filter(|(_, committed)| committed.offset >= 0);
+    let offsets = offsets.filter_map(|((topic, partition), committed)| {
+        locate(shard, topic, *partition).ok().map(|(_, id)| (id, committed.offset))
+    });
+    let (name, (members, epoch)) = (&name[..name.floor_char_boundary(NAME_BYTES)], group.size_and_epoch());
+    Committed { name: name.to_owned(), members, epoch, offsets: offsets.collect() }
+}
+
+/// Runs on the core that owns the partitions of these readers.
+async fn find_backlogs(shard: Rc<Shard>, readers: Vec<Reader>) -> Vec<Option<Backlog>> {
+    if let Some(replicas) = shard.replicas() {
+        return replicas.backlogs(&readers).await;
+    }
+    let (mut all, mut pace) = (Vec::new(), Pace::new());
+    for reader in readers {
+        all.push(match shard.store().partition(stored_id(reader.partition)) {
+            Some(partition) => Some(measure(&partition, reader).await),
+            None => None,
+        });
+        pace.step().await;
+    }
+    all
+}
+
+fn sum(
+    mut groups: Vec<Committed>,
+    backlogs: &BTreeMap<(PartitionId, i64), Backlog>,
+) -> BTreeMap<String, GroupLag> {
+    // Groups with members keep their names first.
+    groups.sort_by_cached_key(|group| (Reverse(group.members > 0), group.name.clone()));
+    let mut all: BTreeMap<String, GroupLag> = BTreeMap::new();
+    for (place, Committed { name, members, epoch, offsets }) in groups.into_iter().enumerate() {
+        let lag = all.entry(if place < MAX_NAMED_GROUPS { name } else { OTHERS.to_owned() }).or_default();
+        lag.members += members;
+        lag.rebalances += u64::try_from(epoch).unwrap_or(0);
+        for key in offsets {
+            let topic = lag.topics.entry(key.0.topic).or_insert(Some(TopicLag::default()));
+            *topic = topic.zip(backlogs.get(&key)).map(|(sum, backlog)| TopicLag {
+                records: sum.records.saturating_add(backlog.end.saturating_sub(backlog.next)),
+                oldest_ms: sum.oldest_ms.into_iter().chain(backlog.oldest_ms).min(),
+            });
+        }
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn id(topic: u64, partition: u32) -> PartitionId {
+        PartitionId { topic, partition }
+    }
+
+    fn backlogs() -> BTreeMap<(PartitionId, i64), Backlog> {
+        let of = |next, end, oldest_ms| Backlog { next, end, high_watermark: end, oldest_ms };
+        [
+            ((id(1, 0), 5), of(5, 8, Some(70))),
+            ((id(1, 1), 0), of(2, 9, Some(60))),
+            ((id(2, 0), 4), of(4, 4, None)),
+        ]
+        .into()
+    }
+
+    #[test]
+    fn a_topic_has_a_lag_only_if_it_is_known_for_all_partitions() {
+        let offsets = vec![(id(1, 0), 5), (id(1, 1), 0), (id(2, 1), 3), (id(2, 0), 4)];
+        let all = sum(vec![Committed { name: "g".into(), members: 2, epoch: 3, offsets }], &backlogs());
+        let topics = [(1, Some(TopicLag { records: 10, oldest_ms: Some(60) })), (2, None)].into();
+        assert_eq!(all["g"], GroupLag { members: 2, rebalances: 3, topics });
+    }
+
+    #[test]
+    fn too_many_groups_become_one_and_those_with_members_keep_their_names() {
+        let group = |number: usize| Committed {
+            name: format!("{number:05}"),
+            members: usize::from(number == MAX_NAMED_GROUPS + 2),
+            epoch: 0,
+            offsets: vec![(id(1, 0), 5)],
+        };
+        let all = sum((0..MAX_NAMED_GROUPS + 3).map(group).collect(), &backlogs());
+        assert_eq!((all.len(), all[OTHERS].members), (MAX_NAMED_GROUPS + 1, 0));
+        assert_eq!(all[OTHERS].topics[&1].map(|lag| lag.records), Some(9));
+    }
+}

@@ -1,0 +1,152 @@
+//! Turns the reports of the cores into series. There are no sums while a core does not answer.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::ops::AddAssign;
+use std::time::Duration;
+
+use ringlog_reactor::Latencies;
+use ringlog_security::access::Rate;
+
+use crate::admin::core_report::{ClusterReport, CoreReport, PartitionReport};
+use crate::admin::exposition::Series;
+use crate::admin::lag::{GroupLag, TopicLag};
+use crate::admin::observer::Snapshot;
+use crate::meters::{Listener, Requests, Traffic};
+use crate::replica::report::FollowerLag;
+
+/// A topic, over all cores.
+#[derive(Default)]
+pub struct TopicSum {
+    pub traffic: Traffic,
+    pub bytes: u64,
+}
+
+/// All cores, or none.
+fn whole(all: &Snapshot) -> impl Iterator<Item = &CoreReport> {
+    let is_whole = all.is_whole();
+    all.cores().map(|(_, core)| core).filter(move |_| is_whole)
+}
+
+fn sum_by<K: Ord, V: Default + AddAssign>(pairs: impl Iterator<Item = (K, V)>) -> BTreeMap<K, V> {
+    let mut sums: BTreeMap<K, V> = BTreeMap::new();
+    pairs.for_each(|(key, value)| *sums.entry(key).or_default() += value);
+    sums
+}
+
+pub fn cluster(all: &Snapshot, to: &mut Series<'_>, value: fn(&ClusterReport) -> u64) {
+    all.cluster.iter().for_each(|cluster| to.add(&[], value(cluster)));
+}
+
+pub fn total(all: &Snapshot, to: &mut Series<'_>, value: fn(&CoreReport) -> u64) {
+    whole(all).map(value).reduce(|sum, one| sum + one).into_iter().for_each(|sum| to.add(&[], sum));
+}
+
+pub fn each_core<V: Display>(all: &Snapshot, to: &mut Series<'_>, value: fn(&CoreReport) -> V) {
+    all.cores().for_each(|(number, core)| to.add(&[&number], value(core)));
+}
+
+pub fn each_listener(all: &Snapshot, to: &mut Series<'_>, value: fn(&CoreReport, Listener) -> u64) {
+    let sums =
+        sum_by(whole(all).flat_map(|core| Listener::ALL.map(|listener| (listener, value(core, listener)))));
+    sums.into_iter().for_each(|(listener, sum)| to.add(&[&listener.name()], sum));
+}
+
+/// All topics, also those without traffic, so that their first records count in a rate.
+pub fn topics(all: &Snapshot) -> impl Iterator<Item = (&str, TopicSum)> {
+    let known = all.cluster.iter().filter(|_| all.is_whole()).flat_map(|cluster| &cluster.topics);
+    known.map(|(id, topic)| {
+        let mut sum = TopicSum::default();
+        for (_, core) in all.cores() {
+            let Traffic { appended_records, appended_bytes, read_bytes } =
+                core.traffic.get(id).copied().unwrap_or_default();
+            sum.traffic.appended_records += appended_records;
+            sum.traffic.appended_bytes += appended_bytes;
+            sum.traffic.read_bytes += read_bytes;
+            sum.bytes += core.logs.bytes.get(id).unwrap_or(&0);
+        }
+        (topic.name.as_str(), sum)
+    })
+}
+
+pub fn each_topic(all: &Snapshot, to: &mut Series<'_>, value: fn(&TopicSum) -> u64) {
+    topics(all).for_each(|(name, sum)| to.add(&[&name], value(&sum)));
+}
+
+pub fn each_request(all: &Snapshot, mut add: impl FnMut(&str, &Requests)) {
+    for listener in Listener::ALL {
+        let mut sums: BTreeMap<&str, Requests> = BTreeMap::new();
+        for one in whole(all).flat_map(|core| &core.requests[listener as usize]) {
+            let sum = sums
+                .entry(&one.name)
+                .or_insert_with(|| Requests { name: one.name.clone(), ..Requests::default() });
+            sum.count += one.count;
+            sum.latencies += &one.latencies;
+            one.errors
+                .iter()
+                .for_each(|(error, count)| *sum.errors.entry(error.clone()).or_default() += count);
+        }
+        sums.values().for_each(|sum| add(listener.name(), sum));
+    }
+}
+
+pub fn acks(all: &Snapshot, to: &mut Series<'_>) {
+    for (level, name) in ["memory", "disk"].iter().enumerate().filter(|_| all.is_whole()) {
+        let mut sum = Latencies::default();
+        whole(all).for_each(|core| sum += &core.acks[level]);
+        to.add_histogram(&[name], &sum);
+    }
+}
+
+/// `outcome` is 0 for those that have succeeded, and 1 for the others.
+pub fn each_login(all: &Snapshot, to: &mut Series<'_>, outcome: usize) {
+    let logins = whole(all).flat_map(|core| &core.security.logins);
+    let sums = sum_by(logins.map(|(key, counts)| (key, counts[outcome])));
+    sums.into_iter().for_each(|((listener, mechanism), sum)| to.add(&[listener, mechanism], sum));
+}
+
+pub fn throttled(all: &Snapshot, to: &mut Series<'_>) {
+    let directions = [
+        (Rate::Produce, "produce"),
+        (Rate::Consume, "consume"),
+        (Rate::Requests, "requests"),
+        (Rate::Mutations, "mutations"),
+    ];
+    for (rate, name) in directions.into_iter().filter(|_| all.is_whole()) {
+        let sum: Duration = whole(all).filter_map(|core| core.security.throttled.get(&rate)).sum();
+        to.add(&[&name], sum.as_secs_f64());
+    }
+}
+
+pub fn each_group(all: &Snapshot, to: &mut Series<'_>, value: fn(&GroupLag) -> u64) {
+    all.lags.groups.iter().for_each(|(name, group)| to.add(&[name], value(group)));
+}
+
+pub fn each_lag<V: Display>(all: &Snapshot, to: &mut Series<'_>, value: fn(&TopicLag) -> V) {
+    for (name, group) in &all.lags.groups {
+        let known = group.topics.iter().filter_map(|(id, lag)| all.topic(*id).zip(lag.as_ref()));
+        known.for_each(|(topic, lag)| to.add(&[name, &topic], value(lag)));
+    }
+}
+
+pub fn each_follower<V: Display>(all: &Snapshot, to: &mut Series<'_>, value: fn(FollowerLag) -> V) {
+    let sums = sum_by(whole(all).flat_map(|core| &core.logs.followers).map(|(node, lag)| (node, *lag)));
+    sums.into_iter().for_each(|(node, lag)| to.add(&[node], value(lag)));
+}
+
+pub fn peer_connections(all: &Snapshot, to: &mut Series<'_>) {
+    let sums = sum_by(whole(all).flat_map(|core| &core.peer_connections).map(|node| (node, 1)));
+    sums.into_iter().for_each(|(node, count)| to.add(&[node], count));
+}
+
+pub fn certificates(all: &Snapshot, to: &mut Series<'_>) {
+    let Some(secrets) = all.stage.security().map(|security| security.secrets()) else { return };
+    secrets.expirations().for_each(|(file, at_ms)| to.add(&[&file.display()], at_ms / 1000));
+}
+
+pub fn each_partition<V: Display>(all: &Snapshot, to: &mut Series<'_>, value: fn(&PartitionReport) -> V) {
+    for partition in all.partitions.iter().flat_map(|of_core| of_core.iter()) {
+        let topic = all.topic(partition.id.topic);
+        topic.inspect(|topic| to.add(&[topic, &partition.id.partition], value(partition)));
+    }
+}

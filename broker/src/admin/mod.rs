@@ -1,0 +1,73 @@
+//! The admin port: health checks, metrics, and the figures of `ringlog top`, over HTTP.
+//!
+//! A thread of its own serves it from before the recovery until the process ends. `server` answers requests,
+//! after `guards` has let them in. `observer` collects what the answers need: `core_report` and `lag` run on
+//! the cores. `health`, `metrics` and `top` turn that into pages.
+//!
+//! Invariants:
+//! - No core waits for this thread, and no core works for it for long without a pause (`pace`).
+//! - A core has at most one question of each kind, however many clients ask (`refreshed`).
+
+mod core_report;
+mod exposition;
+mod guards;
+mod health;
+mod lag;
+mod metrics;
+mod observer;
+mod pace;
+mod process;
+mod refreshed;
+mod server;
+mod stage;
+pub mod top;
+
+use std::io;
+use std::net::TcpListener;
+
+use ringlog_reactor::probe;
+
+use self::guards::Hosts;
+use self::server::Server;
+pub use self::stage::{Phase, Stage};
+use crate::config::{AdminConfig, BrokerConfig};
+use crate::limits::MAX_ADMIN_CONNECTIONS;
+
+/// The names of the thread that serves the port, and of the one that writes long pages.
+pub const THREADS: [&str; 2] = ["admin", "admin-pages"];
+
+/// Opens the admin port, if the settings have one, and takes its descriptors from those of the node. If that
+/// fails, the log says why, and the node runs without it.
+pub fn start(config: &mut BrokerConfig, stage: &Stage) {
+    let Some(admin) = config.admin.clone() else { return };
+    if let Err(error) = try_start(&admin, config, stage) {
+        tracing::warn!(
+            "no health checks and no metrics: cannot listen on {}: {error}; choose another address with --admin-listen HOST:PORT",
+            admin.listen
+        );
+    }
+}
+
+fn try_start(admin: &AdminConfig, config: &mut BrokerConfig, stage: &Stage) -> io::Result<()> {
+    let listener = TcpListener::bind(admin.listen)?;
+    listener.set_nonblocking(true)?;
+    let address = listener.local_addr()?;
+    let files = config.open_files.min(usize::try_from(probe::open_files()?.soft).unwrap_or(usize::MAX));
+    // With a low limit, two connections fit into the spare descriptors of a node.
+    let has_many = files >= 16 * MAX_ADMIN_CONNECTIONS;
+    let connections = if has_many { MAX_ADMIN_CONNECTIONS } else { 2 };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let listener = {
+        let _entered = runtime.enter();
+        tokio::net::TcpListener::from_std(listener)?
+    };
+    let hosts = Hosts::new(admin.names.iter().chain(&config.advertise));
+    let (stage, settings) = (stage.clone(), config.clone());
+    std::thread::Builder::new().name(THREADS[0].to_owned()).spawn(move || {
+        let server = Server::new(stage, settings, hosts);
+        tokio::task::LocalSet::new().block_on(&runtime, server.accept(listener, connections));
+    })?;
+    config.open_files = if has_many { files - connections } else { files };
+    tracing::info!("health checks and metrics are at http://{address}/");
+    Ok(())
+}

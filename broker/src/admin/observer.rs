@@ -1,0 +1,178 @@
+//! Asks the cores for what the pages show, and shares their answers among all requests.
+
+use std::cell::OnceCell;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::core_report::{self, ClusterReport, CoreReport, PartitionReport};
+use super::lag::{self, Lags};
+use super::refreshed::Refreshed;
+use super::stage::Stage;
+use crate::config::BrokerConfig;
+use crate::control::controller::HOME_SHARD;
+use crate::limits::CORE_ANSWERS_WITHIN;
+use crate::peers::Peers;
+
+/// For how long an answer is shared. `ringlog top` asks once a second.
+const SHARED_FOR: Duration = Duration::from_millis(500);
+/// Lags may need reads from the disk. The longer that takes, the longer they are shared.
+const LAGS_SHARED_FOR: Duration = Duration::from_secs(10);
+/// Kubernetes waits one second for a probe.
+const PROBE_WITHIN: Duration = Duration::from_millis(500);
+
+/// All that is known about the node at one moment. What has not answered in time is missing.
+pub struct Snapshot {
+    pub stage: Stage,
+    pub config: Arc<BrokerConfig>,
+    /// By the number of the core. Empty until the recovery has ended.
+    pub cores: Vec<Option<Arc<CoreReport>>>,
+    pub cluster: Option<Arc<ClusterReport>>,
+    pub lags: Arc<Lags>,
+    /// Only for the pages that show them.
+    pub partitions: Vec<Arc<Vec<PartitionReport>>>,
+}
+
+impl Snapshot {
+    /// The cores that have answered, with their numbers.
+    pub fn cores(&self) -> impl Iterator<Item = (usize, &CoreReport)> {
+        self.cores.iter().enumerate().filter_map(|(number, core)| Some((number, core.as_deref()?)))
+    }
+
+    /// Whether all cores have answered. A sum over some of them would look like a counter that was reset.
+    pub fn is_whole(&self) -> bool {
+        !self.cores.is_empty() && self.cores.iter().all(Option::is_some)
+    }
+
+    /// The name of a topic, unless it was deleted.
+    pub fn topic(&self, id: u64) -> Option<&str> {
+        Some(&self.cluster.as_ref()?.topics.get(&id)?.name)
+    }
+}
+
+/// See the head of this file.
+pub struct Observer {
+    pub stage: Stage,
+    pub config: Arc<BrokerConfig>,
+    cores: OnceCell<Vec<OfCore>>,
+    cluster: Rc<Refreshed<Arc<ClusterReport>>>,
+    current_cluster: Rc<Refreshed<Arc<ClusterReport>>>,
+    lags: Rc<Refreshed<Arc<Lags>>>,
+}
+
+struct OfCore {
+    trouble: Rc<Refreshed<Option<String>>>,
+    report: Rc<Refreshed<Arc<CoreReport>>>,
+    partitions: Rc<Refreshed<Arc<Vec<PartitionReport>>>>,
+}
+
+/// How a core is.
+pub struct Pulse {
+    /// For how long it has not answered.
+    pub silent_for: Duration,
+    /// Why it cannot serve clients.
+    pub trouble: Option<String>,
+}
+
+fn shared<T: Clone + 'static>(time: Duration) -> Rc<Refreshed<T>> {
+    Refreshed::new(time..=time)
+}
+
+/// Lets a core make a report.
+fn ask<C: 'static, F: Future<Output: Send + 'static> + 'static>(
+    report: &Rc<Refreshed<Arc<F::Output>>>,
+    (peers, core): (&Peers, u32),
+    make: fn(Rc<C>) -> F,
+) {
+    let peers = peers.clone();
+    report.refresh(async move { peers.call(core, make).await.map(Arc::new) });
+}
+
+/// The report, unless its core is late.
+async fn in_time<T: Clone + 'static>(report: &Refreshed<T>) -> Option<T> {
+    report.within(CORE_ANSWERS_WITHIN).await.filter(|_| report.awaited_for().is_zero())
+}
+
+impl Observer {
+    /// For the node that reports to `stage`.
+    pub fn new(stage: Stage, config: BrokerConfig) -> Observer {
+        Observer {
+            stage,
+            config: Arc::new(config),
+            cores: OnceCell::new(),
+            cluster: shared(SHARED_FOR),
+            // The next step of a rolling restart must not rely on an earlier answer.
+            current_cluster: shared(Duration::ZERO),
+            lags: Refreshed::new(SHARED_FOR..=LAGS_SHARED_FOR),
+        }
+    }
+
+    fn cores(&self) -> Option<(Peers, &[OfCore])> {
+        let peers = self.stage.active_cores()?;
+        let new = |_| OfCore {
+            trouble: shared(SHARED_FOR),
+            report: shared(SHARED_FOR),
+            partitions: shared(SHARED_FOR),
+        };
+        let cores = self.cores.get_or_init(|| (0..peers.count()).map(new).collect());
+        Some((peers, cores))
+    }
+
+    /// How each core is. Empty until the recovery has ended.
+    pub async fn pulses(&self) -> Vec<Pulse> {
+        let Some((peers, cores)) = self.cores() else { return Vec::new() };
+        for (number, core) in (0..).zip(cores) {
+            let peers = peers.clone();
+            core.trouble.refresh(async move { peers.call(number, core_report::trouble).await });
+        }
+        let mut all = Vec::new();
+        for core in cores {
+            let trouble = core.trouble.within(PROBE_WITHIN).await.flatten();
+            all.push(Pulse { silent_for: core.trouble.awaited_for(), trouble });
+        }
+        all
+    }
+
+    /// The cluster as it is now.
+    pub async fn current_cluster(&self) -> Option<Arc<ClusterReport>> {
+        ask(
+            &self.current_cluster,
+            (&self.stage.active_cores()?, HOME_SHARD),
+            core_report::of_current_cluster,
+        );
+        in_time(&self.current_cluster).await
+    }
+
+    /// Asks all cores at the same time.
+    pub async fn snapshot(&self, with_partitions: bool) -> Snapshot {
+        let (stage, config) = (self.stage.clone(), Arc::clone(&self.config));
+        let mut snapshot = Snapshot {
+            stage,
+            config,
+            cores: Vec::new(),
+            cluster: None,
+            lags: Arc::default(),
+            partitions: Vec::new(),
+        };
+        let Some((peers, cores)) = self.cores() else { return snapshot };
+        for (number, core) in (0..).zip(cores) {
+            ask(&core.report, (&peers, number), core_report::of_core);
+            if with_partitions {
+                ask(&core.partitions, (&peers, number), core_report::of_partitions);
+            }
+        }
+        ask(&self.cluster, (&peers, HOME_SHARD), core_report::of_cluster);
+        let before = self.lags.within(Duration::ZERO).await.unwrap_or_default();
+        self.lags.refresh(async move { lag::measure_all(&peers, &before).await.map(Arc::new) });
+        for core in cores {
+            snapshot.cores.push(in_time(&core.report).await);
+            if with_partitions {
+                snapshot.partitions.extend(in_time(&core.partitions).await);
+            }
+        }
+        snapshot.cluster = in_time(&self.cluster).await;
+        // Many offsets can take longer than a scrape may. Then it has the lags of the last round.
+        snapshot.lags = self.lags.within(CORE_ANSWERS_WITHIN).await.unwrap_or_default();
+        snapshot
+    }
+}

@@ -1,0 +1,109 @@
+//! A value that costs the cores some work, and that all requests share for a while.
+//!
+//! Invariant: it is made once at a time. If that takes long, requests give up, and the work goes on.
+
+use std::cell::{Cell, RefCell};
+use std::ops::RangeInclusive;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use tokio::sync::Notify;
+use tokio::task::spawn_local;
+use tokio::time::timeout;
+
+/// A value is used for so many times as long as it took to make it, within its limits.
+const USED_FOR: u32 = 10;
+
+/// See the head of this file.
+pub struct Refreshed<T> {
+    valid_for: RangeInclusive<Duration>,
+    /// The newest value, and until when it is used.
+    last: RefCell<Option<(T, Instant)>>,
+    /// When the work on the next one began.
+    asked_at: Cell<Option<Instant>>,
+    made: Notify,
+}
+
+impl<T: Clone + 'static> Refreshed<T> {
+    /// No value yet.
+    pub fn new(valid_for: RangeInclusive<Duration>) -> Rc<Refreshed<T>> {
+        Rc::new(Refreshed {
+            valid_for,
+            last: RefCell::default(),
+            asked_at: Cell::default(),
+            made: Notify::new(),
+        })
+    }
+
+    /// Begins to make the next value, unless that is not needed.
+    pub fn refresh(self: &Rc<Self>, make: impl Future<Output = Option<T>> + 'static) {
+        let is_valid = self.last.borrow().as_ref().is_some_and(|(_, until)| Instant::now() < *until);
+        if is_valid || self.asked_at.get().is_some() {
+            return;
+        }
+        let (this, asked_at) = (Rc::clone(self), Instant::now());
+        self.asked_at.set(Some(asked_at));
+        // Two tasks, so that the work also ends after a panic.
+        let making = spawn_local(make);
+        spawn_local(async move {
+            let made = making.await.ok().flatten();
+            let valid_for =
+                (asked_at.elapsed() * USED_FOR).clamp(*this.valid_for.start(), *this.valid_for.end());
+            this.last.replace(made.map(|value| (value, Instant::now() + valid_for)));
+            this.asked_at.set(None);
+            this.made.notify_waiters();
+        });
+    }
+
+    /// Waits for the next value until its work has taken `limit`. Returns the newest one then, which may be
+    /// old: see [`Refreshed::awaited_for`].
+    pub async fn within(&self, limit: Duration) -> Option<T> {
+        if self.asked_at.get().is_some() {
+            let _made_or_late = timeout(limit.saturating_sub(self.awaited_for()), self.made.notified()).await;
+        }
+        self.last.borrow().as_ref().map(|(value, _)| value.clone())
+    }
+
+    /// For how long the next value has been in the making.
+    pub fn awaited_for(&self) -> Duration {
+        self.asked_at.get().map_or(Duration::ZERO, |at| at.elapsed())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::task::LocalSet;
+
+    use super::*;
+
+    const LONG: Duration = Duration::from_secs(3600);
+
+    fn on_thread(test: impl Future<Output = ()>) {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        LocalSet::new().block_on(&runtime, test);
+    }
+
+    #[test]
+    fn requests_share_a_value() {
+        on_thread(async {
+            let value = Refreshed::new(LONG..=LONG);
+            for number in 0..3 {
+                value.refresh(async move { Some(number) });
+                assert_eq!(value.within(LONG).await, Some(0));
+            }
+        });
+    }
+
+    #[test]
+    fn work_that_hangs_is_not_begun_again_and_leaves_the_old_value() {
+        on_thread(async {
+            let value = Refreshed::new(Duration::ZERO..=Duration::ZERO);
+            value.refresh(async { Some(1) });
+            assert_eq!(value.within(LONG).await, Some(1));
+            value.refresh(std::future::pending());
+            value.refresh(async { Some(2) });
+            assert_eq!(value.within(Duration::from_millis(5)).await, Some(1));
+            assert!(value.awaited_for() >= Duration::from_millis(5));
+        });
+    }
+}

@@ -1,0 +1,120 @@
+//! How far a node is with its start or its stop, for the threads that report it.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant, SystemTime};
+
+use super::process;
+use crate::peers::Peers;
+use crate::security::node::NodeSecurity;
+
+/// The steps in the life of a node, in their order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Phase {
+    /// It opens its folder. A new node of a cluster looks for the others.
+    Starting,
+    /// Its cores replay their journals.
+    Recovering,
+    /// It waits until its cluster accepts it.
+    Joining,
+    /// It accepts clients.
+    Serving,
+    /// It hands its partitions over, and writes a checkpoint.
+    Stopping,
+}
+
+/// See the head of this file. Clones show the same node.
+#[derive(Clone)]
+pub struct Stage(Arc<Mutex<State>>);
+
+struct State {
+    started_at: SystemTime,
+    phase: Phase,
+    since: Instant,
+    recovery: Option<Duration>,
+    security: Option<Arc<NodeSecurity>>,
+    cores: Option<Peers>,
+}
+
+impl Default for Stage {
+    fn default() -> Stage {
+        let (started_at, phase, since) = (SystemTime::now(), Phase::Starting, Instant::now());
+        Stage(Arc::new(Mutex::new(State {
+            started_at,
+            phase,
+            since,
+            recovery: None,
+            security: None,
+            cores: None,
+        })))
+    }
+}
+
+impl Stage {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// What the node does now.
+    pub fn phase(&self) -> Phase {
+        self.state().phase
+    }
+
+    /// The same for people, with its progress. It reads a file, so it is not for a core.
+    pub fn describe(&self) -> String {
+        let (phase, seconds) = {
+            let state = self.state();
+            (state.phase, state.since.elapsed().as_secs())
+        };
+        match phase {
+            Phase::Starting => {
+                format!("starting for {seconds} s; a new node waits for the others of its cluster")
+            }
+            Phase::Recovering => {
+                format!("recovering for {seconds} s, {} MiB read", process::read_bytes().unwrap_or(0) >> 20)
+            }
+            Phase::Joining => format!("waiting for a majority of the cluster for {seconds} s"),
+            Phase::Serving => "serving".to_owned(),
+            Phase::Stopping => format!("stopping for {seconds} s"),
+        }
+    }
+
+    pub(crate) fn enter(&self, phase: Phase) {
+        let mut state = self.state();
+        if state.phase == Phase::Recovering {
+            state.recovery = Some(state.since.elapsed());
+        }
+        (state.phase, state.since) = (phase, Instant::now());
+    }
+
+    /// The cores have started, and begin their recovery.
+    pub(crate) fn recover(&self, cores: &Peers) {
+        self.state().cores = Some(cores.clone());
+        self.enter(Phase::Recovering);
+    }
+
+    /// The cores, once they have started.
+    pub(crate) fn cores(&self) -> Option<Peers> {
+        self.state().cores.clone()
+    }
+
+    /// The cores, once they take questions. During its recovery, a core takes only the steps of the start.
+    pub(super) fn active_cores(&self) -> Option<Peers> {
+        let state = self.state();
+        state.recovery.and_then(|_| state.cores.clone())
+    }
+
+    pub(crate) fn set_security(&self, security: &Arc<NodeSecurity>) {
+        self.state().security = Some(Arc::clone(security));
+    }
+
+    /// The certificates, once they are read.
+    pub(super) fn security(&self) -> Option<Arc<NodeSecurity>> {
+        self.state().security.clone()
+    }
+
+    /// When the node has started, and how long its recovery has taken.
+    pub(super) fn times(&self) -> (SystemTime, Option<Duration>) {
+        let state = self.state();
+        (state.started_at, state.recovery)
+    }
+}

@@ -1,0 +1,152 @@
+//! What a core counts for metrics while it serves clients. Only its own thread uses the counters; the admin
+//! port gets copies.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::ops::AddAssign;
+use std::time::Duration;
+
+use ringlog_protocol::Ack;
+use ringlog_reactor::Latencies;
+
+/// A port for clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Listener {
+    Native,
+    Kafka,
+}
+
+impl Listener {
+    /// All of them, in the order of their numbers.
+    pub const ALL: [Listener; 2] = [Listener::Native, Listener::Kafka];
+
+    /// Its name in labels.
+    pub fn name(self) -> &'static str {
+        match self {
+            Listener::Native => "native",
+            Listener::Kafka => "kafka",
+        }
+    }
+}
+
+/// A kind of request in one protocol.
+pub trait RequestKind: Copy + Debug {
+    /// Where it arrives.
+    const LISTENER: Listener;
+    /// Its number in the protocol.
+    fn number(self) -> u8;
+}
+
+/// The requests of one kind.
+#[derive(Clone, Debug, Default)]
+pub struct Requests {
+    /// The name of the kind.
+    pub name: String,
+    /// How many have arrived.
+    pub count: u64,
+    /// From their arrival to their replies.
+    pub latencies: Latencies,
+    /// By the protocol's name for the error.
+    pub errors: BTreeMap<String, u64>,
+}
+
+/// What clients have written to a topic and read from it.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Traffic {
+    pub appended_records: u64,
+    pub appended_bytes: u64,
+    pub read_bytes: u64,
+}
+
+/// The bytes of requests and replies, without those of TLS.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Transferred {
+    pub received: u64,
+    pub sent: u64,
+}
+
+impl AddAssign for Transferred {
+    fn add_assign(&mut self, more: Transferred) {
+        (self.received, self.sent) = (self.received + more.received, self.sent + more.sent);
+    }
+}
+
+/// See the head of this file.
+#[derive(Debug, Default)]
+pub struct Meters {
+    /// By listener and by the number of the kind.
+    requests: RefCell<[Vec<Option<Box<Requests>>>; Listener::ALL.len()]>,
+    /// By the id of the topic.
+    topics: RefCell<BTreeMap<u64, Traffic>>,
+    /// From an append until it is committed in memory, and on disk.
+    acks: RefCell<[Latencies; 2]>,
+}
+
+impl Meters {
+    fn of<K: RequestKind>(&self, kind: K, change: impl FnOnce(&mut Requests)) {
+        let (all, number) =
+            (&mut self.requests.borrow_mut()[K::LISTENER as usize], usize::from(kind.number()));
+        if all.len() <= number {
+            all.resize_with(number + 1, || None);
+        }
+        change(
+            all[number].get_or_insert_with(|| {
+                Box::new(Requests { name: format!("{kind:?}"), ..Requests::default() })
+            }),
+        );
+    }
+
+    /// A request has arrived.
+    pub fn requested(&self, kind: impl RequestKind) {
+        self.of(kind, |requests| requests.count += 1);
+    }
+
+    /// Its reply is in the outbox.
+    pub fn replied(&self, kind: impl RequestKind, after: Duration) {
+        self.of(kind, |requests| requests.latencies.record(after));
+    }
+
+    /// A request, or one partition in it, was refused.
+    pub fn failed(&self, kind: impl RequestKind, error: impl Debug) {
+        self.of(kind, |requests| *requests.errors.entry(format!("{error:?}")).or_default() += 1);
+    }
+
+    /// This node has appended a batch as the leader.
+    pub fn appended(&self, topic: u64, records: u64, bytes: usize) {
+        let mut topics = self.topics.borrow_mut();
+        let traffic = topics.entry(topic).or_default();
+        traffic.appended_records += records;
+        traffic.appended_bytes += bytes as u64;
+    }
+
+    /// Batches are sent to a client.
+    pub fn read(&self, topic: u64, bytes: usize) {
+        self.topics.borrow_mut().entry(topic).or_default().read_bytes += bytes as u64;
+    }
+
+    /// A batch is committed at its ack level.
+    pub fn acked(&self, ack: Ack, after: Duration) {
+        self.acks.borrow_mut()[usize::from(ack == Ack::Disk)].record(after);
+    }
+
+    /// The requests of each kind that has arrived.
+    pub fn requests(&self, listener: Listener) -> Vec<Requests> {
+        self.requests.borrow()[listener as usize].iter().flatten().map(|one| Requests::clone(one)).collect()
+    }
+
+    /// The latencies of commits in memory and on disk.
+    pub fn acks(&self) -> [Latencies; 2] {
+        *self.acks.borrow()
+    }
+
+    /// The traffic by the id of the topic.
+    pub fn traffic(&self) -> BTreeMap<u64, Traffic> {
+        self.topics.borrow().clone()
+    }
+
+    /// A topic was deleted.
+    pub fn forget(&self, topic: u64) {
+        self.topics.borrow_mut().remove(&topic);
+    }
+}

@@ -1,0 +1,75 @@
+//! What the replicas of a shard report for metrics.
+
+use std::collections::BTreeMap;
+use std::ops::AddAssign;
+
+use ringlog_replication::cluster::state;
+use ringlog_replication::quorum::voter::NodeId;
+use ringlog_storage::Partition;
+
+use super::replicas::Replicas;
+use super::role::{Replica, Role};
+
+/// What has happened to the partitions that a shard leads.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Changes {
+    /// It has begun to lead a partition.
+    pub elections: u64,
+    /// The same, although it was not in sync.
+    pub unclean_elections: u64,
+    /// An in-sync set has got another size.
+    pub in_sync_changes: u64,
+}
+
+/// What a follower lacks, over all partitions.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct FollowerLag {
+    /// By the mean size of the records in each partition.
+    pub bytes: u64,
+    /// The longest time.
+    pub ms: u64,
+}
+
+impl AddAssign for FollowerLag {
+    fn add_assign(&mut self, other: FollowerLag) {
+        (self.bytes, self.ms) = (self.bytes + other.bytes, self.ms.max(other.ms));
+    }
+}
+
+impl Replicas {
+    /// What has happened since the start.
+    pub fn changes(&self) -> Changes {
+        *self.changes.borrow()
+    }
+
+    /// This node leads a partition in this state from now on.
+    pub(super) fn count_change(&self, replica: &Replica, known: &state::Partition) {
+        let mut changes = self.changes.borrow_mut();
+        let in_sync_before = replica.in_sync.replace(known.isr.len());
+        if matches!(&*replica.role.borrow(), Role::Leads(leads) if leads.leader.leader_epoch() == known.leader_epoch)
+        {
+            changes.in_sync_changes += u64::from(in_sync_before != known.isr.len());
+        } else if known.leader_epoch > 0 {
+            changes.elections += 1;
+            changes.unclean_elections += u64::from(known.unclean_epoch == known.leader_epoch);
+        }
+    }
+
+    /// The open connections with other nodes, in both directions.
+    pub fn connections(&self) -> Vec<NodeId> {
+        let (outbound, inbound) = (self.sessions.borrow(), self.inbound.borrow());
+        outbound.values().chain(&*inbound).map(|session| session.peer.node).collect()
+    }
+
+    /// Adds what the followers of a partition lack, if this node leads it.
+    pub fn add_follower_lags(&self, partition: &Partition, all: &mut BTreeMap<NodeId, FollowerLag>) {
+        let Some(replica) = self.replica(partition.id()) else { return };
+        let Role::Leads(leads) = &*replica.role.borrow() else { return };
+        let records = partition.log_end() - partition.start_offset();
+        for (node, lacks, ms) in leads.leader.lags(self.now_ms()) {
+            let share = lacks.unwrap_or(records).clamp(0, records) as f64 / records.max(1) as f64;
+            let bytes = if share > 0.0 { (partition.stored_bytes() as f64 * share) as u64 } else { 0 };
+            *all.entry(node).or_default() += FollowerLag { bytes, ms };
+        }
+    }
+}

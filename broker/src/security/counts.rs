@@ -1,0 +1,19 @@
+//! What a core counts for metrics about the clients that it lets in, refuses and slows down.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use ringlog_security::access::Rate;
+
+use crate::meters::Listener;
+
+/// See the head of this file.
+#[derive(Clone, Debug, Default)]
+pub struct Counts {
+    /// By listener and mechanism: the logins that have succeeded, and those that have failed.
+    pub logins: BTreeMap<(&'static str, &'static str), [u64; 2]>,
+    /// By listener: connections that were refused because there were too many.
+    pub refused: [u64; Listener::ALL.len()],
+    /// By the kind of quota: how long clients have waited for it.
+    pub throttled: BTreeMap<Rate, Duration>,
+}

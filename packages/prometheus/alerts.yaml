@@ -1,0 +1,79 @@
+# Alerts for Prometheus. One job is one cluster. docs/operating.md says what to do about each.
+groups:
+  - name: ringlog
+    rules:
+      - alert: RinglogDown
+        expr: up{job=~".*ringlog.*"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer"
+      - alert: RinglogPartitionsWithoutLeader
+        expr: max by (job) (ringlog_partitions_without_leader) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} partitions have no leader"
+      - alert: RinglogUnderMinInSync
+        expr: max by (job) (ringlog_partitions_under_min_insync) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} partitions refuse records, because too few replicas are in sync"
+      - alert: RinglogUnderReplicated
+        expr: max by (job) (ringlog_partitions_under_replicated) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} partitions have a replica that is out of sync"
+      - alert: RinglogNoQuorum
+        expr: ringlog_quorum_has_leader == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} hears no leader of the metadata quorum"
+      - alert: RinglogStorageFailed
+        expr: ringlog_core_storage_failed == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "A write of core {{ $labels.core }} on {{ $labels.instance }} has failed"
+      - alert: RinglogQuarantine
+        expr: ringlog_partitions_quarantined > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} partitions on {{ $labels.instance }} are damaged"
+      - alert: RinglogUncleanElection
+        expr: increase(ringlog_unclean_elections_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has taken over partitions without being in sync"
+      - alert: RinglogCoreHangs
+        expr: ringlog_core_up == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Core {{ $labels.core }} on {{ $labels.instance }} does not answer"
+      - alert: RinglogDiskFilling
+        expr: ringlog_disk_free_bytes / ringlog_disk_total_bytes < 0.1 or (predict_linear(ringlog_disk_free_bytes[1h], 4 * 3600) < 0 and ringlog_disk_free_bytes / ringlog_disk_total_bytes < 0.4)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is nearly full, or will be in four hours"
+      - alert: RinglogSlowDisk
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(ringlog_journal_commit_seconds_bucket[5m]))) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "One synced write in a hundred takes over 50 ms on {{ $labels.instance }}"
+      - alert: RinglogConsumerLag
+        expr: max by (job, group, topic) (ringlog_group_lag_seconds) > 600 and on (job, group) max by (job, group) (ringlog_group_members) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.group }} is over ten minutes late in {{ $labels.topic }}"
+      - alert: RinglogCertificateExpires
+        expr: ringlog_certificate_expires_seconds - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.file }} on {{ $labels.instance }} expires within two weeks"
