@@ -34,8 +34,7 @@ pub type Edges = BTreeMap<String, BTreeMap<String, String>>;
 /// The imports between the files of the crate whose root is `root` (`src/lib.rs` or `src/main.rs`), without
 /// tests.
 pub fn of(tree: &Tree, root: &str) -> Edges {
-    let codes: BTreeMap<&str, String> =
-        tree.texts(".rs").map(|(path, text)| (path, blank_comments_and_strings(text))).collect();
+    let codes = codes(tree, root);
     let mut modules = Vec::new();
     add(&codes, root, None, &mut modules);
     let mut edges = Edges::new();
@@ -49,6 +48,26 @@ pub fn of(tree: &Tree, root: &str) -> Edges {
         }
     }
     edges
+}
+
+/// Each file of that crate with each path that it names, such as `std::rc::Rc`, without tests.
+pub fn paths(tree: &Tree, root: &str) -> BTreeSet<(String, String)> {
+    let codes = codes(tree, root);
+    let mut modules = Vec::new();
+    add(&codes, root, None, &mut modules);
+    let mut all = BTreeSet::new();
+    for module in &modules {
+        let paths = module.paths.iter().chain(module.names.values().map(|import| &import.path));
+        all.extend(paths.map(|path| (module.file.clone(), path.join("::"))));
+    }
+    all
+}
+
+/// The files in the folder of a crate's root, without comments and strings.
+fn codes<'a>(tree: &'a Tree, root: &str) -> BTreeMap<&'a str, String> {
+    let folder = root.rsplit_once('/').map_or("", |(folder, _)| folder);
+    let texts = tree.texts(".rs").filter(|(path, _)| path.starts_with(folder));
+    texts.map(|(path, text)| (path, blank_comments_and_strings(text))).collect()
 }
 
 fn add<'a>(
@@ -260,8 +279,14 @@ impl<'a> Parser<'a> {
                 }
                 self.at += 1;
             }
-            // `::*`: the names are not known.
-            Some(Token::Sep) => self.at += 2,
+            // `::*`: the names are not known, but their module is.
+            Some(Token::Sep) => {
+                self.at += 2;
+                if !is_public {
+                    path.push("*");
+                    self.paths.push(path);
+                }
+            }
             _ => self.bring_in(path, is_public),
         }
     }
