@@ -1,6 +1,6 @@
 //! Checks of the repository that the compiler does not make: dependencies between crates and folders, circles
 //! of imports, `unsafe`, the length of files and functions, the language of comments, unused coverage marks,
-//! limits outside of `limits.rs`, and names of files in the pages.
+//! limits outside of `limits.rs`, fields for one protocol in stored formats, and the links of the pages.
 //!
 //! Run it in the root of the workspace (`cargo run -p ringlog-tidy`). It prints `tidy: ok`, or all findings
 //! and exits with 1.
@@ -9,6 +9,7 @@
 mod bounds;
 mod circles;
 mod docs;
+mod formats;
 mod imports;
 mod layers;
 mod marks;
@@ -32,6 +33,7 @@ fn main() -> ExitCode {
     let mut findings = layers::check(&tree);
     findings.extend(circles::check(&tree));
     findings.extend(rooms::check(&tree));
+    findings.extend(formats::check(&tree));
     findings.extend(source::check(&tree));
     findings.extend(docs::check(&tree));
     findings.extend(words::check(&tree));

@@ -25,17 +25,43 @@ const FLOORS: &[&[&str]] = &[
     &["doctor"],
     &["offline"],
 ];
-/// The requests and replies of the protocols, which only their own folders know.
-const REQUESTS: &[&str] = &[
-    "ringlog_protocol::messages",
-    "ringlog_kafka::messages",
-    "ringlog_kafka::request",
-    "ringlog_kafka::reply",
+/// Paths of other crates, the folders that may name them, and the reason. Tests may name all of them.
+const OUTSIDE: &[(&[&str], Rooms, &str)] = &[
+    (&["tokio", "axum"], Rooms::Only(&["admin"]), "only `admin/` has a thread without the reactor"),
+    (
+        &["ringlog_kafka::messages", "ringlog_kafka::request", "ringlog_kafka::reply", "ringlog_kafka::Code"],
+        Rooms::Only(&["kafka"]),
+        "only `kafka/` knows the requests and the error codes of Kafka",
+    ),
+    (
+        &["ringlog_protocol::errors", "ringlog_protocol::ErrorCode", "ringlog_protocol::ErrorReply"],
+        Rooms::AllBut(&["peers", "replica", "control", "shard", "ops", "coordinators", "kafka"]),
+        "the errors of all protocols are in `ops/error.rs`",
+    ),
+    (
+        &["ringlog_protocol::messages", "ringlog_protocol::Kind"],
+        Rooms::AllBut(&["coordinators", "kafka"]),
+        "coordinators and other protocols know no native request",
+    ),
 ];
-/// Crates that only `admin/` may use. It has a thread of its own; the shards run on the reactor.
-const OF_ADMIN: &[&str] = &["tokio", "axum"];
 
-/// Finds imports from a higher folder, coordinators that know requests, and crates outside of their folder.
+/// Some folders.
+enum Rooms {
+    Only(&'static [&'static str]),
+    AllBut(&'static [&'static str]),
+}
+
+impl Rooms {
+    fn have(&self, file: &str) -> bool {
+        let room = room(file).unwrap_or_default();
+        match self {
+            Rooms::Only(rooms) => rooms.contains(&room),
+            Rooms::AllBut(rooms) => !rooms.contains(&room),
+        }
+    }
+}
+
+/// Finds imports from a higher folder, and from crates that a folder must not know.
 pub fn check(tree: &Tree) -> Vec<String> {
     let mut findings = Vec::new();
     for (from, targets) in imports::of(tree, ROOT) {
@@ -51,17 +77,12 @@ pub fn check(tree: &Tree) -> Vec<String> {
             }
         }
     }
-    let coordinators = tree.texts(".rs").filter(|(path, _)| path.starts_with("broker/src/coordinators/"));
-    for (path, text) in coordinators {
-        for request in REQUESTS.iter().filter(|request| text.contains(**request)) {
-            findings.push(format!("{path}: names {request}, but clients of all protocols use coordinators"));
-        }
-    }
     for (file, path) in [ROOT, COMMAND_LINE].into_iter().flat_map(|root| imports::paths(tree, root)) {
-        let is_of_admin = path.split("::").next().is_some_and(|name| OF_ADMIN.contains(&name));
-        if is_of_admin && room(&file) != Some("admin") {
-            findings.push(format!("{file}: names {path}, but only `admin/` and tests may use this crate"));
-        }
+        let is_in = |outer: &&str| {
+            path.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
+        };
+        let broken = OUTSIDE.iter().filter(|(paths, rooms, _)| paths.iter().any(is_in) && !rooms.have(&file));
+        findings.extend(broken.map(|(_, _, reason)| format!("{file}: names {path}, but {reason}")));
     }
     findings
 }
@@ -141,6 +162,17 @@ mod tests {
             assert!(findings("admin", code).is_empty());
             assert!(findings("node", &format!("#[cfg(test)]\nmod tests {{ {code} }}\n")).is_empty());
             assert_eq!((findings("node", code).len(), findings("cli", code).len()), (1, 1), "{code}");
+        }
+    }
+
+    #[test]
+    fn requests_and_error_codes_stay_in_their_protocol() {
+        let of_kafka = "use ringlog_kafka::{Code, Uuid, messages::JoinGroupRequest};\n";
+        let native = "use ringlog_protocol::{Ack, ErrorCode, messages::GroupRequest};\n";
+        for (room, found) in
+            [("kafka", (0, 2)), ("native", (2, 0)), ("coordinators", (2, 2)), ("ops", (2, 1))]
+        {
+            assert_eq!((findings(room, of_kafka).len(), findings(room, native).len()), found, "{room}");
         }
     }
 
