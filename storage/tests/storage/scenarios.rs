@@ -1,8 +1,8 @@
 //! Short scenarios for states that random runs do not reach, in the simulator.
 
-mod common;
-
-use common::scenarios::{Scenario, longest_journaled_batches, times_after_a_restart, what_a_replica_keeps};
+use crate::common::scenarios::{
+    Scenario, longest_journaled_batches, times_after_a_restart, what_a_replica_keeps,
+};
 
 fn play(scenario: Scenario) {
     (1..10).for_each(|seed| scenario(seed, &|_| ()));

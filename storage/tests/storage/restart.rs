@@ -1,11 +1,9 @@
 //! Acknowledged batches survive a restart, after any kind of end and with any number of shards.
 
-mod common;
-
 use std::path::Path;
 use std::time::Duration;
 
-use common::{
+use crate::common::{
     Broker, Model, append_with_room, batch, check_partition, in_memory, on_ring, read_all, spec, wait_for,
 };
 use ringlog_reactor::sim::Simulation;
@@ -331,7 +329,7 @@ fn many_unacked_appends_wait_for_room_and_none_is_lost() {
         for round in 0..1000 {
             let batch = batch(round, 10_000);
             let appended = append_with_room(&store, &partition, &batch).await;
-            expected.push(common::patched(&batch, appended.base_offset, partition.leader_epoch()));
+            expected.push(crate::common::patched(&batch, appended.base_offset, partition.leader_epoch()));
             last = Some(appended);
         }
         wait_for(&store, &partition, last.expect("there was one")).await;
@@ -423,7 +421,7 @@ fn a_deleted_partition_is_removed_and_its_readers_get_an_error() {
         let started = broker.start(1).await;
         assert!(started.summaries[0].damage.is_empty());
         model.check(&started).await;
-        let made = started.stores[0].create_partition(spec(9, common::tiny())).expect("made");
+        let made = started.stores[0].create_partition(spec(9, crate::common::tiny())).expect("made");
         broker.specs.push(made.spec());
         model.append(&started, 9, 10).await;
     });
@@ -452,7 +450,7 @@ fn the_first_batch_not_older_than_a_time_is_found() {
     });
 }
 
-async fn find_times(started: &common::Started) {
+async fn find_times(started: &crate::common::Started) {
     let (_, partition) = started.partition(0);
     assert_eq!(partition.offset_for_time(0).await, Ok(Some((0, 1000))));
     for second in [1, 2, 77, 150, 299, 300] {

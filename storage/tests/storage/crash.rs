@@ -1,17 +1,15 @@
 //! The storage in the simulator, with kills at any await, power failures and disk faults. Acknowledged
 //! batches must survive byte by byte, and other batches completely or not at all.
 
-mod common;
-
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use common::lives::{
+use crate::common::lives::{
     DIRECT_WRITE_BYTES, EIO, Faults, Rng, Seen, World, compare, make_data_folder, note_acked, produce,
     run_lives, settle, sim_broker, start,
 };
-use common::{Broker, append_with_room, batch, patched, read_all, spec, tiny, wait_for};
+use crate::common::{Broker, append_with_room, batch, patched, read_all, spec, tiny, wait_for};
 use ringlog_reactor::sim::{SimDisk, Simulation};
 use ringlog_reactor::{fs, sleep, spawn, timeout};
 use ringlog_storage::{AppendError, Appended, Health, Partition, Store};

@@ -1,14 +1,12 @@
 //! Valid blocks and entries at wrong positions, as after a misdirected write, a lost write or an old block.
 //! The CRC of each batch matches, but no record may be served as another one.
 
-mod common;
-
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::common::folders::{crashed, files_below, frame_of, id, rolled, segments, written_directly};
+use crate::common::{Broker, Model, find_in, flip, on_ring, read_all, tiny};
 use bytes::Bytes;
-use common::folders::{crashed, files_below, frame_of, id, rolled, segments, written_directly};
-use common::{Broker, Model, find_in, flip, on_ring, read_all, tiny};
 use ringlog_storage::format::envelope::ENVELOPE_BYTES;
 use ringlog_storage::format::index::Index;
 use ringlog_storage::{PartitionConfig, ReadError};
@@ -76,7 +74,7 @@ fn refuses_only(broker: &mut Broker, model: &Model, replaced: usize) {
         let refused = partition.read(offset, 1).await;
         assert!(matches!(refused, Err(ReadError::Corrupt { .. })), "{refused:?}");
         let (_, other) = started.partition(1);
-        common::check_partition(&other, &model.batches[&1]).await;
+        crate::common::check_partition(&other, &model.batches[&1]).await;
     });
 }
 
@@ -250,7 +248,7 @@ fn an_old_entry_after_the_end_of_a_sealed_segment_is_not_served() {
     // were never acknowledged.
     let base: i64 =
         files[1].file_stem().and_then(|name| name.to_str()).expect("a name").parse().expect("an offset");
-    let never_acked = common::patched(&model.batch(9000), base, 1);
+    let never_acked = crate::common::patched(&model.batch(9000), base, 1);
     let envelope = ringlog_storage::format::envelope::Envelope::of(
         id(0),
         ringlog_storage::format::envelope::EntryKind::Journaled,

@@ -1,10 +1,8 @@
 //! Damaged and misdirected blocks between two runs, at random positions: they must be reported, never served,
 //! and not deleted. `damage.rs` has the single cases.
 
-mod common;
-
-use common::lives::{Faults, Run};
-use common::rot::Rot;
+use crate::common::lives::{Faults, Run};
+use crate::common::rot::Rot;
 
 fn lives_and_rot(rot: Rot) {
     for seed in 1..21 {

@@ -1,14 +1,12 @@
 //! The checker finds the same damage as recovery and reads, reports its position, and changes nothing.
 
-mod common;
-
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use common::folders::{crashed, frame_of, id, rolled, segments, written_directly};
-use common::{Broker, Model, find_in, flip, on_ring};
+use crate::common::folders::{crashed, frame_of, id, rolled, segments, written_directly};
+use crate::common::{Broker, Model, find_in, flip, on_ring};
 use ringlog_reactor::sim::Simulation;
 use ringlog_storage::check::{CheckReport, Finding, Known, Weight, check};
 use ringlog_storage::format::envelope::ENVELOPE_BYTES;

@@ -2,14 +2,12 @@
 //! that are not committed yet, the high watermark depends on the replicas, and a log is cut where it differs
 //! from the leader's. `common/replicas.rs` has random runs.
 
-mod common;
-
 use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
+use crate::common::{Broker, Started, batch, flip, on_ring, owned, patched, read_all, wait_for};
 use bytes::{Bytes, BytesMut};
-use common::{Broker, Started, batch, flip, on_ring, owned, patched, read_all, wait_for};
 use ringlog_protocol::batch::{BatchError, BatchHeader, ProducerStamp, crc_of, restamp};
 use ringlog_reactor::sim::{SimDisk, Simulation};
 use ringlog_reactor::{fs, timeout};

@@ -3,13 +3,11 @@
 //!
 //! `scripts/damage-loop` runs any number of cycles. Add a seed that failed to `PAST`.
 
-mod common;
-
 use std::path::Path;
 
-use common::folders::id;
-use common::random_damage::{FileDamage, Random, damage, files_of, is_kept};
-use common::{Broker, Model, Started, on_ring};
+use crate::common::folders::id;
+use crate::common::random_damage::{FileDamage, Random, damage, files_of, is_kept};
+use crate::common::{Broker, Model, Started, on_ring};
 use ringlog_storage::check::{CheckReport, CheckedPartition, Finding, Known, Weight, check};
 use ringlog_storage::{Partition, ReadError};
 

@@ -1,15 +1,13 @@
 //! Damage is found, reported and kept: data with a wrong checksum is never served, nothing is deleted, and
 //! partitions without damage work as before.
 
-mod common;
-
 use std::fs;
 use std::path::PathBuf;
 
+use crate::common::folders::{crashed, files_below, frame_of, id, rolled, segments, written_directly};
+use crate::common::lost_end::{Size, lives_with_a_lost_end};
+use crate::common::{Broker, Model, Started, batch, flip, on_ring, patched, read_all};
 use bytes::Bytes;
-use common::folders::{crashed, files_below, frame_of, id, rolled, segments, written_directly};
-use common::lost_end::{Size, lives_with_a_lost_end};
-use common::{Broker, Model, Started, batch, flip, on_ring, patched, read_all};
 use ringlog_storage::format::checkpoint::Checkpoint;
 use ringlog_storage::format::{envelope, frame, identity};
 use ringlog_storage::{AppendError, Appended, ReadError, RecoveryError, recover};
@@ -57,7 +55,7 @@ fn two_under_way(later: usize) -> (TempDir, Broker, Model, Bytes) {
             let started = broker.start(1).await;
             let (first, _) = append_and_go_on(&started, &mut model).await;
             let (_, second) = append_and_go_on(&started, &mut model).await;
-            common::wait_for(&started.stores[0], &started.partition(0).1, second).await;
+            crate::common::wait_for(&started.stores[0], &started.partition(0).1, second).await;
             let overlapped = started.stores[0].stats().overlapped_commits;
             for _ in 0..later {
                 model.append(&started, 1, 1000).await;
@@ -291,7 +289,7 @@ fn forgery_succeeds(salt: Option<u64>) -> bool {
         let secret = Checkpoint::decode(&checkpoint).expect("sound").journal.salt;
         let batch = forged(salt.unwrap_or(secret));
         let appended = Model::default().append_unacked(&started, 0, &batch).await;
-        common::wait_for(&started.stores[0], &started.partition(0).1, appended).await;
+        crate::common::wait_for(&started.stores[0], &started.partition(0).1, appended).await;
         batch
     });
     let (path, at) = frame_of(&broker, &patched(&batch, 0, 1));
@@ -427,7 +425,7 @@ fn a_damaged_entry_in_a_segment_is_not_served_and_the_rest_is() {
     let (mut broker, model) = rolled(dir.path());
     let batches = &model.batches[&0];
     let sealed = &segments(&broker, 0)[0];
-    let at = common::find_in(sealed, &batches[2]).expect("the first segment has the third batch");
+    let at = crate::common::find_in(sealed, &batches[2]).expect("the first segment has the third batch");
     flip(sealed, at + 3000);
     on_ring(async {
         let started = broker.start(1).await;
@@ -444,7 +442,7 @@ fn a_damaged_entry_in_a_segment_is_not_served_and_the_rest_is() {
         assert!(matches!(store.append(&partition, &batch(1, 10)), Err(AppendError::Quarantined(_))));
         assert!(store.stats().corrupt_reads > 0);
         let (_, other) = started.partition(1);
-        common::check_partition(&other, &model.batches[&1]).await;
+        crate::common::check_partition(&other, &model.batches[&1]).await;
     });
 }
 
@@ -494,7 +492,7 @@ fn a_short_active_segment_is_damage() {
         assert_eq!(started.summaries[0].quarantined, [id(0)]);
         assert_eq!(started.summaries[0].damage[0].path, active);
         let (_, other) = started.partition(1);
-        common::check_partition(&other, &model.batches[&1]).await;
+        crate::common::check_partition(&other, &model.batches[&1]).await;
     });
 }
 
@@ -564,7 +562,7 @@ fn damage_below_a_segment_commit_quarantines_only_its_partition() {
         let (mut broker, mut model) = written_directly(dir.path());
         let damaged = model.batches.remove(&0).expect("there were five");
         let all = segments(&broker, 0);
-        let found = all.iter().find_map(|path| Some((path, common::find_in(path, &damaged[number])?)));
+        let found = all.iter().find_map(|path| Some((path, crate::common::find_in(path, &damaged[number])?)));
         let (path, at) = found.expect("some segment has it");
         flip(path, at + 3000);
         on_ring(async {
@@ -605,7 +603,7 @@ fn data_after_the_last_segment_commit_is_ignored() {
     // part.
     let last = model.batches[&0].last().expect("there were five").clone();
     let mut bytes = fs::read(&active).expect("a file");
-    let at = common::find_in(&active, &last).expect("the last segment has it") as usize - 24;
+    let at = crate::common::find_in(&active, &last).expect("the last segment has it") as usize - 24;
     let entry = bytes[at..at + 24 + last.len()].to_vec();
     let end = (at + entry.len()).next_multiple_of(BLOCK as usize);
     bytes.resize(end, 0);
@@ -701,7 +699,7 @@ fn without_any_copy_of_a_checkpoint_a_damaged_last_segment_ends_the_log() {
         let (_, partition) = started.partition(0);
         let end = partition.log_end() as usize / 3;
         assert!(end > 5 && end < model.batches[&0].len(), "{end}");
-        common::check_partition(&partition, &model.batches[&0][..end]).await;
+        crate::common::check_partition(&partition, &model.batches[&0][..end]).await;
     });
     assert!(last.exists(), "nothing is removed");
 }
@@ -751,7 +749,7 @@ fn something_else_instead_of_an_active_segment_affects_only_its_partition() {
             assert!(found.reason.contains("not a file"), "{}", found.reason);
             let (_, partition) = started.partition(0);
             assert_eq!(partition.read(0, 1).await.expect("sound").batches, [model.batches[&0][0].clone()]);
-            common::check_partition(&started.partition(1).1, &model.batches[&1]).await;
+            crate::common::check_partition(&started.partition(1).1, &model.batches[&1]).await;
         });
     }
 }
@@ -768,7 +766,7 @@ fn a_file_instead_of_a_partitions_folder_affects_only_that_partition() {
         on_ring(async {
             let started = broker.start(1).await;
             assert_eq!(started.summaries[0].quarantined, [id(0)], "{:?}", started.summaries[0].damage);
-            common::check_partition(&started.partition(1).1, &model.batches[&1]).await;
+            crate::common::check_partition(&started.partition(1).1, &model.batches[&1]).await;
         });
     }
 }
@@ -785,7 +783,7 @@ fn a_read_error_that_occurs_once_is_no_damage() {
             model.append(&started, round % 2, 1000).await;
         }
     });
-    disk.fail_next_read(common::lives::EIO);
+    disk.fail_next_read(crate::common::lives::EIO);
     Simulation::with_disk(2, disk).run(async {
         let started = broker.start(1).await;
         let summary = &started.summaries[0];

@@ -1,10 +1,8 @@
 //! What cannot be used at one start is not stored as damage: when the cause is gone, everything is there, and
 //! the partition takes records again.
 
-mod common;
-
-use common::Broker;
-use common::not_now::{EACCES, EROFS, PARTITION, Stopped, comes_back, unmounted, unopened};
+use crate::common::Broker;
+use crate::common::not_now::{EACCES, EROFS, PARTITION, Stopped, comes_back, unmounted, unopened};
 use ringlog_reactor::fs;
 use ringlog_storage::format::checkpoint::Checkpoint;
 use ringlog_storage::{PartitionId, ReadError};

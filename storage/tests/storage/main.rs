@@ -1,0 +1,17 @@
+//! Tests of the storage through its public interface. They are one program, so that `common` is compiled and
+//! linked once. The tests beside this folder are programs of their own, because they also run with `mutants`.
+
+mod at_random;
+mod check;
+mod crash;
+mod damage;
+mod misplaced;
+mod not_now;
+mod replica;
+mod restart;
+mod retention;
+mod rot;
+mod scenarios;
+
+#[path = "../common/mod.rs"]
+mod common;
