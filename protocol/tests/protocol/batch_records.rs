@@ -1,5 +1,4 @@
 //! What a builder writes, and what an iterator refuses.
-#![forbid(unsafe_code)]
 
 use bytes::Bytes;
 use ringlog_protocol::batch::*;

@@ -1,5 +1,4 @@
 //! Splitting bytes into frames, and refusing invalid ones.
-#![forbid(unsafe_code)]
 
 use bytes::BytesMut;
 use ringlog_protocol::limits::HEADER_BYTES;

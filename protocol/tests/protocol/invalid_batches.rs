@@ -1,5 +1,4 @@
 //! Fuzz tests of all code that decodes record batches. It must not panic, and accept only valid batches.
-#![forbid(unsafe_code)]
 
 use ringlog_fuzz::{Random, Target, Verdict};
 use ringlog_protocol::batch::*;

@@ -1,5 +1,4 @@
 //! Fuzz tests of all code that decodes frames. It must not panic, and accept only valid frames.
-#![forbid(unsafe_code)]
 
 use ringlog_fuzz::{Random, Target, Verdict};
 use ringlog_protocol::limits::HEADER_BYTES;

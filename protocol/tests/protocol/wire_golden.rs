@@ -1,6 +1,5 @@
 //! Compares the code with `docs/wire.md`: the tables of the page, and every body, which is decoded only by
 //! the rules of the page and without rkyv.
-#![forbid(unsafe_code)]
 
 use ringlog_protocol::limits::HEADER_BYTES;
 use ringlog_protocol::messages::*;
@@ -9,7 +8,7 @@ use ringlog_protocol::{
     split_frame, try_encode,
 };
 
-const PAGE: &str = include_str!("../../docs/wire.md");
+const PAGE: &str = include_str!("../../../docs/wire.md");
 
 /// Decodes the body of a frame as an implementation in another language would.
 struct Reader {
