@@ -6,11 +6,8 @@
 //! extreme numbers, wrong lengths and counts, parts copied from another input, missing ends. In half of the
 //! cases the target corrects checksums and lengths afterwards, so that the code after those checks is reached
 //! too. An input that is refused with a new error message is kept and changed further. The messages replace
-//! coverage data, which a program built with a stable compiler cannot read about itself.
-//!
-//! bolero and cargo-fuzz need a nightly compiler for such changes: with a stable one, bolero only tries the
-//! corpus as it is, and random bytes, which end at the first checksum. Neither has a limit for memory that
-//! depends on the size of the input.
+//! coverage data, which an ordinary build of the tests does not have. Decision 0043 in `docs/decisions/` says
+//! why this is no library.
 //!
 //! For every input, the engine checks that there is no panic and that the memory stays within the target's
 //! limit. The target itself checks that an accepted input was decoded correctly.
