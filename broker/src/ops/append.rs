@@ -26,7 +26,7 @@ pub struct Stored {
 
 type Outcome = Result<Stored, AckError>;
 
-/// Takes the acknowledgement of a batch that is in the log.
+/// The acknowledgement of a batch that is in the log. It may still have to come.
 pub enum StoredLater {
     /// This core owns the partition.
     Here(Rc<Acked>),
@@ -56,7 +56,7 @@ impl StoredLater {
         }
     }
 
-    /// The form that can move to another core.
+    /// Turns this into a mailbox, which can move to another core.
     pub fn for_other_core(self) -> mailbox::Receiver<Outcome> {
         match self {
             StoredLater::Here(acked) => {
@@ -84,7 +84,7 @@ pub struct Acked {
 }
 
 impl Acked {
-    /// For one batch.
+    /// Returns the sink for the acknowledgement of one batch, and the side that waits for it.
     pub fn new() -> (Rc<Acked>, StoredLater) {
         let acked = Rc::<Acked>::default();
         (Rc::clone(&acked), StoredLater::Here(acked))

@@ -12,7 +12,7 @@ use ringlog_reactor::{Instant, now};
 
 use crate::limits::{READ_ELSEWHERE_FOR, READ_HERE_FOR};
 
-/// What a client has tried. See the head of this file.
+/// When a client was last sent away. See the head of this file.
 #[derive(Default)]
 pub struct LastResort {
     sent_away_at: Cell<Option<Instant>>,

@@ -67,7 +67,7 @@ pub async fn resolve(shard: &Shard, partition: &Partition, at: Position) -> Resu
     resolve_here(shard, partition, at).await
 }
 
-/// The same when the end of the partition is known.
+/// As [`resolve`], when the end of the partition is known.
 pub(super) async fn resolve_here(
     shard: &Shard,
     partition: &Partition,

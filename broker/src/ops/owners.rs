@@ -1,4 +1,4 @@
-//! Finds partitions, by name, and the cores and nodes that they are on. The errors are those of Kafka.
+//! Finds partitions, by name, and the cores and nodes that they are on.
 
 use std::rc::Rc;
 
@@ -29,7 +29,7 @@ pub fn place(shard: &Shard, topic: &Topic, partition: i32) -> Result<(u32, Parti
 /// The partition of a topic that has the log for this name, and the core that owns it.
 ///
 /// # Errors
-/// If the topic does not exist yet. Clients then ask for the coordinator, and this creates it.
+/// If the topic does not exist yet. Clients then ask for the coordinator, and that request creates the topic.
 pub fn log_of(shard: &Shard, topic: &str, name: &str) -> Result<(u32, PartitionId), ErrorKind> {
     let count = shard.topics().borrow().get(topic).map_or(1, |topic| topic.partitions);
     locate(shard, topic, partition_of(name, count) as i32).map_err(|_| ErrorKind::NotCoordinator)
@@ -65,7 +65,7 @@ pub fn led(shard: &Shard, id: PartitionId) -> Result<Rc<Partition>, ErrorKind> {
     readable(shard, id, || false)
 }
 
-/// The same for a reader. If another node may lead the partition now, `is_last_resort` decides.
+/// As [`led`], for a reader. If another node may lead the partition now, `is_last_resort` decides.
 ///
 /// # Errors
 /// As [`led`].

@@ -31,7 +31,7 @@ pub enum Batch<'a> {
     Owned(&'a mut BytesMut),
 }
 
-/// What sends a batch.
+/// Who has sent a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Writer {
     /// A client.
@@ -39,7 +39,7 @@ pub enum Writer {
     /// A client of Kafka. The largest timestamp in its header must be that of a record, and it has Kafka's
     /// default limit for timestamps in the future.
     ClientOfKafka,
-    /// A coordinator of this node, which writes to its log.
+    /// This node itself: a coordinator that writes to its log, or the writer of audit records.
     Coordinator,
 }
 
@@ -116,7 +116,7 @@ pub enum ProduceError {
     /// The topic has the logs of coordinators.
     #[error("the topic belongs to the broker, which alone writes to it; `ringlog group` changes groups")]
     Internal,
-    /// It must be at another place.
+    /// The batch is conditional, and the log does not end at its base offset.
     #[error("the log ends at offset {end}, and not at {wanted}; nothing was appended")]
     OtherEnd {
         /// The offset that the producer wants.

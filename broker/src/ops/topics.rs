@@ -109,13 +109,13 @@ pub async fn create(
     create_all(shard, caller, vec![request]).await.remove(0)
 }
 
-/// The same from any core, for the broker itself.
+/// Creates a topic for the broker itself. Any core may call this.
 pub async fn create_anywhere(shard: &Shard, request: NewTopic) -> Result<(), TopicError> {
     let create = async move |home: Rc<Shard>| store_new(&home, vec![request]).await.remove(0).map(drop);
     shard.peers().call(HOME_SHARD, create).await.unwrap_or(Err(TopicError::Stopping))
 }
 
-/// The same for many topics, which takes hardly longer. Returns the results in their order.
+/// Creates many topics, which takes hardly longer than one. Returns the results in their order.
 pub async fn create_all(
     shard: &Shard,
     caller: &Arc<Caller>,

@@ -222,7 +222,7 @@ fn print(outcomes: &[Outcome], others: &[Verdict]) {
     }
 }
 
-/// Empty if no pair was valid.
+/// A ratio as text; `-` if no pair of measurements was valid.
 fn ratio(measured: f64) -> String {
     if measured.is_nan() { "-".into() } else { format!("{measured:.3}") }
 }

@@ -207,7 +207,7 @@ fn pairs_by_rate<'a>(a: &'a [RunResult], b: &'a [RunResult]) -> Vec<Pair<'a>> {
         .collect()
 }
 
-/// All of them. `None` if one is missing.
+/// The phases that were found. `None` if one is missing.
 fn all(found: Vec<Option<&Phase>>) -> Option<Vec<&Phase>> {
     found.into_iter().collect()
 }
