@@ -126,6 +126,7 @@ impl Reserve {
 /// The first error. Each copy has either the old or the new content.
 pub async fn replace_copies(folder: &Path, copies: &[PathBuf], contents: &[u8]) -> io::Result<()> {
     let reserves = Reserve::both_of(folder);
+    assert!(copies.len() <= reserves.len(), "each copy has a reserve of its own");
     for (path, reserve) in copies.iter().zip(&reserves) {
         reserve.replace(path, contents).await?;
     }

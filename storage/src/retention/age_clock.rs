@@ -104,6 +104,7 @@ impl Clocks {
 
     fn look(&mut self, wall_ms: i64, monotonic_ms: i64) -> i64 {
         let passed = monotonic_ms - self.monotonic_ms;
+        assert!(passed >= 0, "the age clock never goes back");
         let jump = wall_ms - self.wall_ms - passed;
         self.age_ms += passed;
         (self.wall_ms, self.monotonic_ms) = (wall_ms, monotonic_ms);

@@ -29,6 +29,8 @@ impl Recovered {
     /// Opens the journal of the new generation and starts the store's tasks on this core. Call it after every
     /// shard has recovered and the metadata names the new generation durably.
     pub async fn activate(self) -> Result<Store, StoreError> {
+        let is_new = self.config.previous.is_none_or(|previous| previous.generation < self.config.generation);
+        assert!(is_new, "only the journals of an earlier generation are reused");
         // All their acknowledged entries were in the journal, and are in other segments now.
         partition_folders::remove_aside(&self.shared.descriptors, &self.unsynced).await;
         let recycled = self.recycle().await?;
