@@ -411,8 +411,35 @@ pub struct SocketParts {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
-    use crate::{CoreConfig, run, spawn};
+    use crate::{Backend, CoreConfig, run, sleep, spawn, timeout};
+
+    #[test]
+    fn a_socket_that_has_moved_leaves_nothing_for_the_next_one_with_its_number() {
+        let moves = async {
+            let listener = Listener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).expect("a free port");
+            for _ in 0..20 {
+                let near = TcpStream::connect(listener.local_addr()).await.expect("connect");
+                let (far, _) = listener.accept().await.expect("accept");
+                // The receive has to wait, so epoll watches the socket.
+                let sending = spawn(async move {
+                    sleep(Duration::from_millis(1)).await;
+                    near.send(vec![Bytes::from_static(b"x")]).await
+                });
+                assert_eq!(far.recv_once(1).await.expect("receive"), "x");
+                sending.await.expect("send");
+                let parts = far.into_parts();
+                std::thread::spawn(move || drop(parts)).join().expect("it is closed there");
+                sleep(Duration::from_millis(1)).await;
+            }
+        };
+        let config = CoreConfig { backend: Some(Backend::Epoll), ..CoreConfig::default() };
+        run(config, async { timeout(Duration::from_secs(30), moves).await })
+            .expect("the core runs")
+            .expect("none hangs");
+    }
 
     #[test]
     fn both_ends_of_a_connection_are_kept_alive() {

@@ -242,6 +242,7 @@ fn mutant_line(mutant: &Mutant, caught: &[RunOutcome], seeds: &Range<u64>) -> St
             Finder::Storage => "found by storage/tests/mutants.rs",
             Finder::Client => "found by the tests in client/src/",
             Finder::Broker => "found by the tests in broker/src/",
+            Finder::Machine => "found on a real machine, by scripts/machine-mutants",
             Finder::Security => "found by security/tests/",
         };
         let caught = format!("0 of {count}");

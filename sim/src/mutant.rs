@@ -36,6 +36,8 @@ pub enum Finder {
     Broker,
     /// Tests of rules and logins alone, in `security/tests/`.
     Security,
+    /// Tests on a real machine, which `scripts/machine-mutants` names. The simulation has neither epoll nor HTTP.
+    Machine,
 }
 
 /// A mutant that runs of whole nodes must find.

@@ -1,5 +1,6 @@
 //! Known bugs that can be switched on in the code. The tests must find each of them.
 
+mod machine;
 mod security;
 mod storage;
 
@@ -8,7 +9,7 @@ use crate::plan::Incident;
 
 /// All mutants, from the client down to the disk.
 pub fn all() -> impl Iterator<Item = &'static Mutant> {
-    MUTANTS.iter().chain(security::MUTANTS).chain(storage::MUTANTS)
+    MUTANTS.iter().chain(machine::MUTANTS).chain(security::MUTANTS).chain(storage::MUTANTS)
 }
 
 /// Those above the storage.

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use super::helpers::{Broker, PATIENCE, Ran, Running, folder, many_lines, ringlog, run, run_with_input};
 
 /// Free addresses. The kernel does not give the same ports again soon.
-fn free_addresses(count: usize) -> Vec<String> {
+pub fn free_addresses(count: usize) -> Vec<String> {
     let bound: Vec<_> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
     bound.iter().map(|listener| listener.local_addr().expect("it is bound").to_string()).collect()
 }
@@ -21,15 +21,18 @@ pub struct Cluster {
     nodes: Vec<String>,
     /// Where the brokers listen for clients.
     pub clients: Vec<String>,
+    /// Their admin ports.
+    pub admins: Vec<String>,
     /// The running ones. A broker is killed when it is dropped.
     pub brokers: Vec<Option<Running>>,
 }
 
 impl Cluster {
     pub fn start() -> Cluster {
-        let mut addresses = free_addresses(6);
+        let mut addresses = free_addresses(9);
+        let admins = addresses.split_off(6);
         let clients = addresses.split_off(3);
-        let mut cluster = Cluster { data: folder(), nodes: addresses, clients, brokers: Vec::new() };
+        let mut cluster = Cluster { data: folder(), nodes: addresses, clients, admins, brokers: Vec::new() };
         for node in 1..=3 {
             let broker = Running::spawn(&mut cluster.serve(node));
             cluster.brokers.push(Some(broker));
@@ -40,7 +43,9 @@ impl Cluster {
 
     pub fn serve(&self, node: usize) -> Command {
         let data = self.data.path().join(node.to_string());
-        serve(&data, &node.to_string(), &self.nodes.join(","), &self.clients[node - 1])
+        let mut command = serve(&data, &node.to_string(), &self.nodes.join(","), &self.clients[node - 1]);
+        command.env("RINGLOG_ADMIN_LISTEN", &self.admins[node - 1]);
+        command
     }
 
     pub fn ringlog(&self, arguments: &[&str]) -> Command {
@@ -79,7 +84,7 @@ impl Cluster {
 
 const ANY: &str = "127.0.0.1:0";
 
-fn serve(data: &Path, node: &str, nodes: &str, listen: &str) -> Command {
+pub fn serve(data: &Path, node: &str, nodes: &str, listen: &str) -> Command {
     let mut command = ringlog();
     let flags = ["--cores", "1", "--node", node, "--cluster", nodes, "--listen", listen, "--data"];
     command.arg("serve").args(flags).arg(data);

@@ -18,6 +18,7 @@ mod groups;
 mod helpers;
 mod kafka;
 mod large;
+mod monitoring;
 mod produce;
 #[path = "../../../storage/tests/common/random_damage.rs"]
 mod random_damage;

@@ -7,6 +7,8 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use ringlog_broker::config::DEFAULT_ADMIN_LISTEN;
+
 use super::helpers::{folder, ringlog};
 
 const README: &str = include_str!("../../../README.md");
@@ -14,6 +16,7 @@ const README: &str = include_str!("../../../README.md");
 const CLI: &str = include_str!("../../../docs/cli.md");
 const TOPICS: &str = include_str!("../../../docs/topics.md");
 const OPERATING: &str = include_str!("../../../docs/operating.md");
+const MONITORING: &str = include_str!("../../../docs/monitoring.md");
 const KAFKA: &str = include_str!("../../../docs/kafka.md");
 const CLUSTER: &str = include_str!("../../../docs/cluster.md");
 const SECURITY: &str = include_str!("../../../docs/security.md");
@@ -22,6 +25,7 @@ const SECURITY: &str = include_str!("../../../docs/security.md");
 /// shell reports each failed command, and goes on, as it does for a reader.
 const PRELUDE: &str = "\
 cargo() { :; }; kcat() { :; }; ringlog-loadgen() { :; }; demo() { :; }
+command -v curl > /dev/null || curl() { echo ringlog_topic_bytes; }
 trap 'echo \"FAILED ($?): $BASH_COMMAND\" >&2' ERR
 trap 'kill $(jobs -p) 2> /dev/null; wait' EXIT
 ";
@@ -57,10 +61,11 @@ fn with_free_ports(text: &str) -> String {
 fn run(pages: &[&'static str]) -> String {
     let folder = folder();
     let script = pages.iter().map(|page| commands(page)).collect::<Vec<_>>().join("\n");
-    let [main, kafka] = [(); 2].map(|()| {
+    let [main, kafka, admin] = [(); 3].map(|()| {
         let free = TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr());
         free.expect("a free port").to_string()
     });
+    let script = with_free_ports(&script.replace(DEFAULT_ADMIN_LISTEN, "$RINGLOG_ADMIN"));
     let program = PathBuf::from(ringlog().get_program());
     let program_folder = program.parent().expect("it is in a folder").display();
     let path = format!("{program_folder}:{}", std::env::var("PATH").unwrap_or_default());
@@ -69,10 +74,11 @@ fn run(pages: &[&'static str]) -> String {
     let create = |path: &Path| File::create(path).expect("a file can be created");
     // It also ends the brokers that the shell has started.
     let mut shell = Command::new("timeout");
-    shell.args(["300", "bash", "-c", &format!("{PRELUDE}{}", with_free_ports(&script))]);
+    shell.args(["300", "bash", "-c", &format!("{PRELUDE}{script}")]);
     shell.current_dir(folder.path()).stdin(Stdio::null()).stdout(create(&output)).stderr(create(&errors));
     shell.env("PATH", path).env("RINGLOG_LISTEN", &main).env("RINGLOG_BROKER", &main);
     shell.env("RINGLOG_KAFKA_LISTEN", kafka).env_remove("RINGLOG_LOG").env_remove("RINGLOG_CONNECT_TIMEOUT");
+    shell.env("RINGLOG_ADMIN_LISTEN", &admin).env("RINGLOG_ADMIN", &admin);
     let ended = shell.status().expect("a shell runs");
     let [output, errors] = [output, errors].map(|path| fs::read_to_string(path).expect("it is text"));
     assert!(ended.success(), "{ended}: {output}{errors}");
@@ -96,8 +102,11 @@ fn the_commands_of_the_readme_work_when_they_are_pasted() {
 
 #[test]
 fn those_of_the_pages_for_a_single_broker_work_after_them() {
-    let output = run(&[README, CLI, TOPICS, KAFKA, OPERATING]);
-    has(&output, &["grace 2 source=readme", "retention.bytes = 10", "\nsound, "]);
+    let output = run(&[README, CLI, TOPICS, KAFKA, MONITORING, OPERATING]);
+    has(
+        &output,
+        &["grace 2 source=readme", "retention.bytes = 10", "\nsound, ", "\"busy_seconds_per_second\""],
+    );
 }
 
 #[test]

@@ -7,6 +7,8 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
+use ringlog_reactor::Backend;
+
 use super::helpers::{Broker, Ran, Running, folder, ringlog, run};
 
 fn serve(flags: &[&str]) -> Ran {
@@ -219,15 +221,13 @@ fn a_folder_that_cannot_be_made_is_refused_with_the_doctors_words() {
 fn a_sound_folder_passes_the_doctor_and_is_left_as_it_was() {
     let data = folder();
     let report = run(ringlog().args(["doctor", "--data"]).arg(data.path())).ok();
-    for what in [
-        "kernel",
-        "io_uring allowed",
-        "locked memory",
-        "open files",
-        "direct I/O",
-        "free space",
-        "synced 4 KiB write",
-    ] {
+    let of_backend: &[&str] = match Backend::from_environment() {
+        Some(Backend::Epoll) => &["epoll"],
+        _ => &["kernel", "io_uring allowed", "locked memory"],
+    };
+    for what in
+        ["pages", "open files", "direct I/O", "free space", "synced 4 KiB write"].iter().chain(of_backend)
+    {
         assert!(report.text().contains(what), "{what:?} is missing in\n{}", report.text());
     }
     assert_eq!(fs::read_dir(data.path()).expect("it is there").count(), 0);

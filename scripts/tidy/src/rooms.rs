@@ -9,7 +9,7 @@ const COMMAND_LINE: &str = "broker/src/main.rs";
 /// The lowest floor first. Files outside of folders have their own name here.
 const FLOORS: &[&[&str]] = &[
     &["limits"],
-    &["config"],
+    &["config", "meters"],
     &["metadata"],
     &["security"],
     &["net"],
@@ -27,7 +27,7 @@ const FLOORS: &[&[&str]] = &[
 ];
 /// Paths of other crates, the folders that may name them, and the reason. Tests may name all of them.
 const OUTSIDE: &[(&[&str], Rooms, &str)] = &[
-    (&["tokio", "axum"], Rooms::Only(&["admin"]), "only `admin/` has a thread without the reactor"),
+    (&["tokio", "hyper"], Rooms::Only(&["admin"]), "only `admin/` has a thread without the reactor"),
     (
         &["ringlog_kafka::messages", "ringlog_kafka::request", "ringlog_kafka::reply", "ringlog_kafka::Code"],
         Rooms::Only(&["kafka"]),
@@ -155,10 +155,13 @@ mod tests {
     }
 
     #[test]
-    fn only_admin_and_tests_use_tokio_and_axum() {
-        for code in
-            ["use tokio::net;\n", "use axum::*;\n", "pub use axum as web;\n", "fn f() { tokio::spawn(g); }\n"]
-        {
+    fn only_admin_and_tests_use_tokio_and_hyper() {
+        for code in [
+            "use tokio::net;\n",
+            "use hyper::*;\n",
+            "pub use hyper as web;\n",
+            "fn f() { tokio::spawn(g); }\n",
+        ] {
             assert!(findings("admin", code).is_empty());
             assert!(findings("node", &format!("#[cfg(test)]\nmod tests {{ {code} }}\n")).is_empty());
             assert_eq!((findings("node", code).len(), findings("cli", code).len()), (1, 1), "{code}");

@@ -1,0 +1,27 @@
+//! Known bugs of the admin port and of epoll.
+
+use crate::mutant::{Finder, Mutant, mutant};
+
+/// All of them.
+pub const MUTANTS: &[Mutant] = &[
+    mutant(
+        "report-in-one-turn",
+        "a core makes its report without a pause",
+        "producers do not notice a scrape",
+    )
+    .found_by(Finder::Machine),
+    mutant(
+        "admin-ignores-user",
+        "every client gets the metrics of a broker with logins",
+        "the access rules decide",
+    )
+    .found_by(Finder::Machine),
+    mutant("host-unchecked", "the metrics are shown under any host name", "a web page cannot read them")
+        .found_by(Finder::Machine),
+    mutant("label-unescaped", "a quote in the name of a group ends its label", "names stay text")
+        .found_by(Finder::Machine),
+    mutant("live-fails-in-recovery", "a node is not alive before it serves", "a recovery is not killed")
+        .found_by(Finder::Machine),
+    mutant("moved-socket-kept", "a socket stays in the epoll of the core that it has left", "7 liveness")
+        .found_by(Finder::Machine),
+];
