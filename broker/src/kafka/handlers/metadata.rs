@@ -1,6 +1,8 @@
 //! Metadata: the nodes, the topics, and the leader and the replicas of each partition.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
 
 use ringlog_kafka::messages::metadata_request::MetadataRequestTopic;
 use ringlog_kafka::messages::metadata_response::{
@@ -12,13 +14,14 @@ use ringlog_protocol::internal_topics::is_internal;
 use ringlog_replication::cluster::state::PartitionId;
 use ringlog_security::access::{Operation, Resource};
 
+use crate::control::controller::HOME_SHARD;
 use crate::coordinators::topic_id::{topic_of, uuid_of};
 use crate::kafka::authorized_operations::allowed;
 use crate::kafka::brokers::{Broker, Brokers, own_id};
 use crate::kafka::client::Call;
 use crate::metadata::topic::{NewTopic, Topic};
 use crate::ops::access::check_create;
-use crate::ops::topics::create_anywhere;
+use crate::ops::topics::create_all;
 use crate::shard::state::Shard;
 
 /// Replies from this shard's copy of the topic table. Topics that do not exist are created first, if the
@@ -28,9 +31,7 @@ pub async fn answer(call: &Call, asked: MetadataRequest) -> MetadataResponse {
     let creates = core.new_topics > 0 && asked.allow_auto_topic_creation;
     if creates {
         let names = asked.topics.iter().flatten().filter_map(|topic| topic.name.as_ref());
-        for name in names {
-            create_missing(call, name).await;
-        }
+        create_missing(call, names.map(|name| name.as_str()).collect()).await;
     }
     let is_last_resort = call.is_last_resort();
     let (brokers, table) = (Brokers::of(shard), shard.topics().borrow());
@@ -84,22 +85,26 @@ fn is_denied(call: &Call, name: &str, creates: bool) -> bool {
         || creates && check_create(call.shard(), &call.caller, name).is_err()
 }
 
-async fn create_missing(call: &Call, name: &str) {
-    let core = &call.core;
-    if core.shard.topics().borrow().get(name).is_some() || is_denied(call, name, true) {
+/// Creates topics, all at the same time. The client waits for their leaders meanwhile.
+async fn create_missing(call: &Call, mut names: BTreeSet<&str>) {
+    names.retain(|name| call.shard().topics().borrow().get(name).is_none() && !is_denied(call, name, true));
+    if names.is_empty() {
         return;
     }
-    let new = match is_internal(name) {
+    let new = names.iter().map(|&name| match is_internal(name) {
         true => NewTopic::internal(name),
         false => {
             let (config, nodes) = (BTreeMap::new(), Vec::new());
-            NewTopic { name: name.to_owned(), partitions: core.new_topics, config, nodes }
+            NewTopic { name: name.to_owned(), partitions: call.core.new_topics, config, nodes }
         }
-    };
-    if let Err(error) =
-        create_anywhere(&core.shard, new).await.map(|()| call.audit("create", Resource::topic(name)))
-    {
-        tracing::info!(topic = name, %error, "a topic that a client has named was not created");
+    });
+    let (new, caller) = (new.collect(), Arc::clone(&call.caller));
+    let create = async move |home: Rc<Shard>| create_all(&home, &caller, new).await;
+    let made = call.shard().peers().call(HOME_SHARD, create).await;
+    for (name, made) in names.into_iter().zip(made.into_iter().flatten()) {
+        if let Err(error) = made {
+            tracing::info!(topic = name, %error, "a topic that a client has named was not created");
+        }
     }
 }
 

@@ -433,6 +433,26 @@ fn a_topic_is_created_when_a_client_names_it_if_the_broker_is_set_so() {
     }
 }
 
+#[test]
+fn many_named_topics_are_created_as_fast_as_one() {
+    Simulation::new(1).run(async {
+        let kafka = Some(KafkaConfig { new_topics: 1, ..KafkaConfig::on(ADDRESS.parse().unwrap()) });
+        let _node = SimNode::start_as(BrokerConfig { kafka, ..config() }, 2).await;
+        let (mut client, mut took) = (KafkaClient::connect().await, Vec::new());
+        for count in [1, 100] {
+            let names = (0..count).map(|number| format!("t{number}")).chain(["not valid".to_owned()]);
+            let topics =
+                names.map(|name| MetadataRequestTopic::default().with_name(Some(TopicName(name.into()))));
+            let begun = now();
+            let found = client.ask(9, &MetadataRequest::default().with_topics(Some(topics.collect()))).await;
+            took.push(now() - begun);
+            assert_eq!(found.topics.iter().filter(|topic| topic.partitions.len() == 1).count(), count);
+            assert_eq!(found.topics[count].error_code, Code::InvalidTopicException.code());
+        }
+        assert!(took[1] < took[0] * 10, "{took:?}");
+    });
+}
+
 /// A monitor may look at it before there is a group. As an ordinary topic, it would lose old offsets.
 #[test]
 fn the_log_of_groups_is_as_it_must_be_whoever_creates_it() {
