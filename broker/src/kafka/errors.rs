@@ -129,8 +129,11 @@ pub fn for_clients(request: ApiKey, version: i16, error: impl Into<Code>) -> Cod
         (ApiKey::Produce, Code::InvalidTxnState) if version >= 11 => Code::TransactionAbortable,
         (ApiKey::TxnOffsetCommit, Code::InvalidTxnState) if version >= 4 => Code::TransactionAbortable,
         (ApiKey::ListOffsets, Code::OffsetNotAvailable) if version < 5 => Code::LeaderNotAvailable,
-        // Java's tools try again only after this one.
+        // Java's tools try again only after these.
         (ApiKey::ListGroups, Code::NotCoordinator) => Code::CoordinatorNotAvailable,
+        (ApiKey::ListTransactions, Code::NotCoordinator | Code::CoordinatorNotAvailable) => {
+            Code::CoordinatorLoadInProgress
+        }
         // Producers send the batch again after this one, without asking for the leader before.
         (ApiKey::Produce, Code::NotCoordinator | Code::CoordinatorNotAvailable) => Code::NotEnoughReplicas,
         (ApiKey::Produce, Code::ConcurrentTransactions) if version < 12 => Code::NotEnoughReplicas,
@@ -169,6 +172,7 @@ mod tests {
             (ApiKey::TxnOffsetCommit, 5, Code::StaleMemberEpoch, Code::IllegalGeneration),
             (ApiKey::OffsetCommit, 9, Code::StaleMemberEpoch, Code::StaleMemberEpoch),
             (ApiKey::ListGroups, 4, Code::NotCoordinator, Code::CoordinatorNotAvailable),
+            (ApiKey::ListTransactions, 1, Code::NotCoordinator, Code::CoordinatorLoadInProgress),
             (ApiKey::ListOffsets, 4, Code::OffsetNotAvailable, Code::LeaderNotAvailable),
             (ApiKey::ListOffsets, 5, Code::OffsetNotAvailable, Code::OffsetNotAvailable),
         ];

@@ -25,7 +25,7 @@ use crate::coordinators::transactions::coordinator::TransactionCoordinator;
 use crate::coordinators::transactions::ending::end_in_partition;
 use crate::kafka::brokers::own_cores;
 use crate::kafka::client::Call;
-use crate::kafka::errors::{number, refused};
+use crate::kafka::errors::{for_clients, number, refused};
 use crate::kafka::owners::ask_owners;
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::{led, locate, log_of};
@@ -52,7 +52,7 @@ pub async fn list(call: &Call, asked: ListTransactionsRequest) -> ListTransactio
     for core in own_cores(call.shard()) {
         match all_of(call.shard(), core).await {
             Ok(all) => found.extend(all),
-            Err(code) => error = code.code(),
+            Err(code) => error = for_clients(call.kind, call.version, code).code(),
         }
     }
     let now_ms = wall_clock_ms();
