@@ -20,6 +20,8 @@ pub fn reason_of(ending: &Ending, served: &[Served]) -> Option<String> {
             [0x16, 3, ..] => {
                 "it uses TLS, which this port does not have; set `security.protocol=PLAINTEXT`, or give the broker --tls-cert".to_owned()
             }
+            // A short frame, with the lowest byte of its length first.
+            [_, _, 0, 0] => "it may be Ringlog's own client, which needs the port of --listen".to_owned(),
             first if first.is_ascii() && length.is_positive() => {
                 "it speaks another protocol, perhaps HTTP".to_owned()
             }
@@ -31,7 +33,7 @@ pub fn reason_of(ending: &Ending, served: &[Served]) -> Option<String> {
             Some(format!("{}{name}", unknown(*key, *version, served)))
         }
         Ending::Request(error) => Some(error.to_string()),
-Ending::Login(why) => Some((*why).to_owned()),
+        Ending::Login(why) => Some((*why).to_owned()),
         Ending::Io(_) | Ending::Stalled => None,
     }
 }
@@ -65,6 +67,7 @@ mod tests {
         for (reason, words) in [
             (reason_of(&Ending::Length(0x1603_0100), SERVED).unwrap(), "TLS"),
             (reason_of(&Ending::Length(i32::from_be_bytes(*b"GET ")), SERVED).unwrap(), "HTTP"),
+            (reason_of(&Ending::Length(80_i32.swap_bytes()), SERVED).unwrap(), "Ringlog's own client"),
             (reason_of(&Ending::Length(-1), SERVED).unwrap(), "-1 bytes"),
             (of_version(19, 1), "CreateTopics in version 1, and 2 to 7"),
             (of_version(19, 1), "`faust`"),
