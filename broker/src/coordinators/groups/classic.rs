@@ -26,7 +26,7 @@ use crate::ops::error::ErrorKind;
 /// The first generation of a group waits so long for more members (Kafka: 3 s).
 const FIRST_JOIN_WAIT: Duration = Duration::from_millis(300);
 /// The bounds of a session, as in Kafka.
-const SESSION: std::ops::RangeInclusive<Duration> = Duration::from_secs(6)..=Duration::from_secs(1800);
+pub const SESSION: std::ops::RangeInclusive<Duration> = Duration::from_secs(6)..=Duration::from_secs(1800);
 
 /// What a group does now.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Consumer groups: which member reads which partitions, and up to where the group has read.
 
 mod assignor;
-mod classic;
+pub mod classic;
 pub mod consumer;
 pub mod coordinator;
 pub mod described;

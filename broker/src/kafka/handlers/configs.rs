@@ -21,11 +21,12 @@ use ringlog_security::access::{Operation, Resource};
 
 use crate::config::Mode;
 use crate::control::cluster_topics::{default_min_in_sync, default_replicas};
+use crate::coordinators::groups::classic;
 use crate::coordinators::groups::consumer::{HEARTBEAT, SESSION};
 use crate::kafka::brokers::own_id;
 use crate::kafka::client::{Call, Core};
 use crate::kafka::errors::{Refusal, refusal, refused};
-use crate::limits::OFFSETS_KEPT_MS;
+use crate::limits::{MAX_METADATA_BYTES, MAX_TRANSACTION_MS, OFFSETS_KEPT_MS};
 use crate::metadata::topic::Topic;
 use crate::metadata::topic_config::{
     Described, REPLICAS, SettingChange, change_settings, describe_settings, is_list, is_own,
@@ -55,6 +56,11 @@ pub fn source(setting: &Described) -> i8 {
 /// The value of a setting.
 pub fn value_of(setting: &Described) -> Option<StrBytes> {
     Some(StrBytes::from_string(setting.value.clone()))
+}
+
+/// A value that a client has sent. Kafka ignores spaces around it, and around the items of a list.
+pub fn trimmed(value: &str) -> String {
+    value.split(',').map(str::trim).collect::<Vec<_>>().join(",")
 }
 
 /// Lists the settings.
@@ -131,17 +137,25 @@ fn settings_of_broker(core: &Core) -> Vec<Described> {
     vec![
         Described { key: "advertised.listeners", value: listener, is_set: true },
         setting("auto.create.topics.enable", (core.new_topics > 0).to_string()),
+        setting("broker.id", own_id(&core.shard).to_string()),
+        setting("compression.type", default("compression.type")),
         setting("default.replication.factor", replicas.to_string()),
         setting("delete.topic.enable", true.to_string()),
+        setting("group.max.session.timeout.ms", classic::SESSION.end().as_millis().to_string()),
+        setting("group.min.session.timeout.ms", classic::SESSION.start().as_millis().to_string()),
         setting("log.cleanup.policy", default("cleanup.policy")),
+        setting("log.message.timestamp.type", default("message.timestamp.type")),
         setting("log.retention.bytes", default("retention.bytes")),
         setting("log.retention.ms", default("retention.ms")),
         setting("log.segment.bytes", default("segment.bytes")),
         setting("message.max.bytes", default("max.message.bytes")),
         setting("min.insync.replicas", default_min_in_sync(replicas).to_string()),
+        setting("node.id", own_id(&core.shard).to_string()),
         setting("num.partitions", core.default_partitions().to_string()),
+        setting("offset.metadata.max.bytes", MAX_METADATA_BYTES.to_string()),
         setting("offsets.retention.minutes", (OFFSETS_KEPT_MS / 60_000).to_string()),
         setting("offsets.topic.replication.factor", replicas.to_string()),
+        setting("transaction.max.timeout.ms", MAX_TRANSACTION_MS.to_string()),
         setting("transaction.state.log.replication.factor", replicas.to_string()),
     ]
 }
@@ -215,12 +229,12 @@ async fn alter_one(call: &Call, resource: &AlterConfigsResource, only_check: boo
     let present = describe_settings(&topic.config);
     let mut changes: Vec<SettingChange> = Vec::new();
     for config in &resource.configs {
-        let value = match (config.config_operation, &config.value) {
-            (SET, Some(value)) => Some(value.to_string()),
+        let value = match (config.config_operation, config.value.as_deref().map(trimmed)) {
+            (SET, Some(value)) => Some(value),
             (DELETE, _) => None,
             (APPEND | SUBTRACT, Some(changed)) if is_list(&config.name) => {
                 let present = present.iter().find(|setting| setting.key == &*config.name);
-                let present = present.map_or("", |setting| &setting.value);
+                let present = present.map_or(String::new(), |setting| trimmed(&setting.value));
                 let kept = present
                     .split(',')
                     .filter(|one| !one.is_empty() && !changed.split(',').any(|other| other == *one));
@@ -269,9 +283,10 @@ pub async fn replace(call: &Call, asked: AlterConfigsRequest) -> AlterConfigsRes
     for resource in asked.resources {
         let done = match find_topic(call, resource.resource_type, &resource.resource_name) {
             Ok(topic) => {
-                let set = resource.configs.iter().map(|config| {
-                    (config.name.to_string(), config.value.as_ref().map(|value| value.to_string()))
-                });
+                let set = resource
+                    .configs
+                    .iter()
+                    .map(|config| (config.name.to_string(), config.value.as_deref().map(trimmed)));
                 // Kafka's clients do not know our own settings, so they cannot name them.
                 let unset = topic.config.keys().filter(|key| !is_own(key)).map(|key| (key.clone(), None));
                 let changes: BTreeMap<_, _> = unset.chain(set).collect();

@@ -19,7 +19,7 @@ use ringlog_replication::cluster::command::Refusal as Refused;
 use ringlog_replication::cluster::state::PartitionId;
 use ringlog_security::access::{Operation, Resource};
 
-use super::configs::{source, value_of};
+use super::configs::{source, trimmed, value_of};
 use crate::control::controller::TopicError;
 use crate::control::quorum_error::QuorumError;
 use crate::coordinators::topic_id::{topic_of, uuid_of};
@@ -128,7 +128,7 @@ fn read_new(call: &Call, asked: CreatableTopic) -> Result<NewTopic, Refusal> {
     check_new(&core.shard, &asked)?;
     let configs = asked.configs.iter();
     let mut config: BTreeMap<String, String> = configs
-        .filter_map(|config| Some((config.name.to_string(), config.value.as_ref()?.to_string())))
+        .filter_map(|config| Some((config.name.to_string(), trimmed(config.value.as_ref()?))))
         .collect();
     if asked.replication_factor != -1 {
         config.insert(REPLICAS.to_owned(), asked.replication_factor.to_string());

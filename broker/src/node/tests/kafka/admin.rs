@@ -195,6 +195,23 @@ fn a_broker_alone_takes_the_settings_for_a_cluster() {
     });
 }
 
+#[test]
+fn the_longest_transaction_is_as_the_broker_states() {
+    run(1, async |_node, mut client| {
+        let resource = DescribeConfigsResource::default().with_resource_type(4).with_resource_name(text("1"));
+        let resource = resource.with_configuration_keys(Some(vec![text("transaction.max.timeout.ms")]));
+        let described =
+            client.ask(4, &DescribeConfigsRequest::default().with_resources(vec![resource])).await;
+        let most: i32 = described.results[0].configs[0].value.as_ref().unwrap().parse().unwrap();
+        client.ask(1, &FindCoordinatorRequest::default().with_key_type(1).with_key(text("id"))).await;
+        for (ms, code) in [(most, 0), (most + 1, Code::InvalidTransactionTimeout.code())] {
+            let begin =
+                InitProducerIdRequest::default().with_transactional_id(Some(TransactionalId(text("id"))));
+            assert_eq!(client.ask(4, &begin.with_transaction_timeout_ms(ms)).await.error_code, code);
+        }
+    });
+}
+
 /// Other tools copy changeable settings to clusters that do not know ours.
 #[test]
 fn only_kafkas_settings_are_shown_as_changeable() {
@@ -289,9 +306,9 @@ fn settings_are_changed_one_by_one_or_replaced() {
         let throttled = "leader.replication.throttled.replicas";
         for (name, operation, value, code) in [
             ("retention.ms", 0, "5", 0),
-            ("segment.ms", 0, "6", 0),
+            ("segment.ms", 0, " 6 ", 0),
             (throttled, 2, "0:1", 0),
-            (throttled, 2, "0:2,0:1", 0),
+            (throttled, 2, "0:2, 0:1", 0),
             (throttled, 3, "0:1", 0),
             ("retention.ms", 2, "5", Code::InvalidConfig.code()),
             ("retention.ms", 0, "soon", Code::InvalidConfig.code()),
