@@ -5,17 +5,17 @@ use std::io::Write;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use ringlog_client::{Admin, AdminError, ErrorCode, GroupInfo, GroupMember, Position, block_on};
+use ringlog_client::{Admin, AdminError, ErrorCode, GroupInfo, GroupMember, OffsetInfo, Position, block_on};
 use ringlog_reactor::say;
 use serde::Serialize;
 
 use super::broker_address::BrokerAddress;
 use super::failure::Failure;
-use super::misspelled;
+use super::misspelled::{self, MayLackTopic};
 use super::output::Output;
 use super::position::{self, Place};
 
-/// How long a change waits for the leader of a partition.
+/// How long a command waits for the leader of a partition.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// List, describe, reset and delete consumer groups
@@ -38,18 +38,24 @@ pub struct GroupArgs {
 #[derive(Subcommand)]
 enum Action {
     /// List the groups
-    #[command(after_help = "\
+    #[command(
+        alias = "ls",
+        after_help = "\
 Example:
-  ringlog group list --json")]
+  ringlog group list --json"
+    )]
     List {
         /// Print JSON: an array of groups
         #[arg(long)]
         json: bool,
     },
     /// Show who reads which partitions, up to where, and how many records are left
-    #[command(after_help = "\
+    #[command(
+        alias = "show",
+        after_help = "\
 Example:
-  ringlog group describe billing --json")]
+  ringlog group describe billing --json"
+    )]
     Describe {
         /// The group
         name: String,
@@ -69,8 +75,8 @@ Examples:
         /// The topic
         #[arg(long, value_name = "TOPIC")]
         topic: String,
-        /// Only this partition; may be given more than once [default: all]
-        #[arg(long, value_name = "P")]
+        /// Only this partition, or several, such as 0,3; may be given more than once [default: all]
+        #[arg(long, value_name = "P", value_delimiter = ',')]
         partition: Vec<u32>,
         /// Where to go on
         #[arg(long, value_name = "begin|end|OFFSET|-N|time:TIME", allow_hyphen_values = true, value_parser = position::parse)]
@@ -80,9 +86,12 @@ Examples:
         dry_run: bool,
     },
     /// Delete a group and its offsets; it must have no members
-    #[command(after_help = "\
+    #[command(
+        alias = "rm",
+        after_help = "\
 Example:
-  ringlog group delete billing")]
+  ringlog group delete billing"
+    )]
     Delete {
         /// The group
         name: String,
@@ -103,9 +112,10 @@ struct PartitionLine {
     partition: u32,
     /// The next offset to read, if one is committed.
     committed: Option<i64>,
-    end: i64,
+    /// Without a leader, this and the lag are not known.
+    end: Option<i64>,
     /// How many records are left.
-    lag: i64,
+    lag: Option<i64>,
     /// The member that reads it: its client and its address.
     member: Option<String>,
 }
@@ -231,7 +241,8 @@ fn describe(admin: &Admin, name: &str, json: bool) -> Result<(), Failure> {
         writeln!(out, "{:width$}  PARTITION     COMMITTED           END           LAG  MEMBER", "TOPIC")
     })?;
     for PartitionLine { topic, partition, committed, end, lag, member } in partitions {
-        let committed = committed.map_or("-".to_owned(), |offset| offset.to_string());
+        let [committed, end, lag] =
+            [committed, end, lag].map(|number| number.map_or("-".to_owned(), |number| number.to_string()));
         let member = member.as_deref().unwrap_or("-");
         output.write(|out| {
             writeln!(out, "{topic:width$}  {partition:9}  {committed:>12}  {end:>12}  {lag:>12}  {member}")
@@ -250,16 +261,27 @@ async fn look_at(admin: &Admin, name: &str) -> Result<Description, AdminError> {
         }
     }
     let all: BTreeSet<_> = offsets.keys().chain(readers.keys()).cloned().collect();
-    let mut partitions = Vec::new();
+    let (mut partitions, mut patience) = (Vec::new(), PATIENCE);
     for (topic, partition) in all {
-        let found = admin.offsets(&topic, partition, Position::End).await?;
+        let found = match admin.offsets_within(&topic, partition, Position::End, patience).await {
+            Ok(found) => Some(found),
+            // It was deleted just now, and its offsets go with it.
+            Err(error) if error.lacks_topic() => continue,
+            // The other partitions are still of interest. Elections had their time.
+            Err(error) if error.is_retryable() => {
+                say!("ringlog: {error}");
+                patience = Duration::ZERO;
+                None
+            }
+            Err(error) => return Err(error),
+        };
         let key = (topic, partition);
         let committed = offsets.get(&key).copied();
-        let next = committed.unwrap_or(0).max(found.start_offset);
+        let left = |found: &OffsetInfo| found.high_watermark - committed.unwrap_or(0).max(found.start_offset);
         partitions.push(PartitionLine {
             committed,
-            end: found.high_watermark,
-            lag: (found.high_watermark - next).max(0),
+            end: found.as_ref().map(|found| found.high_watermark),
+            lag: found.as_ref().map(|found| left(found).max(0)),
             member: readers.remove(&key),
             topic: key.0,
             partition,

@@ -124,6 +124,25 @@ fn all_records_are_read_from_a_leader_that_is_alone() {
 }
 
 #[test]
+fn a_group_is_described_although_a_partition_has_no_leader() {
+    let mut cluster = Cluster::start();
+    for (topic, replicas) in [("alone", "1"), ("copied", "3")] {
+        cluster.run(&["topic", "create", topic, "--replicas", replicas]);
+        run_with_input(&mut cluster.ringlog(&["produce", topic]), b"a\nb\n").ok();
+        cluster.run(&["group", "reset-offsets", "billing", "--topic", topic, "--to", "1"]);
+    }
+    let leader = cluster.leader_of("alone");
+    drop(cluster.brokers[leader - 1].take());
+    let has_both = |_| {
+        let described = run(&mut cluster.ringlog(&["group", "describe", "billing", "--json"]));
+        let described: serde_json::Value = serde_json::from_str(described.text()).ok()?;
+        let of = |at: usize, field: &str| described["partitions"][at][field].as_i64();
+        ((of(0, "committed"), of(0, "lag"), of(1, "lag")) == (Some(1), None, Some(1))).then_some(())
+    };
+    assert!(super::helpers::patiently(has_both).is_some());
+}
+
+#[test]
 fn an_operator_is_told_what_can_be_done() {
     let cluster = Cluster::start();
     cluster.run(&["topic", "create", "t", "--partitions", "4"]);
