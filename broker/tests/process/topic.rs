@@ -34,6 +34,16 @@ fn a_topic_is_created_listed_described_and_deleted() {
 }
 
 #[test]
+fn a_wrong_setting_adds_no_partitions() {
+    let data = folder();
+    let broker = Broker::start(data.path());
+    broker.create_topic("orders", 2);
+    run(&mut broker.ringlog(&["topic", "alter", "orders", "--partitions", "3", "--set", "retention=1d"]))
+        .code(1);
+    assert_eq!(json(broker.run(&["topic", "list", "--json"]).text())[0]["partitions"], 2);
+}
+
+#[test]
 fn changed_settings_hold_at_once_and_after_a_restart() {
     let data = folder();
     let broker = Broker::start(data.path());

@@ -199,13 +199,14 @@ pub fn run(args: &TopicArgs) -> Result<(), Failure> {
         Action::Describe { name, json } => description::show(&admin, name, *json),
         Action::Alter { name, partitions, set, unset, .. } => {
             let failed = |error| misspelled::about(&admin, name, error);
-            if let Some(partitions) = partitions {
-                block_on(admin.add_partitions(name, *partitions)).map_err(failed)?;
-            }
             let set = set.iter().map(|(key, value)| (key.clone(), Some(value.clone())));
             let config: Vec<_> = set.chain(unset.iter().map(|key| (key.clone(), None))).collect();
             if !config.is_empty() {
                 block_on(admin.alter_topic(name, config)).map_err(failed)?;
+            }
+            // Last, because partitions cannot be removed again if a setting is refused.
+            if let Some(partitions) = partitions {
+                block_on(admin.add_partitions(name, *partitions)).map_err(failed)?;
             }
             say!("changed {name}");
             Ok(())
