@@ -52,8 +52,8 @@ pub struct ConsumeArgs {
     /// stopped; --from is for partitions that it has never read
     #[arg(long, value_name = "NAME", conflicts_with_all = ["partition", "until_end", "reset", "skip_unreadable"])]
     pub group: Option<String>,
-    /// Read only this partition; may be given more than once [default: all]
-    #[arg(long, value_name = "P")]
+    /// Read only this partition, or several, such as 0,3; may be given more than once [default: all]
+    #[arg(long, value_name = "P", value_delimiter = ',')]
     partition: Vec<u32>,
     /// Where to start in every partition; -10 means the last ten records, and time:-1h an hour ago
     #[arg(long, value_name = "begin|end|OFFSET|-N|time:TIME", default_value = "begin", allow_hyphen_values = true,

@@ -41,7 +41,7 @@ impl std::str::FromStr for Format {
     type Err = String;
 
     fn from_str(format: &str) -> Result<Format, String> {
-        if format == "json" {
+        if format.eq_ignore_ascii_case("json") {
             return Ok(Format::Json);
         }
         let mut pieces = Vec::new();

@@ -90,14 +90,16 @@ fn parse_time(text: &str, now_ms: i64) -> Option<i64> {
     {
         return Some(if number < LEAST_MILLIS { number * 1_000 } else { number });
     }
-    let ago = text.strip_prefix('-').or_else(|| text.strip_suffix(" ago")).unwrap_or(text);
+    let ago = ["-", "now-"].into_iter().find_map(|before| text.strip_prefix(before));
+    let ago = ago.or_else(|| text.strip_suffix(" ago")).unwrap_or(text);
     if let Some(span) = parse_span(ago) {
         return now_ms.checked_sub(i64::try_from(span.as_millis()).ok()?);
     }
     if let Ok(moment) = text.parse::<Timestamp>() {
         return Some(moment.as_millisecond());
     }
-    let in_utc = text.parse::<DateTime>().ok()?.to_zoned(TimeZone::UTC).ok()?;
+    let in_utc =
+        text.strip_suffix(" UTC").unwrap_or(text).parse::<DateTime>().ok()?.to_zoned(TimeZone::UTC).ok()?;
     Some(in_utc.timestamp().as_millisecond())
 }
 
@@ -125,6 +127,8 @@ mod tests {
             ("time:1699999999123", at(Position::Time(1_699_999_999_123))),
             ("time:1699999999", at(Position::Time(1_699_999_999_000))),
             ("time:-1h", at(Position::Time(NOW_MS - 3_600_000))),
+            ("1970-01-02 00:00:00 UTC", at(Position::Time(86_400_000))),
+            ("now-1h", at(Position::Time(NOW_MS - 3_600_000))),
             ("-1h30m", at(Position::Time(NOW_MS - 5_400_000))),
             ("2 days ago", at(Position::Time(NOW_MS - 172_800_000))),
         ] {

@@ -115,7 +115,7 @@ pub struct ProduceArgs {
     #[arg(long, value_name = "DUR", default_value = "0", value_parser = parse_duration)]
     linger: Duration,
     /// How batches are compressed
-    #[arg(long, value_name = "CODEC", default_value = "none",
+    #[arg(long, value_name = "CODEC", default_value = "none", ignore_case = true,
         value_parser = PossibleValuesParser::new(["none", "gzip", "snappy", "lz4", "zstd"]))]
     compression: String,
     /// How long a record may wait for a broker that cannot be reached, such as 10s [default: 2m]
@@ -149,7 +149,7 @@ impl InputFormat {
 }
 
 fn parse_format(text: &str) -> Result<InputFormat, String> {
-    match text {
+    match text.to_lowercase().as_str() {
         "lines" => Ok(InputFormat::Lines),
         "json" => Ok(InputFormat::Json),
         _ => Err("expected `lines` or `json`".to_owned()),
@@ -168,7 +168,7 @@ fn parse_header(text: &str) -> Result<(String, String), String> {
 }
 
 fn parse_ack(text: &str) -> Result<Ack, String> {
-    match text {
+    match text.to_lowercase().as_str() {
         "disk" => Ok(Ack::Disk),
         "memory" => Ok(Ack::Memory),
         "none" => Ok(Ack::None),
@@ -177,7 +177,7 @@ fn parse_ack(text: &str) -> Result<Ack, String> {
 }
 
 fn compression(name: &str) -> Compression {
-    match name {
+    match name.to_lowercase().as_str() {
         "gzip" => Compression::Gzip,
         "snappy" => Compression::Snappy,
         "lz4" => Compression::Lz4,

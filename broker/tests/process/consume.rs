@@ -31,6 +31,18 @@ fn positions_choose_where_to_begin() {
 }
 
 #[test]
+fn partitions_are_a_list_and_words_have_any_case() {
+    let data = folder();
+    let broker = Broker::start(data.path());
+    broker.create_topic("numbers", 3);
+    let words = ["produce", "numbers", "--format", "JSON", "--ack", "Disk", "--compression", "ZSTD"];
+    let line = |number| format!("{{\"partition\":{number},\"value\":\"v{number}\"}}\n");
+    broker.run_with_input(&words, [0, 1, 2].map(line).concat());
+    let read = broker.run(&["consume", "numbers", "--partition", "0,2", "--until-end", "--format", "JSON"]);
+    assert_eq!(["v0", "v1", "v2"].map(|value| read.text().contains(value)), [true, false, true]);
+}
+
+#[test]
 fn an_offset_that_is_not_there_is_an_error() {
     let data = folder();
     let broker = Broker::start(data.path());

@@ -6,21 +6,25 @@ use ringlog_reactor::units::{parse_bytes, parse_millis};
 /// Words that have only one spelling.
 const WORDS: [&str; 6] = ["CreateTime", "LogAppendTime", "disk", "memory", "delete", "compact"];
 /// Words for "no limit", which is -1.
-const FOR_EVER: [&str; 4] = ["forever", "never", "none", "unlimited"];
+const FOR_EVER: [&str; 5] = ["forever", "infinite", "never", "none", "unlimited"];
 
 /// The value as a broker expects it. A value that is not understood stays as it is, and the broker names it.
 pub fn plain(key: &str, value: &str) -> String {
-    let known = WORDS.iter().find(|word| word.eq_ignore_ascii_case(value));
     let number = match key {
         _ if key.starts_with("retention.") && FOR_EVER.contains(&value.to_lowercase().as_str()) => {
             return "-1".to_owned();
         }
+        "cleanup.policy" => return value.split(',').map(word).collect::<Vec<_>>().join(","),
         _ if key.ends_with(".ms") => parse_millis(value),
-        _ if key.ends_with(".bytes") => parse_bytes(value).ok(),
+        // `500.000` may mean half a million. As 500 bytes, it would delete nearly all records.
+        _ if key.ends_with(".bytes") && value.parse::<f64>().is_err() => parse_bytes(value).ok(),
         _ => None,
     };
-    let number = number.map(|number| number.to_string());
-    number.or(known.map(|word| (*word).to_owned())).unwrap_or_else(|| value.to_owned())
+    number.map_or_else(|| word(value).to_owned(), |number| number.to_string())
+}
+
+fn word(typed: &str) -> &str {
+    WORDS.into_iter().find(|word| word.eq_ignore_ascii_case(typed.trim())).unwrap_or(typed)
 }
 
 #[cfg(test)]
@@ -37,7 +41,10 @@ mod tests {
             ("max.message.bytes", "1048576", "1048576"),
             ("ack", "Memory", "memory"),
             ("message.timestamp.type", "logappendtime", "LogAppendTime"),
-            ("cleanup.policy", "compact,delete", "compact,delete"),
+            ("cleanup.policy", "Compact, delete", "compact,delete"),
+            ("cleanup.policy", "", ""),
+            ("retention.bytes", "500.000", "500.000"),
+            ("retention.bytes", "1.5k", "1536"),
             ("retention.ms", "soon", "soon"),
         ] {
             assert_eq!(plain(key, typed), plain_value, "{key}={typed}");
