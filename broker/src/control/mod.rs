@@ -14,7 +14,7 @@
 
 pub mod access;
 mod apply_log;
-mod at_once;
+pub mod at_once;
 pub mod cluster_topics;
 mod contact;
 pub mod controller;

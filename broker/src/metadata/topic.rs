@@ -7,7 +7,7 @@ use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use serde::{Deserialize, Serialize};
 
 use crate::metadata::error::MetadataError;
-use crate::metadata::topic_config::partition_config;
+use crate::metadata::topic_config::{SettingChange, partition_config};
 
 /// How many partitions the topics of coordinators have.
 const INTERNAL_PARTITIONS: u32 = 16;
@@ -54,6 +54,15 @@ pub struct Growth {
     pub partitions: u32,
     /// The nodes of each new partition in a cluster. Empty: the cluster chooses them.
     pub nodes: Vec<Vec<u32>>,
+}
+
+/// A request for other settings of a topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Alteration {
+    /// The topic's name.
+    pub name: String,
+    /// The settings that change.
+    pub changes: Vec<SettingChange>,
 }
 
 /// A topic.

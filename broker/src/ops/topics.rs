@@ -8,9 +8,10 @@ use ringlog_security::access::{Rate, Resource};
 use ringlog_storage::{Partition, PartitionId};
 
 use super::error::{ErrorKind, HasKind};
+use crate::control::at_once::at_once;
 use crate::control::controller::{HOME_SHARD, TopicError};
 use crate::control::topic_checks::{added_partitions, check_request};
-use crate::metadata::topic::{Growth, NewTopic, Topic};
+use crate::metadata::topic::{Alteration, Growth, NewTopic, Topic};
 use crate::metadata::topic_config::SettingChange;
 use crate::ops::last_resort::LastResort;
 use crate::ops::owners::readable;
@@ -170,12 +171,20 @@ pub async fn alter(
     name: &str,
     changes: &[SettingChange],
 ) -> Result<(), TopicError> {
-    match shard.quorum() {
-        Some(quorum) => quorum.alter_topic(name, changes).await,
-        None => shard.controller().alter(name, changes).await,
-    }?;
-    shard.security().audit.changed(caller, "alter-configs", Resource::topic(name));
-    Ok(())
+    let wanted = Alteration { name: name.to_owned(), changes: changes.to_vec() };
+    alter_all(shard, caller, &[wanted]).await.remove(0)
+}
+
+/// The same for many different topics, which takes hardly longer. Returns the results in their order.
+pub async fn alter_all(shard: &Shard, caller: &Caller, wanted: &[Alteration]) -> Vec<Result<(), TopicError>> {
+    let results = match shard.quorum() {
+        Some(quorum) => at_once(wanted, |one| quorum.alter_topic(&one.name, &one.changes)).await,
+        None => shard.controller().alter(wanted).await,
+    };
+    for (one, _) in wanted.iter().zip(&results).filter(|(_, result)| result.is_ok()) {
+        shard.security().audit.changed(caller, "alter-configs", Resource::topic(&one.name));
+    }
+    results
 }
 
 /// Checks whether a topic can have so many partitions, as far as that is possible without a change.

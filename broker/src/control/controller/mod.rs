@@ -35,8 +35,8 @@ use crate::metadata::error::MetadataError;
 use crate::metadata::hosted_topic::HostedTopic;
 use crate::metadata::load::Metadata;
 use crate::metadata::node_file::NodeFile;
-use crate::metadata::topic::{Growth, NewTopic, Topic};
-use crate::metadata::topic_config::{SettingChange, change_settings};
+use crate::metadata::topic::{Alteration, Growth, NewTopic, Topic};
+use crate::metadata::topic_config::change_settings;
 use crate::peers::{PeerError, PeerMessage, Peers, TopicChange};
 
 /// The shard of the controller.
@@ -246,17 +246,23 @@ impl Controller {
         self.store_cluster(cluster, Space::Free).await
     }
 
-    /// Changes settings of a topic.
-    ///
-    /// # Errors
-    /// If the topic does not exist, a setting is not possible, or the change could not be made durable.
-    pub async fn alter(&self, name: &str, changes: &[SettingChange]) -> Result<(), TopicError> {
-        let _turn = self.take_turn().await?;
-        let known = self.visible_topic(name)?;
-        let config = change_settings(&known.config, changes).map_err(TopicError::Config)?;
-        check_alone(&config)?;
+    /// Changes settings of different topics. The changes that are possible are made together.
+    pub async fn alter(&self, wanted: &[Alteration]) -> Vec<Result<(), TopicError>> {
+        let _turn = match self.take_turn().await {
+            Ok(turn) => turn,
+            Err(error) => return wanted.iter().map(|_| Err(error.clone())).collect(),
+        };
+        let check = |Alteration { name, changes }: &Alteration| {
+            let known = self.visible_topic(name)?;
+            let config = change_settings(&known.config, changes).map_err(TopicError::Config)?;
+            check_alone(&config)?;
+            Ok(Topic { config, ..known })
+        };
+        let checked: Vec<Result<Topic, TopicError>> = wanted.iter().map(check).collect();
+        let changed: Vec<Topic> = checked.iter().flatten().cloned().collect();
         // Other settings may free space.
-        self.replace(vec![Topic { config, ..known }], Space::Reserved).await
+        let made = if changed.is_empty() { Ok(()) } else { self.replace(changed, Space::Reserved).await };
+        checked.into_iter().map(|checked| checked.and_then(|_| made.clone())).collect()
     }
 
     /// Changes users, rules and quotas. On a full disk too: a rule may have to go at once.

@@ -1,7 +1,7 @@
 //! DescribeConfigs, AlterConfigs and IncrementalAlterConfigs: the settings of topics. Those of brokers are
 //! from their command lines, and those of groups are fixed, so clients can only read them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +13,8 @@ use ringlog_kafka::messages::incremental_alter_configs_request::AlterConfigsReso
 use ringlog_kafka::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 use ringlog_kafka::messages::{
     AlterConfigsRequest, AlterConfigsResponse, DescribeConfigsRequest, DescribeConfigsResponse,
-    IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, alter_configs_response,
+    IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, alter_configs_request,
+    alter_configs_response,
 };
 use ringlog_kafka::{Code, StrBytes};
 use ringlog_protocol::TopicName;
@@ -21,13 +22,14 @@ use ringlog_security::access::{Operation, Resource};
 
 use crate::config::Mode;
 use crate::control::cluster_topics::{default_min_in_sync, default_replicas};
+use crate::control::controller::TopicError;
 use crate::coordinators::groups::classic;
 use crate::coordinators::groups::consumer::{HEARTBEAT, SESSION};
 use crate::kafka::brokers::own_id;
 use crate::kafka::client::{Call, Core};
 use crate::kafka::errors::{Refusal, refusal, refused};
 use crate::limits::{MAX_METADATA_BYTES, MAX_TRANSACTION_MS, OFFSETS_KEPT_MS};
-use crate::metadata::topic::Topic;
+use crate::metadata::topic::{Alteration, Topic};
 use crate::metadata::topic_config::{
     Described, REPLICAS, SettingChange, change_settings, describe_settings, is_list, is_own,
 };
@@ -204,26 +206,31 @@ fn describe_one(setting: &Described, source: i8, with_synonyms: bool) -> Describ
 
 /// Changes settings of topics, on the controller's core.
 pub async fn alter(call: &Call, asked: IncrementalAlterConfigsRequest) -> IncrementalAlterConfigsResponse {
-    let mut responses = Vec::new();
-    for resource in asked.resources {
-        let done = alter_one(call, &resource, asked.validate_only).await;
+    let name_of = |resource: &AlterConfigsResource| resource.resource_name.clone();
+    let plan = |resource: &AlterConfigsResource| plan_change(call, resource);
+    let done = change_all(call, &asked.resources, (name_of, plan), asked.validate_only).await;
+    let responses = asked.resources.into_iter().zip(done).map(|(resource, done)| {
         let response = AlterConfigsResourceResponse::default()
             .with_error_message(None)
             .with_resource_type(resource.resource_type)
             .with_resource_name(resource.resource_name);
-        responses.push(match done {
+        match done {
             Ok(()) => response,
             Err(error) => refused!(response, error),
-        });
-    }
-    IncrementalAlterConfigsResponse::default().with_responses(responses)
+        }
+    });
+    IncrementalAlterConfigsResponse::default().with_responses(responses.collect())
 }
 
-async fn alter_one(call: &Call, resource: &AlterConfigsResource, only_check: bool) -> Result<(), Refusal> {
+/// How to change a topic. `None`: there is nothing to do.
+type Planned = Result<Option<(Arc<Topic>, Vec<SettingChange>)>, Refusal>;
+
+fn plan_change(call: &Call, resource: &AlterConfigsResource) -> Planned {
     // `kafka-reassign-partitions` deletes limits that it may have set on brokers. There are none.
     let only_deletes = resource.configs.iter().all(|config| config.config_operation == DELETE);
     if resource.resource_type == BROKER && only_deletes {
-        return Ok(call.check(Operation::AlterConfigs, Resource::CLUSTER)?);
+        call.check(Operation::AlterConfigs, Resource::CLUSTER)?;
+        return Ok(None);
     }
     let topic = find_topic(call, resource.resource_type, &resource.resource_name)?;
     let present = describe_settings(&topic.config);
@@ -249,7 +256,7 @@ async fn alter_one(call: &Call, resource: &AlterConfigsResource, only_check: boo
         };
         changes.push((config.name.to_string(), value));
     }
-    change(call, &topic, &changes, only_check).await
+    Ok(Some((topic, changes)))
 }
 
 fn find_topic(call: &Call, resource_type: i8, name: &str) -> Result<Arc<Topic>, Refusal> {
@@ -263,45 +270,61 @@ fn find_topic(call: &Call, resource_type: i8, name: &str) -> Result<Arc<Topic>, 
     known.ok_or_else(|| Refusal { code, message: code.to_string() })
 }
 
-async fn change(
+/// Changes topics, all at the same time. If a request has a topic twice, the second change is planned after
+/// the first one is made.
+async fn change_all<T>(
     call: &Call,
-    topic: &Topic,
-    changes: &[SettingChange],
+    mut left: &[T],
+    (name_of, plan): (impl Fn(&T) -> StrBytes, impl Fn(&T) -> Planned),
     only_check: bool,
-) -> Result<(), Refusal> {
-    if only_check {
-        let changed = change_settings(&topic.config, changes);
-        return changed.map(drop).map_err(|message| Refusal { code: Code::InvalidConfig, message });
+) -> Vec<Result<(), Refusal>> {
+    let mut results = Vec::with_capacity(left.len());
+    while !left.is_empty() {
+        let mut seen = BTreeSet::new();
+        let different = left.iter().take_while(|one| seen.insert(name_of(one)));
+        let planned: Vec<Planned> = different.map(&plan).collect();
+        left = &left[planned.len()..];
+        let valid = planned.iter().flatten().flatten();
+        let made: Vec<Result<(), TopicError>> = if only_check {
+            let changed = valid.map(|(topic, changes)| change_settings(&topic.config, changes));
+            changed.map(|changed| changed.map(drop).map_err(TopicError::Config)).collect()
+        } else {
+            let wanted = valid
+                .map(|(topic, changes)| Alteration { name: topic.name.clone(), changes: changes.clone() });
+            topics::alter_all(call.shard(), &call.caller, &Vec::from_iter(wanted)).await
+        };
+        let mut made = made.into_iter();
+        results.extend(planned.into_iter().map(|planned| match planned? {
+            Some(_) => made.next().expect("each change has a result").map_err(|error| refusal(&error)),
+            None => Ok(()),
+        }));
     }
-    topics::alter(call.shard(), &call.caller, &topic.name, changes).await.map_err(|error| refusal(&error))
+    results
 }
 
 /// Replaces all settings of topics, on the controller's core. Those that the request does not name get their
 /// defaults.
 pub async fn replace(call: &Call, asked: AlterConfigsRequest) -> AlterConfigsResponse {
-    let mut responses = Vec::new();
-    for resource in asked.resources {
-        let done = match find_topic(call, resource.resource_type, &resource.resource_name) {
-            Ok(topic) => {
-                let set = resource
-                    .configs
-                    .iter()
-                    .map(|config| (config.name.to_string(), config.value.as_deref().map(trimmed)));
-                // Kafka's clients do not know our own settings, so they cannot name them.
-                let unset = topic.config.keys().filter(|key| !is_own(key)).map(|key| (key.clone(), None));
-                let changes: BTreeMap<_, _> = unset.chain(set).collect();
-                change(call, &topic, &Vec::from_iter(changes), asked.validate_only).await
-            }
-            Err(refused) => Err(refused),
-        };
+    let name_of = |resource: &alter_configs_request::AlterConfigsResource| resource.resource_name.clone();
+    let plan = |resource: &alter_configs_request::AlterConfigsResource| {
+        let topic = find_topic(call, resource.resource_type, &resource.resource_name)?;
+        let set = resource.configs.iter();
+        let set = set.map(|config| (config.name.to_string(), config.value.as_deref().map(trimmed)));
+        // Kafka's clients do not know our own settings, so they cannot name them.
+        let unset = topic.config.keys().filter(|key| !is_own(key)).map(|key| (key.clone(), None));
+        let changes: BTreeMap<_, _> = unset.chain(set).collect();
+        Ok(Some((topic, Vec::from_iter(changes))))
+    };
+    let done = change_all(call, &asked.resources, (name_of, plan), asked.validate_only).await;
+    let responses = asked.resources.into_iter().zip(done).map(|(resource, done)| {
         let response = alter_configs_response::AlterConfigsResourceResponse::default()
             .with_error_message(None)
             .with_resource_type(resource.resource_type)
             .with_resource_name(resource.resource_name);
-        responses.push(match done {
+        match done {
             Ok(()) => response,
             Err(error) => refused!(response, error),
-        });
-    }
-    AlterConfigsResponse::default().with_responses(responses)
+        }
+    });
+    AlterConfigsResponse::default().with_responses(responses.collect())
 }

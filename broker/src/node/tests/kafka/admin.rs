@@ -195,6 +195,36 @@ fn a_broker_alone_takes_the_settings_for_a_cluster() {
     });
 }
 
+/// MirrorMaker sends the settings of all its topics in one request.
+#[test]
+fn settings_of_many_topics_are_changed_as_fast_as_those_of_one() {
+    run(2, async |_node, mut client| {
+        let mut names: Vec<String> = (0..40).map(|number| format!("t{number}")).collect();
+        for name in &names {
+            create_with(&mut client, name, &[]).await;
+        }
+        names.extend(["orders", "nowhere", "orders"].map(str::to_owned));
+        let (throttled, mut took) = ("leader.replication.throttled.replicas", Vec::new());
+        for some in [&names[..1], &names] {
+            let append = |(at, name): (usize, &String)| {
+                let config = ChangedConfig::default().with_name(text(throttled)).with_config_operation(2);
+                let resource =
+                    ChangedResource::default().with_resource_type(TOPIC).with_resource_name(text(name));
+                resource.with_configs(vec![config.with_value(Some(text(&format!("0:{at}"))))])
+            };
+            let (resources, begun) = (some.iter().enumerate().map(append).collect(), now());
+            let changed =
+                client.ask(1, &IncrementalAlterConfigsRequest::default().with_resources(resources)).await;
+            took.push(now() - begun);
+            for (name, changed) in some.iter().zip(changed.responses) {
+                assert_eq!(changed.error_code == 0, name != "nowhere", "{changed:?}");
+            }
+        }
+        assert!(took[1] < took[0] * 10, "{took:?}");
+        assert_eq!(settings(&mut client).await, pairs(&[(throttled, "0:40,0:42")]));
+    });
+}
+
 #[test]
 fn the_longest_transaction_is_as_the_broker_states() {
     run(1, async |_node, mut client| {
