@@ -163,11 +163,16 @@ async fn write(inner: &Rc<Inner>, clean: bool, journal_from: u64) -> Result<(), 
     Ok(())
 }
 
-/// Flushes everything that is durable now. If there is no space for new segments, it first flushes the
-/// partitions that do not need one.
+/// Flushes everything that is durable now.
 async fn flush_all(inner: &Rc<Inner>) -> Result<(), StoreError> {
     let dirty: Vec<_> = inner.flusher.dirty.borrow().values().cloned().collect();
-    let (full, others): (Vec<_>, Vec<_>) = dirty.into_iter().partition(|partition| partition.must_roll());
+    flush_these(inner, dirty).await
+}
+
+/// Flushes different partitions. If there is no space for new segments, it first flushes those that do not
+/// need one.
+pub(crate) async fn flush_these(inner: &Rc<Inner>, all: Vec<Rc<Partition>>) -> Result<(), StoreError> {
+    let (full, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|partition| partition.must_roll());
     flush_in_groups(inner, &others, false).await?;
     flush_in_groups(inner, &full, true).await
 }

@@ -1,35 +1,40 @@
-//! Deletes the first records of a partition, as a client wants it.
+//! Deletes the first records of partitions, as a client wants it.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use crate::error::StoreError;
-use crate::flush::checkpoint::{checkpoint_starts, flush};
+use crate::flush::checkpoint::{checkpoint_starts, flush_these, sync_all};
 use crate::partition::Partition;
 use crate::store::Store;
 
 impl Store {
-    /// Lets the log begin at `to`, or at its high watermark if that is earlier. Returns the first offset that
-    /// may be read now. It is on stable storage; the files before it are removed soon.
+    /// Lets each log begin at its offset, or at its high watermark if that is earlier. One checkpoint has all
+    /// new starts on stable storage; the files before them are removed soon.
     ///
     /// # Errors
-    /// If the new start cannot be made durable. After a full disk, it may be tried again.
-    pub async fn delete_records(&self, partition: &Rc<Partition>, to: i64) -> Result<i64, StoreError> {
+    /// If the new starts cannot be made durable. After a full disk, it may be tried again.
+    pub async fn delete_records(&self, starts: &[(Rc<Partition>, i64)]) -> Result<(), StoreError> {
         self.sync().await?;
         let inner = &self.inner;
         let _lock = inner.flusher.lock.acquire().await;
         inner.health.check()?;
         let done = async {
-            let to = to.min(partition.high_watermark());
+            let reached = |(partition, to): &(Rc<Partition>, i64)| partition.high_watermark().min(*to);
+            let starts: Vec<_> = starts.iter().map(|start| (&start.0, reached(start))).collect();
             // A checkpoint must name a start that is in its segments, so these get the records first.
-            if partition.advance_start(to) < to {
-                flush(inner, partition).await?;
-                partition.sync().await?;
+            let unflushed = starts.iter().filter(|(partition, to)| partition.advance_start(*to) < *to);
+            let unflushed: BTreeMap<_, _> =
+                unflushed.map(|(partition, _)| (partition.id(), Rc::clone(partition))).collect();
+            flush_these(inner, unflushed.values().cloned().collect()).await?;
+            sync_all(unflushed.values()).await?;
+            for (partition, to) in starts {
                 partition.advance_start(to);
             }
             checkpoint_starts(inner).await
         };
         match done.await {
-            Ok(()) => Ok(partition.start_offset()),
+            Ok(()) => Ok(()),
             Err(error) if error.can_be_waited_out() => Err(error),
             Err(error) => {
                 inner.health.fail(error.to_string());

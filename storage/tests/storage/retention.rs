@@ -287,12 +287,13 @@ fn deleted_records_stay_deleted_after_a_crash() {
             let started = broker.start(1).await;
             append(&started, 30, wall_clock_ms()).await;
             let (store, partition) = started.partition(0);
-            assert_eq!(store.delete_records(&partition, 12).await.unwrap(), 12);
+            store.delete_records(&[(partition.clone(), 12), (partition.clone(), 7)]).await.unwrap();
             assert_eq!(
                 partition.read(11, 1).await.unwrap_err(),
                 ReadError::OutOfRange { start: 12, end: 30 }
             );
-            assert_eq!(store.delete_records(&partition, 5).await.unwrap(), 12, "the start never goes back");
+            store.delete_records(&[(partition.clone(), 5)]).await.unwrap();
+            assert_eq!(partition.start_offset(), 12, "the start never goes back");
             broker
         });
         simulation.crash();
@@ -302,7 +303,8 @@ fn deleted_records_stay_deleted_after_a_crash() {
             let started = broker.start(1).await;
             let (store, partition) = started.partition(0);
             assert_eq!((partition.start_offset(), partition.high_watermark()), (12, 30));
-            assert_eq!(store.delete_records(&partition, i64::MAX).await.unwrap(), 30);
+            store.delete_records(&[(partition.clone(), i64::MAX)]).await.unwrap();
+            assert_eq!(partition.start_offset(), 30);
             append(&started, 1, wall_clock_ms()).await;
             assert_eq!(partition.read(30, 1).await.unwrap().next_offset, 31);
             started.shutdown().await;

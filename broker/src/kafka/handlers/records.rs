@@ -9,7 +9,7 @@ use ringlog_kafka::messages::delete_records_response::{
 use ringlog_kafka::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_security::access::{Operation, Resource};
-use ringlog_storage::PartitionId;
+use ringlog_storage::{Partition, PartitionId};
 
 use crate::kafka::client::Call;
 use crate::kafka::owners::ask_owners;
@@ -58,16 +58,19 @@ pub async fn delete(call: &Call, asked: DeleteRecordsRequest) -> DeleteRecordsRe
     DeleteRecordsResponse::default().with_topics(topics.collect())
 }
 
-/// Deletes records of partitions of this shard. Returns the first offset that is left in each.
+/// Deletes records of partitions of this shard, all at the same time. Returns the first offset that is left
+/// in each.
 async fn delete_here(shard: Rc<Shard>, starts: Vec<(PartitionId, i64)>) -> Vec<Result<i64, Code>> {
-    let mut deleted = Vec::with_capacity(starts.len());
-    for (id, to) in starts {
-        deleted.push(delete_before(&shard, id, to).await);
-    }
-    deleted
+    let checked: Vec<_> = starts.into_iter().map(|(id, to)| check(&shard, id, to)).collect();
+    let valid: Vec<_> = checked.iter().flatten().cloned().collect();
+    let deleted = if valid.is_empty() { Ok(()) } else { shard.store().delete_records(&valid).await };
+    let deleted = deleted.map_err(|error| Code::from(PeerError::from(error).kind()));
+    let start = |(partition, _): (Rc<Partition>, i64)| deleted.map(|()| partition.start_offset());
+    checked.into_iter().map(|checked| checked.and_then(start)).collect()
 }
 
-async fn delete_before(shard: &Shard, id: PartitionId, to: i64) -> Result<i64, Code> {
+/// The partition, and where it is to begin.
+fn check(shard: &Shard, id: PartitionId, to: i64) -> Result<(Rc<Partition>, i64), Code> {
     let partition = led(shard, id)?;
     if shard.topics().borrow().find(id.topic).is_some_and(|topic| is_only_compacted(&topic.config)) {
         return Err(Code::PolicyViolation);
@@ -77,6 +80,5 @@ async fn delete_before(shard: &Shard, id: PartitionId, to: i64) -> Result<i64, C
     if !(0..=end).contains(&to) {
         return Err(Code::OffsetOutOfRange);
     }
-    let deleted = shard.store().delete_records(&partition, to).await;
-    deleted.map_err(|error| PeerError::from(error).kind().into())
+    Ok((partition, to))
 }

@@ -94,6 +94,38 @@ fn deleted_records_are_gone_on_whichever_core() {
     });
 }
 
+/// Kafka Streams does this with all partitions that it has read, twice a minute.
+#[test]
+fn records_of_many_partitions_are_deleted_as_fast_as_those_of_one() {
+    const MANY: i32 = 60;
+    let simulation = Simulation::new(1);
+    simulation.run(async {
+        let (_node, mut client) = start(1).await;
+        assert_eq!(grow(&mut client, "orders", MANY).await, 0);
+        client
+            .produce(-1, &Vec::from_iter((0..MANY).map(|partition| (partition, batch_of(&["a", "b"])))))
+            .await;
+        let mut took = Vec::new();
+        for some in [0..1, 0..MANY] {
+            let partitions =
+                some.map(|one| DeleteRecordsPartition::default().with_partition_index(one).with_offset(1));
+            let topic = DeleteRecordsTopic::default().with_name(name()).with_partitions(partitions.collect());
+            let begun = now();
+            let deleted = client.ask(2, &DeleteRecordsRequest::default().with_topics(vec![topic])).await;
+            took.push(now() - begun);
+            assert!(deleted.topics[0].partitions.iter().all(|one| one.low_watermark == 1), "{deleted:?}");
+        }
+        assert!(took[1] < took[0] * 15, "{took:?}");
+    });
+    simulation.crash();
+    simulation.run(async {
+        let kafka = Some(KafkaConfig::on(ADDRESS.parse().unwrap()));
+        let _node = SimNode::start_as(BrokerConfig { kafka, ..config() }, 1).await;
+        let found = KafkaClient::connect().await.fetch(0, &[0; MANY as usize]).await;
+        assert!(found.iter().all(|(error, _)| *error == Code::OffsetOutOfRange.code()), "{found:?}");
+    });
+}
+
 fn with_value(name: &str, value: &str) -> CreatableTopicConfig {
     CreatableTopicConfig::default().with_name(text(name)).with_value(Some(text(value)))
 }
