@@ -36,18 +36,21 @@ impl Replies {
         self.received.extend_from_slice(bytes);
     }
 
+    /// The next reply without its length, as soon as it is complete.
+    pub fn next_frame(&mut self) -> Option<Bytes> {
+        let length = self.received.first_chunk().map(|length| i32::from_be_bytes(*length) as usize);
+        let length = length.filter(|length| self.received.len() - LENGTH_BYTES >= *length)?;
+        self.received.advance(LENGTH_BYTES);
+        Some(self.received.split_to(length).freeze())
+    }
+
     /// The next reply with its correlation id, as soon as it is complete. It answers a request of this type
     /// and version.
     ///
     /// # Errors
     /// If it is invalid, or longer than its fields.
     pub fn next<R: Request>(&mut self, version: i16) -> Result<Option<(i32, R::Response)>, String> {
-        let length = self.received.first_chunk().map(|length| i32::from_be_bytes(*length) as usize);
-        let Some(length) = length.filter(|length| self.received.len() - LENGTH_BYTES >= *length) else {
-            return Ok(None);
-        };
-        self.received.advance(LENGTH_BYTES);
-        let mut reply = self.received.split_to(length).freeze();
+        let Some(mut reply) = self.next_frame() else { return Ok(None) };
         let invalid = |error: anyhow::Error| error.to_string();
         let header = ResponseHeader::decode(&mut reply, R::Response::header_version(version));
         let correlation = header.map_err(invalid)?.correlation_id;

@@ -1,4 +1,4 @@
-//! The fields of the records with which coordinators store their state.
+//! Kafka's forms of strings and numbers, for what this crate encodes itself.
 
 use bytes::{Buf, BufMut};
 
@@ -22,7 +22,7 @@ pub fn put_string(to: &mut Vec<u8>, text: &str) {
     to.put_slice(text.as_bytes());
 }
 
-pub fn put_varint(to: &mut Vec<u8>, mut value: usize) {
+pub fn put_varint(to: &mut impl BufMut, mut value: usize) {
     while value >= 0x80 {
         to.put_u8(value as u8 | 0x80);
         value >>= 7;

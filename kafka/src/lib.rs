@@ -2,7 +2,8 @@
 //!
 //! The crate `kafka-protocol` decodes requests and encodes replies. It does not check the counts in a
 //! request before it allocates memory for them, so [`shape`] checks them first. The reply to a fetch is
-//! encoded here, because its batches are not copied.
+//! encoded here, because its batches are not copied. [`produce`] reads a produce and writes its usual reply
+//! without any allocation.
 #![forbid(unsafe_code)]
 
 pub mod assignment;
@@ -12,6 +13,7 @@ pub mod fetched;
 mod fields;
 pub mod group_log;
 pub mod kinds;
+pub mod produce;
 pub mod reply;
 pub mod request;
 pub mod shape;
