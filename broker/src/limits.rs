@@ -10,7 +10,7 @@ use ringlog_replication::quorum::election::ELECTION_TIMEOUT;
 
 /// Client connections of a node, if its limit of open files allows so many. Further clients are refused with
 /// `Overloaded`.
-pub const MAX_CONNECTIONS: usize = 10_000;
+pub const MAX_CONNECTIONS: usize = 20_000;
 
 /// Handshakes at the same time.
 pub const MAX_HANDSHAKES: usize = 1_024;
@@ -115,6 +115,9 @@ pub const QUICK_CHECKERS: usize = 8;
 /// Threads for long checks. Each may need as much memory as the largest batch has after decompression.
 pub const LONG_CHECKERS: usize = 2;
 
+/// Requests of a client of Kafka that wait for their replies, unless they are produces that were taken in
+/// place.
+pub const MAX_KAFKA_REQUESTS: usize = 64;
 /// Produce requests of one session that wait for their acknowledgement.
 pub const MAX_PENDING_ACKS: usize = 8_192;
 

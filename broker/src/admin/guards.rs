@@ -154,7 +154,8 @@ mod tests {
     #[test]
     fn fuzz_headers() {
         assert_eq!(sasl_message("basic YTpiOmM="), Some((Mechanism::Plain, b"\0a\0b:c".to_vec())));
-        let seeds = ["Basic YTpiOmM=", "Bearer a.b.c", "Bearer [::1]:9644"].map(|seed| seed.as_bytes().to_vec());
+        let seeds =
+            ["Basic YTpiOmM=", "Bearer a.b.c", "Bearer [::1]:9644"].map(|seed| seed.as_bytes().to_vec());
         ringlog_fuzz::Target::new("admin-headers").seeds(seeds).run(|bytes| {
             let text = String::from_utf8_lossy(bytes);
             let _known = Hosts(Vec::new()).check(Some(&text));

@@ -33,7 +33,7 @@ pub const DEFAULT_LISTEN: &str = "127.0.0.1:7171";
 pub const DEFAULT_KAFKA_LISTEN: &str = "127.0.0.1:9092";
 /// The default address for health checks and metrics.
 pub const DEFAULT_ADMIN_LISTEN: &str = "127.0.0.1:9644";
-/// The most open files the broker asks for: 10,000 connections, and a segment for each of the most
+/// The most open files the broker asks for: 20,000 connections, and a segment for each of the most
 /// partitions.
 pub const DEFAULT_OPEN_FILES: usize = 131_072;
 

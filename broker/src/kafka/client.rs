@@ -14,6 +14,7 @@ use ringlog_storage::PartitionId;
 use super::errors::{Refusal, refusal};
 use super::fetch_session::{FetchSession, SessionBudget};
 use super::fetch_waits::FetchWaits;
+use super::reply_queue::ReplyQueue;
 use super::unserved::Served;
 use crate::config::BrokerConfig;
 use crate::coordinators::groups::coordinator::GroupCoordinator;
@@ -83,6 +84,8 @@ pub struct Client {
     pub throttle: RefCell<Rc<Throttle>>,
     /// Its replies.
     pub outbox: Rc<Outbox>,
+    /// Those that are not ready, or wait for earlier ones.
+    pub replies: Rc<ReplyQueue>,
     /// The partitions that it reads.
     pub session: RefCell<FetchSession>,
     /// Whether it has looked for newer leaders.

@@ -8,14 +8,17 @@ use std::future::ready;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use ringlog_kafka::messages::ApiKey;
 use ringlog_reactor::{spawn, timeout, turn_began};
 
 use super::client::{Client, Core};
+use super::in_place::{self, Taken};
 use super::login::{Dialogue, Step};
 use super::long_produce;
 use super::receiver::{Ending, Next, Received, Receiver};
-use super::reply_queue::{Reply, ReplyQueue};
+use super::reply::Reply;
+use super::reply_queue::{ReplyQueue, Waiting};
 use super::table;
 use super::unserved::{WHO, reason_of};
 use crate::limits::STALLED_AFTER;
@@ -34,7 +37,6 @@ pub struct Connection {
     client: Rc<Client>,
     this: Weak<Connection>,
     stream: Stream,
-    answers: ReplyQueue,
 }
 
 impl Holder for Connection {
@@ -77,97 +79,111 @@ impl Connection {
         let throttle =
             RefCell::new(Rc::new(Throttle::new(core.shard.security(), Arc::clone(&caller.borrow()))));
         let (outbox, session, last_resort) = (Rc::default(), RefCell::default(), Rc::default());
-        let client = Rc::new(Client { core, id, caller, throttle, outbox, session, last_resort });
-        Rc::new_cyclic(|this| Connection {
-            client,
-            this: this.clone(),
-            stream,
-            answers: ReplyQueue::default(),
-        })
+        let replies = ReplyQueue::new(&outbox, core.shard.meters());
+        let client = Rc::new(Client { core, id, caller, throttle, outbox, replies, session, last_resort });
+        Rc::new_cyclic(|this| Connection { client, this: this.clone(), stream })
     }
 
     /// Serves the client until it disconnects, breaks the protocol, or is disconnected.
     pub async fn serve(self: Rc<Self>) {
-        let (sending, answering) = (Rc::clone(&self), Rc::clone(&self));
+        let sending = Rc::clone(&self);
         let sender = spawn(async move {
             send_all(sending.outbox(), &sending.stream, sending.client.id.number).await;
             sending.close();
         });
-        let answerer = spawn(async move { answering.answer().await });
+        let mut answerer = spawn(answer(Rc::clone(&self.client)));
         if let Err(ending) = self.receive().await {
             tracing::debug!(connection = self.client.id.number, %ending, "connection ended");
             if let Some(reason) = reason_of(&ending, &self.client.core.served) {
                 self.client.core.shard.security().unserved.note(WHO, self.stream.peer_addr().ip(), &reason);
             }
         }
-        self.answers.end();
+        self.client.replies.end();
         let finish = async {
-            answerer.await;
+            (&mut answerer).await;
             self.outbox().drained().await;
         };
         // A client that has closed its sending side can still read the last replies.
         let _ = timeout(STALLED_AFTER, finish).await;
+        // A request that has begun runs to its end: it may have changed a group, and not yet its log.
+        self.client.replies.abandon();
+        answerer.detach();
         drop(sender);
         self.close();
     }
 
     async fn receive(&self) -> Result<(), Ending> {
-        let holder: Weak<dyn Holder> = self.this.clone();
-        let mut receiver = Receiver::new(&self.stream, self.client.core.shard.reassembly_budget(), holder);
-        let mut login = Dialogue::new(self.client.core.shard.security(), &self.client.core.served);
-        while let Some(next) = receiver.next().await? {
-            let caller = Arc::clone(&self.client.caller.borrow());
-            let (began, mut kind) = (turn_began(), None);
-            let answer = match next {
-                Next::Long(length) => {
-                    login.admit(&caller)?;
-                    kind = Some(ApiKey::Produce);
-                    long_produce::begin(&self.client, &mut receiver, length).await?
+        let (client, holder): (_, Weak<dyn Holder>) = (&self.client, self.this.clone());
+        let mut receiver = Receiver::new(&self.stream, client.core.shard.reassembly_budget(), holder);
+        let mut login = Dialogue::new(client.core.shard.security(), &client.core.served);
+        while !self.outbox().is_closed() {
+            let mut appended = 0;
+            let in_place = |request: &[u8]| {
+                let may_produce = !client.outbox.is_closed() && login.passes(&client.caller.borrow());
+                match may_produce.then(|| in_place::take(client, request)) {
+                    Some(Taken::Whole) => return true,
+                    Some(Taken::First(batches)) => appended = batches,
+                    None => {}
                 }
-                Next::Request(Received { bytes, memory }) => match login.take(bytes, &caller).await? {
-                    Step::Serve(request) => {
-                        kind = ApiKey::try_from(request.key).ok();
-                        table::begin(&self.client, request, memory).await?
-                    }
-                    Step::Reply(reply, logged_in) => {
-                        self.client.caller.replace(logged_in.map_or(caller, Arc::new));
-                        Box::pin(ready(reply.into()))
-                    }
-                    Step::Last(reply) => {
-                        self.answers.add(Box::pin(ready(reply.into())), None).await;
-                        return Ok(());
-                    }
-                },
+                false
             };
-            kind.inspect(|kind| self.client.core.shard.meters().requested(*kind));
-            self.answers.add(answer, kind.map(|kind| (kind, began))).await;
-            if self.outbox().is_closed() {
-                return Ok(());
+            let Some(next) = receiver.next(in_place).await? else { break };
+            let arrived = turn_began();
+            // In a box, because an idle connection would otherwise keep the memory for all of it.
+            let (request, is_last) = Box::pin(self.begin(next, appended, &mut receiver, &mut login)).await?;
+            client.replies.add(request, arrived).await;
+            if is_last {
+                break;
             }
         }
         Ok(())
     }
 
-    /// Waits for the answers, and passes them to the sender.
-    async fn answer(&self) {
-        let outbox = self.outbox();
-        while let Some((answer, arrival)) = self.answers.next().await {
-            outbox.wait_for_room().await;
-            match answer.await {
-                Reply::Frame { pieces, room } => {
-                    outbox.push_pieces(pieces);
-                    drop(room);
-                    arrival
-                        .inspect(|(kind, at)| self.client.core.shard.meters().replied(*kind, at.elapsed()));
-                }
-                Reply::None => {}
-                Reply::Close(why) => {
-                    tracing::debug!(connection = self.client.id.number, why, "connection ended");
-                    let _ = timeout(STALLED_AFTER, outbox.drained()).await;
-                    self.close();
-                }
+    /// Begins a request of which `in_place` batches are in the log. Also returns whether it is the last one.
+    async fn begin(
+        &self,
+        next: Next,
+        in_place: usize,
+        receiver: &mut Receiver<'_>,
+        login: &mut Dialogue<'_>,
+    ) -> Result<(Waiting, bool), Ending> {
+        let (client, caller) = (&self.client, Arc::clone(&self.client.caller.borrow()));
+        let known = |reply: Bytes| Waiting::Later(Box::pin(ready(reply.into())), None);
+        let Received { bytes, memory } = match next {
+            Next::Request(received) => received,
+            Next::Long(length) => {
+                login.admit(&caller)?;
+                client.core.shard.meters().requested(ApiKey::Produce);
+                let answer = Box::pin(long_produce::begin(client, receiver, length)).await?;
+                return Ok((Waiting::Later(answer, Some(ApiKey::Produce)), false));
             }
-            self.answers.done();
+        };
+        Ok(match login.take(bytes, &caller).await? {
+            Step::Serve(request) => (table::begin(client, request, memory, in_place).await?, false),
+            Step::Reply(reply, logged_in) => {
+                client.caller.replace(logged_in.map_or(caller, Arc::new));
+                (known(reply), false)
+            }
+            Step::Last(reply) => (known(reply), true),
+        })
+    }
+}
+
+/// Waits for the answers, and passes them to the sender. That closes the connection with the outbox.
+async fn answer(client: Rc<Client>) {
+    while let Some(reply) = client.replies.next().await {
+        match reply {
+            Reply::Frame { pieces, room } => {
+                client.outbox.push_pieces(pieces);
+                drop(room);
+            }
+            Reply::None => {}
+            Reply::Close(why) => {
+                tracing::debug!(connection = client.id.number, why, "connection ended");
+                let _ = timeout(STALLED_AFTER, client.outbox.drained()).await;
+                client.outbox.close();
+            }
         }
+        client.replies.done();
     }
 }

@@ -141,6 +141,11 @@ impl<'a> Dialogue<'a> {
         })
     }
 
+    /// Whether [`take`](Dialogue::take) would pass a request on that is no part of a login.
+    pub fn passes(&mut self, caller: &Caller) -> bool {
+        !self.is_raw && self.has_served && self.admit(caller).is_ok()
+    }
+
     /// Checks that the client may send any other request now.
     pub fn admit(&mut self, caller: &Caller) -> Result<(), Ending> {
         if self.security.needs_login(caller) {

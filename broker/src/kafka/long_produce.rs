@@ -13,9 +13,10 @@ use ringlog_protocol::limits::MAX_FRAME_BYTES;
 use ringlog_reactor::marks::mutant;
 
 use super::client::Client;
-use super::handlers::produce::{Begun, append_all};
+use super::handlers::produce::append_all;
+use super::produced::Begun;
 use super::receiver::{Ending, Received, Receiver};
-use super::reply_queue::Answer;
+use super::reply::Answer;
 use crate::limits::{MAX_PARTITIONS, REASSEMBLY_FREE_BYTES};
 use crate::security::secrets::ADMIN;
 

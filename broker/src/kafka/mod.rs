@@ -3,9 +3,10 @@
 //! The core that has a client's socket splits its requests by the cores that own the partitions. A client
 //! gets the replies in the order of its requests.
 //!
-//! A produce: the core with the socket checks and decodes the request, and gives each owning core its
-//! partitions. They append the batches by the same operation as for Ringlog's own clients. Then the next
-//! request of the client begins, before the batches are on stable storage.
+//! A produce: the core with the socket appends the batches for its own partitions in place. From the first
+//! one that needs more, it decodes the request, and gives each owning core its partitions. All use the same
+//! operation as Ringlog's own clients. Then the next request of the client begins, before the batches are
+//! on stable storage.
 
 mod authorized_operations;
 pub mod brokers;
@@ -15,10 +16,13 @@ pub mod errors;
 mod fetch_session;
 pub mod fetch_waits;
 pub mod handlers;
+mod in_place;
 pub mod login;
 mod long_produce;
 pub mod owners;
+mod produced;
 pub mod receiver;
+pub mod reply;
 pub mod reply_queue;
 pub mod table;
 mod unserved;

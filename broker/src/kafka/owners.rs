@@ -85,6 +85,11 @@ where
     S: Send + 'static,
     F: Future<Output = Vec<R>> + 'static,
 {
+    let items: Vec<(u32, T)> = items.into_iter().collect();
+    if items.iter().all(|(owner, _)| *owner == shard.index()) {
+        let results = work(Rc::clone(shard), items.into_iter().map(|(_, item)| item).collect()).await;
+        return results.into_iter().map(Some).collect();
+    }
     let mut by_owner: BTreeMap<u32, (Vec<usize>, Vec<T>)> = BTreeMap::new();
     let mut count = 0;
     for (place, (owner, item)) in items.into_iter().enumerate() {

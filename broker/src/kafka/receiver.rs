@@ -8,7 +8,8 @@ use std::time::Duration;
 use bytes::{Buf, Bytes, BytesMut};
 use ringlog_kafka::request::{LENGTH_BYTES, RequestError};
 use ringlog_protocol::limits::MAX_FRAME_BYTES;
-use ringlog_reactor::{Elapsed, Instant, now, timeout};
+use ringlog_reactor::net::RecvBuf;
+use ringlog_reactor::{Elapsed, Instant, now, timeout, turn_began};
 
 use crate::limits::{MAX_PRODUCE_BYTES, REASSEMBLY_FREE_BYTES, STALLED_AFTER};
 use crate::net::holder::Holder;
@@ -80,28 +81,80 @@ impl<'a> Receiver<'a> {
         Receiver { stream, budget, holder, input: BytesMut::new(), began: now() }
     }
 
-    /// The next request. `None` if the client has closed its side.
+    /// The next request that `in_place` does not take. That gets each whole request once, without its length,
+    /// and usually while it is still in the receive buffer. `None` if the client has closed its side.
     ///
     /// # Errors
     /// If the client must be disconnected, or the socket fails.
-    pub async fn next(&mut self) -> Result<Option<Next>, Ending> {
-        while self.input.len() < LENGTH_BYTES {
-            let received = match self.input.is_empty() {
-                true => self.stream.recv().await?,
-                false => timeout(self.time_left(), self.stream.recv()).await??,
-            };
-            let Some(buffer) = received else { return Ok(None) };
-            if self.input.is_empty() {
-                self.began = now();
+    pub async fn next(&mut self, mut in_place: impl FnMut(&[u8]) -> bool) -> Result<Option<Next>, Ending> {
+        loop {
+            while let Some(request) = whole(&self.input) {
+                let (length, is_taken) = (request.len(), in_place(request));
+                self.input.advance(LENGTH_BYTES);
+                if !is_taken {
+                    return Ok(self.take(length).await?.map(Next::Request));
+                }
+                self.input.advance(length);
+                self.began = turn_began();
             }
-            self.input.extend_from_slice(&buffer);
+            match length_in(&self.input).map(|length| (length, usize::try_from(length))) {
+                None | Some((_, Ok(..=REASSEMBLY_FREE_BYTES))) => {}
+                Some((_, Ok(bytes @ ..=MAX_FRAME_BYTES))) => {
+                    self.input.advance(LENGTH_BYTES);
+                    match self.take(bytes).await? {
+                        Some(large) if in_place(&large.bytes) => continue,
+                        large => return Ok(large.map(Next::Request)),
+                    }
+                }
+                Some((_, Ok(bytes @ ..=MAX_PRODUCE_BYTES))) => {
+                    self.input.advance(LENGTH_BYTES);
+                    return Ok(Some(Next::Long(bytes)));
+                }
+                Some((length, _)) => return Err(Ending::Length(length)),
+            }
+            let Some(buffer) = self.receive().await? else { return Ok(None) };
+            if let Some(bytes) = self.offer(&buffer, &mut in_place) {
+                return Ok(Some(Next::Request(Received { bytes, memory: None })));
+            }
         }
-        let length = self.input.get_i32();
-        match usize::try_from(length) {
-            Ok(bytes) if bytes <= MAX_FRAME_BYTES => Ok(self.take(bytes).await?.map(Next::Request)),
-            Ok(bytes) if bytes <= MAX_PRODUCE_BYTES => Ok(Some(Next::Long(bytes))),
-            _ => Err(Ending::Length(length)),
+    }
+
+    async fn receive(&mut self) -> Result<Option<RecvBuf>, Ending> {
+        if !self.input.is_empty() {
+            return Ok(timeout(self.time_left(), self.stream.recv()).await??);
         }
+        // An idle connection keeps no memory for its input.
+        self.input = BytesMut::new();
+        let received = self.stream.recv().await?;
+        self.began = turn_began();
+        Ok(received)
+    }
+
+    /// Offers the whole requests in `bytes` to `in_place`, and keeps the rest. Returns the first one that it
+    /// does not take. Only a request that has begun in earlier bytes is copied before that.
+    fn offer(&mut self, mut bytes: &[u8], in_place: &mut impl FnMut(&[u8]) -> bool) -> Option<Bytes> {
+        let mut declined = None;
+        while !bytes.is_empty() && declined.is_none() {
+            if !self.input.is_empty() {
+                let length = length_in(&self.input).map_or(0, |length| length.cast_unsigned() as usize);
+                let (more, rest) = bytes.split_at(bytes.len().min(LENGTH_BYTES + length - self.input.len()));
+                self.input.extend_from_slice(more);
+                bytes = rest;
+                let Some(request) = whole(&self.input) else { continue };
+                if !in_place(request) {
+                    declined = Some(self.input.split().freeze().split_off(LENGTH_BYTES));
+                }
+                self.input.clear();
+            } else if let Some(request) = whole(bytes) {
+                declined = (!in_place(request)).then(|| Bytes::copy_from_slice(request));
+                bytes = &bytes[LENGTH_BYTES + request.len()..];
+            } else {
+                break;
+            }
+            self.began = turn_began();
+        }
+        self.input.extend_from_slice(bytes);
+        declined
     }
 
     /// The next bytes of a request. `None` if the client has closed its side.
@@ -112,7 +165,7 @@ impl<'a> Receiver<'a> {
         self.began = now();
         while self.input.len() < length {
             if length > REASSEMBLY_FREE_BYTES {
-                return self.receive_large(length).await;
+                return Box::pin(self.receive_large(length)).await;
             }
             let received = timeout(self.time_left(), self.stream.recv()).await??;
             let Some(buffer) = received else { return Ok(None) };
@@ -147,4 +200,15 @@ impl<'a> Receiver<'a> {
             drop(earlier.replace(memory));
         }
     }
+}
+
+/// The length of the request at the start of `bytes`, if that much is there.
+fn length_in(bytes: &[u8]) -> Option<i32> {
+    bytes.first_chunk().map(|length| i32::from_be_bytes(*length))
+}
+
+/// That request without its length, if all of it is there.
+fn whole(bytes: &[u8]) -> Option<&[u8]> {
+    let length = usize::try_from(length_in(bytes)?).ok()?;
+    bytes[LENGTH_BYTES..].get(..length)
 }

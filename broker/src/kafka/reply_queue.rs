@@ -1,96 +1,251 @@
 //! The replies that a client waits for, in the order of its requests.
+//!
+//! Most requests have a future for their reply, which the connection's task awaits. A produce that was taken
+//! in place has a slot for each batch instead. When they are all acknowledged and it is the oldest request,
+//! its reply goes directly into the outbox.
+//!
+//! Invariants:
+//! - The slots are in the order of their requests. A ticket is the number of a slot since the first one.
+//! - No reply is sent while the task works on an earlier one.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
 
-use bytes::Bytes;
 use ringlog_kafka::messages::ApiKey;
-use ringlog_reactor::{Instant, Notify};
+use ringlog_kafka::produce::{Acked, put_reply};
+use ringlog_reactor::marks::mutant;
+use ringlog_reactor::{Instant, Notify, turn_began};
 
-use crate::meters::{Listener, RequestKind};
-use crate::net::outbox::Reservation;
+use super::produced::Begun;
+use super::reply::{Answer, Reply};
+use crate::limits::{MAX_KAFKA_REQUESTS, MAX_PENDING_ACKS};
+use crate::metadata::topic::Topic;
+use crate::meters::Meters;
+use crate::net::outbox::Outbox;
+use crate::ops::append::Stored;
+use crate::shard::acks::{AckError, AckSink};
 
-/// The most requests of a client that wait for their replies.
-const MOST: usize = 64;
+/// An empty queue keeps memory for so many requests.
+const KEPT: usize = 64;
 
-/// The reply to a request.
-pub enum Reply {
-    /// A whole reply, in slices.
-    Frame {
-        /// The slices.
-        pieces: Vec<Bytes>,
-        /// Room in the outbox that was reserved for them.
-        room: Option<Reservation>,
-    },
-    /// The client wants no reply.
-    None,
-    /// Kafka's way to say that a request without a reply has failed: the connection ends.
-    Close(String),
+/// A request that waits for its reply.
+pub enum Waiting {
+    /// With the kind of the request, for metrics. The steps of a login have none.
+    Later(Answer, Option<ApiKey>),
+    InPlace(InPlace),
 }
 
-impl From<Bytes> for Reply {
-    fn from(frame: Bytes) -> Reply {
-        Reply::Frame { pieces: vec![frame], room: None }
-    }
+/// A produce whose first batches were appended in place.
+pub struct InPlace {
+    pub version: i16,
+    pub correlation: i32,
+    /// The number of its slots.
+    pub batches: usize,
+    pub wants_reply: bool,
+    /// Its other batches.
+    pub rest: Option<Box<Begun>>,
 }
 
-/// What gives the reply to a request.
-pub type Answer = Pin<Box<dyn Future<Output = Reply>>>;
-
-/// The kind of a request and when it has arrived, for metrics. The steps of a login have none.
-pub type Arrival = (ApiKey, Instant);
-
-impl RequestKind for ApiKey {
-    const LISTENER: Listener = Listener::Kafka;
-
-    fn number(self) -> u8 {
-        self as u8
-    }
+/// A batch that was appended in place.
+pub struct Slot {
+    pub topic: Arc<Topic>,
+    pub partition: i32,
+    pub outcome: Option<Result<Stored, AckError>>,
 }
 
 /// See the head of this file.
-#[derive(Default)]
 pub struct ReplyQueue {
-    queue: RefCell<VecDeque<(Answer, Option<Arrival>)>>,
-    /// Those in the queue, and the one that is worked on.
-    waiting: Cell<usize>,
+    outbox: Rc<Outbox>,
+    meters: Rc<Meters>,
+    /// With the times of their arrival.
+    requests: RefCell<VecDeque<(Waiting, Instant)>>,
+    slots: RefCell<VecDeque<Slot>>,
+    /// The ticket of the first slot.
+    first_ticket: Cell<u64>,
+    /// The task awaits the answer to an earlier request than those in the queue.
+    is_working: Cell<bool>,
     is_last: Cell<bool>,
-    changed: Notify,
+    /// For the task.
+    has_work: Notify,
+    /// For the receiver.
+    shortened: Notify,
 }
 
 impl ReplyQueue {
-    /// Adds an answer, and waits while there are too many.
-    pub async fn add(&self, answer: Answer, arrival: Option<Arrival>) {
-        self.queue.borrow_mut().push_back((answer, arrival));
-        self.waiting.set(self.waiting.get() + 1);
-        self.changed.notify_all();
-        while self.waiting.get() >= MOST {
-            self.changed.notified().await;
+    /// For a new connection.
+    pub fn new(outbox: &Rc<Outbox>, meters: &Rc<Meters>) -> Rc<ReplyQueue> {
+        let (outbox, meters) = (Rc::clone(outbox), Rc::clone(meters));
+        let (requests, slots, first_ticket, is_working, is_last, has_work, shortened) = Default::default();
+        Rc::new(ReplyQueue {
+            outbox,
+            meters,
+            requests,
+            slots,
+            first_ticket,
+            is_working,
+            is_last,
+            has_work,
+            shortened,
+        })
+    }
+
+    /// Whether another produce may be taken in place. One that is not waits in [`ReplyQueue::add`].
+    pub fn has_room(&self) -> bool {
+        self.slots.borrow().len() + self.requests.borrow().len() < MAX_PENDING_ACKS && !self.outbox.is_full()
+    }
+
+    /// Adds a request, and waits while there are too many.
+    pub async fn add(&self, request: Waiting, arrived: Instant) {
+        self.requests.borrow_mut().push_back((request, arrived));
+        self.advance();
+        while self.requests.borrow().len() + usize::from(self.is_working.get()) >= MAX_KAFKA_REQUESTS {
+            self.shortened.notified().await;
+        }
+        self.outbox.wait_for_room().await;
+    }
+
+    /// Adds a produce that has the last slots.
+    pub fn add_in_place(&self, produce: InPlace) {
+        self.requests.borrow_mut().push_back((Waiting::InPlace(produce), turn_began()));
+        self.advance();
+    }
+
+    /// Adds a slot for the next request, and returns its ticket.
+    pub fn add_slot(&self, slot: Slot) -> u64 {
+        let mut slots = self.slots.borrow_mut();
+        slots.push_back(slot);
+        self.first_ticket.get() + slots.len() as u64 - 1
+    }
+
+    /// Its batch was not appended.
+    pub fn remove_last_slot(&self) {
+        self.slots.borrow_mut().pop_back();
+    }
+
+    /// Notes what has come of a batch.
+    pub fn fill(&self, ticket: u64, outcome: Result<Stored, AckError>) {
+        let slot = &mut self.slots.borrow_mut()[(ticket - self.first_ticket.get()) as usize];
+        assert!(slot.outcome.replace(outcome).is_none(), "a batch has one outcome");
+    }
+
+    /// Sends the replies that need no task, and wakes the task for the next one that does.
+    fn advance(&self) {
+        let (mut requests, mut slots) = (self.requests.borrow_mut(), self.slots.borrow_mut());
+        while let Some((request, arrived)) = requests.front() {
+            if self.is_working.get() && !mutant("in-place-reply-overtakes") || !is_ready(request, &slots) {
+                return;
+            }
+            let &Waiting::InPlace(InPlace { version, correlation, batches, wants_reply, rest: None }) =
+                request
+            else {
+                return self.has_work.notify_all();
+            };
+            if slots.range(..batches).any(|slot| matches!(slot.outcome, Some(Err(_)))) {
+                return self.has_work.notify_all();
+            }
+            if wants_reply {
+                self.outbox.push_small(|to| {
+                    put_reply(to, (version, correlation), slots.range(..batches).filter_map(acked))
+                });
+                self.meters.replied(ApiKey::Produce, arrived.elapsed());
+            }
+            self.first_ticket.set(self.first_ticket.get() + batches as u64);
+            slots.drain(..batches);
+            requests.pop_front();
+            self.shortened.notify_all();
+        }
+        requests.shrink_to(KEPT);
+        slots.shrink_to(KEPT);
+        if self.is_last.get() {
+            self.has_work.notify_all();
         }
     }
 
     /// The client sends no more requests.
     pub fn end(&self) {
         self.is_last.set(true);
-        self.changed.notify_all();
+        self.has_work.notify_all();
     }
 
-    /// The next answer. `None` after the last one.
-    pub async fn next(&self) -> Option<(Answer, Option<Arrival>)> {
-        loop {
-            let changed = self.changed.notified();
-            let next = self.queue.borrow_mut().pop_front();
-            if next.is_some() || self.is_last.get() {
-                return next;
+    /// The client has gone, and its requests that have not begun are dropped. The slots stay for their
+    /// acknowledgements.
+    pub fn abandon(&self) {
+        drop(self.requests.take());
+        self.end();
+    }
+
+    /// For the task: the next reply. `None` after the last one. Call [`ReplyQueue::done`] when it is sent.
+    pub async fn next(&self) -> Option<Reply> {
+        let (request, arrived) = loop {
+            let has_work = self.has_work.notified();
+            let ready = self
+                .requests
+                .borrow_mut()
+                .pop_front_if(|(request, _)| is_ready(request, &self.slots.borrow()));
+            match ready {
+                Some(ready) => break ready,
+                None if self.is_last.get() && self.requests.borrow().is_empty() => return None,
+                None => has_work.await,
             }
-            changed.await;
+        };
+        self.is_working.set(true);
+        let (answer, kind) = match request {
+            Waiting::Later(answer, kind) => (answer, kind),
+            Waiting::InPlace(produce) => (self.answer_of(produce), Some(ApiKey::Produce)),
+        };
+        self.outbox.wait_for_room().await;
+        let reply = answer.await;
+        if let (Reply::Frame { .. }, Some(kind)) = (&reply, kind) {
+            self.meters.replied(kind, arrived.elapsed());
         }
+        Some(reply)
     }
 
-    /// The answer that [`ReplyQueue::next`] has returned is sent.
+    /// The general reply for a produce with an error, or with further batches.
+    fn answer_of(&self, InPlace { version, correlation, batches, wants_reply, rest }: InPlace) -> Answer {
+        self.first_ticket.set(self.first_ticket.get() + batches as u64);
+        let mut begun = Begun { wants_no_reply: !wants_reply, ..Begun::default() };
+        for Slot { topic, partition, outcome } in self.slots.borrow_mut().drain(..batches) {
+            begun.push(&topic.name, partition, Ok(outcome.expect("the request is ready").into()));
+        }
+        rest.into_iter().for_each(|rest| begun.add(*rest));
+        Box::pin(begun.reply(Rc::clone(&self.meters), version, correlation))
+    }
+
+    /// The reply that [`ReplyQueue::next`] has returned is in the outbox.
     pub fn done(&self) {
-        self.waiting.set(self.waiting.get() - 1);
-        self.changed.notify_all();
+        self.is_working.set(false);
+        self.shortened.notify_all();
+        self.advance();
+    }
+}
+
+/// Whether the first request has the outcomes of all its slots.
+fn is_ready(request: &Waiting, slots: &VecDeque<Slot>) -> bool {
+    match request {
+        Waiting::Later(..) => true,
+        // Those of one commit are filled from the first to the last.
+        Waiting::InPlace(produce) => slots.range(..produce.batches).rev().all(|slot| slot.outcome.is_some()),
+    }
+}
+
+fn acked(slot: &Slot) -> Option<Acked<'_>> {
+    let &Stored { base_offset, start_offset } = slot.outcome.as_ref()?.as_ref().ok()?;
+    Some(Acked { topic: &slot.topic.name, partition: slot.partition, base_offset, start_offset })
+}
+
+impl AckSink for ReplyQueue {
+    fn ack_due(&self) {}
+
+    fn acked(&self, ticket: u64, base_offset: i64, start_offset: i64) {
+        self.fill(ticket, Ok(Stored { base_offset, start_offset }));
+        self.advance();
+    }
+
+    fn failed(&self, ticket: u64, why: &AckError) {
+        self.fill(ticket, Err(why.clone()));
+        self.advance();
     }
 }

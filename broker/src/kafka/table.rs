@@ -18,7 +18,8 @@ use super::handlers::{
     transactions, users,
 };
 use super::receiver::Ending;
-use super::reply_queue::{Answer, Reply};
+use super::reply::{Answer, Reply};
+use super::reply_queue::Waiting;
 use super::unserved::Served;
 use crate::control::controller::HOME_SHARD;
 use crate::net::reassembly_budget::ReassemblyPermit;
@@ -126,7 +127,7 @@ pub fn served() -> Vec<Served> {
 }
 
 /// Begins a request. When this returns, the next request of the client may begin: its batches come after
-/// those of this one.
+/// those of this one. `in_place` is the number of its batches that are in the log already.
 ///
 /// # Errors
 /// If the client must be disconnected.
@@ -134,7 +135,8 @@ pub async fn begin(
     client: &Rc<Client>,
     request: Request,
     memory: Option<ReassemblyPermit>,
-) -> Result<Answer, Ending> {
+    in_place: usize,
+) -> Result<Waiting, Ending> {
     let Request { key, version, correlation, .. } = request;
     let is_this = |(kind, first, last, _): &&(ApiKey, i16, i16, Runs)| {
         *kind as i16 == key && (*first..=*last).contains(&version)
@@ -144,11 +146,12 @@ pub async fn begin(
         return Err(RequestError::Unknown { key, version, correlation, client }.into());
     };
     let call = client.call(*kind, version, request.client.as_deref().unwrap_or_default());
+    call.shard().meters().requested(*kind);
     let throttle = client.throttle();
     throttle.take(Rate::Requests, 1).await;
     let close = |error: RequestError| Reply::Close(error.to_string());
     let answer: Answer = match *runs {
-        Runs::Produce => return Ok(produce::begin(&call, &throttle, &request).await?),
+        Runs::Produce => return Ok(produce::begin(&call, &throttle, &request, in_place).await?),
         Runs::Login => unreachable!("`Dialogue::take` has answered it"),
         Runs::Fetch => {
             let client = Rc::clone(client);
@@ -158,14 +161,15 @@ pub async fn begin(
             Box::pin(async move { answer_on(place, handler, call, request).await.unwrap_or_else(close) })
         }
     };
-    Ok(match memory {
+    let answer = match memory {
         // A join waits for other members without its request.
         Some(memory) if *kind != ApiKey::JoinGroup => Box::pin(async move {
             let _memory = memory;
             answer.await
         }),
         _ => answer,
-    })
+    };
+    Ok(Waiting::Later(answer, Some(*kind)))
 }
 
 /// Lets a core answer a request.
@@ -185,9 +189,11 @@ async fn answer_on(
         Place::SecondGroup => owner(GROUPS_TOPIC, &request.body::<TxnOffsetCommitRequest>()?.group_id),
         Place::Transaction => owner(TRANSACTIONS_TOPIC, &request.first_string()?),
     };
+    if there == call.shard().index() {
+        return handler(call, request).await.map(Reply::from);
+    }
     let Call { core, caller, kind, version, .. } = call;
     let work = move |core| handler(Call { core, caller, kind, version, last_resort: Rc::default() }, request);
-    // Also on this core, so that the work runs to its end if the client disconnects.
     match core.shard.peers().call(there, work).await {
         Some(reply) => reply.map(Reply::from),
         None => Ok(Reply::Close("the broker is stopping".to_owned())),

@@ -8,6 +8,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 
 use bytes::{Bytes, BytesMut};
@@ -17,7 +18,8 @@ use crate::limits::{MAX_SEND_SLICES, OUTBOX_BYTES, SEND_BYTES};
 use crate::net::holder::Holder;
 use crate::net::reply_budget::ReplyPermit;
 
-const SMALL_BUFFER_BYTES: usize = 4096;
+/// The first buffer for small frames is short, because most connections are idle.
+const SMALL_BUFFER_BYTES: RangeInclusive<usize> = 256..=4096;
 /// A slice of log memory keeps its whole chunk in memory. So smaller slices are copied if they have to wait.
 /// A slow reader then costs only its own bytes, and a fast reader costs no copy.
 const COPIED_BYTES: usize = 16 << 10;
@@ -60,7 +62,9 @@ impl Outbox {
         }
         let mut small = self.small.borrow_mut();
         if small.capacity() == small.len() {
-            small.reserve(SMALL_BUFFER_BYTES);
+            small.reserve(
+                (2 * self.bytes.get()).clamp(*SMALL_BUFFER_BYTES.start(), *SMALL_BUFFER_BYTES.end()),
+            );
         }
         let before = small.len();
         encode(&mut small);

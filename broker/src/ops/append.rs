@@ -34,6 +34,14 @@ pub enum StoredLater {
     There(mailbox::Receiver<Outcome>),
 }
 
+impl From<Outcome> for StoredLater {
+    fn from(outcome: Outcome) -> StoredLater {
+        let (acked, stored) = Acked::new();
+        acked.end(outcome);
+        stored
+    }
+}
+
 impl StoredLater {
     /// Whether the batch is neither acknowledged nor refused yet.
     pub fn is_empty(&self) -> bool {

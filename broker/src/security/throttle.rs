@@ -49,6 +49,11 @@ impl Throttle {
         Some(buckets.of(clients, rate, limit))
     }
 
+    /// Whether the client has no quota for any of these.
+    pub fn is_unlimited<const N: usize>(&self, rates: [Rate; N]) -> bool {
+        rates.into_iter().all(|rate| self.with(rate, |_| ()).is_none())
+    }
+
     /// Counts bytes, requests or partitions.
     pub fn charge(&self, rate: Rate, amount: usize) {
         self.with(rate, |bucket| bucket.charge(amount));

@@ -1,7 +1,10 @@
 //! Fetch: reads from many partitions at once, and waits until there are enough bytes.
 
 use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::pin::pin;
 use std::rc::Rc;
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,7 +12,7 @@ use ringlog_kafka::Code;
 use ringlog_kafka::fetched::{FetchedPartition, FetchedTopic, encode};
 use ringlog_kafka::messages::{ApiKey, FetchRequest};
 use ringlog_kafka::request::{Request, RequestError};
-use ringlog_reactor::{Instant, mailbox, now, spawn, timeout};
+use ringlog_reactor::{Instant, mailbox, now, timeout};
 use ringlog_security::access::{Operation, Rate};
 use ringlog_storage::{Partition, PartitionId, ReadError};
 
@@ -18,7 +21,7 @@ use crate::kafka::errors::{for_readers, number};
 use crate::kafka::fetch_session::{Asked, AskedTopic, Wanted};
 use crate::kafka::fetch_waits::changed;
 use crate::kafka::owners::{check_epoch, locate_by_id, on_owners};
-use crate::kafka::reply_queue::Reply;
+use crate::kafka::reply::Reply;
 use crate::limits::{FETCH_BYTES, FETCH_MAX_WAIT};
 use crate::ops;
 use crate::ops::owners::readable;
@@ -211,27 +214,27 @@ impl Found {
 async fn wait_for_more(client: &Client, known: Vec<(u32, (PartitionId, i64))>, until: Instant) {
     let mut by_owner: BTreeMap<u32, Vec<(PartitionId, i64)>> = BTreeMap::new();
     known.into_iter().for_each(|(owner, known)| by_owner.entry(owner).or_default().push(known));
+    let (shard, within) = (&client.core.shard, until - now());
+    let own = by_owner.remove(&shard.index()).unwrap_or_default();
+    // The result does not matter: the caller reads once more in all cases.
+    if by_owner.is_empty() {
+        let _changed_or_elapsed = timeout(within, changed(shard, &own)).await;
+        return;
+    }
     let (sender, more) = mailbox::channel(1);
-    let mut own = None;
-    let within = until - now();
     for (owner, known) in by_owner {
-        let (shard, sender) = (Rc::clone(&client.core.shard), sender.clone());
-        if owner == shard.index() {
-            own = Some(spawn(async move {
-                changed(&shard, &known).await;
-                let _ = sender.try_send(());
-            }));
-            continue;
-        }
-        let id = client.id;
+        let (id, sender) = (client.id, sender.clone());
         let watch = async move |core: Rc<Core>| {
             core.watches.watch(core.shard.clone(), id, known, (within, sender));
         };
         drop(shard.peers().start(owner, watch).await);
     }
-    // The result does not matter: the caller reads once more in both cases.
-    let _more_or_elapsed = timeout(within, more.recv()).await;
-    drop((own, sender));
+    let (mut here, mut there) = (pin!(changed(shard, &own)), pin!(more.recv()));
+    let either = poll_fn(|cx| match here.as_mut().poll(cx) {
+        Poll::Pending => there.as_mut().poll(cx).map(drop),
+        changed => changed,
+    });
+    let _changed_or_elapsed = timeout(within, either).await;
 }
 
 /// Reads from partitions of this shard, at most `most` bytes unless the first batch is larger.

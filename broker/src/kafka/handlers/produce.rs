@@ -2,16 +2,12 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
-use ringlog_kafka::messages::produce_response::{
-    BatchIndexAndErrorMessage, PartitionProduceResponse, TopicProduceResponse,
-};
-use ringlog_kafka::messages::{ApiKey, ProduceRequest, ProduceResponse, TopicName};
+use ringlog_kafka::Code;
+use ringlog_kafka::messages::{ProduceRequest, TopicName};
 use ringlog_kafka::reply::text;
 use ringlog_kafka::request::{Request, RequestError};
-use ringlog_kafka::{Code, StrBytes, reply};
 use ringlog_protocol::Ack;
 use ringlog_protocol::batch::compact::without_key;
 use ringlog_protocol::batch::correct::correct;
@@ -24,23 +20,62 @@ use ringlog_storage::{AppendError, Partition, PartitionId, TopicAck};
 
 use crate::coordinators::transactions::joining::{JoinTransaction, TransactionOf, join_transaction};
 use crate::kafka::client::Call;
-use crate::kafka::errors::{Refusal, for_clients, refusal};
+use crate::kafka::errors::{Refusal, refusal};
 use crate::kafka::owners::on_owners_as;
-use crate::kafka::reply_queue::{Answer, Reply};
+use crate::kafka::produced::{Appended, Begun, RefusedBatch};
+use crate::kafka::reply_queue::{InPlace, Waiting};
 use crate::limits::MAX_NAMED_RECORDS;
-use crate::meters::Meters;
-use crate::ops::append::{Stored, StoredLater, acknowledged, append};
-use crate::ops::error::ErrorKind;
+use crate::ops::append::{StoredLater, append};
 use crate::ops::owners::{led, locate};
 use crate::ops::produce::{ProduceError, Writer};
 use crate::ops::record_checks::{Unreadable, on_worker};
 use crate::security::throttle::Throttle;
 use crate::shard::state::Shard;
 
-/// Appends the batches. The reply comes when they are acknowledged.
-pub async fn begin(call: &Call, throttle: &Throttle, request: &Request) -> Result<Answer, RequestError> {
-    let begun = append_all(call, throttle, request.body()?).await;
-    Ok(Box::pin(begun.reply(Rc::clone(call.shard().meters()), request.version, request.correlation)))
+/// Appends the batches, except for the first `in_place`, which are in the log already.
+pub async fn begin(
+    call: &Call,
+    throttle: &Throttle,
+    request: &Request,
+    in_place: usize,
+) -> Result<Waiting, RequestError> {
+    let (mut asked, mut skipped): (ProduceRequest, _) = (request.body()?, in_place);
+    asked.topic_data.retain_mut(|topic| {
+        let here = skipped.min(topic.partition_data.len());
+        topic.partition_data.drain(..here);
+        skipped -= here;
+        here == 0 || !topic.partition_data.is_empty()
+    });
+    let (rest, Request { version, correlation, .. }) = (append_all(call, throttle, asked).await, request);
+    let (version, correlation, wants_reply) = (*version, *correlation, !rest.wants_no_reply);
+    Ok(match in_place {
+        0 => Waiting::Later(
+            Box::pin(rest.reply(Rc::clone(call.shard().meters()), version, correlation)),
+            Some(call.kind),
+        ),
+        batches => Waiting::InPlace(InPlace {
+            version,
+            correlation,
+            batches,
+            wants_reply,
+            rest: Some(Box::new(rest)),
+        }),
+    })
+}
+
+/// The ack level with Kafka's number.
+pub fn ack_of(acks: i16) -> Result<Ack, Code> {
+    match acks {
+        0 => Ok(Ack::None),
+        1 => Ok(Ack::Memory),
+        -1 => Ok(Ack::Disk),
+        _ => Err(Code::InvalidRequiredAcks),
+    }
+}
+
+/// "All replicas" means what the topic promises its readers.
+pub fn ack_for(partition: &Partition, asked: Ack) -> Ack {
+    if asked == Ack::Disk && partition.config().ack == TopicAck::Memory { Ack::Memory } else { asked }
 }
 
 /// From this version on, the coordinator adds the partitions of a request to its transaction (KIP-890).
@@ -59,47 +94,6 @@ pub struct NewBatch {
     transaction: Option<TransactionOf>,
 }
 
-/// Why a batch was refused.
-#[derive(Clone, Debug)]
-pub struct RefusedBatch {
-    refusal: Refusal,
-    /// The records that are the reason, by their indexes in the batch. If there are none, all are.
-    records: Vec<i32>,
-}
-
-impl From<Refusal> for RefusedBatch {
-    fn from(refusal: Refusal) -> RefusedBatch {
-        RefusedBatch { refusal, records: Vec::new() }
-    }
-}
-
-impl From<ErrorKind> for RefusedBatch {
-    fn from(kind: ErrorKind) -> RefusedBatch {
-        Refusal::from(kind).into()
-    }
-}
-
-impl From<Code> for RefusedBatch {
-    fn from(code: Code) -> RefusedBatch {
-        Refusal::from(code).into()
-    }
-}
-
-/// What comes of a batch. If it is in the log, its acknowledgement comes later.
-type Appended = Result<StoredLater, RefusedBatch>;
-
-/// The number of a partition, and what comes of its batch.
-type BegunBatch = (i32, Appended);
-
-/// Batches that are in the log, and wait for their acknowledgements, or were refused.
-#[derive(Default)]
-pub struct Begun {
-    topics: Vec<(TopicName, Vec<BegunBatch>)>,
-    wants_no_reply: bool,
-    /// For how long the client is over its quota.
-    pause: Duration,
-}
-
 /// Appends the batches of a request.
 pub async fn append_all(call: &Call, throttle: &Throttle, asked: ProduceRequest) -> Begun {
     let (shard, version) = (call.shard(), call.version);
@@ -114,12 +108,7 @@ pub async fn append_all(call: &Call, throttle: &Throttle, asked: ProduceRequest)
         .map_or(Ok(()), |id| call.check(Operation::Write, Resource::transaction(id)));
     let transaction =
         transaction.map(|id| TransactionOf { id: Arc::from(id.as_str()), adds: version >= ADDS_PARTITIONS });
-    let ack = match asked.acks {
-        0 => Ok(Ack::None),
-        1 => Ok(Ack::Memory),
-        -1 => Ok(Ack::Disk),
-        _ => Err(Code::InvalidRequiredAcks),
-    };
+    let ack = ack_of(asked.acks);
     let mut batches = Vec::new();
     let mut topics = Vec::new();
     for topic in asked.topic_data {
@@ -160,78 +149,8 @@ pub async fn append_all(call: &Call, throttle: &Throttle, asked: ProduceRequest)
     }
 }
 
-impl Begun {
-    /// Adds the next batches of the same request.
-    pub fn add(&mut self, next: Begun) {
-        (self.wants_no_reply, self.pause) = (next.wants_no_reply, next.pause);
-        for (name, partitions) in next.topics {
-            match self.topics.last_mut() {
-                Some((last, all)) if *last == name => all.extend(partitions),
-                _ => self.topics.push((name, partitions)),
-            }
-        }
-    }
-
-    /// Waits for the acknowledgements.
-    pub async fn reply(self, meters: Rc<Meters>, version: i16, correlation: i32) -> Reply {
-        let (mut responses, mut failed) = (Vec::new(), None);
-        for (name, partitions) in self.topics {
-            let mut response = TopicProduceResponse::default().with_name(name);
-            for (index, stored) in partitions {
-                let stored = match stored {
-                    Ok(stored) => acknowledged(stored).await.map_err(|error| refusal(&error).into()),
-                    Err(refused) => Err(refused),
-                };
-                let stored = stored.map_err(|mut refused| {
-                    let code = &mut refused.refusal.code;
-                    *code = for_clients(ApiKey::Produce, version, *code);
-                    meters.failed(ApiKey::Produce, *code);
-                    refused
-                });
-                failed = stored.as_ref().err().map(|refused| refused.refusal.message.clone()).or(failed);
-                response.partition_responses.push(describe(index, stored));
-            }
-            responses.push(response);
-        }
-        match failed {
-            None if self.wants_no_reply => Reply::None,
-            Some(why) if self.wants_no_reply => Reply::Close(why),
-            _ => {
-                let response = ProduceResponse::default()
-                    .with_responses(responses)
-                    .with_throttle_time_ms(self.pause.as_millis() as i32);
-                match reply::encode(version, correlation, &response) {
-                    Ok(reply) => reply.into(),
-                    Err(error) => Reply::Close(error.to_string()),
-                }
-            }
-        }
-    }
-}
-
 fn is_zstd(batch: &[u8]) -> bool {
     BatchHeader::parse(batch).is_ok_and(|header| header.compression() == Some(Compression::Zstd))
-}
-
-fn describe(index: i32, stored: Result<Stored, RefusedBatch>) -> PartitionProduceResponse {
-    let response = PartitionProduceResponse::default().with_index(index);
-    match stored {
-        Ok(Stored { base_offset, start_offset }) => {
-            response.with_base_offset(base_offset).with_log_start_offset(start_offset)
-        }
-        Err(RefusedBatch { refusal: Refusal { code, message }, records }) => response
-            .with_error_code(code.code())
-            .with_base_offset(-1)
-            // Java's producers begin again with a new epoch when the broker does not know them. But without
-            // the start of the log, they send the same batch until it expires.
-            .with_log_start_offset(if code == Code::UnknownProducerId { 0 } else { -1 })
-            .with_record_errors(records.into_iter().map(named).collect())
-            .with_error_message(Some(StrBytes::from_string(message))),
-    }
-}
-
-fn named(record: i32) -> BatchIndexAndErrorMessage {
-    BatchIndexAndErrorMessage::default().with_batch_index(record)
 }
 
 /// Appends batches to partitions of this shard, in order. Returns when each is in the log or refused.
@@ -254,9 +173,7 @@ async fn append_here(shard: Rc<Shard>, batches: Vec<NewBatch>) -> Vec<Appended> 
 async fn append_one(shard: Rc<Shard>, new: NewBatch) -> Appended {
     let NewBatch { partition, ack, mut batch, transaction } = new;
     let partition = led(&shard, partition)?;
-    // "All replicas" means what the topic promises its readers.
-    let is_volatile = ack == Ack::Disk && partition.config().ack == TopicAck::Memory;
-    let ack = if is_volatile { Ack::Memory } else { ack };
+    let ack = ack_for(&partition, ack);
     let (mut may_begin, mut is_corrected) = (false, false);
     loop {
         let appended = append(&shard, &partition, (&batch, ack), Writer::ClientOfKafka, may_begin).await;

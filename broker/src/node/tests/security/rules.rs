@@ -59,6 +59,18 @@ fn a_very_long_produce_without_the_right_is_found() {
 }
 
 #[test]
+fn a_produce_in_place_without_the_right_is_found() {
+    run(&["in-place-unchecked"], async |_| {
+        let mut client = kafka("alice").await;
+        // The first request of a connection takes the general way.
+        for partition in [0, 0, 1] {
+            let reply = client.ask(9, &produce(-1, &[(partition, batch_of(&["a"]))])).await;
+            assert_eq!(reply.responses[0].partition_responses[0].error_code, denied().0);
+        }
+    });
+}
+
+#[test]
 fn a_topic_cannot_be_found_without_a_right() {
     run(&["existence-shown"], async |_| {
         assert_eq!([read("alice", "orders").await, read("alice", "other").await], [denied(), denied()]);
