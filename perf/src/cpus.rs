@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use procfs::process::{Stat, StatFlags, all_processes};
 use procfs::{CurrentSI, KernelStats};
-use ringlog_loadgen::machine::seconds_of;
+use ringlog_loadgen::machine::{CpuTimes, seconds_of};
 use ringlog_reactor::CoreConfig;
 
 use crate::failure::Failure;
@@ -69,6 +69,11 @@ impl Busy {
         // because the kernel measures that exactly, and busy time only by samples.
         Ok((passed - (idle - self.idle) - others).max(0.0))
     }
+}
+
+/// The CPU seconds of all threads of a process so far.
+pub fn seconds_of_process(pid: u32) -> Result<f64, Failure> {
+    Ok(CpuTimes::now(Some(pid)).broker.ok_or("the broker has no /proc/PID/stat")?)
 }
 
 /// The number of CPUs, and how long they were idle or used by other virtual machines since the machine

@@ -21,11 +21,9 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use ringlog_broker::config::SecurityConfig;
 use ringlog_reactor::{say, stdio};
 
 use crate::limits::echo::EchoSize;
-use crate::process::KafkaPorts;
 use crate::wait::Wait;
 
 /// Compares Ringlog with the limits of this machine.
@@ -55,27 +53,7 @@ enum Command {
     Peers(Box<peers::Options>),
     /// Run a broker for a measurement
     #[command(hide = true)]
-    Serve {
-        /// Its data folder
-        data_dir: PathBuf,
-        /// Its waiting policy
-        #[arg(long, default_value = "block")]
-        wait: Wait,
-        /// Its number, if it belongs to a cluster
-        #[arg(long)]
-        node: Option<u32>,
-        /// The nodes of the cluster
-        #[arg(long, value_delimiter = ',')]
-        cluster: Vec<SocketAddr>,
-        /// Where to listen for clients of Kafka's protocol
-        #[arg(long)]
-        kafka_listen: Option<SocketAddr>,
-        /// Its cores, and its ports for these clients
-        #[arg(long, default_value = "one")]
-        kafka_ports: KafkaPorts,
-        #[command(flatten)]
-        security: Box<SecurityConfig>,
-    },
+    Serve(Box<process::Settings>),
     /// Run a server that writes each request, while its followers do the same
     #[command(hide = true)]
     Chain {
@@ -104,10 +82,7 @@ fn main() -> ExitCode {
     let done = match Arguments::parse().command {
         Command::Limits(options) => limits::run(&options),
         Command::Goals(options) => goals::run(&options),
-        Command::Serve { data_dir, wait, node, cluster, kafka_listen, kafka_ports, security } => {
-            let kafka = kafka_listen.map(|listen| (listen, kafka_ports));
-            process::serve(&data_dir, wait, node.map(|node| (node, cluster)), kafka, *security)
-        }
+        Command::Serve(settings) => process::serve(*settings),
         Command::Echo { request, reply, wait } => limits::echo::serve(EchoSize { request, reply }, wait),
         Command::Chain { file, followers, wait } => limits::chain::serve(file, followers, wait),
         Command::Peers(options) => peers::run(&options),

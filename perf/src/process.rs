@@ -3,41 +3,78 @@
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader};
 use std::net::{SocketAddr, TcpListener};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use clap::ValueEnum;
 use procfs::process::Process;
+use ringlog_broker::admin::{self, Stage};
 use ringlog_broker::config::{
-    Begin, BrokerConfig, ClusterConfig, Cores, KafkaConfig, NodeAddress, SecurityConfig,
+    AdminConfig, Begin, BrokerConfig, ClusterConfig, Cores, KafkaConfig, NodeAddress, SecurityConfig,
 };
 use ringlog_broker::node::Node;
-use ringlog_loadgen::machine::CpuTimes;
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{DescribeCluster, DescribeClusterReply};
 use ringlog_reactor::print_line;
-use ringlog_reactor::{probe, signal};
+use ringlog_reactor::{Backend, probe, signal};
+use rustix::thread::{CpuSet, sched_setaffinity};
 
-use crate::cpus::SERVER_CPU;
+use crate::cpus::{SERVER_CPU, seconds_of_process};
 use crate::failure::Failure;
 use crate::wait::Wait;
 use crate::wire::Connection;
 
-/// The main function of the broker's process. It prints its address, and runs until SIGTERM.
-/// `cluster` has the node's number and the addresses of all nodes.
-pub fn serve(
-    data_dir: &Path,
+/// The settings of a broker under measurement.
+#[derive(clap::Args)]
+pub struct Settings {
+    /// Its data folder
+    data_dir: PathBuf,
+    /// Its waiting policy
+    #[arg(long, default_value = "block")]
     wait: Wait,
-    cluster: Option<(u32, Vec<SocketAddr>)>,
-    kafka: Option<(SocketAddr, KafkaPorts)>,
+    /// Its interface of the kernel
+    #[arg(long)]
+    io: Option<Backend>,
+    /// Its number, if it belongs to a cluster
+    #[arg(long)]
+    node: Option<u32>,
+    /// The nodes of the cluster
+    #[arg(long, value_delimiter = ',')]
+    cluster: Vec<SocketAddr>,
+    /// Where to listen for clients of Kafka's protocol
+    #[arg(long)]
+    kafka_listen: Option<SocketAddr>,
+    /// Its cores, and its ports for these clients
+    #[arg(long, default_value = "one")]
+    kafka_ports: KafkaPorts,
+    /// Where to listen for scrapes
+    #[arg(long)]
+    admin_listen: Option<SocketAddr>,
+    #[command(flatten)]
     security: SecurityConfig,
-) -> Result<(), Failure> {
+}
+
+/// The main function of the broker's process. It prints its address, and runs until SIGTERM.
+pub fn serve(settings: Settings) -> Result<(), Failure> {
+    let Settings { data_dir, wait, io, node, cluster, kafka_listen, kafka_ports, admin_listen, security } =
+        settings;
+    let (cluster, kafka) =
+        (node.map(|node| (node, cluster)), kafka_listen.map(|listen| (listen, kafka_ports)));
     signal::block_termination()?;
     // A broker needs an open file for each partition.
     let _ = probe::raise_nofile();
-    let config = BrokerConfig {
-        data_dir: data_dir.to_path_buf(),
+    if matches!(kafka, Some((_, KafkaPorts::One))) {
+        // Kafka has one CPU, so the threads that check compressed batches must not have a second one.
+        let mut one = CpuSet::new();
+        one.set(SERVER_CPU);
+        sched_setaffinity(None, &one)?;
+    }
+    let default = BrokerConfig::default();
+    let mut config = BrokerConfig {
+        data_dir,
+        io: io.unwrap_or(default.io),
+        admin: admin_listen.map(|listen| AdminConfig { listen, names: Vec::new() }),
         listen: "127.0.0.1:0".parse()?,
         cores: match kafka {
             None | Some((_, KafkaPorts::One)) => Cores::List(vec![SERVER_CPU]),
@@ -54,9 +91,11 @@ pub fn serve(
             begin: Begin::With(nodes.into_iter().map(NodeAddress::from).collect()),
         }),
         security,
-        ..BrokerConfig::default()
+        ..default
     };
-    let node = Node::start(config)?;
+    let stage = Stage::default();
+    admin::start(&mut config, &stage);
+    let node = Node::start_watched(config, stage)?;
     print_line!("{}", node.address());
     Ok(node.wait()?)
 }
@@ -92,6 +131,26 @@ impl Server {
             OsStr::new("--wait"),
             wait.to_string().as_ref(),
         ])
+    }
+
+    /// Starts a broker with this interface of the kernel.
+    pub fn with_backend(data_dir: &Path, wait: Wait, backend: Backend) -> Result<Server, Failure> {
+        let (wait, backend) = (wait.to_string(), backend.to_string());
+        let options = ["serve", "--wait", &wait, "--io", &backend].map(OsStr::new);
+        Server::start(options.into_iter().chain([data_dir.as_os_str()]))
+    }
+
+    /// Starts a broker with an admin port, and returns that too.
+    pub fn with_admin_port(data_dir: &Path, wait: Wait) -> Result<(Server, SocketAddr), Failure> {
+        let free = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+        let (wait, admin) = (wait.to_string(), free.to_string());
+        let options = ["serve", "--wait", &wait, "--admin-listen", &admin].map(OsStr::new);
+        Ok((Server::start(options.into_iter().chain([data_dir.as_os_str()]))?, free))
+    }
+
+    /// Where it listens for clients of Kafka's protocol.
+    pub fn for_kafka_clients(&self) -> Result<SocketAddr, Failure> {
+        Ok(self.kafka_address.ok_or("the broker does not listen for clients of Kafka")?)
     }
 
     /// Starts a broker that serves clients with and without TLS.
@@ -174,7 +233,7 @@ impl Server {
 
     /// CPU time used so far, user and system.
     pub fn cpu_seconds(&self) -> Result<f64, Failure> {
-        Ok(CpuTimes::now(Some(self.pid())).broker.ok_or("the server has no /proc/PID/stat")?)
+        seconds_of_process(self.pid())
     }
 
     /// Bytes read from and written to disks so far.

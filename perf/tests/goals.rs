@@ -16,7 +16,7 @@ fn a_tiny_run_prints_every_goal() {
         .unwrap();
     let printed = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{printed}{}", String::from_utf8_lossy(&output.stderr));
-    for goal in (1..=12).chain(16..=19) {
+    for goal in (1..=12).chain(16..=23) {
         let row = format!("\n{goal:>4}  ");
         assert!(printed.contains(&row), "no goal {goal} in\n{printed}");
     }
@@ -24,7 +24,7 @@ fn a_tiny_run_prints_every_goal() {
     let line: serde_json::Value =
         serde_json::from_str(std::fs::read_to_string(results).unwrap().trim()).unwrap();
     assert!(line["machine"]["kernel"].is_string());
-    assert_eq!(line["outcomes"].as_array().unwrap().len(), 17);
+    assert_eq!(line["outcomes"].as_array().unwrap().len(), 27);
 }
 
 #[test]

@@ -5,6 +5,14 @@ use std::path::Path;
 
 use bytes::{Bytes, BytesMut};
 use ringlog_client::probe::SessionProbe;
+use ringlog_kafka::client::request;
+use ringlog_kafka::fetched::{self, FetchedPartition, FetchedTopic};
+use ringlog_kafka::messages::fetch_request::{FetchPartition, FetchTopic};
+use ringlog_kafka::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use ringlog_kafka::messages::{FetchRequest, ProduceRequest, TopicName};
+use ringlog_kafka::produce::{Acked, Produce, put_reply};
+use ringlog_kafka::reply::text;
+use ringlog_kafka::request::{LENGTH_BYTES, Request};
 use ringlog_protocol::batch::{
     BatchBuilder, BatchHeader, RecordIter, check_records, records_section, split_batches, verify_crc,
 };
@@ -36,6 +44,8 @@ pub const CASES: &[Case] = &[
     Case { name: "broker: push a batch", run: push },
     Case { name: "client: take a pushed batch", run: |count| take_pushed(count, 1) },
     Case { name: "client: take a pushed batch of 100", run: |count| take_pushed(count, 100) },
+    Case { name: "Kafka: read and answer a produce", run: kafka_produce },
+    Case { name: "Kafka: read and answer a fetch", run: kafka_fetch },
 ];
 
 /// Small, so that the count shows the work per record, and not the copying of its bytes. The goals measure
@@ -190,4 +200,44 @@ fn read(header: &BatchHeader, batch: &[u8]) -> usize {
     verify_crc(header, batch).expect("a good CRC");
     let records = RecordIter::new(header, records_section(batch));
     records.inspect(|record| assert!(record.is_ok(), "a good record")).count()
+}
+
+/// What comes on top of "append a batch".
+fn kafka_produce(count: u64) {
+    let data = PartitionProduceData::default().with_records(Some(fill(&mut builder(), 1)));
+    let topic =
+        TopicProduceData::default().with_name(TopicName(text("counted"))).with_partition_data(vec![data]);
+    let request = request(9, 1, &ProduceRequest::default().with_topic_data(vec![topic]));
+    let mut out = BytesMut::with_capacity(1 << 12);
+    for base_offset in 0..count as i64 {
+        counted_by_callgrind(&mut || {
+            let asked = Produce::read(&request[LENGTH_BYTES..]).expect("a usual request");
+            let batch = asked.batches().next().expect("it has one");
+            let acked =
+                Acked { topic: batch.topic, partition: batch.partition, base_offset, start_offset: 0 };
+            put_reply(&mut out, (asked.version, asked.correlation), std::iter::once(acked));
+        });
+        out.clear();
+    }
+}
+
+fn kafka_fetch(count: u64) {
+    let batch = fill(&mut builder(), 1);
+    let topic = FetchTopic::default().with_topic(TopicName(text("counted")));
+    let topics = vec![topic.with_partitions(vec![FetchPartition::default()])];
+    let request = request(12, 1, &FetchRequest::default().with_topics(topics)).slice(LENGTH_BYTES..);
+    for _ in 0..count {
+        counted_by_callgrind(&mut || {
+            let request = Request::read(request.clone()).expect("a good header");
+            let asked: FetchRequest = request.body().expect("a good body");
+            let partitions =
+                vec![FetchedPartition { batches: vec![batch.clone()], ..FetchedPartition::default() }];
+            let topic = FetchedTopic {
+                name: asked.topics[0].topic.0.clone(),
+                id: asked.topics[0].topic_id,
+                partitions,
+            };
+            black_box(fetched::encode(request.version, request.correlation, (0, 0), 0, &[topic]));
+        });
+    }
 }

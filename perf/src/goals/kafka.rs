@@ -1,7 +1,5 @@
 //! Goal 16: what Kafka's protocol costs, compared with Ringlog's own. And what a port for each core gains.
 
-use std::net::SocketAddr;
-
 use ringlog_protocol::Ack;
 
 use super::case::{Case, Limit, Row, Sample};
@@ -34,15 +32,12 @@ impl<'a> FramesCase<'a> {
         connection.create_topic("kafka", 1, Ack::Memory)?;
         let (handles, batch) = (vec![connection.open_partition("own", 0)?], batch_of(1)?);
         let mut own = Pipeline { connection, handles, batch, ack: Ack::Memory, depth: IN_FLIGHT };
-        let mut kafka = KafkaPipeline::connect(address_of(&broker)?, "kafka", batch_of(1)?, IN_FLIGHT)?;
+        let mut kafka =
+            KafkaPipeline::connect(broker.for_kafka_clients()?, "kafka", batch_of(1)?, IN_FLIGHT)?;
         own.run(Until::Count(2_000))?;
         kafka.run(Until::Count(2_000))?;
         Ok(FramesCase { world, broker, own, kafka })
     }
-}
-
-fn address_of(broker: &Server) -> Result<SocketAddr, Failure> {
-    Ok(broker.kafka_address.ok_or("the broker does not listen for clients of Kafka")?)
 }
 
 impl Case for FramesCase<'_> {
@@ -110,7 +105,7 @@ impl<'a> PortsCase<'a> {
     }
 
     fn run(&self, broker: &Server) -> Result<Sample, Failure> {
-        let (limit, address, batch) = (self.world.scale.sample, address_of(broker)?, batch_of(1)?);
+        let (limit, address, batch) = (self.world.scale.sample, broker.for_kafka_clients()?, batch_of(1)?);
         let anywhere = ringlog_reactor::CoreConfig { name: "producers".into(), ..Default::default() };
         sample(broker, || on_core(anywhere, || run_kafka_producers(address, "producers", batch, limit)))
     }

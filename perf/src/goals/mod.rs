@@ -1,14 +1,18 @@
 //! The goals. Each is a ratio to a limit of the machine, measured in the same minutes.
 
 mod acks;
+mod against_kafka;
 mod bulk;
 mod case;
 mod compaction;
 mod cpu;
+mod epoll;
 mod full_node;
 mod idle;
 mod kafka;
 mod load;
+mod many_clients;
+mod neighbours;
 mod partitions;
 mod producers;
 mod replicas;
@@ -18,11 +22,15 @@ mod world;
 
 use std::fs::OpenOptions;
 use std::io::Write;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use ringlog_protocol::batch::Compression::{Lz4, Zstd};
 use serde::Serialize;
 
+use self::against_kafka::{AgainstKafka, Broker, Work};
 use self::case::Case;
+use self::neighbours::NeighbourCase;
 use self::rounds::{Outcome, Verdict};
 use self::world::{Scale, World};
 use ringlog_reactor::print_line;
@@ -40,7 +48,7 @@ pub struct Options {
     /// Folder on the disk to measure; a temporary folder is created in it and removed at the end
     #[arg(long, default_value = ".", value_name = "DIR")]
     dir: PathBuf,
-    /// Measure only these goals, 1 to 12 and 16 to 19; 0 is the measurement with 32 producers, without a goal
+    /// Measure only these goals, 1 to 12 and 16 to 23; 0 is the measurement with 32 producers, without a goal
     #[arg(long, value_name = "N,...", value_delimiter = ',', value_parser = parse_goal)]
     goal: Vec<u32>,
     /// Number of rounds A B B A; each has two pairs [default: 10]
@@ -55,6 +63,12 @@ pub struct Options {
     /// How the broker and the echo server wait: `block`, `spin`, or `spin:50us`
     #[arg(long, default_value = "block", value_name = "POLICY")]
     wait: Wait,
+    /// A Kafka on this machine, for goal 20; `scripts/peers/compare goals` starts one
+    #[arg(long, value_name = "HOST:PORT", requires = "kafka_pid")]
+    kafka: Option<SocketAddr>,
+    /// Its process, for its CPU time
+    #[arg(long, value_name = "PID", requires = "kafka")]
+    kafka_pid: Option<u32>,
     /// Append the results to this file, as a JSON line [default for a complete run: perf/results/goals.jsonl]
     #[arg(long, value_name = "FILE")]
     results: Option<PathBuf>,
@@ -71,7 +85,8 @@ impl Options {
     }
 
     fn wants(&self, goals: &[u32]) -> bool {
-        self.goal.is_empty() || goals.iter().any(|goal| self.goal.contains(goal))
+        let lacks_kafka = goals == [20] && self.kafka.is_none() && !self.tiny;
+        !lacks_kafka && (self.goal.is_empty() || goals.iter().any(|goal| self.goal.contains(goal)))
     }
 
     /// Partial and short runs are written only if the user names a file. They are not part of the project's
@@ -115,18 +130,31 @@ const CASES: &[(&[u32], Start)] = &[
     (&[17], |world| Ok(Box::new(partitions::FullNodeCase::start(world)?))),
     (&[18], |world| Ok(Box::new(compaction::CompactionCase::start(world)?))),
     (&[19], |world| Ok(Box::new(tls::TlsCase::start(world)?))),
+    (&[20], |world| Ok(Box::new(AgainstKafka::start(world, Work::Producers)?))),
+    (&[20], |world| Ok(Box::new(AgainstKafka::start(world, Work::Replay)?))),
+    (&[20], |world| Ok(Box::new(AgainstKafka::start(world, Work::Consumers)?))),
+    (&[20], |world| Ok(Box::new(AgainstKafka::start(world, Work::Compressed(Zstd, false))?))),
+    (&[20], |world| Ok(Box::new(AgainstKafka::start(world, Work::Compressed(Zstd, true))?))),
+    (&[20], |world| Ok(Box::new(AgainstKafka::start(world, Work::Compressed(Lz4, false))?))),
+    (&[20], |world| Ok(Box::new(AgainstKafka::start(world, Work::Compressed(Lz4, true))?))),
+    (&[21], |world| Ok(Box::new(NeighbourCase::with_reader(world)?))),
+    (&[22], |world| Ok(Box::new(NeighbourCase::with_scraper(world)?))),
+    (&[23], |world| Ok(Box::new(epoll::EpollCase::start(world)?))),
     (&[0], |world| Ok(Box::new(producers::ProducersCase::start(world)?))),
 ];
 
 fn parse_goal(text: &str) -> Result<u32, String> {
     match text.parse() {
-        Ok(goal @ (0..=12 | 16..=19)) => Ok(goal),
-        _ => Err("goals are 0 to 12, and 16 to 19".to_owned()),
+        Ok(goal @ (0..=12 | 16..=23)) => Ok(goal),
+        _ => Err("goals are 0 to 12, and 16 to 23".to_owned()),
     }
 }
 
 /// Runs the measurements, prints the table, and appends the results.
 pub fn run(options: &Options) -> Result<(), Failure> {
+    if options.goal.contains(&20) && !options.wants(&[20]) {
+        return Err("goal 20 needs a Kafka: run scripts/peers/compare goals --goal 20".into());
+    }
     let results = options.results();
     if let Some(path) = &results {
         // This is checked first, not after ten minutes of measurements.
@@ -136,7 +164,8 @@ pub fn run(options: &Options) -> Result<(), Failure> {
     }
     let folder = tempfile::tempdir_in(&options.dir)?;
     let machine = Machine::describe(folder.path())?;
-    let world = World::make(folder.path(), options.wait, options.scale())?;
+    let kafka = options.kafka.zip(options.kafka_pid).map(|(address, pid)| Broker { address, pid });
+    let world = World::make(folder.path(), options.wait, options.scale(), kafka)?;
     print_line!("{}", machine.line());
     print_line!(
         "waiting: {}; {} rounds of A B B A, medians of pairwise ratios\n",
@@ -161,6 +190,10 @@ pub fn run(options: &Options) -> Result<(), Failure> {
     if options.wants(&[17]) {
         progress("goal 17: restarting a node with many partitions several times");
         others.extend(full_node::measure(&world)?);
+    }
+    if options.wants(&[21]) {
+        progress("goal 21: connecting many clients");
+        others.extend(many_clients::measure(&world)?);
     }
     progress("");
     print(&outcomes, &others);

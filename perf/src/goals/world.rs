@@ -5,6 +5,7 @@ use std::cell::Cell;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::against_kafka::Broker;
 use crate::failure::Failure;
 use crate::limits::disk::{DiskProbe, synced};
 use crate::process::Server;
@@ -75,13 +76,15 @@ pub struct World {
     pub wait: Wait,
     /// The length of the measurements.
     pub scale: Scale,
+    /// The Kafka to compare with.
+    pub kafka: Option<Broker>,
 }
 
 impl World {
     /// Uses an empty folder on the disk under measurement.
-    pub fn make(folder: &Path, wait: Wait, scale: Scale) -> Result<World, Failure> {
+    pub fn make(folder: &Path, wait: Wait, scale: Scale, kafka: Option<Broker>) -> Result<World, Failure> {
         let disk = DiskProbe::make(&folder.join("probe"))?;
-        Ok(World { folder: folder.to_path_buf(), next_folder: Cell::new(0), disk, wait, scale })
+        Ok(World { folder: folder.to_path_buf(), next_folder: Cell::new(0), disk, wait, scale, kafka })
     }
 
     /// Starts a broker with a new data folder.

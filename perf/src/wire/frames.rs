@@ -1,11 +1,12 @@
 //! Encodes the requests of the clients, and decodes the replies.
 
 use bytes::Bytes;
-use ringlog_protocol::batch::BatchBuilder;
+use ringlog_protocol::batch::{BatchBuilder, Compression};
+use ringlog_protocol::codec::compress;
 use ringlog_protocol::limits::HEADER_BYTES;
 use ringlog_protocol::messages::ErrorReply;
 use ringlog_protocol::{Ack, Body, Frame, FrameHeader, FrameReader, Kind, split_frame};
-use ringlog_reactor::wall_clock_ms;
+use ringlog_reactor::{Random, wall_clock_ms};
 
 use crate::failure::Failure;
 
@@ -28,6 +29,23 @@ pub fn batch_of(records: usize) -> Result<Bytes, Failure> {
 pub fn large_batch(bytes: usize) -> Result<Bytes, Failure> {
     // Each record of this size has less than 16 more bytes in the batch.
     batch_of((bytes / (RECORD_BYTES + 16)).max(1))
+}
+
+/// A batch of 64 records that look like log lines, and shrink to about a third.
+pub fn compressed_batch(codec: Compression) -> Result<Bytes, Failure> {
+    let (mut builder, random) = (BatchBuilder::new(LARGE_BATCH_BYTES), Random::new(1));
+    for _ in 0..64 {
+        let mut line = String::new();
+        while line.len() < RECORD_BYTES {
+            let (user, price) = (random.next() % 100_000, random.next() % 10_000);
+            line += &format!(
+                r#"{{"event":"order","user":{user},"price":{price},"id":"{:x}"}}"#,
+                random.next() >> 24
+            );
+        }
+        builder.push(wall_clock_ms(), None, Some(&line.as_bytes()[..RECORD_BYTES]), [])?;
+    }
+    Ok(builder.finish(codec, |section| compress(codec, section))?)
 }
 
 /// The header of a `Produce` frame, which has no body.

@@ -22,12 +22,12 @@ const READ_BYTES: usize = 64 << 10;
 const PRODUCE: i16 = 9;
 const METADATA: i16 = 9;
 
-fn topic_name(topic: &str) -> TopicName {
+pub(super) fn topic_name(topic: &str) -> TopicName {
     TopicName(text(topic))
 }
 
 /// A request to append this batch, and to acknowledge it at the level of the topic.
-fn produce(topic: &str, partition: u32, batch: Bytes) -> Bytes {
+pub(super) fn produce(topic: &str, partition: u32, batch: Bytes) -> Bytes {
     let data = PartitionProduceData::default().with_index(partition as i32).with_records(Some(batch));
     let data = TopicProduceData::default().with_name(topic_name(topic)).with_partition_data(vec![data]);
     request(
@@ -37,11 +37,13 @@ fn produce(topic: &str, partition: u32, batch: Bytes) -> Bytes {
     )
 }
 
-/// Calls `each` for every complete acknowledgement.
-fn take_acks(replies: &mut Replies, mut each: impl FnMut()) -> Result<(), Failure> {
-    while let Some((_, reply)) = replies.next::<ProduceRequest>(PRODUCE)? {
-        let partition = reply.responses.first().and_then(|topic| topic.partition_responses.first());
-        match partition.ok_or("a reply without a partition")?.error_code {
+/// Calls `each` for every complete acknowledgement. It reads only the error, as the loop with our own protocol
+/// does, so that the time of a decoder is in neither figure.
+pub(super) fn take_acks(replies: &mut Replies, mut each: impl FnMut()) -> Result<(), Failure> {
+    while let Some(reply) = replies.next_frame() {
+        // The header, one topic with a short name, and one partition.
+        let error = reply.get(6).and_then(|name| reply.get(11 + usize::from(*name)..)?.first_chunk());
+        match i16::from_be_bytes(*error.ok_or("a reply without a partition")?) {
             0 => each(),
             code => return Err(format!("the broker refused a batch with error {code}").into()),
         }

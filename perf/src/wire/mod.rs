@@ -4,6 +4,7 @@
 mod connection;
 mod frames;
 mod kafka;
+mod kafka_connection;
 mod many;
 mod open_loop;
 mod pipeline;
@@ -12,8 +13,9 @@ mod subscriber;
 use std::time::Duration;
 
 pub use connection::Connection;
-pub use frames::{RECORD_BYTES, batch_of, large_batch};
+pub use frames::{RECORD_BYTES, batch_of, compressed_batch, large_batch};
 pub use kafka::{KafkaPipeline, run_kafka_producers};
+pub use kafka_connection::KafkaConnection;
 pub use many::{ManyProducers, run_many};
 pub use open_loop::{OpenLoop, run_open_loop};
 pub use pipeline::{Done, Pipeline, Until};

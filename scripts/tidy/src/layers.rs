@@ -47,7 +47,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     (
         "perf/instructions",
         "ringlog-instructions",
-        &["ringlog-reactor", "ringlog-protocol", "ringlog-storage", "ringlog-client"],
+        &["ringlog-reactor", "ringlog-protocol", "ringlog-kafka", "ringlog-storage", "ringlog-client"],
     ),
     (
         "perf",
