@@ -14,7 +14,7 @@ use ringlog_reactor::marks::{mutant, reached};
 use ringlog_security::access::{Operation, Rate, Resource};
 
 use super::client::Client;
-use super::handlers::produce::{ack_for, ack_of};
+use super::handlers::produce::{ack_for, ack_of, needs_id};
 use super::reply_queue::{InPlace, Slot};
 use crate::ops;
 use crate::ops::access::allows;
@@ -42,9 +42,10 @@ pub fn take(client: &Client, request: &[u8]) -> Taken {
     let is_usual = caller.client == asked.client
         && client.replies.has_room()
         && throttle.is_unlimited([Rate::Produce, Rate::Requests])
-        && asked
-            .transaction
-            .is_none_or(|id| allows(shard, caller, Operation::Write, Resource::transaction(id)));
+        && match asked.transaction.filter(|id| !id.is_empty()) {
+            Some(id) => allows(shard, caller, Operation::Write, Resource::transaction(id)),
+            None => !needs_id(shard, asked.batches().map(|batch| batch.records)),
+        };
     if !is_usual {
         return Taken::First(0);
     }

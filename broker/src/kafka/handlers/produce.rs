@@ -26,6 +26,7 @@ use crate::kafka::produced::{Appended, Begun, RefusedBatch};
 use crate::kafka::reply_queue::{InPlace, Waiting};
 use crate::limits::MAX_NAMED_RECORDS;
 use crate::ops::append::{StoredLater, append};
+use crate::ops::error::ErrorKind;
 use crate::ops::owners::{led, locate};
 use crate::ops::produce::{ProduceError, Writer};
 use crate::ops::record_checks::{Unreadable, on_worker};
@@ -98,14 +99,16 @@ pub struct NewBatch {
 pub async fn append_all(call: &Call, throttle: &Throttle, asked: ProduceRequest) -> Begun {
     let (shard, version) = (call.shard(), call.version);
     let sent = asked.topic_data.iter().flat_map(|topic| &topic.partition_data).flat_map(|data| &data.records);
-    throttle.take(Rate::Produce, sent.map(Bytes::len).sum()).await;
+    throttle.take(Rate::Produce, sent.clone().map(Bytes::len).sum()).await;
     if mutant("throttle-before-answer") {
         throttle.take(Rate::Produce, 0).await;
     }
     let transaction = asked.transactional_id.as_ref();
-    let allowed = transaction
-        .filter(|id| !id.is_empty())
-        .map_or(Ok(()), |id| call.check(Operation::Write, Resource::transaction(id)));
+    let allowed = match transaction.filter(|id| !id.is_empty()) {
+        Some(id) => call.check(Operation::Write, Resource::transaction(id)),
+        None if needs_id(shard, sent.map(|batch| &batch[..])) => Err(ErrorKind::TransactionDenied),
+        None => Ok(()),
+    };
     let transaction =
         transaction.map(|id| TransactionOf { id: Arc::from(id.as_str()), adds: version >= ADDS_PARTITIONS });
     let ack = ack_of(asked.acks);
@@ -147,6 +150,12 @@ pub async fn append_all(call: &Call, throttle: &Throttle, asked: ProduceRequest)
         wants_no_reply: ack == Ok(Ack::None),
         pause: throttle.pause(Rate::Produce),
     }
+}
+
+/// With logins, the records of a transaction need its id. Otherwise they would skip the check of that right.
+pub fn needs_id<'a>(shard: &Shard, mut batches: impl Iterator<Item = &'a [u8]>) -> bool {
+    shard.security().is_enforced()
+        && batches.any(|batch| BatchHeader::parse(batch).is_ok_and(|header| header.is_transactional()))
 }
 
 fn is_zstd(batch: &[u8]) -> bool {

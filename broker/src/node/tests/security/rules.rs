@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::TopicName;
+use ringlog_protocol::batch::BatchBuilder;
 use ringlog_protocol::internal_topics::AUDIT_TOPIC;
 use ringlog_protocol::limits::MAX_FRAME_BYTES;
 use ringlog_protocol::messages::{MetadataReply, MetadataRequest, Position, Subscribe, Subscribed};
 use ringlog_protocol::{ErrorCode, Kind};
 use ringlog_reactor::{sleep, spawn};
-use ringlog_security::access::Operation::Read;
+use ringlog_security::access::Operation::{Read, Write};
 use ringlog_security::access::{Resource, Rule};
 
 use super::{ORDERS, PASSWORD, kafka, run};
@@ -66,6 +67,24 @@ fn a_produce_in_place_without_the_right_is_found() {
         for partition in [0, 0, 1] {
             let reply = client.ask(9, &produce(-1, &[(partition, batch_of(&["a"]))])).await;
             assert_eq!(reply.responses[0].partition_responses[0].error_code, denied().0);
+        }
+    });
+}
+
+#[test]
+fn records_of_a_transaction_need_its_id() {
+    run(&[], async |secured| {
+        secured.allow(&[(Write, ORDERS)]).await;
+        let mut batch = BatchBuilder::new(1_000);
+        batch.set_transactional();
+        batch.push(0, None, Some(b"a"), []).unwrap();
+        let (batch, mut client) = (batch.finish_plain(), kafka("alice").await);
+        // Later requests could be taken in place.
+        for partition in [0, 0, 1] {
+            let batches = [(partition, batch_of(&["a"])), (partition, batch.clone())];
+            let code =
+                client.ask(9, &produce(-1, &batches)).await.responses[0].partition_responses[0].error_code;
+            assert_eq!(code, Code::TransactionalIdAuthorizationFailed.code());
         }
     });
 }
