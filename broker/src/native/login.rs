@@ -8,7 +8,7 @@ use bytes::Bytes;
 use ringlog_protocol::limits::HEADER_BYTES;
 use ringlog_protocol::messages::{Authenticate, Authenticated};
 use ringlog_protocol::{ErrorCode, FrameHeader, Kind, try_encode};
-use ringlog_reactor::timeout;
+use ringlog_reactor::{now, timeout};
 
 use super::handshake::{HelloError, refuse};
 use super::request::{Handled, Request};
@@ -124,11 +124,15 @@ pub fn handle(request: Request<'_>) -> Handled {
                 session.outbox().push_pieces([reply]);
                 renewal.login.set(begun);
                 renewal.is_checked.set(false);
-                done.inspect(|caller| renewal.set_end(caller.expires));
+                if let Some(caller) = done {
+                    // Handles and other cores keep the groups of the first login. The client connects again.
+                    let is_same = caller.principal == session.caller().principal;
+                    renewal.set_end(if is_same { caller.expires } else { Some(now()) });
+                }
             }
             Err((code, message)) => {
                 session.reply_error(number, code, &message);
-                renewal.set_end(Some(ringlog_reactor::now()));
+                renewal.set_end(Some(now()));
             }
         }
     });

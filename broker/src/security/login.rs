@@ -1,7 +1,7 @@
 //! One login with SASL, for all protocols.
 //!
-//! Invariant: a client that logs in again on the same connection stays who it is. So other cores and running
-//! requests may keep what they know of it.
+//! Invariant: a client that logs in again on the same connection stays the same user. Only the groups in its
+//! token may change.
 
 use std::time::Duration;
 
@@ -98,7 +98,7 @@ impl Login {
         };
         let proof = Proof::Login(self.mechanism);
         let is_renewal = matches!(caller.proof, Proof::Login(_)) && !mutant("renewal-changes-user");
-        if is_renewal && (&principal, proof) != (&caller.principal, caller.proof) {
+        if is_renewal && (&principal.user, proof) != (&caller.principal.user, caller.proof) {
             let why = SaslError("the user or the mechanism is not that of the first login");
             return self.fail(security, caller, why).await;
         }

@@ -58,7 +58,7 @@ pub struct Expected {
 pub struct Claims {
     /// Its `sub`.
     pub user: String,
-    /// The groups of the user.
+    /// The groups of the user, sorted.
     pub groups: Vec<String>,
     /// For how long it is valid, at least one second.
     pub valid_ms: u64,
@@ -122,9 +122,12 @@ impl KeySet {
         must(valid_ms > -TOLERANCE_MS, "the token has expired")?;
         must(in_ms("nbf").is_none_or(|begins| begins <= TOLERANCE_MS), "the token is not valid yet")?;
         let user = claims["sub"].as_str().filter(|user| !user.is_empty());
+        let mut groups = expected.groups_claim.as_ref().map_or_else(Vec::new, |name| strings(&claims[name]));
+        // Issuers do not promise an order, and a renewal compares them.
+        groups.sort();
         Ok(Claims {
             user: user.ok_or(SaslError("the token has no `sub`"))?.to_owned(),
-            groups: expected.groups_claim.as_ref().map_or_else(Vec::new, |name| strings(&claims[name])),
+            groups,
             valid_ms: valid_ms.max(1_000) as u64,
         })
     }

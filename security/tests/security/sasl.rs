@@ -68,7 +68,7 @@ fn issuer() -> (Authority, Expected, Value) {
     (
         Authority::new("i"),
         expected,
-        json!({"iss": "i", "aud": ["b", "a"], "sub": "u", "exp": 160, "groups": ["g"]}),
+        json!({"iss": "i", "aud": ["b", "a"], "sub": "u", "exp": 160, "groups": ["h", "g"]}),
     )
 }
 
@@ -78,7 +78,7 @@ pub fn only_a_valid_token_of_the_issuer_is_taken() {
     let keys = KeySet::read(issuer.key_set().as_bytes()).unwrap();
     let verify = |token: String| keys.verify(&token, &expected, 100_000);
     let found = verify(issuer.token("EdDSA", &claims)).unwrap();
-    assert_eq!((&*found.user, found.groups, found.valid_ms), ("u", vec!["g".to_owned()], 60_000));
+    assert_eq!((&*found.user, found.groups, found.valid_ms), ("u", vec!["g".into(), "h".into()], 60_000));
     assert!(
         verify(issuer.token("none", &claims)).is_err() && verify(issuer.token("HS256", &claims)).is_err()
     );

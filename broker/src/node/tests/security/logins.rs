@@ -1,23 +1,36 @@
 //! The ways to log in, and renewals.
 
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
 use ringlog_client::{Login, Record, Tls};
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::MetadataRequest;
-use ringlog_protocol::messages::Authenticated;
+use ringlog_protocol::messages::{Authenticate, Authenticated};
 use ringlog_protocol::{ErrorCode, Kind};
 use ringlog_reactor::{fs, now, sleep, wall_clock_ms};
 use ringlog_security::access::Operation::Write;
+use ringlog_security::access::Rule;
+use ringlog_security::sasl::single::bearer;
 use ringlog_security::testing::Authority;
 
-use super::{FOR_CLIENTS, LIFETIME, ORDERS, PASSWORD, client_of, kafka, log_in, plain, run};
-use crate::limits::SECRETS_READ_EVERY;
+use super::{
+    FOR_CLIENTS, LIFETIME, ORDERS, PASSWORD, client_of, kafka, kafka_address, log_in, log_in_with, plain, run,
+};
+use crate::limits::{FAILED_LOGIN_PAUSE, SECRETS_READ_EVERY};
+use crate::node::tests::batch_of;
+use crate::node::tests::kafka::{KafkaClient, produce};
+
+/// A token of `alice` that is valid for a minute.
+fn signed(audience: &str, groups: &[&str]) -> String {
+    let end = wall_clock_ms() / 1000 + 60;
+    let claims =
+        serde_json::json!({"sub": "alice", "iss": "issuer", "aud": audience, "exp": end, "groups": groups});
+    FOR_CLIENTS.token("EdDSA", &claims)
+}
 
 fn token(audience: &'static str) -> Login {
-    Login::token(move || {
-        let end = wall_clock_ms() / 1000 + 60;
-        let claims = serde_json::json!({"sub": "alice", "iss": "issuer", "aud": audience, "exp": end});
-        Ok(FOR_CLIENTS.token("EdDSA", &claims))
-    })
+    Login::token(move || Ok(signed(audience, &[])))
 }
 
 #[test]
@@ -61,6 +74,65 @@ fn a_renewal_as_another_user_is_found() {
         assert_eq!(refused.err().map(|error| error.error_code()), Some(ErrorCode::AuthenticationFailed));
         client.read_to_end().await;
         assert!(now() - begun < LIFETIME / 2);
+    });
+}
+
+#[test]
+fn a_renewal_with_other_groups_changes_the_rights_of_a_client_of_kafka() {
+    run(&[], async |secured| {
+        secured.admin.admin().add_rules(&[Rule::allow("Group:shop", Write, ORDERS)]).await.unwrap();
+        let mut client = KafkaClient::connect_to(kafka_address()).await.unwrap();
+        for (groups, code) in [(&["shop"][..], 0), (&["ops", "shop"], 0), (&["ops"], 29)] {
+            let token = bearer(&signed("ringlog", groups)).into_bytes();
+            assert_eq!(
+                log_in_with(&mut client, Authenticate { mechanism: "OAUTHBEARER".into(), token }).await,
+                0
+            );
+            let reply = client.ask(9, &produce(-1, &[(0, batch_of(&["a"]))])).await;
+            assert_eq!(reply.responses[0].partition_responses[0].error_code, code, "{groups:?}");
+        }
+    });
+}
+
+#[test]
+fn a_renewal_with_other_groups_changes_the_rights_of_the_library() {
+    run(&[], async |secured| {
+        secured.admin.admin().add_rules(&[Rule::allow("Group:shop", Write, ORDERS)]).await.unwrap();
+        let groups = Arc::new(Mutex::new(vec!["shop"]));
+        let newest = Arc::clone(&groups);
+        let login = Login::token(move || Ok(signed("ringlog", &newest.lock().unwrap())));
+        let client =
+            client_of("alice").login(login).connect([secured.node.address.to_string()]).await.unwrap();
+        let producer = client.producer("orders").build().await.unwrap();
+        let send = async || producer.send(Record::new("a")).await.ok()?.await.ok();
+        groups.lock().unwrap().push("ops");
+        for _ in 0..70 {
+            sleep(Duration::from_secs(1)).await;
+            send().await.expect("a further group stops no producer");
+        }
+        groups.lock().unwrap().clear();
+        sleep(Duration::from_secs(60)).await;
+        assert!(send().await.is_none());
+    });
+}
+
+#[test]
+fn wrong_logins_wait_longer_and_longer_and_a_right_one_does_not() {
+    run(&[], async |_| {
+        let wrong = [
+            ("PLAIN", format!("\0alice\0{}", "x".repeat(60_000))),
+            ("SCRAM-SHA-256", "n,,m=x,n=alice,r=1".to_owned()),
+            ("SCRAM-SHA-512", "n,,n=a\0,r=1".to_owned()),
+        ];
+        for ((mechanism, token), seconds) in wrong.iter().cycle().zip([0, 0, 0, 0, 0, 1, 2, 3, 4, 4]) {
+            let (mut client, begun) = (KafkaClient::connect_to(kafka_address()).await.unwrap(), now());
+            let login = Authenticate { mechanism: (*mechanism).into(), token: token.clone().into_bytes() };
+            assert_eq!(log_in_with(&mut client, login).await, Code::SaslAuthenticationFailed.code());
+            assert_eq!((now() - begun).as_secs(), seconds);
+        }
+        let begun = now();
+        kafka("alice").await;
+        assert!(now() - begun < FAILED_LOGIN_PAUSE);
     });
 }
 

@@ -87,6 +87,7 @@ impl Secured {
             oauth_jwks: Some("/keys/tokens".into()),
             oauth_issuer: Some("issuer".into()),
             oauth_audience: Some("ringlog".into()),
+            oauth_groups_claim: Some("groups".into()),
             ..required()
         };
         let kafka = Some(KafkaConfig::on(kafka_address()));
@@ -135,12 +136,13 @@ async fn kafka(user: &str) -> KafkaClient {
 
 /// Returns the error code.
 async fn log_in(client: &mut KafkaClient, user: &str) -> i16 {
-    let begun = client.ask(1, &SaslHandshakeRequest::default().with_mechanism("PLAIN".into())).await;
+    log_in_with(client, plain(user)).await
+}
+
+async fn log_in_with(client: &mut KafkaClient, Authenticate { mechanism, token }: Authenticate) -> i16 {
+    let begun = client.ask(1, &SaslHandshakeRequest::default().with_mechanism(mechanism.into())).await;
     assert_eq!(begun.error_code, 0);
-    client
-        .ask(2, &SaslAuthenticateRequest::default().with_auth_bytes(plain(user).token.into()))
-        .await
-        .error_code
+    client.ask(2, &SaslAuthenticateRequest::default().with_auth_bytes(token.into())).await.error_code
 }
 
 /// The rights without each one of them, and at last all.
