@@ -49,3 +49,32 @@ impl Addresses {
         Duration::from_secs(count.saturating_sub(QUICK_FAILURES)).clamp(FAILED_LOGIN_PAUSE, MAX_LOGIN_PAUSE)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use ringlog_reactor::sim::Simulation;
+    use ringlog_reactor::sleep;
+
+    use super::*;
+
+    #[test]
+    fn an_address_gets_another_connection_when_one_has_ended() {
+        let (addresses, a, b) = (Addresses::default(), [1; 4].into(), [2; 4].into());
+        let [first, second, third] = [(); 3].map(|()| addresses.connect(a, 2));
+        assert!(first.is_some() && second.is_some() && third.is_none());
+        assert!(addresses.connect(b, 2).is_some());
+        drop(first);
+        assert!(addresses.connect(a, 2).is_some());
+    }
+
+    #[test]
+    fn failures_count_for_their_address_and_are_forgotten() {
+        Simulation::new(1).run(async {
+            let (addresses, a, b) = (Addresses::default(), [1; 4].into(), [2; 4].into());
+            assert_eq!((0..100).map(|_| addresses.fail(a)).max(), Some(MAX_LOGIN_PAUSE));
+            assert_eq!(addresses.fail(b), FAILED_LOGIN_PAUSE);
+            sleep(FAILURES_KEPT_FOR).await;
+            assert_eq!(addresses.fail(a), FAILED_LOGIN_PAUSE);
+        });
+    }
+}

@@ -138,3 +138,40 @@ impl Audit {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use ringlog_reactor::sim::Simulation;
+
+    use super::*;
+
+    fn counts(records: &[Record]) -> Vec<(u64, u64)> {
+        records.iter().map(|record| (record.count, record.missing)).collect()
+    }
+
+    #[test]
+    fn repetitions_are_one_more_record() {
+        Simulation::new(1).run(async {
+            let (audit, caller) = (Audit::new(true), Caller::new([1; 4].into(), false));
+            (0..5).for_each(|_| audit.tried(&caller, "read", "orders", Some("no rule")));
+            assert_eq!(counts(&audit.take().await), [(1, 0)]);
+            assert_eq!(counts(&audit.take().await), [(4, 0)]);
+        });
+    }
+
+    #[test]
+    fn refusals_leave_room_for_changes_and_what_does_not_fit_is_counted() {
+        Simulation::new(1).run(async {
+            let (audit, caller) = (Audit::new(true), Caller::new([1; 4].into(), false));
+            (0..MAX_AUDIT_RECORDS).for_each(|topic| audit.tried(&caller, "read", topic, Some("no rule")));
+            (0..MAX_AUDIT_RECORDS).for_each(|topic| audit.changed(&caller, "create", topic));
+            let mut records = audit.take().await;
+            let changes = records.iter().filter(|record| record.event.result == "done").count();
+            assert_eq!((records.len(), changes), (MAX_AUDIT_RECORDS, MAX_AUDIT_RECORDS / 2));
+            audit.changed(&caller, "create", "last");
+            records.extend(audit.take().await);
+            let all: u64 = counts(&records).iter().map(|(count, missing)| count + missing).sum();
+            assert_eq!(all, 2 * MAX_AUDIT_RECORDS as u64 + 1);
+        });
+    }
+}

@@ -127,3 +127,13 @@ fn fuzz_logins() {
         Ok(())
     });
 }
+
+#[test]
+fn fuzz_key_sets() {
+    let (issuer, expected, claims) = issuer();
+    let token = issuer.token("EdDSA", &claims);
+    Target::new("jwks")
+        .seeds([issuer.key_set()])
+        .rounds(2_000)
+        .run(|file| Ok(KeySet::read(file)?.verify(&token, &expected, 0).map(drop).map_err(|why| why.0)?));
+}

@@ -114,3 +114,13 @@ fn fuzz_subjects() {
         .rounds(5_000)
         .run(|der| subject(der).map(drop).ok_or(String::new()));
 }
+
+#[test]
+fn fuzz_name_rules() {
+    let seeds = [r"RULE:^CN=(.*?),OU=Apps.*$/$1_app/L, RULE:CN=(a\/b)/$1/U, DEFAULT"];
+    // The crate `regex` limits a compiled pattern to 10 MiB.
+    Target::new("name-rules").seeds(seeds).rounds(300).allowing(64 << 20, 64).run(|text| {
+        let rules: NameRules = String::from_utf8_lossy(text).parse()?;
+        rules.user_of("CN=Shop,OU=Apps,O=x").map(drop).ok_or(String::new())
+    });
+}

@@ -142,3 +142,51 @@ pub async fn delete(call: &Call, asked: DeleteAclsRequest) -> DeleteAclsResponse
     });
     DeleteAclsResponse::default().with_filter_results(results.collect())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_filter_finds_rules_by_their_name_or_by_what_they_cover() {
+        let (literal, prefixed) = (Pattern::Literal, Pattern::Prefixed);
+        let rules = [
+            ("ab", literal),
+            ("ab", prefixed),
+            ("a", literal),
+            ("a", prefixed),
+            ("*", literal),
+            ("*", prefixed),
+        ]
+        .map(|(name, pattern)| Rule {
+            pattern,
+            ..Rule::allow("alice", Operation::Read, Resource::topic(name))
+        });
+        let found = |filter: DeleteAclsFilter| {
+            (0..rules.len()).filter(|index| matches(&filter, &rules[*index])).collect::<Vec<_>>()
+        };
+        let any = DeleteAclsFilter::default()
+            .with_resource_type_filter(ANY)
+            .with_resource_name_filter(None)
+            .with_pattern_type_filter(ANY)
+            .with_principal_filter(None)
+            .with_host_filter(None)
+            .with_operation(ANY)
+            .with_permission_type(ANY);
+        assert_eq!(found(any.clone()), [0, 1, 2, 3, 4, 5]);
+        for (pattern, expected) in [(ANY, &[0, 1][..]), (MATCH, &[0, 1, 3, 4]), (prefixed as i8, &[1])] {
+            let named = any.clone().with_resource_name_filter(Some("ab".into()));
+            assert_eq!(found(named.with_pattern_type_filter(pattern)), expected);
+        }
+        // In a filter, `*` and `All` stand only for themselves.
+        for filter in [
+            any.clone().with_principal_filter(Some("User:*".into())),
+            any.clone().with_host_filter(Some("127.0.0.1".into())),
+            any.clone().with_operation(Operation::All as i8),
+            any.clone().with_permission_type(Permission::Deny as i8),
+            any.with_resource_type_filter(ResourceKind::Group as i8),
+        ] {
+            assert!(found(filter).is_empty());
+        }
+    }
+}

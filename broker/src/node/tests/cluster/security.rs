@@ -114,6 +114,40 @@ fn a_running_cluster_is_secured_without_a_lost_record() {
     });
 }
 
+#[test]
+fn a_removed_rule_ends_the_readers_and_writers_of_all_nodes_within_a_second() {
+    run(2, &[], async |machines| {
+        (1..=NODES).for_each(|node| machines.restart_secured(node, secured(node, PeerTls::Require)));
+        sleep(Duration::from_secs(3)).await;
+        let admin = log_in("admin", &[1]).await;
+        add_alice(&admin).await;
+        // Each node leads one partition.
+        admin.admin().create_topic("orders").partitions(NODES).send().await.unwrap();
+        sleep(Duration::from_secs(1)).await;
+        let (alice, mut users) = (log_in("alice", &[2]).await, Vec::new());
+        let to = |partition| Record::new("a").partition(partition);
+        for partition in 0..NODES {
+            let producer = alice.producer("orders").build().await.unwrap();
+            producer.send(to(partition)).await.unwrap().await.unwrap();
+            let consumer = alice.consumer("orders").partitions([partition]).from(Position::Begin);
+            let mut consumer = consumer.build().await.unwrap();
+            consumer.next().await.unwrap().unwrap();
+            users.push((partition, producer, consumer));
+        }
+        let rule = Rule::allow("alice", Operation::All, Resource::topic("orders"));
+        admin.admin().remove_rules(&[rule]).await.unwrap();
+        sleep(Duration::from_secs(1)).await;
+        let allowed = admin.producer("orders").build().await.unwrap();
+        for (partition, producer, mut consumer) in users {
+            let refused = producer.send(to(partition)).await.unwrap().await.unwrap_err();
+            assert!(refused.to_string().contains("no right to write"), "{refused}");
+            allowed.send(to(partition)).await.unwrap().await.unwrap();
+            let refused = consumer.next().await.unwrap().unwrap_err();
+            assert!(refused.to_string().contains("no right to read"), "{refused}");
+        }
+    });
+}
+
 async fn grow_a_single_node_with_users(machines: &Machines) {
     machines
         .restart_secured(1, BrokerConfig { cluster: None, security: required(), ..secured(1, PeerTls::Off) });
