@@ -30,7 +30,7 @@ final class Answers {
     /** Fields that say which element of a list it is. */
     private static final List<String> KEYS = List.of(
         "name", "topicName", "topic", "topicId", "partitionIndex", "partition", "index", "batchIndex",
-        "groupId", "group", "memberId", "resourceName", "apiKey", "nodeId", "brokerId", "key");
+        "groupId", "group", "memberId", "resourceName", "apiKey", "nodeId", "brokerId", "key", "user", "principal");
 
     private final Map<String, String> firstSeen = new HashMap<>();
     private final long time;

@@ -18,6 +18,13 @@ import java.util.concurrent.CompletableFuture;
  *     start CONNECTION REQUEST       sends a request on another connection
  *     finish CONNECTION              waits for its answer
  * </pre>
+ * A session for brokers with logins has these too, and no `start`:
+ * <pre>
+ *     users NAME...                  names users besides `admin`, before the first request
+ *     as NAME...                     these users send each of the next requests; `each`: all but `admin`
+ *     allow USER OPERATION KINDS NAME [HOST]
+ *                                    adds rules; so does `deny`. A NAME that ends with three dots is a prefix
+ * </pre>
  */
 final class Compare {
     /** Arguments: the addresses of Kafka and Ringlog, the list of known differences, and the sessions. */
@@ -40,6 +47,10 @@ final class Compare {
         differences.print();
         var unasked = new HashSet<>(versions.all.keySet());
         steps.forEach(step -> unasked.remove(step.api()));
+        if (steps.stream().anyMatch(step -> step.verb().equals("users"))) {
+            // The connections send these themselves.
+            unasked.removeIf(api -> api.name.startsWith("Sasl") || api.name.equals("ApiVersions"));
+        }
         if (!unasked.isEmpty()) {
             System.out.println("not compared: " + unasked.stream().map(api -> api.name).sorted().toList());
         }

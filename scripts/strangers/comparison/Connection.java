@@ -3,6 +3,7 @@ import java.io.IOException;
 import java.net.Socket;
 import java.net.SocketTimeoutException;
 import java.nio.ByteBuffer;
+import java.nio.charset.StandardCharsets;
 import java.util.ArrayDeque;
 import java.util.Deque;
 import java.util.LinkedHashMap;
@@ -13,6 +14,9 @@ import org.apache.kafka.common.message.ApiVersionsResponseData;
 import org.apache.kafka.common.message.ProduceRequestData;
 import org.apache.kafka.common.message.RequestHeaderData;
 import org.apache.kafka.common.message.ResponseHeaderData;
+import org.apache.kafka.common.message.SaslAuthenticateRequestData;
+import org.apache.kafka.common.message.SaslAuthenticateResponseData;
+import org.apache.kafka.common.message.SaslHandshakeRequestData;
 import org.apache.kafka.common.protocol.ApiMessage;
 import org.apache.kafka.common.protocol.ByteBufferAccessor;
 import org.apache.kafka.common.requests.RequestUtils;
@@ -54,6 +58,11 @@ final class Connection implements AutoCloseable {
     /** If there is no body, `failure` says why. */
     record Answer(short version, ApiMessage body, int unread, String failure) {}
 
+    /** The user that may do everything. */
+    static final String ADMIN = "admin";
+    /** That of all users. The script `compare` has it too. */
+    private static final String PASSWORD = "compare";
+
     private final Socket socket;
     private final DataInputStream input;
     private final Deque<Sent> waiting = new ArrayDeque<>();
@@ -64,6 +73,16 @@ final class Connection implements AutoCloseable {
         socket.setTcpNoDelay(true);
         socket.setSoTimeout(20_000);
         input = new DataInputStream(socket.getInputStream());
+    }
+
+    void logIn(String user) throws IOException {
+        send(ApiMessageType.SASL_HANDSHAKE, (short) 1, new SaslHandshakeRequestData().setMechanism("PLAIN"));
+        receive();
+        var token = String.join("\0", "", user, PASSWORD).getBytes(StandardCharsets.UTF_8);
+        send(ApiMessageType.SASL_AUTHENTICATE, (short) 2, new SaslAuthenticateRequestData().setAuthBytes(token));
+        if (!(receive().body() instanceof SaslAuthenticateResponseData answer) || answer.errorCode() != 0) {
+            throw new IOException(user + " cannot log in");
+        }
     }
 
     void send(ApiMessageType api, short version, ApiMessage body) throws IOException {

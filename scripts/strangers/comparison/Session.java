@@ -17,10 +17,14 @@ import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
+import org.apache.kafka.common.acl.AclOperation;
+import org.apache.kafka.common.acl.AclPermissionType;
 import org.apache.kafka.common.message.ApiMessageType;
 import org.apache.kafka.common.message.MetadataRequestData;
 import org.apache.kafka.common.message.MetadataRequestData.MetadataRequestTopic;
 import org.apache.kafka.common.message.MetadataResponseData;
+import org.apache.kafka.common.resource.PatternType;
+import org.apache.kafka.common.resource.ResourceType;
 
 /** Sends all requests of the steps to one broker. */
 final class Session {
@@ -39,6 +43,10 @@ final class Session {
     private final Map<String, Asked> started = new HashMap<>();
     private final Map<Asked, Map<String, Object>> results = new LinkedHashMap<>();
     private JsonNode last;
+    /** The users that the brokers know. If there are none, connections do not log in. */
+    private final List<String> users = new ArrayList<>();
+    /** Those that send the next requests, one after the other. */
+    private List<String> senders = List.of(Connection.ADMIN);
 
     Session(String address, Versions versions, long time) {
         this.address = address;
@@ -66,11 +74,15 @@ final class Session {
                 var words = step.rest().split(" ");
                 requests.kept.put(words[0], last.at(words[1]));
             }
+            case "users" -> users.addAll(List.of(step.rest().split(" ")));
+            case "as" -> senders = step.rest().equals("each") ? users : List.of(step.rest().split(" "));
             case "finish" -> finish(step.rest());
             case "start" -> start(step, step.chosen(versions.all.get(step.api())).get(0));
             case "ask" -> {
-                for (var version : step.chosen(versions.all.get(step.api()))) {
-                    ask(step, version);
+                for (var user : senders) {
+                    for (var version : step.chosen(versions.all.get(step.api()))) {
+                        ask(users.isEmpty() ? step : step.as(user), version);
+                    }
                 }
             }
             default -> throw new IllegalArgumentException("unknown command " + step.verb());
@@ -90,11 +102,19 @@ final class Session {
     private void send(Step step, short version) throws Exception {
         var connection = connections.get(step.connection());
         if (connection == null) {
-            connection = new Connection(address);
+            connection = connect(step.connection());
             connections.put(step.connection(), connection);
         }
         var body = requests.fill(step.api().newRequest(), step.body());
         connection.send(step.api(), version, body);
+    }
+
+    private Connection connect(String user) throws IOException {
+        var connection = new Connection(address);
+        if (!users.isEmpty()) {
+            connection.logIn(user);
+        }
+        return connection;
     }
 
     private Connection.Answer finish(String connection) throws Exception {
@@ -128,7 +148,8 @@ final class Session {
         if (step.api() == ApiMessageType.CREATE_TOPICS && !step.body().path("validateOnly").asBoolean()) {
             awaitTopics(last.path("topics"));
         }
-        if (CHANGES.contains(step.api().name)) {
+        var codes = last.findValues("errorCode");
+        if (CHANGES.contains(step.api().name) && codes.stream().anyMatch(code -> code.asInt() == 0)) {
             Thread.sleep(MOMENT_MS);
         }
     }
@@ -140,7 +161,7 @@ final class Session {
                 request.topics().add(new MetadataRequestTopic().setName(topic.path("name").asText()));
             }
         }
-        try (var connection = new Connection(address)) {
+        try (var connection = connect(Connection.ADMIN)) {
             for (var tries = 0; tries < 100; tries++) {
                 connection.send(ApiMessageType.METADATA, (short) 9, request);
                 var known = (MetadataResponseData) connection.receive().body();
@@ -180,7 +201,7 @@ record Step(String title, String verb, String connection, ApiMessageType api, St
     }
 
     private static Step read(String title, String line) {
-        var request = REQUEST.matcher(line);
+        var request = REQUEST.matcher(line.matches("(allow|deny) .*") ? rule(line.split(" ")) : line);
         if (!request.matches()) {
             var words = line.split(" ", 2);
             return new Step(title, words[0], "main", null, null, words[1]);
@@ -193,6 +214,23 @@ record Step(String title, String verb, String connection, ApiMessageType api, St
         var connection = starts ? request.group(1) : "main";
         return new Step(
             title, starts ? "start" : "ask", connection, api, request.group(3), request.group(4));
+    }
+
+    /** The request that adds a rule. */
+    private static String rule(String[] words) {
+        var isPrefix = words[4].endsWith("...");
+        var creations = Arrays.stream(words[3].split(",")).map(kind -> """
+            {permissionType: %d, principal: 'User:%s', operation: %d, resourceType: %d, resourceName: '%s', \
+            resourcePatternType: %d, host: '%s'}""".formatted(
+            AclPermissionType.fromString(words[0]).code(), words[1], AclOperation.fromString(words[2]).code(),
+            ResourceType.fromString(kind).code(), words[4].replace("...", ""),
+            (isPrefix ? PatternType.PREFIXED : PatternType.LITERAL).code(), words.length > 5 ? words[5] : "*"));
+        return creations.collect(Collectors.joining(", ", "CreateAcls {creations: [", "]}"));
+    }
+
+    /** The same request on the connection of a user. */
+    Step as(String user) {
+        return new Step(title + ", as " + user, verb, user, api, versions, rest);
     }
 
     ObjectNode body() {
