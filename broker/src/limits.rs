@@ -234,6 +234,8 @@ pub const SENT_AGAIN_WITHIN: Duration = Duration::from_secs(3);
 pub const HANDED_OVER_WITHIN: Duration = Duration::from_millis(40);
 /// How often it checks that.
 pub const HAND_OVER_CHECKED_EVERY: Duration = Duration::from_millis(1);
+/// Clients that write to a node find the next leaders within this time after its fence.
+pub const CLIENTS_MOVE_WITHIN: Duration = Duration::from_secs(1);
 
 /// How often the leader of the metadata quorum checks whether the level of the cluster can rise.
 pub const LEVEL_CHECKED_EVERY: Duration = Duration::from_secs(1);

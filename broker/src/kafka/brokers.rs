@@ -51,6 +51,16 @@ impl Brokers {
         Brokers { nodes, down }
     }
 
+    /// The same for an answer that names leaders: a node that has just stopped is still in it. If one answer
+    /// removes a broker and moves its partitions, librdkafka can lose the new leaders for up to a second.
+    pub fn with_last_leaders(shard: &Shard) -> Brokers {
+        let mut brokers = Brokers::of(shard);
+        if let Some(replicas) = shard.replicas() {
+            brokers.down.retain(|node| !replicas.has_just_left(*node));
+        }
+        brokers
+    }
+
     /// All brokers that run.
     pub fn all(&self) -> impl Iterator<Item = Broker> {
         let nodes = self.nodes.iter().filter(|(node, _)| !self.down.contains(node));

@@ -2,12 +2,13 @@
 //! batch is acknowledged, or is not in the log: none has an unknown outcome.
 
 use ringlog_reactor::{now, sleep};
+use ringlog_replication::quorum::voter::NodeId;
 use ringlog_storage::Partition;
 
 use super::metadata_log::METADATA_PARTITION;
 use super::replicas::Replicas;
 use super::role::{Replica, Role};
-use crate::limits::{HAND_OVER_CHECKED_EVERY, HANDED_OVER_WITHIN};
+use crate::limits::{CLIENTS_MOVE_WITHIN, HAND_OVER_CHECKED_EVERY, HANDED_OVER_WITHIN};
 
 impl Replicas {
     /// Holds new batches back from now on, and waits until the in-sync replicas have stored the others.
@@ -27,6 +28,11 @@ impl Replicas {
     /// other leader, and pause. A partition that no other node can lead is served until the end.
     pub fn holds_back(&self, partition: &Partition) -> bool {
         self.hands_over.get() && self.has_other_leader(partition.id())
+    }
+
+    /// Whether a node was fenced a moment ago, so that its clients are still looking for the next leaders.
+    pub fn has_just_left(&self, node: NodeId) -> bool {
+        self.fenced_at.borrow().get(&node).is_some_and(|at| now() - *at < CLIENTS_MOVE_WITHIN)
     }
 }
 

@@ -80,6 +80,8 @@ pub struct Replicas {
     pub(super) has_contact: Cell<bool>,
     /// The node is about to stop.
     pub(super) hands_over: Cell<bool>,
+    /// When this shard has applied the last fence of each node.
+    pub(super) fenced_at: RefCell<BTreeMap<NodeId, Instant>>,
     pub(super) questions: Questions<i16>,
     pub(super) backlog_questions: Questions<Vec<Option<Backlog>>>,
     pub(super) changes: RefCell<Changes>,
@@ -117,6 +119,7 @@ impl Replicas {
             metadata_log: OnceCell::new(),
             has_contact: Cell::new(true),
             hands_over: Cell::new(false),
+            fenced_at: RefCell::default(),
             questions: Questions::default(),
             backlog_questions: Questions::default(),
             changes: RefCell::default(),

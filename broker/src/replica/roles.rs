@@ -43,7 +43,12 @@ impl Replicas {
             let Ok(changes) = self.cluster.borrow_mut().apply(command) else { continue };
             for change in changes {
                 match change {
-                    Change::Node(_) => self.node_changed(),
+                    Change::Node(node) => {
+                        if matches!(command, Command::Fence { .. }) {
+                            self.fenced_at.borrow_mut().insert(node, now());
+                        }
+                        self.node_changed();
+                    }
                     Change::Partition(id) => self.role_changed(id),
                     Change::TopicDeleted(topic) => self.forget_topic(topic),
                     Change::ReplicaDamaged { partition, node } => {

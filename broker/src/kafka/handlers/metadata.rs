@@ -34,7 +34,7 @@ pub async fn answer(call: &Call, asked: MetadataRequest) -> MetadataResponse {
         create_missing(call, names.map(|name| name.as_str()).collect()).await;
     }
     let is_last_resort = call.is_last_resort();
-    let (brokers, table) = (Brokers::of(shard), shard.topics().borrow());
+    let (brokers, table) = (Brokers::with_last_leaders(shard), shard.topics().borrow());
     let known = |topic: &Topic| {
         let on_topic = allowed(call, asked.include_topic_authorized_operations, Resource::topic(&topic.name));
         describe(shard, &brokers, topic, is_last_resort).with_topic_authorized_operations(on_topic)

@@ -109,6 +109,9 @@ fn clients_learn_the_leader_and_the_replicas_and_old_epochs_are_fenced() {
         };
         assert!(after.leader_epoch > before.leader_epoch && !after.isr_nodes.contains(&before.leader_id));
         assert_eq!(after.replica_nodes.len(), 3, "it is still a replica");
+        // librdkafka must learn the new leader before the old one is removed.
+        assert_eq!(client.ask(9, &MetadataRequest::default().with_topics(None)).await.brokers.len(), 3);
+        sleep(crate::limits::CLIENTS_MOVE_WITHIN).await;
         // Tools ask all brokers that are named, and fail if one of them does not answer.
         let named = client.ask(9, &MetadataRequest::default().with_topics(None)).await.brokers;
         assert_eq!(named.len(), 2, "{named:?}");
