@@ -41,6 +41,11 @@ enum Promise {
         partition: u32,
         offset: i64,
     },
+    /// A user with a password, and its quota of requests a second.
+    User {
+        name: String,
+        requests: f64,
+    },
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -82,6 +87,7 @@ pub struct Promises {
     compacted: BTreeSet<String>,
     producers: BTreeMap<(String, String), Vec<u32>>,
     offsets: BTreeMap<String, BTreeMap<(String, u32), i64>>,
+    users: BTreeMap<String, f64>,
 }
 
 impl Promises {
@@ -115,6 +121,7 @@ impl Promises {
             Promise::Group { name, topic, partition, offset } => {
                 self.offsets.entry(name).or_default().insert((topic, partition), offset);
             }
+            Promise::User { name, requests } => drop(self.users.insert(name, requests)),
         }
     }
 
@@ -141,6 +148,10 @@ impl Promises {
             let producer = client.producer(topic).name(name).build().await.unwrap();
             assert_eq!(&producer.written(), written, "{name} in {topic}");
         }
+        let users = client.admin().users().await.unwrap();
+        assert!(users.iter().map(|(name, _)| name).eq(self.users.keys()), "{users:?}");
+        let quotas = client.admin().quotas().await.unwrap();
+        assert!(quotas.iter().map(|(.., limit)| limit).eq(self.users.values()), "{quotas:?}");
     }
 
     async fn check_records(&self, client: &Client, topic: &str, committed: bool) {
