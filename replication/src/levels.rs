@@ -3,8 +3,9 @@
 //!
 //! - **1**: commit ee1e531. The first format of the metadata log, and the packets of
 //!   [`Packet`](crate::packet::Packet).
-//! - **2**: version 0.2. Listeners by name, snapshots with numbered sections, and
-//!   [`Command::SetLevel`](crate::cluster::command::Command::SetLevel).
+//! - **2**: version 0.2. Listeners by name, snapshots with numbered sections,
+//!   [`Command::SetLevel`](crate::cluster::command::Command::SetLevel), users, rules, quotas and audit
+//!   records.
 //!
 //! # Invariants
 //! - A new kind of entry, a new field of one, and a new rule for applying one need a new level. Until the

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::path::Path;
 
 use ringlog_replication::cluster::codec::{DecodeError, decode, encode};
-use ringlog_replication::cluster::command::Command;
+use ringlog_replication::cluster::command::{AccessChanges, Command};
 use ringlog_replication::cluster::state::{Cluster, NodeInfo, PartitionId, TopicSettings};
 use ringlog_replication::levels::{self, SECTIONS};
 use ringlog_replication::quorum::voter::Voter;
@@ -82,7 +82,10 @@ fn commands_have_the_documented_bytes() {
 fn commands_of_level_2_have_the_documented_bytes() {
     let golden = golden("commands of level 2");
     let register = examples().swap_remove(0);
-    for (kind, command) in [(1, register), (19, Command::SetLevel(SECTIONS))] {
+    let access = AccessChanges(vec![("k".to_owned(), Some("v".to_owned())), ("gone".to_owned(), None)]);
+    for (kind, command) in
+        [(1, register), (19, Command::SetLevel(SECTIONS)), (20, Command::ChangeAccess(access))]
+    {
         let bytes = encode(&command, SECTIONS);
         assert_eq!(hex(&bytes), hex(&golden[&kind]), "{kind}: {command:?}");
         assert_eq!(decode(&bytes), Ok(command));
@@ -107,6 +110,31 @@ fn a_snapshot_has_the_documented_bytes() {
         assert_eq!(decode(&bytes), Ok(Command::Snapshot(Box::new(cluster.clone()))));
         cluster.apply(&Command::SetLevel(SECTIONS)).expect("the level may rise");
     }
+}
+
+/// The level that has brought a kind. Brokers of levels 1 and 2 are in use, and end at an entry that they
+/// cannot read. So a new kind needs a new level: never add one to these arms.
+fn first_level_of(command: &Command) -> u8 {
+    use Command::*;
+    match command {
+        Snapshot(_) | Register { .. } | Fence { .. } | Unfence { .. } | Leave { .. } | Drain { .. } => 1,
+        CreateTopic { .. } | DeleteTopic { .. } | AlterTopic { .. } | GrowTopic { .. } => 1,
+        AlterIsr { .. } | ElectPreferred { .. } | ElectUnclean { .. } | Reassign { .. } => 1,
+        ReplicaDamaged { .. } | AllocateProducerIds { .. } | Voters(_) | Leader { .. } | DiskFull { .. } => 1,
+        SetLevel(_) | ChangeAccess(_) => 2,
+    }
+}
+
+#[test]
+fn a_level_has_the_same_kinds_and_sections_as_in_earlier_versions() {
+    let later = [Command::SetLevel(SECTIONS), Command::ChangeAccess(AccessChanges(Vec::new()))];
+    for command in examples().into_iter().chain(later) {
+        assert_eq!(encode(&command, levels::FIRST)[0], first_level_of(&command), "{command:?}");
+    }
+    // Zeros are an archive of an empty list, and of numbers.
+    let is_read =
+        |section: &u8| decode(&[&[SECTIONS, 0, *section, 64, 0, 0, 0][..], &[0; 64]].concat()).is_ok();
+    assert_eq!((0..=u8::MAX).filter(is_read).collect::<Vec<_>>(), [1, 2, 3, 4, 5]);
 }
 
 #[test]
