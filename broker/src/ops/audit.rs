@@ -59,8 +59,9 @@ pub async fn write(shard: Rc<Shard>) {
 }
 
 async fn store(shard: &Shard, batch: Bytes) -> Result<(), ErrorKind> {
-    if shard.replicas().is_some_and(|replicas| replicas.cluster().level < levels::SECTIONS) {
-        return Err(ErrorKind::LevelTooLow);
+    // A new cluster gets the level in its first seconds, and an older one at the end of its upgrade.
+    while shard.replicas().is_some_and(|replicas| replicas.cluster().level < levels::SECTIONS) {
+        sleep(PEER_RETRY_AFTER).await;
     }
     if locate(shard, AUDIT_TOPIC, 0).is_err() {
         create_anywhere(shard, NewTopic::internal(AUDIT_TOPIC)).await.map_err(|error| error.kind())?;
