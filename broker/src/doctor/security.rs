@@ -35,6 +35,11 @@ pub fn lines(config: &BrokerConfig) -> Vec<Line> {
                 format!("every program that reaches {address} may read, write and delete"),
                 "--admin-password-file",
             ),
+            (Some((address, Mode::Required)), Mode::Optional) => Line::warning(
+                "clients",
+                format!("a program that reaches {address} without a login has the rights of ANONYMOUS"),
+                "set --authentication required when all clients log in",
+            ),
             (Some((_, Mode::Required)), _) => Line::ok("clients", "TLS, logins and access rules"),
             (Some((address, _)), _) => Line::warning(
                 "clients",
