@@ -26,6 +26,7 @@ use crate::ops::last_resort::LastResort;
 use crate::ops::owners::locate;
 use crate::ops::{access, access_changes};
 use crate::peers::ConnectionId;
+use crate::peers::call::Offers;
 use crate::security::caller::Caller;
 use crate::security::throttle::Throttle;
 use crate::shard::state::Shard;
@@ -52,12 +53,11 @@ pub struct Core {
 
 impl Core {
     /// A core without clients.
-    pub fn new(shard: Rc<Shard>, config: &BrokerConfig, served: Vec<Served>) -> Rc<Core> {
-        let log_bytes = config.storage.coordinator_log_bytes;
+    pub fn new(offers: &Offers, config: &BrokerConfig, served: Vec<Served>) -> Rc<Core> {
         Rc::new(Core {
-            groups: Coordinators::new(&shard, log_bytes),
-            transactions: Coordinators::new(&shard, log_bytes),
-            shard,
+            shard: offers.get(),
+            groups: offers.get(),
+            transactions: offers.get(),
             watches: FetchWaits::default(),
             sessions: SessionBudget::default(),
             served,

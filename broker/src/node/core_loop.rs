@@ -11,11 +11,13 @@ use bytes::Bytes;
 use ringlog_reactor::{Task, mailbox, spawn};
 use ringlog_storage::{Recovered, StoreConfig, recover};
 
-use super::replication;
+use super::{listeners, replication};
 use crate::config::BrokerConfig;
 use crate::control::controller::{Controller, HOME_SHARD};
+use crate::coordinators::groups::coordinator::GroupCoordinator;
+use crate::coordinators::registry::Coordinators;
+use crate::coordinators::transactions::coordinator::TransactionCoordinator;
 use crate::coordinators::transactions::node_requests;
-use crate::kafka;
 use crate::metadata::topic_table::TopicTable;
 use crate::native::connection::Connection;
 use crate::native::forwarded::ForwardedClients;
@@ -36,8 +38,7 @@ struct Core {
     /// Clients whose socket is on another core.
     forwarded: ForwardedClients,
     clients: Rc<Clients>,
-    kafka: Rc<kafka::client::Core>,
-    /// For the other cores.
+    /// For the protocols, and for the other cores.
     offers: Offers,
     data_dir: PathBuf,
     /// Keeps the replicas connected and in their roles, if the node belongs to a cluster.
@@ -66,7 +67,7 @@ impl Core {
             }
             PeerMessage::Work(work) => work(&self.offers),
             PeerMessage::Asked { question, done } => {
-                let (groups, transactions) = (self.kafka.groups.clone(), self.kafka.transactions.clone());
+                let (groups, transactions) = (self.offers.get(), self.offers.get());
                 spawn(async move {
                     let _ = done.send(node_requests::answer(groups, transactions, question).await).await;
                 })
@@ -151,21 +152,21 @@ pub async fn run(
         return;
     };
     let (following, freeing) = (shard.clone(), shard.clone());
-    let kafka = kafka::client::Core::new(shard.clone(), &config, kafka::table::served());
-    let clients = Clients::new(&shard);
+    let (clients, log_bytes) = (Clients::new(&shard), config.storage.coordinator_log_bytes);
+    let transactions = Coordinators::<TransactionCoordinator>::new(&shard, log_bytes);
+    let mut offers = Offers::new([
+        shard.clone() as Rc<dyn Any>,
+        shard.security().clone(),
+        clients.clone(),
+        Coordinators::<GroupCoordinator>::new(&shard, log_bytes),
+        transactions.clone(),
+    ]);
+    listeners::add_state(&mut offers, &config);
     let core = Rc::new(Core {
-        offers: Offers::new([
-            shard.clone() as Rc<dyn Any>,
-            shard.security().clone(),
-            clients.clone(),
-            kafka.clone(),
-            kafka.groups.clone(),
-            kafka.transactions.clone(),
-        ]),
+        offers,
         shard,
         forwarded: ForwardedClients::default(),
         clients,
-        kafka,
         data_dir: config.data_dir,
         replicating: Cell::default(),
     });
@@ -184,9 +185,8 @@ pub async fn run(
         let (store, peers) = (core.shard.store().clone(), core.shard.peers().clone());
         spawn(replication::run(replicas.clone(), store, peers))
     }));
-    let coordinating = core.kafka.clone();
     // Readers wait for the end of transactions whose producers do not come back.
-    let coordinators = spawn(async move { coordinating.transactions.start_all().await });
+    let coordinators = spawn(async move { transactions.start_all().await });
     let _auditing = spawn(audit::write(core.shard.clone()));
     let freed = spawn(async move {
         give_back_when_quiet(freeing.reassembly_budget(), freeing.reply_budget()).await;

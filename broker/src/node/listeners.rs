@@ -1,5 +1,6 @@
 //! The ports for clients that do not speak Ringlog's own protocol. Each other protocol has a row.
 
+use std::any::Any;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -42,6 +43,8 @@ struct Row {
     tls: fn(&SecurityConfig) -> Mode,
     /// The login of a client that must have one, on shard 0. `None`: it has failed.
     log_in: for<'a> fn(&'a Stream, &'a Security, Caller) -> LoggingIn<'a>,
+    /// What it needs on each core. Others find that by its type.
+    state: fn(&Offers, &BrokerConfig) -> Rc<dyn Any>,
     /// Serves a client on its core.
     serve: fn(&Offers, Stream, Caller),
 }
@@ -69,6 +72,7 @@ const ROWS: &[Row] = &[Row {
     log_in: |stream, security, caller| {
         Box::pin(kafka::login::log_in(stream, security, caller, kafka::table::served()))
     },
+    state: |offers, config| kafka::client::Core::new(offers, config, kafka::table::served()),
     serve: |offers, stream, caller| {
         let (clients, core): (Rc<Clients>, Rc<kafka::client::Core>) = (offers.get(), offers.get());
         clients.serve(0, |id| {
@@ -78,6 +82,11 @@ const ROWS: &[Row] = &[Row {
     },
 }];
 const KAFKA: &str = "Kafka";
+
+/// Adds the state of each protocol to what a core offers.
+pub(super) fn add_state(offers: &mut Offers, config: &BrokerConfig) {
+    ROWS.iter().for_each(|row| offers.add((row.state)(offers, config)));
+}
 
 /// The open ports.
 pub(super) struct Listeners(Vec<(&'static Row, Vec<Rc<Listener>>)>);

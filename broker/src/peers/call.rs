@@ -18,6 +18,11 @@ impl Offers {
         Offers(all.into())
     }
 
+    /// Adds a value of a further type.
+    pub fn add(&mut self, value: Rc<dyn Any>) {
+        self.0.push(value);
+    }
+
     /// The value of this type.
     pub fn get<C: 'static>(&self) -> Rc<C> {
         let mut found = self.0.iter().filter_map(|one| Rc::clone(one).downcast().ok());
