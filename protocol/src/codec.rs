@@ -8,12 +8,14 @@
 //! raw block, as librdkafka and Sarama may write it.
 
 use std::borrow::Cow;
+use std::cell::Cell;
 use std::io::{self, Read, Write};
 
 use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
 use lz4_flex::frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 use thiserror::Error;
+use zstd::zstd_safe::DCtx;
 
 use crate::batch::walk::{Source, Walk};
 use crate::batch::{BatchHeader, Compression, RecordIter, RecordsError, Walked, records_section};
@@ -42,6 +44,8 @@ const XERIAL_BLOCK_BYTES: usize = 32 << 10;
 /// The largest window that zstd's decoder accepts by default (`ZSTD_WINDOWLOG_LIMIT_DEFAULT`). The decoder
 /// reserves the window before it has any content, but uses only as much memory as there is content.
 const ZSTD_WINDOW_LOG_MAX: u32 = 27;
+/// A thread keeps a context of zstd up to this size. That of the default level has a window of 2 MiB.
+const KEPT_ZSTD_BYTES: usize = 4 << 20;
 /// The place of a frame's flags in lz4's format, and the flag for blocks that do not depend on each other.
 const LZ4_FLAGS_AT: usize = 4;
 const LZ4_INDEPENDENT: u8 = 0x20;
@@ -64,8 +68,8 @@ pub fn compress(codec: Compression, section: &[u8]) -> Result<Vec<u8>, CodecErro
 /// Decompresses a records section of at most `limit` bytes.
 pub fn decompress(codec: Compression, packed: &[u8], limit: usize) -> Result<Vec<u8>, CodecError> {
     let failed = |source| CodecError::Codec { codec, source };
-    let mut out = Vec::new();
-    let mut reader = reader(codec, packed, limit).map_err(failed)?;
+    let (mut out, mut context) = (Vec::new(), ZstdContext(None));
+    let mut reader = reader(codec, packed, limit, &mut context).map_err(failed)?;
     reader
         .by_ref()
         .take(limit as u64 + 1)
@@ -122,7 +126,9 @@ pub fn check_compressed(
     {
         return Err(RecordsError::Packed("lz4: the blocks must not depend on each other".to_owned()));
     }
-    let reader = reader(codec, packed, limit).map_err(|error| RecordsError::Packed(error.to_string()))?;
+    let mut context = ZstdContext(None);
+    let reader = reader(codec, packed, limit, &mut context)
+        .map_err(|error| RecordsError::Packed(error.to_string()))?;
     let mut source = Unpacking::new(reader, limit);
     let walked = Walk::new(header, usize::MAX).run(&mut source);
     match source.failure {
@@ -134,18 +140,45 @@ pub fn check_compressed(
     }
 }
 
-fn reader<'a>(codec: Compression, packed: &'a [u8], limit: usize) -> io::Result<Box<dyn Read + 'a>> {
+fn reader<'a>(
+    codec: Compression,
+    packed: &'a [u8],
+    limit: usize,
+    context: &'a mut ZstdContext,
+) -> io::Result<Box<dyn Read + 'a>> {
     Ok(match codec {
         Compression::None => Box::new(packed),
         Compression::Gzip => Box::new(MultiGzDecoder::new(packed)),
         Compression::Snappy => Box::new(Snappy::new(packed, limit)?),
         Compression::Lz4 => Box::new(FrameDecoder::new(packed)),
         Compression::Zstd => {
-            let mut decoder = zstd::stream::read::Decoder::with_buffer(packed)?;
+            let mut decoder = zstd::stream::read::Decoder::with_context(packed, context.get());
             decoder.window_log_max(ZSTD_WINDOW_LOG_MAX)?;
             Box::new(decoder)
         }
     })
+}
+
+/// Borrows the thread's context of zstd. A new one asks the CPU for its features, which takes a virtual
+/// machine a third as long as to decompress 64 KiB.
+struct ZstdContext(Option<DCtx<'static>>);
+
+thread_local! {
+    static KEPT_ZSTD: Cell<Option<DCtx<'static>>> = const { Cell::new(None) };
+}
+
+impl ZstdContext {
+    fn get(&mut self) -> &mut DCtx<'static> {
+        self.0.get_or_insert_with(|| KEPT_ZSTD.take().unwrap_or_default())
+    }
+}
+
+impl Drop for ZstdContext {
+    fn drop(&mut self) {
+        if let Some(context) = self.0.take().filter(|context| context.sizeof() <= KEPT_ZSTD_BYTES) {
+            KEPT_ZSTD.set(Some(context));
+        }
+    }
 }
 
 /// The output of a codec, one step at a time.
@@ -353,6 +386,14 @@ mod tests {
                 assert_eq!(unpack(codec, &packed).expect("unpacks"), text(bytes), "{codec:?} {bytes}");
             }
         }
+    }
+
+    #[test]
+    fn an_unfinished_section_does_not_change_the_next_one() {
+        let packed = compress(Compression::Zstd, &text(300_000)).expect("packs");
+        assert!(decompress(Compression::Zstd, &packed, 1_000).is_err());
+        assert!(unpack(Compression::Zstd, &packed[..packed.len() / 2]).is_err());
+        assert_eq!(unpack(Compression::Zstd, &packed).expect("unpacks"), text(300_000));
     }
 
     #[test]
