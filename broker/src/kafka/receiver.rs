@@ -98,7 +98,10 @@ impl<'a> Receiver<'a> {
                 self.began = turn_began();
             }
             match length_in(&self.input).map(|length| (length, usize::try_from(length))) {
-                None | Some((_, Ok(..=REASSEMBLY_FREE_BYTES))) => {}
+                None => {}
+                Some((_, Ok(bytes @ ..=REASSEMBLY_FREE_BYTES))) => {
+                    self.input.reserve(LENGTH_BYTES + bytes - self.input.len());
+                }
                 Some((_, Ok(bytes @ ..=MAX_FRAME_BYTES))) => {
                     self.input.advance(LENGTH_BYTES);
                     match self.take(bytes).await? {
