@@ -230,8 +230,8 @@ impl ClientBuilder {
         self
     }
 
-    /// Calls `callback` with [`Client::statistics`] after each `interval`, which is at least ten milliseconds.
-    /// The call comes from the driver and must not block.
+    /// Calls `callback` with [`Client::statistics`] after each `interval`, which is at least ten
+    /// milliseconds. The call comes from the driver and must not block.
     pub fn on_statistics(
         mut self,
         interval: Duration,

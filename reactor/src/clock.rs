@@ -56,6 +56,12 @@ pub fn now() -> Instant {
     }
 }
 
+/// When the core has collected the completions that its tasks handle now. It costs less than [`now`], and a
+/// request that is timed from here includes its wait for the tasks before it.
+pub fn turn_began() -> Instant {
+    core::try_with(|core| core.turn_began().get()).flatten().unwrap_or_else(now)
+}
+
 /// The wall clock in milliseconds since the Unix epoch. It can jump, so use [`now`] to measure durations.
 pub fn wall_clock_ms() -> i64 {
     if let Some(ms) = core::try_with(|core| core.machine().map(|machine| machine.wall_clock_ms())).flatten() {

@@ -5,6 +5,7 @@
 //!   it only puts it into [`Shared`].
 //! - When a core ends, it first drops the futures of all its tasks.
 
+use std::any::Any;
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::future::Future;
@@ -179,4 +180,11 @@ pub async fn yield_now() {
         Poll::Pending
     })
     .await;
+}
+
+/// The message of a panic.
+pub(crate) fn panic_message(payload: &(dyn Any + Send)) -> String {
+    let message = payload.downcast_ref::<&str>().map(|text| (*text).to_owned());
+    let message = message.or_else(|| payload.downcast_ref::<String>().cloned());
+    message.unwrap_or_else(|| "no message".to_owned())
 }

@@ -70,14 +70,14 @@ mod timer;
 pub mod units;
 mod workers;
 
-pub use activity::{Activity, activity, turn_began};
+pub use activity::Activity;
 pub use backend::Backend;
 pub use buffer::{DIRECT_ALIGN, aligned};
-pub use clock::{Instant, Random, now, random_u64, wall_clock_ms};
+pub use clock::{Instant, Random, now, random_u64, turn_began, wall_clock_ms};
 pub use executor::{Task, spawn, yield_now};
 pub use latencies::Latencies;
 pub use names::look_up;
 pub use notify::{Notified, Notify};
-pub use runtime::{CoreConfig, CorePanic, CoreThread, WaitPolicy, launch, run};
+pub use runtime::{CoreConfig, CorePanic, CoreThread, WaitPolicy, activity, launch, run};
 pub use timer::{Elapsed, Sleep, Watchdog, sleep, sleep_until, timeout};
 pub use workers::Workers;

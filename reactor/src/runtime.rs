@@ -14,12 +14,13 @@ use std::task::{Context, Poll, Waker};
 use std::thread;
 use std::time::Duration;
 
+use crate::activity::Activity;
 use crate::backend::Backend;
 use crate::clock::{Instant, now};
 use crate::core::{self, Core};
 use crate::driver::uring::RingSize;
 use crate::driver::{Driver, Epoll, Uring};
-use crate::executor::spawn;
+use crate::executor::{panic_message, spawn};
 use crate::pool::Pool;
 use crate::shared::{MainWaker, Shared};
 use crate::sys;
@@ -240,11 +241,12 @@ impl CorePanic {
     }
 }
 
-/// The message of a panic.
-pub(crate) fn panic_message(payload: &(dyn Any + Send)) -> String {
-    let message = payload.downcast_ref::<&str>().map(|text| (*text).to_owned());
-    let message = message.or_else(|| payload.downcast_ref::<String>().cloned());
-    message.unwrap_or_else(|| "no message".to_owned())
+/// The counters of the current core.
+pub fn activity() -> Activity {
+    core::with(|core| {
+        let (overflows, free_buffers) = core.driver().borrow().overflows_and_free_buffers();
+        Activity { overflows, free_buffers, ..*core.activity().borrow() }
+    })
 }
 
 /// Starts another core, and calls `make` on it to create its main future.

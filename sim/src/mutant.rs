@@ -36,7 +36,7 @@ pub enum Finder {
     Broker,
     /// Tests of rules and logins alone, in `security/tests/`.
     Security,
-    /// Tests on a real machine, which `scripts/machine-mutants` names. The simulation has neither epoll nor HTTP.
+    /// Tests on a real machine, which `scripts/machine-mutants` names. The simulation has no epoll or HTTP.
     Machine,
 }
 

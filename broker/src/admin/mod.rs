@@ -29,12 +29,10 @@ use ringlog_reactor::probe;
 
 use self::guards::Hosts;
 use self::server::Server;
+pub use self::server::THREADS;
 pub use self::stage::{Phase, Stage};
 use crate::config::{AdminConfig, BrokerConfig};
 use crate::limits::MAX_ADMIN_CONNECTIONS;
-
-/// The names of the thread that serves the port, and of the one that writes long pages.
-pub const THREADS: [&str; 2] = ["admin", "admin-pages"];
 
 /// Opens the admin port, if the settings have one, and takes its descriptors from those of the node. If that
 /// fails, the log says why, and the node runs without it.

@@ -30,7 +30,7 @@ use super::guards::{self, Hosts, Refusal};
 use super::observer::{Observer, Snapshot};
 use super::stage::Stage;
 use super::top::{self, View};
-use super::{THREADS, health, metrics};
+use super::{health, metrics};
 use crate::config::BrokerConfig;
 use crate::limits::{ADMIN_REPLY_WITHIN, MAX_ADMIN_PAGE_BYTES, MAX_ADMIN_REQUEST_BYTES};
 use crate::security::caller::Caller;
@@ -48,6 +48,9 @@ const JSON: &str = "application/json";
 const TLS_HANDSHAKE: u8 = 22;
 /// Pause after a failed accept.
 const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(100);
+
+/// The names of the thread that serves the port, and of the one that writes long pages.
+pub const THREADS: [&str; 2] = ["admin", "admin-pages"];
 
 /// Writes the long pages, with a low priority. Health checks do not wait for it.
 static WRITER: Workers = Workers::new(THREADS[1], 1);

@@ -27,7 +27,6 @@ use super::address_book::AddressBook;
 use super::metadata_log::{METADATA_LANE, METADATA_PARTITION, MetadataLog};
 use super::open_requests::Questions;
 use super::proposals::Proposals;
-use super::report::Changes;
 use super::role::{AttachRequest, Replica, Role, stored_id};
 use super::session::Session;
 use crate::limits::{PEER_BEAT_EVERY, PEER_RETRY_AFTER};
@@ -87,6 +86,17 @@ pub struct Replicas {
     pub(super) changes: RefCell<Changes>,
     pub(super) peers: Peers,
     pub(super) started_at: Instant,
+}
+
+/// What has happened to the partitions that a shard leads.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Changes {
+    /// It has begun to lead a partition.
+    pub elections: u64,
+    /// The same, although it was not in sync.
+    pub unclean_elections: u64,
+    /// An in-sync set has got another size.
+    pub in_sync_changes: u64,
 }
 
 impl Replicas {

@@ -7,19 +7,8 @@ use ringlog_replication::cluster::state;
 use ringlog_replication::quorum::voter::NodeId;
 use ringlog_storage::Partition;
 
-use super::replicas::Replicas;
+use super::replicas::{Changes, Replicas};
 use super::role::{Replica, Role};
-
-/// What has happened to the partitions that a shard leads.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Changes {
-    /// It has begun to lead a partition.
-    pub elections: u64,
-    /// The same, although it was not in sync.
-    pub unclean_elections: u64,
-    /// An in-sync set has got another size.
-    pub in_sync_changes: u64,
-}
 
 /// What a follower lacks, over all partitions.
 #[derive(Clone, Copy, Debug, Default)]

@@ -10,7 +10,7 @@ use ringlog_protocol::batch::Compression;
 use ringlog_reactor::{Notify, now, random_u64, spawn, timeout};
 
 use super::case::{Case, Limit, Row, Sample};
-use super::world::World;
+use super::world::{Broker, World};
 use crate::cpus::{on_client_cpu, seconds_of_process};
 use crate::failure::Failure;
 use crate::process::{KafkaPorts, Server};
@@ -31,13 +31,6 @@ pub enum Work {
     Consumers,
     /// Eight producers send compressed batches, which are flushed or not.
     Compressed(Compression, bool),
-}
-
-/// A running broker.
-#[derive(Clone, Copy)]
-pub struct Broker {
-    pub address: SocketAddr,
-    pub pid: u32,
 }
 
 pub struct AgainstKafka<'a> {

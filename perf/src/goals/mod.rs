@@ -28,11 +28,11 @@ use std::path::{Path, PathBuf};
 use ringlog_protocol::batch::Compression::{Lz4, Zstd};
 use serde::Serialize;
 
-use self::against_kafka::{AgainstKafka, Broker, Work};
+use self::against_kafka::{AgainstKafka, Work};
 use self::case::Case;
 use self::neighbours::NeighbourCase;
 use self::rounds::{Outcome, Verdict};
-use self::world::{Scale, World};
+use self::world::{Broker, Scale, World};
 use ringlog_reactor::print_line;
 
 use crate::failure::Failure;

@@ -2,10 +2,10 @@
 //! samples.
 
 use std::cell::Cell;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::against_kafka::Broker;
 use crate::failure::Failure;
 use crate::limits::disk::{DiskProbe, synced};
 use crate::process::Server;
@@ -64,6 +64,13 @@ impl Scale {
         idle_partitions: 200,
         idle: Duration::from_millis(50),
     };
+}
+
+/// A running broker.
+#[derive(Clone, Copy)]
+pub struct Broker {
+    pub address: SocketAddr,
+    pub pid: u32,
 }
 
 /// The environment of the measurements.

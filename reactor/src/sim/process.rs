@@ -17,7 +17,7 @@ use super::host::ProcessId;
 use super::machine::Machine;
 use crate::core::{self, Core};
 use crate::driver::Driver;
-use crate::runtime::panic_message;
+use crate::executor::panic_message;
 use crate::shared::{MainWaker, Shared};
 use crate::slab::Key;
 

@@ -1,5 +1,5 @@
-//! `ringlog top`: shows what brokers do, once a second. `table` turns their counters into rates and lines, and
-//! `terminal` has the screen and the keys.
+//! `ringlog top`: shows what brokers do, once a second. `table` turns their counters into rates and lines,
+//! and `terminal` has the screen and the keys.
 
 mod table;
 mod terminal;

@@ -20,10 +20,12 @@ const MOST_THREADS: usize = 16;
 /// A system call with its arguments.
 struct Call(c_long, [usize; 6]);
 
+type Queue<T> = (flume::Sender<(Key, T)>, flume::Receiver<(Key, T)>);
+
 /// See the head of this file. The threads end when this is dropped.
 pub(super) struct FileThreads {
-    calls: (flume::Sender<(Key, Call)>, flume::Receiver<(Key, Call)>),
-    results: (flume::Sender<(Key, i32)>, flume::Receiver<(Key, i32)>),
+    calls: Queue<Call>,
+    results: Queue<i32>,
     core: Arc<Shared>,
     threads: usize,
     /// Calls whose results were not taken.
