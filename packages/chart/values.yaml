@@ -1,0 +1,54 @@
+image:
+  # The image that you have built and pushed.
+  repository: ringlog
+  # Default: the version of the chart.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# The number of brokers. Before you lower it, empty the last broker: `ringlog cluster empty`.
+replicas: 3
+# How many of them found the cluster: 1, 3 or 5. The others join it. Never change it after the installation.
+founders: 3
+
+# epoll works with the default seccomp profile. uring is faster, and needs packages/seccomp/ringlog.json on each
+# machine, at the path seccompProfile below /var/lib/kubelet/seccomp.
+io: epoll
+seccompProfile: ringlog.json
+
+# Names of secrets. A cluster needs adminPassword and peerTls, or insecure.
+secrets:
+  # The password of the user `admin`, in the key `password`.
+  adminPassword: ""
+  # For the brokers among each other: tls.crt, tls.key and ca.crt. That authority must sign nothing else.
+  peerTls: ""
+  # For clients: tls.crt and tls.key, for the name of the service and those of the pods.
+  tls: ""
+# Every pod that reaches the brokers may read, write and delete.
+insecure: false
+
+# The port for Kafka's clients.
+kafka: true
+# More keys of the configuration file, such as `kafka-new-topics: 4`. They override those of the chart.
+settings: {}
+
+storage:
+  size: 20Gi
+  # Default: that of the Kubernetes cluster.
+  className: ""
+
+# A broker takes its number of cores and its memory from the limits.
+resources:
+  limits:
+    cpu: 2
+    memory: 2Gi
+
+# How long a pod that is to stop waits until all replicas are in sync. After that time it stops in any case.
+stopWaitSeconds: 300
+
+clusterDomain: cluster.local
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []
+# Default: brokers prefer different machines.
+affinity: {}
