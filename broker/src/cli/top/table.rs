@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 
 use self::Shown::{Busy, Bytes, BytesRate, Count, Name, Rate, Seconds};
 
-/// What a column shows. Rows with the same names are added up.
+/// What a column shows. Rows with the same names are added up, except for their ages.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Shown {
     Name,
@@ -124,7 +124,9 @@ impl Table {
                 self.rows.len() - 1
             });
             for (sum, column) in self.rows[place].1.iter_mut().zip(figures) {
-                *sum = sum.zip(figure(column)).map(|(sum, more)| sum + more);
+                let join =
+                    |(sum, more): (f64, f64)| if column.2 == Seconds { sum.max(more) } else { sum + more };
+                *sum = sum.zip(figure(column)).map(join);
             }
         }
     }
@@ -268,6 +270,13 @@ TOPIC     *IN/s  RECORDS/s     OUT/s    STORED
 b       295 KiB      3,020       0 B   298 KiB
 a         100 B          1       0 B     200 B";
         assert_eq!(Table::new(View::Topics, &before, &now).lines(None).join("\n"), expected);
+    }
+
+    #[test]
+    fn a_group_of_two_nodes_has_the_larger_age() {
+        let group = |age| json!({ "group": "other", "topic": "t", "lag_records": 5, "lag_seconds": age, "members": 1 });
+        let now = [top(1, 1.0, vec![group(3.0)]), top(2, 1.0, vec![group(2.0)])];
+        assert_eq!(Table::new(View::Groups, &[], &now).rows[0].1, [Some(10.0), Some(3.0), Some(2.0)]);
     }
 
     #[test]
