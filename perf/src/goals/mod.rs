@@ -86,7 +86,10 @@ impl Options {
 
     fn wants(&self, goals: &[u32]) -> bool {
         let lacks_kafka = goals == [20] && self.kafka.is_none() && !self.tiny;
-        !lacks_kafka && (self.goal.is_empty() || goals.iter().any(|goal| self.goal.contains(goal)))
+        let lacks_ring = goals == [23] && !ringlog_reactor::probe::ring().is_good();
+        !lacks_kafka
+            && !lacks_ring
+            && (self.goal.is_empty() || goals.iter().any(|goal| self.goal.contains(goal)))
     }
 
     /// Partial and short runs are written only if the user names a file. They are not part of the project's
@@ -154,6 +157,9 @@ fn parse_goal(text: &str) -> Result<u32, String> {
 pub fn run(options: &Options) -> Result<(), Failure> {
     if options.goal.contains(&20) && !options.wants(&[20]) {
         return Err("goal 20 needs a Kafka: run scripts/peers/compare goals --goal 20".into());
+    }
+    if options.goal.contains(&23) && !options.wants(&[23]) {
+        return Err("goal 23 needs io_uring: run `ringlog doctor` to see why it does not work".into());
     }
     let results = options.results();
     if let Some(path) = &results {
