@@ -231,6 +231,7 @@ impl BatchBuilder {
 }
 
 /// Adds a record to a section. `deltas` has its timestamp and its offset, relative to those of the batch.
+#[cfg(feature = "codecs")]
 pub(super) fn put_record<'h, H>(
     out: &mut BytesMut,
     deltas: (i64, i32),
