@@ -11,7 +11,6 @@ const ACCEPTED: &[&[&str]] = &[&[
     "reactor/src/core.rs",
     "reactor/src/descriptor.rs",
     "reactor/src/driver/mod.rs",
-    "reactor/src/driver/scratch.rs",
     "reactor/src/executor.rs",
     "reactor/src/fs/file.rs",
     "reactor/src/fs/folder.rs",
