@@ -19,6 +19,8 @@ use crate::history::Event;
 
 /// A client gives up a connection after this time without a reply.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(20);
+/// A machine without power refuses no connection.
+const CONNECTED_WITHIN: Duration = Duration::from_secs(2);
 
 /// The connection is lost, or the broker is not the right one any more.
 #[derive(Debug)]
@@ -52,9 +54,10 @@ impl<'a> KafkaConnection<'a> {
     /// Connects to the broker on this machine.
     ///
     /// # Errors
-    /// If it does not listen.
+    /// If it does not listen, or does not answer.
     pub async fn connect(context: &'a Context, machine: IpAddr) -> Result<KafkaConnection<'a>, Ended> {
-        let stream = TcpStream::connect(SocketAddr::new(machine, KAFKA_PORT)).await?;
+        let connecting = TcpStream::connect(SocketAddr::new(machine, KAFKA_PORT));
+        let stream = timeout(CONNECTED_WITHIN, connecting).await.map_err(|_| Ended)??;
         Ok(KafkaConnection { context, stream, replies: Replies::default(), sent: 0, answered: 0 })
     }
 
