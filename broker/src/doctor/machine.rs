@@ -19,7 +19,7 @@ const ENOUGH_FILES: u64 = 4_096;
 
 /// What a broker without io_uring loses. docs/performance.md has the measurement.
 pub const COST_OF_EPOLL: &str =
-    "records are as durable as with io_uring, but each acknowledgement takes longer and needs more CPU time";
+    "records are as durable as with io_uring, but each acknowledgement takes longer";
 
 /// One line for each check.
 pub fn lines(io: Backend) -> Vec<Line> {
