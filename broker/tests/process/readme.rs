@@ -30,6 +30,11 @@ trap 'echo \"FAILED ($?): $BASH_COMMAND\" >&2' ERR
 trap 'kill $(jobs -p) 2> /dev/null; wait' EXIT
 ";
 
+const READ_AUDIT: &str = "ringlog consume __audit";
+/// No request waits for its audit record. A reader comes later than the first ones, but a script may not.
+const WAIT_FOR_AUDIT: &str =
+    "until ringlog consume __audit --until-end 2>&1 | grep -q '\"action\":\"login\"'; do sleep 0.2; done";
+
 /// The commands of a page, without the blocks that take minutes.
 fn commands(page: &'static str) -> String {
     let run_by_hand = ["cargo run", "scripts/", "cargo build"];
@@ -66,6 +71,7 @@ fn run(pages: &[&'static str]) -> String {
         free.expect("a free port").to_string()
     });
     let script = with_free_ports(&script.replace(DEFAULT_ADMIN_LISTEN, "$RINGLOG_ADMIN"));
+    let script = script.replace(READ_AUDIT, &format!("{WAIT_FOR_AUDIT}\n{READ_AUDIT}"));
     let program = PathBuf::from(ringlog().get_program());
     let program_folder = program.parent().expect("it is in a folder").display();
     let path = format!("{program_folder}:{}", std::env::var("PATH").unwrap_or_default());
