@@ -21,6 +21,8 @@ pub use self::file::{FileConfig, load_file, load_known_settings};
 pub use self::listeners::{
     AdminConfig, KafkaConfig, OptionalListen, parse_advertise, parse_listen, parse_optional_listen,
 };
+// Their names in earlier versions.
+pub use self::listeners::{OptionalListen as KafkaListen, parse_optional_listen as parse_kafka_listen};
 pub use self::node_address::NodeAddress;
 pub use self::security::{Mode, PeerTls, SecurityConfig};
 pub use self::storage::{StorageSizes, data_folder};
