@@ -13,8 +13,13 @@ pub fn put_compact(to: &mut Vec<u8>, text: Option<&str>) {
 
 /// The outer option is `None` if there is no valid string.
 pub fn compact(from: &mut &[u8]) -> Option<Option<String>> {
+    Some(compact_str(from)?.map(str::to_owned))
+}
+
+/// The same without a copy.
+pub fn compact_str<'a>(from: &mut &'a [u8]) -> Option<Option<&'a str>> {
     let Some(length) = varint(from)?.checked_sub(1) else { return Some(None) };
-    String::from_utf8(take(from, length)?.to_vec()).ok().map(Some)
+    str::from_utf8(take(from, length)?).ok().map(Some)
 }
 
 pub fn put_string(to: &mut Vec<u8>, text: &str) {
@@ -32,7 +37,7 @@ pub fn put_varint(to: &mut impl BufMut, mut value: usize) {
 
 pub fn varint(from: &mut &[u8]) -> Option<usize> {
     let mut value = 0;
-    for shift in (0..28).step_by(7) {
+    for shift in (0..35).step_by(7) {
         let byte = from.try_get_u8().ok()?;
         value |= usize::from(byte & 0x7f) << shift;
         if byte & 0x80 == 0 {
@@ -60,10 +65,14 @@ pub fn string(from: &mut &[u8]) -> Option<String> {
 
 /// The outer option is `None` if there is no valid string.
 pub fn optional(from: &mut &[u8]) -> Option<Option<String>> {
+    Some(optional_str(from)?.map(str::to_owned))
+}
+
+/// The same without a copy.
+pub fn optional_str<'a>(from: &mut &'a [u8]) -> Option<Option<&'a str>> {
     let length = from.try_get_i16().ok()?;
     let Ok(length) = usize::try_from(length) else { return Some(None) };
-    let text = take(from, length)?;
-    String::from_utf8(text.to_vec()).ok().map(Some)
+    str::from_utf8(take(from, length)?).ok().map(Some)
 }
 
 pub fn bytes(from: &mut &[u8]) -> Option<Vec<u8>> {

@@ -8,7 +8,7 @@ use crate::fields::*;
 
 /// An offset that a group has committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Committed {
+pub struct Committed<Text = String> {
     /// The id of the topic. Offsets of a deleted topic are not valid in a new one with its name.
     pub topic: Uuid,
     /// The next offset to read.
@@ -16,9 +16,47 @@ pub struct Committed {
     /// The leader epoch of the last record before it; -1 if it is not known.
     pub leader_epoch: i32,
     /// What the client keeps with it.
-    pub metadata: String,
+    pub metadata: Text,
     /// When it was committed, in Unix milliseconds.
     pub committed_ms: i64,
+}
+
+impl Committed<&str> {
+    /// The same with its own metadata.
+    pub fn into_owned(self) -> Committed {
+        let Committed { topic, offset, leader_epoch, metadata, committed_ms } = self;
+        Committed { topic, offset, leader_epoch, metadata: metadata.to_owned(), committed_ms }
+    }
+}
+
+/// As [`Entry::Offset`] with a value, in borrowed memory.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OffsetEntry<'a> {
+    /// The group.
+    pub group: &'a str,
+    /// The topic.
+    pub topic: &'a str,
+    /// The partition.
+    pub partition: i32,
+    /// The offset.
+    pub value: Committed<&'a str>,
+}
+
+impl<'a> OffsetEntry<'a> {
+    /// Replaces the contents of both with those of the record.
+    pub fn encode(&self, key: &mut Vec<u8>, value: &mut Vec<u8>) {
+        key.clear();
+        value.clear();
+        key.put_i16(OFFSET_KEY);
+        put_place(key, self.group, self.topic, self.partition);
+        put_offset(value, &self.value);
+    }
+
+    /// Reads what [`OffsetEntry::encode`] has written.
+    pub fn decode(key: &'a [u8], value: &'a [u8]) -> Option<OffsetEntry<'a>> {
+        let (group, topic, partition) = decode_place(key.strip_prefix(&OFFSET_KEY.to_be_bytes())?)?;
+        Some(OffsetEntry { group, topic, partition, value: decode_offset(value)? })
+    }
 }
 
 /// A generation of a group.
@@ -208,17 +246,13 @@ impl Entry {
         match self {
             Entry::Offset { group, topic, partition, value } => {
                 key.put_i16(OFFSET_KEY);
-                put_string(&mut key, group);
-                put_string(&mut key, topic);
-                key.put_i32(*partition);
+                put_place(&mut key, group, topic, *partition);
                 (key, value.as_ref().map(encode_offset))
             }
             Entry::Pending { producer, group, topic, partition, value } => {
                 key.put_i16(PENDING_KEY);
                 key.put_i64(*producer);
-                put_string(&mut key, group);
-                put_string(&mut key, topic);
-                key.put_i32(*partition);
+                put_place(&mut key, group, topic, *partition);
                 (key, value.as_ref().map(encode_offset))
             }
             Entry::Group { group, value } => {
@@ -244,20 +278,19 @@ impl Entry {
 
     /// Reads a record. `None` if it is of another kind, or invalid.
     pub fn decode(mut key: &[u8], value: Option<&[u8]>) -> Option<Entry> {
+        let offset = || value.map_or(Some(None), |value| Some(Some(decode_offset(value)?.into_owned())));
         match key.try_get_i16().ok()? {
             // Version 0 has the same fields.
             0 | OFFSET_KEY => {
-                let (group, topic) = (string(&mut key)?, string(&mut key)?);
-                let partition = key.try_get_i32().ok()?;
-                let value = value.map(|value| decode_offset(value).ok_or(())).transpose().ok()?;
-                Some(Entry::Offset { group, topic, partition, value })
+                let (group, topic, partition) = decode_place(key)?;
+                let (group, topic) = (group.to_owned(), topic.to_owned());
+                Some(Entry::Offset { group, topic, partition, value: offset()? })
             }
             PENDING_KEY => {
                 let producer = key.try_get_i64().ok()?;
-                let (group, topic) = (string(&mut key)?, string(&mut key)?);
-                let partition = key.try_get_i32().ok()?;
-                let value = value.map(|value| decode_offset(value).ok_or(())).transpose().ok()?;
-                Some(Entry::Pending { producer, group, topic, partition, value })
+                let (group, topic, partition) = decode_place(key)?;
+                let (group, topic) = (group.to_owned(), topic.to_owned());
+                Some(Entry::Pending { producer, group, topic, partition, value: offset()? })
             }
             GROUP_KEY => {
                 let group = string(&mut key)?;
@@ -284,26 +317,40 @@ impl Entry {
     }
 }
 
+fn put_place(key: &mut Vec<u8>, group: &str, topic: &str, partition: i32) {
+    put_string(key, group);
+    put_string(key, topic);
+    key.put_i32(partition);
+}
+
+fn decode_place(mut key: &[u8]) -> Option<(&str, &str, i32)> {
+    Some((optional_str(&mut key)??, optional_str(&mut key)??, key.try_get_i32().ok()?))
+}
+
 fn encode_offset(committed: &Committed) -> Vec<u8> {
     let mut value = Vec::new();
+    put_offset(&mut value, committed);
+    value
+}
+
+fn put_offset(value: &mut Vec<u8>, committed: &Committed<impl AsRef<str>>) {
     value.put_i16(OFFSET_VERSION);
     value.put_i64(committed.offset);
     value.put_i32(committed.leader_epoch);
-    put_compact(&mut value, Some(&committed.metadata));
+    put_compact(value, Some(committed.metadata.as_ref()));
     value.put_i64(committed.committed_ms);
     // One tagged field, and the length of its value.
     value.put_slice(&[1, TOPIC_TAG, 16]);
     value.put_slice(committed.topic.as_bytes());
-    value
 }
 
-fn decode_offset(mut value: &[u8]) -> Option<Committed> {
+fn decode_offset(mut value: &[u8]) -> Option<Committed<&str>> {
     let value = &mut value;
     if value.try_get_i16().ok()? != OFFSET_VERSION {
         return None;
     }
     let (offset, leader_epoch) = (value.try_get_i64().ok()?, value.try_get_i32().ok()?);
-    let metadata = compact(value)??;
+    let metadata = compact_str(value)??;
     let committed_ms = value.try_get_i64().ok()?;
     let [1, TOPIC_TAG, 16] = take(value, 3)? else { return None };
     let topic = Uuid::from_slice(take(value, 16)?).ok()?;

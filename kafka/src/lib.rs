@@ -1,25 +1,30 @@
 //! Kafka's protocol for a broker: bytes in, values out.
 //!
 //! The crate `kafka-protocol` decodes requests and encodes replies. It does not check the counts in a
-//! request before it allocates memory for them, so [`shape`] checks them first. The reply to a fetch is
-//! encoded here, because its batches are not copied. [`produce`] reads a produce and writes its usual reply
-//! without any allocation.
+//! request before it allocates memory for them, so [`shape`] checks them first. The frequent requests are
+//! read and answered here, without any allocation: [`produce`], [`fetch`], [`heartbeat`] and
+//! [`offset_commit`].
 #![forbid(unsafe_code)]
 
 pub mod assignment;
 #[cfg(feature = "client")]
 pub mod client;
-pub mod fetched;
+mod cursor;
+pub mod fetch;
 mod fields;
 pub mod group_log;
+pub mod heartbeat;
 pub mod kinds;
+pub mod offset_commit;
 pub mod produce;
 pub mod reply;
 pub mod request;
 pub mod shape;
 mod shapes;
 pub mod transaction_log;
+mod writer;
 
+pub use cursor::{Header, Items, Topic};
 pub use kafka_protocol::ResponseError as Code;
 pub use kafka_protocol::messages;
 pub use kafka_protocol::protocol::{self, StrBytes};

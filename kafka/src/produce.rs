@@ -3,12 +3,11 @@
 //! Invariant: what [`Produce::read`] accepts, [`Request`](crate::request::Request) accepts too, with the
 //! same fields. It leaves all other requests to that, also unusual valid ones. A fuzz test compares both.
 
-use bytes::{Buf, BufMut, BytesMut};
+use bytes::{BufMut, BytesMut};
 
-use crate::fields::{NO_TAGS, put_varint, take, varint};
-use crate::reply::put_header;
-use crate::request::LENGTH_BYTES;
-use crate::shape::MAX_STRING_BYTES;
+use crate::cursor::{Cursor, Header, Item, Items, Topic};
+use crate::fields::take;
+use crate::writer::Writer;
 
 const KEY: i16 = 0;
 /// Later versions name topics by their ids.
@@ -21,17 +20,16 @@ pub const MAX_PARTITIONS: usize = 1_024;
 /// A produce, in the bytes in which it has arrived.
 #[derive(Clone, Copy, Debug)]
 pub struct Produce<'a> {
-    /// The version of the request.
-    pub version: i16,
-    /// The client's number for it.
-    pub correlation: i32,
+    /// What the reply repeats.
+    pub header: Header,
     /// The client's name for itself; empty if it has none.
     pub client: &'a str,
     /// The producer's transactional id.
     pub transaction: Option<&'a str>,
     /// Kafka's number for the ack level.
     pub acks: i16,
-    batches: Batches<'a>,
+    /// Its batches, of which there is at least one.
+    pub batches: Items<'a, Batch<'a>>,
 }
 
 /// The batch for one partition.
@@ -45,104 +43,25 @@ pub struct Batch<'a> {
     pub records: &'a [u8],
 }
 
-/// The batches of a produce, in their order.
-#[derive(Clone, Copy, Debug)]
-pub struct Batches<'a> {
-    left: &'a [u8],
-    is_flexible: bool,
-    topics: usize,
-    topic: &'a str,
-    /// Those of `topic` that are left.
-    partitions: usize,
-}
-
 impl<'a> Produce<'a> {
     /// Reads a request without its length. `None` if it is of another kind, invalid, or unusual: it has
     /// tagged fields, null in place of a batch, empty lists, or more than [`MAX_PARTITIONS`].
-    pub fn read(mut left: &'a [u8]) -> Option<Produce<'a>> {
-        let (key, version) = (left.try_get_i16().ok()?, left.try_get_i16().ok()?);
-        if key != KEY || !VERSIONS.contains(&version) {
-            return None;
-        }
-        let correlation = left.try_get_i32().ok()?;
-        // The length of the client's name is never compact.
-        let mut from = Batches { left, is_flexible: false, topics: 0, topic: "", partitions: 0 };
-        let client = from.text()?.unwrap_or_default();
-        from.is_flexible = version >= FLEXIBLE;
-        from.no_tags()?;
-        let (transaction, acks) = (from.text()?, from.left.try_get_i16().ok()?);
-        let _timeout_ms = from.left.try_get_i32().ok()?;
-        from.topics = from.length()?;
+    pub fn read(request: &'a [u8]) -> Option<Produce<'a>> {
+        let (header, client, mut from) = Cursor::open(request, KEY, VERSIONS, FLEXIBLE)?;
+        let (transaction, acks, _timeout_ms) = (from.text()?, from.i16()?, from.i32()?);
         // No batch may be appended before the whole request is known to be valid.
-        let mut walk = from;
-        for _ in 0..MAX_PARTITIONS {
-            walk.batch()?;
-            if walk.is_done() {
-                walk.no_tags()?;
-                return Some(Produce { version, correlation, client, transaction, acks, batches: from });
-            }
-        }
-        None
-    }
-
-    /// Its batches, of which there is at least one.
-    pub fn batches(&self) -> Batches<'a> {
-        self.batches
+        let batches = Items::read(&mut from, MAX_PARTITIONS)?;
+        from.tags()?;
+        Some(Produce { header, client, transaction, acks, batches })
     }
 }
 
-impl<'a> Iterator for Batches<'a> {
-    type Item = Batch<'a>;
-
-    fn next(&mut self) -> Option<Batch<'a>> {
-        if self.is_done() { None } else { self.batch() }
-    }
-}
-
-impl<'a> Batches<'a> {
-    fn is_done(&self) -> bool {
-        self.topics == 0 && self.partitions == 0
-    }
-
-    fn batch(&mut self) -> Option<Batch<'a>> {
-        if self.partitions == 0 {
-            (self.topic, self.partitions) = (self.text()??, self.length()?);
-            self.topics -= 1;
-        }
-        let (partition, length) = (self.left.try_get_i32().ok()?, self.length()?);
-        let records = take(&mut self.left, length)?;
-        self.no_tags()?;
-        self.partitions -= 1;
-        if self.partitions == 0 {
-            self.no_tags()?;
-        }
-        Some(Batch { topic: self.topic, partition, records })
-    }
-
-    /// The length of a list or a batch, if it is above zero.
-    fn length(&mut self) -> Option<usize> {
-        let count = match self.is_flexible {
-            true => varint(&mut self.left)?.checked_sub(1),
-            false => usize::try_from(self.left.try_get_i32().ok()?).ok(),
-        };
-        count.filter(|count| *count > 0)
-    }
-
-    /// The inner option is `None` for null.
-    fn text(&mut self) -> Option<Option<&'a str>> {
-        let length = match self.is_flexible {
-            true => varint(&mut self.left)? as isize - 1,
-            false => self.left.try_get_i16().ok()?.into(),
-        };
-        if length == -1 {
-            return Some(None);
-        }
-        let length = usize::try_from(length).ok().filter(|length| *length <= MAX_STRING_BYTES)?;
-        str::from_utf8(take(&mut self.left, length)?).ok().map(Some)
-    }
-
-    fn no_tags(&mut self) -> Option<()> {
-        (!self.is_flexible || self.left.try_get_u8().ok()? == NO_TAGS).then_some(())
+impl<'a> Item<'a> for Batch<'a> {
+    fn read(topic: Topic<'a>, from: &mut Cursor<'a>) -> Option<Batch<'a>> {
+        let (partition, length) = (from.i32()?, from.length()?);
+        let records = take(&mut from.left, length)?;
+        from.tags()?;
+        Some(Batch { topic: topic.name, partition, records })
     }
 }
 
@@ -160,52 +79,28 @@ pub struct Acked<'a> {
 }
 
 /// Adds a whole reply, with its length, for a request whose batches were all stored.
-pub fn put_reply<'a>(
-    to: &mut BytesMut,
-    (version, correlation): (i16, i32),
-    acked: impl Iterator<Item = Acked<'a>> + Clone,
-) {
-    let (is_flexible, begin) = (version >= FLEXIBLE, to.len());
-    let put_count = |to: &mut BytesMut, count: usize| match is_flexible {
-        true => put_varint(to, count + 1),
-        false => to.put_i32(count as i32),
+pub fn put_reply<'a>(to: &mut BytesMut, header: Header, acked: impl Iterator<Item = Acked<'a>> + Clone) {
+    // Without errors of single records, and without a message.
+    let no_errors: &[u8] = match header.version {
+        FLEXIBLE.. => &[1, 0],
+        8 => &[0, 0, 0, 0, 0xff, 0xff],
+        _ => &[],
     };
-    // Without errors of single records, and without a message. In the compact form, without tagged fields.
-    let (no_errors, end): (&[u8], &[u8]) = match version {
-        FLEXIBLE.. => (&[1, 0, NO_TAGS], &[NO_TAGS]),
-        8 => (&[0, 0, 0, 0, 0xff, 0xff], &[]),
-        _ => (&[], &[]),
-    };
-    to.put_i32(0);
-    put_header(to, correlation, is_flexible);
-    let others = acked.clone().zip(acked.clone().skip(1)).filter(|(one, next)| one.topic != next.topic);
-    put_count(to, 1 + others.count());
-    let mut acked = acked;
-    while let Some(Acked { topic, .. }) = acked.clone().next() {
-        match is_flexible {
-            true => put_varint(to, topic.len() + 1),
-            false => to.put_i16(topic.len() as i16),
-        }
-        to.put_slice(topic.as_bytes());
-        let partitions = acked.clone().take_while(|one| one.topic == topic).count();
-        put_count(to, partitions);
-        for Acked { partition, base_offset, start_offset, .. } in acked.by_ref().take(partitions) {
-            // The error is 0, and the time of the append is not named.
-            let mut fixed = [0xff; 30];
-            fixed[..4].copy_from_slice(&partition.to_be_bytes());
-            fixed[4..6].fill(0);
-            fixed[6..14].copy_from_slice(&base_offset.to_be_bytes());
-            fixed[22..].copy_from_slice(&start_offset.to_be_bytes());
-            to.put_slice(&fixed[..if version >= 5 { 30 } else { 22 }]);
-            to.put_slice(no_errors);
-        }
-        to.put_slice(end);
-    }
+    let mut reply = Writer::begin(to, header, FLEXIBLE);
+    let topic_of = |acked: &Acked<'a>| Topic { name: acked.topic, ..Topic::default() };
+    reply.by_topic(acked, topic_of, |reply, Acked { partition, base_offset, start_offset, .. }| {
+        // The error is 0, and the time of the append is not named.
+        let mut fixed = [0xff; 30];
+        fixed[..4].copy_from_slice(&partition.to_be_bytes());
+        fixed[4..6].fill(0);
+        fixed[6..14].copy_from_slice(&base_offset.to_be_bytes());
+        fixed[22..].copy_from_slice(&start_offset.to_be_bytes());
+        reply.to.put_slice(&fixed[..if header.version >= 5 { 30 } else { 22 }]);
+        reply.to.put_slice(no_errors);
+    });
     // The client was not throttled.
-    to.put_i32(0);
-    to.put_slice(end);
-    let length = (to.len() - begin - LENGTH_BYTES) as i32;
-    to[begin..begin + LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());
+    reply.to.put_i32(0);
+    reply.finish(0);
 }
 
 #[cfg(test)]
@@ -239,7 +134,7 @@ mod tests {
         });
         for version in VERSIONS {
             let mut reply = BytesMut::from(&b"before"[..]);
-            put_reply(&mut reply, (version, 77), acked.clone());
+            put_reply(&mut reply, Header { version, correlation: 77 }, acked.clone());
             assert_eq!(reply[6..], encode(version, 77, &response).unwrap()[..], "version {version}");
         }
     }

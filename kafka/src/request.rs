@@ -20,7 +20,7 @@ pub struct Request {
     pub correlation: i32,
     /// The client's name for itself.
     pub client: Option<StrBytes>,
-    body: Bytes,
+    pub(crate) body: Bytes,
 }
 
 /// Why a request cannot be read.

@@ -43,7 +43,10 @@ const MUTANTS: &[Mutant] = &[
     mutant("voters-skipped", "a node goes on to vote with an entry that it cannot read, which may name other voters", "1 acked").found_by(Finder::Broker),
     mutant("fence-before-handover", "a node that stops gives up its partitions while batches wait for their commit", "a planned stop leaves no unknown outcome").found_by(Finder::Broker),
     mutant("new-rule-at-old-level", "leaders are chosen by another rule, without a new level", "nodes of two releases have the same state").found_by(Finder::Replication),
-    // A produce of Kafka that is taken in place.
+    // Requests that are taken in place.
+    mutant("in-place-commit-overtakes", "a commit passes an earlier one of its client", "5 order").found_by(Finder::Broker),
+    mutant("in-place-commit-beside-writes", "offsets become visible in another order than that of the log", "5 order").found_by(Finder::Broker),
+    mutant("uncommitted-bytes-uncounted", "a fetch waits for bytes that are in the log already", "7 liveness").found_by(Finder::Broker),
     mutant("in-place-batches-repeated", "the general way appends the first batches once more", "2 offset")
         .found_by(Finder::Broker),
     mutant("in-place-reply-overtakes", "a reply is sent before that to an earlier request", "5 order")

@@ -37,7 +37,7 @@ pub struct Appended {
 }
 
 /// Complete batches, in order.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReadBatches {
     /// The batches. The first one may begin before the requested offset.
     pub batches: Vec<Bytes>,

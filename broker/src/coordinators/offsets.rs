@@ -3,11 +3,11 @@
 use std::rc::Rc;
 
 use ringlog_kafka::group_log::Committed;
-use ringlog_reactor::{now, wall_clock_ms};
+use ringlog_reactor::wall_clock_ms;
 use ringlog_storage::PartitionId;
 
 use super::groups::coordinator::GroupCoordinator;
-use super::groups::group::Group;
+use super::groups::in_place::Offset;
 use super::groups::member::CommitAs;
 use super::registry::Coordinator;
 use super::topic_id::{topic_of, uuid_of};
@@ -31,39 +31,28 @@ pub type Found = (i32, Result<Option<Committed>, ErrorKind>);
 ///
 /// # Errors
 /// If the partition does not exist, or the note is too long.
-pub fn new_offset(
+pub fn new_offset<'a>(
     shard: &Shard,
-    (topic, partition): (&str, i32),
+    (topic, partition): (&'a str, i32),
     (offset, leader_epoch): (i64, i32),
-    metadata: &str,
-) -> Result<NewOffset, ErrorKind> {
+    metadata: &'a str,
+) -> Result<Offset<'a>, ErrorKind> {
     let (_, id) = locate(shard, topic, partition)?;
     if metadata.len() > MAX_METADATA_BYTES {
         return Err(ErrorKind::LongMetadata);
     }
-    let committed = Committed {
-        topic: uuid_of(id.topic),
-        offset,
-        leader_epoch,
-        metadata: metadata.to_owned(),
-        committed_ms: wall_clock_ms(),
-    };
-    Ok(((topic.to_owned(), partition), committed))
+    let committed =
+        Committed { topic: uuid_of(id.topic), offset, leader_epoch, metadata, committed_ms: wall_clock_ms() };
+    Ok(((topic, partition), committed))
+}
+
+/// The same in memory of its own.
+pub fn into_owned(((topic, partition), committed): Offset<'_>) -> NewOffset {
+    ((topic.to_owned(), partition), committed.into_owned())
 }
 
 fn id_of(((_, partition), new): &NewOffset) -> Option<PartitionId> {
     Some(PartitionId { topic: topic_of(new.topic)?, partition: *partition as u32 })
-}
-
-/// Checks whether a client may commit. One that chooses its partitions itself needs no group for its offsets.
-fn check(
-    coordinator: &GroupCoordinator,
-    group: &str,
-    client: &CommitAs,
-    check: impl FnOnce(&Group) -> Result<(), ErrorKind>,
-) -> Result<(), ErrorKind> {
-    let unknown = || if client.generation < 0 { Ok(()) } else { Err(ErrorKind::EarlierGeneration) };
-    coordinator.look(group, check).unwrap_or_else(unknown)
 }
 
 /// Stores offsets. `None`: the group forgets the one that it has.
@@ -73,16 +62,12 @@ fn check(
 pub async fn commit(
     coordinator: &GroupCoordinator,
     group: &str,
-    client: &CommitAs,
+    client: CommitAs<'_>,
     offsets: Vec<(Place, Option<Committed>)>,
 ) -> Result<(), ErrorKind> {
     let id = |(place, new): &(Place, Option<Committed>)| id_of(&(place.clone(), new.clone()?));
     let partitions = offsets.iter().map(id).collect::<Option<Vec<_>>>().unwrap_or_default();
-    check(coordinator, group, client, |group| group.check_commit(client, &partitions))?;
-    let _ = coordinator.with(group, |members| {
-        members.has_committed(&client.member, now());
-        Ok(())
-    });
+    coordinator.admit_commit(group, client, &partitions)?;
     if offsets.is_empty() { Ok(()) } else { coordinator.commit(group, offsets).await }
 }
 
@@ -93,12 +78,13 @@ pub async fn commit(
 pub async fn commit_in_transaction(
     coordinator: Rc<GroupCoordinator>,
     group: &str,
-    client: &CommitAs,
+    client: CommitAs<'_>,
     offsets: Vec<NewOffset>,
     (transaction, producer): (TransactionOf, Producer),
 ) -> Result<(), ErrorKind> {
     let partitions: Vec<_> = offsets.iter().filter_map(id_of).collect();
-    check(&coordinator, group, client, |group| group.check_transaction(client, &partitions))?;
+    let checked = coordinator.look(group, |group| group.check_transaction(client, &partitions));
+    checked.unwrap_or_else(|| client.check_without_group())?;
     let (shard, partition) = (coordinator.log().shard(), coordinator.log().id());
     let join = JoinTransaction { transaction, producer, partition };
     let join = async || join_transaction(shard, join.clone()).await;

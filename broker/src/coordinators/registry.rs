@@ -93,6 +93,14 @@ impl<T: Coordinator> Coordinators<T> {
         self.at(log_of(&self.shard, T::TOPIC, name)?.1).await
     }
 
+    /// The coordinator of this name, if it is on this core and has read its log.
+    pub fn ready(&self, name: &str) -> Option<Rc<T>> {
+        let (_, id) = log_of(&self.shard, T::TOPIC, name).ok().filter(|_| !name.is_empty())?;
+        let started = self.by_log.borrow().get(&id).cloned()?;
+        let is_ready = !started.has_ended.get() && started.loaded.get() == Some(Ok(()));
+        (is_ready && started.coordinator.log().is_current()).then(|| Rc::clone(&started.coordinator))
+    }
+
     /// The coordinator with this log.
     ///
     /// # Errors

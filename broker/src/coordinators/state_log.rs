@@ -22,13 +22,14 @@ use crate::limits::END_KNOWN_WITHIN;
 use crate::ops::append::{StoredLater, append};
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::led;
-use crate::ops::produce::{ProduceError, Writer};
+use crate::ops::produce::{Batch, Produce, ProduceError, Produced, Writer, produce};
+use crate::shard::acks::AckSink;
 use crate::shard::state::Shard;
 
 /// The most bytes of one read.
 const READ_BYTES: usize = 1 << 20;
 /// The most bytes of records in one batch.
-const BATCH_BYTES: usize = 256 << 10;
+pub const BATCH_BYTES: usize = 256 << 10;
 
 /// If a log has more unknown records than that, it is not shortened. A user's topic of an early version may
 /// have the name of such a log.
@@ -178,6 +179,46 @@ impl StateLog {
         Ok(appended)
     }
 
+    /// Whether a batch may be appended in place, while `own` such batches are not durable yet. Other writers
+    /// change the state only when their task runs, so a later batch in place would overtake them.
+    pub fn takes_in_place(&self, own: usize) -> bool {
+        let is_alone = self.writes.get() == own || mutant("in-place-commit-beside-writes");
+        is_alone && !self.is_in_snapshot.get() && self.unknown.borrow().bytes == 0 && self.is_current()
+    }
+
+    /// Appends a batch without waiting. `None`: that is not possible. Otherwise `sink` is notified later, and
+    /// must call [`StateLog::ended`].
+    pub fn append_in_place(
+        &self,
+        batch: &[u8],
+        sink: &Rc<impl AckSink + 'static>,
+        ticket: u64,
+    ) -> Option<()> {
+        let args = Produce {
+            partition: &self.log,
+            ack: Ack::Disk,
+            batch: Batch::Received(batch),
+            verdict: None,
+            may_begin: false,
+            is_conditional: false,
+            writer: Writer::Coordinator,
+        };
+        match produce(&self.shard, args, sink, ticket).ok()? {
+            Produced::NoRoom(_) | Produced::Unchecked { .. } => return None,
+            Produced::WhenCommitted => {}
+            Produced::Acked { .. } | Produced::Unasked => unreachable!("the batch is not durable yet"),
+        }
+        self.writes.set(self.writes.get() + 1);
+        Some(())
+    }
+
+    /// A write has ended. So many of its bytes are durable.
+    pub fn ended(&self, bytes: usize) {
+        self.note_written(bytes);
+        self.writes.set(self.writes.get().checked_sub(1).expect("each write ends once"));
+        self.notify();
+    }
+
     async fn append_now(&self, records: Vec<StateRecord>) -> Result<Appended<'_>, ErrorKind> {
         self.writes.set(self.writes.get() + 1);
         let mut appended = Appended { log: self, batches: Vec::new(), bytes: 0 };
@@ -303,8 +344,7 @@ fn not_stored(error: &ProduceError) -> ErrorKind {
 
 impl Drop for Appended<'_> {
     fn drop(&mut self) {
-        self.log.writes.set(self.log.writes.get() - 1);
-        self.log.notify();
+        self.log.ended(0);
     }
 }
 

@@ -6,14 +6,16 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use bytes::BytesMut;
 use ringlog_kafka::messages::ApiKey;
 use ringlog_reactor::marks::mutant;
 use ringlog_security::access::{Change, Operation, Resource};
 use ringlog_storage::PartitionId;
 
 use super::errors::{Refusal, refusal};
-use super::fetch_session::{FetchSession, SessionBudget};
-use super::fetch_waits::FetchWaits;
+use super::fetch::gathered::Gathered;
+use super::fetch::session::{FetchSession, SessionBudget};
+use super::fetch::waits::FetchWaits;
 use super::reply_queue::ReplyQueue;
 use super::unserved::Served;
 use crate::config::BrokerConfig;
@@ -43,6 +45,10 @@ pub struct Core {
     pub watches: FetchWaits,
     /// The fetch sessions of the clients.
     pub sessions: SessionBudget,
+    /// What the fetch that is being answered has found.
+    pub gathered: RefCell<Gathered>,
+    /// Memory for the commits whose replies wait.
+    pub commits: RefCell<BytesMut>,
     /// The requests that are answered.
     pub served: Vec<Served>,
     /// The data folder of the node.
@@ -60,6 +66,8 @@ impl Core {
             transactions: offers.get(),
             watches: FetchWaits::default(),
             sessions: SessionBudget::default(),
+            gathered: RefCell::default(),
+            commits: RefCell::default(),
             served,
             data_dir: config.data_dir.clone(),
             new_topics: config.kafka.as_ref().map_or(0, |kafka| kafka.new_topics),
@@ -102,14 +110,18 @@ impl Client {
         Rc::clone(&throttle)
     }
 
-    /// Begins a request. Each one has the client's name, which seldom changes.
-    pub fn call(&self, kind: ApiKey, version: i16, name: &str) -> Call {
+    /// Each request has the client's name, which seldom changes.
+    pub fn set_name(&self, name: &str) {
         let mut caller = self.caller.borrow_mut();
         if caller.client != name {
             name.clone_into(&mut Arc::make_mut(&mut caller).client);
         }
+    }
+
+    /// Begins a request.
+    pub fn call(&self, kind: ApiKey, version: i16) -> Call {
         let (core, last_resort) = (Rc::clone(&self.core), Rc::clone(&self.last_resort));
-        Call { core, caller: Arc::clone(&caller), kind, version, last_resort }
+        Call { core, caller: Arc::clone(&self.caller.borrow()), kind, version, last_resort }
     }
 }
 

@@ -173,11 +173,8 @@ impl Connection {
 async fn answer(client: Rc<Client>) {
     while let Some(reply) = client.replies.next().await {
         match reply {
-            Reply::Frame { pieces, room } => {
-                client.outbox.push_pieces(pieces);
-                drop(room);
-            }
-            Reply::None => {}
+            Reply::Frame(frame) => client.outbox.push_pieces([frame]),
+            Reply::Sent | Reply::None => {}
             Reply::Close(why) => {
                 tracing::debug!(connection = client.id.number, why, "connection ended");
                 let _ = timeout(STALLED_AFTER, client.outbox.drained()).await;

@@ -1,86 +1,151 @@
-//! Appends the batches of a produce directly from the receive buffer, if this core leads their partitions.
-//! That needs no allocation, no task and no mailbox.
+//! Serves the frequent requests directly from the receive buffer, if this core has their partitions or their
+//! group. That needs no allocation, no task and no mailbox.
 //!
-//! Invariant: this refuses nothing and waits for nothing. At the first batch that needs more, it stops, and
-//! `handlers/produce.rs` goes on from there. So both ways give the same answers.
+//! Invariant: this refuses nothing and waits for nothing. A request that needs more goes the general way, by
+//! `table.rs`; a produce does so from the first batch that needs more. So both ways give the same answers.
 
 use std::rc::Rc;
-use std::sync::Arc;
+use std::time::Duration;
 
+use ringlog_kafka::fetch::Fetch;
+use ringlog_kafka::heartbeat::Heartbeat;
 use ringlog_kafka::messages::ApiKey;
+use ringlog_kafka::offset_commit::OffsetCommit;
 use ringlog_kafka::produce::{self, Produce};
 use ringlog_protocol::Ack;
 use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::{now, turn_began};
 use ringlog_security::access::{Operation, Rate, Resource};
 
 use super::client::Client;
+use super::handlers::fetch;
 use super::handlers::produce::{ack_for, ack_of, needs_id};
-use super::reply_queue::{InPlace, Slot};
+use super::reply_queue::{InPlace, Slot, Waiting};
+use crate::coordinators::groups::coordinator::GroupCoordinator;
+use crate::coordinators::groups::member::CommitAs;
+use crate::coordinators::offsets::new_offset;
 use crate::ops;
 use crate::ops::access::allows;
 use crate::ops::append::Stored;
-use crate::ops::owners::{led, place};
+use crate::ops::owners::{led, locate};
 use crate::ops::produce::{Batch, Produced, Writer};
-use crate::security::caller::Caller;
 
 /// What has come of a request.
 pub enum Taken {
-    /// All its batches are in the log, and its reply has its place in the queue.
+    /// It has its reply, or a place in the queue.
     Whole,
-    /// So many of its batches are in the log. They have the last slots of the queue.
+    /// It goes the general way. So many of its batches are in the log, and have the last slots of the queue.
     First(usize),
 }
 
 /// Takes a request without its length, from a client that is logged in if it must be.
-pub fn take(client: &Client, request: &[u8]) -> Taken {
-    let Some((asked, ack)) = Produce::read(request).and_then(|asked| Some((asked, ack_of(asked.acks).ok()?)))
+pub fn take(client: &Rc<Client>, request: &[u8]) -> Taken {
+    if let Some(asked) = Produce::read(request) {
+        return take_produce(client, &asked);
+    }
+    let taken = Fetch::read(request)
+        .map(|asked| take_fetch(client, &asked))
+        .or_else(|| Heartbeat::read(request).map(|asked| take_heartbeat(client, &asked)))
+        .or_else(|| OffsetCommit::read(request).map(|asked| take_commit(client, &asked, request)));
+    taken.flatten().map_or(Taken::First(0), |()| Taken::Whole)
+}
+
+/// Whether the client has its earlier name, room for a reply, and no quota for requests or this rate.
+fn is_usual(client: &Client, name: &str, rate: Rate) -> bool {
+    client.caller.borrow().client == name
+        && client.replies.has_room()
+        && client.throttle().is_unlimited([rate, Rate::Requests])
+}
+
+fn may(client: &Client, operation: Operation, resource: Resource<'_>) -> bool {
+    allows(&client.core.shard, &client.caller.borrow(), operation, resource)
+}
+
+fn take_fetch(client: &Rc<Client>, asked: &Fetch<'_>) -> Option<()> {
+    (is_usual(client, asked.client, Rate::Consume) && client.replies.is_idle()).then(|| {
+        client.core.shard.meters().requested(ApiKey::Fetch);
+        fetch::take(client, asked);
+    })
+}
+
+/// The coordinator of a group, if it is ready on this core and the client may be a member.
+fn coordinator_of(client: &Client, name: &str, group: &str) -> Option<Rc<GroupCoordinator>> {
+    let is_allowed =
+        may(client, Operation::Read, Resource::group(group)) || mutant("in-place-group-unchecked");
+    client.core.groups.ready(group).filter(|_| is_allowed && is_usual(client, name, Rate::Requests))
+}
+
+fn take_heartbeat(client: &Client, asked: &Heartbeat<'_>) -> Option<()> {
+    let &Heartbeat { group, member, instance, generation, .. } = asked;
+    let coordinator = coordinator_of(client, asked.client, group).filter(|_| client.replies.is_idle())?;
+    let (kind, next) = if asked.is_classic {
+        coordinator.with(group, |members| members.heartbeat(member, instance, generation, now())).ok()?;
+        (ApiKey::Heartbeat, Duration::ZERO)
+    } else {
+        let next =
+            coordinator.heartbeat_in_place(group, (member, instance, generation), &client.caller.borrow());
+        (ApiKey::ConsumerGroupHeartbeat, next?)
+    };
+    reached("heartbeat answered in place");
+    client.outbox.push_small(|to| asked.put_reply(to, next.as_millis() as i32));
+    client.core.shard.meters().requested(kind);
+    client.core.shard.meters().replied(kind, turn_began().elapsed());
+    Some(())
+}
+
+fn take_commit(client: &Client, asked: &OffsetCommit<'_>, request: &[u8]) -> Option<()> {
+    let (shard, &OffsetCommit { group, member, instance, generation, .. }) = (&client.core.shard, asked);
+    let (coordinator, ticket) = (coordinator_of(client, asked.client, group)?, client.replies.next_commit()?);
+    let offsets = asked.offsets.map(|one| {
+        let new = new_offset(shard, (one.topic, one.partition), (one.offset, one.leader_epoch), one.metadata);
+        new.ok().filter(|_| may(client, Operation::Read, Resource::topic(one.topic)))
+    });
+    let member = CommitAs { member, instance, generation };
+    coordinator.commit_in_place(group, member, offsets, (Rc::clone(&client.replies) as _, ticket))?;
+    shard.meters().requested(ApiKey::OffsetCommit);
+    // The reply names the partitions again.
+    let mut memory = client.core.commits.borrow_mut();
+    memory.extend_from_slice(request);
+    client.replies.add_in_place(Waiting::Commit { request: memory.split().freeze(), ticket, outcome: None });
+    Some(())
+}
+
+fn take_produce(client: &Client, asked: &Produce<'_>) -> Taken {
+    let shard = &client.core.shard;
+    let may_write = || match asked.transaction.filter(|id| !id.is_empty()) {
+        Some(id) => may(client, Operation::Write, Resource::transaction(id)),
+        None => !needs_id(shard, asked.batches.map(|batch| batch.records)),
+    };
+    let Some(ack) =
+        ack_of(asked.acks).ok().filter(|_| is_usual(client, asked.client, Rate::Produce) && may_write())
     else {
         return Taken::First(0);
     };
-    let (shard, throttle) = (&client.core.shard, client.throttle());
-    let caller = &*throttle.caller;
-    let is_usual = caller.client == asked.client
-        && client.replies.has_room()
-        && throttle.is_unlimited([Rate::Produce, Rate::Requests])
-        && match asked.transaction.filter(|id| !id.is_empty()) {
-            Some(id) => allows(shard, caller, Operation::Write, Resource::transaction(id)),
-            None => !needs_id(shard, asked.batches().map(|batch| batch.records)),
-        };
-    if !is_usual {
-        return Taken::First(0);
-    }
-    let mut appended = 0;
-    for batch in asked.batches() {
-        if append(client, caller, batch, ack).is_none() {
-            if appended > 0 {
+    let mut batches = 0;
+    for batch in asked.batches {
+        if append(client, batch, ack).is_none() {
+            if batches > 0 {
                 reached("produce begun in place");
             }
-            return Taken::First(if mutant("in-place-batches-repeated") { 0 } else { appended });
+            return Taken::First(if mutant("in-place-batches-repeated") { 0 } else { batches });
         }
-        appended += 1;
+        batches += 1;
     }
     shard.meters().requested(ApiKey::Produce);
-    let Produce { version, correlation, .. } = asked;
-    client.replies.add_in_place(InPlace {
-        version,
-        correlation,
-        batches: appended,
-        wants_reply: ack != Ack::None,
-        rest: None,
-    });
+    let produce = InPlace { header: asked.header, batches, wants_reply: ack != Ack::None, rest: None };
+    client.replies.add_in_place(Waiting::InPlace(produce));
     Taken::Whole
 }
 
 /// Gives the batch the next slot of the queue. `None`: nothing was done.
-fn append(client: &Client, caller: &Caller, batch: produce::Batch<'_>, ack: Ack) -> Option<()> {
+fn append(client: &Client, batch: produce::Batch<'_>, ack: Ack) -> Option<()> {
     let (shard, replies) = (&client.core.shard, &client.replies);
-    let topic = Arc::clone(shard.topics().borrow().get(batch.topic)?);
-    let (owner, id) = place(shard, &topic, batch.partition).ok()?;
-    let is_allowed = || allows(shard, caller, Operation::Write, Resource::topic(batch.topic));
+    let (owner, id) = locate(shard, batch.topic, batch.partition).ok()?;
+    let is_allowed = || may(client, Operation::Write, Resource::topic(batch.topic));
     if owner != shard.index() || !(is_allowed() || mutant("in-place-unchecked")) {
         return None;
     }
-    let partition: Rc<_> = led(shard, id).ok()?;
+    let partition = led(shard, id).ok()?;
     let args = ops::produce::Produce {
         partition: &partition,
         ack: ack_for(&partition, ack),
@@ -91,6 +156,7 @@ fn append(client: &Client, caller: &Caller, batch: produce::Batch<'_>, ack: Ack)
         writer: Writer::ClientOfKafka,
     };
     // The slot is there first, because a batch that was sent again can be acknowledged at once.
+    let topic = Rc::clone(partition.topic_name());
     let ticket = replies.add_slot(Slot { topic, partition: batch.partition, outcome: None });
     let stored = match ops::produce::produce(shard, args, replies, ticket) {
         Ok(Produced::WhenCommitted) => return Some(()),

@@ -36,7 +36,8 @@ pub async fn begin(client: &Client, receiver: &mut Receiver<'_>, length: usize) 
         return Err(Ending::Length(length as i32));
     }
     // The client's name. Its length is never compact.
-    let mut call = client.call(ApiKey::Produce, version, &from.text().await?);
+    client.set_name(&from.text().await?);
+    let mut call = client.call(ApiKey::Produce, version);
     if mutant("long-produce-unchecked") {
         Arc::make_mut(&mut call.caller).principal.user = ADMIN.to_owned();
     }

@@ -3,6 +3,8 @@
 //! The core that has a client's socket splits its requests by the cores that own the partitions. A client
 //! gets the replies in the order of its requests.
 //!
+//! The frequent requests are served in place if this core has their partitions or their group: `in_place.rs`.
+//!
 //! A produce: the core with the socket appends the batches for its own partitions in place. From the first
 //! one that needs more, it decodes the request, and gives each owning core its partitions. All use the same
 //! operation as Ringlog's own clients. Then the next request of the client begins, before the batches are
@@ -13,8 +15,7 @@ pub mod brokers;
 pub mod client;
 pub mod connection;
 pub mod errors;
-mod fetch_session;
-pub mod fetch_waits;
+mod fetch;
 pub mod handlers;
 mod in_place;
 pub mod login;

@@ -6,17 +6,13 @@ use bytes::Bytes;
 use ringlog_kafka::messages::ApiKey;
 
 use crate::meters::{Listener, RequestKind};
-use crate::net::outbox::Reservation;
 
 /// The reply to a request.
 pub enum Reply {
-    /// A whole reply, in slices.
-    Frame {
-        /// The slices.
-        pieces: Vec<Bytes>,
-        /// Room in the outbox that was reserved for them.
-        room: Option<Reservation>,
-    },
+    /// A whole reply.
+    Frame(Bytes),
+    /// The handler has put it into the outbox.
+    Sent,
     /// The client wants no reply.
     None,
     /// Kafka's way to say that a request without a reply has failed: the connection ends.
@@ -25,7 +21,7 @@ pub enum Reply {
 
 impl From<Bytes> for Reply {
     fn from(frame: Bytes) -> Reply {
-        Reply::Frame { pieces: vec![frame], room: None }
+        Reply::Frame(frame)
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Most requests have a future for their reply, which the connection's task awaits. A produce that was taken
 //! in place has a slot for each batch instead. When they are all acknowledged and it is the oldest request,
-//! its reply goes directly into the outbox.
+//! its reply goes directly into the outbox. So does that to a commit in place, when its offsets are durable.
 //!
 //! Invariants:
 //! - The slots are in the order of their requests. A ticket is the number of a slot since the first one.
@@ -11,20 +11,24 @@
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
-use std::sync::Arc;
 
+use bytes::Bytes;
+use ringlog_kafka::Header;
 use ringlog_kafka::messages::ApiKey;
+use ringlog_kafka::offset_commit::OffsetCommit;
 use ringlog_kafka::produce::{Acked, put_reply};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{Instant, Notify, turn_began};
 
+use super::errors::{for_clients, number};
 use super::produced::Begun;
 use super::reply::{Answer, Reply};
+use crate::coordinators::groups::pending_commits::CommitSink;
 use crate::limits::{MAX_KAFKA_REQUESTS, MAX_PENDING_ACKS};
-use crate::metadata::topic::Topic;
 use crate::meters::Meters;
 use crate::net::outbox::Outbox;
 use crate::ops::append::Stored;
+use crate::ops::error::ErrorKind;
 use crate::shard::acks::{AckError, AckSink};
 
 /// An empty queue keeps memory for so many requests.
@@ -35,12 +39,17 @@ pub enum Waiting {
     /// With the kind of the request, for metrics. The steps of a login have none.
     Later(Answer, Option<ApiKey>),
     InPlace(InPlace),
+    /// A commit of offsets that was taken in place.
+    Commit {
+        request: Bytes,
+        ticket: u64,
+        outcome: Option<Result<(), ErrorKind>>,
+    },
 }
 
 /// A produce whose first batches were appended in place.
 pub struct InPlace {
-    pub version: i16,
-    pub correlation: i32,
+    pub header: Header,
     /// The number of its slots.
     pub batches: usize,
     pub wants_reply: bool,
@@ -50,7 +59,7 @@ pub struct InPlace {
 
 /// A batch that was appended in place.
 pub struct Slot {
-    pub topic: Arc<Topic>,
+    pub topic: Rc<str>,
     pub partition: i32,
     pub outcome: Option<Result<Stored, AckError>>,
 }
@@ -91,7 +100,21 @@ impl ReplyQueue {
         })
     }
 
-    /// Whether another produce may be taken in place. One that is not waits in [`ReplyQueue::add`].
+    /// Whether all earlier requests have their replies.
+    pub fn is_idle(&self) -> bool {
+        !self.is_working.get() && self.requests.borrow().is_empty()
+    }
+
+    /// The ticket for a commit in place. `None` if an earlier request has not taken effect yet, and may have
+    /// to.
+    pub fn next_commit(&self) -> Option<u64> {
+        match self.requests.borrow().back() {
+            Some((Waiting::Commit { ticket, .. }, _)) => Some(ticket + 1),
+            _ => (self.is_idle() || mutant("in-place-commit-overtakes")).then_some(0),
+        }
+    }
+
+    /// Whether another request may be taken in place. One that is not waits in [`ReplyQueue::add`].
     pub fn has_room(&self) -> bool {
         self.slots.borrow().len() + self.requests.borrow().len() < MAX_PENDING_ACKS && !self.outbox.is_full()
     }
@@ -106,9 +129,9 @@ impl ReplyQueue {
         self.outbox.wait_for_room().await;
     }
 
-    /// Adds a produce that has the last slots.
-    pub fn add_in_place(&self, produce: InPlace) {
-        self.requests.borrow_mut().push_back((Waiting::InPlace(produce), turn_began()));
+    /// Adds a request that was taken in place. A produce has the last slots.
+    pub fn add_in_place(&self, request: Waiting) {
+        self.requests.borrow_mut().push_back((request, turn_began()));
         self.advance();
     }
 
@@ -137,22 +160,26 @@ impl ReplyQueue {
             if self.is_working.get() && !mutant("in-place-reply-overtakes") || !is_ready(request, &slots) {
                 return;
             }
-            let &Waiting::InPlace(InPlace { version, correlation, batches, wants_reply, rest: None }) =
-                request
-            else {
-                return self.has_work.notify_all();
-            };
-            if slots.range(..batches).any(|slot| matches!(slot.outcome, Some(Err(_)))) {
-                return self.has_work.notify_all();
+            match *request {
+                Waiting::InPlace(InPlace { header, batches, wants_reply, rest: None })
+                    if slots.range(..batches).all(|slot| matches!(slot.outcome, Some(Ok(_)))) =>
+                {
+                    if wants_reply {
+                        let acked = slots.range(..batches).filter_map(acked);
+                        self.outbox.push_small(|to| put_reply(to, header, acked));
+                        self.meters.replied(ApiKey::Produce, arrived.elapsed());
+                    }
+                    self.first_ticket.set(self.first_ticket.get() + batches as u64);
+                    slots.drain(..batches);
+                }
+                Waiting::Commit { ref request, outcome: Some(outcome), .. } => {
+                    let commit = OffsetCommit::read(request).expect("it was read before");
+                    let code = |error| for_clients(ApiKey::OffsetCommit, commit.header.version, error);
+                    self.outbox.push_small(|to| commit.put_reply(to, number(outcome.err().map(code))));
+                    self.meters.replied(ApiKey::OffsetCommit, arrived.elapsed());
+                }
+                _ => return self.has_work.notify_all(),
             }
-            if wants_reply {
-                self.outbox.push_small(|to| {
-                    put_reply(to, (version, correlation), slots.range(..batches).filter_map(acked))
-                });
-                self.meters.replied(ApiKey::Produce, arrived.elapsed());
-            }
-            self.first_ticket.set(self.first_ticket.get() + batches as u64);
-            slots.drain(..batches);
             requests.pop_front();
             self.shortened.notify_all();
         }
@@ -194,24 +221,25 @@ impl ReplyQueue {
         let (answer, kind) = match request {
             Waiting::Later(answer, kind) => (answer, kind),
             Waiting::InPlace(produce) => (self.answer_of(produce), Some(ApiKey::Produce)),
+            Waiting::Commit { .. } => unreachable!("`advance` answers it as soon as it is ready"),
         };
         self.outbox.wait_for_room().await;
         let reply = answer.await;
-        if let (Reply::Frame { .. }, Some(kind)) = (&reply, kind) {
+        if let (Reply::Frame(_) | Reply::Sent, Some(kind)) = (&reply, kind) {
             self.meters.replied(kind, arrived.elapsed());
         }
         Some(reply)
     }
 
     /// The general reply for a produce with an error, or with further batches.
-    fn answer_of(&self, InPlace { version, correlation, batches, wants_reply, rest }: InPlace) -> Answer {
+    fn answer_of(&self, InPlace { header, batches, wants_reply, rest }: InPlace) -> Answer {
         self.first_ticket.set(self.first_ticket.get() + batches as u64);
         let mut begun = Begun { wants_no_reply: !wants_reply, ..Begun::default() };
         for Slot { topic, partition, outcome } in self.slots.borrow_mut().drain(..batches) {
-            begun.push(&topic.name, partition, Ok(outcome.expect("the request is ready").into()));
+            begun.push(&topic, partition, Ok(outcome.expect("the request is ready").into()));
         }
         rest.into_iter().for_each(|rest| begun.add(*rest));
-        Box::pin(begun.reply(Rc::clone(&self.meters), version, correlation))
+        Box::pin(begun.reply(Rc::clone(&self.meters), header.version, header.correlation))
     }
 
     /// The reply that [`ReplyQueue::next`] has returned is in the outbox.
@@ -226,6 +254,7 @@ impl ReplyQueue {
 fn is_ready(request: &Waiting, slots: &VecDeque<Slot>) -> bool {
     match request {
         Waiting::Later(..) => true,
+        Waiting::Commit { outcome, .. } => outcome.is_some(),
         // Those of one commit are filled from the first to the last.
         Waiting::InPlace(produce) => slots.range(..produce.batches).rev().all(|slot| slot.outcome.is_some()),
     }
@@ -233,7 +262,7 @@ fn is_ready(request: &Waiting, slots: &VecDeque<Slot>) -> bool {
 
 fn acked(slot: &Slot) -> Option<Acked<'_>> {
     let &Stored { base_offset, start_offset } = slot.outcome.as_ref()?.as_ref().ok()?;
-    Some(Acked { topic: &slot.topic.name, partition: slot.partition, base_offset, start_offset })
+    Some(Acked { topic: &slot.topic, partition: slot.partition, base_offset, start_offset })
 }
 
 impl AckSink for ReplyQueue {
@@ -246,6 +275,20 @@ impl AckSink for ReplyQueue {
 
     fn failed(&self, ticket: u64, why: &AckError) {
         self.fill(ticket, Err(why.clone()));
+        self.advance();
+    }
+}
+
+impl CommitSink for ReplyQueue {
+    fn committed(&self, of: u64, result: Result<(), ErrorKind>) {
+        // There is none if the client has gone.
+        let mut requests = self.requests.borrow_mut();
+        let found = requests.iter_mut().find_map(|(request, _)| match request {
+            Waiting::Commit { ticket, outcome, .. } if *ticket == of => Some(outcome),
+            _ => None,
+        });
+        found.into_iter().for_each(|outcome| *outcome = Some(result));
+        drop(requests);
         self.advance();
     }
 }

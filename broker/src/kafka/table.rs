@@ -145,7 +145,8 @@ pub async fn begin(
         let client = request.client.as_ref().map(|name| name.to_string());
         return Err(RequestError::Unknown { key, version, correlation, client }.into());
     };
-    let call = client.call(*kind, version, request.client.as_deref().unwrap_or_default());
+    client.set_name(request.client.as_deref().unwrap_or_default());
+    let call = client.call(*kind, version);
     call.shard().meters().requested(*kind);
     let throttle = client.throttle();
     throttle.take(Rate::Requests, 1).await;
@@ -155,7 +156,7 @@ pub async fn begin(
         Runs::Login => unreachable!("`Dialogue::take` has answered it"),
         Runs::Fetch => {
             let client = Rc::clone(client);
-            Box::pin(async move { fetch::answer(&client, &call, &request).await.unwrap_or_else(close) })
+            Box::pin(async move { fetch::answer(&client, request).await.unwrap_or_else(close) })
         }
         Runs::On(place, handler) => {
             Box::pin(async move { answer_on(place, handler, call, request).await.unwrap_or_else(close) })

@@ -9,20 +9,21 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ringlog_protocol::messages::Produced;
+use ringlog_protocol::messages::{GroupReply, Produced};
 use ringlog_protocol::{Body, ErrorCode, FixedBody, Kind, encode_error, encode_into, try_encode};
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Notified, Notify, Task};
 use ringlog_security::access::Rate;
 use ringlog_storage::{Partition, PartitionId};
 
+use crate::coordinators::groups::pending_commits::CommitSink;
 use crate::limits::{MAX_HANDLES, MAX_PARKED_REQUESTS, MAX_PENDING_ACKS, MAX_SUBSCRIPTIONS};
 use crate::native::renewal::Renewal;
 use crate::native::timing::Timing;
 use crate::net::outbox::Outbox;
 use crate::net::reply_budget::ReplyPermit;
 use crate::ops::access::Rights;
-use crate::ops::error::HasKind;
+use crate::ops::error::{ErrorKind, HasKind};
 use crate::ops::last_resort::LastResort;
 use crate::security::caller::Caller;
 use crate::security::throttle::Throttle;
@@ -260,6 +261,11 @@ impl Session {
         self.parked.borrow_mut().insert(number, task);
     }
 
+    /// Whether a request waits in the background.
+    pub fn has_parked(&self) -> bool {
+        !self.parked.borrow().is_empty()
+    }
+
     /// Whether the client has reached a limit. If so, no more of its requests are read.
     pub fn is_busy(&self) -> bool {
         self.outbox.is_full()
@@ -410,5 +416,16 @@ impl AckSink for Session {
     fn failed(&self, ticket: u64, why: &AckError) {
         self.one_acked();
         self.refuse(self.timing.redeem(ticket, Some(why.kind().into())), why);
+    }
+}
+
+/// A ticket is the number of the request.
+impl CommitSink for Session {
+    fn committed(&self, ticket: u64, outcome: Result<(), ErrorKind>) {
+        self.one_acked();
+        match outcome {
+            Ok(()) => self.reply_long(Kind::GroupReply, ticket as u32, &GroupReply::Done),
+            Err(error) => self.refuse(ticket as u32, &error),
+        }
     }
 }

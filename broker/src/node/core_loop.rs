@@ -39,7 +39,7 @@ struct Core {
     forwarded: ForwardedClients,
     clients: Rc<Clients>,
     /// For the protocols, and for the other cores.
-    offers: Offers,
+    offers: Rc<Offers>,
     data_dir: PathBuf,
     /// Keeps the replicas connected and in their roles, if the node belongs to a cluster.
     replicating: Cell<Option<Task<()>>>,
@@ -162,6 +162,8 @@ pub async fn run(
         transactions.clone(),
     ]);
     listeners::add_state(&mut offers, &config);
+    let offers = Rc::new(offers);
+    shard.set_offers(&offers);
     let core = Rc::new(Core {
         offers,
         shard,

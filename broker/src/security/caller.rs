@@ -42,4 +42,9 @@ impl Caller {
     pub fn host(&self) -> String {
         format!("/{}", self.address)
     }
+
+    /// Whether [`Caller::host`] is this one.
+    pub fn has_host(&self, host: &str) -> bool {
+        host.strip_prefix('/').and_then(|address| address.parse().ok()) == Some(self.address)
+    }
 }

@@ -3,7 +3,7 @@
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::path::PathBuf;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 
 use ringlog_protocol::Ack;
 use ringlog_reactor::marks::mutant;
@@ -20,6 +20,7 @@ use crate::metadata::topic_table::TopicTable;
 use crate::meters::Meters;
 use crate::net::reassembly_budget::ReassemblyBudget;
 use crate::net::reply_budget::ReplyBudget;
+use crate::peers::call::Offers;
 use crate::peers::{JoinCluster, PeerError, Peers, TopicChange};
 use crate::replica::replicas::Replicas;
 use crate::security::state::Security;
@@ -47,6 +48,8 @@ pub struct Shard {
     replicas: Option<Rc<Replicas>>,
     /// The metadata quorum, on the controller's shard of such a node.
     quorum: OnceCell<Rc<Quorum>>,
+    /// Weak, because they have this shard.
+    offers: OnceCell<Weak<Offers>>,
 }
 
 impl Shard {
@@ -78,6 +81,7 @@ impl Shard {
             controller,
             replicas,
             quorum: OnceCell::new(),
+            offers: OnceCell::new(),
         }
     }
 
@@ -104,6 +108,16 @@ impl Shard {
     /// The mailboxes of the node's cores.
     pub fn peers(&self) -> &Peers {
         &self.peers
+    }
+
+    /// Called once, before the first client.
+    pub fn set_offers(&self, offers: &Rc<Offers>) {
+        self.offers.set(Rc::downgrade(offers)).expect("a core has one set of offers");
+    }
+
+    /// What work for this core would get by [`Peers::call`]. `None`: the node is stopping.
+    pub fn offered<T: 'static>(&self) -> Option<Rc<T>> {
+        Some(self.offers.get()?.upgrade()?.get())
     }
 
     /// This core's journal and partitions.

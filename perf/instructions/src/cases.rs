@@ -6,13 +6,13 @@ use std::path::Path;
 use bytes::{Bytes, BytesMut};
 use ringlog_client::probe::SessionProbe;
 use ringlog_kafka::client::request;
-use ringlog_kafka::fetched::{self, FetchedPartition, FetchedTopic};
+use ringlog_kafka::fetch::{self, Fetch, Fetched, Summary};
 use ringlog_kafka::messages::fetch_request::{FetchPartition, FetchTopic};
 use ringlog_kafka::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use ringlog_kafka::messages::{FetchRequest, ProduceRequest, TopicName};
 use ringlog_kafka::produce::{Acked, Produce, put_reply};
 use ringlog_kafka::reply::text;
-use ringlog_kafka::request::{LENGTH_BYTES, Request};
+use ringlog_kafka::request::LENGTH_BYTES;
 use ringlog_protocol::batch::{
     BatchBuilder, BatchHeader, RecordIter, check_records, records_section, split_batches, verify_crc,
 };
@@ -212,10 +212,10 @@ fn kafka_produce(count: u64) {
     for base_offset in 0..count as i64 {
         counted_by_callgrind(&mut || {
             let asked = Produce::read(&request[LENGTH_BYTES..]).expect("a usual request");
-            let batch = asked.batches().next().expect("it has one");
+            let batch = { asked.batches }.next().expect("it has one");
             let acked =
                 Acked { topic: batch.topic, partition: batch.partition, base_offset, start_offset: 0 };
-            put_reply(&mut out, (asked.version, asked.correlation), std::iter::once(acked));
+            put_reply(&mut out, asked.header, std::iter::once(acked));
         });
         out.clear();
     }
@@ -226,18 +226,15 @@ fn kafka_fetch(count: u64) {
     let topic = FetchTopic::default().with_topic(TopicName(text("counted")));
     let topics = vec![topic.with_partitions(vec![FetchPartition::default()])];
     let request = request(12, 1, &FetchRequest::default().with_topics(topics)).slice(LENGTH_BYTES..);
+    let mut out = BytesMut::with_capacity(1 << 12);
     for _ in 0..count {
         counted_by_callgrind(&mut || {
-            let request = Request::read(request.clone()).expect("a good header");
-            let asked: FetchRequest = request.body().expect("a good body");
-            let partitions =
-                vec![FetchedPartition { batches: vec![batch.clone()], ..FetchedPartition::default() }];
-            let topic = FetchedTopic {
-                name: asked.topics[0].topic.0.clone(),
-                id: asked.topics[0].topic_id,
-                partitions,
-            };
-            black_box(fetched::encode(request.version, request.correlation, (0, 0), 0, &[topic]));
+            let asked = Fetch::read(&request).expect("a good request");
+            let one = { asked.partitions }.next().expect("it has one");
+            let fetched = Fetched { topic: one.topic, bytes: batch.len(), ..Fetched::default() };
+            let gap = |gap| _ = black_box(gap);
+            fetch::put_reply(&mut out, asked.header, Summary::default(), std::iter::once(fetched), gap);
         });
+        out.clear();
     }
 }

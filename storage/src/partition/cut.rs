@@ -121,7 +121,7 @@ impl Partition {
         }
         self.grown.set(true);
         self.check();
-        self.changed.notify_all();
+        self.readers.notify_all();
         CutSegments { gone, shortened: last }
     }
 

@@ -26,6 +26,7 @@ mod isolation;
 pub(crate) mod lazy_notify;
 pub(crate) mod producers;
 mod read;
+mod readers;
 mod replica;
 mod retain;
 mod role;
@@ -68,6 +69,7 @@ use crate::segment::cache::ReadCache;
 use crate::segment::{Segment, SegmentContext};
 use crate::stats::{Counters, count};
 use crate::types::{Appended, PartitionId};
+use readers::Readers;
 use runs::Runs;
 use tail::Tail;
 
@@ -211,7 +213,7 @@ pub struct Partition {
     /// Notifies the task that writes the runs.
     runs_wake: LazyNotify,
     activity: Rc<Activity>,
-    changed: LazyNotify,
+    readers: Readers,
     shared: Shared,
     /// The last chunk of log memory with an entry of the partition.
     last_chunk: Cell<ChunkId>,
@@ -278,7 +280,7 @@ impl Partition {
             runs: RefCell::default(),
             runs_wake: LazyNotify::default(),
             activity: Rc::default(),
-            changed: LazyNotify::default(),
+            readers: Readers::default(),
             index: shared.indices.take(),
             shared,
             last_chunk: Cell::new(0),
@@ -344,6 +346,11 @@ impl Partition {
         self.id
     }
 
+    /// The name of its topic.
+    pub fn topic_name(&self) -> &Rc<str> {
+        &self.topic_name
+    }
+
     /// Its name, id and settings.
     pub fn spec(&self) -> PartitionSpec {
         let (topic_name, config) = (Rc::clone(&self.topic_name), Rc::clone(&self.config.borrow()));
@@ -403,7 +410,7 @@ impl Partition {
         assert!(to <= self.ends.log_end.get(), "the high watermark is at most the log end");
         if to > self.ends.high_watermark.get() {
             self.ends.high_watermark.set(to);
-            self.changed.notify_all();
+            self.readers.advanced();
         }
     }
 
@@ -420,12 +427,20 @@ impl Partition {
     /// Resolves when the high watermark changes, or when the partition is deleted or quarantined, after this
     /// call. Call it first, then check the partition, and then await it.
     pub fn changed(&self) -> Notified {
-        self.changed.notified()
+        self.readers.changed()
+    }
+
+    /// As [`Partition::changed`], for a reader that wants `bytes` of batches from `offset` on. Until so many
+    /// are in the log, a higher high watermark usually does not wake it.
+    pub fn grown(&self, offset: i64, bytes: usize) -> Notified {
+        let appended = self.bytes_in_memory(offset, self.log_end(), bytes);
+        let appended = if mutant("uncommitted-bytes-uncounted") { Some(0) } else { appended };
+        self.readers.grown(appended.map_or(0, |appended| bytes.saturating_sub(appended)))
     }
 
     /// Wakes all who wait for a change, so that they look again.
     pub fn wake_readers(&self) {
-        self.changed.notify_all();
+        self.readers.notify_all();
     }
 
     pub(crate) fn dir(&self) -> PathBuf {
@@ -487,7 +502,7 @@ impl Partition {
         self.quarantine
             .borrow_mut()
             .get_or_insert_with(|| Box::new(Quarantine { reason, lasting: false, lacks_end: false }));
-        self.changed.notify_all();
+        self.readers.notify_all();
     }
 
     /// Quarantines the partition, because acknowledged data is lost or damaged. The next start does the same,
@@ -505,6 +520,7 @@ impl Partition {
             self.note_epoch(leader_epoch, entry.base_offset);
         }
         self.ends.log_end.set(entry.last_offset + 1);
+        self.readers.appended(entry.bytes.len());
         self.tail.borrow_mut().push(entry);
         self.advance_high_watermark();
     }
@@ -563,7 +579,7 @@ impl Partition {
         self.activity.close();
         self.tail.borrow_mut().clear();
         self.shared.cache.forget(self.id());
-        self.changed.notify_all();
+        self.readers.notify_all();
         self.runs_wake.notify_all();
     }
 

@@ -3,6 +3,7 @@
 //! Only replicas may read past the high watermark. The CRC of every batch was checked, when it was appended
 //! or when it was read.
 
+use std::ops::Range;
 use std::path::PathBuf;
 use std::rc::Rc;
 
@@ -73,6 +74,16 @@ impl Partition {
     }
 
     fn try_read_below(&self, until: i64, offset: i64, max_bytes: usize) -> Option<ReadBatches> {
+        let mut read = ReadBatches::default();
+        self.try_read_into(&mut read, offset..until, max_bytes).map(|()| read)
+    }
+
+    /// As [`Partition::try_read_tail`], into the memory of an earlier result. For a client, `offsets` must
+    /// end at the high watermark or before it.
+    pub fn try_read_into(&self, read: &mut ReadBatches, offsets: Range<i64>, max_bytes: usize) -> Option<()> {
+        let Range { start: offset, end: until } = offsets;
+        read.batches.clear();
+        (read.bytes, read.next_offset) = (0, offset);
         if self.is_deleted() || offset < self.start_offset() || offset > self.log_end() {
             return None;
         }
@@ -80,9 +91,23 @@ impl Partition {
             // After a lasting quarantine, the log may have had more records. The reader gets an error, and
             // does not wait for ever.
             let lasting = self.quarantine.borrow().as_ref().is_some_and(|quarantine| quarantine.lasting);
-            return (!lasting).then(|| ReadBatches::empty(offset));
+            return (!lasting).then_some(());
         }
-        self.tail.borrow().read(offset, until, max_bytes)
+        self.tail.borrow().read(read, until, max_bytes)
+    }
+
+    /// The size of the batches from `offset` on and before `until`. It counts no further than `enough`.
+    /// `None` if they are not in memory.
+    pub fn bytes_in_memory(&self, offset: i64, until: i64, enough: usize) -> Option<usize> {
+        if offset >= until {
+            return Some(0);
+        }
+        let (tail, mut bytes) = (self.tail.borrow(), 0);
+        tail.between(offset, until)?.find(|entry| {
+            bytes += entry.batch_len();
+            bytes >= enough
+        });
+        Some(bytes)
     }
 
     /// Whether `offset` is in the log, for a reader that may read up to `until`.
@@ -248,7 +273,7 @@ impl Partition {
         timestamp_ms: i64,
     ) -> Result<Option<(i64, i64)>, ReadError> {
         let until = self.high_watermark();
-        let in_memory = self.tail.borrow().read(from, until, 0).is_some();
+        let in_memory = self.tail.borrow().between(from, until).is_some();
         if in_memory || from >= until {
             return Ok(self.tail.borrow().find_time(from, until, timestamp_ms));
         }

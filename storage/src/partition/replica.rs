@@ -42,7 +42,7 @@ impl Partition {
         // What the earlier leader reported is not true for batches that are appended now.
         self.ends.replicated_end.set(if is_alone { i64::MAX } else { self.ends.high_watermark.get() });
         self.advance_high_watermark();
-        self.changed.notify_all();
+        self.readers.notify_all();
         // A follower does not remove old segments by itself, so some may be expired now.
         self.note_recovered();
         Ok(())

@@ -161,7 +161,7 @@ impl Partition {
         self.files.segments.borrow_mut().drain(..expired.len());
         assert!(self.active_segment().is_some(), "a checkpoint has an active segment to name");
         self.check();
-        self.changed.notify_all();
+        self.readers.notify_all();
         let files = expired
             .iter()
             .flat_map(|segment| [segment.path(), layout::index_file(&self.dir(), segment.base_offset())]);
@@ -227,7 +227,7 @@ impl Partition {
         if to > self.ends.start.get() {
             self.ends.start.set(to);
             self.check();
-            self.changed.notify_all();
+            self.readers.notify_all();
             self.shared.agenda.schedule_soon(self.id(), &self.upkeep.retention_due);
         }
         self.ends.start.get()

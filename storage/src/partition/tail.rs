@@ -29,6 +29,10 @@ impl TailEntry {
     fn batch(&self) -> Bytes {
         self.bytes.slice(ENVELOPE_BYTES..)
     }
+
+    pub(crate) fn batch_len(&self) -> usize {
+        self.bytes.len() - ENVELOPE_BYTES
+    }
 }
 
 #[derive(Default)]
@@ -127,23 +131,25 @@ impl Tail {
         self.entries.front().map(|entry| entry.base_offset)
     }
 
-    /// The batches from the one that holds `offset` on, before `until`. `None` if that batch is not in
-    /// memory.
-    pub(crate) fn read(&self, offset: i64, until: i64, max_bytes: usize) -> Option<ReadBatches> {
+    /// The entries from the one that holds `offset` on, before `until`. `None` if that one is not in memory.
+    pub(crate) fn between(&self, offset: i64, until: i64) -> Option<impl Iterator<Item = &TailEntry>> {
         if self.start()? > offset {
             return None;
         }
         let first = self.entries.partition_point(|entry| entry.last_offset < offset);
-        let mut read = ReadBatches::empty(offset);
-        for entry in self.entries.range(first..).take_while(|entry| entry.base_offset < until) {
-            let len = entry.bytes.len() - ENVELOPE_BYTES;
-            let full = read.bytes + len > max_bytes || read.batches.len() == MAX_READ_SLICES;
+        Some(self.entries.range(first..).take_while(move |entry| entry.base_offset < until))
+    }
+
+    /// Adds the batches of these entries to `read`, which is empty. `None` if there are none.
+    pub(crate) fn read(&self, read: &mut ReadBatches, until: i64, max_bytes: usize) -> Option<()> {
+        for entry in self.between(read.next_offset, until)? {
+            let full = read.bytes + entry.batch_len() > max_bytes || read.batches.len() == MAX_READ_SLICES;
             if full && !read.batches.is_empty() {
                 break;
             }
             read.push(entry.batch(), entry.last_offset + 1);
         }
-        (!read.batches.is_empty()).then_some(read)
+        (!read.batches.is_empty()).then_some(())
     }
 
     /// The first batch from `from` on and before `until` with a timestamp of at least `timestamp`: its base

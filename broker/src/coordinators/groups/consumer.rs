@@ -26,6 +26,7 @@ use crate::coordinators::topic_id::{topic_of, uuid_of};
 use crate::limits::{MAX_MEMBERS, MAX_PATTERN_BYTES, MAX_SUBSCRIPTION_BYTES};
 use crate::metadata::topic_table::TopicTable;
 use crate::ops::error::ErrorKind;
+use crate::security::caller::Caller;
 
 /// A member that is silent for so long is lost, as in Kafka.
 pub const SESSION: Duration = Duration::from_secs(45);
@@ -188,16 +189,40 @@ impl ConsumerGroup {
         }
         self.hide_topics(&id, topics, may_see);
         let has_moved = self.reconcile(&id, owned.as_ref(), now);
-        let is_settled = self.is_settled();
         let member = &self.members[&id];
         // The client may not have got an earlier reply.
         let knows_others = owned.as_ref().is_some_and(|owned| *owned != member.assigned);
         let has_news = knows_nothing || knows_others || member.epoch != epoch || has_moved;
         Ok(Heard {
             epoch: member.epoch,
-            next: if is_settled { HEARTBEAT } else { HEARTBEAT_DURING_MOVES },
+            next: self.next_heartbeat(),
             partitions: has_news.then(|| member.assigned.clone()),
         })
+    }
+
+    /// The same for a member with its id, instance and epoch that says nothing else, if nothing changes for
+    /// it. Returns the time until its next heartbeat.
+    pub fn stay(
+        &mut self,
+        (id, instance, epoch): (&str, Option<&str>, i32),
+        caller: &Caller,
+        now: Instant,
+    ) -> Option<Duration> {
+        let member = self.members.get_mut(id).filter(|_| self.changes.is_empty() && epoch > 0)?;
+        let MemberInfo { client, host, .. } = &member.info;
+        let is_same = *client == caller.client
+            && caller.has_host(host)
+            && (instance.is_none() || instance == member.info.instance.as_deref());
+        // What a pattern matches depends on the rules of the moment.
+        if !is_same || member.pattern.is_some() || epoch != self.epoch || !member.is_settled(epoch) {
+            return None;
+        }
+        member.alive_until = Some(now + SESSION);
+        Some(self.next_heartbeat())
+    }
+
+    fn next_heartbeat(&self) -> Duration {
+        if self.is_settled() { HEARTBEAT } else { HEARTBEAT_DURING_MOVES }
     }
 
     /// Limits a member's pattern to the topics that the access rules show it now.

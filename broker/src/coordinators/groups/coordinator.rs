@@ -10,19 +10,20 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ringlog_kafka::group_log::{Committed, Entry, Generation};
-use ringlog_protocol::batch::{Marker, Record};
+use ringlog_protocol::batch::{BatchBuilder, Marker, Record};
 use ringlog_protocol::internal_topics::GROUPS_TOPIC;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Instant, mailbox, now, sleep, spawn, timeout, wall_clock_ms};
+use ringlog_storage::PartitionId;
 
 use super::classic::ClassicGroup;
 use super::consumer::{Changes, ConsumerGroup};
 use super::described::{Described, Listed};
 use super::group::{Group, Members};
-use super::member::{Heard, Heartbeat, Join, JoinReply, SyncReply};
-use super::pending_commits::{Arrival, Arriving};
+use super::member::{CommitAs, Heard, Heartbeat, Join, JoinReply, SyncReply};
+use super::pending_commits::{Arrival, Arriving, PendingCommits};
 use crate::coordinators::registry::{Coordinator, Coordinators};
-use crate::coordinators::state_log::{StateLog, StateRecord};
+use crate::coordinators::state_log::{BATCH_BYTES, StateLog, StateRecord};
 use crate::coordinators::topic_id::topic_of;
 use crate::limits::{MAX_GROUPS, OFFSETS_KEPT_MS};
 use crate::ops::error::ErrorKind;
@@ -39,17 +40,19 @@ const FORGET_AGAIN: Duration = Duration::from_secs(10);
 
 /// See the head of this file.
 pub struct GroupCoordinator {
-    log: StateLog,
-    groups: RefCell<BTreeMap<String, Group>>,
+    pub(super) log: StateLog,
+    pub(super) groups: RefCell<BTreeMap<String, Group>>,
     /// The groups that have members, or had a change since the last tick. The others need no ticks.
     active: RefCell<BTreeSet<String>>,
     /// The groups whose changes are being stored.
-    storing: RefCell<BTreeSet<String>>,
+    pub(super) storing: RefCell<BTreeSet<String>>,
     /// The producers whose offsets are being stored, as parts of their transactions.
     pending_writes: RefCell<Vec<i64>>,
-    arriving: Arriving,
+    pub(super) arriving: Arriving,
+    pub(super) pending: Rc<PendingCommits>,
+    pub(super) scratch: RefCell<Scratch>,
     /// Offsets are being deleted. Commits wait until that is done.
-    is_forgetting: Cell<bool>,
+    pub(super) is_forgetting: Cell<bool>,
     /// When to look for offsets of deleted topics. `None`: there are none.
     forget_at: Cell<Option<Instant>>,
     /// The revision of the topic table at the last tick.
@@ -58,11 +61,20 @@ pub struct GroupCoordinator {
     expire_at: Cell<Instant>,
 }
 
+/// Memory that each commit in place uses again.
+pub(super) struct Scratch {
+    pub builder: BatchBuilder,
+    pub key: Vec<u8>,
+    pub value: Vec<u8>,
+    pub place: (String, i32),
+}
+
 impl Coordinator for GroupCoordinator {
     const TOPIC: &'static str = GROUPS_TOPIC;
     const UNNAMED: ErrorKind = ErrorKind::InvalidGroupId;
 
     fn new(log: StateLog) -> GroupCoordinator {
+        let (builder, (key, value, place)) = (BatchBuilder::new(BATCH_BYTES), Default::default());
         GroupCoordinator {
             log,
             groups: RefCell::default(),
@@ -70,6 +82,8 @@ impl Coordinator for GroupCoordinator {
             storing: RefCell::default(),
             pending_writes: RefCell::default(),
             arriving: Arriving::default(),
+            pending: Rc::default(),
+            scratch: RefCell::new(Scratch { builder, key, value, place }),
             is_forgetting: Cell::new(false),
             forget_at: Cell::new(None),
             topics_seen: Cell::new(0),
@@ -126,7 +140,7 @@ impl Coordinators<GroupCoordinator> {
 }
 
 impl GroupCoordinator {
-    fn apply(&self, entry: Entry) {
+    pub(super) fn apply(&self, entry: Entry) {
         self.has_changed(entry.group());
         let mut groups = self.groups.borrow_mut();
         match entry {
@@ -231,7 +245,7 @@ impl GroupCoordinator {
     }
 
     /// Refuses one group too many.
-    fn check_room(&self, group: &str) -> Result<(), ErrorKind> {
+    pub(super) fn check_room(&self, group: &str) -> Result<(), ErrorKind> {
         let groups = self.groups.borrow();
         match groups.len() < MAX_GROUPS || groups.contains_key(group) {
             true => Ok(()),
@@ -240,7 +254,7 @@ impl GroupCoordinator {
     }
 
     /// Lets the next tick look at a group.
-    fn has_changed(&self, group: &str) {
+    pub(super) fn has_changed(&self, group: &str) {
         if !self.active.borrow().contains(group) {
             self.active.borrow_mut().insert(group.to_owned());
         }
@@ -426,6 +440,25 @@ impl GroupCoordinator {
         listed.collect()
     }
 
+    /// Checks whether a client may commit offsets of these partitions, and notes that it runs.
+    ///
+    /// # Errors
+    /// If it may not.
+    pub fn admit_commit(
+        &self,
+        group: &str,
+        client: CommitAs<'_>,
+        partitions: &[PartitionId],
+    ) -> Result<(), ErrorKind> {
+        let mut groups = self.groups.borrow_mut();
+        let Some(group) = groups.get_mut(group) else { return client.check_without_group() };
+        group.check_commit(client, partitions)?;
+        if let Members::Classic(members) = &mut group.members {
+            members.has_committed(client.member, now());
+        }
+        Ok(())
+    }
+
     /// Stores offsets. The caller has checked that the client may commit.
     pub async fn commit(
         &self,
@@ -446,7 +479,7 @@ impl GroupCoordinator {
     /// Whether the group may have another offset for this partition soon: one is being stored, or is part of
     /// an open transaction.
     pub fn is_unstable(&self, group: &str, topic: &str, partition: i32) -> bool {
-        self.arriving.has(group, topic, partition)
+        self.arriving.has((group, topic, partition))
             || self.look(group, |group| group.has_pending(topic, partition)) == Some(true)
     }
 
@@ -528,15 +561,11 @@ impl GroupCoordinator {
     // What is not needed any more.
 
     /// Notes that offsets arrive, as soon as none are being deleted.
-    async fn arrive<'a>(
-        &'a self,
-        group: &'a str,
-        places: impl Iterator<Item = &(String, i32)>,
-    ) -> Arrival<'a> {
+    async fn arrive(&self, group: &str, places: impl Iterator<Item = &(String, i32)>) -> Arrival<'_> {
         while self.is_forgetting.get() {
             self.log.changed().await;
         }
-        self.arriving.begin(group, places)
+        self.arriving.begin(places.map(|(topic, partition)| (group, topic.as_str(), *partition)))
     }
 
     /// Deletes the offsets that `find` names. Returns whether none of them are left. Otherwise, the next call

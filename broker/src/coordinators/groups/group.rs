@@ -113,26 +113,30 @@ impl Group {
 
     /// Whether a client may commit offsets of these partitions. One that is not a member may do so while
     /// there are no members.
-    pub fn check_commit(&self, client: &CommitAs, partitions: &[PartitionId]) -> Result<(), ErrorKind> {
+    pub fn check_commit(&self, client: CommitAs<'_>, partitions: &[PartitionId]) -> Result<(), ErrorKind> {
         let CommitAs { member, instance, generation } = client;
         // Some clients have an id without being members.
-        if *generation < 0 && !self.has_members() || mutant("lost-member-commits") {
+        if generation < 0 && !self.has_members() || mutant("lost-member-commits") {
             return Ok(());
         }
         match &self.members {
-            Members::Classic(group) => group.check_commit(member, instance.as_deref(), *generation),
-            Members::Consumer(group) => group.check_commit(member, *generation, partitions),
+            Members::Classic(group) => group.check_commit(member, instance, generation),
+            Members::Consumer(group) => group.check_commit(member, generation, partitions),
         }
     }
 
     /// The same for offsets of a transaction. A producer that is not a member may always commit, and a member
     /// also while the leader assigns the partitions.
-    pub fn check_transaction(&self, client: &CommitAs, partitions: &[PartitionId]) -> Result<(), ErrorKind> {
+    pub fn check_transaction(
+        &self,
+        client: CommitAs<'_>,
+        partitions: &[PartitionId],
+    ) -> Result<(), ErrorKind> {
         let CommitAs { member, instance, generation } = client;
         match &self.members {
-            _ if *generation < 0 && member.is_empty() => Ok(()),
+            _ if generation < 0 && member.is_empty() => Ok(()),
             Members::Classic(group) if group.has_members() && !mutant("lost-member-commits") => {
-                group.check_member(member, instance.as_deref(), *generation)
+                group.check_member(member, instance, generation)
             }
             _ => self.check_commit(client, partitions),
         }
@@ -242,8 +246,8 @@ mod tests {
     use crate::coordinators::topic_id::uuid_of;
     use crate::metadata::topic::Topic;
 
-    fn commit_as(member: &str, generation: i32) -> CommitAs {
-        CommitAs { member: member.to_owned(), instance: None, generation }
+    fn commit_as(member: &str, generation: i32) -> CommitAs<'_> {
+        CommitAs { member, instance: None, generation }
     }
 
     /// The reply with the present epoch may still be on its way (KIP-1251).
@@ -265,7 +269,7 @@ mod tests {
             };
             group.joined_by_consumer().unwrap().heartbeat(beat, &table, now(), |_| true).unwrap();
         }
-        let commit = |epoch, partition| group.check_commit(&commit_as("a", epoch), &of(&[partition]));
+        let commit = |epoch, partition| group.check_commit(commit_as("a", epoch), &of(&[partition]));
         assert_eq!((commit(2, 0), commit(1, 0)), (Ok(()), Ok(())));
         assert_eq!((commit(1, 1), commit(0, 0)), (Err(ErrorKind::StaleMember), Err(ErrorKind::StaleMember)));
     }
@@ -291,10 +295,10 @@ mod tests {
         members.tick(begun + Duration::from_secs(1));
         let joined = joined.try_recv().expect("a reply").expect("it has joined");
         let client = commit_as(&joined.member, joined.generation);
-        assert_eq!(group.check_commit(&client, &[]), Err(ErrorKind::RebalanceInProgress));
-        assert_eq!(group.check_transaction(&client, &[]), Ok(()));
+        assert_eq!(group.check_commit(client, &[]), Err(ErrorKind::RebalanceInProgress));
+        assert_eq!(group.check_transaction(client, &[]), Ok(()));
         let earlier = commit_as(&joined.member, joined.generation - 1);
-        assert_eq!(group.check_transaction(&earlier, &[]), Err(ErrorKind::EarlierGeneration));
+        assert_eq!(group.check_transaction(earlier, &[]), Err(ErrorKind::EarlierGeneration));
     }
 
     #[test]

@@ -99,14 +99,24 @@ pub struct Heard {
 }
 
 /// Who commits offsets.
-#[derive(Clone, Debug)]
-pub struct CommitAs {
+#[derive(Clone, Copy, Debug)]
+pub struct CommitAs<'a> {
     /// The id of the member; empty if the client is none.
-    pub member: String,
+    pub member: &'a str,
     /// The name that it keeps over restarts.
-    pub instance: Option<String>,
+    pub instance: Option<&'a str>,
     /// Its generation or epoch; negative if the client is no member.
     pub generation: i32,
+}
+
+impl CommitAs<'_> {
+    /// A client that chooses its partitions itself needs no group for its offsets.
+    ///
+    /// # Errors
+    /// If it is a member of a group that does not exist any more.
+    pub fn check_without_group(self) -> Result<(), ErrorKind> {
+        if self.generation < 0 { Ok(()) } else { Err(ErrorKind::EarlierGeneration) }
+    }
 }
 
 /// See the head of this file.

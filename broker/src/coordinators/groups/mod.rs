@@ -6,5 +6,6 @@ pub mod consumer;
 pub mod coordinator;
 pub mod described;
 pub mod group;
+pub mod in_place;
 pub mod member;
-mod pending_commits;
+pub mod pending_commits;

@@ -1,64 +1,126 @@
 //! The offsets that are being stored. Who asks for them meanwhile must ask again: with the earlier ones, the
 //! next member of the group would go back.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::cell::{Cell, RefCell};
+use std::collections::hash_map::Entry;
+use std::collections::{HashMap, VecDeque};
+use std::hash::{BuildHasher, RandomState};
+use std::rc::{Rc, Weak};
 
+use bytes::Bytes;
 use ringlog_reactor::marks::mutant;
 
-/// A partition, by the name of its topic.
-type Place = (String, i32);
+use crate::ops::error::ErrorKind;
+use crate::shard::acks::{AckError, AckSink};
+
+/// A group, a topic, and the number of a partition.
+pub type Key<'a> = (&'a str, &'a str, i32);
 
 /// See the head of this file.
 #[derive(Default)]
 pub struct Arriving {
-    /// How many offsets of each group and partition are being stored.
-    groups: RefCell<BTreeMap<String, BTreeMap<Place, usize>>>,
+    /// How many offsets are being stored, by the hash of their key. If two keys have one hash, a client asks
+    /// again without need.
+    counts: RefCell<HashMap<u64, usize>>,
+    hasher: RandomState,
 }
 
 /// While this exists, the offsets arrive.
 pub struct Arrival<'a> {
     arriving: &'a Arriving,
-    group: &'a str,
-    places: Vec<Place>,
+    hashes: Vec<u64>,
 }
 
 impl Arriving {
-    /// Begins to store offsets of a group for these partitions.
-    pub fn begin<'a, 'p>(&'a self, group: &'a str, places: impl Iterator<Item = &'p Place>) -> Arrival<'a> {
-        let places: Vec<Place> = places.cloned().collect();
-        let mut groups = self.groups.borrow_mut();
-        let of_group = groups.entry(group.to_owned()).or_default();
-        places.iter().for_each(|place| *of_group.entry(place.clone()).or_default() += 1);
-        Arrival { arriving: self, group, places }
+    /// Begins to store these offsets.
+    pub fn begin<'k>(&self, keys: impl Iterator<Item = Key<'k>>) -> Arrival<'_> {
+        Arrival { arriving: self, hashes: keys.map(|key| self.add(key)).collect() }
+    }
+
+    /// The same for one offset, until [`Arriving::remove`]. Returns its hash.
+    pub fn add(&self, key: Key<'_>) -> u64 {
+        let hash = self.hasher.hash_one(key);
+        *self.counts.borrow_mut().entry(hash).or_default() += 1;
+        hash
+    }
+
+    /// The offset is stored, or has failed.
+    pub fn remove(&self, key: Key<'_>) {
+        self.remove_hash(self.hasher.hash_one(key));
+    }
+
+    fn remove_hash(&self, hash: u64) {
+        match self.counts.borrow_mut().entry(hash) {
+            Entry::Occupied(count) if *count.get() == 1 => drop(count.remove()),
+            Entry::Occupied(mut count) => *count.get_mut() -= 1,
+            Entry::Vacant(_) => unreachable!("it was added at the beginning"),
+        }
     }
 
     /// Whether no offset is being stored.
     pub fn is_empty(&self) -> bool {
-        self.groups.borrow().is_empty()
+        self.counts.borrow().is_empty()
     }
 
-    /// Whether an offset for this partition is being stored.
-    pub fn has(&self, group: &str, topic: &str, partition: i32) -> bool {
-        let groups = self.groups.borrow();
-        let place = || (topic.to_owned(), partition);
-        groups.get(group).is_some_and(|places| places.contains_key(&place())) && !mutant("arriving-ignored")
+    /// Whether an offset with this key is being stored.
+    pub fn has(&self, key: Key<'_>) -> bool {
+        self.counts.borrow().contains_key(&self.hasher.hash_one(key)) && !mutant("arriving-ignored")
     }
 }
 
 impl Drop for Arrival<'_> {
     fn drop(&mut self) {
-        let mut groups = self.arriving.groups.borrow_mut();
-        // There is none if all arrivals have no offsets.
-        let Some(of_group) = groups.get_mut(self.group) else { return };
-        for place in &self.places {
-            match of_group.get_mut(place).expect("it was added at the beginning") {
-                1 => drop(of_group.remove(place)),
-                count => *count -= 1,
-            }
-        }
-        if of_group.is_empty() {
-            groups.remove(self.group);
-        }
+        self.hashes.iter().for_each(|hash| self.arriving.remove_hash(*hash));
+    }
+}
+
+/// A client that has committed in place.
+pub trait CommitSink {
+    /// The commit with this ticket is durable and visible, or has failed.
+    fn committed(&self, ticket: u64, outcome: Result<(), ErrorKind>);
+}
+
+/// The coordinator of such commits.
+pub trait Committer {
+    /// The batch of a commit is durable, or has failed.
+    fn stored(&self, batch: &[u8], is_durable: bool);
+}
+
+/// A commit whose batch was appended in place.
+pub struct PendingCommit {
+    pub number: u64,
+    pub batch: Bytes,
+    /// Weak, because the shard owns this, and the coordinator owns the shard.
+    pub coordinator: Weak<dyn Committer>,
+    pub client: (Rc<dyn CommitSink>, u64),
+}
+
+/// The commits of one coordinator that wait for the disk, the oldest first.
+#[derive(Default)]
+pub struct PendingCommits {
+    pub all: RefCell<VecDeque<PendingCommit>>,
+    pub next_number: Cell<u64>,
+}
+
+impl PendingCommits {
+    fn end(&self, number: u64, outcome: Result<(), ErrorKind>) {
+        let mut all = self.all.borrow_mut();
+        let at = all.binary_search_by_key(&number, |commit| commit.number).expect("a commit ends once");
+        let PendingCommit { batch, coordinator, client: (sink, ticket), .. } = all.remove(at).expect("found");
+        drop(all);
+        coordinator.upgrade().inspect(|coordinator| coordinator.stored(&batch, outcome.is_ok()));
+        sink.committed(ticket, outcome);
+    }
+}
+
+impl AckSink for PendingCommits {
+    fn ack_due(&self) {}
+
+    fn acked(&self, number: u64, _base_offset: i64, _start_offset: i64) {
+        self.end(number, Ok(()));
+    }
+
+    fn failed(&self, number: u64, _why: &AckError) {
+        self.end(number, Err(ErrorKind::CoordinatorNotAvailable));
     }
 }

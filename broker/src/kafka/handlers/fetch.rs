@@ -1,4 +1,7 @@
 //! Fetch: reads from many partitions at once, and waits until there are enough bytes.
+//!
+//! If this core has all partitions, and their batches are in memory, a reading allocates nothing and waits
+//! for nothing. Otherwise it asks the owning cores, which may read their disks.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -7,90 +10,70 @@ use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
 
-use bytes::Bytes;
-use ringlog_kafka::Code;
-use ringlog_kafka::fetched::{FetchedPartition, FetchedTopic, encode};
-use ringlog_kafka::messages::{ApiKey, FetchRequest};
+use ringlog_kafka::fetch::{Fetch, Summary, put_reply};
+use ringlog_kafka::messages::ApiKey;
 use ringlog_kafka::request::{Request, RequestError};
-use ringlog_reactor::{Instant, mailbox, now, timeout};
-use ringlog_security::access::{Operation, Rate};
-use ringlog_storage::{Partition, PartitionId, ReadError};
+use ringlog_kafka::{Code, Header};
+use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::{Instant, mailbox, now, timeout, turn_began};
+use ringlog_security::access::{Operation, Rate, Resource};
+use ringlog_storage::{PartitionId, ReadBatches, ReadError};
 
+use crate::coordinators::topic_id::topic_of;
 use crate::kafka::client::{Call, Client, Core};
-use crate::kafka::errors::{for_readers, number};
-use crate::kafka::fetch_session::{Asked, AskedTopic, Wanted};
-use crate::kafka::fetch_waits::changed;
+use crate::kafka::errors::for_readers;
+use crate::kafka::fetch::gathered::{Found, Gathered};
+use crate::kafka::fetch::session::Wanted;
+use crate::kafka::fetch::waits::{Watch, readable_end};
 use crate::kafka::owners::{check_epoch, locate_by_id, on_owners};
 use crate::kafka::reply::Reply;
+use crate::kafka::reply_queue::Waiting;
 use crate::limits::{FETCH_BYTES, FETCH_MAX_WAIT};
 use crate::ops;
-use crate::ops::owners::readable;
+use crate::ops::access::allows;
+use crate::ops::owners::{led, place, readable};
 use crate::ops::read::ReadFailure;
 use crate::shard::state::Shard;
 
-/// The isolation level of a client that wants only committed records.
-pub const READ_COMMITTED: i8 = 1;
-
-/// What a client wants to read from a partition.
-#[derive(Clone, Copy, Debug)]
-struct Read {
-    /// The partition.
-    partition: PartitionId,
-    /// The first wanted offset.
-    offset: i64,
-    /// The most bytes, unless the first batch is larger.
+/// A fetch that has begun. The client's session has its partitions.
+#[derive(Clone, Copy)]
+struct Fetching {
+    header: Header,
+    /// The fewest and the most bytes of the reply.
+    least: usize,
     most: usize,
-    /// The epoch of the leader that the client knows. Negative if it knows none.
-    leader_epoch: i32,
+    /// Then the reply may have fewer.
+    until: Instant,
     /// Only up to the first open transaction.
     is_committed: bool,
-    /// Also if another node may lead the partition now.
-    is_last_resort: bool,
 }
 
-/// The batches of a partition.
-#[derive(Clone, Debug, Default)]
-struct Found {
-    /// The batches. The first one may begin before the wanted offset.
-    batches: Vec<Bytes>,
-    /// The first offset that may be read.
-    start_offset: i64,
-    /// The offset after the last record that may be read.
-    high_watermark: i64,
-    /// The offset after the last record whose transaction is decided.
-    last_stable_offset: i64,
-    /// For a client that wants only committed records: the aborted transactions with records in the batches,
-    /// their producers and first offsets.
-    aborted: Option<Vec<(i64, i64)>>,
-    /// There are more batches after these.
-    has_more: bool,
-    /// Why there are no batches.
-    error: Option<Code>,
+/// What has come of one reading.
+enum Outcome {
+    /// The reply is in the outbox.
+    Sent,
+    /// There are too few bytes. This core has all partitions.
+    WaitHere(Watch),
+    /// The same, by the cores that own the partitions.
+    Wait(BTreeMap<u32, Watch>),
 }
 
-/// The core that owns a partition and what to read there, or why that is not possible.
-type Place = Result<(u32, Read), Code>;
+/// Takes the fetch of a client that has no quota and waits for no other reply.
+pub fn take(client: &Rc<Client>, asked: &Fetch<'_>) {
+    let outcome =
+        match begin(client, asked, FETCH_BYTES).map(|fetching| (fetching, read_here(client, fetching))) {
+            None | Some((_, Some(Outcome::Sent))) => {
+                return client.core.shard.meters().replied(ApiKey::Fetch, turn_began().elapsed());
+            }
+            Some(outcome) => outcome,
+        };
+    let (later, (fetching, outcome)) = (Rc::clone(client), outcome);
+    let answer = Box::pin(async move { finish(&later, fetching, outcome).await });
+    client.replies.add_in_place(Waiting::Later(answer, Some(ApiKey::Fetch)));
+}
 
-/// Reads, and waits for more if there are too few bytes.
-pub async fn answer(client: &Client, call: &Call, request: &Request) -> Result<Reply, RequestError> {
-    let asked: FetchRequest = request.body()?;
-    let (version, correlation) = (request.version, request.correlation);
-    let begun = client.session.borrow_mut().begin(&asked, &client.core.sessions);
-    let wanted = match begun {
-        Ok(wanted) => wanted,
-        Err(code) => {
-            let pieces = encode(version, correlation, (code.code(), 0), 0, &[]);
-            return Ok(Reply::Frame { pieces, room: None });
-        }
-    };
-    let shard = &client.core.shard;
-    let is_committed = asked.isolation_level == READ_COMMITTED;
-    let is_last_resort = call.is_last_resort();
-    let place = |asked| locate_asked(call, asked, is_committed, is_last_resort);
-    let rules = shard.security().version();
-    let places: Vec<Place> = wanted.partitions.iter().map(place).collect();
-    let reads: Vec<(u32, Read)> = places.iter().filter_map(|place| place.ok()).collect();
-    let limit = |bytes: i32| usize::try_from(bytes).unwrap_or(0);
+/// Answers any other fetch, after the earlier requests of its client.
+pub async fn answer(client: &Client, request: Request) -> Result<Reply, RequestError> {
     // A client that is still over its quota after a pause gets a reply without records, before its request
     // times out.
     let throttle = client.throttle();
@@ -98,181 +81,210 @@ pub async fn answer(client: &Client, call: &Call, request: &Request) -> Result<R
     if is_over() {
         throttle.wait(Rate::Consume).await;
     }
-    let most = if is_over() { 0 } else { limit(asked.max_bytes).clamp(1, FETCH_BYTES) };
-    let available: usize = reads.iter().map(|(_, read)| read.most).sum();
-    let least = limit(asked.min_bytes).min(most).min(available);
+    let asked = Fetch::of(&request).ok_or_else(|| RequestError::Field("it is no valid fetch".to_owned()))?;
+    Ok(match begin(client, &asked, if is_over() { 0 } else { FETCH_BYTES }) {
+        Some(fetching) => finish(client, fetching, None).await,
+        None => Reply::Sent,
+    })
+}
+
+/// Gives the partitions to the session. `None`: that has failed, and the client has its reply.
+fn begin(client: &Client, asked: &Fetch<'_>, allowed_bytes: usize) -> Option<Fetching> {
+    let (&Fetch { header, is_committed, .. }, mut session) = (asked, client.session.borrow_mut());
+    if let Err(code) = session.begin(asked, &client.core.sessions) {
+        let summary = Summary { error: code.code(), ..Summary::default() };
+        client.outbox.push_small(|to| put_reply(to, header, summary, std::iter::empty(), drop));
+        return None;
+    }
+    let most = (asked.max_bytes.max(1) as usize).min(allowed_bytes);
+    let available = session.partitions().map(|wanted| wanted.most).sum();
+    let least = (asked.min_bytes.max(0) as usize).min(most).min(available);
     let until = now() + Duration::from_millis(asked.max_wait_ms.max(0) as u64).min(FETCH_MAX_WAIT);
+    Some(Fetching { header, least, most, until, is_committed })
+}
+
+/// Waits and reads until the reply is sent. `outcome` is that of the last reading, if there was one.
+async fn finish(client: &Client, fetching: Fetching, mut outcome: Option<Outcome>) -> Reply {
     loop {
-        let room = client.outbox.reserve(most).await;
-        let read = move |shard, reads| read(shard, reads, most);
-        let mut found = on_owners(shard, reads.iter().copied(), read).await;
-        if shard.security().version() != rules {
-            let located = wanted.partitions.iter().zip(&places).filter(|(_, place)| place.is_ok());
-            for ((asked, _), found) in located.zip(&mut found) {
-                if let Err(code) = place(asked) {
-                    *found = Some(Found::refused(code));
-                }
-            }
+        let within = fetching.until - now();
+        // The result of a wait does not matter: it reads once more in all cases.
+        match outcome {
+            Some(Outcome::Sent) => return Reply::Sent,
+            Some(Outcome::WaitHere(watch)) => drop(timeout(within, watch.wait(&client.core.shard)).await),
+            Some(Outcome::Wait(watches)) => Box::pin(wait_on_owners(client, watches, within)).await,
+            None => {}
         }
-        let bytes: usize = found.iter().flatten().flat_map(|found| &found.batches).map(Bytes::len).sum();
-        // More bytes would not come by waiting.
-        let has_more = found.iter().flatten().any(|found| found.has_more);
-        // If some partitions do not exist, the client still waits for the others.
-        let has_error = reads.is_empty()
-            || found.iter().any(|found| found.as_ref().is_none_or(|found| found.error.is_some()));
-        if bytes >= least || has_more || has_error || now() >= until || shard.is_stopping() {
-            let topics = fill(client, &wanted, &places, found, most);
-            let sent = topics.iter().flat_map(|topic| &topic.partitions).flat_map(|one| &one.batches);
-            throttle.charge(Rate::Consume, sent.map(Bytes::len).sum());
-            let pause_ms = throttle.pause(Rate::Consume).as_millis() as i32;
-            let pieces = encode(version, correlation, (0, wanted.session), pause_ms, &topics);
-            return Ok(Reply::Frame { pieces, room: Some(room) });
+        outcome = read_here(client, fetching);
+        if outcome.is_none() {
+            outcome = Some(Box::pin(read_on_owners(client, fetching)).await);
         }
-        let ends = found.iter().flatten().map(|found| found.high_watermark);
-        let known = reads.iter().zip(ends).map(|((owner, read), end)| (*owner, (read.partition, end)));
-        let known = known.collect();
-        drop((found, room));
-        wait_for_more(client, known, until).await;
     }
 }
 
-fn locate_asked(call: &Call, asked: &Asked, is_committed: bool, is_last_resort: bool) -> Place {
-    let (owner, partition) = match asked.topic.name.is_empty() {
-        false => call.locate(Operation::Read, &asked.topic.name, asked.partition)?,
-        true => locate_by_id(call, asked.topic.id, asked.partition)?,
+/// `None` if a partition needs more than the memory of this core, or has an error. Nothing is changed then.
+fn read_here(client: &Client, fetching: Fetching) -> Option<Outcome> {
+    let (shard, gathered) = (&client.core.shard, &mut *client.core.gathered.borrow_mut());
+    let (table, caller) = (shard.topics().borrow(), client.caller.borrow());
+    let read_one = |wanted: &Wanted| {
+        let topic = match wanted.topic() {
+            topic if topic.name.is_empty() => table.find(topic_of(topic.id)?)?,
+            topic => table.get(topic.name)?,
+        };
+        let (owner, id) =
+            place(shard, topic, wanted.partition).ok().filter(|(owner, _)| *owner == shard.index())?;
+        let is_allowed = allows(shard, &caller, Operation::Read, Resource::topic(&topic.name));
+        let partition = led(shard, id).ok().filter(|_| is_allowed || mutant("in-place-read-unchecked"))?;
+        check_epoch(&partition, wanted.leader_epoch).ok()?;
+        let left = fetching.most.saturating_sub(gathered.bytes);
+        let end = if left == 0 { wanted.offset } else { readable_end(&partition, fetching.is_committed) };
+        partition.try_read_into(&mut gathered.read, wanted.offset..end, wanted.most.min(left))?;
+        let mut found =
+            Found::of(&partition, (wanted.offset, gathered.read.next_offset), fetching.is_committed);
+        found.place = Some((owner, id));
+        gathered.add(found, fetching.most);
+        Some(())
     };
-    let most = usize::try_from(asked.most).unwrap_or(0).max(1);
-    let (offset, leader_epoch) = (asked.offset, asked.leader_epoch);
-    Ok((owner, Read { partition, offset, most, leader_epoch, is_committed, is_last_resort }))
+    let is_here =
+        !client.outbox.is_full() && client.session.borrow().partitions().try_for_each(read_one).is_some();
+    drop((table, caller));
+    let outcome = is_here.then(|| conclude(client, fetching, gathered));
+    gathered.clear();
+    outcome
 }
 
-/// The reply, with up to `most` bytes. The cores have not known what the others found.
-fn fill(
-    client: &Client,
-    wanted: &Wanted,
-    places: &[Place],
-    found: Vec<Option<Found>>,
+/// Replies, or says what to wait for.
+fn conclude(client: &Client, fetching: Fetching, gathered: &mut Gathered) -> Outcome {
+    let (shard, Fetching { header, least, until, is_committed, .. }) = (&client.core.shard, fetching);
+    // If some partitions do not exist, the client still waits for the others.
+    let existing = gathered.partitions.iter().filter_map(|found| Some((found.place?, found)));
+    let is_worth_waiting = gathered.bytes < least
+        && existing.clone().next().is_some()
+        && existing.clone().all(|(_, found)| !found.has_more && found.error.is_none());
+    if is_worth_waiting && now() < until && !shard.is_stopping() {
+        let missing = least - gathered.bytes;
+        if existing.clone().all(|((owner, _), _)| owner == shard.index()) {
+            let ends = existing.map(|((_, id), found)| (id, found.end)).collect();
+            return Outcome::WaitHere(Watch { ends, missing, is_committed });
+        }
+        let mut ends: BTreeMap<u32, Vec<_>> = BTreeMap::new();
+        existing.for_each(|((owner, id), found)| ends.entry(owner).or_default().push((id, found.end)));
+        let missing = missing.div_ceil(ends.len());
+        let watches = ends.into_iter().map(|(owner, ends)| (owner, Watch { ends, missing, is_committed }));
+        return Outcome::Wait(watches.collect());
+    }
+    for found in &gathered.partitions {
+        found.place.filter(|_| found.bytes > 0).inspect(|(_, id)| shard.meters().read(id.topic, found.bytes));
+        found.error.inspect(|error| shard.meters().failed(ApiKey::Fetch, error));
+    }
+    let throttle = client.throttle();
+    throttle.charge(Rate::Consume, gathered.bytes);
+    let pause_ms = throttle.pause(Rate::Consume).as_millis() as i32;
+    gathered.reply(&client.outbox, &mut client.session.borrow_mut(), header, pause_ms);
+    Outcome::Sent
+}
+
+/// What a client wants to read from a partition of some core.
+#[derive(Clone, Copy, Debug)]
+struct Read {
+    partition: PartitionId,
+    /// These three are as in [`Wanted`].
+    offset: i64,
     most: usize,
-) -> Vec<FetchedTopic> {
-    let (mut session, meters) = (client.session.borrow_mut(), client.core.shard.meters());
-    let (mut found, mut total) = (found.into_iter(), 0);
-    let mut topics: Vec<FetchedTopic> = Vec::new();
-    for (asked, place) in wanted.partitions.iter().zip(places) {
-        let found = match place {
-            Err(code) => Found::refused(*code),
-            Ok(_) => found.next().flatten().unwrap_or_else(|| Found::refused(Code::NotLeaderOrFollower)),
-        };
-        let bytes: usize = found.batches.iter().map(Bytes::len).sum();
-        let fits = total == 0 || total + bytes <= most;
-        let batches = if fits { found.batches } else { Vec::new() };
-        total += if fits { bytes } else { 0 };
-        place.iter().filter(|_| fits).for_each(|(_, read)| meters.read(read.partition.topic, bytes));
-        found.error.inspect(|error| meters.failed(ApiKey::Fetch, error));
-        let error = number(found.error);
-        let ends = (found.high_watermark, found.start_offset);
-        let has_news = session.note(asked, !batches.is_empty(), error, ends);
-        if wanted.is_incremental && !has_news {
-            continue;
-        }
-        let (high_watermark, start_offset) = ends;
-        let partition = FetchedPartition {
-            index: asked.partition,
-            error,
-            high_watermark,
-            last_stable_offset: found.last_stable_offset,
-            start_offset,
-            aborted: found.aborted,
-            batches,
-        };
-        let AskedTopic { name, id } = &asked.topic;
-        match topics.last_mut() {
-            Some(last) if last.name == *name && last.id == *id => last.partitions.push(partition),
-            _ => topics.push(FetchedTopic { name: name.clone(), id: *id, partitions: vec![partition] }),
-        }
-    }
-    topics
+    leader_epoch: i32,
+    is_committed: bool,
+    /// Also if another node may lead the partition now.
+    is_last_resort: bool,
 }
 
-impl Found {
-    fn refused(code: Code) -> Found {
-        let (error, aborted) = (Some(code), Some(Vec::new()));
-        let (start_offset, high_watermark, last_stable_offset) = (-1, -1, -1);
-        Found { start_offset, high_watermark, last_stable_offset, aborted, error, ..Found::default() }
+async fn read_on_owners(client: &Client, fetching: Fetching) -> Outcome {
+    reached("fetch not answered in place");
+    let (shard, Fetching { most, is_committed, .. }) = (&client.core.shard, fetching);
+    let _room = client.outbox.reserve(most).await;
+    let call = client.call(ApiKey::Fetch, fetching.header.version);
+    let is_last_resort = call.is_last_resort();
+    let read_of = |wanted: &Wanted| {
+        let ((owner, partition), &Wanted { offset, most, leader_epoch, .. }) =
+            (locate(&call, wanted)?, wanted);
+        Ok((owner, Read { partition, offset, most, leader_epoch, is_committed, is_last_resort }))
+    };
+    let reads: Vec<Result<(u32, Read), Code>> = client.session.borrow().partitions().map(read_of).collect();
+    let rules = shard.security().version();
+    let read = move |shard, reads| read(shard, reads, most);
+    let mut results = on_owners(shard, reads.iter().flatten().copied(), read).await.into_iter();
+    let gathered = &mut *client.core.gathered.borrow_mut();
+    for (wanted, read) in client.session.borrow().partitions().zip(reads) {
+        let result = read.and_then(|_| results.next().flatten().unwrap_or(Err(Code::NotLeaderOrFollower)));
+        let is_stale = shard.security().version() != rules;
+        let result = if is_stale { locate(&call, wanted).and(result) } else { result };
+        let mut found;
+        (found, gathered.read) = result.unwrap_or_else(|code| (Found::refused(code), ReadBatches::default()));
+        found.place = read.ok().map(|(owner, read)| (owner, read.partition));
+        gathered.add(found, most);
     }
-
-    fn nothing_in(partition: &Partition) -> Found {
-        Found {
-            start_offset: partition.start_offset(),
-            high_watermark: partition.high_watermark(),
-            last_stable_offset: partition.last_stable_offset(),
-            ..Found::default()
-        }
-    }
+    let outcome = conclude(client, fetching, gathered);
+    gathered.clear();
+    outcome
 }
 
-/// Waits until one of the partitions has more records than the known ones.
-async fn wait_for_more(client: &Client, known: Vec<(u32, (PartitionId, i64))>, until: Instant) {
-    let mut by_owner: BTreeMap<u32, Vec<(PartitionId, i64)>> = BTreeMap::new();
-    known.into_iter().for_each(|(owner, known)| by_owner.entry(owner).or_default().push(known));
-    let (shard, within) = (&client.core.shard, until - now());
-    let own = by_owner.remove(&shard.index()).unwrap_or_default();
-    // The result does not matter: the caller reads once more in all cases.
-    if by_owner.is_empty() {
-        let _changed_or_elapsed = timeout(within, changed(shard, &own)).await;
-        return;
+fn locate(call: &Call, wanted: &Wanted) -> Result<(u32, PartitionId), Code> {
+    match wanted.topic() {
+        topic if topic.name.is_empty() => locate_by_id(call, topic.id, wanted.partition),
+        topic => Ok(call.locate(Operation::Read, topic.name, wanted.partition)?),
     }
-    let (sender, more) = mailbox::channel(1);
-    for (owner, known) in by_owner {
-        let (id, sender) = (client.id, sender.clone());
-        let watch = async move |core: Rc<Core>| {
-            core.watches.watch(core.shard.clone(), id, known, (within, sender));
-        };
-        drop(shard.peers().start(owner, watch).await);
-    }
-    let (mut here, mut there) = (pin!(changed(shard, &own)), pin!(more.recv()));
-    let either = poll_fn(|cx| match here.as_mut().poll(cx) {
-        Poll::Pending => there.as_mut().poll(cx).map(drop),
-        changed => changed,
-    });
-    let _changed_or_elapsed = timeout(within, either).await;
 }
 
 /// Reads from partitions of this shard, at most `most` bytes unless the first batch is larger.
-async fn read(shard: Rc<Shard>, reads: Vec<Read>, most: usize) -> Vec<Found> {
-    let (mut all, mut total) = (Vec::with_capacity(reads.len()), 0);
+async fn read(
+    shard: Rc<Shard>,
+    reads: Vec<Read>,
+    mut most: usize,
+) -> Vec<Result<(Found, ReadBatches), Code>> {
+    let mut all = Vec::with_capacity(reads.len());
     for read in reads {
-        let found = read_one(&shard, read, most, total).await.unwrap_or_else(Found::refused);
-        total += found.batches.iter().map(Bytes::len).sum::<usize>();
-        all.push(found);
+        let result = read_one(&shard, read, most).await;
+        most = most.saturating_sub(result.as_ref().map_or(0, |(_, read)| read.bytes));
+        all.push(result);
     }
     all
 }
 
-async fn read_one(shard: &Shard, read: Read, most: usize, total: usize) -> Result<Found, Code> {
+async fn read_one(shard: &Shard, read: Read, left: usize) -> Result<(Found, ReadBatches), Code> {
+    let Read { offset, is_committed, .. } = read;
     let partition = readable(shard, read.partition, || read.is_last_resort)?;
     check_epoch(&partition, read.leader_epoch)?;
-    let nothing = Found::nothing_in(&partition);
-    let left = most.saturating_sub(total);
+    let nothing = || (Found::of(&partition, (offset, offset), is_committed), ReadBatches::default());
     if left == 0 {
-        return Ok(nothing);
+        return Ok(nothing());
     }
-    let most = read.most.min(left);
-    match ops::read::read(shard, &partition, (read.offset, most), read.is_committed).await {
-        Ok(found) if total > 0 && found.bytes > left => Ok(nothing),
-        Ok(found) => {
-            let nothing = Found::nothing_in(&partition);
-            let end = if read.is_committed { nothing.last_stable_offset } else { nothing.high_watermark };
-            let has_more = !found.batches.is_empty() && found.next_offset < end;
-            let aborted = read.is_committed.then(|| {
-                let all = partition.aborted_transactions(read.offset, found.next_offset);
-                all.iter().map(|aborted| (aborted.producer, aborted.first_offset)).collect()
-            });
-            Ok(Found { batches: found.batches, aborted, has_more, ..nothing })
-        }
+    match ops::read::read(shard, &partition, (offset, read.most.min(left)), is_committed).await {
+        Ok(read) => Ok((Found::of(&partition, (offset, read.next_offset), is_committed), read)),
         // The client learns where the log begins and ends.
         Err(ReadFailure::Read(ReadError::OutOfRange { .. })) => {
-            Ok(Found { error: Some(Code::OffsetOutOfRange), ..nothing })
+            let (mut found, none) = nothing();
+            (found.error, found.has_more) = (Some(Code::OffsetOutOfRange), false);
+            Ok((found, none))
         }
         Err(error) => Err(for_readers(&error)),
     }
+}
+
+/// Waits until the watch of one core has ended.
+async fn wait_on_owners(client: &Client, mut watches: BTreeMap<u32, Watch>, within: Duration) {
+    let shard = &client.core.shard;
+    let none = Watch { ends: Vec::new(), missing: 1, is_committed: false };
+    let own = watches.remove(&shard.index()).unwrap_or(none);
+    let (sender, more) = mailbox::channel(1);
+    for (owner, watch) in watches {
+        let (id, sender) = (client.id, sender.clone());
+        let watch = async move |core: Rc<Core>| {
+            core.watches.watch(core.shard.clone(), id, watch, (within, sender));
+        };
+        drop(shard.peers().start(owner, watch).await);
+    }
+    let (mut here, mut there) = (pin!(own.wait(shard)), pin!(more.recv()));
+    let either = poll_fn(|cx| match here.as_mut().poll(cx) {
+        Poll::Pending => there.as_mut().poll(cx).map(drop),
+        ended => ended,
+    });
+    let _ended_or_elapsed = timeout(within, either).await;
 }

@@ -44,7 +44,7 @@ macro_rules! read_offsets {
                 let new = new_offset($call.shard(), place, (at, one.committed_leader_epoch), metadata);
                 let new = allowed.and(new);
                 codes.push(new.as_ref().err().copied());
-                offsets.extend(new);
+                offsets.extend(new.map(offsets::into_owned));
             }
         }
         (offsets, codes)
@@ -83,12 +83,12 @@ pub async fn commit(call: &Call, asked: OffsetCommitRequest) -> OffsetCommitResp
         (place, Some(Committed { committed_ms, ..committed }))
     });
     let client = CommitAs {
-        member: asked.member_id.to_string(),
-        instance: asked.group_instance_id.as_ref().map(|name| name.to_string()),
+        member: &asked.member_id,
+        instance: asked.group_instance_id.as_deref(),
         generation: asked.generation_id_or_member_epoch,
     };
     let group = &*asked.group_id;
-    let commit = async { offsets::commit(&*call.group(group).await?, group, &client, new.collect()).await };
+    let commit = async { offsets::commit(&*call.group(group).await?, group, client, new.collect()).await };
     let done = commit.await.err().map(|code| for_clients(ApiKey::OffsetCommit, call.version, code));
     let topics = describe!(asked, codes, done, OffsetCommitResponseTopic, OffsetCommitResponsePartition);
     OffsetCommitResponse::default().with_topics(topics)
@@ -98,8 +98,8 @@ pub async fn commit(call: &Call, asked: OffsetCommitRequest) -> OffsetCommitResp
 pub async fn commit_in_transaction(call: &Call, asked: TxnOffsetCommitRequest) -> TxnOffsetCommitResponse {
     let (new, codes) = read_offsets!(call, asked);
     let client = CommitAs {
-        member: asked.member_id.to_string(),
-        instance: asked.group_instance_id.as_ref().map(|name| name.to_string()),
+        member: &asked.member_id,
+        instance: asked.group_instance_id.as_deref(),
         generation: asked.generation_id,
     };
     let adds = call.version >= ADDS_OFFSETS;
@@ -108,7 +108,7 @@ pub async fn commit_in_transaction(call: &Call, asked: TxnOffsetCommitRequest) -
     let group = &*asked.group_id;
     let commit = async {
         call.check(Operation::Write, Resource::transaction(&asked.transactional_id))?;
-        offsets::commit_in_transaction(call.group(group).await?, group, &client, new, within).await
+        offsets::commit_in_transaction(call.group(group).await?, group, client, new, within).await
     };
     let done = commit.await.err().map(|code| for_clients(ApiKey::TxnOffsetCommit, call.version, code));
     let topics =

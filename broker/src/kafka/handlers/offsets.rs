@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use ringlog_kafka::Code;
+use ringlog_kafka::fetch::READ_COMMITTED;
 use ringlog_kafka::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
 };
@@ -12,7 +13,6 @@ use ringlog_storage::PartitionId;
 
 use crate::kafka::client::Call;
 use crate::kafka::errors::{for_clients, for_readers};
-use crate::kafka::handlers::fetch::READ_COMMITTED;
 use crate::kafka::owners::{Located, ask_owners, check_epoch};
 use crate::ops::owners::readable;
 use crate::ops::seek::{self, Position, Target};

@@ -4,10 +4,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ringlog_kafka::Code;
 use ringlog_kafka::messages::{ProduceRequest, TopicName};
 use ringlog_kafka::reply::text;
 use ringlog_kafka::request::{Request, RequestError};
+use ringlog_kafka::{Code, Header};
 use ringlog_protocol::Ack;
 use ringlog_protocol::batch::compact::without_key;
 use ringlog_protocol::batch::correct::correct;
@@ -55,8 +55,7 @@ pub async fn begin(
             Some(call.kind),
         ),
         batches => Waiting::InPlace(InPlace {
-            version,
-            correlation,
+            header: Header { version, correlation },
             batches,
             wants_reply,
             rest: Some(Box::new(rest)),

@@ -25,6 +25,7 @@ use crate::native::request::{Handled, Request};
 use crate::ops::access::{allows, may_list_group};
 use crate::ops::error::ErrorKind;
 use crate::security::caller::Caller;
+use crate::shard::acks::AckSink;
 use crate::shard::state::Shard;
 
 /// This file, as `docs/wire.md` names it.
@@ -33,7 +34,7 @@ pub const FILE: &str = file!();
 /// Passes the request to the core that has the group.
 pub fn handle(request: Request<'_>) -> Handled {
     let Some(asked) = request.message::<GroupRequest>() else { return Handled::Done };
-    if !is_allowed(&request, &asked) {
+    if !is_allowed(&request, &asked) || commit_in_place(&request, &asked).is_some() {
         return Handled::Done;
     }
     let (shard, session, number) = (Rc::clone(request.shard), Rc::clone(request.session), request.number());
@@ -44,6 +45,24 @@ pub fn handle(request: Request<'_>) -> Handled {
         }
     });
     Handled::Done
+}
+
+/// Takes a commit without a task, if this core has the group and no earlier request waits.
+fn commit_in_place(request: &Request<'_>, GroupRequest { group, action }: &GroupRequest) -> Option<()> {
+    let (Request { shard, session, .. }, GroupAction::Commit { member, epoch, offsets }) = (request, action)
+    else {
+        return None;
+    };
+    let coordinator = shard.offered::<Coordinators<GroupCoordinator>>()?.ready(group)?;
+    let offsets = offsets.iter().map(|one| {
+        let new = offsets::new_offset(shard, (&one.topic, one.partition as i32), (one.offset, -1), "");
+        new.ok().filter(|_| one.offset >= 0)
+    });
+    let client = CommitAs { member, instance: None, generation: *epoch };
+    let sink = (!session.has_parked()).then(|| Rc::clone(session))?;
+    coordinator.commit_in_place(group, client, offsets, (sink, request.number().into()))?;
+    session.ack_due();
+    Some(())
 }
 
 /// Replies with an error if the client lacks a right.
@@ -103,11 +122,11 @@ async fn answer(
         }
         GroupAction::Commit { member, epoch, offsets } => {
             let is_outside = member.is_empty();
-            let client = CommitAs { member, instance: None, generation: epoch };
             let work = async move |groups: Rc<GroupCoordinator>, name: String| {
+                let client = CommitAs { member: &member, instance: None, generation: epoch };
                 let shard = groups.log().shard();
                 let new = offsets.into_iter().map(|one| new_offset(shard, one)).collect::<Result<_, _>>()?;
-                offsets::commit(&groups, &name, &client, new).await
+                offsets::commit(&groups, &name, client, new).await
             };
             ask(shard, &group, work).await.map_err(|code| match code {
                 // The client is no member, and there are some.
@@ -123,17 +142,17 @@ async fn answer(
             producer,
             producer_epoch,
         } => {
-            let client = CommitAs { member, instance: None, generation: epoch };
             let within =
                 (TransactionOf { id: Arc::from(transaction), adds: true }, (producer, producer_epoch));
             let work = async move |groups: Rc<GroupCoordinator>, name: String| {
+                let client = CommitAs { member: &member, instance: None, generation: epoch };
                 let shard = groups.log().shard();
                 let new = offsets.into_iter().map(|one| {
                     let (place, committed) = new_offset(shard, one)?;
                     Ok((place, committed.ok_or(ErrorKind::InvalidRequest)?))
                 });
                 let new = new.collect::<Result<_, _>>()?;
-                offsets::commit_in_transaction(groups, &name, &client, new, within).await
+                offsets::commit_in_transaction(groups, &name, client, new, within).await
             };
             ask(shard, &group, work).await?;
         }
@@ -155,7 +174,8 @@ fn new_offset(
     shard: &Shard,
     GroupOffset { topic, partition, offset }: GroupOffset,
 ) -> Result<(Place, Option<Committed>), ErrorKind> {
-    let (place, new) = offsets::new_offset(shard, (&topic, partition as i32), (offset, -1), "")?;
+    let new = offsets::new_offset(shard, (&topic, partition as i32), (offset, -1), "")?;
+    let (place, new) = offsets::into_owned(new);
     Ok((place, Some(new).filter(|_| offset >= 0)))
 }
 

@@ -125,3 +125,67 @@ fn in_a_session_only_changes_are_sent() {
         }
     });
 }
+
+/// The first partition would otherwise fill every reply.
+#[test]
+fn all_partitions_of_a_session_have_their_turn() {
+    run(3, async |_node, mut client| {
+        let batches: Vec<_> = (0..PARTITIONS).map(|partition| (partition, batch_of(&["a"]))).collect();
+        client.produce(-1, &batches).await;
+        let mut request = fetch(1, &[0, 0, 0]).with_max_bytes(1).with_session_epoch(0);
+        let mut served = Vec::new();
+        for epoch in 1..=7 {
+            let found = client.ask(11, &request).await;
+            let has_records = |one: &&fetch_response::PartitionData| one.records != Some(Bytes::new());
+            served.extend(
+                found.responses[0].partitions.iter().filter(has_records).map(|one| one.partition_index),
+            );
+            request =
+                request.with_topics(Vec::new()).with_session_id(found.session_id).with_session_epoch(epoch);
+        }
+        assert_eq!(served, [0, 0, 1, 2, 0, 1, 2]);
+    });
+}
+
+#[test]
+fn a_fetch_is_hardly_woken_before_its_bytes_are_there() {
+    for (shards, from) in [(1, &[0][..]), (1, &[0, 0, 0]), (3, &[0, 0, 0])] {
+        let simulation = Simulation::new(1);
+        simulation.run(async {
+            let ((_node, mut writer), batch) = (start(shards).await, batch_of(&["a"]));
+            let (mut reader, begun) = (KafkaClient::connect().await, now());
+            reader.send(11, &fetch(300 * batch.len() as i32, from)).await;
+            for _ in 0..300 {
+                writer.produce(-1, &[(0, batch.clone())]).await;
+            }
+            let found = reader.next::<FetchRequest>(11).await.expect("an answer");
+            assert_eq!(found.responses[0].partitions[0].records.as_ref().unwrap().len(), 300 * batch.len());
+            assert!(now() - begun < Duration::from_secs(9), "its bytes have ended the wait");
+        });
+        let woken = simulation.reached()["waiting fetch woken"];
+        assert!(woken < 50, "{woken} times for 300 batches, with {shards} shards");
+    }
+}
+
+async fn fetch_during_a_commit(_node: SimNode, mut client: KafkaClient) {
+    let batch = batch_of(&["a"]);
+    let (mut reader, begun) = (KafkaClient::connect().await, now());
+    for offset in 0..20 {
+        client.send(9, &produce(-1, &[(0, batch.clone())])).await;
+        reader.fetch(batch.len() as i32, &[offset]).await;
+        client.next::<ProduceRequest>(9).await.expect("an answer");
+    }
+    assert!(now() - begun < Duration::from_secs(9), "no fetch has waited for further bytes");
+}
+
+#[test]
+fn a_waiting_fetch_counts_batches_that_are_not_durable_yet() {
+    run(3, fetch_during_a_commit);
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn a_fetch_that_sleeps_too_long_is_found() {
+    let late = || run_with(|it| it.set_mutant(Some("uncommitted-bytes-uncounted")), 1, fetch_during_a_commit);
+    assert!(std::panic::catch_unwind(late).is_err());
+}

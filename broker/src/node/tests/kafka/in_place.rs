@@ -1,17 +1,20 @@
-//! A produce gets the same answers in place and on the general way.
+//! A request gets the same answers in place and on the general way.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ringlog_kafka::messages::{FetchRequest, ProduceRequest, ProduceResponse};
+use ringlog_kafka::messages::*;
+use ringlog_kafka::reply::text;
 use ringlog_protocol::batch::{BatchBuilder, Compression, ProducerStamp, split_batches};
 use ringlog_protocol::codec::compress;
 use ringlog_reactor::sim::Simulation;
 use ringlog_reactor::{Random, sleep};
 
-use super::{KafkaClient, PARTITIONS, fetch, produce, run_with, start};
-use crate::node::tests::{SimNode, batch_of};
+use super::groups::Member;
+use super::{ADDRESS, KafkaClient, PARTITIONS, fetch, produce, run_with, start};
+use crate::config::{BrokerConfig, KafkaConfig};
+use crate::node::tests::{SimNode, batch_of, config};
 
 const REQUESTS: usize = 60;
 
@@ -93,4 +96,117 @@ fn repeated_batches_and_early_replies_are_found() {
     assert!(std::panic::catch_unwind(repeated).is_err());
     let early = || run_with(|it| it.set_mutant(Some("in-place-reply-overtakes")), 1, produce_behind_a_fetch);
     assert!(std::panic::catch_unwind(early).is_err());
+}
+
+/// The replies to the fetches of a seed. Some of them have errors.
+async fn fetched(seed: u64, shards: usize) -> Vec<FetchResponse> {
+    let ((_node, mut client), random) = (start(shards).await, Random::new(seed));
+    let mut replies = Vec::new();
+    for _ in 0..REQUESTS {
+        client.produce(-1, &[(random.below(PARTITIONS as u64) as i32, batch_of(&["a", "b"]))]).await;
+        let from: Vec<_> = (0..=random.below(4)).map(|_| random.below(8) as i64).collect();
+        let mut request = fetch(random.below(400) as i32, &from).with_max_wait_ms(5);
+        request.isolation_level = random.below(2) as i8;
+        request.topics[0].partitions[0].partition_max_bytes = random.below(400) as i32;
+        replies.push(client.ask(4 + random.below(9) as i16, &request).await);
+    }
+    replies
+}
+
+#[test]
+fn one_core_and_several_give_the_same_answers_to_fetches() {
+    for seed in 0..4 {
+        let (one, several) = (Simulation::new(seed), Simulation::new(seed));
+        assert_eq!(one.run(fetched(seed, 1)), several.run(fetched(seed, 3)), "seed {seed}");
+        let elsewhere = |simulation: &Simulation| simulation.reached()["fetch not answered in place"];
+        assert!(2 * elsewhere(&one) < elsewhere(&several));
+    }
+}
+
+/// A commit from outside of a group. With a tagged field, it takes the general way.
+pub(in crate::node::tests) fn commit(offset: i64, is_general: bool) -> OffsetCommitRequest {
+    let partition =
+        offset_commit_request::OffsetCommitRequestPartition::default().with_committed_offset(offset);
+    let topic = offset_commit_request::OffsetCommitRequestTopic::default().with_name(super::name());
+    let commit = OffsetCommitRequest::default().with_group_id(GroupId(text("readers")));
+    let tags = is_general.then(|| (9, Bytes::new())).into_iter().collect();
+    commit.with_topics(vec![topic.with_partitions(vec![partition])]).with_unknown_tagged_fields(tags)
+}
+
+/// Clients send commits on both ways without waiting. The last one in the log counts, also after a restart.
+fn commit_on_both_ways(prepare: impl Fn(&Simulation), clients: usize) {
+    for seed in 0..12 {
+        let simulation = Simulation::new(seed);
+        prepare(&simulation);
+        simulation.run(async {
+            let ((node, _), random) = (start(1).await, Random::new(seed));
+            let mut reader = Member::at(&[ADDRESS.parse().unwrap()], "readers", None).await;
+            assert_eq!(reader.commit(0).await, 0);
+            let mut all = Vec::new();
+            for _ in 0..clients {
+                all.push(KafkaClient::connect().await);
+                all.last_mut().unwrap().ask(8, &commit(0, false)).await;
+            }
+            let last = 2 + random.below(4) as i64;
+            for offset in 1..=last {
+                all[offset as usize % clients].send(8, &commit(offset, offset + 1 == last)).await;
+            }
+            for offset in 1..=last {
+                let done = all[offset as usize % clients].next::<OffsetCommitRequest>(8).await;
+                assert_eq!(done.expect("an answer").topics[0].partitions[0].error_code, 0);
+            }
+            let committed = reader.committed().await;
+            assert!(clients > 1 || committed == last, "the commits of one client keep their order");
+            node.stop().await;
+            let kafka = Some(KafkaConfig::on(ADDRESS.parse().unwrap()));
+            let _node = SimNode::start_as(BrokerConfig { kafka, ..config() }, 1).await;
+            assert_eq!(
+                Member::at(&[ADDRESS.parse().unwrap()], "readers", None).await.committed().await,
+                committed
+            );
+        });
+        assert!(simulation.reached().contains_key("offsets committed in place"));
+    }
+}
+
+#[test]
+fn commits_on_both_ways_take_effect_in_the_order_of_the_log() {
+    (1..=3).for_each(|clients| commit_on_both_ways(|_| (), clients));
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn commits_that_overtake_others_are_found() {
+    for (mutant, clients) in [("in-place-commit-overtakes", 1), ("in-place-commit-beside-writes", 3)] {
+        assert!(
+            std::panic::catch_unwind(|| commit_on_both_ways(|it| it.set_mutant(Some(mutant)), clients))
+                .is_err(),
+            "{mutant}"
+        );
+    }
+}
+
+#[test]
+fn heartbeats_in_place_keep_members_of_both_protocols_in_their_groups() {
+    let simulation = Simulation::new(1);
+    simulation.run(async {
+        let (_node, mut client) = start(1).await;
+        let mut classic = Member::at(&[ADDRESS.parse().unwrap()], "classic", None).await;
+        classic.take_part().await;
+        let beat = ConsumerGroupHeartbeatRequest::default().with_group_id(GroupId(text("newer")));
+        let beat = beat.with_member_id(text("a"));
+        let join = beat.clone().with_rebalance_timeout_ms(1_000).with_topic_partitions(Some(Vec::new()));
+        let joined = client.ask(1, &join.with_subscribed_topic_names(Some(vec![super::name()]))).await;
+        let beat = beat.with_member_epoch(joined.member_epoch);
+        let general = beat.clone().with_unknown_tagged_field(9, Bytes::new());
+        let expected = client.ask(1, &general).await;
+        for _ in 0..40 {
+            sleep(Duration::from_secs(3)).await;
+            assert_eq!((classic.heartbeat().await, &client.ask(1, &beat).await), (0, &expected));
+        }
+        super::admin::grow(&mut client, "orders", PARTITIONS + 1).await;
+        sleep(Duration::from_secs(1)).await;
+        assert!(client.ask(1, &beat).await.assignment.is_some(), "news goes the general way");
+    });
+    assert_eq!(simulation.reached()["heartbeat answered in place"], 80);
 }

@@ -4,7 +4,7 @@ pub(super) mod admin;
 mod consumer_groups;
 mod fetches;
 pub(super) mod groups;
-mod in_place;
+pub(super) mod in_place;
 mod incomplete_batches;
 mod ports;
 pub(super) mod transactions;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ringlog_kafka::Code;
-use ringlog_kafka::messages::TopicName;
+use ringlog_kafka::messages::{FindCoordinatorRequest, TopicName};
 use ringlog_protocol::batch::BatchBuilder;
 use ringlog_protocol::internal_topics::AUDIT_TOPIC;
 use ringlog_protocol::limits::MAX_FRAME_BYTES;
@@ -14,6 +14,7 @@ use ringlog_security::access::Operation::{Read, Write};
 use ringlog_security::access::{Resource, Rule};
 
 use super::{ORDERS, PASSWORD, kafka, run};
+use crate::node::tests::kafka::in_place::commit;
 use crate::node::tests::kafka::{fetch, produce};
 use crate::node::tests::{batch_of, open};
 
@@ -67,6 +68,29 @@ fn a_produce_in_place_without_the_right_is_found() {
         for partition in [0, 0, 1] {
             let reply = client.ask(9, &produce(-1, &[(partition, batch_of(&["a"]))])).await;
             assert_eq!(reply.responses[0].partition_responses[0].error_code, denied().0);
+        }
+    });
+}
+
+#[test]
+fn a_fetch_or_a_commit_in_place_without_the_right_is_found() {
+    run(&["in-place-read-unchecked", "in-place-group-unchecked"], async |secured| {
+        let find = FindCoordinatorRequest::default().with_key("readers".into());
+        kafka("admin").await.ask(3, &find).await;
+        // One of two connections is on the core of the partition, and one on that of the group.
+        for mut client in [kafka("alice").await, kafka("alice").await] {
+            secured.allow(&[(Read, Resource::group("readers"))]).await;
+            for _ in 0..2 {
+                let found = client.ask(11, &fetch(0, &[0])).await;
+                assert_eq!(found.responses[0].partitions[0].error_code, denied().0);
+                assert_eq!(
+                    client.ask(8, &commit(1, false)).await.topics[0].partitions[0].error_code,
+                    denied().0
+                );
+            }
+            secured.allow(&[(Read, ORDERS)]).await;
+            let code = client.ask(8, &commit(1, false)).await.topics[0].partitions[0].error_code;
+            assert_eq!(code, Code::GroupAuthorizationFailed.code());
         }
     });
 }

@@ -1,0 +1,58 @@
+//! The tasks that wait for more records of a partition. This needs only a pointer until there is one.
+//!
+//! Invariant: a task that waits for some bytes is woken at the latest when they may be read.
+
+use std::cell::{Cell, OnceCell};
+
+use ringlog_reactor::{Notified, Notify};
+
+#[derive(Default)]
+pub(super) struct Readers(OnceCell<Box<Waiting>>);
+
+#[derive(Default)]
+struct Waiting {
+    for_change: Notify,
+    for_bytes: Notify,
+    /// The fewest bytes that must still be appended for a task that waits for bytes. `None`: none does.
+    missing: Cell<Option<usize>>,
+}
+
+impl Readers {
+    /// Resolves at the next call of [`Readers::notify_all`] or [`Readers::advanced`].
+    pub fn changed(&self) -> Notified {
+        self.0.get_or_init(Box::default).for_change.notified()
+    }
+
+    /// The same, but [`Readers::advanced`] counts only after so many more bytes were appended. Tasks share
+    /// one count, so it can resolve earlier.
+    pub fn grown(&self, bytes: usize) -> Notified {
+        let waiting = self.0.get_or_init(Box::default);
+        waiting.missing.set(Some(waiting.missing.get().map_or(bytes, |others| others.min(bytes))));
+        waiting.for_bytes.notified()
+    }
+
+    /// A batch is in the log.
+    pub fn appended(&self, bytes: usize) {
+        if let Some(Waiting { missing, .. }) = self.0.get().map(Box::as_ref) {
+            missing.set(missing.get().map(|missing| missing.saturating_sub(bytes)));
+        }
+    }
+
+    /// The high watermark has grown.
+    pub fn advanced(&self) {
+        match self.0.get() {
+            Some(waiting) if waiting.missing.get() == Some(0) => self.notify_all(),
+            Some(waiting) => waiting.for_change.notify_all(),
+            None => {}
+        }
+    }
+
+    /// Wakes all tasks.
+    pub fn notify_all(&self) {
+        if let Some(waiting) = self.0.get() {
+            waiting.missing.set(None);
+            waiting.for_change.notify_all();
+            waiting.for_bytes.notify_all();
+        }
+    }
+}
