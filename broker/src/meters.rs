@@ -10,23 +10,40 @@ use std::time::Duration;
 use ringlog_protocol::Ack;
 use ringlog_reactor::Latencies;
 
-/// A port for clients.
+use crate::config::PROTOCOLS;
+
+/// A port for clients: that of Ringlog's own protocol, or of one in [`PROTOCOLS`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Listener {
-    Native,
-    Kafka,
-}
+pub struct Listener(usize);
 
 impl Listener {
-    /// All of them, in the order of their numbers.
-    pub const ALL: [Listener; 2] = [Listener::Native, Listener::Kafka];
+    /// That of Ringlog's own protocol.
+    pub const NATIVE: Listener = Listener(0);
+    /// How many there are.
+    pub const COUNT: usize = 1 + PROTOCOLS.len();
+
+    /// All of them, in the order of their indexes.
+    pub fn all() -> [Listener; Listener::COUNT] {
+        std::array::from_fn(Listener)
+    }
+
+    /// That of the protocol with this name.
+    pub const fn named(name: &str) -> Listener {
+        let mut row = 0;
+        while !PROTOCOLS[row].name.eq_ignore_ascii_case(name) {
+            row += 1;
+        }
+        Listener(1 + row)
+    }
+
+    /// Its place in a table.
+    pub fn index(self) -> usize {
+        self.0
+    }
 
     /// Its name in labels.
     pub fn name(self) -> &'static str {
-        match self {
-            Listener::Native => "native",
-            Listener::Kafka => "kafka",
-        }
+        self.0.checked_sub(1).map_or("native", |row| PROTOCOLS[row].name)
     }
 }
 
@@ -76,7 +93,7 @@ impl AddAssign for Transferred {
 #[derive(Debug, Default)]
 pub struct Meters {
     /// By listener and by the number of the kind.
-    requests: RefCell<[Vec<Option<Box<Requests>>>; Listener::ALL.len()]>,
+    requests: RefCell<[Vec<Option<Box<Requests>>>; Listener::COUNT]>,
     /// By the id of the topic.
     topics: RefCell<BTreeMap<u64, Traffic>>,
     /// From an append until it is committed in memory, and on disk.
@@ -86,7 +103,7 @@ pub struct Meters {
 impl Meters {
     fn of<K: RequestKind>(&self, kind: K, change: impl FnOnce(&mut Requests)) {
         let (all, number) =
-            (&mut self.requests.borrow_mut()[K::LISTENER as usize], usize::from(kind.number()));
+            (&mut self.requests.borrow_mut()[K::LISTENER.index()], usize::from(kind.number()));
         if all.len() <= number {
             all.resize_with(number + 1, || None);
         }
@@ -132,7 +149,7 @@ impl Meters {
 
     /// The requests of each kind that has arrived.
     pub fn requests(&self, listener: Listener) -> Vec<Requests> {
-        self.requests.borrow()[listener as usize].iter().flatten().map(|one| Requests::clone(one)).collect()
+        self.requests.borrow()[listener.index()].iter().flatten().map(|one| Requests::clone(one)).collect()
     }
 
     /// The latencies of commits in memory and on disk.

@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use clap::ValueEnum;
 use procfs::process::Process;
 use ringlog_broker::admin::{self, Stage};
 use ringlog_broker::config::{
@@ -45,9 +44,6 @@ pub struct Settings {
     /// Where to listen for clients of Kafka's protocol
     #[arg(long)]
     kafka_listen: Option<SocketAddr>,
-    /// Its cores, and its ports for these clients
-    #[arg(long, default_value = "one")]
-    kafka_ports: KafkaPorts,
     /// Where to listen for scrapes
     #[arg(long)]
     admin_listen: Option<SocketAddr>,
@@ -57,14 +53,12 @@ pub struct Settings {
 
 /// The main function of the broker's process. It prints its address, and runs until SIGTERM.
 pub fn serve(settings: Settings) -> Result<(), Failure> {
-    let Settings { data_dir, wait, io, node, cluster, kafka_listen, kafka_ports, admin_listen, security } =
-        settings;
-    let (cluster, kafka) =
-        (node.map(|node| (node, cluster)), kafka_listen.map(|listen| (listen, kafka_ports)));
+    let Settings { data_dir, wait, io, node, cluster, kafka_listen, admin_listen, security } = settings;
+    let cluster = node.map(|node| (node, cluster));
     signal::block_termination()?;
     // A broker needs an open file for each partition.
     let _ = probe::raise_nofile();
-    if matches!(kafka, Some((_, KafkaPorts::One))) {
+    if kafka_listen.is_some() {
         // Kafka has one CPU, so the threads that check compressed batches must not have a second one.
         let mut one = CpuSet::new();
         one.set(SERVER_CPU);
@@ -76,15 +70,9 @@ pub fn serve(settings: Settings) -> Result<(), Failure> {
         io: io.unwrap_or(default.io),
         admin: admin_listen.map(|listen| AdminConfig { listen, names: Vec::new() }),
         listen: "127.0.0.1:0".parse()?,
-        cores: match kafka {
-            None | Some((_, KafkaPorts::One)) => Cores::List(vec![SERVER_CPU]),
-            Some(_) => Cores::Count(2),
-        },
+        cores: Cores::List(vec![SERVER_CPU]),
         wait: wait.policy(),
-        kafka: kafka.map(|(listen, ports)| KafkaConfig {
-            port_per_core: ports == KafkaPorts::OneForEachOfTwoCores,
-            ..KafkaConfig::on(listen)
-        }),
+        kafka: kafka_listen.map(KafkaConfig::on),
         cluster: cluster.map(|(node, nodes)| ClusterConfig {
             node,
             listen: nodes[node as usize - 1].into(),
@@ -98,17 +86,6 @@ pub fn serve(settings: Settings) -> Result<(), Failure> {
     let node = Node::start_watched(config, stage)?;
     print_line!("{}", node.address());
     Ok(node.wait()?)
-}
-
-/// The cores of a broker, and its ports for clients of Kafka's protocol.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum KafkaPorts {
-    /// One core with one port.
-    One,
-    /// Two cores with one port.
-    OneForTwoCores,
-    /// Two cores with a port each.
-    OneForEachOfTwoCores,
 }
 
 /// A running server; killed when dropped.
@@ -161,11 +138,10 @@ impl Server {
     }
 
     /// Starts a broker that also listens for clients of Kafka's protocol.
-    pub fn for_kafka(data_dir: &Path, wait: Wait, ports: KafkaPorts) -> Result<Server, Failure> {
+    pub fn for_kafka(data_dir: &Path, wait: Wait) -> Result<Server, Failure> {
         let free = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
         let (wait, kafka) = (wait.to_string(), free.to_string());
-        let ports = ports.to_possible_value().expect("no value is hidden");
-        let options = ["--wait", &wait, "--kafka-listen", &kafka, "--kafka-ports", ports.get_name()];
+        let options = ["--wait", &wait, "--kafka-listen", &kafka];
         let options = options.map(OsStr::new);
         let mut server =
             Server::start([OsStr::new("serve"), data_dir.as_os_str()].into_iter().chain(options))?;

@@ -31,10 +31,10 @@ pub struct CoreReport {
     pub log_memory_limit: u64,
     /// In memory, and on disk.
     pub acks: [Latencies; 2],
-    pub requests: [Vec<Requests>; Listener::ALL.len()],
+    pub requests: [Vec<Requests>; Listener::COUNT],
     pub clients: Vec<ClientReport>,
     /// The bytes of all clients since the start.
-    pub transferred: [Transferred; Listener::ALL.len()],
+    pub transferred: [Transferred; Listener::COUNT],
     pub security: Counts,
     pub traffic: BTreeMap<u64, Traffic>,
     pub logs: Logs,
@@ -106,7 +106,7 @@ pub async fn of_core(clients: Rc<Clients>) -> CoreReport {
     let (connected, mut transferred, mut reports) = (clients.connected(), clients.departed(), Vec::new());
     for client in connected {
         let (listener, stream) = (client.listener(), client.stream());
-        transferred[listener as usize] += stream.transferred();
+        transferred[listener.index()] += stream.transferred();
         let (address, caller) = (stream.peer_addr(), client.caller());
         reports.push(ClientReport { listener, address, caller, transferred: stream.transferred() });
         pace.step().await;
@@ -121,7 +121,7 @@ pub async fn of_core(clients: Rc<Clients>) -> CoreReport {
         journal_used: store.journal_used(),
         log_memory_limit: store.log_memory_limit(),
         acks: meters.acks(),
-        requests: Listener::ALL.map(|listener| meters.requests(listener)),
+        requests: Listener::all().map(|listener| meters.requests(listener)),
         clients: reports,
         transferred,
         security: shard.security().counts.borrow().clone(),

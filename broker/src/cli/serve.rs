@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf, absolute};
 use clap::Args;
 use ringlog_broker::admin::{self, Stage};
 use ringlog_broker::config::{
-    self, AdminConfig, BrokerConfig, ClusterConfig, ConfigError, Cores, DEFAULT_ADMIN_LISTEN,
-    DEFAULT_KAFKA_LISTEN, FileConfig, KafkaConfig, Mode, NodeAddress, OptionalListen, SecurityConfig,
-    data_folder, parse_advertise, parse_listen, parse_optional_listen, parse_wait,
+    self, AdminConfig, BrokerConfig, ClusterConfig, ConfigError, Cores, DEFAULT_ADMIN_LISTEN, FileConfig,
+    KAFKA, KafkaConfig, Mode, NamedPorts, NodeAddress, OptionalListen, SecurityConfig, data_folder,
+    parse_advertise, parse_listen, parse_optional_listen, parse_wait,
 };
 use ringlog_broker::{doctor, node::Node};
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
@@ -54,7 +54,6 @@ The configuration file has the same settings; flags override it:
   advertise = \"a.example.com:7171\"
   kafka-listen = \"0.0.0.0:9092\"
   kafka-advertise = \"a.example.com:9092\"
-  kafka-port-per-core = true
   kafka-new-topics = 4
   admin-listen = \"0.0.0.0:9644\"
   insecure = true")]
@@ -97,15 +96,13 @@ pub struct ServeArgs {
     /// a cluster uses the host of its own address for the other nodes
     #[arg(long, value_name = "HOST:PORT")]
     advertise: Option<String>,
-    /// Address to listen on for clients of Kafka, or `none` [default: 127.0.0.1:9092, if it is free]
-    #[arg(long, value_name = "HOST:PORT|none", env = "RINGLOG_KAFKA_LISTEN", hide_env_values = true, value_parser = parse_optional_listen)]
-    kafka_listen: Option<OptionalListen>,
+    #[command(flatten)]
+    ports: NamedPorts,
     /// The address of this node for clients of Kafka, if it is not the one of --kafka-listen
     #[arg(long, value_name = "HOST:PORT")]
     kafka_advertise: Option<String>,
-    /// Open a port for each core, from that of --kafka-listen on. Clients of Kafka then send their records
-    /// directly to the cores that own the partitions, and see a broker for each core
-    #[arg(long)]
+    /// It has no effect
+    #[arg(long, hide = true)]
     kafka_port_per_core: bool,
     /// When a client of Kafka names a topic that does not exist, create it with N partitions [default: 0, do
     /// not create it]
@@ -155,6 +152,9 @@ pub fn run(args: &ServeArgs) -> Result<(), Failure> {
     for line in doctor::refuse_if_open(&config).map_err(Failure::refused)? {
         warn!("{}: {}", line.detail, line.advice.unwrap_or_default());
     }
+    if config.kafka.as_ref().is_some_and(|kafka| kafka.port_per_core) {
+        warn!("--kafka-port-per-core has no effect any more: the port of --kafka-listen serves all cores");
+    }
     let open = if config.security.authentication() == Mode::Off { ", open: no authentication" } else { "" };
     let folder = absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     info!("the data folder is {}", folder.display());
@@ -201,14 +201,15 @@ fn merge_settings(args: &ServeArgs, file: FileConfig) -> Result<BrokerConfig, Co
             ClusterConfig::new(args.cluster.clone().or(file.cluster).unwrap_or_default(), node, peer_listen)?
         }
     };
-    // The default port may belong to another broker, or to Kafka. A port that the user names must be free.
-    let kafka_is_optional = args.kafka_listen.or(file.kafka_listen).is_none()
+    let mut further_ports = args.ports.ports(&file.ports);
+    let kafka = further_ports.extract_if(.., |port| port.protocol.name == KAFKA.name).next();
+    // A user who has settings for Kafka's clients needs their port.
+    let kafka_is_optional = kafka.is_some_and(|port| port.is_optional)
         && args.kafka_advertise.as_ref().or(file.kafka_advertise.as_ref()).is_none()
         && args.kafka_new_topics.or(file.kafka_new_topics).is_none()
         && !args.kafka_port_per_core
         && file.kafka_port_per_core.is_none();
-    let default_kafka = || parse_optional_listen(DEFAULT_KAFKA_LISTEN).expect("the default address is one");
-    let kafka = args.kafka_listen.or(file.kafka_listen).unwrap_or_else(default_kafka);
+    let kafka = kafka.map_or(OptionalListen::Off, |port| OptionalListen::On(port.address));
     let new_topics = args.kafka_new_topics.or(file.kafka_new_topics).unwrap_or(0);
     let advertise = match (args.kafka_advertise.as_ref().or(file.kafka_advertise.as_ref()), kafka) {
         (Some(text), OptionalListen::On(address)) => Some(parse_advertise(text, address.port())?),
@@ -236,6 +237,7 @@ fn merge_settings(args: &ServeArgs, file: FileConfig) -> Result<BrokerConfig, Co
         advertise: for_clients.map(|text| parse_advertise(text, listen.port())).transpose()?,
         kafka,
         kafka_is_optional,
+        further_ports,
         admin,
         security: args.security.clone().or(file.security),
         ..default
@@ -262,8 +264,9 @@ mod tests {
         let is_optional =
             |args: &ServeArgs| merge_settings(args, FileConfig::default()).unwrap().kafka_is_optional;
         assert!(is_optional(&ServeArgs::default()));
-        let kafka_listen = Some(parse_optional_listen(DEFAULT_KAFKA_LISTEN).unwrap());
-        assert!(!is_optional(&ServeArgs { kafka_listen, ..ServeArgs::default() }));
+        let flags = ["serve", "--kafka-listen", config::DEFAULT_KAFKA_LISTEN];
+        let found = ServeArgs::augment_args(clap::Command::new("")).get_matches_from(flags);
+        assert!(!is_optional(&clap::FromArgMatches::from_arg_matches(&found).unwrap()));
         assert!(!is_optional(&ServeArgs { kafka_new_topics: Some(4), ..ServeArgs::default() }));
     }
 }

@@ -11,6 +11,7 @@ use super::cores::{Cores, parse_wait};
 use super::error::ConfigError;
 use super::listeners::{OptionalListen, parse_listen, parse_optional_listen};
 use super::node_address::NodeAddress;
+use super::protocols::{KAFKA, NamedPorts, PROTOCOLS};
 use super::security::SecurityConfig;
 
 /// The configuration file: the flags of `ringlog serve`, in TOML. Flags override the file.
@@ -41,12 +42,15 @@ pub struct FileConfig {
     pub peer_listen: Option<NodeAddress>,
     /// `advertise = "a.example.com:7171"`
     pub advertise: Option<String>,
-    /// `kafka-listen = "0.0.0.0:9092"`, or `"none"`
-    #[serde(default, deserialize_with = "read_optional_listen")]
+    /// `kafka-listen = "0.0.0.0:9092"`, or `"none"`, and the same for each protocol
+    #[serde(skip)]
+    pub ports: NamedPorts,
+    /// That for Kafka's clients
+    #[serde(skip)]
     pub kafka_listen: Option<OptionalListen>,
     /// `kafka-advertise = "a.example.com:9092"`
     pub kafka_advertise: Option<String>,
-    /// `kafka-port-per-core = true`
+    /// `kafka-port-per-core = true`, which has no effect
     pub kafka_port_per_core: Option<bool>,
     /// `kafka-new-topics = 4`
     pub kafka_new_topics: Option<u32>,
@@ -131,6 +135,14 @@ pub fn load_known_settings(path: &Path) -> Result<(FileConfig, Vec<String>), Con
     let text = std::fs::read_to_string(path)
         .map_err(|source| ConfigError::Unreadable { path: path.to_path_buf(), source })?;
     let mut file: FileConfig = toml::from_str(&text).map_err(|error| invalid(error.to_string()))?;
+    for protocol in PROTOCOLS {
+        if let Some(value) = file.others.remove(protocol.flag) {
+            let address = read_optional_listen(value)
+                .map_err(|error| invalid(format!("{}: {}", protocol.flag, error.message())))?;
+            file.ports.0.extend(address.map(|address| (protocol.name, address)));
+        }
+    }
+    file.kafka_listen = file.ports.0.get(KAFKA.name).copied();
     let parser = SecurityConfig::augment_args(Command::new("").no_binary_name(true).disable_help_flag(true));
     // The flags have the variables of the environment already.
     let parser = parser.mut_args(|flag| flag.env(None));

@@ -14,7 +14,7 @@ pub struct KafkaConfig {
     pub listen: SocketAddr,
     /// The address for clients in the metadata, if it is not the one to listen on.
     pub advertise: Option<String>,
-    /// Each core has a port of its own, from that of `listen` on.
+    /// It has no effect: one port serves all cores.
     pub port_per_core: bool,
     /// A topic is created with so many partitions when a client first names it. Zero: it is not.
     pub new_topics: u32,

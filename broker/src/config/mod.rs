@@ -6,6 +6,7 @@ mod error;
 mod file;
 mod listeners;
 pub(crate) mod node_address;
+mod protocols;
 mod security;
 mod storage;
 
@@ -24,6 +25,7 @@ pub use self::listeners::{
 // Their names in earlier versions.
 pub use self::listeners::{OptionalListen as KafkaListen, parse_optional_listen as parse_kafka_listen};
 pub use self::node_address::NodeAddress;
+pub use self::protocols::{DEFAULT_KAFKA_LISTEN, KAFKA, NamedPorts, PROTOCOLS, Port, Protocol};
 pub use self::security::{Mode, PeerTls, SecurityConfig};
 pub use self::storage::{StorageSizes, data_folder};
 
@@ -31,8 +33,6 @@ pub use self::storage::{StorageSizes, data_folder};
 pub const DEFAULT_DATA_DIR: &str = "ringlog-data";
 /// The default address.
 pub const DEFAULT_LISTEN: &str = "127.0.0.1:7171";
-/// The default address for Kafka's clients.
-pub const DEFAULT_KAFKA_LISTEN: &str = "127.0.0.1:9092";
 /// The default address for health checks and metrics.
 pub const DEFAULT_ADMIN_LISTEN: &str = "127.0.0.1:9644";
 /// The most open files the broker asks for: 20,000 connections, and a segment for each of the most
@@ -64,10 +64,21 @@ pub struct BrokerConfig {
     pub kafka: Option<KafkaConfig>,
     /// If the port for Kafka's clients is not free, start without it.
     pub kafka_is_optional: bool,
+    /// The ports for the clients of further protocols.
+    pub further_ports: Vec<Port>,
     /// The port for health checks and metrics. `None`: there is none.
     pub admin: Option<AdminConfig>,
     /// TLS, logins and access rules.
     pub security: SecurityConfig,
+}
+
+impl BrokerConfig {
+    /// The ports for all clients that do not speak Ringlog's own protocol.
+    pub fn ports(&self) -> impl Iterator<Item = Port> {
+        let (protocol, is_optional) = (&KAFKA, self.kafka_is_optional);
+        let kafka = self.kafka.as_ref().map(|kafka| Port { protocol, address: kafka.listen, is_optional });
+        kafka.into_iter().chain(self.further_ports.iter().copied())
+    }
 }
 
 impl Default for BrokerConfig {
@@ -85,6 +96,7 @@ impl Default for BrokerConfig {
             advertise: None,
             kafka: None,
             kafka_is_optional: false,
+            further_ports: Vec::new(),
             admin: None,
             security: SecurityConfig::default(),
         }
@@ -155,6 +167,22 @@ mod tests {
         let file = load_file(&path).unwrap();
         assert_eq!(file.cores, Some(Cores::Count(2)));
         assert!(matches!(file.wait, Some(WaitPolicy::Spin(d)) if d == Duration::from_micros(20)));
+    }
+
+    #[test]
+    fn a_file_names_the_port_of_a_protocol() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("ringlog.toml");
+        let kafka = |value: &str| {
+            std::fs::write(&path, format!("kafka-listen = {value}")).unwrap();
+            let ports =
+                NamedPorts::default().ports(&load_file(&path).map_err(|error| error.to_string())?.ports);
+            Ok::<_, String>(ports.first().map(|port| (port.address.port(), port.is_optional)))
+        };
+        assert_eq!((kafka("' [::1]:9'"), kafka("'None'")), (Ok(Some((9, false))), Ok(None)));
+        for wrong in ["9092", "'here'", "['a:1']"] {
+            assert!(kafka(wrong).unwrap_err().contains("kafka-listen"), "{wrong}");
+        }
     }
 
     #[test]

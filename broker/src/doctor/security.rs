@@ -21,12 +21,9 @@ pub fn lines(config: &BrokerConfig) -> Vec<Line> {
         true => Line::warning(what, detail, format!("set {cure}; see docs/security.md")),
         false => Line::fail(what, detail, format!("set {cure}, or say --insecure; see docs/security.md")),
     };
-    let ports = [
-        Some((config.listen, security.tls())),
-        config.kafka.as_ref().map(|kafka| (kafka.listen, security.kafka_tls())),
-    ];
-    let public =
-        ports.into_iter().flatten().filter(|(address, _)| !address.ip().to_canonical().is_loopback());
+    let others = config.ports().map(|port| (port.address, (port.protocol.tls)(security)));
+    let ports = [(config.listen, security.tls())].into_iter().chain(others);
+    let public = ports.filter(|(address, _)| !address.ip().to_canonical().is_loopback());
     let mut lines =
         vec![match (public.min_by_key(|(_, tls)| *tls == Mode::Required), security.authentication()) {
             (None, _) => Line::ok("clients", "only this machine reaches their ports"),

@@ -1,20 +1,16 @@
-//! The brokers that Kafka's clients see: one for each node, or one for each core of a node whose cores have
-//! ports of their own. Then a client sends its batches directly to the core that owns the partition.
+//! The brokers that Kafka's clients see: one for each node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use ringlog_kafka::StrBytes;
 use ringlog_kafka::messages::BrokerId;
-use ringlog_replication::cluster::state::{KAFKA, PartitionId};
+use ringlog_kafka::reply::text;
+use ringlog_replication::cluster::state::KAFKA;
 
-use crate::metadata::kafka_address::KafkaAddress;
-use crate::metadata::topic::owner;
 use crate::shard::state::Shard;
 
-/// The number of a broker has the number of its node in the lower bits, and the core above them.
-const NODE_BITS: u32 = 16;
-
 /// A broker that Kafka's clients can reach.
+#[derive(Clone, Debug)]
 pub struct Broker {
     /// Its number.
     pub id: BrokerId,
@@ -24,9 +20,20 @@ pub struct Broker {
     pub port: i32,
 }
 
+impl Broker {
+    /// A node with its address, `HOST:PORT`. `None`: it does not listen for these clients.
+    fn at(node: u32, address: &str) -> Option<Broker> {
+        let (host, ports) = address.rsplit_once(':')?;
+        // A node of an earlier version may have further ports, as in `9092+3`. The first one serves all
+        // cores.
+        let port: u16 = ports.split('+').next()?.parse().ok()?;
+        Some(Broker { id: id_of(node), host: text(host.trim_matches(['[', ']'])), port: port.into() })
+    }
+}
+
 /// See the head of this file.
 pub struct Brokers {
-    nodes: BTreeMap<u32, KafkaAddress>,
+    nodes: BTreeMap<u32, Broker>,
     /// Those that do not run. Tools ask all brokers that are named, and fail if one does not answer.
     down: BTreeSet<u32>,
 }
@@ -36,15 +43,16 @@ impl Brokers {
     pub fn of(shard: &Shard) -> Brokers {
         let (own, mut down) = (shard.node().number, BTreeSet::new());
         let nodes = match shard.replicas() {
-            None => own_address(shard).map(|address| (own, address)).into_iter().collect(),
+            None => Broker::at(own, &shard.node().addresses.kafka)
+                .map(|broker| (own, broker))
+                .into_iter()
+                .collect(),
             Some(replicas) => {
                 let cluster = replicas.cluster();
                 down.extend(cluster.nodes.keys().filter(|node| **node != own && !cluster.is_active(**node)));
                 let nodes = cluster.nodes.iter();
                 nodes
-                    .filter_map(|(node, known)| {
-                        Some((*node, KafkaAddress::parse(known.info.address(KAFKA))?))
-                    })
+                    .filter_map(|(node, known)| Some((*node, Broker::at(*node, known.info.address(KAFKA))?)))
                     .collect()
             }
         };
@@ -64,49 +72,40 @@ impl Brokers {
     /// All brokers that run.
     pub fn all(&self) -> impl Iterator<Item = Broker> {
         let nodes = self.nodes.iter().filter(|(node, _)| !self.down.contains(node));
-        nodes.flat_map(|(node, address)| (0..address.ports).map(|core| broker(*node, address, core)))
+        nodes.map(|(_, broker)| broker.clone())
     }
 
-    /// The number of the broker on this node that owns the partition.
-    pub fn id(&self, node: u32, partition: PartitionId) -> BrokerId {
-        let ports = self.nodes.get(&node).map_or(1, |address| address.ports);
-        id_of(node, owner(partition.topic, partition.index, ports))
-    }
-
-    /// The same, with its address. `None` if the node does not listen for Kafka's clients.
-    pub fn find(&self, node: u32, partition: PartitionId) -> Option<Broker> {
-        let address = self.nodes.get(&node)?;
-        Some(broker(node, address, owner(partition.topic, partition.index, address.ports)))
+    /// The broker of a node. `None` if that does not listen for Kafka's clients.
+    pub fn find(&self, node: u32) -> Option<Broker> {
+        self.nodes.get(&node).cloned()
     }
 }
 
-fn broker(node: u32, address: &KafkaAddress, core: u32) -> Broker {
-    let host = StrBytes::from_string(address.host.clone());
-    Broker { id: id_of(node, core), host, port: i32::from(address.port) + core as i32 }
+/// The number of a node's broker.
+pub fn id_of(node: u32) -> BrokerId {
+    BrokerId(node as i32)
 }
 
-fn id_of(node: u32, core: u32) -> BrokerId {
-    BrokerId((core << NODE_BITS | node) as i32)
-}
-
-/// The node of a broker.
+/// The node of a broker. Plans that were saved with earlier versions may have a core in the upper bits.
 pub fn node_of(id: BrokerId) -> u32 {
-    id.0 as u32 & ((1 << NODE_BITS) - 1)
+    u32::from(id.0 as u16)
 }
 
-fn own_address(shard: &Shard) -> Option<KafkaAddress> {
-    KafkaAddress::parse(&shard.node().addresses.kafka)
-}
-
-/// The cores for which the broker of this core speaks: only itself, if it has a port of its own.
-pub fn own_cores(shard: &Shard) -> std::ops::Range<u32> {
-    match own_address(shard) {
-        Some(address) if address.ports > 1 => shard.index()..shard.index() + 1,
-        _ => 0..shard.peers().count(),
-    }
-}
-
-/// The number of the broker of this core.
+/// The number of this node's broker.
 pub fn own_id(shard: &Shard) -> BrokerId {
-    id_of(shard.node().number, own_cores(shard).start)
+    id_of(shard.node().number)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_addresses_of_all_versions_are_read() {
+        let read = |address| Broker::at(1, address).map(|broker| (broker.host.to_string(), broker.port));
+        for (address, host, port) in [("a.example:9092", "a.example", 9092), ("[::1]:1+3", "::1", 1)] {
+            assert_eq!(read(address), Some((host.to_owned(), port)));
+        }
+        assert_eq!(["", "a", "a:", "a:x", "a:70000"].map(read), [const { None }; 5]);
+    }
 }

@@ -17,7 +17,7 @@ use super::in_place::{self, Taken};
 use super::login::{Dialogue, Step};
 use super::long_produce;
 use super::receiver::{Ending, Next, Received, Receiver};
-use super::reply::Reply;
+use super::reply::{LISTENER, Reply};
 use super::reply_queue::{ReplyQueue, Waiting};
 use super::table;
 use super::unserved::{WHO, reason_of};
@@ -51,7 +51,7 @@ impl Holder for Connection {
 
 impl ClientOfCore for Connection {
     fn listener(&self) -> Listener {
-        Listener::Kafka
+        LISTENER
     }
 
     fn caller(&self) -> Arc<Caller> {

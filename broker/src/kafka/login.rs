@@ -18,9 +18,9 @@ use ringlog_security::sasl::Mechanism;
 
 use super::handlers::versions;
 use super::receiver::Ending;
+use super::reply::LISTENER;
 use super::unserved::{Served, WHO, reason_of};
 use crate::config::Mode;
-use crate::meters::Listener;
 use crate::net::stream::Stream;
 use crate::security::caller::{Caller, Proof};
 use crate::security::login::{FAILED, Login, offered};
@@ -169,7 +169,7 @@ impl<'a> Dialogue<'a> {
         let is_possible = self.security.config().authentication() != Mode::Off
             && matches!(self.state, State::Idle)
             && (may_renew || !self.has_served);
-        let error = match Login::begin(self.security, Listener::Kafka.name(), caller, &asked.mechanism) {
+        let error = match Login::begin(self.security, LISTENER.name(), caller, &asked.mechanism) {
             _ if !is_possible => Code::IllegalSaslState.code(),
             Err(_) => Code::UnsupportedSaslMechanism.code(),
             Ok(login) => {

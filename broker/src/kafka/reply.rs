@@ -5,7 +5,11 @@ use std::pin::Pin;
 use bytes::Bytes;
 use ringlog_kafka::messages::ApiKey;
 
+use crate::config::KAFKA;
 use crate::meters::{Listener, RequestKind};
+
+/// The port of Kafka's clients.
+pub const LISTENER: Listener = Listener::named(KAFKA.name);
 
 /// The reply to a request.
 pub enum Reply {
@@ -29,7 +33,7 @@ impl From<Bytes> for Reply {
 pub type Answer = Pin<Box<dyn Future<Output = Reply>>>;
 
 impl RequestKind for ApiKey {
-    const LISTENER: Listener = Listener::Kafka;
+    const LISTENER: Listener = LISTENER;
 
     fn number(self) -> u8 {
         self as u8

@@ -7,7 +7,6 @@ pub mod error;
 pub mod hold_file;
 pub mod hosted_topic;
 pub mod identity;
-pub mod kafka_address;
 pub mod load;
 pub mod node_file;
 pub mod old_formats;

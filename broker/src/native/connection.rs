@@ -45,7 +45,7 @@ impl Holder for Connection {
 
 impl Client for Connection {
     fn listener(&self) -> Listener {
-        Listener::Native
+        Listener::NATIVE
     }
 
     fn caller(&self) -> Arc<Caller> {

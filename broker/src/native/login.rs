@@ -92,7 +92,7 @@ async fn answer(
     let failed = |why: String| (ErrorCode::AuthenticationFailed, why);
     let mut login = begun
         .take()
-        .map_or_else(|| Login::begin(security, Listener::Native.name(), caller, &asked.mechanism), Ok)
+        .map_or_else(|| Login::begin(security, Listener::NATIVE.name(), caller, &asked.mechanism), Ok)
         .map_err(failed)?;
     let answer = login.step(security, caller, &asked.token).await.ok_or_else(|| failed(FAILED.to_owned()))?;
     let body = Authenticated {

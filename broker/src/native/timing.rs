@@ -11,7 +11,7 @@ use ringlog_reactor::{Instant, now, turn_began};
 use crate::meters::{Listener, Meters, RequestKind};
 
 impl RequestKind for Kind {
-    const LISTENER: Listener = Listener::Native;
+    const LISTENER: Listener = Listener::NATIVE;
 
     fn number(self) -> u8 {
         self as u8

@@ -58,7 +58,7 @@ impl Acceptor {
         let Some(introduced) = login::admit(&stream, &self.security, introduced, welcome).await else {
             return;
         };
-        match self.count_client(meters::Listener::Native, &mut stream) {
+        match self.count_client(meters::Listener::NATIVE, &mut stream) {
             Ok(()) => self.pass_on(introduced.shard, PeerMessage::NewClient(stream.into_parts(), introduced)),
             Err(why) => handshake::refuse(&stream, introduced.request, (ErrorCode::Overloaded, why)).await,
         }
@@ -67,7 +67,7 @@ impl Acceptor {
     /// Counts a client before it moves to its core, because it has a descriptor on its way too.
     pub fn count_client(&self, listener: meters::Listener, stream: &mut Stream) -> Result<(), String> {
         self.make_room(stream)
-            .inspect_err(|_| self.security.counts.borrow_mut().refused[listener as usize] += 1)
+            .inspect_err(|_| self.security.counts.borrow_mut().refused[listener.index()] += 1)
     }
 
     fn make_room(&self, stream: &mut Stream) -> Result<(), String> {

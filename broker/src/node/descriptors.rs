@@ -13,7 +13,7 @@ use crate::limits::{MAX_CONNECTIONS, MAX_HANDSHAKES};
 /// The standard streams, the lock, the listening socket, and the ring, event and signals of the thread that
 /// waits for signals.
 const PROCESS: usize = 8;
-/// For each shard, a ring, an event, and a listening socket for clients of Kafka.
+/// For each shard, a ring and an event, and one more, which covers the further ports.
 const SHARD: usize = 3;
 /// The metadata files, folders that belong to no shard, and descriptors that were inherited or that libraries
 /// open.

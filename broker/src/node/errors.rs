@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use super::descriptors::TooFewFiles;
-use crate::config::ConfigError;
+use crate::config::{ConfigError, Port};
 use crate::metadata::error::MetadataError;
 
 /// Why a node did not start.
@@ -64,6 +64,16 @@ pub enum StartError {
     ListenForKafka {
         /// The address.
         address: SocketAddr,
+        /// Why.
+        source: std::io::Error,
+    },
+    /// The address for the clients of a further protocol cannot be used.
+    #[error(
+        "cannot listen on {} for clients of {}: {source}; use another address with --{flag}, or `--{flag} none`", port.address, port.protocol.title, flag = port.protocol.flag
+    )]
+    ListenForClients {
+        /// The protocol and the address.
+        port: Port,
         /// Why.
         source: std::io::Error,
     },

@@ -1,7 +1,7 @@
-//! The ports for clients that do not speak Ringlog's own protocol. Each other protocol has a row.
+//! The ports for clients that do not speak Ringlog's own protocol. Each protocol of
+//! `config/protocols.rs` has a row.
 
 use std::any::Any;
-use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -12,7 +12,7 @@ use ringlog_reactor::{Task, spawn, timeout};
 use super::acceptor::{Acceptor, accept_each};
 use super::errors::StartError;
 use super::listen::listen;
-use crate::config::{BrokerConfig, Mode, SecurityConfig};
+use crate::config::{BrokerConfig, KAFKA, Protocol};
 use crate::kafka;
 use crate::kafka::connection::Connection as KafkaConnection;
 use crate::limits::HANDSHAKE_WITHIN;
@@ -29,18 +29,8 @@ type LoggingIn<'a> = Pin<Box<dyn Future<Output = Option<Caller>> + 'a>>;
 
 /// A protocol.
 struct Row {
-    /// What its clients speak.
+    /// As in [`Protocol`].
     name: &'static str,
-    /// Its place in the metrics.
-    listener: meters::Listener,
-    /// The option with its address.
-    option: &'static str,
-    /// Where to listen. `None`: nowhere.
-    port: fn(&BrokerConfig) -> Option<Port>,
-    /// The error if that is not possible.
-    failed: fn(SocketAddr, io::Error) -> StartError,
-    /// Whether its clients use TLS.
-    tls: fn(&SecurityConfig) -> Mode,
     /// The login of a client that must have one, on shard 0. `None`: it has failed.
     log_in: for<'a> fn(&'a Stream, &'a Security, Caller) -> LoggingIn<'a>,
     /// What it needs on each core. Others find that by its type.
@@ -49,26 +39,8 @@ struct Row {
     serve: fn(&Offers, Stream, Caller),
 }
 
-/// Where to listen for the clients of a protocol.
-struct Port {
-    address: SocketAddr,
-    /// Each core has a port of its own, from that of `address` on.
-    is_per_core: bool,
-    /// If the port is not free, the node starts without it.
-    is_optional: bool,
-}
-
 const ROWS: &[Row] = &[Row {
-    name: KAFKA,
-    listener: meters::Listener::Kafka,
-    option: "--kafka-listen",
-    port: |config| {
-        let kafka = config.kafka.as_ref()?;
-        let (address, is_per_core) = (kafka.listen, kafka.port_per_core);
-        Some(Port { address, is_per_core, is_optional: config.kafka_is_optional })
-    },
-    failed: |address, source| StartError::ListenForKafka { address, source },
-    tls: SecurityConfig::kafka_tls,
+    name: KAFKA.name,
     log_in: |stream, security, caller| {
         Box::pin(kafka::login::log_in(stream, security, caller, kafka::table::served()))
     },
@@ -81,7 +53,6 @@ const ROWS: &[Row] = &[Row {
         });
     },
 }];
-const KAFKA: &str = "Kafka";
 
 /// Adds the state of each protocol to what a core offers.
 pub(super) fn add_state(offers: &mut Offers, config: &BrokerConfig) {
@@ -89,22 +60,23 @@ pub(super) fn add_state(offers: &mut Offers, config: &BrokerConfig) {
 }
 
 /// The open ports.
-pub(super) struct Listeners(Vec<(&'static Row, Vec<Rc<Listener>>)>);
+pub(super) struct Listeners(Vec<(&'static Protocol, Rc<Listener>)>);
 
 impl Listeners {
     /// Listens for the clients of all protocols.
-    pub async fn open(config: &BrokerConfig, cores: usize) -> Result<Listeners, StartError> {
+    pub async fn open(config: &BrokerConfig) -> Result<Listeners, StartError> {
         let mut all = Vec::new();
-        for row in ROWS {
-            let Some(port) = (row.port)(config) else { continue };
-            match listen_on(&port, cores).await {
-                Ok(listeners) => all.push((row, listeners)),
-                Err((address, source)) if port.is_optional => tracing::warn!(
-                    "no port for clients of {}: {address} is not free ({source}); choose one with {} HOST:PORT",
-                    row.name,
-                    row.option
+        for port in config.ports() {
+            let (address, &Protocol { name, title, flag, .. }) = (port.address, port.protocol);
+            match listen(address).await {
+                Ok(listener) => all.push((port.protocol, Rc::new(listener))),
+                Err(source) if port.is_optional => tracing::warn!(
+                    "no port for clients of {title}: {address} is not free ({source}); choose one with --{flag} HOST:PORT"
                 ),
-                Err((address, source)) => return Err((row.failed)(address, source)),
+                Err(source) if name == KAFKA.name => {
+                    return Err(StartError::ListenForKafka { address, source });
+                }
+                Err(source) => return Err(StartError::ListenForClients { port, source }),
             }
         }
         Ok(Listeners(all))
@@ -112,39 +84,50 @@ impl Listeners {
 
     /// All ports.
     pub fn all(&self) -> impl Iterator<Item = &Rc<Listener>> {
-        self.0.iter().flat_map(|(_, listeners)| listeners)
+        self.0.iter().map(|(_, listener)| listener)
     }
 
-    /// The addresses for clients of Kafka. If there are several, each is for one core.
-    pub fn of_kafka(&self) -> Vec<SocketAddr> {
-        let kafka = self.0.iter().filter(|(row, _)| row.name == KAFKA);
-        kafka.flat_map(|(_, listeners)| listeners).map(|listener| listener.local_addr()).collect()
+    /// The address for the clients of a protocol, if it has a port.
+    pub fn address_of(&self, protocol: &Protocol) -> Option<SocketAddr> {
+        self.0
+            .iter()
+            .find(|(known, _)| known.name == protocol.name)
+            .map(|(_, listener)| listener.local_addr())
     }
 
     /// Accepts clients until the tasks are dropped, and distributes them over the cores.
     pub fn accept(&self, acceptor: &Rc<Acceptor>) -> Vec<Task<()>> {
-        let mut tasks = Vec::new();
-        for (row, listeners) in &self.0 {
-            for (core, listener) in (0..).zip(listeners.clone()) {
-                let mut cores =
-                    if listeners.len() > 1 { core..core + 1 } else { 0..acceptor.peers.count() }.cycle();
-                let (row, acceptor, shared) = (*row, Rc::clone(acceptor), Rc::clone(acceptor));
-                let introduce = move |stream| {
-                    row.introduce(stream, cores.next().expect("a node has a shard"), Rc::clone(&acceptor))
-                };
-                tasks.push(spawn(async move { accept_each(&listener, &shared.handshakes, introduce).await }));
-            }
-        }
-        tasks
+        let accept = |(protocol, listener): (&'static Protocol, Rc<Listener>)| {
+            let row = ROWS.iter().find(|row| row.name == protocol.name).expect("each protocol has a row");
+            let mut cores = (0..acceptor.peers.count()).cycle();
+            let (acceptor, shared) = (Rc::clone(acceptor), Rc::clone(acceptor));
+            let introduce = move |stream| {
+                row.introduce(
+                    protocol,
+                    stream,
+                    cores.next().expect("a node has a shard"),
+                    Rc::clone(&acceptor),
+                )
+            };
+            spawn(async move { accept_each(&listener, &shared.handshakes, introduce).await })
+        };
+        self.0.iter().cloned().map(accept).collect()
     }
 }
 
 impl Row {
     /// The protocol may have no error for a client that is refused. It tries again when its connection is
     /// closed.
-    async fn introduce(&'static self, mut stream: Stream, core: u32, acceptor: Rc<Acceptor>) {
+    async fn introduce(
+        &'static self,
+        protocol: &Protocol,
+        mut stream: Stream,
+        core: u32,
+        acceptor: Rc<Acceptor>,
+    ) {
         let security = &acceptor.security;
-        let Ok(mut caller) = secure_client(&mut stream, (self.tls)(security.config()), security).await else {
+        let Ok(mut caller) = secure_client(&mut stream, (protocol.tls)(security.config()), security).await
+        else {
             return;
         };
         if security.needs_login(&caller) {
@@ -154,7 +137,7 @@ impl Row {
             };
             caller = known;
         }
-        if let Err(why) = acceptor.count_client(self.listener, &mut stream) {
+        if let Err(why) = acceptor.count_client(meters::Listener::named(self.name), &mut stream) {
             return security.unserved.note("a client", stream.peer_addr().ip(), &why);
         }
         let parts = stream.into_parts();
@@ -165,19 +148,4 @@ impl Row {
             })),
         );
     }
-}
-
-/// Listens on one port, or on one for each core.
-async fn listen_on(port: &Port, cores: usize) -> Result<Vec<Rc<Listener>>, (SocketAddr, io::Error)> {
-    let mut listeners: Vec<Rc<Listener>> = Vec::new();
-    for core in 0..if port.is_per_core { cores } else { 1 } {
-        let mut address = port.address;
-        if let Some(first) = listeners.first() {
-            let next = u16::try_from(usize::from(first.local_addr().port()) + core);
-            let none_left = |_| (address, io::Error::other(format!("there is no port for core {core}")));
-            address.set_port(next.map_err(none_left)?);
-        }
-        listeners.push(Rc::new(listen(address).await.map_err(|error| (address, error))?));
-    }
-    Ok(listeners)
 }

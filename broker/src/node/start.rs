@@ -28,12 +28,11 @@ use super::membership::{Member, find_cluster, make_metadata_log};
 use super::refusing::Ports;
 use super::summary::StartSummary;
 use crate::admin::{Phase, Stage};
-use crate::config::{BrokerConfig, ClusterConfig};
+use crate::config::{BrokerConfig, ClusterConfig, KAFKA};
 use crate::control::controller::HOME_SHARD;
 use crate::limits::{MAILBOX_MESSAGES, MAX_SHARDS};
 use crate::metadata::error::MetadataError;
 use crate::metadata::hosted_topic::HostedTopic;
-use crate::metadata::kafka_address::KafkaAddress;
 use crate::metadata::load::{Metadata, ReadMetadata};
 use crate::metadata::node_file::NodeFile;
 use crate::metadata::this_node::{Addresses, ThisNode, address_for_clients};
@@ -91,9 +90,9 @@ async fn run_in_folder(
         .map(Rc::new)
         .map_err(|source| StartError::Listen { address: config.listen, source })?;
     let address = listener.local_addr();
-    let others = Listeners::open(&config, cpus.len()).await?;
-    let kafka_addresses = others.of_kafka();
-    let addresses = addresses(&config, address, &kafka_addresses);
+    let others = Listeners::open(&config).await?;
+    let kafka = others.address_of(&KAFKA);
+    let addresses = addresses(&config, address, kafka);
     let _reloading = spawn(security.clone().reload(files, addresses.hosts()));
     let (security, has_cluster) = (&Security::new(security), config.cluster.is_some());
     let ports = Ports { native: &listener, others: &others, has_cluster, security };
@@ -119,6 +118,7 @@ async fn run_in_folder(
     let topics = metadata.visible_topics().count();
     let partitions = metadata.visible_topics().map(|topic| topic.partitions as usize).sum();
     let (shards, took) = (peers.count(), now() - started_at);
+    let kafka_addresses = Vec::from_iter(kafka);
     let summary = StartSummary { address, kafka_addresses, shards, topics, partitions, took, recovery };
 
     stage.enter(Phase::Joining);
@@ -176,15 +176,13 @@ async fn leave_cluster(peers: &Peers) {
     peers.call(HOME_SHARD, leave).await;
 }
 
-fn addresses(config: &BrokerConfig, native: SocketAddr, kafka: &[SocketAddr]) -> Addresses {
+fn addresses(config: &BrokerConfig, native: SocketAddr, kafka: Option<SocketAddr>) -> Addresses {
     let advertised = config.kafka.as_ref().and_then(|kafka| kafka.advertise.as_deref());
     let for_nodes = config.cluster.as_ref().map(ClusterConfig::peer_address);
-    let first = kafka.first().map(|first| address_for_clients(*first, advertised, for_nodes));
-    let ports = kafka.len() as u32;
-    let of_kafka = first.and_then(|first| Some(KafkaAddress { ports, ..KafkaAddress::parse(&first)? }));
+    let kafka = kafka.map(|listens_on| address_for_clients(listens_on, advertised, for_nodes));
     Addresses {
         native: address_for_clients(native, config.advertise.as_deref(), for_nodes),
-        kafka: of_kafka.map_or_else(String::new, |address| address.to_string()),
+        kafka: kafka.unwrap_or_default(),
     }
 }
 

@@ -13,7 +13,7 @@ use ringlog_storage::{Damage, RecoverySummary};
 pub struct StartSummary {
     /// The address for clients.
     pub address: SocketAddr,
-    /// The addresses for clients of Kafka. If there are several, each is for one core.
+    /// The address for clients of Kafka, if there is one.
     pub kafka_addresses: Vec<SocketAddr>,
     /// The number of shards.
     pub shards: u32,
@@ -55,10 +55,8 @@ impl fmt::Display for StartSummary {
         if quarantined > 0 {
             write!(f, ", {} QUARANTINED: see above", count(quarantined, "partition"))?;
         }
-        match &self.kafka_addresses[..] {
-            [] => {}
-            [address] => write!(f, ", for Kafka on {address}")?,
-            [first, .., last] => write!(f, ", for Kafka on {first} to {}", last.port())?,
+        if let Some(address) = self.kafka_addresses.first() {
+            write!(f, ", for Kafka on {address}")?;
         }
         write!(f, ", ready in {} ms", self.took.as_millis())
     }

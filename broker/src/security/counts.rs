@@ -13,7 +13,7 @@ pub struct Counts {
     /// By listener and mechanism: the logins that have succeeded, and those that have failed.
     pub logins: BTreeMap<(&'static str, &'static str), [u64; 2]>,
     /// By listener: connections that were refused because there were too many.
-    pub refused: [u64; Listener::ALL.len()],
+    pub refused: [u64; Listener::COUNT],
     /// By the kind of quota: how long clients have waited for it.
     pub throttled: BTreeMap<Rate, Duration>,
 }

@@ -20,7 +20,7 @@ pub struct Clients {
     next: Cell<u64>,
     connected: RefCell<BTreeMap<u64, Rc<dyn Client>>>,
     /// The bytes of the clients that have disconnected, by listener.
-    departed: RefCell<[Transferred; Listener::ALL.len()]>,
+    departed: RefCell<[Transferred; Listener::COUNT]>,
 }
 
 impl Clients {
@@ -48,7 +48,7 @@ impl Clients {
         spawn(async move {
             serving.await;
             let client = this.connected.borrow_mut().remove(&number).expect("it was inserted");
-            this.departed.borrow_mut()[client.listener() as usize] += client.stream().transferred();
+            this.departed.borrow_mut()[client.listener().index()] += client.stream().transferred();
             this.shard.peers().connections().fetch_sub(1, Ordering::Relaxed);
         })
         .detach();
@@ -71,7 +71,7 @@ impl Clients {
     }
 
     /// The bytes of the others, by listener.
-    pub fn departed(&self) -> [Transferred; Listener::ALL.len()] {
+    pub fn departed(&self) -> [Transferred; Listener::COUNT] {
         *self.departed.borrow()
     }
 

@@ -13,7 +13,7 @@ use super::case::{Case, Limit, Row, Sample};
 use super::world::{Broker, World};
 use crate::cpus::{on_client_cpu, seconds_of_process};
 use crate::failure::Failure;
-use crate::process::{KafkaPorts, Server};
+use crate::process::Server;
 use crate::wire::{KafkaConnection, batch_of, compressed_batch, large_batch, run_kafka_producers};
 
 const CONSUMERS: usize = 100;
@@ -73,7 +73,7 @@ impl Work {
 
 impl<'a> AgainstKafka<'a> {
     pub fn start(world: &'a World, work: Work) -> Result<Self, Failure> {
-        let server = Server::for_kafka(&world.fresh_folder(), world.wait, KafkaPorts::One)?;
+        let server = Server::for_kafka(&world.fresh_folder(), world.wait)?;
         let ours = Broker { address: server.for_kafka_clients()?, pid: server.pid() };
         let is_flushed = matches!(work, Work::Producers | Work::Compressed(_, true));
         let own_settings = vec![("ack", if is_flushed { "disk" } else { "memory" })];

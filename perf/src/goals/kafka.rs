@@ -1,17 +1,16 @@
-//! Goal 16: what Kafka's protocol costs, compared with Ringlog's own. And what a port for each core gains.
+//! Goal 16: what Kafka's protocol costs, compared with Ringlog's own.
 
 use ringlog_protocol::Ack;
 
 use super::case::{Case, Limit, Row, Sample};
 use super::world::World;
-use crate::cpus::{Busy, on_client_cpu, on_core};
+use crate::cpus::{Busy, on_client_cpu};
 use crate::failure::Failure;
-use crate::process::{KafkaPorts, Server};
-use crate::wire::{Connection, KafkaPipeline, Pipeline, Until, batch_of, run_kafka_producers};
+use crate::process::Server;
+use crate::wire::{Connection, KafkaPipeline, Pipeline, Until, batch_of};
 
 /// The most requests of a Kafka client that the broker works on at a time.
 const IN_FLIGHT: usize = 64;
-const PRODUCERS: u32 = 32;
 
 const CPU: &str = "CPU µs per record";
 const P50: &str = "p50, µs";
@@ -26,7 +25,7 @@ pub struct FramesCase<'a> {
 
 impl<'a> FramesCase<'a> {
     pub fn start(world: &'a World) -> Result<Self, Failure> {
-        let broker = Server::for_kafka(&world.fresh_folder(), world.wait, KafkaPorts::One)?;
+        let broker = Server::for_kafka(&world.fresh_folder(), world.wait)?;
         let mut connection = Connection::open(broker.address)?;
         connection.create_topic("own", 1, Ack::Memory)?;
         connection.create_topic("kafka", 1, Ack::Memory)?;
@@ -81,63 +80,4 @@ fn sample(
     let mut done = run()?;
     let cpu = busy.seconds()? * 1e6 / done.latencies.count() as f64;
     Ok(Sample::of([(CPU, cpu), (P50, done.latencies.percentile_us(50.0)), ("acks/s", done.per_second)]))
-}
-
-/// Brokers with two cores, which share the CPUs with the clients: one port for both cores, and one for each.
-pub struct PortsCase<'a> {
-    world: &'a World,
-    one: Server,
-    each: Server,
-}
-
-impl<'a> PortsCase<'a> {
-    pub fn start(world: &'a World) -> Result<Self, Failure> {
-        let start = |ports| {
-            let broker = Server::for_kafka(&world.fresh_folder(), world.wait, ports)?;
-            Connection::open(broker.address)?.create_topic("producers", PRODUCERS, Ack::Disk)?;
-            Ok::<_, Failure>(broker)
-        };
-        let (one, each) = (start(KafkaPorts::OneForTwoCores)?, start(KafkaPorts::OneForEachOfTwoCores)?);
-        let case = PortsCase { world, one, each };
-        case.run(&case.one)?;
-        case.run(&case.each)?;
-        Ok(case)
-    }
-
-    fn run(&self, broker: &Server) -> Result<Sample, Failure> {
-        let (limit, address, batch) = (self.world.scale.sample, broker.for_kafka_clients()?, batch_of(1)?);
-        let anywhere = ringlog_reactor::CoreConfig { name: "producers".into(), ..Default::default() };
-        sample(broker, || on_core(anywhere, || run_kafka_producers(address, "producers", batch, limit)))
-    }
-}
-
-impl Case for PortsCase<'_> {
-    fn rows(&self) -> Vec<Row> {
-        vec![
-            Row {
-                goal: 0,
-                what: "a port for each core / one port, 32 Kafka producers, acks/s",
-                limit: Limit::None,
-                ratio: |one, each| each.get("acks/s") / one.get("acks/s"),
-            },
-            Row {
-                goal: 0,
-                what: "the same, CPU per record",
-                limit: Limit::None,
-                ratio: |one, each| each.get(CPU) / one.get(CPU),
-            },
-        ]
-    }
-
-    fn reference(&mut self) -> Result<Sample, Failure> {
-        self.run(&self.one)
-    }
-
-    fn subject(&mut self) -> Result<Sample, Failure> {
-        self.run(&self.each)
-    }
-
-    fn needs_steady_disk(&self) -> bool {
-        true
-    }
 }

@@ -8,7 +8,7 @@ use super::rounds::Verdict;
 use super::world::World;
 use crate::cpus::{on_client_cpu, seconds_of_process};
 use crate::failure::Failure;
-use crate::process::{KafkaPorts, Server};
+use crate::process::Server;
 use crate::wire::{KafkaConnection, batch_of};
 
 const TOPIC: &str = "many";
@@ -19,7 +19,7 @@ pub fn measure(world: &World) -> Result<Vec<Verdict>, Failure> {
     let possible = usize::try_from(probe::raise_nofile()?.soft).unwrap_or(usize::MAX) / 3;
     let slow = (world.scale.partitions as usize).min(possible / 2);
     let idle = (10 * slow).min(possible - slow);
-    let broker = Server::for_kafka(&world.fresh_folder(), world.wait, KafkaPorts::One)?;
+    let broker = Server::for_kafka(&world.fresh_folder(), world.wait)?;
     let (address, pid, seconds) =
         (broker.for_kafka_clients()?, broker.pid(), world.scale.idle.as_secs().max(1));
     let megabytes = world.scale.bulk_bytes / 1_000_000;

@@ -129,7 +129,6 @@ const CASES: &[(&[u32], Start)] = &[
     (&[10], |world| Ok(Box::new(acks::DeliveryCase::start(world)?))),
     (&[12], |world| Ok(Box::new(replicas::ReplicasCase::start(world)?))),
     (&[16], |world| Ok(Box::new(kafka::FramesCase::start(world)?))),
-    (&[16], |world| Ok(Box::new(kafka::PortsCase::start(world)?))),
     (&[17], |world| Ok(Box::new(partitions::FullNodeCase::start(world)?))),
     (&[18], |world| Ok(Box::new(compaction::CompactionCase::start(world)?))),
     (&[19], |world| Ok(Box::new(tls::TlsCase::start(world)?))),

@@ -14,7 +14,7 @@ use super::full_node::make_idle_topics;
 use super::world::World;
 use crate::cpus::{CLIENT_CPU, on_client_cpu, on_core};
 use crate::failure::Failure;
-use crate::process::{KafkaPorts, Server};
+use crate::process::Server;
 use crate::wire::{Connection, KafkaConnection, Pipeline, Until, large_batch};
 
 const OLD: &str = "old";
@@ -44,7 +44,7 @@ const SCRAPED: &str = "p99 during scrapes, µs";
 
 impl<'a> NeighbourCase<'a> {
     pub fn with_reader(world: &'a World) -> Result<Self, Failure> {
-        let broker = Server::for_kafka(&world.fresh_folder(), world.wait, KafkaPorts::One)?;
+        let broker = Server::for_kafka(&world.fresh_folder(), world.wait)?;
         let mut filler =
             Pipeline { batch: large_batch(256 << 10)?, depth: 4, ..one_by_one(&broker, OLD, Ack::Disk)? };
         filler.run(Until::Count(2 * world.scale.bulk_bytes / filler.batch.len()))?;

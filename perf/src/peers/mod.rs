@@ -25,7 +25,7 @@ use clap::Args;
 use crate::cpus::on_client_cpu;
 use crate::failure::Failure;
 use crate::machine::Machine;
-use crate::process::{KafkaPorts, Server};
+use crate::process::Server;
 use crate::wait::Wait;
 use case::{Case, Measured};
 pub use class::Class;
@@ -116,7 +116,7 @@ impl Options {
 pub fn run(options: &Options) -> Result<(), Failure> {
     let folder = tempfile::tempdir_in(&options.dir)?;
     let servers = match options.replicas {
-        1 => vec![Server::for_kafka(folder.path(), options.wait, KafkaPorts::One)?],
+        1 => vec![Server::for_kafka(folder.path(), options.wait)?],
         _ => Server::cluster(folder.path(), options.wait)?,
     };
     let address = servers.iter().map(|server| server.address.to_string()).collect::<Vec<_>>().join(",");

@@ -9,7 +9,8 @@ const COMMAND_LINE: &str = "broker/src/main.rs";
 /// The lowest floor first. Files outside of folders have their own name here.
 const FLOORS: &[&[&str]] = &[
     &["limits"],
-    &["config", "meters"],
+    &["config"],
+    &["meters"],
     &["metadata"],
     &["security"],
     &["net"],

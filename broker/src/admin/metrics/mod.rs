@@ -59,9 +59,9 @@ pub const OF_NODE: &[Metric<Snapshot>] = table! {
         |all, to| total(all, to, |core| core.changes.in_sync_changes);
 
     counter received_bytes_total [listener] "Bytes from clients."
-        |all, to| each_listener(all, to, |core, listener| core.transferred[listener as usize].received);
+        |all, to| each_listener(all, to, |core, listener| core.transferred[listener.index()].received);
     counter sent_bytes_total [listener] "Bytes to clients."
-        |all, to| each_listener(all, to, |core, listener| core.transferred[listener as usize].sent);
+        |all, to| each_listener(all, to, |core, listener| core.transferred[listener.index()].sent);
     counter topic_appended_records_total [topic] "Records that this node has appended as the leader."
         |all, to| each_topic(all, to, |sum| sum.traffic.appended_records);
     counter topic_appended_bytes_total [topic] "The bytes of their batches."
@@ -85,7 +85,7 @@ pub const OF_NODE: &[Metric<Snapshot>] = table! {
             core.clients.iter().filter(|client| client.listener == listener).count() as u64
         });
     counter connections_refused_total [listener] "Clients that were refused because there were too many."
-        |all, to| each_listener(all, to, |core, listener| core.security.refused[listener as usize]);
+        |all, to| each_listener(all, to, |core, listener| core.security.refused[listener.index()]);
     counter logins_total [listener mechanism] "Logins with a password or a token, and their renewals."
         |all, to| each_login(all, to, 0);
     counter logins_failed_total [listener mechanism] "Logins that have failed."

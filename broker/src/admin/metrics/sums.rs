@@ -48,7 +48,7 @@ pub fn each_core<V: Display>(all: &Snapshot, to: &mut Series<'_>, value: fn(&Cor
 
 pub fn each_listener(all: &Snapshot, to: &mut Series<'_>, value: fn(&CoreReport, Listener) -> u64) {
     let sums =
-        sum_by(whole(all).flat_map(|core| Listener::ALL.map(|listener| (listener, value(core, listener)))));
+        sum_by(whole(all).flat_map(|core| Listener::all().map(|listener| (listener, value(core, listener)))));
     sums.into_iter().for_each(|(listener, sum)| to.add(&[&listener.name()], sum));
 }
 
@@ -74,9 +74,9 @@ pub fn each_topic(all: &Snapshot, to: &mut Series<'_>, value: fn(&TopicSum) -> u
 }
 
 pub fn each_request(all: &Snapshot, mut add: impl FnMut(&str, &Requests)) {
-    for listener in Listener::ALL {
+    for listener in Listener::all() {
         let mut sums: BTreeMap<&str, Requests> = BTreeMap::new();
-        for one in whole(all).flat_map(|core| &core.requests[listener as usize]) {
+        for one in whole(all).flat_map(|core| &core.requests[listener.index()]) {
             let sum = sums
                 .entry(&one.name)
                 .or_insert_with(|| Requests { name: one.name.clone(), ..Requests::default() });

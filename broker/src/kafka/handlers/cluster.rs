@@ -13,7 +13,7 @@ use ringlog_replication::cluster::state::PartitionId;
 use ringlog_security::access::{Operation, Resource};
 
 use crate::kafka::authorized_operations::allowed;
-use crate::kafka::brokers::{Broker, Brokers, own_id};
+use crate::kafka::brokers::{Broker, Brokers, id_of, own_id};
 use crate::kafka::client::Call;
 use crate::kafka::errors::refused;
 use crate::shard::state::Shard;
@@ -56,11 +56,11 @@ pub async fn moves(
             .iter()
             .any(|topic| &*topic.name == name && topic.partition_indexes.contains(&(index as i32))),
     };
-    let (brokers, mut topics) = (Brokers::of(call.shard()), Vec::new());
+    let mut topics = Vec::new();
     for topic in call.shard().topics().borrow().iter() {
         let moving = (0..topic.partitions).filter(|index| is_asked(&topic.name, *index));
         let moving = moving.map(|index| PartitionId { topic: topic.id, index });
-        let moving: Vec<_> = moving.filter_map(|id| describe_move(call.shard(), &brokers, id)).collect();
+        let moving: Vec<_> = moving.filter_map(|id| describe_move(call.shard(), id)).collect();
         if !moving.is_empty() {
             let name = TopicName(StrBytes::from_string(topic.name.clone()));
             topics.push(OngoingTopicReassignment::default().with_name(name).with_partitions(moving));
@@ -69,11 +69,11 @@ pub async fn moves(
     ListPartitionReassignmentsResponse::default().with_error_message(None).with_topics(topics)
 }
 
-fn describe_move(shard: &Shard, brokers: &Brokers, id: PartitionId) -> Option<OngoingPartitionReassignment> {
+fn describe_move(shard: &Shard, id: PartitionId) -> Option<OngoingPartitionReassignment> {
     let cluster = shard.replicas()?.cluster();
     let known = cluster.partitions.get(&id)?;
     let is_moving = !known.adding.is_empty() || !known.removing.is_empty();
-    let ids = |nodes: Vec<u32>| nodes.into_iter().map(|node| brokers.id(node, id)).collect::<Vec<_>>();
+    let ids = |nodes: Vec<u32>| nodes.into_iter().map(id_of).collect::<Vec<_>>();
     is_moving.then(|| {
         OngoingPartitionReassignment::default()
             .with_partition_index(id.index as i32)

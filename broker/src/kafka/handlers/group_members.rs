@@ -70,7 +70,7 @@ fn node_of(shard: &Shard, topic: &str, name: &str) -> Result<Broker, Code> {
             replicas.cluster().partitions.get(&id).and_then(|known| replicas.leader_for_clients(known))
         }
     };
-    let found = leader.and_then(|leader| Brokers::of(shard).find(leader, id));
+    let found = leader.and_then(|leader| Brokers::of(shard).find(leader));
     found.ok_or(Code::CoordinatorNotAvailable)
 }
 

@@ -20,7 +20,6 @@ use crate::coordinators::groups::described::{Described, Listed};
 use crate::coordinators::offsets::{self, ByTopic, Found};
 use crate::coordinators::registry::Coordinators;
 use crate::kafka::authorized_operations::allowed;
-use crate::kafka::brokers::own_cores;
 use crate::kafka::client::Call;
 use crate::kafka::errors::{for_clients, number, refused};
 use crate::ops::access::may_list_group;
@@ -179,7 +178,7 @@ fn describe_listed(group: &Listed) -> ListedGroup {
 /// Lists the groups of this node.
 pub async fn list(call: &Call, asked: ListGroupsRequest) -> ListGroupsResponse {
     let (mut groups, mut error) = (Vec::new(), None);
-    for core in own_cores(call.shard()) {
+    for core in 0..call.shard().peers().count() {
         let listed = call.shard().peers().call(core, Coordinators::list).await;
         match listed.unwrap_or(Err(ErrorKind::NotCoordinator)) {
             Ok(listed) => groups.extend(listed.iter().map(describe_listed)),

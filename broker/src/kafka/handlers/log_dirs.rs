@@ -8,10 +8,8 @@ use ringlog_kafka::reply::text;
 use ringlog_reactor::fs;
 use ringlog_security::access::{Operation, Resource};
 
-use crate::kafka::brokers::own_cores;
 use crate::kafka::client::Call;
 use crate::kafka::errors::number;
-use crate::metadata::topic::owner;
 use crate::ops::replicas::on_node;
 
 /// Describes the data folder. A node has one.
@@ -26,14 +24,11 @@ pub async fn answer(call: &Call, asked: DescribeLogDirsRequest) -> DescribeLogDi
             .any(|topic| &*topic.topic.0 == name && topic.partitions.contains(&(partition as i32))),
     };
     let known: Vec<_> = call.shard().topics().borrow().iter().cloned().collect();
-    let (cores, mut topics) = (own_cores(call.shard()), Vec::new());
+    let mut topics = Vec::new();
     for topic in known {
         // A node that is stopping has nothing to describe.
         let replicas = on_node(call.shard(), topic.id).await.unwrap_or_default();
-        let is_here =
-            |partition: u32| cores.contains(&owner(topic.id, partition, call.shard().peers().count()));
         let asked = replicas.iter().filter(|replica| is_asked(&topic.name, replica.partition));
-        let asked = asked.filter(|replica| is_here(replica.partition));
         let partitions: Vec<_> = asked
             .map(|replica| {
                 DescribeLogDirsPartition::default()

@@ -17,7 +17,7 @@ use ringlog_security::access::{Operation, Resource};
 use crate::control::controller::HOME_SHARD;
 use crate::coordinators::topic_id::{topic_of, uuid_of};
 use crate::kafka::authorized_operations::allowed;
-use crate::kafka::brokers::{Broker, Brokers, own_id};
+use crate::kafka::brokers::{Broker, Brokers, id_of, own_id};
 use crate::kafka::client::Call;
 use crate::metadata::topic::{NewTopic, Topic};
 use crate::ops::access::check_create;
@@ -37,7 +37,7 @@ pub async fn answer(call: &Call, asked: MetadataRequest) -> MetadataResponse {
     let (brokers, table) = (Brokers::with_last_leaders(shard), shard.topics().borrow());
     let known = |topic: &Topic| {
         let on_topic = allowed(call, asked.include_topic_authorized_operations, Resource::topic(&topic.name));
-        describe(shard, &brokers, topic, is_last_resort).with_topic_authorized_operations(on_topic)
+        describe(shard, topic, is_last_resort).with_topic_authorized_operations(on_topic)
     };
     let topics = match asked.topics {
         // In version 0, an empty list means all topics.
@@ -126,9 +126,9 @@ fn unknown(wanted: &MetadataRequestTopic, version: i16) -> MetadataResponseTopic
     response.with_error_code(code.code()).with_name(Some(name.clone()))
 }
 
-fn describe(shard: &Shard, brokers: &Brokers, topic: &Topic, is_last_resort: bool) -> MetadataResponseTopic {
+fn describe(shard: &Shard, topic: &Topic, is_last_resort: bool) -> MetadataResponseTopic {
     let ids = (0..topic.partitions).map(|index| PartitionId { topic: topic.id, index });
-    let partitions = ids.map(|id| describe_partition(shard, brokers, id, is_last_resort));
+    let partitions = ids.map(|id| describe_partition(shard, id, is_last_resort));
     MetadataResponseTopic::default()
         .with_name(Some(TopicName(StrBytes::from_string(topic.name.clone()))))
         .with_topic_id(uuid_of(topic.id))
@@ -138,15 +138,10 @@ fn describe(shard: &Shard, brokers: &Brokers, topic: &Topic, is_last_resort: boo
 
 /// A partition, with its leader and its replicas. At the last resort, this includes a leader that may have
 /// been replaced.
-pub fn describe_partition(
-    shard: &Shard,
-    brokers: &Brokers,
-    id: PartitionId,
-    is_last_resort: bool,
-) -> MetadataResponsePartition {
+pub fn describe_partition(shard: &Shard, id: PartitionId, is_last_resort: bool) -> MetadataResponsePartition {
     let response = MetadataResponsePartition::default().with_partition_index(id.index as i32);
     let Some(replicas) = shard.replicas() else {
-        let own = brokers.id(shard.node().number, id);
+        let own = own_id(shard);
         return response
             .with_leader_id(own)
             .with_leader_epoch(shard.store().leader_epoch())
@@ -157,8 +152,7 @@ pub fn describe_partition(
     let Some(known) = cluster.partitions.get(&id) else {
         return response.with_error_code(Code::LeaderNotAvailable.code()).with_leader_id(BrokerId(-1));
     };
-    let ids =
-        |nodes: &mut dyn Iterator<Item = u32>| nodes.map(|node| brokers.id(node, id)).collect::<Vec<_>>();
+    let ids = |nodes: &mut dyn Iterator<Item = u32>| nodes.map(id_of).collect::<Vec<_>>();
     let response = response
         .with_leader_epoch(known.leader_epoch)
         .with_replica_nodes(ids(&mut known.replicas.iter().copied()))
@@ -169,7 +163,7 @@ pub fn describe_partition(
             .copied()
             .filter(|node| !cluster.is_active(*node))));
     match if is_last_resort { known.leader } else { replicas.leader_for_clients(known) } {
-        Some(leader) => response.with_leader_id(brokers.id(leader, id)),
+        Some(leader) => response.with_leader_id(id_of(leader)),
         None => response.with_error_code(Code::LeaderNotAvailable.code()).with_leader_id(BrokerId(-1)),
     }
 }

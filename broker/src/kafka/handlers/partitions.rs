@@ -13,7 +13,7 @@ use ringlog_security::access::{Operation, Resource};
 use super::metadata::describe_partition;
 use crate::coordinators::topic_id::uuid_of;
 use crate::kafka::authorized_operations::allowed;
-use crate::kafka::brokers::Brokers;
+use crate::kafka::brokers::id_of;
 use crate::kafka::client::Call;
 use crate::shard::state::Shard;
 
@@ -39,7 +39,7 @@ pub async fn describe(call: &Call, asked: DescribeTopicPartitionsRequest) -> Des
         None => (String::new(), 0),
     };
     let mut left = usize::try_from(asked.response_partition_limit).unwrap_or(0).clamp(1, MOST);
-    let (brokers, mut response) = (Brokers::of(shard), DescribeTopicPartitionsResponse::default());
+    let mut response = DescribeTopicPartitionsResponse::default();
     for name in names.into_iter().filter(|name| *name >= from) {
         if name != from {
             first = 0;
@@ -60,9 +60,8 @@ pub async fn describe(call: &Call, asked: DescribeTopicPartitionsRequest) -> Des
             continue;
         };
         let end = known.partitions.min(first.saturating_add(left as u32));
-        let partitions = (first..end).map(|index| {
-            describe_one(shard, &brokers, PartitionId { topic: known.id, index }, is_last_resort)
-        });
+        let partitions = (first..end)
+            .map(|index| describe_one(shard, PartitionId { topic: known.id, index }, is_last_resort));
         let topic = topic
             .with_topic_id(uuid_of(known.id))
             .with_is_internal(is_internal(&name))
@@ -81,15 +80,14 @@ pub async fn describe(call: &Call, asked: DescribeTopicPartitionsRequest) -> Des
 
 fn describe_one(
     shard: &Shard,
-    brokers: &Brokers,
     id: PartitionId,
     is_last_resort: bool,
 ) -> DescribeTopicPartitionsResponsePartition {
-    let known = describe_partition(shard, brokers, id, is_last_resort);
+    let known = describe_partition(shard, id, is_last_resort);
     let eligible = shard.replicas().map_or_else(Vec::new, |replicas| {
         let cluster = replicas.cluster();
         let partition = cluster.partitions.get(&id);
-        partition.into_iter().flat_map(|partition| &partition.elr).map(|node| brokers.id(*node, id)).collect()
+        partition.into_iter().flat_map(|partition| &partition.elr).map(|node| id_of(*node)).collect()
     });
     DescribeTopicPartitionsResponsePartition::default()
         .with_error_code(known.error_code)

@@ -23,7 +23,6 @@ use ringlog_storage::{ActiveProducer, PartitionId};
 use crate::coordinators::registry::Coordinators;
 use crate::coordinators::transactions::coordinator::TransactionCoordinator;
 use crate::coordinators::transactions::ending::end_in_partition;
-use crate::kafka::brokers::own_cores;
 use crate::kafka::client::Call;
 use crate::kafka::errors::{for_clients, number, refused};
 use crate::kafka::owners::ask_owners;
@@ -49,7 +48,7 @@ pub async fn list(call: &Call, asked: ListTransactionsRequest) -> ListTransactio
         return response.with_error_code(Code::InvalidRegularExpression.code());
     };
     let (mut found, mut error) = (Vec::new(), 0);
-    for core in own_cores(call.shard()) {
+    for core in 0..call.shard().peers().count() {
         match all_of(call.shard(), core).await {
             Ok(all) => found.extend(all),
             Err(code) => error = for_clients(call.kind, call.version, code).code(),

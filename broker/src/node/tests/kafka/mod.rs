@@ -6,7 +6,6 @@ mod fetches;
 pub(super) mod groups;
 pub(super) mod in_place;
 mod incomplete_batches;
-mod ports;
 pub(super) mod transactions;
 
 use std::net::SocketAddr;

@@ -1,0 +1,101 @@
+//! The protocols for clients besides Ringlog's own. A row gives one its flag, its variable of the
+//! environment, its key in the configuration file, and its label in metrics. `node/listeners.rs` says how it
+//! is served.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
+
+use super::listeners::{OptionalListen, parse_optional_listen};
+use super::security::{Mode, SecurityConfig};
+
+/// The default address for Kafka's clients.
+pub const DEFAULT_KAFKA_LISTEN: &str = "127.0.0.1:9092";
+
+/// See the head of this file.
+#[derive(Debug)]
+pub struct Protocol {
+    /// Its name in labels.
+    pub name: &'static str,
+    /// Its name for people.
+    pub title: &'static str,
+    /// The flag with its address, which is also the key in the file.
+    pub flag: &'static str,
+    variable: &'static str,
+    /// The address without that flag, or `none`.
+    default: &'static str,
+    /// Whether its clients use TLS.
+    pub tls: fn(&SecurityConfig) -> Mode,
+}
+
+/// Kafka's protocol.
+pub const KAFKA: Protocol = Protocol {
+    name: "kafka",
+    title: "Kafka",
+    flag: "kafka-listen",
+    variable: "RINGLOG_KAFKA_LISTEN",
+    default: DEFAULT_KAFKA_LISTEN,
+    tls: SecurityConfig::kafka_tls,
+};
+
+/// All of them.
+pub const PROTOCOLS: &[Protocol] = &[KAFKA];
+
+/// Where a node listens for the clients of a protocol.
+#[derive(Clone, Copy, Debug)]
+pub struct Port {
+    /// The protocol.
+    pub protocol: &'static Protocol,
+    /// The address. Port 0 chooses a free port.
+    pub address: SocketAddr,
+    /// If the port is not free, the node starts without it.
+    pub is_optional: bool,
+}
+
+/// The addresses that a user has named, by the names of their protocols.
+#[derive(Clone, Debug, Default)]
+pub struct NamedPorts(pub(super) BTreeMap<&'static str, OptionalListen>);
+
+impl NamedPorts {
+    /// The ports of all protocols: those named here, or else in `others`, or else the default ones.
+    pub fn ports(&self, others: &NamedPorts) -> Vec<Port> {
+        let port = |protocol: &'static Protocol| {
+            let named = self.0.get(protocol.name).or(others.0.get(protocol.name)).copied();
+            match named.unwrap_or_else(|| parse_optional_listen(protocol.default).expect("an address")) {
+                // The default port may belong to another broker. A port that the user names must be free.
+                OptionalListen::On(address) => Some(Port { protocol, address, is_optional: named.is_none() }),
+                OptionalListen::Off => None,
+            }
+        };
+        PROTOCOLS.iter().filter_map(port).collect()
+    }
+}
+
+impl Args for NamedPorts {
+    fn augment_args(command: Command) -> Command {
+        command.args(PROTOCOLS.iter().map(|Protocol { title, flag, variable, default, .. }| {
+            let if_free = if *default == "none" { "" } else { ", if it is free" };
+            let help = format!(
+                "Address to listen on for clients of {title}, or `none` [default: {default}{if_free}]"
+            );
+            let arg = Arg::new(flag).long(flag).value_name("HOST:PORT|none").help(help);
+            arg.env(variable).hide_env_values(true).value_parser(parse_optional_listen)
+        }))
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        NamedPorts::augment_args(command)
+    }
+}
+
+impl FromArgMatches for NamedPorts {
+    fn from_arg_matches(found: &ArgMatches) -> Result<NamedPorts, clap::Error> {
+        let named = |protocol: &Protocol| Some((protocol.name, *found.get_one(protocol.flag)?));
+        Ok(NamedPorts(PROTOCOLS.iter().filter_map(named).collect()))
+    }
+
+    fn update_from_arg_matches(&mut self, found: &ArgMatches) -> Result<(), clap::Error> {
+        NamedPorts::from_arg_matches(found).map(|named| self.0.extend(named.0))
+    }
+}
