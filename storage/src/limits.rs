@@ -122,6 +122,12 @@ pub const NAMED_PRODUCER_EXPIRES_AFTER_MS: i64 = 7 * PRODUCER_EXPIRES_AFTER_MS;
 /// One read of compaction, and the most that it writes after that. Commits wait for both.
 pub const COMPACTION_BYTES: usize = 128 << 10;
 
+/// While producers write, cold reads and compaction move so many bytes at a time, for each
+/// [`STEP_FOR_COMMIT_OF`] that a commit takes.
+pub const SMALLEST_STEP_BYTES: usize = 64 << 10;
+/// See [`SMALLEST_STEP_BYTES`].
+pub const STEP_FOR_COMMIT_OF: Duration = Duration::from_micros(200);
+
 /// One read of cold data, unless a single batch is larger.
 pub const COLD_READ_BYTES: usize = 1 << 20;
 /// Cold reads in flight at the same time, per shard.
@@ -158,6 +164,7 @@ pub const DEFAULT_MEMORY_BYTES: usize = DEFAULT_TAIL_BYTES as usize
 pub const MAX_SEGMENT_POSITION: u64 = MAX_SEGMENT_BYTES + MAX_FRAME_BYTES as u64;
 
 const _: () = assert!(CHUNK_BYTES.is_multiple_of(BLOCK_BYTES));
+const _: () = assert!(SMALLEST_STEP_BYTES.is_multiple_of(BLOCK_BYTES));
 // A default journal file has room for a frame with any valid batch.
 const _: () = assert!(BLOCK_BYTES + MAX_FRAME_BYTES <= DEFAULT_JOURNAL_FILE_BYTES as usize);
 const _: () = assert!(MAX_JOURNAL_FILE_BYTES <= u32::MAX as u64);

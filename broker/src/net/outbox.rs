@@ -38,6 +38,8 @@ pub struct Outbox {
     total_sent: Cell<u64>,
     /// Memory permits of long replies. Each is freed when `total_sent` reaches its number.
     long: RefCell<VecDeque<(u64, ReplyPermit)>>,
+    /// The most bytes of one send, if that is not [`SEND_BYTES`].
+    send_bytes: Cell<Option<usize>>,
     closed: Cell<bool>,
     arrived: Notify,
     room: Notify,
@@ -119,6 +121,12 @@ impl Outbox {
         Reservation { outbox: self.clone(), bytes }
     }
 
+    /// Limits each send from now on. Other clients of the core are served between two of them.
+    pub fn set_send_bytes(&self, most: usize) {
+        assert!((1..=SEND_BYTES).contains(&most), "a send makes progress, within the time for it");
+        self.send_bytes.set(Some(most));
+    }
+
     /// Checks the counters. It is not called for each reply.
     fn check(&self) {
         assert!(self.in_flight.get() <= self.bytes.get(), "bytes in flight are a part of the counted ones");
@@ -187,11 +195,11 @@ impl Outbox {
         debug_assert!(taken.is_empty(), "what was taken before was sent");
         self.seal_small();
         let mut queue = self.pieces.borrow_mut();
-        let mut bytes = 0;
-        while taken.len() < MAX_SEND_SLICES && bytes < SEND_BYTES {
+        let (mut bytes, most) = (0, self.send_bytes.get().unwrap_or(SEND_BYTES));
+        while taken.len() < MAX_SEND_SLICES && bytes < most {
             let Some(mut piece) = queue.pop_front() else { break };
-            if bytes + piece.len() > SEND_BYTES {
-                queue.push_front(piece.split_off(SEND_BYTES - bytes));
+            if bytes + piece.len() > most {
+                queue.push_front(piece.split_off(most - bytes));
             }
             bytes += piece.len();
             taken.push(piece);

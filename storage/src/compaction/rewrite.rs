@@ -42,7 +42,8 @@ impl Reader {
         if self.next < self.segment.end_offset() {
             let (segment, next) = (Rc::clone(&self.segment), self.next);
             let start = SearchStart { position, base_offset: Some(next) };
-            self.reading = Some(spawn(async move { segment.read_run(start, next, COMPACTION_BYTES).await }));
+            let bytes = segment.step_bytes(COMPACTION_BYTES);
+            self.reading = Some(spawn(async move { segment.read_run(start, next, bytes).await }));
         }
     }
 

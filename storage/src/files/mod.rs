@@ -5,6 +5,7 @@ pub(crate) mod descriptors;
 pub(crate) mod folder_turn;
 pub(crate) mod folders;
 pub(crate) mod layout;
+pub(crate) mod pace;
 pub(crate) mod parallel;
 pub(crate) mod permits;
 pub(crate) mod reading;

@@ -55,6 +55,7 @@ async fn commit(inner: Rc<Inner>, frame: SealedFrame, location: FrameLocation) {
     }
     count(&inner.shared.counters.commits);
     inner.shared.counters.commit_latencies.borrow_mut().record(turn_began() - began);
+    inner.shared.pace.committed(turn_began() - began);
     if frame.overlaps {
         count(&inner.shared.counters.overlapped_commits);
     }

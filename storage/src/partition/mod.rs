@@ -53,6 +53,7 @@ use crate::config::{PartitionConfig, PartitionSpec, StoreConfig, TopicAck};
 use crate::error::AppendError;
 use crate::files::descriptors::Descriptors;
 use crate::files::folder_turn::FolderTurn;
+use crate::files::pace::Pace;
 use crate::files::permits::Activity;
 use crate::format::checkpoint::PartitionPoint;
 use crate::format::envelope::ENVELOPE_BYTES;
@@ -78,6 +79,7 @@ use tail::Tail;
 pub(crate) struct Shared {
     pub(crate) cache: Rc<ReadCache>,
     pub(crate) counters: Rc<Counters>,
+    pub(crate) pace: Rc<Pace>,
     pub(crate) descriptors: Rc<Descriptors>,
     pub(crate) agenda: Rc<Agenda>,
     pub(crate) folder_turn: FolderTurn,
@@ -96,6 +98,7 @@ impl Shared {
             data_dir: config.data_dir.as_path().into(),
             cache: Rc::new(ReadCache::new()),
             counters: Rc::new(Counters::default()),
+            pace: Rc::default(),
             agenda: Rc::default(),
             indices: Indices::default(),
             leader_epoch: if mutant("epoch-kept-over-restart") { 1 } else { config.leader_epoch() },
@@ -337,6 +340,7 @@ impl Partition {
             activity: Rc::clone(&self.activity),
             counters: Rc::clone(&self.shared.counters),
             descriptors: Rc::clone(&self.shared.descriptors),
+            pace: Rc::clone(&self.shared.pace),
             is_prepared: false,
         }
     }

@@ -30,6 +30,7 @@ pub(crate) use write_run::WriteRun;
 
 use crate::files::descriptors::{Descriptors, Lease, OpenFile};
 use crate::files::layout;
+use crate::files::pace::Pace;
 use crate::files::permits::{Activity, Permit, Permits};
 use crate::files::reading::{check_kind, retried};
 use crate::format::identity::ActiveSegment;
@@ -48,6 +49,7 @@ pub(crate) struct SegmentContext {
     pub(crate) dir: PathBuf,
     pub(crate) activity: Rc<Activity>,
     pub(crate) counters: Rc<Counters>,
+    pub(crate) pace: Rc<Pace>,
     pub(crate) descriptors: Rc<Descriptors>,
     /// The files have temporary names: they will take the place of others.
     pub(crate) is_prepared: bool,

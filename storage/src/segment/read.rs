@@ -85,6 +85,11 @@ impl Segment {
         }
     }
 
+    /// The bytes that work in the background may move now, if it wants `most`.
+    pub(crate) fn step_bytes(&self, most: usize) -> usize {
+        self.context.pace.step(most)
+    }
+
     /// Reads whole blocks around `position`: at least `len` bytes, if the segment has them. Returns them and
     /// the position of the first.
     pub(super) async fn read_blocks(&self, position: u64, len: usize) -> Result<(Bytes, u64), SegmentError> {
@@ -96,7 +101,18 @@ impl Segment {
             return Err(SegmentError::Damaged("the segment ends before the offset".to_owned()));
         }
         let len = round_up(len).min((written - from) as usize);
-        let read = retried(|| file.read_at(ringlog_reactor::aligned(len), from, len)).await?;
+        let in_steps = || async {
+            let mut read = ringlog_reactor::aligned(len);
+            loop {
+                let done = read.len();
+                let step = self.step_bytes(len - done);
+                read = file.read_at(read, from + done as u64, step).await?;
+                if read.len() == len || read.len() < done + step {
+                    return Ok(read);
+                }
+            }
+        };
+        let read = retried(in_steps).await?;
         reached("cold read");
         count(&self.context.counters.cold_reads);
         add(&self.context.counters.cold_bytes, read.len() as u64);

@@ -442,6 +442,12 @@ impl Store {
         self.inner.config.tail_bytes
     }
 
+    /// The bytes that a long piece of work should move at a time: `most`, or fewer while producers wait for
+    /// commits that take less time than that.
+    pub fn step_bytes(&self, most: usize) -> usize {
+        self.inner.shared.pace.step(most)
+    }
+
     /// The counters since the start.
     pub fn stats(&self) -> StoreStats {
         let tail_bytes = self.inner.committer.journal.borrow_mut().memory().bytes();

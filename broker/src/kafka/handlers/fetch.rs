@@ -28,7 +28,7 @@ use crate::kafka::fetch::waits::{Watch, readable_end};
 use crate::kafka::owners::{check_epoch, locate_by_id, on_owners};
 use crate::kafka::reply::Reply;
 use crate::kafka::reply_queue::Waiting;
-use crate::limits::{FETCH_BYTES, FETCH_MAX_WAIT};
+use crate::limits::{FETCH_BYTES, FETCH_MAX_WAIT, SEND_BYTES};
 use crate::ops;
 use crate::ops::access::allows;
 use crate::ops::owners::{led, place, readable};
@@ -179,6 +179,7 @@ fn conclude(client: &Client, fetching: Fetching, gathered: &mut Gathered) -> Out
     let throttle = client.throttle();
     throttle.charge(Rate::Consume, gathered.bytes);
     let pause_ms = throttle.pause(Rate::Consume).as_millis() as i32;
+    client.outbox.set_send_bytes(shard.store().step_bytes(SEND_BYTES));
     gathered.reply(&client.outbox, &mut client.session.borrow_mut(), header, pause_ms);
     Outcome::Sent
 }
