@@ -44,7 +44,8 @@ impl Clients {
         let number = self.next.replace(self.next.get() + 1);
         let (client, serving) = begin(ConnectionId { home: self.shard.index(), number, version });
         self.connected.borrow_mut().insert(number, client);
-        let this = Rc::clone(self);
+        // Without the box, the task would have memory for it twice.
+        let (this, serving) = (Rc::clone(self), Box::pin(serving));
         spawn(async move {
             serving.await;
             let client = this.connected.borrow_mut().remove(&number).expect("it was inserted");
