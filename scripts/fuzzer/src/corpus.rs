@@ -14,3 +14,12 @@ pub fn read(package: &str, target: &str) -> Vec<Vec<u8>> {
         .map(|path| std::fs::read(path).unwrap_or_else(|error| panic!("{}: {error}", path.display())))
         .collect()
 }
+
+/// Adds valid inputs to the folder in which libFuzzer keeps what it has found.
+#[cfg(fuzzing)]
+pub fn write(folder: &Path, inputs: &[Vec<u8>]) {
+    std::fs::create_dir_all(folder).expect("the folder can be created");
+    for (number, input) in inputs.iter().enumerate() {
+        std::fs::write(folder.join(format!("valid-{number}")), input).expect("the file can be written");
+    }
+}

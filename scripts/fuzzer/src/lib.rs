@@ -1,38 +1,25 @@
-//! A fuzzer for decoders. The targets are ordinary tests next to the code that they test. This crate is the
-//! engine.
+//! Fuzz targets for decoders. They are ordinary tests next to the code that they test.
 //!
 //! A target starts with valid inputs: those that the test creates, and those of a real broker in
-//! `fuzz/corpus/<target>/` of its package. They are changed in ways that break decoders: flipped bits,
-//! extreme numbers, wrong lengths and counts, parts copied from another input, missing ends. In half of the
-//! cases the target corrects checksums and lengths afterwards, so that the code after those checks is reached
-//! too. An input that is refused with a new error message is kept and changed further. The messages replace
-//! coverage data, which an ordinary build of the tests does not have. Decision 0043 in `docs/decisions/` says
-//! why this is no library.
+//! `fuzz/corpus/<target>/` of its package. With `scripts/fuzz`, bolero gives it to libFuzzer, which sees
+//! coverage. Under `cargo test`, it gets the same few thousand changed inputs each time. In both cases the
+//! target can correct checksums and lengths afterwards, so that the code after those checks is reached too.
 //!
-//! For every input, the engine checks that there is no panic and that the memory stays within the target's
-//! limit. The target itself checks that an accepted input was decoded correctly.
-//!
-//! Variables: `RINGLOG_FUZZ_SECONDS`: how long each target runs, with a random seed. Without it, each target
-//! takes at most a second, and every run is the same. `RINGLOG_FUZZ_SEED`: repeats a run. `scripts/fuzz` runs
-//! all targets.
+//! No input may cause a panic, or need more memory than the target's limit. The target itself checks that an
+//! accepted input was decoded correctly.
 #![forbid(unsafe_code)]
 
 mod corpus;
 mod mutate;
 mod random;
 
-use std::collections::HashSet;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::path::PathBuf;
-use std::time::{Duration, Instant};
 
 pub use mutate::mutate;
 pub use random::Random;
 
 /// The number of inputs in a short run.
 const ROUNDS: u64 = 20_000;
-/// The most inputs that are kept because of a new error message.
-const MAX_KEPT: usize = 1_024;
 /// The largest size of an input.
 const MAX_BYTES: usize = 1 << 20;
 /// A short run has fewer rounds if the valid inputs are larger than this on average.
@@ -110,41 +97,52 @@ impl<'a> Target<'a> {
     pub fn run(self, check: impl Fn(&[u8]) -> Verdict) {
         assert!(!self.seeds.is_empty(), "a target needs valid inputs");
         for seed in &self.seeds {
-            let verdict = self.feed(&check, seed, "the corpus");
+            let verdict = self.feed(&check, seed);
             assert!(verdict.is_ok(), "fuzz {}: a valid input was refused: {verdict:?}", self.name);
         }
-        let budget = Budget::new(self.rounds.min(self.rounds * LARGE_BYTES as u64 / self.mean_bytes()));
-        let mut random = Random::new(budget.seed);
-        let mut pool = Pool::new(self.seeds.clone());
-        let (mut cases, mut taken) = (0, 0);
-        while budget.lasts(cases) {
-            let input = self.next(&mut random, &pool.inputs);
-            let verdict = self.feed(&check, &input, &format!("seed {}", budget.seed));
-            cases += 1;
-            match verdict {
-                Ok(()) => taken += 1,
-                Err(words) => pool.keep_if_new(&words, input),
-            }
+        #[cfg(fuzzing)]
+        self.run_with_coverage(check);
+        #[cfg(not(fuzzing))]
+        self.run_shortly(check);
+    }
+
+    /// Ends the process, if this is the target that `scripts/fuzz` has chosen among those of its test.
+    #[cfg(fuzzing)]
+    fn run_with_coverage(&self, check: impl Fn(&[u8]) -> Verdict) {
+        use std::sync::atomic::{AtomicUsize, Ordering};
+        static EARLIER: AtomicUsize = AtomicUsize::new(0);
+        let variable = |name| std::env::var(name).expect("`scripts/fuzz` runs this build");
+        if variable("RINGLOG_FUZZ_TARGET") != EARLIER.fetch_add(1, Ordering::Relaxed).to_string() {
+            return;
         }
-        println!(
-            "fuzz {}: {cases} cases, {taken} taken, {} ways to refuse, seed {}",
-            self.name,
-            pool.heard.len(),
-            budget.seed
-        );
-        assert!(taken < cases, "fuzz {}: nothing was refused, so nothing was tested", self.name);
+        println!("fuzz target {}", self.name);
+        corpus::write(variable("RINGLOG_FUZZ_CORPUS").as_ref(), &self.seeds);
+        let all = AssertUnwindSafe((self, check));
+        bolero::check!().with_shrink_time(Default::default()).for_each(|input: &[u8]| {
+            let (this, check) = &*all;
+            let _ = this.feed(check, input);
+            if let Some(mend) = &this.mend {
+                let mut mended = input.to_vec();
+                mend(&mut mended);
+                let _ = this.feed(check, &mended);
+            }
+        });
     }
 
-    fn mean_bytes(&self) -> u64 {
-        let bytes: usize = self.seeds.iter().map(Vec::len).sum();
-        (bytes / self.seeds.len()).max(LARGE_BYTES) as u64
+    #[cfg_attr(fuzzing, expect(dead_code))]
+    fn run_shortly(&self, check: impl Fn(&[u8]) -> Verdict) {
+        let mean_bytes = self.seeds.iter().map(Vec::len).sum::<usize>() / self.seeds.len();
+        let rounds = self.rounds * LARGE_BYTES as u64 / mean_bytes.max(LARGE_BYTES) as u64;
+        let mut random = Random::new(1);
+        let refused = (0..rounds).filter(|_| self.feed(&check, &self.next(&mut random)).is_err()).count();
+        assert!(refused > 0, "fuzz {}: nothing was refused, so nothing was tested", self.name);
     }
 
-    fn next(&self, random: &mut Random, pool: &[Vec<u8>]) -> Vec<u8> {
-        let mut input = pool[random.below(pool.len())].clone();
-        for _ in 0..=random.below(3) {
-            let other = random.below(pool.len());
-            mutate(random, &mut input, &pool[other]);
+    fn next(&self, random: &mut Random) -> Vec<u8> {
+        let mut input = self.seeds[random.below(self.seeds.len())].clone();
+        for _ in 0..=random.below(4) {
+            let other = random.below(self.seeds.len());
+            mutate(random, &mut input, &self.seeds[other]);
         }
         input.truncate(MAX_BYTES);
         if let Some(mend) = &self.mend
@@ -155,93 +153,20 @@ impl<'a> Target<'a> {
         input
     }
 
-    /// Runs the decoder on one input. If it fails, the input is written to a file, which can be added to the
-    /// corpus.
-    fn feed(&self, check: &impl Fn(&[u8]) -> Verdict, input: &[u8], origin: &str) -> Verdict {
-        let mut verdict = Ok(());
-        let guarded = AssertUnwindSafe(|| allocation_counter::measure(|| verdict = check(input)));
-        match catch_unwind(guarded) {
-            Ok(used) => {
-                let limit = (self.base_bytes + self.bytes_per_byte * input.len()) as u64;
-                if used.bytes_max > limit {
-                    let kept = self.save(input);
-                    panic!(
-                        "fuzz {}: {} bytes of memory for an input of {} bytes, the limit is {limit}: {origin}, {kept}",
-                        self.name,
-                        used.bytes_max,
-                        input.len()
-                    );
-                }
-                verdict
-            }
-            Err(panic) => {
-                eprintln!(
-                    "fuzz {}: the panic above was caused by an input from {origin}, {}",
-                    self.name,
-                    self.save(input)
-                );
-                resume_unwind(panic)
-            }
-        }
-    }
-
-    fn save(&self, input: &[u8]) -> String {
-        let path: PathBuf =
-            std::env::temp_dir().join(format!("ringlog-fuzz-{}-{:016x}", self.name, random::hash(input)));
-        match std::fs::write(&path, input) {
-            Ok(()) => format!("kept as {}", path.display()),
-            Err(error) => format!("which could not be written to a file ({error}): {input:02x?}"),
-        }
-    }
-}
-
-/// How long a run lasts.
-struct Budget {
-    rounds: u64,
-    until: Option<Instant>,
-    seed: u64,
-}
-
-impl Budget {
-    fn new(rounds: u64) -> Budget {
-        let seconds: Option<f64> = variable("RINGLOG_FUZZ_SECONDS");
-        let until = seconds.map(|seconds| Instant::now() + Duration::from_secs_f64(seconds));
-        let usual = if until.is_some() { random::fresh_seed() } else { 1 };
-        Budget { rounds, until, seed: variable("RINGLOG_FUZZ_SEED").unwrap_or(usual) }
-    }
-
-    fn lasts(&self, cases: u64) -> bool {
-        match self.until {
-            // The clock is read only for every 64th input, because that takes longer than many decoders.
-            Some(until) => !cases.is_multiple_of(64) || Instant::now() < until,
-            None => cases < self.rounds,
-        }
-    }
-}
-
-fn variable<T: std::str::FromStr>(name: &str) -> Option<T> {
-    let value = std::env::var(name).ok()?;
-    Some(value.parse().unwrap_or_else(|_| panic!("{name} is `{value}`: expected a number")))
-}
-
-/// The inputs to change: the valid ones, and those that were refused with a new message.
-struct Pool {
-    inputs: Vec<Vec<u8>>,
-    sound: usize,
-    heard: HashSet<String>,
-}
-
-impl Pool {
-    fn new(inputs: Vec<Vec<u8>>) -> Pool {
-        Pool { sound: inputs.len(), inputs, heard: HashSet::new() }
-    }
-
-    /// Keeps an input if its error message is new. Numbers in the message are ignored.
-    fn keep_if_new(&mut self, words: &str, input: Vec<u8>) {
-        let plain: String = words.chars().filter(|letter| !letter.is_ascii_hexdigit()).collect();
-        if self.inputs.len() - self.sound < MAX_KEPT && self.heard.insert(plain) {
-            self.inputs.push(input);
-        }
+    /// Runs the decoder on one input, and shows the start of the input if that fails.
+    fn feed(&self, check: &impl Fn(&[u8]) -> Verdict, input: &[u8]) -> Verdict {
+        let measured = || {
+            let mut verdict = Ok(());
+            let used = allocation_counter::measure(|| verdict = check(input)).bytes_max;
+            let limit = (self.base_bytes + self.bytes_per_byte * input.len()) as u64;
+            assert!(used <= limit, "{used} bytes of memory; the limit for this input is {limit}");
+            verdict
+        };
+        catch_unwind(AssertUnwindSafe(measured)).unwrap_or_else(|panic| {
+            let start = &input[..input.len().min(LARGE_BYTES)];
+            eprintln!("fuzz {}: the input has {} bytes: {start:02x?}", self.name, input.len());
+            resume_unwind(panic)
+        })
     }
 }
 

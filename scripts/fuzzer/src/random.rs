@@ -31,16 +31,3 @@ impl Random {
         (0..length).map(|_| self.next() as u8).collect()
     }
 }
-
-/// A seed from the time of day.
-pub fn fresh_seed() -> u64 {
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    now.map_or(1, |now| now.as_nanos() as u64 % 1_000_000_000)
-}
-
-/// A short name for some bytes.
-pub fn hash(bytes: &[u8]) -> u64 {
-    bytes
-        .iter()
-        .fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
-}
