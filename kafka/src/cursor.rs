@@ -29,6 +29,7 @@ pub struct Topic<'a> {
 
 impl Topic<'_> {
     /// As `==`. The items of one list share their name, so a long one is not compared for each of them.
+    #[inline]
     pub fn is(&self, other: &Topic<'_>) -> bool {
         self.id == other.id && (std::ptr::eq(self.name, other.name) || self.name == other.name)
     }
@@ -50,6 +51,7 @@ pub struct Cursor<'a> {
 impl<'a> Cursor<'a> {
     /// Reads the header of a request without its length, if it has this kind and one of these versions.
     /// Also returns the client's name for itself, which is empty if it has none.
+    #[inline]
     pub(crate) fn open(
         mut left: &'a [u8],
         key: i16,
@@ -68,18 +70,22 @@ impl<'a> Cursor<'a> {
         Some((Header { version, correlation }, client, from))
     }
 
+    #[inline]
     pub(crate) fn i8(&mut self) -> Option<i8> {
         self.left.try_get_i8().ok()
     }
 
+    #[inline]
     pub(crate) fn i16(&mut self) -> Option<i16> {
         self.left.try_get_i16().ok()
     }
 
+    #[inline]
     pub(crate) fn i32(&mut self) -> Option<i32> {
         self.left.try_get_i32().ok()
     }
 
+    #[inline]
     pub(crate) fn i64(&mut self) -> Option<i64> {
         self.left.try_get_i64().ok()
     }
@@ -95,6 +101,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// The length of a list or a batch, which may not be null.
+    #[inline]
     pub(crate) fn length(&mut self) -> Option<usize> {
         let length = match self.is_flexible {
             true => varint(&mut self.left)?.checked_sub(1),
@@ -104,6 +111,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// The inner option is `None` for null.
+    #[inline]
     pub(crate) fn text(&mut self) -> Option<Option<&'a str>> {
         let length = match self.is_flexible {
             true => varint(&mut self.left)? as isize - 1,
@@ -116,6 +124,7 @@ impl<'a> Cursor<'a> {
         str::from_utf8(take(&mut self.left, length)?).ok().map(Some)
     }
 
+    #[inline]
     fn topic(&mut self) -> Option<Topic<'a>> {
         Some(match self.has_ids {
             true => Topic { name: "", id: Uuid::from_slice(take(&mut self.left, 16)?).ok()? },
@@ -124,6 +133,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Passes over the tagged fields at the end of a struct.
+    #[inline]
     pub(crate) fn tags(&mut self) -> Option<()> {
         let count = if self.is_flexible { varint(&mut self.left)? } else { 0 };
         if count > 0 && self.is_strict {
@@ -175,6 +185,7 @@ impl<'a, T: Item<'a> + Copy> Items<'a, T> {
     }
 
     /// The inner option is `None` after the last item.
+    #[inline]
     fn step(&mut self) -> Option<Option<T>> {
         while self.partitions == 0 {
             let Some(topics) = self.topics.checked_sub(1) else { return Some(None) };

@@ -103,6 +103,7 @@ impl<'a> Fetch<'a> {
 }
 
 impl<'a> Item<'a> for Asked<'a> {
+    #[inline]
     fn read(topic: Topic<'a>, from: &mut Cursor<'a>) -> Option<Asked<'a>> {
         let partition = from.i32()?;
         let (leader_epoch, offset) = (from.in_versions(9.., -1, Cursor::i32)?, from.i64()?);
@@ -115,6 +116,7 @@ impl<'a> Item<'a> for Asked<'a> {
 }
 
 impl<'a> Item<'a> for Forgotten<'a> {
+    #[inline]
     fn read(topic: Topic<'a>, from: &mut Cursor<'a>) -> Option<Forgotten<'a>> {
         Some((topic, from.i32()?))
     }

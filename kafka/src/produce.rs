@@ -57,6 +57,7 @@ impl<'a> Produce<'a> {
 }
 
 impl<'a> Item<'a> for Batch<'a> {
+    #[inline]
     fn read(topic: Topic<'a>, from: &mut Cursor<'a>) -> Option<Batch<'a>> {
         let (partition, length) = (from.i32()?, from.length()?);
         let records = take(&mut from.left, length)?;

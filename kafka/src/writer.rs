@@ -18,6 +18,7 @@ pub(crate) struct Writer<'a> {
 
 impl<'a> Writer<'a> {
     /// Adds room for the length, and the header.
+    #[inline]
     pub fn begin(to: &'a mut BytesMut, header: Header, flexible_from: i16) -> Writer<'a> {
         let (is_flexible, begin) = (header.version >= flexible_from, to.len());
         to.put_i32(0);
@@ -26,6 +27,7 @@ impl<'a> Writer<'a> {
     }
 
     /// The length of a list or of batches. `None`: null.
+    #[inline]
     pub fn length(&mut self, length: Option<usize>) {
         match self.is_flexible {
             true => put_varint(self.to, length.map_or(0, |length| length + 1)),
@@ -33,6 +35,7 @@ impl<'a> Writer<'a> {
         }
     }
 
+    #[inline]
     pub fn text(&mut self, text: Option<&str>) {
         match self.is_flexible {
             true => self.length(text.map(str::len)),
@@ -42,6 +45,7 @@ impl<'a> Writer<'a> {
     }
 
     /// There are no tagged fields.
+    #[inline]
     pub fn end_struct(&mut self) {
         if self.is_flexible {
             self.to.put_u8(NO_TAGS);
@@ -78,6 +82,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Ends the reply, and writes its length. `apart` of its bytes are not in the buffer.
+    #[inline]
     pub fn finish(mut self, apart: usize) {
         self.end_struct();
         let length = (self.to.len() - self.begin - LENGTH_BYTES + apart) as i32;
