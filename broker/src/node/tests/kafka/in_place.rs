@@ -144,8 +144,11 @@ fn commit_on_both_ways(prepare: impl Fn(&Simulation), clients: usize) {
             assert_eq!(reader.commit(0).await, 0);
             let mut all = Vec::new();
             for _ in 0..clients {
-                all.push(KafkaClient::connect().await);
-                all.last_mut().unwrap().ask(8, &commit(0, false)).await;
+                let mut client = KafkaClient::connect().await;
+                // The first request of a connection takes the general way.
+                client.ask(8, &commit(0, false)).await;
+                client.ask(8, &commit(0, false)).await;
+                all.push(client);
             }
             let last = 2 + random.below(4) as i64;
             for offset in 1..=last {
