@@ -151,7 +151,10 @@ impl Opening {
     /// # Errors
     /// See [`DecodeError`].
     pub fn decode(body: &[u8]) -> Result<Opening, DecodeError> {
-        let has_starts = |history: &History| (1..=MAX_STARTS).contains(&history.starts.len());
+        let is_number = |start: &Start| start.generation.to_le_bytes() != IN_FRONT;
+        let has_starts = |History { starts, .. }: &History| {
+            (1..=MAX_STARTS).contains(&starts.len()) && starts.iter().all(is_number)
+        };
         match open(body)? {
             (INTRODUCTION, rest) => {
                 let (newest, archive) = split_level(rest)?;
