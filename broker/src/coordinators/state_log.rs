@@ -15,7 +15,7 @@ use ringlog_protocol::Ack;
 use ringlog_protocol::batch::{BatchBuilder, BatchHeader, Record, RecordIter, records_section};
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use ringlog_reactor::marks::{mutant, reached};
-use ringlog_reactor::{Notified, Notify, timeout, wall_clock_ms};
+use ringlog_reactor::{Notified, Notify, mailbox, timeout, wall_clock_ms};
 use ringlog_storage::{Partition, PartitionId};
 
 use crate::limits::END_KNOWN_WITHIN;
@@ -53,6 +53,8 @@ pub struct StateLog {
     epoch: i32,
     /// Writes that are not durable yet.
     writes: Cell<usize>,
+    /// It is closed when the last call of [`StateLog::write`] has returned.
+    last_write: Cell<Option<mailbox::Receiver<()>>>,
     /// A snapshot is written, so other writes wait.
     is_in_snapshot: Cell<bool>,
     /// Bytes of the last snapshot, and bytes that were written since.
@@ -78,6 +80,7 @@ impl StateLog {
             epoch: log.leader_epoch(),
             log,
             writes: Cell::new(0),
+            last_write: Cell::new(None),
             is_in_snapshot: Cell::new(false),
             written: Cell::new((0, 0)),
             snapshot_at: Cell::new(0),
@@ -161,9 +164,15 @@ impl StateLog {
         self.written.set((snapshot, later + bytes));
     }
 
-    /// Writes records, and waits until they are durable.
+    /// Writes records, and waits until they are durable. Such writes return in the order of the log, so their
+    /// callers change the state in that order.
     pub async fn write(&self, records: Vec<StateRecord>) -> Result<(), ErrorKind> {
-        self.append(records).await?.durable().await.map(drop)
+        let appended = self.append(records).await?;
+        let (_until_return, returned) = mailbox::channel(1);
+        if let Some(earlier) = self.last_write.replace(Some(returned)) {
+            earlier.recv().await;
+        }
+        appended.durable().await.map(drop)
     }
 
     /// Appends records. They become durable later.
