@@ -32,6 +32,7 @@ impl InOrder {
             self.window.pop_front();
             self.first += 1;
         }
+        debug_assert_ne!(self.window.front(), Some(&true), "the first item is not finished");
     }
 
     /// Whether everything before `number` is finished.

@@ -12,7 +12,6 @@ pub const DIRECT_ALIGN: usize = 4096;
 ///
 /// If the buffer grows beyond its capacity, it moves and loses its alignment. So fill it, or split frozen
 /// parts off its start, and create a new one when it is full.
-/// its front, and make a new one when it is full.
 pub fn aligned(capacity: usize) -> BytesMut {
     // Allocates more and splits off the unaligned start, so that `BytesMut` owns the memory.
     let mut whole = BytesMut::with_capacity(capacity + DIRECT_ALIGN);

@@ -58,7 +58,7 @@ fn find(name: &str) {
         Err(error) => Err((error.kind(), error.to_string())),
     };
     let callers = WAITING.lock().unwrap_or_else(PoisonError::into_inner).remove(name);
-    for caller in callers.unwrap_or_default() {
+    for caller in callers.expect("one thread looks for each name") {
         // A caller that has given up does not receive it.
         let _ = caller.send(found.clone());
     }

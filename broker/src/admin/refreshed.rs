@@ -50,7 +50,7 @@ impl<T: Clone + 'static> Refreshed<T> {
             let valid_for =
                 (asked_at.elapsed() * USED_FOR).clamp(*this.valid_for.start(), *this.valid_for.end());
             this.last.replace(made.map(|value| (value, Instant::now() + valid_for)));
-            this.asked_at.set(None);
+            assert_eq!(this.asked_at.take(), Some(asked_at), "it is made once at a time");
             this.made.notify_waiters();
         });
     }

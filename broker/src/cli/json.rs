@@ -2,7 +2,6 @@
 //!
 //! Invariant: [`read`] returns the record that [`write()`] wrote. Key, value and headers have the same bytes,
 //! null values stay null, and time and partition are the same. The only line feed is the last byte.
-//! byte.
 
 use std::borrow::Cow;
 use std::fmt;

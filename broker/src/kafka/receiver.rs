@@ -189,6 +189,7 @@ impl<'a> Receiver<'a> {
             let waited_from = now();
             let memory = self.budget.take_step(bytes.len(), length, &self.holder).await;
             self.began = self.began + (now() - waited_from);
+            assert!(bytes.len() <= memory.bytes(), "the budget has given the memory for these bytes");
             let more = memory.bytes().min(length) - bytes.len();
             bytes.reserve(more);
             bytes = timeout(self.time_left(), self.stream.recv_into(bytes, more)).await??;

@@ -67,6 +67,7 @@ impl ClusterFile {
     ///
     /// # Errors If one cannot be written. Each copy then has its old or its new contents.
     pub async fn store(&mut self, data_dir: &Path) -> Result<(), MetadataError> {
+        debug_assert!(self.topics.iter().all(|topic| topic.id < self.next_topic_id), "no id is used again");
         self.revision += 1;
         self.store_in(Space::Reserved, data_dir).await
     }

@@ -104,6 +104,7 @@ impl StartsFile {
     ) -> Result<(), MetadataError> {
         let present = (present.generation, present.id);
         if is_accepted {
+            debug_assert!(self.starts.contains(&present), "a start is in the file before it asks");
             (self.was_accepted, self.starts) = (true, vec![present]);
         } else {
             self.starts.retain(|start| *start != present);

@@ -80,7 +80,10 @@ impl Share {
         let handshakes = (clients / 8).clamp(MIN_HANDSHAKES, MAX_HANDSHAKES);
         let connections = (clients - 2 * handshakes).min(MAX_CONNECTIONS);
         let share = Share { connections, handshakes, storage: 0 };
-        Ok(Share { storage: (rest - share.clients()) / shards, ..share })
+        let share = Share { storage: (rest - share.clients()) / shards, ..share };
+        assert!(share.clients() + shards * share.storage <= rest, "all parts together are within the limit");
+        assert!(share.storage >= MIN_OPEN_FILES && share.connections > 0, "each part has its minimum");
+        Ok(share)
     }
 }
 
