@@ -135,7 +135,7 @@ impl Gathered {
             outbox.push_pieces(batches.by_ref().take(found.batches));
         }
         push(&self.around[from..]);
-        session.end(self.partitions.iter().position(|found| found.has_more && found.bytes == 0));
+        session.end(self.partitions.iter().map(|found| found.bytes > 0));
     }
 
     /// Makes room for the next fetch.

@@ -36,13 +36,15 @@ pub struct Wanted {
     pub leader_epoch: i32,
     /// The high watermark and the start offset that the client knows.
     pub known: Cell<Option<(i64, i64)>>,
+    /// Partitions are read in the order of this number.
+    turn: u64,
 }
 
 impl Wanted {
-    fn new(asked: &Asked<'_>, name: Rc<str>) -> Wanted {
+    fn new(asked: &Asked<'_>, name: Rc<str>, turn: u64) -> Wanted {
         let &Asked { topic: Topic { id, .. }, partition, leader_epoch, offset, max_bytes } = asked;
         let most = max_bytes.max(1) as usize;
-        Wanted { name, id, partition, offset, most, leader_epoch, known: Cell::new(None) }
+        Wanted { name, id, partition, offset, most, leader_epoch, known: Cell::new(None), turn }
     }
 
     /// Its topic.
@@ -70,8 +72,9 @@ pub struct FetchSession {
     /// The epoch of the next request.
     epoch: i32,
     partitions: Vec<Wanted>,
-    /// The partition that is read first.
-    first: usize,
+    /// Their places, in the order of their turns.
+    order: Vec<usize>,
+    next_turn: u64,
     is_incremental: bool,
     /// Such topics do not exist, and long names would need much memory.
     has_invalid_names: bool,
@@ -92,8 +95,7 @@ impl FetchSession {
 
     /// The partitions of the present fetch, in the order in which they are read.
     pub fn partitions(&self) -> impl Iterator<Item = &Wanted> + Clone {
-        let (earlier, later) = self.partitions.split_at(self.first);
-        later.iter().chain(earlier)
+        self.order.iter().map(|at| &self.partitions[*at])
     }
 
     /// Finds out what a request wants.
@@ -103,9 +105,10 @@ impl FetchSession {
     pub fn begin(&mut self, asked: &Fetch<'_>, budget: &SessionBudget) -> Result<(), Code> {
         if asked.epoch <= BEGINS {
             self.count(0);
-            (self.id, self.first, self.is_incremental, self.counted) = (0, 0, false, None);
+            (self.id, self.is_incremental, self.counted) = (0, false, None);
             self.replace_from(0, asked.partitions);
             self.partitions.shrink_to(KEPT.max(2 * self.partitions.len()));
+            self.put_in_order();
             let has_room = budget.partitions.get() + self.partitions.len() <= MAX_SESSION_PARTITIONS;
             if asked.epoch == BEGINS && has_room && !self.has_invalid_names && !self.partitions.is_empty() {
                 // The number only has to differ from that of an earlier session of this client.
@@ -135,14 +138,26 @@ impl FetchSession {
         Ok(())
     }
 
-    /// The fetch has its reply. `left_out` is the first of its partitions whose records did not fit. That
-    /// one is read first next time, so that all have their turn.
-    pub fn end(&mut self, left_out: Option<usize>) {
-        if self.id == 0 && (self.has_invalid_names || self.partitions.capacity() > KEPT) {
-            *self = FetchSession::default();
-        } else if let Some(left_out) = left_out.filter(|_| self.is_incremental) {
-            self.first = (self.first + left_out) % self.partitions.len();
+    /// The fetch has its reply. `has_records` says for each of its partitions whether the client gets some.
+    /// As in Kafka, those are read last next time, so that all have their turn.
+    pub fn end(&mut self, mut has_records: impl Iterator<Item = bool>) {
+        if self.id == 0 {
+            if self.has_invalid_names || self.partitions.capacity() > KEPT {
+                *self = FetchSession::default();
+            }
+            return;
         }
+        let (count, served_from) = (self.order.len(), self.next_turn);
+        for place in 0..count {
+            if has_records.next() == Some(true) {
+                let at = self.order[place];
+                self.partitions[at].turn = self.next_turn;
+                self.next_turn += 1;
+                self.order.push(at);
+            }
+        }
+        let mut places = 0..count;
+        self.order.retain(|at| places.next().is_none() || self.partitions[*at].turn < served_from);
     }
 
     /// Replaces the partitions from `at` on. Each takes the memory for its name from the one that it
@@ -162,9 +177,10 @@ impl FetchSession {
                 }
             };
             match self.partitions.get_mut(at) {
-                Some(replaced) => *replaced = Wanted::new(&asked, name),
-                None => self.partitions.push(Wanted::new(&asked, name)),
+                Some(replaced) => *replaced = Wanted::new(&asked, name, self.next_turn),
+                None => self.partitions.push(Wanted::new(&asked, name, self.next_turn)),
             }
+            self.next_turn += 1;
             at += 1;
         }
         self.partitions.truncate(at);
@@ -190,7 +206,8 @@ impl FetchSession {
         for asked in asked.partitions {
             match self.find((asked.topic, asked.partition)).map(|at| &mut self.partitions[at]) {
                 Some(old) => {
-                    *old = Wanted { known: old.known.clone(), ..Wanted::new(&asked, old.name.clone()) }
+                    *old =
+                        Wanted { known: old.known.clone(), ..Wanted::new(&asked, old.name.clone(), old.turn) }
                 }
                 None => added.push(asked),
             }
@@ -209,8 +226,15 @@ impl FetchSession {
         self.partitions.sort_by(|one, other| one.key().cmp(&other.key()));
         self.partitions.dedup_by(|one, other| one.key() == other.key());
         assert!(self.partitions.is_sorted_by(|one, next| one.key() < next.key()), "each is there once");
-        self.first = self.first.min(self.partitions.len());
+        self.put_in_order();
         self.count(self.partitions.len());
+    }
+
+    fn put_in_order(&mut self) {
+        self.order.clear();
+        self.order.shrink_to(self.partitions.capacity());
+        self.order.extend(0..self.partitions.len());
+        self.order.sort_unstable_by_key(|at| self.partitions[*at].turn);
     }
 
     fn count(&mut self, partitions: usize) {

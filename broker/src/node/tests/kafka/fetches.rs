@@ -143,7 +143,7 @@ fn all_partitions_of_a_session_have_their_turn() {
             request =
                 request.with_topics(Vec::new()).with_session_id(found.session_id).with_session_epoch(epoch);
         }
-        assert_eq!(served, [0, 0, 1, 2, 0, 1, 2]);
+        assert_eq!(served, [0, 1, 2, 0, 1, 2, 0]);
     });
 }
 
