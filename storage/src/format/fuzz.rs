@@ -132,6 +132,10 @@ fn walk(bytes: &[u8], sequence: u64) -> Option<usize> {
 /// Changes bytes without correcting checksums. Only the valid example may be accepted, with any bytes after
 /// it.
 fn refuses_all_changes(name: &'static str, sound: Vec<u8>, decode: impl Fn(&[u8]) -> Verdict) {
+    // libFuzzer sees what is compared, and so finds the right checksums.
+    if cfg!(fuzzing) {
+        return;
+    }
     let original = sound.clone();
     Target::new(name).seeds([sound]).run(|bytes| {
         let verdict = decode(bytes);
