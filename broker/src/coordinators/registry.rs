@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
+use ringlog_kafka::shape::MAX_STRING_BYTES;
 use ringlog_protocol::batch::Record;
 use ringlog_reactor::{sleep, spawn};
 use ringlog_storage::PartitionId;
@@ -32,7 +33,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(2);
 pub trait Coordinator: 'static {
     /// The topic of the logs.
     const TOPIC: &'static str;
-    /// The error for a request without a name.
+    /// The error for a request without a valid name.
     const UNNAMED: ErrorKind;
 
     /// No record was read yet.
@@ -85,9 +86,9 @@ impl<T: Coordinator> Coordinators<T> {
     /// The coordinator of this name.
     ///
     /// # Errors
-    /// If the name is empty, the coordinator is elsewhere, or the log cannot be read now.
+    /// If the name is invalid, the coordinator is elsewhere, or the log cannot be read now.
     pub async fn of(&self, name: &str) -> Result<Rc<T>, ErrorKind> {
-        if name.is_empty() {
+        if !is_valid(name) {
             return Err(T::UNNAMED);
         }
         self.at(log_of(&self.shard, T::TOPIC, name)?.1).await
@@ -95,7 +96,7 @@ impl<T: Coordinator> Coordinators<T> {
 
     /// The coordinator of this name, if it is on this core and has read its log.
     pub fn ready(&self, name: &str) -> Option<Rc<T>> {
-        let (_, id) = log_of(&self.shard, T::TOPIC, name).ok().filter(|_| !name.is_empty())?;
+        let (_, id) = log_of(&self.shard, T::TOPIC, name).ok().filter(|_| is_valid(name))?;
         let started = self.by_log.borrow().get(&id).cloned()?;
         let is_ready = !started.has_ended.get() && started.loaded.get() == Some(Ok(()));
         (is_ready && started.coordinator.log().is_current()).then(|| Rc::clone(&started.coordinator))
@@ -163,6 +164,11 @@ impl<T: Coordinator> Coordinators<T> {
         }
         Ok(all)
     }
+}
+
+/// The records of the logs have Kafka's strings. A longer name could not be read from them again.
+fn is_valid(name: &str) -> bool {
+    (1..=MAX_STRING_BYTES).contains(&name.len())
 }
 
 /// Lets the coordinator of this name do some work, on its core.

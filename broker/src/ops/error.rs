@@ -73,7 +73,7 @@ kinds! {
     InvalidRequest = "the request is invalid";
 
     // Groups.
-    InvalidGroupId = "a group needs a name";
+    InvalidGroupId = "a group needs a name, of at most 32,767 bytes";
     UnknownGroup = "there is no such group; `ringlog group list` names them";
     GroupInUse = "the group has members; stop them first";
     OtherGroupProtocol = "the group has members that assign its partitions among themselves (Kafka's classic protocol); stop them first, or choose another group";

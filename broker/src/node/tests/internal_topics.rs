@@ -3,7 +3,7 @@
 
 use ringlog_kafka::messages::TopicName;
 use ringlog_kafka::{Code, StrBytes};
-use ringlog_protocol::messages::{GroupAction, GroupReply, GroupRequest, Join, Resume, Resumed};
+use ringlog_protocol::messages::{GroupAction, GroupOffset, GroupReply, GroupRequest, Join, Resume, Resumed};
 
 use super::kafka::{KafkaClient, produce};
 use super::*;
@@ -39,6 +39,26 @@ fn clients_of_no_protocol_write_to_the_log_of_a_coordinator() {
         request.topic_data[0].name = TopicName(StrBytes::from_static_str(TOPIC));
         for answer in &client.ask(9, &request).await.responses[0].partition_responses {
             assert_eq!(answer.error_code, Code::InvalidTopicException.code());
+        }
+    });
+}
+
+#[test]
+fn a_group_whose_name_does_not_fit_into_the_log_is_refused() {
+    Simulation::new(1).run(async {
+        let node = SimNode::start_as(config(), 1).await;
+        let mut client = node.connect().await;
+        create_topic(&mut client, 1).await;
+        // The second commit to a coordinator could be taken in place.
+        for (bytes, fits) in [(32_767, true), (32_767, true), (32_768, false), (32_768, false)] {
+            let offsets = vec![GroupOffset { topic: "orders".into(), partition: 0, offset: 1 }];
+            let action = GroupAction::Commit { member: String::new(), epoch: -1, offsets };
+            let commit = GroupRequest { group: "g".repeat(bytes), action };
+            assert_eq!(
+                client.try_ask::<_, GroupReply>(Kind::Group, 0, &commit).await.is_ok(),
+                fits,
+                "{bytes}"
+            );
         }
     });
 }
