@@ -42,12 +42,12 @@ pub struct FileConfig {
     pub peer_listen: Option<NodeAddress>,
     /// `advertise = "a.example.com:7171"`
     pub advertise: Option<String>,
-    /// `kafka-listen = "0.0.0.0:9092"`, or `"none"`, and the same for each protocol
+    /// `kafka-listen = "0.0.0.0:9092"`, or `"none"`
+    #[serde(default, deserialize_with = "read_optional_listen")]
+    pub kafka_listen: Option<OptionalListen>,
+    /// That, and the same key of each further protocol
     #[serde(skip)]
     pub ports: NamedPorts,
-    /// That for Kafka's clients
-    #[serde(skip)]
-    pub kafka_listen: Option<OptionalListen>,
     /// `kafka-advertise = "a.example.com:9092"`
     pub kafka_advertise: Option<String>,
     /// `kafka-port-per-core = true`, which has no effect
@@ -142,7 +142,7 @@ pub fn load_known_settings(path: &Path) -> Result<(FileConfig, Vec<String>), Con
             file.ports.0.extend(address.map(|address| (protocol.name, address)));
         }
     }
-    file.kafka_listen = file.ports.0.get(KAFKA.name).copied();
+    file.ports.0.extend(file.kafka_listen.map(|address| (KAFKA.name, address)));
     let parser = SecurityConfig::augment_args(Command::new("").no_binary_name(true).disable_help_flag(true));
     // The flags have the variables of the environment already.
     let parser = parser.mut_args(|flag| flag.env(None));
