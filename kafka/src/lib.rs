@@ -11,6 +11,7 @@ pub mod assignment;
 pub mod client;
 mod cursor;
 pub mod fetch;
+pub mod fetched;
 mod fields;
 pub mod group_log;
 pub mod heartbeat;

@@ -20,17 +20,21 @@ pub const MAX_PARTITIONS: usize = 1_024;
 /// A produce, in the bytes in which it has arrived.
 #[derive(Clone, Copy, Debug)]
 pub struct Produce<'a> {
-    /// What the reply repeats.
-    pub header: Header,
+    /// The version of the request.
+    pub version: i16,
+    /// The client's number for it.
+    pub correlation: i32,
     /// The client's name for itself; empty if it has none.
     pub client: &'a str,
     /// The producer's transactional id.
     pub transaction: Option<&'a str>,
     /// Kafka's number for the ack level.
     pub acks: i16,
-    /// Its batches, of which there is at least one.
-    pub batches: Items<'a, Batch<'a>>,
+    batches: Batches<'a>,
 }
+
+/// The batches of a produce, in their order.
+pub type Batches<'a> = Items<'a, Batch<'a>>;
 
 /// The batch for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,12 +51,18 @@ impl<'a> Produce<'a> {
     /// Reads a request without its length. `None` if it is of another kind, invalid, or unusual: it has
     /// tagged fields, null in place of a batch, empty lists, or more than [`MAX_PARTITIONS`].
     pub fn read(request: &'a [u8]) -> Option<Produce<'a>> {
-        let (header, client, mut from) = Cursor::open(request, KEY, VERSIONS, FLEXIBLE)?;
+        let (Header { version, correlation }, client, mut from) =
+            Cursor::open(request, KEY, VERSIONS, FLEXIBLE)?;
         let (transaction, acks, _timeout_ms) = (from.text()?, from.i16()?, from.i32()?);
         // No batch may be appended before the whole request is known to be valid.
         let batches = Items::read(&mut from, MAX_PARTITIONS)?;
         from.tags()?;
-        Some(Produce { header, client, transaction, acks, batches })
+        Some(Produce { version, correlation, client, transaction, acks, batches })
+    }
+
+    /// Its batches, of which there is at least one.
+    pub fn batches(&self) -> Batches<'a> {
+        self.batches
     }
 }
 
@@ -80,14 +90,18 @@ pub struct Acked<'a> {
 }
 
 /// Adds a whole reply, with its length, for a request whose batches were all stored.
-pub fn put_reply<'a>(to: &mut BytesMut, header: Header, acked: impl Iterator<Item = Acked<'a>> + Clone) {
+pub fn put_reply<'a>(
+    to: &mut BytesMut,
+    (version, correlation): (i16, i32),
+    acked: impl Iterator<Item = Acked<'a>> + Clone,
+) {
     // Without errors of single records, and without a message.
-    let no_errors: &[u8] = match header.version {
+    let no_errors: &[u8] = match version {
         FLEXIBLE.. => &[1, 0],
         8 => &[0, 0, 0, 0, 0xff, 0xff],
         _ => &[],
     };
-    let mut reply = Writer::begin(to, header, FLEXIBLE);
+    let mut reply = Writer::begin(to, Header { version, correlation }, FLEXIBLE);
     let topic_of = |acked: &Acked<'a>| Topic { name: acked.topic, ..Topic::default() };
     reply.by_topic(acked, topic_of, |reply, Acked { partition, base_offset, start_offset, .. }| {
         // The error is 0, and the time of the append is not named.
@@ -96,7 +110,7 @@ pub fn put_reply<'a>(to: &mut BytesMut, header: Header, acked: impl Iterator<Ite
         fixed[4..6].fill(0);
         fixed[6..14].copy_from_slice(&base_offset.to_be_bytes());
         fixed[22..].copy_from_slice(&start_offset.to_be_bytes());
-        reply.to.put_slice(&fixed[..if header.version >= 5 { 30 } else { 22 }]);
+        reply.to.put_slice(&fixed[..if version >= 5 { 30 } else { 22 }]);
         reply.to.put_slice(no_errors);
     });
     // The client was not throttled.
@@ -135,7 +149,7 @@ mod tests {
         });
         for version in VERSIONS {
             let mut reply = BytesMut::from(&b"before"[..]);
-            put_reply(&mut reply, Header { version, correlation: 77 }, acked.clone());
+            put_reply(&mut reply, (version, 77), acked.clone());
             assert_eq!(reply[6..], encode(version, 77, &response).unwrap()[..], "version {version}");
         }
     }

@@ -8,11 +8,10 @@ use bytes::{Bytes, BytesMut};
 use common::{golden, with_kinds};
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Decodable, Encodable};
-use ringlog_kafka::fetch::{self, Fetched, Summary};
+use ringlog_kafka::fetched::{self, FetchedPartition, FetchedTopic};
 use ringlog_kafka::group_log::{Committed, Entry, Generation, MemberInfo, MemberPartitions, StoredMember};
 use ringlog_kafka::kinds::{ReplyBody, RequestBody};
 use ringlog_kafka::request::{LENGTH_BYTES, Request};
-use ringlog_kafka::{Header, Topic};
 use ringlog_kafka::{Uuid, assignment, reply, transaction_log};
 
 /// The number of every request and reply.
@@ -102,33 +101,28 @@ fn fetched_batches_have_kafkas_bytes() {
     for (_, version, bytes) in golden("fetched") {
         let mut body = bytes[0].slice(if version >= 12 { 5 } else { 4 }..);
         let reply = FetchResponse::decode(&mut body, version).expect("a valid reply");
-        let topics = reply.responses.iter();
-        let all: Vec<_> =
-            topics.flat_map(|topic| topic.partitions.iter().map(move |one| (topic, one))).collect();
-        let pair = |one: &fetch_response::AbortedTransaction| (one.producer_id.0, one.first_offset);
-        let aborted =
-            all.iter().map(|(_, one)| Some(one.aborted_transactions.as_ref()?.iter().map(pair).collect()));
-        let aborted: Vec<Option<Vec<_>>> = aborted.collect();
-        let partitions = all.iter().zip(&aborted).map(|((topic, one), aborted)| Fetched {
-            topic: Topic { name: &topic.topic, id: topic.topic_id },
-            partition: one.partition_index,
-            error: one.error_code,
-            high_watermark: one.high_watermark,
-            start_offset: one.log_start_offset,
-            last_stable_offset: one.last_stable_offset,
-            aborted: aborted.as_deref(),
-            bytes: one.records.as_ref().expect("no null").len(),
+        let topics = reply.responses.into_iter().map(|topic| {
+            let partitions = topic.partitions.into_iter().map(|partition| FetchedPartition {
+                index: partition.partition_index,
+                error: partition.error_code,
+                high_watermark: partition.high_watermark,
+                start_offset: partition.log_start_offset,
+                last_stable_offset: partition.last_stable_offset,
+                aborted: partition
+                    .aborted_transactions
+                    .map(|aborted| aborted.iter().map(|one| (one.producer_id.0, one.first_offset)).collect()),
+                // More than one, as from a log.
+                batches: partition
+                    .records
+                    .expect("no null")
+                    .chunks(150)
+                    .map(Bytes::copy_from_slice)
+                    .collect(),
+            });
+            FetchedTopic { name: topic.topic.0, id: topic.topic_id, partitions: partitions.collect() }
         });
-        let summary = Summary { throttle_ms: 0, error: reply.error_code, session: reply.session_id };
-        let (header, mut around, mut gaps) =
-            (Header { version, correlation: CORRELATION }, Default::default(), Vec::new());
-        fetch::put_reply(&mut around, header, summary, partitions, |gap| gaps.push(gap));
-        let batches =
-            all.iter().filter_map(|(_, one)| one.records.clone().filter(|records| !records.is_empty()));
-        let mut frame = around.to_vec();
-        for (gap, batches) in gaps.into_iter().rev().zip(batches.rev()) {
-            frame.splice(gap..gap, batches);
-        }
+        let session = (reply.error_code, reply.session_id);
+        let frame = fetched::encode(version, CORRELATION, session, 0, &topics.collect::<Vec<_>>()).concat();
         assert_eq!(frame[..LENGTH_BYTES], (bytes[0].len() as i32).to_be_bytes());
         assert_eq!(frame[LENGTH_BYTES..], bytes[0], "version {version}");
     }

@@ -7,6 +7,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlog_kafka::Header;
 use ringlog_kafka::fetch::Fetch;
 use ringlog_kafka::heartbeat::Heartbeat;
 use ringlog_kafka::messages::ApiKey;
@@ -114,7 +115,7 @@ fn take_produce(client: &Client, asked: &Produce<'_>) -> Taken {
     let shard = &client.core.shard;
     let may_write = || match asked.transaction.filter(|id| !id.is_empty()) {
         Some(id) => may(client, Operation::Write, Resource::transaction(id)),
-        None => !needs_id(shard, asked.batches.map(|batch| batch.records)),
+        None => !needs_id(shard, asked.batches().map(|batch| batch.records)),
     };
     let Some(ack) =
         ack_of(asked.acks).ok().filter(|_| is_usual(client, asked.client, Rate::Produce) && may_write())
@@ -122,7 +123,7 @@ fn take_produce(client: &Client, asked: &Produce<'_>) -> Taken {
         return Taken::First(0);
     };
     let mut batches = 0;
-    for batch in asked.batches {
+    for batch in asked.batches() {
         if append(client, batch, ack).is_none() {
             if batches > 0 {
                 reached("produce begun in place");
@@ -132,7 +133,8 @@ fn take_produce(client: &Client, asked: &Produce<'_>) -> Taken {
         batches += 1;
     }
     shard.meters().requested(ApiKey::Produce);
-    let produce = InPlace { header: asked.header, batches, wants_reply: ack != Ack::None, rest: None };
+    let header = Header { version: asked.version, correlation: asked.correlation };
+    let produce = InPlace { header, batches, wants_reply: ack != Ack::None, rest: None };
     client.replies.add_in_place(Waiting::InPlace(produce));
     Taken::Whole
 }

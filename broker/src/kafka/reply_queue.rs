@@ -166,7 +166,8 @@ impl ReplyQueue {
                 {
                     if wants_reply {
                         let acked = slots.range(..batches).filter_map(acked);
-                        self.outbox.push_small(|to| put_reply(to, header, acked));
+                        self.outbox
+                            .push_small(|to| put_reply(to, (header.version, header.correlation), acked));
                         self.meters.replied(ApiKey::Produce, arrived.elapsed());
                     }
                     self.first_ticket.set(self.first_ticket.get() + batches as u64);

@@ -64,7 +64,8 @@ fn fuzz_produces_in_place() {
     });
     fuzz("kafka_produce", seeds, |bytes| {
         let found = Produce::read(bytes)?;
-        let body: ProduceRequest = decoded(bytes, ApiKey::Produce, found.header, found.client);
+        let header = Header { version: found.version, correlation: found.correlation };
+        let body: ProduceRequest = decoded(bytes, ApiKey::Produce, header, found.client);
         let id = body.transactional_id.as_ref().map(|id| id.as_str());
         assert_eq!((found.transaction, found.acks), (id, body.acks));
         let batches = body.topic_data.iter().flat_map(|topic| {
@@ -74,7 +75,7 @@ fn fuzz_produces_in_place() {
                 records: data.records.as_ref().unwrap(),
             })
         });
-        assert!(found.batches.eq(batches));
+        assert!(found.batches().eq(batches));
         Some(())
     });
 }

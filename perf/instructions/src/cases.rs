@@ -212,10 +212,10 @@ fn kafka_produce(count: u64) {
     for base_offset in 0..count as i64 {
         counted_by_callgrind(&mut || {
             let asked = Produce::read(&request[LENGTH_BYTES..]).expect("a usual request");
-            let batch = { asked.batches }.next().expect("it has one");
+            let batch = asked.batches().next().expect("it has one");
             let acked =
                 Acked { topic: batch.topic, partition: batch.partition, base_offset, start_offset: 0 };
-            put_reply(&mut out, asked.header, std::iter::once(acked));
+            put_reply(&mut out, (asked.version, asked.correlation), std::iter::once(acked));
         });
         out.clear();
     }
