@@ -20,7 +20,9 @@ use super::helpers::{
 fn exchange(admin: &str, line: &str, headers: &str) -> Option<(u16, String)> {
     let (mut stream, mut answer) = (TcpStream::connect(admin).ok()?, String::new());
     stream.set_read_timeout(Some(PATIENCE)).expect("a valid time");
-    write!(stream, "{line} HTTP/1.1\r\n{headers}\r\n").ok()?;
+    // In one piece: the broker may refuse the first one and close, and then a later one resets the
+    // connection.
+    stream.write_all(format!("{line} HTTP/1.1\r\n{headers}\r\n").as_bytes()).ok()?;
     stream.read_to_string(&mut answer).ok()?;
     Some((answer.get(9..12)?.parse().ok()?, answer.split_once("\r\n\r\n")?.1.to_owned()))
 }
