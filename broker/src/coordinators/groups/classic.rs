@@ -187,10 +187,8 @@ impl ClassicGroup {
             return away(ErrorKind::InvalidSessionTimeout);
         }
         // A member with a name of its own may come with a new id.
-        let is_same = |member: &Member| {
-            member.id == join.member || member.instance.is_some() && member.instance == join.instance
-        };
-        let others = self.members.iter().filter(|member| !is_same(member));
+        let is_instance = |member: &Member| member.is_instance(join.instance.as_deref());
+        let others = self.members.iter().filter(|member| member.id != join.member && !is_instance(member));
         let of_others: usize = others.map(|member| bytes_of(&member.protocols)).sum();
         match bytes_of(&join.protocols) {
             MAX_SUBSCRIPTION_BYTES.. => return away(ErrorKind::InvalidRequest),
@@ -200,8 +198,7 @@ impl ClassicGroup {
         if join.protocol_type.is_empty() || join.protocols.is_empty() || !self.suits(&join) {
             return away(ErrorKind::OtherGroupProtocol);
         }
-        let by_instance = |member: &Member| member.instance.is_some() && member.instance == join.instance;
-        let known = match self.members.iter().position(by_instance) {
+        let known = match self.members.iter().position(is_instance) {
             Some(at) if join.member.is_empty() => return Ok(self.replace_instance(at, join, now)),
             Some(at) if self.members[at].id != join.member => return away(ErrorKind::FencedInstance),
             Some(at) => Some(at),
@@ -217,13 +214,9 @@ impl ClassicGroup {
                     Phase::Stable => !is_leader,
                     Phase::Empty | Phase::Joining { .. } => false,
                 };
-            let member = &mut self.members[at];
-            (member.protocols, member.session, member.rebalance) =
-                (join.protocols, join.session, join.rebalance);
-            member.heard(now);
-            let member = member.id.clone();
+            self.members[at].rejoin(join, now);
             return Ok(match is_known {
-                true => Admitted::Now(self.joined(&member, false)),
+                true => Admitted::Now(self.joined(&self.members[at].id, false)),
                 false => Admitted::Next(at),
             });
         }
@@ -232,7 +225,7 @@ impl ClassicGroup {
         }
         let id = match join.member.as_str() {
             "" => {
-                let id = format!("{}-{:016x}{:016x}", join.client, random_u64(), random_u64());
+                let id = new_id(&join.client);
                 if join.must_return && join.instance.is_none() {
                     self.expected.insert(id.clone(), now + join.session);
                     return Err((ErrorKind::MemberIdRequired, id));
@@ -249,37 +242,27 @@ impl ClassicGroup {
 
     /// Whether a client has the type of the other members, and a protocol that all of them have.
     fn suits(&self, join: &Join) -> bool {
-        let mut others = self.members.iter().filter(|member| member.id != join.member).peekable();
-        if others.peek().is_none() {
-            return true;
-        }
-        let others: Vec<_> = others.collect();
+        let others: Vec<_> = self.members.iter().filter(|member| member.id != join.member).collect();
         let has_all = |(name, _): &(String, Bytes)| others.iter().all(|other| has(other, name));
-        join.protocol_type == self.protocol_type && join.protocols.iter().any(has_all)
+        others.is_empty() || join.protocol_type == self.protocol_type && join.protocols.iter().any(has_all)
     }
 
     /// A member with a name of its own has started again. It gets its partitions back without a new
     /// generation, if the group keeps its protocol.
     fn replace_instance(&mut self, at: usize, join: Join, now: Instant) -> Admitted {
-        let id = format!("{}-{:016x}{:016x}", join.client, random_u64(), random_u64());
+        let (id, can_skip) = (new_id(&join.client), join.can_skip);
         let member = &mut self.members[at];
+        member.refuse_waiting(ErrorKind::FencedInstance);
         let old = std::mem::replace(&mut member.id, id.clone());
-        if let Some(waiting) = member.joining.take() {
-            let _ = waiting.try_send(Err((ErrorKind::FencedInstance, old.clone())));
-        }
-        if let Some(waiting) = member.syncing.take() {
-            let _ = waiting.try_send(Err(ErrorKind::FencedInstance));
-        }
-        (member.protocols, member.session, member.rebalance) = (join.protocols, join.session, join.rebalance);
-        member.heard(now);
+        member.rejoin(join, now);
         let was_leader = self.leader == old;
         if was_leader {
             self.leader = id.clone();
         }
         // What it wants may differ: Java's consumers put their last generation there.
         if self.phase == Phase::Stable && self.choose_protocol() == self.protocol {
-            let mut joined = self.joined(&id, was_leader && join.can_skip);
-            if was_leader && !join.can_skip {
+            let mut joined = self.joined(&id, was_leader && can_skip);
+            if was_leader && !can_skip {
                 // An older client would assign the partitions again if it knew that it leads.
                 (joined.leader, joined.members) = (old, Vec::new());
             }
@@ -290,11 +273,19 @@ impl ClassicGroup {
 
     fn begin_joining(&mut self, now: Instant) {
         let first_wait = if self.phase == Phase::Empty { FIRST_JOIN_WAIT } else { Duration::ZERO };
-        let longest = self.members.iter().map(|member| member.rebalance).max().unwrap_or_default();
+        let longest = self.longest_rebalance();
         self.phase = Phase::Joining { from: now + first_wait, until: now + longest.max(first_wait) };
         self.assigning.clear();
+        self.refuse_syncing(ErrorKind::RebalanceInProgress);
+    }
+
+    fn longest_rebalance(&self) -> Duration {
+        self.members.iter().map(|member| member.rebalance).max().unwrap_or_default()
+    }
+
+    fn refuse_syncing(&mut self, code: ErrorKind) {
         for waiting in self.members.iter_mut().filter_map(|member| member.syncing.take()) {
-            let _ = waiting.try_send(Err(ErrorKind::RebalanceInProgress));
+            let _ = waiting.try_send(Err(code));
         }
     }
 
@@ -303,10 +294,9 @@ impl ClassicGroup {
         // A member with a name of its own may still come back.
         let may_come = |member: &Member| member.instance.is_some() || mutant("absent-member-joins");
         self.members.retain(|member| member.joining.is_some() || may_come(member));
-        let longest = self.members.iter().map(|member| member.rebalance).max().unwrap_or_default();
+        let longest = self.longest_rebalance();
         let Some(first) = self.members.iter().find(|member| member.joining.is_some()) else {
             if self.members.is_empty() {
-                self.generation += 1;
                 return self.become_empty();
             }
             // Their sessions decide.
@@ -330,6 +320,7 @@ impl ClassicGroup {
     }
 
     fn become_empty(&mut self) {
+        self.generation += 1;
         (self.phase, self.leader, self.protocol) = (Phase::Empty, String::new(), String::new());
         self.has_emptied = true;
     }
@@ -373,31 +364,21 @@ impl ClassicGroup {
         assignments: Vec<(String, Bytes)>,
         reply: mailbox::Sender<SyncReply>,
     ) -> Option<Generation> {
-        let at = match self.check(member, instance, generation) {
-            Ok(at) => at,
-            Err(code) => {
-                let _ = reply.try_send(Err(code));
-                return None;
-            }
-        };
-        match self.phase {
-            Phase::Empty | Phase::Joining { .. } => {
-                let _ = reply.try_send(Err(ErrorKind::RebalanceInProgress));
-                None
-            }
-            Phase::Stable => {
-                let _ = reply.try_send(Ok(self.partitions_of(at)));
-                None
-            }
-            Phase::Syncing { .. } => {
+        let answer = match (self.check(member, instance, generation), self.phase) {
+            (Err(code), _) => Err(code),
+            (Ok(_), Phase::Empty | Phase::Joining { .. }) => Err(ErrorKind::RebalanceInProgress),
+            (Ok(at), Phase::Stable) => Ok(self.partitions_of(at)),
+            (Ok(at), Phase::Syncing { .. }) => {
                 self.members[at].syncing = Some(reply);
                 if member != self.leader {
                     return None;
                 }
                 self.assigning = assignments.into_iter().collect();
-                Some(self.stored(&self.assigning))
+                return Some(self.stored(&self.assigning));
             }
-        }
+        };
+        let _ = reply.try_send(answer);
+        None
     }
 
     fn partitions_of(&self, at: usize) -> (String, String, Bytes) {
@@ -441,9 +422,7 @@ impl ClassicGroup {
             return;
         }
         if let Err(code) = stored {
-            for waiting in self.members.iter_mut().filter_map(|member| member.syncing.take()) {
-                let _ = waiting.try_send(Err(code));
-            }
+            self.refuse_syncing(code);
             return self.begin_joining(now);
         }
         self.phase = Phase::Stable;
@@ -461,20 +440,16 @@ impl ClassicGroup {
     // Staying and leaving.
 
     /// Finds a member of the present generation.
-    fn check(&self, member: &str, instance: Option<&str>, generation: i32) -> Result<usize, ErrorKind> {
+    pub fn check(&self, member: &str, instance: Option<&str>, generation: i32) -> Result<usize, ErrorKind> {
         let at = self.find(member, instance)?;
         if generation == self.generation { Ok(at) } else { Err(ErrorKind::EarlierGeneration) }
     }
 
     fn find(&self, member: &str, instance: Option<&str>) -> Result<usize, ErrorKind> {
-        let is_instance = |known: &Member| instance.is_some() && known.instance.as_deref() == instance;
-        match self.members.iter().position(is_instance) {
+        match self.members.iter().position(|known| known.is_instance(instance)) {
             Some(at) if !member.is_empty() && self.members[at].id != member => Err(ErrorKind::FencedInstance),
             Some(at) => Ok(at),
-            None => {
-                let at = self.members.iter().position(|known| known.id == member);
-                at.ok_or(ErrorKind::UnknownMember)
-            }
+            None => self.members.iter().position(|known| known.id == member).ok_or(ErrorKind::UnknownMember),
         }
     }
 
@@ -515,19 +490,11 @@ impl ClassicGroup {
         if gone.is_empty() {
             return;
         }
-        for member in gone {
-            if let Some(waiting) = member.joining {
-                let _ = waiting.try_send(Err((ErrorKind::UnknownMember, member.id)));
-            }
-            if let Some(waiting) = member.syncing {
-                let _ = waiting.try_send(Err(ErrorKind::UnknownMember));
-            }
+        for mut member in gone {
+            member.refuse_waiting(ErrorKind::UnknownMember);
         }
         match self.phase {
-            _ if self.members.is_empty() => {
-                self.generation += 1;
-                self.become_empty();
-            }
+            _ if self.members.is_empty() => self.become_empty(),
             Phase::Joining { .. } => {}
             Phase::Empty | Phase::Syncing { .. } | Phase::Stable => self.begin_joining(now),
         }
@@ -550,16 +517,6 @@ impl ClassicGroup {
                 self.begin_generation(now);
             }
         }
-    }
-
-    /// Checks whether a client is a member of the present generation.
-    pub fn check_member(
-        &self,
-        member: &str,
-        instance: Option<&str>,
-        generation: i32,
-    ) -> Result<(), ErrorKind> {
-        self.check(member, instance, generation).map(drop)
     }
 
     /// A member has committed offsets, so it runs. Some clients do not send heartbeats meanwhile.
@@ -594,6 +551,10 @@ enum Admitted {
     WhenStored(Joined),
 }
 
+fn new_id(client: &str) -> String {
+    format!("{client}-{:016x}{:016x}", random_u64(), random_u64())
+}
+
 fn bytes_of(protocols: &[(String, Bytes)]) -> usize {
     protocols.iter().map(|(name, wish)| name.len() + wish.len()).sum()
 }
@@ -612,18 +573,7 @@ mod tests {
     fn a_member_with_a_name_stays_until_its_session_ends() {
         let (mut group, begun) = (ClassicGroup::default(), now());
         let seconds = Duration::from_secs;
-        let join = Join {
-            member: String::new(),
-            instance: Some("one".to_owned()),
-            client: "client".to_owned(),
-            host: String::new(),
-            session: seconds(10),
-            rebalance: seconds(60),
-            protocol_type: "consumer".to_owned(),
-            protocols: vec![("range".to_owned(), Bytes::new())],
-            must_return: true,
-            can_skip: true,
-        };
+        let join = Join { instance: Some("one".to_owned()), must_return: true, ..Join::first() };
         let (reply, joined) = mailbox::channel(1);
         assert!(group.join(join, begun, reply).is_none());
         group.tick(begun + seconds(1));

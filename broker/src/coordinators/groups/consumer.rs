@@ -278,8 +278,7 @@ impl ConsumerGroup {
     fn update(&mut self, heartbeat: Heartbeat, now: Instant) -> Result<bool, ErrorKind> {
         let member = self.members.get_mut(&heartbeat.member).expect("it was just admitted");
         let is_new = member.alive_until.is_none() && member.info == MemberInfo::default();
-        let checked = check(&heartbeat);
-        let pattern = match checked {
+        let pattern = match check(&heartbeat) {
             Ok(pattern) => pattern,
             Err(code) => {
                 if is_new {
@@ -291,7 +290,7 @@ impl ConsumerGroup {
         member.alive_until = Some(now + SESSION);
         let Heartbeat { member: id, instance, rack, client, host, rebalance, topics, assignor, .. } =
             heartbeat;
-        let before = member.info.clone();
+        let before = &member.info;
         let mut info = MemberInfo {
             // Null means that it is as before. Some clients say these only when they join.
             instance: instance.or(before.instance.clone()),
@@ -306,11 +305,11 @@ impl ConsumerGroup {
         if let Some((text, regex)) = pattern {
             (info.pattern, member.pattern) = (text, regex);
         }
-        if info == before && !is_new {
+        if info == *before && !is_new {
             return Ok(false);
         }
         let wants = |info: &MemberInfo| (info.topics.clone(), info.pattern.clone(), info.assignor.clone());
-        let has_other_wishes = is_new || wants(&info) != wants(&before);
+        let has_other_wishes = is_new || wants(&info) != wants(before);
         member.info = info;
         self.changes.members.insert(id);
         Ok(has_other_wishes)
@@ -640,25 +639,23 @@ mod tests {
         Heartbeat { member: member.to_owned(), epoch, topics, owned, ..Heartbeat::default() }
     }
 
+    /// A heartbeat that is accepted, of a member that may see all topics.
+    fn hear(group: &mut ConsumerGroup, heartbeat: Heartbeat) -> Heard {
+        group.heartbeat(heartbeat, &topics(), now(), |_| true).unwrap()
+    }
+
     #[test]
     fn a_member_that_has_missed_a_reply_learns_of_its_partitions_with_the_next_one() {
-        let (mut group, table, now) = (ConsumerGroup::default(), topics(), now());
-        assert_eq!(
-            group.heartbeat(beat("a", 0, owned([])), &table, now, |_| true).unwrap().partitions,
-            owned(0..4)
-        );
-        assert_eq!(
-            group.heartbeat(beat("b", 0, owned([])), &table, now, |_| true).unwrap().partitions,
-            owned([])
-        );
+        let mut group = ConsumerGroup::default();
+        assert_eq!(hear(&mut group, beat("a", 0, owned([]))).partitions, owned(0..4));
+        assert_eq!(hear(&mut group, beat("b", 0, owned([]))).partitions, owned([]));
         for _ in 0..2 {
-            let heard = group.heartbeat(beat("a", 1, owned(0..4)), &table, now, |_| true).unwrap();
+            let heard = hear(&mut group, beat("a", 1, owned(0..4)));
             assert_eq!((heard.epoch, heard.partitions), (1, owned(0..2)));
         }
-        assert_eq!(group.heartbeat(beat("a", 1, owned(0..2)), &table, now, |_| true).unwrap().epoch, 2);
+        assert_eq!(hear(&mut group, beat("a", 1, owned(0..2))).epoch, 2);
         for _ in 0..2 {
-            let heard = group.heartbeat(beat("b", 2, owned([])), &table, now, |_| true).unwrap();
-            assert_eq!(heard.partitions, owned(2..4));
+            assert_eq!(hear(&mut group, beat("b", 2, owned([]))).partitions, owned(2..4));
         }
     }
 
@@ -694,11 +691,10 @@ mod tests {
 
     #[test]
     fn a_group_is_the_same_after_its_records_are_read() {
-        let (mut group, table, now) = (ConsumerGroup::default(), topics(), now());
-        for member in ["a", "b"] {
-            group.heartbeat(beat(member, 0, owned([])), &table, now, |_| true).unwrap();
+        let mut group = ConsumerGroup::default();
+        for heartbeat in [beat("a", 0, owned([])), beat("b", 0, owned([])), beat("a", 1, owned(0..4))] {
+            hear(&mut group, heartbeat);
         }
-        group.heartbeat(beat("a", 1, owned(0..4)), &table, now, |_| true).unwrap();
         let mut restored = ConsumerGroup::default();
         for entry in group.all_entries("g") {
             match entry {
@@ -709,7 +705,7 @@ mod tests {
             }
         }
         assert_eq!(restored.all_entries("g"), group.all_entries("g"));
-        let heard = restored.heartbeat(beat("b", 2, owned([])), &table, now, |_| true).unwrap();
+        let heard = hear(&mut restored, beat("b", 2, owned([])));
         assert_eq!(heard.partitions, None, "the other member may still read them");
     }
 }

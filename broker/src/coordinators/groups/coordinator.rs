@@ -17,7 +17,7 @@ use ringlog_reactor::{Instant, mailbox, now, sleep, spawn, timeout, wall_clock_m
 use ringlog_storage::PartitionId;
 
 use super::classic::ClassicGroup;
-use super::consumer::{Changes, ConsumerGroup};
+use super::consumer::ConsumerGroup;
 use super::described::{Described, Listed};
 use super::group::{Group, Members};
 use super::member::{CommitAs, Heard, Heartbeat, Join, JoinReply, SyncReply};
@@ -212,11 +212,10 @@ impl GroupCoordinator {
             match &mut group.members {
                 Members::Classic(members) => {
                     members.tick(now());
-                    let emptied =
-                        members.take_emptied().map(|value| Generation { changed_ms: now_ms, ..value });
-                    entries.extend(
-                        emptied.map(|value| Entry::Group { group: name.clone(), value: Some(value) }),
-                    );
+                    if let Some(emptied) = members.take_emptied() {
+                        let value = Some(Generation { changed_ms: now_ms, ..emptied });
+                        entries.push(Entry::Group { group: name.clone(), value });
+                    }
                 }
                 Members::Consumer(members) => {
                     let topics = self.log.shard().topics().borrow();
@@ -265,6 +264,17 @@ impl GroupCoordinator {
         self.log.write(entries.iter().map(Entry::encode).collect()).await
     }
 
+    /// The same, and then the entries take effect.
+    async fn write_and_apply(&self, entries: Vec<Entry>) -> Result<(), ErrorKind> {
+        self.write(&entries).await?;
+        entries.into_iter().for_each(|entry| self.apply(entry));
+        Ok(())
+    }
+
+    async fn write_generation(&self, group: &str, generation: Generation) -> Result<(), ErrorKind> {
+        self.write(&[Entry::Group { group: group.to_owned(), value: Some(generation) }]).await
+    }
+
     // What clients ask.
 
     /// A client joins a group.
@@ -272,19 +282,15 @@ impl GroupCoordinator {
         let (reply, joined) = mailbox::channel(1);
         let member = join.member.clone();
         self.has_changed(group);
+        let refusal = |code| (code, member.clone());
+        self.check_room(group).map_err(refusal)?;
         let to_store = {
             let mut groups = self.groups.borrow_mut();
-            if groups.len() >= MAX_GROUPS && !groups.contains_key(group) {
-                return Err((ErrorKind::GroupTooLarge, member));
-            }
-            match groups.entry(group.to_owned()).or_default().joined_by_classic() {
-                Ok(members) => members.join(join, now(), reply),
-                Err(code) => return Err((code, member)),
-            }
+            let members = groups.entry(group.to_owned()).or_default().joined_by_classic().map_err(refusal)?;
+            members.join(join, now(), reply)
         };
-        if let Some((joined, value)) = to_store {
-            let stored = self.write(&[Entry::Group { group: group.to_owned(), value: Some(value) }]).await;
-            return stored.map(|()| joined).map_err(|code| (code, member));
+        if let Some((joined, generation)) = to_store {
+            return self.write_generation(group, generation).await.map(|()| joined).map_err(refusal);
         }
         joined.recv().await.unwrap_or(Err((ErrorKind::NotCoordinator, member)))
     }
@@ -297,13 +303,10 @@ impl GroupCoordinator {
         assignments: Vec<(String, Bytes)>,
     ) -> SyncReply {
         let (reply, assigned) = mailbox::channel(1);
-        let to_store = {
-            let mut groups = self.groups.borrow_mut();
-            let members = groups.get_mut(group).ok_or(ErrorKind::UnknownMember)?.classic()?;
-            members.sync(member, instance, generation, assignments, reply)
-        };
-        if let Some(value) = to_store {
-            let stored = self.write(&[Entry::Group { group: group.to_owned(), value: Some(value) }]).await;
+        let sync =
+            |members: &mut ClassicGroup| Ok(members.sync(member, instance, generation, assignments, reply));
+        if let Some(to_store) = self.with(group, sync)? {
+            let stored = self.write_generation(group, to_store).await;
             let _ = self.with(group, |members| {
                 members.assigned(generation, stored, now());
                 Ok(())
@@ -337,13 +340,13 @@ impl GroupCoordinator {
         may_see: impl Fn(&str) -> bool,
     ) -> Result<Heard, ErrorKind> {
         self.has_changed(group);
+        let joins = heartbeat.epoch == 0;
+        if joins {
+            self.check_room(group)?;
+        }
         let heard = {
             let mut groups = self.groups.borrow_mut();
-            let joins = heartbeat.epoch == 0;
             let is_new = !groups.contains_key(group);
-            if joins && is_new && groups.len() >= MAX_GROUPS {
-                return Err(ErrorKind::GroupTooLarge);
-            }
             let members = match joins {
                 true => groups.entry(group.to_owned()).or_default().joined_by_consumer()?,
                 false => groups.get_mut(group).ok_or(ErrorKind::UnknownMember)?.consumers()?,
@@ -379,32 +382,30 @@ impl GroupCoordinator {
 
     /// Stores what has changed in the members of a group. If another task does that now, waits for it.
     async fn store_changes(&self, group: &str) -> Result<(), ErrorKind> {
-        let change = |change: &mut dyn FnMut(&mut ConsumerGroup)| {
-            let mut groups = self.groups.borrow_mut();
-            if let Some(Ok(members)) = groups.get_mut(group).map(Group::consumers) {
-                change(members);
-            }
-        };
         while self.storing.borrow().contains(group) {
             self.log.changed().await;
         }
-        let (mut changes, mut entries) = (Changes::default(), Vec::new());
-        change(&mut |members| {
-            changes = members.take_changes();
-            entries = members.entries(group, &changes);
+        let taken = self.with_consumers(group, |members| {
+            let changes = members.take_changes();
+            (members.entries(group, &changes), changes)
         });
-        if changes.is_empty() {
+        let Some((entries, changes)) = taken.filter(|(_, changes)| !changes.is_empty()) else {
             return Ok(());
-        }
+        };
         self.storing.borrow_mut().insert(group.to_owned());
         let stored = if mutant("members-unstored") { Ok(()) } else { self.write(&entries).await };
         self.storing.borrow_mut().remove(group);
         self.log.notify();
         if stored.is_err() {
-            change(&mut |members| members.put_back(std::mem::take(&mut changes)));
+            self.with_consumers(group, |members| members.put_back(changes));
             self.has_changed(group);
         }
         stored
+    }
+
+    /// Changes the members of a group, if it exists and this broker assigns their partitions.
+    fn with_consumers<T>(&self, group: &str, change: impl FnOnce(&mut ConsumerGroup) -> T) -> Option<T> {
+        self.groups.borrow_mut().get_mut(group)?.consumers().ok().map(change)
     }
 
     /// Looks at a group, if there is one.
@@ -415,10 +416,8 @@ impl GroupCoordinator {
     /// The name of the next group after `before`. No group has an empty name. For a walk with pauses.
     pub fn group_after(&self, before: &str) -> Option<String> {
         let groups = self.groups.borrow();
-        groups
-            .range::<str, _>((Bound::Excluded(before), Bound::Unbounded))
-            .next()
-            .map(|(name, _)| name.clone())
+        let mut later = groups.range::<str, _>((Bound::Excluded(before), Bound::Unbounded));
+        later.next().map(|(name, _)| name.clone())
     }
 
     /// As [`look`](Self::look). A group that does not exist has neither members nor offsets.
@@ -504,10 +503,7 @@ impl GroupCoordinator {
         let entries: Vec<Entry> = offsets.into_iter().map(entry).collect();
         // If the transaction ends now, it waits for these offsets.
         self.pending_writes.borrow_mut().push(producer.0);
-        let stored = self.write(&entries).await;
-        if stored.is_ok() {
-            entries.into_iter().for_each(|entry| self.apply(entry));
-        }
+        let stored = self.write_and_apply(entries).await;
         let mut writes = self.pending_writes.borrow_mut();
         let place = writes.iter().position(|writer| *writer == producer.0).expect("it was added above");
         writes.swap_remove(place);
@@ -534,9 +530,7 @@ impl GroupCoordinator {
             }
         }
         // Without entries, this checks that no other node has the group now, and the offsets with it.
-        self.write(&entries).await?;
-        entries.into_iter().for_each(|entry| self.apply(entry));
-        Ok(())
+        self.write_and_apply(entries).await
     }
 
     /// Deletes a group and its offsets.
@@ -581,14 +575,10 @@ impl GroupCoordinator {
                 sleep(LOOK_AGAIN).await;
             }
         };
-        let mut is_done = false;
-        if timeout(ARRIVED_WITHIN, all_arrived).await.is_ok() {
-            let entries = find();
-            is_done = self.write(&entries).await.is_ok();
-            if is_done {
-                reached("offsets that are not needed any more deleted");
-                entries.into_iter().for_each(|entry| self.apply(entry));
-            }
+        let have_arrived = timeout(ARRIVED_WITHIN, all_arrived).await.is_ok();
+        let is_done = have_arrived && self.write_and_apply(find()).await.is_ok();
+        if is_done {
+            reached("offsets that are not needed any more deleted");
         }
         self.is_forgetting.set(false);
         self.log.notify();

@@ -136,7 +136,7 @@ impl Group {
         match &self.members {
             _ if generation < 0 && member.is_empty() => Ok(()),
             Members::Classic(group) if group.has_members() && !mutant("lost-member-commits") => {
-                group.check_member(member, instance, generation)
+                group.check(member, instance, generation).map(drop)
             }
             _ => self.check_commit(client, partitions),
         }
@@ -238,7 +238,6 @@ mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
-    use bytes::Bytes;
     use ringlog_reactor::{mailbox, now};
 
     use super::super::member::{Heartbeat, Join};
@@ -277,21 +276,9 @@ mod tests {
     #[test]
     fn a_transaction_commits_offsets_while_the_leader_assigns_the_partitions() {
         let (mut group, begun) = (Group::default(), now());
-        let join = Join {
-            member: String::new(),
-            instance: None,
-            client: "client".to_owned(),
-            host: String::new(),
-            session: Duration::from_secs(10),
-            rebalance: Duration::from_secs(10),
-            protocol_type: "consumer".to_owned(),
-            protocols: vec![("range".to_owned(), Bytes::new())],
-            must_return: false,
-            can_skip: true,
-        };
         let (reply, joined) = mailbox::channel(1);
         let members = group.joined_by_classic().unwrap();
-        assert!(members.join(join, begun, reply).is_none());
+        assert!(members.join(Join::first(), begun, reply).is_none());
         members.tick(begun + Duration::from_secs(1));
         let joined = joined.try_recv().expect("a reply").expect("it has joined");
         let client = commit_as(&joined.member, joined.generation);

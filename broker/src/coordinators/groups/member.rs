@@ -35,6 +35,25 @@ pub struct Join {
     pub can_skip: bool,
 }
 
+#[cfg(test)]
+impl Join {
+    /// A consumer that has no id yet, and gets one with its first generation.
+    pub fn first() -> Join {
+        Join {
+            member: String::new(),
+            instance: None,
+            client: "client".to_owned(),
+            host: String::new(),
+            session: Duration::from_secs(10),
+            rebalance: Duration::from_secs(60),
+            protocol_type: "consumer".to_owned(),
+            protocols: vec![("range".to_owned(), Bytes::new())],
+            must_return: false,
+            can_skip: true,
+        }
+    }
+}
+
 /// The reply to a member that has joined.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Joined {
@@ -174,10 +193,7 @@ impl Member {
             host: stored.host,
             session,
             rebalance: milliseconds(stored.rebalance_ms),
-            protocols: protocol
-                .iter()
-                .map(|name| ((*name).clone(), stored.subscription.clone().into()))
-                .collect(),
+            protocols: protocol.map(|name| (name.clone(), stored.subscription.into())).into_iter().collect(),
             assignment: stored.assignment.into(),
             alive_until: now + session,
             joining: None,
@@ -203,6 +219,27 @@ impl Member {
     pub fn wants(&self, protocol: &str) -> Bytes {
         let found = self.protocols.iter().find(|(name, _)| name == protocol);
         found.map_or_else(Bytes::new, |(_, wants)| wants.clone())
+    }
+
+    /// Whether it keeps this name over restarts.
+    pub fn is_instance(&self, instance: Option<&str>) -> bool {
+        instance.is_some() && self.instance.as_deref() == instance
+    }
+
+    /// The member joins again, perhaps with other wishes.
+    pub fn rejoin(&mut self, join: Join, now: Instant) {
+        (self.protocols, self.session, self.rebalance) = (join.protocols, join.session, join.rebalance);
+        self.heard(now);
+    }
+
+    /// Answers the requests that wait with an error.
+    pub fn refuse_waiting(&mut self, code: ErrorKind) {
+        if let Some(waiting) = self.joining.take() {
+            let _ = waiting.try_send(Err((code, self.id.clone())));
+        }
+        if let Some(waiting) = self.syncing.take() {
+            let _ = waiting.try_send(Err(code));
+        }
     }
 
     /// The member has shown that it runs.

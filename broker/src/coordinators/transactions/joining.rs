@@ -1,7 +1,6 @@
 //! A producer writes to a partition for the first time in its transaction. The coordinator must agree.
 
 use std::rc::Rc;
-
 use std::sync::Arc;
 
 use ringlog_protocol::internal_topics::TRANSACTIONS_TOPIC;
