@@ -1,5 +1,6 @@
 //! What a client may do with a resource, with Kafka's bit for each operation.
 
+use ringlog_kafka::Code;
 use ringlog_security::access::Operation::*;
 use ringlog_security::access::{Resource, ResourceKind};
 
@@ -14,9 +15,11 @@ pub fn allowed(call: &Call, is_asked: bool, resource: Resource<'_>) -> i32 {
         _ if !call.allows(Describe, resource) => &[],
         _ => &[Create, Alter, Describe, ClusterAction, DescribeConfigs, AlterConfigs, IdempotentWrite],
     };
-    possible
-        .iter()
-        .filter(|operation| call.allows(**operation, resource))
-        .map(|operation| 1 << *operation as i32)
-        .sum()
+    let allowed = possible.iter().filter(|operation| call.allows(**operation, resource));
+    allowed.map(|operation| 1 << *operation as i32).sum()
+}
+
+/// The same for a group that is described with this error. A client that may not describe it gets no bits.
+pub fn allowed_on_group(call: &Call, is_asked: bool, group: &str, error: i16) -> i32 {
+    allowed(call, is_asked && error != Code::GroupAuthorizationFailed.code(), Resource::group(group))
 }

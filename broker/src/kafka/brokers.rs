@@ -42,18 +42,14 @@ impl Brokers {
     /// The brokers of all nodes that listen for Kafka's clients.
     pub fn of(shard: &Shard) -> Brokers {
         let (own, mut down) = (shard.node().number, BTreeSet::new());
+        let entry = |node: u32, address: &str| Some((node, Broker::at(node, address)?));
         let nodes = match shard.replicas() {
-            None => Broker::at(own, &shard.node().addresses.kafka)
-                .map(|broker| (own, broker))
-                .into_iter()
-                .collect(),
+            None => entry(own, &shard.node().addresses.kafka).into_iter().collect(),
             Some(replicas) => {
                 let cluster = replicas.cluster();
                 down.extend(cluster.nodes.keys().filter(|node| **node != own && !cluster.is_active(**node)));
                 let nodes = cluster.nodes.iter();
-                nodes
-                    .filter_map(|(node, known)| Some((*node, Broker::at(*node, known.info.address(KAFKA))?)))
-                    .collect()
+                nodes.filter_map(|(node, known)| entry(*node, known.info.address(KAFKA))).collect()
             }
         };
         Brokers { nodes, down }
@@ -84,6 +80,11 @@ impl Brokers {
 /// The number of a node's broker.
 pub fn id_of(node: u32) -> BrokerId {
     BrokerId(node as i32)
+}
+
+/// The same for several nodes.
+pub fn ids_of<'a>(nodes: impl IntoIterator<Item = &'a u32>) -> Vec<BrokerId> {
+    nodes.into_iter().copied().map(id_of).collect()
 }
 
 /// The node of a broker. Plans that were saved with earlier versions may have a core in the upper bits.

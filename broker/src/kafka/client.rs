@@ -7,12 +7,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::BytesMut;
+use ringlog_kafka::Code;
 use ringlog_kafka::messages::ApiKey;
 use ringlog_reactor::marks::mutant;
 use ringlog_security::access::{Change, Operation, Resource};
 use ringlog_storage::PartitionId;
 
-use super::errors::{Refusal, refusal};
+use super::errors::{Refusal, for_clients, refusal};
 use super::fetch::gathered::Gathered;
 use super::fetch::session::{FetchSession, SessionBudget};
 use super::fetch::waits::FetchWaits;
@@ -155,6 +156,21 @@ impl Call {
         access::allows(self.shard(), &self.caller, operation, resource)
     }
 
+    /// Whether a list for the client may name this topic.
+    pub fn may_see(&self, topic: &str) -> bool {
+        self.allows(Operation::Describe, Resource::topic(topic))
+    }
+
+    /// Checks the same for a topic that the client has asked for.
+    pub fn check_describe(&self, topic: &str) -> Result<(), ErrorKind> {
+        self.check(Operation::Describe, Resource::topic(topic))
+    }
+
+    /// The number of an error, as clients of this request expect it.
+    pub fn number_for(&self, error: impl Into<Code>) -> i16 {
+        for_clients(self.kind, self.version, error).code()
+    }
+
     /// Records a change that the client has made.
     pub fn audit(&self, action: &str, resource: impl Display) {
         self.shard().security().audit.changed(&self.caller, action, resource);
@@ -162,9 +178,8 @@ impl Call {
 
     /// Changes users, rules and quotas for the client, on the controller's core.
     pub async fn change_access(&self, changes: impl Iterator<Item = Change>) -> Result<(), Refusal> {
-        access_changes::change(self.shard(), &self.caller, changes.collect())
-            .await
-            .map_err(|error| refusal(&error))
+        let changed = access_changes::change(self.shard(), &self.caller, changes.collect()).await;
+        changed.map_err(|error| refusal(&error))
     }
 
     /// Finds a partition and its core, if the client may do this with it.

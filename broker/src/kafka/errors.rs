@@ -1,7 +1,8 @@
 //! Kafka's errors for those of the broker.
 
-use ringlog_kafka::Code;
 use ringlog_kafka::messages::ApiKey;
+use ringlog_kafka::{Code, StrBytes};
+use ringlog_protocol::TopicName;
 
 use crate::ops::error::ErrorKind::{self, *};
 use crate::ops::error::HasKind;
@@ -15,9 +16,15 @@ pub struct Refusal {
     pub message: String,
 }
 
+impl Refusal {
+    pub fn new(code: Code, message: impl ToString) -> Refusal {
+        Refusal { code, message: message.to_string() }
+    }
+}
+
 impl From<Code> for Refusal {
     fn from(code: Code) -> Refusal {
-        Refusal { code, message: code.to_string() }
+        Refusal::new(code, code)
     }
 }
 
@@ -101,6 +108,16 @@ pub fn number(error: Option<impl Into<Code>>) -> i16 {
     error.map_or(0, |error| error.into().code())
 }
 
+/// The number and the message of an error; 0 and null if there is none.
+pub fn number_and_message(done: Result<(), Refusal>) -> (i16, Option<StrBytes>) {
+    done.err().map_or((0, None), |Refusal { code, message }| (code.code(), Some(message.into())))
+}
+
+/// The error for a topic that does not exist. After an error about the name, clients give up.
+pub fn for_missing_topic(name: &str) -> Code {
+    if TopicName::check(name).is_ok() { Code::UnknownTopicOrPartition } else { Code::InvalidTopicException }
+}
+
 /// The error for a reader. After a storage error it would ask for the same damaged batch for ever, and the
 /// application would not learn that.
 pub fn for_readers(error: &impl HasKind) -> Code {
@@ -146,12 +163,12 @@ pub fn for_clients(request: ApiKey, version: i16, error: impl Into<Code>) -> Cod
 
 /// The request is wrong.
 pub fn invalid(message: &str) -> Refusal {
-    Refusal { code: Code::InvalidRequest, message: message.to_owned() }
+    Refusal::new(Code::InvalidRequest, message)
 }
 
 /// An error of an operation, for a client.
 pub fn refusal(error: &impl HasKind) -> Refusal {
-    Refusal { code: error.kind().into(), message: error.to_string() }
+    Refusal::new(error.kind().into(), error)
 }
 
 #[cfg(test)]

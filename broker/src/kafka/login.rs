@@ -16,6 +16,7 @@ use ringlog_reactor::marks::mutant;
 use ringlog_reactor::now;
 use ringlog_security::sasl::Mechanism;
 
+use super::errors::{Refusal, refused};
 use super::handlers::versions;
 use super::receiver::Ending;
 use super::reply::LISTENER;
@@ -115,25 +116,17 @@ impl<'a> Dialogue<'a> {
                 Step::Reply(encode(version, correlation, &reply)?, None)
             }
             Ok(ApiKey::SaslAuthenticate) => {
-                let code = if matches!(self.state, State::Idle) {
-                    Code::IllegalSaslState
-                } else {
-                    Code::SaslAuthenticationFailed
+                let code = match self.state {
+                    State::Idle => Code::IllegalSaslState,
+                    State::Begun(_) | State::Refused => Code::SaslAuthenticationFailed,
                 };
-                let caller = Caller {
-                    client: request.client.as_deref().unwrap_or_default().to_owned(),
-                    ..caller.clone()
-                };
-                match self.authenticate(&request.body::<SaslAuthenticateRequest>()?.auth_bytes, &caller).await
-                {
+                let client = request.client.as_deref().unwrap_or_default().to_owned();
+                let asked: SaslAuthenticateRequest = request.body()?;
+                match self.authenticate(&asked.auth_bytes, &Caller { client, ..caller.clone() }).await {
                     Some((reply, done)) => Step::Reply(encode(version, correlation, &reply)?, done),
                     None => {
-                        let reply = SaslAuthenticateResponse::default().with_error_code(code.code());
-                        Step::Last(encode(
-                            version,
-                            correlation,
-                            &reply.with_error_message(Some(text(FAILED))),
-                        )?)
+                        let reply = refused!(SaslAuthenticateResponse::default(), Refusal::new(code, FAILED));
+                        Step::Last(encode(version, correlation, &reply)?)
                     }
                 }
             }

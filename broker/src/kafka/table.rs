@@ -184,7 +184,7 @@ async fn answer_on(
     let owner =
         |topic, name: &str| log_of(call.shard(), topic, name).map_or(call.shard().index(), |(core, _)| core);
     let there = match place {
-        Place::Socket => return handler(call, request).await.map(Reply::from),
+        Place::Socket => call.shard().index(),
         Place::Controller => HOME_SHARD,
         Place::Group => owner(GROUPS_TOPIC, &request.first_string()?),
         Place::SecondGroup => owner(GROUPS_TOPIC, &request.body::<TxnOffsetCommitRequest>()?.group_id),

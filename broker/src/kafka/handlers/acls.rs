@@ -28,10 +28,7 @@ const MATCH: i8 = 2;
 /// rules.
 fn check(call: &Call, operation: Operation) -> Result<(), Refusal> {
     if !call.shard().security().is_enforced() {
-        return Err(Refusal {
-            code: Code::SecurityDisabled,
-            message: "No Authorizer is configured.".to_owned(),
-        });
+        return Err(Refusal::new(Code::SecurityDisabled, "No Authorizer is configured."));
     }
     Ok(call.check(operation, Resource::CLUSTER)?)
 }
@@ -100,9 +97,8 @@ pub async fn create(call: &Call, asked: CreateAclsRequest) -> CreateAclsResponse
     let allowed = check(call, Operation::Alter);
     let plan = |asked| {
         allowed.clone()?;
-        let put =
-            Key::Rule(rule_of(asked).ok_or_else(|| invalid("a rule cannot have ANY, MATCH or UNKNOWN"))?)
-                .put(&());
+        let rule = rule_of(asked).ok_or_else(|| invalid("a rule cannot have ANY, MATCH or UNKNOWN"))?;
+        let put = Key::Rule(rule).put(&());
         check_change(call.shard(), &call.caller, &put).map(|_| put).map_err(|error| refusal(&error))
     };
     let planned: Vec<_> = asked.creations.iter().map(plan).collect();

@@ -1,5 +1,6 @@
 //! DescribeCluster and ListPartitionReassignments: the nodes, and the partitions that move.
 
+use ringlog_kafka::Code;
 use ringlog_kafka::messages::describe_cluster_response::DescribeClusterBroker;
 use ringlog_kafka::messages::list_partition_reassignments_response::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
@@ -8,12 +9,12 @@ use ringlog_kafka::messages::{
     DescribeClusterRequest, DescribeClusterResponse, ListPartitionReassignmentsRequest,
     ListPartitionReassignmentsResponse, TopicName,
 };
-use ringlog_kafka::{Code, StrBytes};
+use ringlog_kafka::reply::text;
 use ringlog_replication::cluster::state::PartitionId;
 use ringlog_security::access::{Operation, Resource};
 
 use crate::kafka::authorized_operations::allowed;
-use crate::kafka::brokers::{Broker, Brokers, id_of, own_id};
+use crate::kafka::brokers::{Broker, Brokers, ids_of, own_id};
 use crate::kafka::client::Call;
 use crate::kafka::errors::refused;
 use crate::shard::state::Shard;
@@ -36,7 +37,7 @@ pub async fn describe(call: &Call, asked: DescribeClusterRequest) -> DescribeClu
             DescribeClusterBroker::default().with_broker_id(id).with_host(host).with_port(port)
         });
         response
-            .with_cluster_id(StrBytes::from_string(call.shard().node().cluster.clone()))
+            .with_cluster_id(text(&call.shard().node().cluster))
             .with_controller_id(own_id(call.shard()))
             .with_brokers(brokers.collect())
     }
@@ -62,7 +63,7 @@ pub async fn moves(
         let moving = moving.map(|index| PartitionId { topic: topic.id, index });
         let moving: Vec<_> = moving.filter_map(|id| describe_move(call.shard(), id)).collect();
         if !moving.is_empty() {
-            let name = TopicName(StrBytes::from_string(topic.name.clone()));
+            let name = TopicName(text(&topic.name));
             topics.push(OngoingTopicReassignment::default().with_name(name).with_partitions(moving));
         }
     }
@@ -72,13 +73,11 @@ pub async fn moves(
 fn describe_move(shard: &Shard, id: PartitionId) -> Option<OngoingPartitionReassignment> {
     let cluster = shard.replicas()?.cluster();
     let known = cluster.partitions.get(&id)?;
-    let is_moving = !known.adding.is_empty() || !known.removing.is_empty();
-    let ids = |nodes: Vec<u32>| nodes.into_iter().map(id_of).collect::<Vec<_>>();
-    is_moving.then(|| {
+    known.is_moving().then(|| {
         OngoingPartitionReassignment::default()
             .with_partition_index(id.index as i32)
-            .with_replicas(ids(known.replicas.clone()))
-            .with_adding_replicas(ids(known.adding.iter().copied().collect()))
-            .with_removing_replicas(ids(known.removing.iter().copied().collect()))
+            .with_replicas(ids_of(&known.replicas))
+            .with_adding_replicas(ids_of(&known.adding))
+            .with_removing_replicas(ids_of(&known.removing))
     })
 }

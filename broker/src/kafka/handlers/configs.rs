@@ -17,7 +17,6 @@ use ringlog_kafka::messages::{
     alter_configs_response,
 };
 use ringlog_kafka::{Code, StrBytes};
-use ringlog_protocol::TopicName;
 use ringlog_security::access::{Operation, Resource};
 
 use crate::config::Mode;
@@ -27,7 +26,7 @@ use crate::coordinators::groups::classic;
 use crate::coordinators::groups::consumer::{HEARTBEAT, SESSION};
 use crate::kafka::brokers::own_id;
 use crate::kafka::client::{Call, Core};
-use crate::kafka::errors::{Refusal, refusal, refused};
+use crate::kafka::errors::{Refusal, for_missing_topic, invalid, number_and_message, refusal, refused};
 use crate::limits::{MAX_METADATA_BYTES, MAX_TRANSACTION_MS, OFFSETS_KEPT_MS};
 use crate::metadata::topic::{Alteration, Topic};
 use crate::metadata::topic_config::{
@@ -103,13 +102,8 @@ fn check(call: &Call, operation: Operation, resource_type: i8, name: &str) -> Re
 fn settings_of(core: &Core, resource: &DescribeConfigsResource) -> Result<Vec<Described>, Code> {
     let mut settings = match resource.resource_type {
         TOPIC => {
-            let is_valid = TopicName::check(&resource.resource_name).is_ok();
-            let table = core.shard.topics().borrow();
-            let topic = table.get(&resource.resource_name).ok_or(match is_valid {
-                true => Code::UnknownTopicOrPartition,
-                false => Code::InvalidTopicException,
-            })?;
-            describe_settings(&topic.config)
+            let (table, name) = (core.shard.topics().borrow(), &resource.resource_name);
+            describe_settings(&table.get(name).ok_or_else(|| for_missing_topic(name))?.config)
         }
         // Without a number, these are the settings that clients have changed on all brokers.
         BROKER if resource.resource_name.is_empty() => Vec::new(),
@@ -210,14 +204,12 @@ pub async fn alter(call: &Call, asked: IncrementalAlterConfigsRequest) -> Increm
     let plan = |resource: &AlterConfigsResource| plan_change(call, resource);
     let done = change_all(call, &asked.resources, (name_of, plan), asked.validate_only).await;
     let responses = asked.resources.into_iter().zip(done).map(|(resource, done)| {
-        let response = AlterConfigsResourceResponse::default()
-            .with_error_message(None)
+        let (code, message) = number_and_message(done);
+        AlterConfigsResourceResponse::default()
             .with_resource_type(resource.resource_type)
-            .with_resource_name(resource.resource_name);
-        match done {
-            Ok(()) => response,
-            Err(error) => refused!(response, error),
-        }
+            .with_resource_name(resource.resource_name)
+            .with_error_code(code)
+            .with_error_message(message)
     });
     IncrementalAlterConfigsResponse::default().with_responses(responses.collect())
 }
@@ -251,7 +243,7 @@ fn plan_change(call: &Call, resource: &AlterConfigsResource) -> Planned {
             _ => {
                 let message =
                     format!("`{}` is not a list, so its value can only be set or deleted", &*config.name);
-                return Err(Refusal { code: Code::InvalidConfig, message });
+                return Err(Refusal::new(Code::InvalidConfig, message));
             }
         };
         changes.push((config.name.to_string(), value));
@@ -263,11 +255,9 @@ fn find_topic(call: &Call, resource_type: i8, name: &str) -> Result<Arc<Topic>, 
     check(call, Operation::AlterConfigs, resource_type, name)?;
     if resource_type != TOPIC {
         let message = "only the settings of topics can be changed; a broker has them from its command line";
-        return Err(Refusal { code: Code::InvalidRequest, message: message.to_owned() });
+        return Err(invalid(message));
     }
-    let code = Code::UnknownTopicOrPartition;
-    let known = call.shard().topics().borrow().get(name).cloned();
-    known.ok_or_else(|| Refusal { code, message: code.to_string() })
+    Ok(call.shard().topics().borrow().get(name).cloned().ok_or(Code::UnknownTopicOrPartition)?)
 }
 
 /// Changes topics, all at the same time. If a request has a topic twice, the second change is planned after
@@ -317,14 +307,12 @@ pub async fn replace(call: &Call, asked: AlterConfigsRequest) -> AlterConfigsRes
     };
     let done = change_all(call, &asked.resources, (name_of, plan), asked.validate_only).await;
     let responses = asked.resources.into_iter().zip(done).map(|(resource, done)| {
-        let response = alter_configs_response::AlterConfigsResourceResponse::default()
-            .with_error_message(None)
+        let (code, message) = number_and_message(done);
+        alter_configs_response::AlterConfigsResourceResponse::default()
             .with_resource_type(resource.resource_type)
-            .with_resource_name(resource.resource_name);
-        match done {
-            Ok(()) => response,
-            Err(error) => refused!(response, error),
-        }
+            .with_resource_name(resource.resource_name)
+            .with_error_code(code)
+            .with_error_message(message)
     });
     AlterConfigsResponse::default().with_responses(responses.collect())
 }

@@ -14,14 +14,14 @@ use ringlog_kafka::messages::{
 use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, StrBytes};
 use ringlog_reactor::random_u64;
-use ringlog_security::access::{Operation, Resource};
+use ringlog_security::access::Operation;
 
 use crate::coordinators::groups::consumer::{by_topic, ids_of};
 use crate::coordinators::groups::coordinator::GroupCoordinator;
 use crate::coordinators::groups::described::{Described, DescribedMember};
 use crate::coordinators::groups::member::{Heard, Heartbeat};
 use crate::coordinators::topic_id::uuid_of;
-use crate::kafka::authorized_operations::allowed;
+use crate::kafka::authorized_operations::allowed_on_group;
 use crate::kafka::client::Call;
 use crate::kafka::errors::refused;
 use crate::ops::error::ErrorKind;
@@ -35,6 +35,7 @@ pub async fn heartbeat(call: &Call, asked: ConsumerGroupHeartbeatRequest) -> Con
         id => id.to_owned(),
     };
     let string = |text: &StrBytes| text.to_string();
+    let names = |names: &[TopicName]| names.iter().map(|name| string(name)).collect();
     let owned = asked.topic_partitions.as_ref().map(|topics| {
         let topics: Vec<_> = topics.iter().map(|topic| (topic.topic_id, topic.partitions.clone())).collect();
         ids_of(&topics)
@@ -47,22 +48,18 @@ pub async fn heartbeat(call: &Call, asked: ConsumerGroupHeartbeatRequest) -> Con
         client: call.caller.client.clone(),
         host: call.caller.host(),
         rebalance: u64::try_from(asked.rebalance_timeout_ms).ok().map(Duration::from_millis),
-        topics: asked
-            .subscribed_topic_names
-            .as_ref()
-            .map(|names| names.iter().map(|name| string(&name.0)).collect()),
+        topics: asked.subscribed_topic_names.as_deref().map(names),
         pattern: asked.subscribed_topic_regex.as_ref().map(string),
         assignor: asked.server_assignor.as_ref().map(string),
         owned,
     };
     let heard = match call.group(&asked.group_id).await {
         Ok(_) if !is_valid(&asked, call.version) => Err(ErrorKind::InvalidRequest),
-        Ok(_) if heartbeat.topics.iter().flatten().any(|topic| is_hidden(call, topic)) => {
+        Ok(_) if heartbeat.topics.iter().flatten().any(|topic| call.check_describe(topic).is_err()) => {
             Err(ErrorKind::TopicDenied)
         }
         Ok(coordinator) => {
-            let may_see = |topic: &str| call.allows(Operation::Describe, Resource::topic(topic));
-            coordinator.heartbeat(&asked.group_id, heartbeat, may_see).await
+            coordinator.heartbeat(&asked.group_id, heartbeat, |topic| call.may_see(topic)).await
         }
         Err(code) => Err(code),
     };
@@ -84,10 +81,6 @@ pub async fn heartbeat(call: &Call, asked: ConsumerGroupHeartbeatRequest) -> Con
     }
 }
 
-fn is_hidden(call: &Call, topic: &str) -> bool {
-    call.check(Operation::Describe, Resource::topic(topic)).is_err()
-}
-
 /// Whether the fields fit together.
 fn is_valid(asked: &ConsumerGroupHeartbeatRequest, version: i16) -> bool {
     let names_topics = asked.subscribed_topic_names.is_some() || asked.subscribed_topic_regex.is_some();
@@ -105,7 +98,7 @@ fn is_valid(asked: &ConsumerGroupHeartbeatRequest, version: i16) -> bool {
 /// Describes groups and their members.
 pub async fn describe(call: &Call, asked: ConsumerGroupDescribeRequest) -> ConsumerGroupDescribeResponse {
     let reads_hidden = |one: &DescribedMember| {
-        one.partitions.iter().chain(&one.target).any(|(topic, _)| is_hidden(call, topic))
+        one.partitions.iter().chain(&one.target).any(|(topic, _)| call.check_describe(topic).is_err())
     };
     let mut groups = Vec::new();
     for group in asked.group_ids {
@@ -118,9 +111,8 @@ pub async fn describe(call: &Call, asked: ConsumerGroupDescribeRequest) -> Consu
             Ok(_) => refused!(DescribedGroup::default(), Code::GroupIdNotFound),
             Err(error) => refused!(DescribedGroup::default(), error),
         };
-        let is_asked = asked.include_authorized_operations
-            && response.error_code != Code::GroupAuthorizationFailed.code();
-        let operations = allowed(call, is_asked, Resource::group(&group));
+        let operations =
+            allowed_on_group(call, asked.include_authorized_operations, &group, response.error_code);
         groups.push(response.with_group_id(group).with_authorized_operations(operations));
     }
     ConsumerGroupDescribeResponse::default().with_groups(groups)

@@ -5,8 +5,9 @@ use ringlog_kafka::messages::offset_for_leader_epoch_response::{EpochEndOffset, 
 use ringlog_kafka::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 use ringlog_security::access::{Operation, Resource};
 
-use super::offsets::{Sought, find_all};
+use super::offsets::{Sought, seek_here};
 use crate::kafka::client::Call;
+use crate::kafka::owners::ask_owners;
 use crate::ops::owners::locate;
 use crate::ops::seek::{Position, Target};
 
@@ -16,7 +17,7 @@ pub async fn answer(call: &Call, asked: OffsetForLeaderEpochRequest) -> OffsetFo
     let partitions = asked.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|partition| {
             if !call.allows(Operation::ClusterAction, Resource::CLUSTER) {
-                call.check(Operation::Describe, Resource::topic(&topic.topic))?;
+                call.check_describe(&topic.topic)?;
             }
             let (owner, id) = locate(shard, &topic.topic, partition.partition)?;
             let (at, leader_epoch) =
@@ -24,7 +25,8 @@ pub async fn answer(call: &Call, asked: OffsetForLeaderEpochRequest) -> OffsetFo
             Ok((owner, Sought { partition: id, at, is_committed: false, leader_epoch, is_last_resort }))
         })
     });
-    let mut found = find_all(shard, partitions).await.into_iter();
+    let partitions: Vec<_> = partitions.collect();
+    let mut found = ask_owners(shard, &partitions, seek_here).await;
     let topics = asked.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().zip(&mut found).map(|(partition, found)| {
             let end = EpochEndOffset::default().with_partition(partition.partition);

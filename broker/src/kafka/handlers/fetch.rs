@@ -25,7 +25,7 @@ use crate::kafka::errors::for_readers;
 use crate::kafka::fetch::gathered::{Found, Gathered};
 use crate::kafka::fetch::session::Wanted;
 use crate::kafka::fetch::waits::{Watch, readable_end};
-use crate::kafka::owners::{check_epoch, locate_by_id, on_owners};
+use crate::kafka::owners::{ask_owners, check_epoch};
 use crate::kafka::reply::Reply;
 use crate::kafka::reply_queue::Waiting;
 use crate::limits::{FETCH_BYTES, FETCH_MAX_WAIT, SEND_BYTES};
@@ -60,14 +60,12 @@ enum Outcome {
 
 /// Takes the fetch of a client that has no quota and waits for no other reply.
 pub fn take(client: &Rc<Client>, asked: &Fetch<'_>) {
-    let outcome =
-        match begin(client, asked, FETCH_BYTES).map(|fetching| (fetching, read_here(client, fetching))) {
-            None | Some((_, Some(Outcome::Sent))) => {
-                return client.core.shard.meters().replied(ApiKey::Fetch, turn_began().elapsed());
-            }
-            Some(outcome) => outcome,
-        };
-    let (later, (fetching, outcome)) = (Rc::clone(client), outcome);
+    let begun = begin(client, asked, FETCH_BYTES).map(|fetching| (fetching, read_here(client, fetching)));
+    let Some((fetching, outcome)) = begun.filter(|(_, outcome)| !matches!(outcome, Some(Outcome::Sent)))
+    else {
+        return client.core.shard.meters().replied(ApiKey::Fetch, turn_began().elapsed());
+    };
+    let later = Rc::clone(client);
     let answer = Box::pin(async move { finish(&later, fetching, outcome).await });
     client.replies.add_in_place(Waiting::Later(answer, Some(ApiKey::Fetch)));
 }
@@ -211,10 +209,9 @@ async fn read_on_owners(client: &Client, fetching: Fetching) -> Outcome {
     let reads: Vec<Result<(u32, Read), Code>> = client.session.borrow().partitions().map(read_of).collect();
     let rules = shard.security().version();
     let read = move |shard, reads| read(shard, reads, most);
-    let mut results = on_owners(shard, reads.iter().flatten().copied(), read).await.into_iter();
+    let results = ask_owners(shard, &reads, read).await;
     let gathered = &mut *client.core.gathered.borrow_mut();
-    for (wanted, read) in client.session.borrow().partitions().zip(reads) {
-        let result = read.and_then(|_| results.next().flatten().unwrap_or(Err(Code::NotLeaderOrFollower)));
+    for ((wanted, read), result) in client.session.borrow().partitions().zip(&reads).zip(results) {
         let is_stale = shard.security().version() != rules;
         let result = if is_stale { locate(&call, wanted).and(result) } else { result };
         let mut found;
@@ -227,11 +224,16 @@ async fn read_on_owners(client: &Client, fetching: Fetching) -> Outcome {
     outcome
 }
 
+/// Finds a partition by the name or the id of its topic, and its core, if the client may read it.
 fn locate(call: &Call, wanted: &Wanted) -> Result<(u32, PartitionId), Code> {
-    match wanted.topic() {
-        topic if topic.name.is_empty() => locate_by_id(call, topic.id, wanted.partition),
-        topic => Ok(call.locate(Operation::Read, topic.name, wanted.partition)?),
+    let topic = wanted.topic();
+    if !topic.name.is_empty() {
+        return Ok(call.locate(Operation::Read, topic.name, wanted.partition)?);
     }
+    let table = call.shard().topics().borrow();
+    let topic = topic_of(topic.id).and_then(|id| table.find(id)).ok_or(Code::UnknownTopicId)?;
+    call.check(Operation::Read, Resource::topic(&topic.name))?;
+    Ok(place(call.shard(), topic, wanted.partition)?)
 }
 
 /// Reads from partitions of this shard, at most `most` bytes unless the first batch is larger.

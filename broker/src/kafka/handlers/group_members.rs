@@ -29,6 +29,11 @@ fn milliseconds(ms: i32) -> Duration {
     Duration::from_millis(ms.max(0) as u64)
 }
 
+/// A slice of the request would keep all of it in memory.
+fn copy(bytes: &[u8]) -> Bytes {
+    Bytes::copy_from_slice(bytes)
+}
+
 /// Names the nodes that have the logs of groups or transactional ids. The first such request creates the
 /// topic for these logs.
 pub async fn find_coordinator(call: &Call, asked: FindCoordinatorRequest) -> FindCoordinatorResponse {
@@ -95,8 +100,6 @@ pub async fn join(call: &Call, asked: JoinGroupRequest) -> JoinGroupResponse {
 
 /// The name of the group, and what the client wants.
 fn read_join(call: &Call, asked: JoinGroupRequest) -> (String, Join) {
-    // A slice of the request would keep all of it in memory.
-    let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
     let protocols = asked.protocols.iter().map(|one| (one.name.to_string(), copy(&one.metadata)));
     // Version 0 has one time for both.
     let rebalance = if call.version == 0 { asked.session_timeout_ms } else { asked.rebalance_timeout_ms };
@@ -137,7 +140,6 @@ fn describe_joined(joined: Joined, version: i16) -> JoinGroupResponse {
 
 /// Gives a member its partitions. The reply comes when the leader has assigned them.
 pub async fn sync(call: &Call, asked: SyncGroupRequest) -> SyncGroupResponse {
-    let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
     let assignments = asked.assignments.iter().map(|one| (one.member_id.to_string(), copy(&one.assignment)));
     let member = (&*asked.member_id, asked.group_instance_id.as_deref(), asked.generation_id);
     let (group, assignments) = (&*asked.group_id, assignments.collect());
@@ -168,28 +170,22 @@ pub async fn heartbeat(call: &Call, asked: HeartbeatRequest) -> HeartbeatRespons
 
 /// Removes members from a group.
 pub async fn leave(call: &Call, asked: LeaveGroupRequest) -> LeaveGroupResponse {
-    let coordinator = call.group(&asked.group_id).await;
     let response = LeaveGroupResponse::default();
-    match coordinator {
-        Err(error) => response.with_error_code(number(Some(error))),
-        Ok(coordinator) => {
-            let leave = async |member: &str, instance: Option<&str>| {
-                let left = coordinator.leave(&asked.group_id, member, instance).await;
-                number(left.err())
-            };
-            if call.version < 3 {
-                response.with_error_code(leave(&asked.member_id, None).await)
-            } else {
-                let mut members = Vec::new();
-                for one in &asked.members {
-                    let code = leave(&one.member_id, one.group_instance_id.as_deref()).await;
-                    let left = MemberResponse::default()
-                        .with_member_id(one.member_id.clone())
-                        .with_group_instance_id(one.group_instance_id.clone());
-                    members.push(left.with_error_code(code));
-                }
-                response.with_members(members)
-            }
-        }
+    let coordinator = match call.group(&asked.group_id).await {
+        Ok(coordinator) => coordinator,
+        Err(error) => return response.with_error_code(number(Some(error))),
+    };
+    let leave = async |member: &str, instance: Option<&str>| {
+        number(coordinator.leave(&asked.group_id, member, instance).await.err())
+    };
+    if call.version < 3 {
+        return response.with_error_code(leave(&asked.member_id, None).await);
     }
+    let mut members = Vec::new();
+    for one in asked.members {
+        let code = leave(&one.member_id, one.group_instance_id.as_deref()).await;
+        let left = MemberResponse::default().with_error_code(code).with_member_id(one.member_id);
+        members.push(left.with_group_instance_id(one.group_instance_id));
+    }
+    response.with_members(members)
 }

@@ -127,19 +127,17 @@ pub async fn delete(call: &Call, asked: OffsetDeleteRequest) -> OffsetDeleteResp
     let done = async {
         call.check(Operation::Delete, Resource::group(&asked.group_id))?;
         let coordinator = call.core.groups.of(&asked.group_id).await?;
-        let check =
-            |group: &Group, topic: &str, partition| match call.locate(Operation::Read, topic, partition) {
-                Ok((_, id)) if group.reads(topic, id.topic) => Code::GroupSubscribedToTopic.code(),
-                Ok(_) => 0,
-                Err(error) => number(Some(error)),
-            };
+        let check = |group: &Group, topic: &str, partition| {
+            let (_, id) = call.locate(Operation::Read, topic, partition)?;
+            if group.reads(topic, id.topic) { Err(Code::GroupSubscribedToTopic) } else { Ok(()) }
+        };
         let topics = coordinator.look(&asked.group_id, |group| {
             group.check_delete()?;
             let topics = asked.topics.iter().map(|topic| {
                 let partitions = topic.partitions.iter().map(|one| {
                     OffsetDeleteResponsePartition::default()
                         .with_partition_index(one.partition_index)
-                        .with_error_code(check(group, &topic.name, one.partition_index))
+                        .with_error_code(number(check(group, &topic.name, one.partition_index).err()))
                 });
                 OffsetDeleteResponseTopic::default()
                     .with_name(topic.name.clone())

@@ -19,9 +19,9 @@ use crate::coordinators::groups::coordinator::GroupCoordinator;
 use crate::coordinators::groups::described::{Described, Listed};
 use crate::coordinators::offsets::{self, ByTopic, Found};
 use crate::coordinators::registry::Coordinators;
-use crate::kafka::authorized_operations::allowed;
+use crate::kafka::authorized_operations::allowed_on_group;
 use crate::kafka::client::Call;
-use crate::kafka::errors::{for_clients, number, refused};
+use crate::kafka::errors::{number, refused};
 use crate::ops::access::may_list_group;
 use crate::ops::error::ErrorKind;
 
@@ -66,11 +66,9 @@ fn describe_offsets((topic, partitions): (String, Vec<Found>)) -> OffsetFetchRes
 
 /// A topic that the client may not describe has an error if the client has named it, and is left out if not.
 fn visible(call: &Call, all: ByTopic<Found>, is_named: bool) -> impl Iterator<Item = (String, Vec<Found>)> {
-    let shown = all
-        .into_iter()
-        .filter(move |(topic, _)| is_named || call.allows(Operation::Describe, Resource::topic(topic)));
+    let shown = all.into_iter().filter(move |(topic, _)| is_named || call.may_see(topic));
     shown.map(|(topic, partitions)| {
-        let allowed = call.check(Operation::Describe, Resource::topic(&topic));
+        let allowed = call.check_describe(&topic);
         (topic, partitions.into_iter().map(|(partition, found)| (partition, allowed.and(found))).collect())
     })
 }
@@ -121,20 +119,14 @@ pub async fn fetch_offsets(call: &Call, asked: OffsetFetchRequest) -> OffsetFetc
 fn as_one_group(found: OffsetFetchResponseGroup, version: i16) -> OffsetFetchResponse {
     let topics = found.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.into_iter().map(|one| {
+            let error = if version < 2 && found.error_code != 0 { found.error_code } else { one.error_code };
+            let leader_epoch = one.committed_leader_epoch;
             let response = OffsetFetchResponsePartition::default()
                 .with_partition_index(one.partition_index)
                 .with_committed_offset(one.committed_offset)
                 .with_metadata(one.metadata)
-                .with_error_code(if version < 2 && found.error_code != 0 {
-                    found.error_code
-                } else {
-                    one.error_code
-                });
-            if version >= 5 {
-                response.with_committed_leader_epoch(one.committed_leader_epoch)
-            } else {
-                response
-            }
+                .with_error_code(error);
+            if version >= 5 { response.with_committed_leader_epoch(leader_epoch) } else { response }
         });
         OffsetFetchResponseTopic::default().with_name(topic.name).with_partitions(partitions.collect())
     });
@@ -151,17 +143,12 @@ pub async fn describe(call: &Call, asked: DescribeGroupsRequest) -> DescribeGrou
             // Kafka describes unknown groups as dead, and those with the newer protocol too.
             Ok(_) => {
                 let dead = DescribedGroup::default().with_group_state(text("Dead"));
-                let code = Code::GroupIdNotFound;
-                match call.version {
-                    6.. => refused!(dead, code),
-                    _ => dead,
-                }
+                if call.version >= 6 { refused!(dead, Code::GroupIdNotFound) } else { dead }
             }
             Err(error) => DescribedGroup::default().with_error_code(number(Some(error))),
         };
-        let is_asked = asked.include_authorized_operations
-            && response.error_code != Code::GroupAuthorizationFailed.code();
-        let operations = allowed(call, is_asked, Resource::group(&group));
+        let operations =
+            allowed_on_group(call, asked.include_authorized_operations, &group, response.error_code);
         groups.push(response.with_group_id(group).with_authorized_operations(operations));
     }
     DescribeGroupsResponse::default().with_groups(groups)
@@ -177,12 +164,12 @@ fn describe_listed(group: &Listed) -> ListedGroup {
 
 /// Lists the groups of this node.
 pub async fn list(call: &Call, asked: ListGroupsRequest) -> ListGroupsResponse {
-    let (mut groups, mut error) = (Vec::new(), None);
+    let (mut groups, mut error) = (Vec::new(), 0);
     for core in 0..call.shard().peers().count() {
         let listed = call.shard().peers().call(core, Coordinators::list).await;
         match listed.unwrap_or(Err(ErrorKind::NotCoordinator)) {
             Ok(listed) => groups.extend(listed.iter().map(describe_listed)),
-            Err(code) => error = Some(code),
+            Err(code) => error = call.number_for(code),
         }
     }
     let is_in = |filter: &[StrBytes], value: &StrBytes| {
@@ -192,7 +179,6 @@ pub async fn list(call: &Call, asked: ListGroupsRequest) -> ListGroupsResponse {
     groups.retain(|group| {
         is_in(&asked.states_filter, &group.group_state) && is_in(&asked.types_filter, &group.group_type)
     });
-    let error = error.map_or(0, |code| for_clients(ApiKey::ListGroups, call.version, code).code());
     ListGroupsResponse::default().with_error_code(error).with_groups(groups)
 }
 

@@ -4,21 +4,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlog_kafka::Code;
 use ringlog_kafka::messages::metadata_request::MetadataRequestTopic;
 use ringlog_kafka::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use ringlog_kafka::messages::{BrokerId, MetadataRequest, MetadataResponse, TopicName};
-use ringlog_kafka::{Code, StrBytes};
+use ringlog_kafka::reply::text;
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_replication::cluster::state::PartitionId;
-use ringlog_security::access::{Operation, Resource};
+use ringlog_security::access::Resource;
 
 use crate::control::controller::HOME_SHARD;
 use crate::coordinators::topic_id::{topic_of, uuid_of};
 use crate::kafka::authorized_operations::allowed;
-use crate::kafka::brokers::{Broker, Brokers, id_of, own_id};
+use crate::kafka::brokers::{Broker, Brokers, id_of, ids_of, own_id};
 use crate::kafka::client::Call;
+use crate::kafka::errors::for_missing_topic;
 use crate::metadata::topic::{NewTopic, Topic};
 use crate::ops::access::check_create;
 use crate::ops::topics::create_all;
@@ -58,31 +60,23 @@ pub async fn answer(call: &Call, asked: MetadataRequest) -> MetadataResponse {
             });
             found.collect()
         }
-        _ => table
-            .iter()
-            .filter(|topic| call.allows(Operation::Describe, Resource::topic(&topic.name)))
-            .map(|topic| known(topic))
-            .collect::<Vec<_>>(),
+        _ => table.iter().filter(|topic| call.may_see(&topic.name)).map(|topic| known(topic)).collect(),
     };
     let brokers = brokers.all().map(|Broker { id, host, port }| {
         MetadataResponseBroker::default().with_node_id(id).with_host(host).with_port(port)
     });
+    let on_cluster = allowed(call, asked.include_cluster_authorized_operations, Resource::CLUSTER);
     MetadataResponse::default()
         .with_brokers(brokers.collect())
-        .with_cluster_id(Some(StrBytes::from_string(shard.node().cluster.clone())))
+        .with_cluster_id(Some(text(&shard.node().cluster)))
         // Every node takes requests that are for the controller.
         .with_controller_id(own_id(shard))
         .with_topics(topics)
-        .with_cluster_authorized_operations(allowed(
-            call,
-            asked.include_cluster_authorized_operations,
-            Resource::CLUSTER,
-        ))
+        .with_cluster_authorized_operations(on_cluster)
 }
 
 fn is_denied(call: &Call, name: &str, creates: bool) -> bool {
-    call.check(Operation::Describe, Resource::topic(name)).is_err()
-        || creates && check_create(call.shard(), &call.caller, name).is_err()
+    call.check_describe(name).is_err() || creates && check_create(call.shard(), &call.caller, name).is_err()
 }
 
 /// Creates topics, all at the same time. The client waits for their leaders meanwhile.
@@ -120,17 +114,14 @@ fn unknown(wanted: &MetadataRequestTopic, version: i16) -> MetadataResponseTopic
         // Older versions cannot have null.
         return if version >= 12 { response.with_name(None) } else { response };
     };
-    // After an error about the name, clients give up.
-    let is_valid = ringlog_protocol::TopicName::check(name).is_ok();
-    let code = if is_valid { Code::UnknownTopicOrPartition } else { Code::InvalidTopicException };
-    response.with_error_code(code.code()).with_name(Some(name.clone()))
+    response.with_error_code(for_missing_topic(name).code()).with_name(Some(name.clone()))
 }
 
 fn describe(shard: &Shard, topic: &Topic, is_last_resort: bool) -> MetadataResponseTopic {
     let ids = (0..topic.partitions).map(|index| PartitionId { topic: topic.id, index });
     let partitions = ids.map(|id| describe_partition(shard, id, is_last_resort));
     MetadataResponseTopic::default()
-        .with_name(Some(TopicName(StrBytes::from_string(topic.name.clone()))))
+        .with_name(Some(TopicName(text(&topic.name))))
         .with_topic_id(uuid_of(topic.id))
         .with_is_internal(is_internal(&topic.name))
         .with_partitions(partitions.collect())
@@ -152,16 +143,11 @@ pub fn describe_partition(shard: &Shard, id: PartitionId, is_last_resort: bool) 
     let Some(known) = cluster.partitions.get(&id) else {
         return response.with_error_code(Code::LeaderNotAvailable.code()).with_leader_id(BrokerId(-1));
     };
-    let ids = |nodes: &mut dyn Iterator<Item = u32>| nodes.map(id_of).collect::<Vec<_>>();
     let response = response
         .with_leader_epoch(known.leader_epoch)
-        .with_replica_nodes(ids(&mut known.replicas.iter().copied()))
-        .with_isr_nodes(ids(&mut known.isr.iter().copied()))
-        .with_offline_replicas(ids(&mut known
-            .replicas
-            .iter()
-            .copied()
-            .filter(|node| !cluster.is_active(*node))));
+        .with_replica_nodes(ids_of(&known.replicas))
+        .with_isr_nodes(ids_of(&known.isr))
+        .with_offline_replicas(ids_of(known.replicas.iter().filter(|node| !cluster.is_active(**node))));
     match if is_last_resort { known.leader } else { replicas.leader_for_clients(known) } {
         Some(leader) => response.with_leader_id(id_of(leader)),
         None => response.with_error_code(Code::LeaderNotAvailable.code()).with_leader_id(BrokerId(-1)),

@@ -20,7 +20,7 @@ use ringlog_security::access::{Operation, Resource};
 use crate::control::quorum_error::QuorumError;
 use crate::kafka::brokers::node_of;
 use crate::kafka::client::Call;
-use crate::kafka::errors::{Refusal, number, refusal, refused};
+use crate::kafka::errors::{Refusal, number, number_and_message, refusal, refused};
 use crate::ops::owners::locate;
 use crate::replica::role::cluster_id;
 use crate::shard::state::Shard;
@@ -45,9 +45,7 @@ async fn change(call: &Call, planned: Vec<Planned>) -> Vec<Result<(), Refusal>> 
         let done = QuorumError::check(decision)
             .map(|()| call.audit("alter", format_args!("the cluster: {command:?}")));
         done.map_err(|error| match error {
-            QuorumError::Refused(Refused::BadReplicas) => {
-                Refusal { code: Code::InvalidReplicaAssignment, message: error.to_string() }
-            }
+            QuorumError::Refused(Refused::BadReplicas) => Refusal::new(Code::InvalidReplicaAssignment, error),
             QuorumError::Refused(Refused::NotEligible) => Code::PreferredLeaderNotAvailable.into(),
             _ => refusal(&error),
         })
@@ -103,7 +101,7 @@ fn plan_election(shard: &Shard, topic: &str, partition: i32, is_unclean: bool) -
         true if known.leader.is_some() => Err(Code::ElectionNotNeeded.into()),
         true => {
             let message = "records may be lost; `ringlog cluster elect` shows which replica has most of them, and lets it lead";
-            Err(Refusal { code: Code::EligibleLeadersNotAvailable, message: message.to_owned() })
+            Err(Refusal::new(Code::EligibleLeadersNotAvailable, message))
         }
         false if known.leader.is_some() && known.leader == preferred => Err(Code::ElectionNotNeeded.into()),
         false if cluster.preferred_leader(known) != preferred => {
@@ -143,10 +141,8 @@ pub async fn reassign(
     let responses = asked.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().zip(&mut moved).map(|(one, moved)| {
             let response = ReassignablePartitionResponse::default().with_partition_index(one.partition_index);
-            match moved {
-                Ok(()) => response.with_error_message(None),
-                Err(error) => refused!(response, error),
-            }
+            let (code, message) = number_and_message(moved);
+            response.with_error_code(code).with_error_message(message)
         });
         ReassignableTopicResponse::default()
             .with_name(topic.name.clone())

@@ -7,13 +7,13 @@ use ringlog_kafka::fetch::READ_COMMITTED;
 use ringlog_kafka::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
 };
-use ringlog_kafka::messages::{ApiKey, ListOffsetsRequest, ListOffsetsResponse};
+use ringlog_kafka::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use ringlog_security::access::Operation;
 use ringlog_storage::PartitionId;
 
 use crate::kafka::client::Call;
-use crate::kafka::errors::{for_clients, for_readers};
-use crate::kafka::owners::{Located, ask_owners, check_epoch};
+use crate::kafka::errors::for_readers;
+use crate::kafka::owners::{ask_owners, check_epoch};
 use crate::ops::owners::readable;
 use crate::ops::seek::{self, Position, Target};
 use crate::shard::state::Shard;
@@ -54,7 +54,8 @@ pub async fn answer(call: &Call, asked: ListOffsetsRequest) -> ListOffsetsRespon
             Ok((owner, Sought { partition: id, at, is_committed, leader_epoch, is_last_resort }))
         })
     });
-    let mut found = find_all(shard, partitions).await.into_iter();
+    let partitions: Vec<_> = partitions.collect();
+    let mut found = ask_owners(shard, &partitions, seek_here).await;
     let topics = asked.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().zip(&mut found).map(|(partition, found)| {
             let response =
@@ -64,9 +65,7 @@ pub async fn answer(call: &Call, asked: ListOffsetsRequest) -> ListOffsetsRespon
                     let response = response.with_offset(offset).with_timestamp(timestamp);
                     if call.version >= 4 { response.with_leader_epoch(leader_epoch) } else { response }
                 }
-                Err(code) => {
-                    response.with_error_code(for_clients(ApiKey::ListOffsets, call.version, code).code())
-                }
+                Err(code) => response.with_error_code(call.number_for(code)),
             }
         });
         ListOffsetsTopicResponse::default()
@@ -76,16 +75,8 @@ pub async fn answer(call: &Call, asked: ListOffsetsRequest) -> ListOffsetsRespon
     ListOffsetsResponse::default().with_topics(topics.collect())
 }
 
-/// Finds positions on the cores that own their partitions.
-pub async fn find_all(
-    shard: &Rc<Shard>,
-    wanted: impl IntoIterator<Item = Located<Sought>>,
-) -> Vec<Result<Position, Code>> {
-    ask_owners(shard, wanted, seek).await
-}
-
 /// Finds positions in partitions of this shard.
-async fn seek(shard: Rc<Shard>, sought: Vec<Sought>) -> Vec<Result<Position, Code>> {
+pub async fn seek_here(shard: Rc<Shard>, sought: Vec<Sought>) -> Vec<Result<Position, Code>> {
     let mut all = Vec::with_capacity(sought.len());
     for one in sought {
         all.push(seek_one(&shard, one).await);

@@ -8,12 +8,12 @@ use ringlog_kafka::messages::{DescribeTopicPartitionsRequest, DescribeTopicParti
 use ringlog_kafka::reply::text;
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_replication::cluster::state::PartitionId;
-use ringlog_security::access::{Operation, Resource};
+use ringlog_security::access::Resource;
 
 use super::metadata::describe_partition;
 use crate::coordinators::topic_id::uuid_of;
 use crate::kafka::authorized_operations::allowed;
-use crate::kafka::brokers::id_of;
+use crate::kafka::brokers::ids_of;
 use crate::kafka::client::Call;
 use crate::shard::state::Shard;
 
@@ -25,11 +25,7 @@ pub async fn describe(call: &Call, asked: DescribeTopicPartitionsRequest) -> Des
     let (shard, is_last_resort) = (call.shard(), call.is_last_resort());
     let table = shard.topics().borrow();
     let mut names: Vec<String> = match asked.topics.is_empty() {
-        true => table
-            .iter()
-            .map(|topic| topic.name.clone())
-            .filter(|name| call.allows(Operation::Describe, Resource::topic(name)))
-            .collect(),
+        true => table.iter().map(|topic| topic.name.clone()).filter(|name| call.may_see(name)).collect(),
         false => asked.topics.iter().map(|topic| topic.name.to_string()).collect(),
     };
     names.sort_unstable();
@@ -49,14 +45,13 @@ pub async fn describe(call: &Call, asked: DescribeTopicPartitionsRequest) -> Des
             break;
         }
         let topic = DescribeTopicPartitionsResponseTopic::default().with_name(Some(TopicName(text(&name))));
-        if call.check(Operation::Describe, Resource::topic(&name)).is_err() {
+        if call.check_describe(&name).is_err() {
             response.topics.push(topic.with_error_code(Code::TopicAuthorizationFailed.code()));
             continue;
         }
         let topic = topic.with_topic_authorized_operations(allowed(call, true, Resource::topic(&name)));
         let Some(known) = table.get(&name) else {
-            let code = Code::UnknownTopicOrPartition.code();
-            response.topics.push(topic.with_error_code(code));
+            response.topics.push(topic.with_error_code(Code::UnknownTopicOrPartition.code()));
             continue;
         };
         let end = known.partitions.min(first.saturating_add(left as u32));
@@ -84,11 +79,8 @@ fn describe_one(
     is_last_resort: bool,
 ) -> DescribeTopicPartitionsResponsePartition {
     let known = describe_partition(shard, id, is_last_resort);
-    let eligible = shard.replicas().map_or_else(Vec::new, |replicas| {
-        let cluster = replicas.cluster();
-        let partition = cluster.partitions.get(&id);
-        partition.into_iter().flat_map(|partition| &partition.elr).map(|node| id_of(*node)).collect()
-    });
+    let eligible =
+        shard.replicas().and_then(|replicas| Some(ids_of(&replicas.cluster().partitions.get(&id)?.elr)));
     DescribeTopicPartitionsResponsePartition::default()
         .with_error_code(known.error_code)
         .with_partition_index(known.partition_index)
@@ -97,7 +89,7 @@ fn describe_one(
         .with_replica_nodes(known.replica_nodes)
         .with_isr_nodes(known.isr_nodes)
         // Java's tools cannot read null here.
-        .with_eligible_leader_replicas(Some(eligible))
+        .with_eligible_leader_replicas(Some(eligible.unwrap_or_default()))
         .with_last_known_elr(Some(Vec::new()))
         .with_offline_replicas(known.offline_replicas)
 }

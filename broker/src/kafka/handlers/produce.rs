@@ -21,7 +21,7 @@ use ringlog_storage::{AppendError, Partition, PartitionId, TopicAck};
 use crate::coordinators::transactions::joining::{JoinTransaction, TransactionOf, join_transaction};
 use crate::kafka::client::Call;
 use crate::kafka::errors::{Refusal, refusal};
-use crate::kafka::owners::on_owners_as;
+use crate::kafka::owners::on_owners;
 use crate::kafka::produced::{Appended, Begun, RefusedBatch};
 use crate::kafka::reply_queue::{InPlace, Waiting};
 use crate::limits::MAX_NAMED_RECORDS;
@@ -47,20 +47,13 @@ pub async fn begin(
         skipped -= here;
         here == 0 || !topic.partition_data.is_empty()
     });
-    let (rest, Request { version, correlation, .. }) = (append_all(call, throttle, asked).await, request);
-    let (version, correlation, wants_reply) = (*version, *correlation, !rest.wants_no_reply);
-    Ok(match in_place {
-        0 => Waiting::Later(
-            Box::pin(rest.reply(Rc::clone(call.shard().meters()), version, correlation)),
-            Some(call.kind),
-        ),
-        batches => Waiting::InPlace(InPlace {
-            header: Header { version, correlation },
-            batches,
-            wants_reply,
-            rest: Some(Box::new(rest)),
-        }),
-    })
+    let (rest, &Request { version, correlation, .. }) = (append_all(call, throttle, asked).await, request);
+    if in_place == 0 {
+        let reply = rest.reply(Rc::clone(call.shard().meters()), version, correlation);
+        return Ok(Waiting::Later(Box::pin(reply), Some(call.kind)));
+    }
+    let (header, wants_reply) = (Header { version, correlation }, !rest.wants_no_reply);
+    Ok(Waiting::InPlace(InPlace { header, batches: in_place, wants_reply, rest: Some(Box::new(rest)) }))
 }
 
 /// The ack level with Kafka's number.
@@ -136,7 +129,7 @@ pub async fn append_all(call: &Call, throttle: &Throttle, asked: ProduceRequest)
     }
     let pack = |appended: Appended| appended.map(StoredLater::for_other_core);
     let unpack = |appended: Result<_, _>| appended.map(StoredLater::There);
-    let mut stored = on_owners_as(shard, batches, append_here, (pack, unpack)).await.into_iter();
+    let mut stored = on_owners(shard, batches, append_here, (pack, unpack)).await.into_iter();
     let mut later = |is_begun: Result<(), Code>| {
         is_begun?;
         stored.next().flatten().unwrap_or_else(|| Err(Code::NotLeaderOrFollower.into()))

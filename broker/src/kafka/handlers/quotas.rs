@@ -13,7 +13,7 @@ use ringlog_kafka::reply::text;
 use ringlog_security::access::{Change, Entity, Key, Name, Operation, Resource};
 
 use crate::kafka::client::Call;
-use crate::kafka::errors::{Refusal, invalid, refusal, refused};
+use crate::kafka::errors::{Refusal, invalid, number_and_message, refusal, refused};
 use crate::ops::access_changes::{check_change, newest};
 
 const USER: &str = "user";
@@ -48,10 +48,8 @@ pub async fn describe(call: &Call, asked: DescribeClientQuotasRequest) -> Descri
             _ => parts.iter().any(|(kind, _)| *kind == &*filter.entity_type),
         };
         if asked.components.iter().all(has) && (!asked.strict || asked.components.len() == parts.len()) {
-            found
-                .entry(parts)
-                .or_default()
-                .push(ValueData::default().with_key(rate.to_string().into()).with_value(*limit));
+            let value = ValueData::default().with_key(rate.to_string().into()).with_value(*limit);
+            found.entry(parts).or_default().push(value);
         }
     }
     let entries = found.into_iter().map(|(parts, values)| {
@@ -89,20 +87,17 @@ fn plan(call: &Call, entry: &wanted::EntryData) -> Result<Vec<Change>, Refusal> 
 /// Sets and removes quotas: for each entity all, or none.
 pub async fn alter(call: &Call, asked: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
     let planned: Vec<_> = asked.entries.iter().map(|entry| plan(call, entry)).collect();
-    let done = call
-        .change_access(planned.iter().flatten().flatten().filter(|_| !asked.validate_only).cloned())
-        .await;
+    let changes = planned.iter().flatten().flatten().filter(|_| !asked.validate_only);
+    let done = call.change_access(changes.cloned()).await;
     let entries = asked.entries.into_iter().zip(planned).map(|(entry, planned)| {
         let entity = entry.entity.into_iter().map(|part| {
             altered::EntityData::default()
                 .with_entity_type(part.entity_type)
                 .with_entity_name(part.entity_name)
         });
+        let (code, message) = number_and_message(planned.and(done.clone()));
         let result = altered::EntryData::default().with_entity(entity.collect());
-        match planned.and(done.clone()) {
-            Ok(()) => result.with_error_message(None),
-            Err(error) => refused!(result, error),
-        }
+        result.with_error_code(code).with_error_message(message)
     });
     AlterClientQuotasResponse::default().with_entries(entries.collect())
 }

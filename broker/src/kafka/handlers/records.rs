@@ -34,18 +34,16 @@ pub async fn delete(call: &Call, asked: DeleteRecordsRequest) -> DeleteRecordsRe
             Ok((owner, (id, partition.offset)))
         })
     });
-    let mut starts = ask_owners(call.shard(), wanted, delete_here).await.into_iter();
+    let wanted: Vec<_> = wanted.collect();
+    let mut starts = ask_owners(call.shard(), &wanted, delete_here).await;
     let topics = asked.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().zip(&mut starts).map(|(partition, start)| {
-            let result =
-                DeleteRecordsPartitionResult::default().with_partition_index(partition.partition_index);
+            let (index, topic) = (partition.partition_index, Resource::topic(&topic.name));
+            let result = DeleteRecordsPartitionResult::default().with_partition_index(index);
             match start {
                 Ok(start) => {
-                    let (topic, index) = (Resource::topic(&topic.name), partition.partition_index);
-                    call.audit(
-                        "delete",
-                        format_args!("records before {start} in partition {index} of {topic}"),
-                    );
+                    let records = format_args!("records before {start} in partition {index} of {topic}");
+                    call.audit("delete", records);
                     result.with_low_watermark(start)
                 }
                 Err(code) => result.with_low_watermark(-1).with_error_code(code.code()),

@@ -36,20 +36,7 @@ use crate::shard::state::Shard;
 
 /// Creates topics, all at the same time.
 pub async fn create(call: &Call, asked: CreateTopicsRequest) -> CreateTopicsResponse {
-    let (repeated, mut refused) = (repeated(asked.topics.iter().map(|topic| &topic.name)), BTreeSet::new());
-    let (mut new, mut valid) = (Vec::new(), Vec::new());
-    for topic in asked.topics {
-        let is_repeated = repeated.contains(&topic.name);
-        if is_repeated && !refused.insert(topic.name.clone()) {
-            continue;
-        }
-        let name = topic.name.clone();
-        let checked = match is_repeated {
-            true => Err(invalid("the topic is in the request twice")),
-            false => read_new(call, topic),
-        };
-        new.push((name, checked.map(|topic| valid.push(topic))));
-    }
+    let (new, valid) = read_each(asked.topics, |topic| &topic.name, |topic| read_new(call, topic));
     let shard = call.shard();
     let made = match asked.validate_only {
         true => valid.into_iter().map(|topic| check_only(shard, topic)).collect(),
@@ -66,10 +53,33 @@ pub async fn create(call: &Call, asked: CreateTopicsRequest) -> CreateTopicsResp
     CreateTopicsResponse::default().with_topics(results.collect())
 }
 
-/// The names that are in a request more than once. There is one result for each.
-fn repeated<'a>(names: impl Iterator<Item = &'a TopicName>) -> BTreeSet<TopicName> {
-    let mut seen = BTreeSet::new();
-    names.filter(|name| !seen.insert(*name)).cloned().collect()
+/// A topic of a request, and whether it is valid.
+type Checked = (TopicName, Result<(), Refusal>);
+
+/// Reads the topics of a request. Also returns what `read` has made of the valid ones. A name that is there
+/// more than once is refused, and has one result.
+fn read_each<T, V>(
+    topics: Vec<T>,
+    name_of: impl Fn(&T) -> &TopicName,
+    read: impl Fn(T) -> Result<V, Refusal>,
+) -> (Vec<Checked>, Vec<V>) {
+    let (mut seen, mut refused) = (BTreeSet::new(), BTreeSet::new());
+    let repeated: BTreeSet<_> =
+        topics.iter().map(&name_of).filter(|name| !seen.insert(*name)).cloned().collect();
+    let (mut all, mut valid) = (Vec::new(), Vec::new());
+    for topic in topics {
+        let name = name_of(&topic).clone();
+        if !repeated.contains(&name) {
+            all.push((name, read(topic).map(|one| valid.push(one))));
+        } else if refused.insert(name.clone()) {
+            all.push((name, Err(invalid("the topic is in the request twice"))));
+        }
+    }
+    (all, valid)
+}
+
+fn bad_assignment(message: impl ToString) -> Refusal {
+    Refusal::new(Code::InvalidReplicaAssignment, message)
 }
 
 /// Checks nodes that a client has named for partitions of a broker that is alone.
@@ -81,23 +91,18 @@ fn check_nodes<'a>(
     let is_own = |nodes: &Vec<BrokerId>| matches!(nodes[..], [node] if brokers.contains(&node));
     match partitions.all(is_own) {
         true => Ok(()),
-        false => {
-            let message = "this broker is alone, so it has the only replica of each partition";
-            Err(Refusal { code: Code::InvalidReplicaAssignment, message: message.to_owned() })
-        }
+        false => Err(bad_assignment("this broker is alone, so it has the only replica of each partition")),
     }
 }
 
 /// Checks what the broker itself does not ask for when it creates a topic.
 fn check_new(shard: &Shard, asked: &CreatableTopic) -> Result<(), Refusal> {
-    let refuse = |code, message: String| Err(Refusal { code, message });
     if shard.replicas().is_none() {
         check_nodes(shard, asked.assignments.iter().map(|partition| &partition.broker_ids))?;
     }
     if let Some(first) = asked.assignments.first() {
         if asked.assignments.iter().any(|one| one.broker_ids.len() != first.broker_ids.len()) {
-            let message = "all partitions must have the same number of replicas".to_owned();
-            return refuse(Code::InvalidReplicaAssignment, message);
+            return Err(bad_assignment("all partitions must have the same number of replicas"));
         }
         if (asked.num_partitions, asked.replication_factor) != (-1, -1) {
             return Err(invalid(
@@ -107,19 +112,18 @@ fn check_new(shard: &Shard, asked: &CreatableTopic) -> Result<(), Refusal> {
         let mut numbers: Vec<i32> = asked.assignments.iter().map(|one| one.partition_index).collect();
         numbers.sort_unstable();
         if !numbers.into_iter().eq(0..asked.assignments.len() as i32) {
-            let message = "the partitions must have the numbers from 0 on, without a gap".to_owned();
-            return refuse(Code::InvalidReplicaAssignment, message);
+            return Err(bad_assignment("the partitions must have the numbers from 0 on, without a gap"));
         }
     }
     let most = if shard.replicas().is_some() { MAX_REPLICAS as i16 } else { 1 };
     if asked.replication_factor != -1 && !(1..=most).contains(&asked.replication_factor) {
         let message = format!("a topic can have 1 to {most} replicas here, not {}", asked.replication_factor);
-        return refuse(Code::InvalidReplicationFactor, message);
+        return Err(Refusal::new(Code::InvalidReplicationFactor, message));
     }
-    match asked.configs.iter().find(|config| config.value.is_none()) {
-        Some(config) => refuse(Code::InvalidConfig, format!("setting `{}` has no value", &*config.name)),
-        None => Ok(()),
+    if let Some(config) = asked.configs.iter().find(|config| config.value.is_none()) {
+        return Err(Refusal::new(Code::InvalidConfig, format!("setting `{}` has no value", &*config.name)));
     }
+    Ok(())
 }
 
 fn read_new(call: &Call, asked: CreatableTopic) -> Result<NewTopic, Refusal> {
@@ -153,11 +157,9 @@ fn check_only(shard: &Shard, new: NewTopic) -> Result<Arc<Topic>, TopicError> {
 fn refuse_new(error: TopicError) -> Refusal {
     match &error {
         TopicError::TooFewNodes { .. } | TopicError::AllDrained => {
-            Refusal { code: Code::InvalidReplicationFactor, message: error.to_string() }
+            Refusal::new(Code::InvalidReplicationFactor, error)
         }
-        TopicError::Quorum(QuorumError::Refused(Refused::BadReplicas)) => {
-            Refusal { code: Code::InvalidReplicaAssignment, message: error.to_string() }
-        }
+        TopicError::Quorum(QuorumError::Refused(Refused::BadReplicas)) => bad_assignment(error),
         _ => refusal(&error),
     }
 }
@@ -188,19 +190,7 @@ fn describe(call: &Call, result: CreatableTopicResult, topic: &Topic) -> Creatab
 
 /// Adds partitions to topics, all at the same time.
 pub async fn grow(call: &Call, asked: CreatePartitionsRequest) -> CreatePartitionsResponse {
-    let (repeated, mut refused) = (repeated(asked.topics.iter().map(|topic| &topic.name)), BTreeSet::new());
-    let (mut all, mut valid) = (Vec::new(), Vec::new());
-    for topic in asked.topics {
-        let is_repeated = repeated.contains(&topic.name);
-        if is_repeated && !refused.insert(topic.name.clone()) {
-            continue;
-        }
-        let checked = match is_repeated {
-            true => Err(invalid("the topic is in the request twice")),
-            false => read_growth(call, &topic),
-        };
-        all.push((topic.name, checked.map(|growth| valid.push(growth))));
-    }
+    let (all, valid) = read_each(asked.topics, |topic| &topic.name, |topic| read_growth(call, &topic));
     let grown = match asked.validate_only {
         true => {
             valid.iter().map(|one| topics::check_growth(call.shard(), &one.name, one.partitions)).collect()
@@ -221,7 +211,7 @@ pub async fn grow(call: &Call, asked: CreatePartitionsRequest) -> CreatePartitio
 fn read_growth(call: &Call, asked: &CreatePartitionsTopic) -> Result<Growth, Refusal> {
     call.check(Operation::Alter, Resource::topic(&asked.name))?;
     let shard = call.shard();
-    let refuse = |message| Err(Refusal { code: Code::InvalidReplicaAssignment, message });
+    let refuse = |message: String| Err(bad_assignment(message));
     let assigned = || asked.assignments.iter().flatten().map(|partition| &partition.broker_ids);
     let known = shard.topics().borrow().get(&asked.name).cloned();
     let added = asked.count.saturating_sub(known.as_ref().map_or(0, |topic| topic.partitions as i32));
@@ -288,6 +278,6 @@ pub async fn delete(call: &Call, asked: DeleteTopicsRequest) -> DeleteTopicsResp
 fn name_of(call: &Call, wanted: &DeleteTopicState) -> Result<String, Refusal> {
     let table = call.shard().topics().borrow();
     let topic = topic_of(wanted.topic_id).and_then(|id| table.find(id)).ok_or(Code::UnknownTopicId)?;
-    call.check(Operation::Describe, Resource::topic(&topic.name))?;
+    call.check_describe(&topic.name)?;
     Ok(topic.name.clone())
 }

@@ -24,7 +24,7 @@ use crate::coordinators::registry::Coordinators;
 use crate::coordinators::transactions::coordinator::TransactionCoordinator;
 use crate::coordinators::transactions::ending::end_in_partition;
 use crate::kafka::client::Call;
-use crate::kafka::errors::{for_clients, number, refused};
+use crate::kafka::errors::{number, refused};
 use crate::kafka::owners::ask_owners;
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::{led, locate, log_of};
@@ -51,7 +51,7 @@ pub async fn list(call: &Call, asked: ListTransactionsRequest) -> ListTransactio
     for core in 0..call.shard().peers().count() {
         match all_of(call.shard(), core).await {
             Ok(all) => found.extend(all),
-            Err(code) => error = for_clients(call.kind, call.version, code).code(),
+            Err(code) => error = call.number_for(code),
         }
     }
     let now_ms = wall_clock_ms();
@@ -82,20 +82,14 @@ pub async fn describe(call: &Call, asked: DescribeTransactionsRequest) -> Descri
     let shard = call.shard();
     let mut states = Vec::new();
     for id in asked.transactional_ids {
-        let found = match call.check(Operation::Describe, Resource::transaction(&id)).and(log_of(
-            shard,
-            TRANSACTIONS_TOPIC,
-            &id,
-        )) {
-            Ok((core, _)) => all_of(shard, core).await,
-            Err(error) => Err(error.into()),
+        let find = async {
+            call.check(Operation::Describe, Resource::transaction(&id))?;
+            let (core, _) = log_of(shard, TRANSACTIONS_TOPIC, &id)?;
+            let found = all_of(shard, core).await?.into_iter().find(|(known, _)| **known == *id.0);
+            found.ok_or(Code::TransactionalIdNotFound)
         };
-        let found = found.and_then(|all| {
-            let found = all.into_iter().find(|(known, _)| **known == *id.0);
-            found.map(|(_, transaction)| transaction).ok_or(Code::TransactionalIdNotFound)
-        });
-        let state = match found {
-            Ok(transaction) => describe_one(call, &transaction),
+        let state = match find.await {
+            Ok((_, transaction)) => describe_one(call, &transaction),
             Err(code) => TransactionState::default().with_error_code(code.code()),
         };
         states.push(state.with_transactional_id(id));
@@ -104,11 +98,7 @@ pub async fn describe(call: &Call, asked: DescribeTransactionsRequest) -> Descri
 }
 
 fn describe_one(call: &Call, transaction: &Transaction) -> TransactionState {
-    let partitions: Vec<_> = transaction
-        .partitions
-        .iter()
-        .filter(|(topic, _)| call.allows(Operation::Describe, Resource::topic(topic)))
-        .collect();
+    let partitions: Vec<_> = transaction.partitions.iter().filter(|(topic, _)| call.may_see(topic)).collect();
     let topics = partitions.chunk_by(|one, next| one.0 == next.0).map(|partitions| {
         TopicData::default()
             .with_topic(TopicName(text(&partitions[0].0)))
@@ -133,12 +123,11 @@ async fn producers_here(shard: Rc<Shard>, ids: Vec<PartitionId>) -> Vec<Result<V
 pub async fn describe_producers(call: &Call, asked: DescribeProducersRequest) -> DescribeProducersResponse {
     let shard = call.shard();
     let partitions = asked.topics.iter().flat_map(|topic| {
-        topic
-            .partition_indexes
-            .iter()
-            .map(|partition| Ok(call.locate(Operation::Read, &topic.name, *partition)?))
+        let locate = |partition: &i32| Ok(call.locate(Operation::Read, &topic.name, *partition)?);
+        topic.partition_indexes.iter().map(locate)
     });
-    let mut found = ask_owners(shard, partitions, producers_here).await.into_iter();
+    let partitions: Vec<_> = partitions.collect();
+    let mut found = ask_owners(shard, &partitions, producers_here).await;
     let topics = asked.topics.iter().map(|topic| {
         let partitions = topic.partition_indexes.iter().zip(&mut found).map(|(partition, found)| {
             let response = PartitionResponse::default().with_partition_index(*partition);

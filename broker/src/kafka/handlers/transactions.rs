@@ -14,43 +14,31 @@ use ringlog_security::access::{Operation, Resource};
 use crate::coordinators::registry::create_logs;
 use crate::coordinators::transactions::coordinator::{Place, Producer};
 use crate::kafka::client::Call;
-use crate::kafka::errors::for_clients;
 use crate::ops::access::may_write_any;
-use crate::ops::error::ErrorKind;
 
 /// From this version on, an ended transaction gives its producer a new epoch (KIP-890).
 const RENEWS: i16 = 5;
 
-/// The error for the client that has sent a request.
-fn code_for(call: &Call, error: impl Into<Code>) -> i16 {
-    for_clients(call.kind, call.version, error).code()
-}
-
 /// Gives an id to an idempotent producer, or a transactional id to its next producer.
 pub async fn begin(call: &Call, asked: InitProducerIdRequest) -> InitProducerIdResponse {
-    let Some(id) = asked.transactional_id else {
-        if !may_write_any(call.shard(), &call.caller)
-            && let Err(denied) = call.check(Operation::IdempotentWrite, Resource::CLUSTER)
-        {
-            return InitProducerIdResponse::default()
-                .with_error_code(code_for(call, denied))
-                .with_producer_epoch(-1);
-        }
-        // A random id, so that no core has to ask another one.
-        let id = ProducerId(random_producer_id(random_u64()));
-        return InitProducerIdResponse::default().with_producer_id(id).with_producer_epoch(0);
+    let begin = async {
+        let Some(id) = asked.transactional_id else {
+            if !may_write_any(call.shard(), &call.caller) {
+                call.check(Operation::IdempotentWrite, Resource::CLUSTER)?;
+            }
+            // A random id, so that no core has to ask another one.
+            return Ok((random_producer_id(random_u64()), 0));
+        };
+        let known = (asked.producer_id.0, asked.producer_epoch);
+        let known = Some(known).filter(|known| call.version >= 3 && known.0 >= 0);
+        call.transaction(&id).await?.begin(&id, asked.transaction_timeout_ms, known).await
     };
-    let known = (asked.producer_id.0, asked.producer_epoch);
-    let known = Some(known).filter(|known| call.version >= 3 && known.0 >= 0);
-    let begin = async { call.transaction(&id).await?.begin(&id, asked.transaction_timeout_ms, known).await };
-    let response = InitProducerIdResponse::default();
-    match begin.await {
-        Ok((id, epoch)) => response.with_producer_id(ProducerId(id)).with_producer_epoch(epoch),
-        Err(code) => response
-            .with_error_code(code_for(call, code))
-            .with_producer_id(ProducerId(-1))
-            .with_producer_epoch(-1),
-    }
+    let (code, (id, epoch)) = match begin.await {
+        Ok(producer) => (0, producer),
+        Err(error) => (call.number_for(error), (-1, -1)),
+    };
+    let response = InitProducerIdResponse::default().with_error_code(code);
+    response.with_producer_id(ProducerId(id)).with_producer_epoch(epoch)
 }
 
 async fn join(call: &Call, id: &str, producer: Producer, partitions: Vec<Place>) -> Result<(), Code> {
@@ -61,11 +49,10 @@ async fn join(call: &Call, id: &str, producer: Producer, partitions: Vec<Place>)
 pub async fn add_partitions(call: &Call, asked: AddPartitionsToTxnRequest) -> AddPartitionsToTxnResponse {
     let topics = &asked.v3_and_below_topics;
     let allowed = call.check(Operation::Write, Resource::transaction(&asked.v3_and_below_transactional_id));
-    let check = |topic: &str, partition| match allowed
-        .and_then(|()| call.locate(Operation::Write, topic, partition))
-    {
-        Ok(_) if is_internal(topic) => Err(Code::InvalidTopicException),
-        located => Ok(located.map(drop)?),
+    let check = |topic: &str, partition| {
+        allowed?;
+        call.locate(Operation::Write, topic, partition)?;
+        if is_internal(topic) { Err(Code::InvalidTopicException) } else { Ok(()) }
     };
     let all = || topics.iter().flat_map(|topic| topic.partitions.iter().map(|one| (&*topic.name.0, *one)));
     let is_good = all().all(|(topic, partition)| check(topic, partition).is_ok());
@@ -82,7 +69,7 @@ pub async fn add_partitions(call: &Call, asked: AddPartitionsToTxnRequest) -> Ad
             let code = check(&topic.name, *partition).and(done).err();
             AddPartitionsToTxnPartitionResult::default()
                 .with_partition_index(*partition)
-                .with_partition_error_code(code.map_or(0, |code| code_for(call, code)))
+                .with_partition_error_code(code.map_or(0, |code| call.number_for(code)))
         });
         AddPartitionsToTxnTopicResult::default()
             .with_name(topic.name.clone())
@@ -96,17 +83,14 @@ pub async fn add_offsets(call: &Call, asked: AddOffsetsToTxnRequest) -> AddOffse
     // A producer may commit the offsets of the first group, and asks for its coordinator only after this.
     create_logs(call.shard(), GROUPS_TOPIC).await;
     let partitions = call.shard().topics().borrow().get(GROUPS_TOPIC).map(|topic| topic.partitions);
-    let allowed = call.check(Operation::Write, Resource::transaction(&asked.transactional_id));
-    let allowed = allowed.and_then(|()| call.check(Operation::Read, Resource::group(&asked.group_id)));
-    let done = match allowed.and(partitions.ok_or(ErrorKind::CoordinatorNotAvailable)) {
-        Err(error) => Err(error.into()),
-        Ok(partitions) => {
-            let place = (GROUPS_TOPIC.to_owned(), partition_of(&asked.group_id, partitions) as i32);
-            let producer = (asked.producer_id.0, asked.producer_epoch);
-            join(call, &asked.transactional_id, producer, vec![place]).await
-        }
+    let add = async {
+        call.check(Operation::Write, Resource::transaction(&asked.transactional_id))?;
+        call.check(Operation::Read, Resource::group(&asked.group_id))?;
+        let log = partition_of(&asked.group_id, partitions.ok_or(Code::CoordinatorNotAvailable)?);
+        let producer = (asked.producer_id.0, asked.producer_epoch);
+        join(call, &asked.transactional_id, producer, vec![(GROUPS_TOPIC.to_owned(), log as i32)]).await
     };
-    let code = done.err().map_or(0, |code| code_for(call, code));
+    let code = add.await.err().map_or(0, |code| call.number_for(code));
     AddOffsetsToTxnResponse::default().with_error_code(code)
 }
 
@@ -119,6 +103,6 @@ pub async fn end(call: &Call, asked: EndTxnRequest) -> EndTxnResponse {
     match end.await {
         Ok((id, epoch)) if renews => response.with_producer_id(ProducerId(id)).with_producer_epoch(epoch),
         Ok(_) => response,
-        Err(code) => response.with_error_code(code_for(call, code)),
+        Err(code) => response.with_error_code(call.number_for(code)),
     }
 }

@@ -16,7 +16,7 @@ use ringlog_security::access::{Change, Key, Operation, Resource};
 use ringlog_security::sasl::credential::{Credential, Hash};
 
 use crate::kafka::client::Call;
-use crate::kafka::errors::{Refusal, refused};
+use crate::kafka::errors::{Refusal, number_and_message, refused};
 use crate::ops::access_changes::{check_change, newest};
 
 /// Kafka's number of a mechanism.
@@ -64,27 +64,21 @@ pub async fn alter(
     for (name, mechanism, new) in removed.chain(set) {
         let plan = |mut earlier: Vec<Change>| {
             allowed?;
-            let hash = Hash::ALL
-                .into_iter()
-                .find(|hash| number_of(*hash) == mechanism)
-                .ok_or(Code::UnsupportedSaslMechanism)?;
+            let hash = Hash::ALL.into_iter().find(|hash| number_of(*hash) == mechanism);
+            let hash = hash.ok_or(Code::UnsupportedSaslMechanism)?;
             let key = Key::User(name.to_owned(), hash);
             let change = match new {
                 _ if name.is_empty() => return Err(Code::UnacceptableCredential.into()),
                 _ if !seen.insert((name, hash)) => return Err(Code::DuplicateResource.into()),
-                Some(new) => key.put(&Credential::from_salted(
-                    hash,
-                    &new.salted_password,
-                    &new.salt,
-                    new.iterations as u32,
-                )),
+                Some(new) => {
+                    let rounds = new.iterations as u32;
+                    key.put(&Credential::from_salted(hash, &new.salted_password, &new.salt, rounds))
+                }
                 None if access.users.get(name).is_some_and(|own| own.contains_key(&hash)) => key.remove(),
                 None => return Err(Code::ResourceNotFound.into()),
             };
-            check_change(call.shard(), &call.caller, &change).map_err(|error| Refusal {
-                code: Code::UnacceptableCredential,
-                message: error.to_string(),
-            })?;
+            check_change(call.shard(), &call.caller, &change)
+                .map_err(|error| Refusal::new(Code::UnacceptableCredential, error))?;
             earlier.push(change);
             Ok(earlier)
         };
@@ -94,10 +88,8 @@ pub async fn alter(
     let done = call.change_access(by_user.values().flatten().flatten().cloned()).await;
     let results = by_user.into_iter().map(|(name, planned)| {
         let result = AlterUserScramCredentialsResult::default().with_user(text(name));
-        match planned.and(done.clone()) {
-            Ok(()) => result.with_error_message(None),
-            Err(error) => refused!(result, error),
-        }
+        let (code, message) = number_and_message(planned.and(done.clone()));
+        result.with_error_code(code).with_error_message(message)
     });
     AlterUserScramCredentialsResponse::default().with_results(results.collect())
 }
