@@ -38,7 +38,6 @@ pub trait Coordinator: 'static {
 
     /// No record was read yet.
     fn new(log: StateLog) -> Self;
-    /// The log.
     fn log(&self) -> &StateLog;
     /// Reads the next record of the log. Returns false if it does not know this kind of record.
     fn restore(&self, record: &Record<'_>) -> bool;

@@ -14,9 +14,7 @@ use crate::shard::state::Shard;
 pub struct Broker {
     /// Its number.
     pub id: BrokerId,
-    /// Its host.
     pub host: StrBytes,
-    /// Its port.
     pub port: i32,
 }
 

@@ -36,7 +36,6 @@ use crate::shard::state::Shard;
 
 /// A core that serves Kafka's clients.
 pub struct Core {
-    /// Its shard.
     pub shard: Rc<Shard>,
     /// The consumer groups whose log is here.
     pub groups: Rc<Coordinators<GroupCoordinator>>,
@@ -134,7 +133,6 @@ pub struct Call {
     pub caller: Arc<Caller>,
     /// The kind of the request.
     pub kind: ApiKey,
-    /// Its version.
     pub version: i16,
     /// As in [`Client`].
     pub last_resort: Rc<LastResort>,

@@ -54,7 +54,6 @@ pub enum Next {
 
 /// A request, or a part of one.
 pub struct Received {
-    /// Its bytes.
     pub bytes: Bytes,
     /// Its part of the budget, if it is large. It must live as long as the bytes.
     pub memory: Option<ReassemblyPermit>,

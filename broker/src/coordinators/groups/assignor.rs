@@ -21,7 +21,6 @@ impl Assignor {
         [Assignor::Uniform, Assignor::Range].into_iter().find(|known| known.name() == name)
     }
 
-    /// Its name.
     pub fn name(self) -> &'static str {
         match self {
             Assignor::Uniform => "uniform",
@@ -46,7 +45,6 @@ impl Assignor {
 
 /// What a member wants.
 pub struct Wish<'a> {
-    /// The topics.
     pub topics: BTreeSet<u64>,
     /// The partitions that it has.
     pub has: &'a BTreeSet<PartitionId>,

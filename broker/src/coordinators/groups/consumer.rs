@@ -106,7 +106,6 @@ impl ConsumerGroup {
         ConsumerGroup { epoch, ..ConsumerGroup::default() }
     }
 
-    /// Its epoch.
     pub fn epoch(&self) -> i32 {
         self.epoch
     }
@@ -121,7 +120,6 @@ impl ConsumerGroup {
         self.assignor.name()
     }
 
-    /// Whether it has members.
     pub fn has_members(&self) -> bool {
         !self.members.is_empty()
     }

@@ -5,7 +5,6 @@ use bytes::Bytes;
 /// A group in a list.
 #[derive(Clone, Debug)]
 pub struct Listed {
-    /// Its name.
     pub name: String,
     /// Kafka's name for what it does now.
     pub state: &'static str,
@@ -28,14 +27,12 @@ pub struct Described {
     pub assignor: String,
     /// Its generation or epoch.
     pub epoch: i32,
-    /// The members.
     pub members: Vec<DescribedMember>,
 }
 
 /// A member of a group.
 #[derive(Clone, Debug, Default)]
 pub struct DescribedMember {
-    /// Its id.
     pub id: String,
     /// The name that it keeps over restarts.
     pub instance: Option<String>,

@@ -27,7 +27,6 @@ pub enum Members {
 
 /// See the head of this file.
 pub struct Group {
-    /// Its members.
     pub members: Members,
     /// The committed offsets, by topic and partition.
     pub offsets: BTreeMap<(String, i32), Committed>,
@@ -45,7 +44,6 @@ impl Default for Group {
 }
 
 impl Group {
-    /// Whether it has members.
     pub fn has_members(&self) -> bool {
         match &self.members {
             Members::Classic(group) => group.has_members(),

@@ -57,7 +57,6 @@ impl Join {
 /// The reply to a member that has joined.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Joined {
-    /// The generation.
     pub generation: i32,
     /// The kind of the members.
     pub protocol_type: String,
@@ -140,7 +139,6 @@ impl CommitAs<'_> {
 
 /// See the head of this file.
 pub struct Member {
-    /// Its id.
     pub id: String,
     /// The name that it keeps over restarts.
     pub instance: Option<String>,

@@ -27,11 +27,9 @@ pub struct TransactionOf {
 /// A producer wants to write to a partition in its transaction.
 #[derive(Clone, Debug)]
 pub struct JoinTransaction {
-    /// The transaction.
     pub transaction: TransactionOf,
     /// The id and the epoch of the producer.
     pub producer: Producer,
-    /// The partition.
     pub partition: PartitionId,
 }
 

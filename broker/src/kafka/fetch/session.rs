@@ -47,7 +47,6 @@ impl Wanted {
         Wanted { name, id, partition, offset, most, leader_epoch, known: Cell::new(None), turn }
     }
 
-    /// Its topic.
     pub fn topic(&self) -> Topic<'_> {
         Topic { name: &self.name, id: self.id }
     }

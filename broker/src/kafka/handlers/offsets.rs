@@ -21,7 +21,6 @@ use crate::shard::state::Shard;
 /// A position in a partition.
 #[derive(Clone, Copy, Debug)]
 pub struct Sought {
-    /// The partition.
     pub partition: PartitionId,
     /// The position.
     pub at: Target,
