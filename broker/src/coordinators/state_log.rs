@@ -1,10 +1,13 @@
 //! The log with the state of a coordinator. The last record with a key counts.
 //!
 //! Invariants:
-//! - A coordinator writes only while its node leads the log in the epoch in which it has read it.
+//! - A coordinator begins a write only while its node leads the log in the epoch in which it has read it.
 //! - The log begins with a snapshot of the whole state when it is much longer than one.
 //! - A record that this version does not know stays in the log: a later version may have written it, and may
 //!   come back. A later record with the same key replaces it, as any other.
+//!
+//! Tested by `a_long_log_of_groups_begins_again_with_a_snapshot`, `a_known_record_replaces_an_unknown_one`
+//! and `a_snapshot_has_the_newest_records_that_this_version_does_not_know`.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -196,13 +199,15 @@ impl StateLog {
     }
 
     /// Appends a batch without waiting. `None`: that is not possible. Otherwise `sink` is notified later, and
-    /// must call [`StateLog::ended`].
+    /// must call [`StateLog::ended`]. The caller has just asked [`StateLog::takes_in_place`].
     pub fn append_in_place(
         &self,
         batch: &[u8],
         sink: &Rc<impl AckSink + 'static>,
         ticket: u64,
     ) -> Option<()> {
+        assert_eq!(self.log.leader_epoch(), self.epoch, "the coordinator has read the log in this epoch");
+        assert!(!self.is_in_snapshot.get(), "the snapshot would not have this batch");
         let args = Produce {
             partition: &self.log,
             ack: Ack::Disk,

@@ -1,6 +1,7 @@
 //! The consumer groups whose log is on this core, and their records.
 //!
-//! Invariant: a committed offset, and the partitions of a member, are visible only when they are durable.
+//! Invariant: a committed offset is visible, and a member gets its partitions, only when they are durable.
+//! Tested by `groups_are_the_same_after_a_crash` and `members_go_on_after_the_broker_was_killed`.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,6 +2,7 @@
 //! allocation, and refuse nothing: with `None`, nothing has changed, and the client goes the general way.
 //!
 //! Invariant: offsets become visible in the order of the log.
+//! Tested by `commits_on_both_ways_take_effect_in_the_order_of_the_log`.
 
 use std::rc::Rc;
 use std::time::Duration;
