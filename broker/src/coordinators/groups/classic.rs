@@ -15,6 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ringlog_kafka::assignment;
 use ringlog_kafka::group_log::Generation;
+use ringlog_kafka::shape::MAX_STRING_BYTES;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{Instant, mailbox, random_u64};
 
@@ -25,6 +26,8 @@ use crate::ops::error::ErrorKind;
 
 /// The first generation of a group waits so long for more members (Kafka: 3 s).
 const FIRST_JOIN_WAIT: Duration = Duration::from_millis(300);
+/// What [`new_id`] adds to the name of a client. The id must fit into a string of the log.
+const ID_SUFFIX_BYTES: usize = 33;
 /// The bounds of a session, as in Kafka.
 pub const SESSION: std::ops::RangeInclusive<Duration> = Duration::from_secs(6)..=Duration::from_secs(1800);
 
@@ -185,6 +188,9 @@ impl ClassicGroup {
         let away = |code| Err((code, join.member.clone()));
         if !SESSION.contains(&join.session) {
             return away(ErrorKind::InvalidSessionTimeout);
+        }
+        if join.client.len() + ID_SUFFIX_BYTES > MAX_STRING_BYTES {
+            return away(ErrorKind::InvalidRequest);
         }
         // A member with a name of its own may come with a new id.
         let is_instance = |member: &Member| member.is_instance(join.instance.as_deref());
@@ -565,9 +571,23 @@ fn has(member: &Member, protocol: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use ringlog_kafka::group_log::Entry;
     use ringlog_reactor::now;
 
     use super::*;
+
+    #[test]
+    fn a_client_whose_id_would_not_fit_into_the_log_is_refused() {
+        let (mut group, now) = (ClassicGroup::default(), now());
+        let named = |bytes| Join { client: "c".repeat(bytes), ..Join::first() };
+        let refusal = group.take_in(named(MAX_STRING_BYTES - ID_SUFFIX_BYTES + 1), now).err();
+        assert_eq!(refusal, Some((ErrorKind::InvalidRequest, String::new())));
+        assert!(group.take_in(named(MAX_STRING_BYTES - ID_SUFFIX_BYTES), now).is_ok());
+        assert_eq!((group.size(), group.members[0].id.len()), (1, MAX_STRING_BYTES));
+        let entry = Entry::Group { group: "g".to_owned(), value: Some(group.stored(&BTreeMap::new())) };
+        let (key, value) = entry.encode();
+        assert_eq!(Entry::decode(&key, value.as_deref()), Some(entry));
+    }
 
     #[test]
     fn a_member_with_a_name_stays_until_its_session_ends() {

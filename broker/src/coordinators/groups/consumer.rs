@@ -15,6 +15,7 @@ use std::time::Duration;
 use regex::{Regex, RegexBuilder};
 use ringlog_kafka::Uuid;
 use ringlog_kafka::group_log::{Entry, MemberInfo, MemberPartitions, PartitionsByTopic};
+use ringlog_kafka::shape::MAX_STRING_BYTES;
 use ringlog_reactor::Instant;
 use ringlog_reactor::marks::mutant;
 use ringlog_storage::PartitionId;
@@ -174,6 +175,10 @@ impl ConsumerGroup {
         may_see: impl Fn(&str) -> bool,
     ) -> Result<Heard, ErrorKind> {
         let Heartbeat { member: ref id, epoch, .. } = heartbeat;
+        // The id is in the keys of the member's records, which cannot have a longer string.
+        if id.len() > MAX_STRING_BYTES {
+            return Err(ErrorKind::InvalidRequest);
+        }
         if epoch < 0 {
             return self.leave(&heartbeat, topics);
         }
@@ -654,6 +659,21 @@ mod tests {
         assert_eq!(hear(&mut group, beat("a", 1, owned(0..2))).epoch, 2);
         for _ in 0..2 {
             assert_eq!(hear(&mut group, beat("b", 2, owned([]))).partitions, owned(2..4));
+        }
+    }
+
+    #[test]
+    fn a_member_whose_id_does_not_fit_into_the_log_is_refused() {
+        let (mut group, long) = (ConsumerGroup::default(), "m".repeat(MAX_STRING_BYTES + 1));
+        let refused = group.heartbeat(beat(&long, 0, None), &topics(), now(), |_| true);
+        assert_eq!(refused, Err(ErrorKind::InvalidRequest));
+        assert!(!group.has_members() && !group.has_changes());
+        // The other strings of a member have compact lengths, so they can be longer.
+        let (client, topics) = (long.clone(), Some(vec![long.clone()]));
+        hear(&mut group, Heartbeat { client, topics, ..beat(&long[1..], 0, None) });
+        for entry in group.all_entries("g") {
+            let (key, value) = entry.encode();
+            assert_eq!(Entry::decode(&key, value.as_deref()), Some(entry));
         }
     }
 
