@@ -11,6 +11,7 @@ use ringlog_reactor::units::parse_duration;
 
 use super::credentials::Credentials;
 use super::failure::Failure;
+use super::output::joined;
 use super::stop::{Stop, stopped_by};
 
 /// The pause before the next attempt.
@@ -101,7 +102,7 @@ impl BrokerAddress {
                 return Err(Failure::said(error));
             }
             if begin.elapsed() >= SILENT_FOR && !std::mem::replace(&mut has_said, true) {
-                say!("ringlog: waiting for a broker at {}", self.addresses().collect::<Vec<_>>().join(", "));
+                say!("ringlog: waiting for a broker at {}", joined(self.addresses(), ", "));
             }
             pause()?;
         }

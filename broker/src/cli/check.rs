@@ -38,7 +38,7 @@ pub struct CheckArgs {
 pub fn run(args: &CheckArgs) -> Result<(), Failure> {
     let begun = Instant::now();
     let data = config::data_folder(args.data.clone()).map_err(Failure::refused)?;
-    let output = Output::open().map_err(|failure| Failure::refused(failure.words()))?;
+    let mut output = Output::open().map_err(|failure| Failure::refused(failure.words()))?;
     // The progress bar is drawn only on a terminal.
     let style = "{bar:30} {bytes} of {total_bytes}, {eta} left";
     let bar = ProgressBar::new(0).with_style(ProgressStyle::with_template(style).expect("a template"));
@@ -51,7 +51,11 @@ pub fn run(args: &CheckArgs) -> Result<(), Failure> {
     let checked = checked
         .map_err(|error| Failure::refused(format!("cannot start a core: {error}; see `ringlog doctor`")))?;
     let found = checked.map_err(Failure::refused)?;
-    match print_report(&found, args.json, begun, output) {
+    let printed = match args.json {
+        true => output.write_json(&as_json(&found)),
+        false => output.print(|out| print(&found, begun, out)),
+    };
+    match printed {
         // The exit code is the result of the check, even if the reader closed the output early.
         Ok(()) | Err(Failure::OutputClosed) if found.report.is_sound() => Ok(()),
         Ok(()) | Err(Failure::OutputClosed) => Err(Failure::Told(1)),
@@ -59,22 +63,7 @@ pub fn run(args: &CheckArgs) -> Result<(), Failure> {
     }
 }
 
-fn print_report(
-    found: &FolderReport,
-    as_json_text: bool,
-    begun: Instant,
-    mut output: Output,
-) -> Result<(), Failure> {
-    if as_json_text {
-        output.write(|out| writeln!(out, "{:#}", as_json(found)))?;
-    } else {
-        output.write(|out| print(found, out))?;
-        output.write(|out| writeln!(out, "\n{}, {}", verdict(found), span(begun.elapsed())))?;
-    }
-    output.flush()
-}
-
-fn print(found: &FolderReport, out: &mut impl Write) -> io::Result<()> {
+fn print(found: &FolderReport, begun: Instant, out: &mut impl Write) -> io::Result<()> {
     for finding in &found.report.findings {
         writeln!(out, "{}", headline(found, finding))?;
         writeln!(out, "        → {}", finding.outcome)?;
@@ -86,7 +75,7 @@ fn print(found: &FolderReport, out: &mut impl Write) -> io::Result<()> {
         let shown = if what == "bytes" { megabytes(figure) } else { grouped(figure) };
         writeln!(out, "{what:<14}  {shown:>12}")?;
     }
-    Ok(())
+    writeln!(out, "\n{}, {}", verdict(found), span(begun.elapsed()))
 }
 
 fn headline(found: &FolderReport, finding: &Finding) -> String {

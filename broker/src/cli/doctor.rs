@@ -46,7 +46,7 @@ pub fn run(args: &DoctorArgs) -> Result<(), Failure> {
         }
         None => doctor::run(&data, args.io.unwrap_or(Backend::Uring)),
     };
-    match output.write(|out| report.print(out)).and_then(|()| output.flush()) {
+    match output.print(|out| report.print(out)) {
         // The exit code is the result of the checks, even if the reader closed the output early.
         Ok(()) | Err(Failure::OutputClosed) if report.is_fit() => Ok(()),
         Ok(()) => Err(Failure::Told(1)),

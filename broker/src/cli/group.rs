@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::broker_address::BrokerAddress;
 use super::failure::Failure;
 use super::misspelled::{self, MayLackTopic};
-use super::output::Output;
+use super::output::{Output, column_width, counted, joined};
 use super::position::{self, Place};
 
 /// How long a command waits for the leader of a partition.
@@ -38,24 +38,20 @@ pub struct GroupArgs {
 #[derive(Subcommand)]
 enum Action {
     /// List the groups
-    #[command(
-        alias = "ls",
-        after_help = "\
+    #[command(alias = "ls")]
+    #[command(after_help = "\
 Example:
-  ringlog group list --json"
-    )]
+  ringlog group list --json")]
     List {
         /// Print JSON: an array of groups
         #[arg(long)]
         json: bool,
     },
     /// Show who reads which partitions, up to where, and how many records are left
-    #[command(
-        alias = "show",
-        after_help = "\
+    #[command(alias = "show")]
+    #[command(after_help = "\
 Example:
-  ringlog group describe billing --json"
-    )]
+  ringlog group describe billing --json")]
     Describe {
         /// The group
         name: String,
@@ -86,12 +82,10 @@ Examples:
         dry_run: bool,
     },
     /// Delete a group and its offsets; it must have no members
-    #[command(
-        alias = "rm",
-        after_help = "\
+    #[command(alias = "rm")]
+    #[command(after_help = "\
 Example:
-  ringlog group delete billing"
-    )]
+  ringlog group delete billing")]
     Delete {
         /// The group
         name: String,
@@ -147,11 +141,10 @@ pub fn run(args: &GroupArgs) -> Result<(), Failure> {
                 let set = block_on(admin.set_group_offsets(name, offsets.clone()));
                 set.map_err(|error| explain(&admin, name, error))?;
             }
-            output.write(|out| writeln!(out, "PARTITION        OFFSET"))?;
-            for ((_, partition), offset) in &offsets {
-                output.write(|out| writeln!(out, "{partition:9}  {offset:>12}"))?;
-            }
-            output.flush()?;
+            output.print(|out| {
+                writeln!(out, "PARTITION        OFFSET")?;
+                offsets.iter().try_for_each(|((_, number), offset)| writeln!(out, "{number:9}  {offset:>12}"))
+            })?;
             match dry_run {
                 true => say!("nothing was changed"),
                 false => say!("{name} goes on there"),
@@ -181,10 +174,7 @@ fn explain(admin: &Admin, name: &str, error: AdminError) -> Failure {
     let names: BTreeSet<String> = members.iter().map(reader).collect();
     match names.is_empty() {
         true => Failure::said(error),
-        false => Failure::said(format!(
-            "group {name} has members; stop them first: {}",
-            names.into_iter().collect::<Vec<_>>().join(", ")
-        )),
+        false => Failure::said(format!("group {name} has members; stop them first: {}", joined(names, ", "))),
     }
 }
 
@@ -218,37 +208,32 @@ fn list(admin: &Admin, json: bool) -> Result<(), Failure> {
     if json {
         return output.write_json(&lines);
     }
-    let width = lines.iter().map(|line| line.name.len()).max().unwrap_or(0).max("GROUP".len());
-    output.write(|out| writeln!(out, "{:width$}  STATE", "GROUP"))?;
-    for line in &lines {
-        output.write(|out| writeln!(out, "{:width$}  {}", line.name, line.state))?;
-    }
-    output.flush()
+    let width = column_width("GROUP", lines.iter().map(|line| line.name.as_str()));
+    output.print(|out| {
+        writeln!(out, "{:width$}  STATE", "GROUP")?;
+        lines.iter().try_for_each(|line| writeln!(out, "{:width$}  {}", line.name, line.state))
+    })
 }
 
 fn describe(admin: &Admin, name: &str, json: bool) -> Result<(), Failure> {
     let found = block_on(look_at(admin, name)).map_err(|error| explain(admin, name, error))?;
     let mut output = Output::open()?;
-    if json {
-        return output.write_json(&found);
-    }
-    let Description { name, state, assignor, members, partitions } = &found;
+    if json { output.write_json(&found) } else { output.print(|out| write_description(&found, out)) }
+}
+
+fn write_description(found: &Description, out: &mut impl Write) -> std::io::Result<()> {
+    let Description { name, state, assignor, members, partitions } = found;
     let how = if assignor.is_empty() { String::new() } else { format!(", assignor {assignor}") };
-    let count = if *members == 1 { "1 member".to_owned() } else { format!("{members} members") };
-    output.write(|out| writeln!(out, "{name}: {state}, {count}{how}"))?;
-    let width = partitions.iter().map(|line| line.topic.len()).max().unwrap_or(0).max("TOPIC".len());
-    output.write(|out| {
-        writeln!(out, "{:width$}  PARTITION     COMMITTED           END           LAG  MEMBER", "TOPIC")
-    })?;
+    writeln!(out, "{name}: {state}, {}{how}", counted(*members, "member"))?;
+    let width = column_width("TOPIC", partitions.iter().map(|line| line.topic.as_str()));
+    writeln!(out, "{:width$}  PARTITION     COMMITTED           END           LAG  MEMBER", "TOPIC")?;
     for PartitionLine { topic, partition, committed, end, lag, member } in partitions {
         let [committed, end, lag] =
             [committed, end, lag].map(|number| number.map_or("-".to_owned(), |number| number.to_string()));
         let member = member.as_deref().unwrap_or("-");
-        output.write(|out| {
-            writeln!(out, "{topic:width$}  {partition:9}  {committed:>12}  {end:>12}  {lag:>12}  {member}")
-        })?;
+        writeln!(out, "{topic:width$}  {partition:9}  {committed:>12}  {end:>12}  {lag:>12}  {member}")?;
     }
-    output.flush()
+    Ok(())
 }
 
 async fn look_at(admin: &Admin, name: &str) -> Result<Description, AdminError> {

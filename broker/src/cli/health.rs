@@ -69,7 +69,5 @@ pub fn run(args: &HealthArgs) -> Result<(), Failure> {
             Err(_) => sleep(AGAIN_AFTER),
         }
     };
-    let mut output = Output::open()?;
-    output.write(|out| writeln!(out, "ok: {}", reason.escape_debug()))?;
-    output.flush()
+    Output::open()?.print(|out| writeln!(out, "ok: {}", reason.escape_debug()))
 }

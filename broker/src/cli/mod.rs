@@ -128,12 +128,10 @@ fn show(error: &clap::Error) -> Result<ExitCode, Failure> {
         }
         return Ok(ExitCode::from(2));
     }
-    let mut output = Output::open()?;
-    output.write(|out| match is_coloured(&io::stdout()) {
+    Output::open()?.print(|out| match is_coloured(&io::stdout()) {
         true => write!(out, "{}", text.ansi()),
         false => write!(out, "{text}"),
     })?;
-    output.flush()?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -2,6 +2,7 @@
 //! something.
 
 use std::env;
+use std::fmt::Display;
 use std::future::{Future, poll_fn};
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::pin::pin;
@@ -22,10 +23,27 @@ pub fn is_coloured(stream: &impl IsTerminal) -> bool {
     stream.is_terminal() && env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }
 
+/// The items as one text, with `separator` between them.
+pub fn joined(items: impl IntoIterator<Item: Display>, separator: &str) -> String {
+    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(separator)
+}
+
+/// A number with its noun, such as "1 member" or "2 members".
+pub fn counted(count: usize, noun: &str) -> String {
+    if count == 1 { format!("1 {noun}") } else { format!("{count} {noun}s") }
+}
+
+/// The width of a column with this title and these cells.
+pub fn column_width<'a>(title: &str, cells: impl Iterator<Item = &'a str>) -> usize {
+    cells.map(str::len).fold(title.len(), usize::max)
+}
+
 /// Buffered standard output.
 pub struct Output {
-    out: BufWriter<Stdout>,
+    out: Buffer,
 }
+
+type Buffer = BufWriter<Stdout>;
 
 impl Output {
     /// Opens standard output. Call it before any change that cannot be undone, because it fails if standard
@@ -36,10 +54,7 @@ impl Output {
     }
 
     /// Writes with `print`. The bytes may stay in the buffer.
-    pub fn write(
-        &mut self,
-        print: impl FnOnce(&mut BufWriter<Stdout>) -> io::Result<()>,
-    ) -> Result<(), Failure> {
+    pub fn write(&mut self, print: impl FnOnce(&mut Buffer) -> io::Result<()>) -> Result<(), Failure> {
         print(&mut self.out).map_err(|error| Failure::output(&error))
     }
 
@@ -48,11 +63,16 @@ impl Output {
         self.out.flush().map_err(|error| Failure::output(&error))
     }
 
+    /// Writes with `print`, and then writes out the buffer.
+    pub fn print(&mut self, print: impl FnOnce(&mut Buffer) -> io::Result<()>) -> Result<(), Failure> {
+        self.write(print)?;
+        self.flush()
+    }
+
     /// Writes one value as JSON, for people and programs.
     pub fn write_json(&mut self, value: &impl Serialize) -> Result<(), Failure> {
         let text = serde_json::to_string_pretty(value).map_err(Failure::said)?;
-        self.write(|out| writeln!(out, "{text}"))?;
-        self.flush()
+        self.print(|out| writeln!(out, "{text}"))
     }
 
     /// Writes a table whose columns line up. Control characters in a cell are escaped.

@@ -9,6 +9,7 @@ use ringlog_reactor::say;
 
 use super::super::failure::Failure;
 use super::super::misspelled;
+use super::super::output::joined;
 
 /// How often the state of a move is looked up.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -107,7 +108,7 @@ fn why_stuck(cluster: &ClusterInfo, known: &PartitionReplicas, to: &[u32]) -> Op
 
 /// The numbers of nodes, for people.
 pub fn names(nodes: &[u32]) -> String {
-    nodes.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")
+    joined(nodes, ", ")
 }
 
 /// A progress bar on a terminal.

@@ -6,7 +6,8 @@ use ringlog_client::{Admin, ClusterInfo, ClusterNode, block_on};
 use serde::Serialize;
 
 use super::super::failure::Failure;
-use super::super::output::Output;
+use super::super::output::{Output, column_width};
+use super::moving::names;
 
 /// Shows the state of the cluster. Fails if it is not healthy.
 pub fn show(admin: &Admin, json: bool) -> Result<(), Failure> {
@@ -15,9 +16,8 @@ pub fn show(admin: &Admin, json: bool) -> Result<(), Failure> {
     let status = Status::of(&cluster);
     match json {
         true => output.write_json(&status)?,
-        false => output.write(|out| status.write(out))?,
+        false => output.print(|out| status.write(out))?,
     }
-    output.flush()?;
     match status.state {
         State::Healthy => Ok(()),
         State::Degraded => Err(Failure::Told(1)),
@@ -120,7 +120,7 @@ impl Status {
     }
 
     fn write(&self, out: &mut impl Write) -> std::io::Result<()> {
-        let width = self.nodes.iter().map(|node| node.address.len()).max().unwrap_or(0).max("ADDRESS".len());
+        let width = column_width("ADDRESS", self.nodes.iter().map(|node| node.address.as_str()));
         writeln!(out, "NODE  STATE    {:width$}  SHARDS  STARTS   LEADS  REPLICAS  OUT OF SYNC", "ADDRESS")?;
         for node in &self.nodes {
             let NodeStatus { node, state, address, shards, generation, leads, replicas, out_of_sync, .. } =
@@ -136,13 +136,12 @@ impl Status {
                 "{node:4}  {state:7}  {address:width$}  {shards:6}  {generation:6}  {leads:>6}  {replicas:8}  {out_of_sync:>11}"
             )?;
         }
-        let voters: Vec<String> = self.voters.iter().map(u32::to_string).collect();
+        let voters = names(&self.voters);
         match self.controller {
-            Some(node) => writeln!(out, "metadata quorum: led by node {node}, voters {}", voters.join(", ")),
+            Some(node) => writeln!(out, "metadata quorum: led by node {node}, voters {voters}"),
             None => writeln!(
                 out,
-                "metadata quorum: no leader, so topics and leaders cannot change; start a majority of the nodes {}",
-                voters.join(", ")
+                "metadata quorum: no leader, so topics and leaders cannot change; start a majority of the nodes {voters}"
             ),
         }
     }

@@ -7,7 +7,7 @@ use ringlog_reactor::say;
 use serde::Serialize;
 
 use super::super::failure::Failure;
-use super::super::output::Output;
+use super::super::output::{Output, column_width, joined};
 
 /// So many partitions that need a node are named.
 const EXAMPLES: usize = 10;
@@ -48,26 +48,23 @@ impl<'a> Upgrade<'a> {
 
     fn write(&self, out: &mut impl Write) -> std::io::Result<()> {
         let unknown = "unknown";
-        let versions = self.nodes.iter().map(|node| node.version.unwrap_or(unknown).len());
-        let width = versions.max().unwrap_or(0).max("VERSION".len());
+        let width = column_width("VERSION", self.nodes.iter().map(|node| node.version.unwrap_or(unknown)));
         writeln!(out, "NODE  {:width$}  NEWEST LEVEL  LEVEL OF FOLDER", "VERSION")?;
         let text = |level: &Option<u8>| level.map_or_else(|| unknown.to_owned(), |level| level.to_string());
         for Node { node, version, newest_level, folder_level } in &self.nodes {
             let (newest, folder) = (text(newest_level), text(folder_level));
             writeln!(out, "{node:4}  {:width$}  {newest:>12}  {folder:>15}", version.unwrap_or(unknown))?;
         }
+        write!(out, "the cluster has level {}", self.level)?;
         match (self.rises_in_seconds, self.obstacle) {
-            (Some(0), _) => {
-                writeln!(out, "the cluster has level {}, and the next one in a moment", self.level)
-            }
+            (Some(0), _) => writeln!(out, ", and the next one in a moment"),
             (Some(seconds), _) => writeln!(
                 out,
-                "the cluster has level {}, and the next one in {} minutes; until then, each node can go back to a version that knows the level of its folder",
-                self.level,
+                ", and the next one in {} minutes; until then, each node can go back to a version that knows the level of its folder",
                 seconds.div_ceil(60)
             ),
-            (None, Some(obstacle)) => writeln!(out, "the cluster has level {}: {obstacle}", self.level),
-            (None, None) => writeln!(out, "the cluster has level {}", self.level),
+            (None, Some(obstacle)) => writeln!(out, ": {obstacle}"),
+            (None, None) => writeln!(out),
         }
     }
 }
@@ -76,18 +73,13 @@ impl<'a> Upgrade<'a> {
 pub fn show(admin: &Admin, action: UpgradeAction, json: bool) -> Result<(), Failure> {
     let known = block_on(admin.upgrade(action)).map_err(Failure::said)?;
     let (mut output, upgrade) = (Output::open()?, Upgrade::of(&known));
-    match json {
-        true => output.write_json(&upgrade)?,
-        false => output.write(|out| upgrade.write(out))?,
-    }
-    output.flush()
+    if json { output.write_json(&upgrade) } else { output.print(|out| upgrade.write(out)) }
 }
 
 /// Shows the order in which to restart the nodes.
 pub fn plan(admin: &Admin) -> Result<(), Failure> {
     let known = block_on(admin.restart_plan()).map_err(Failure::said)?;
-    let nodes: Vec<String> = known.iter().map(|node| node.node.to_string()).collect();
-    say!("restart the nodes in this order: {}", nodes.join(", "));
+    say!("restart the nodes in this order: {}", joined(known.iter().map(|node| node.node), ", "));
     if let Some(leader) = known.iter().find(|node| node.leads_quorum) {
         say!("node {} leads the metadata quorum, so it is the last one", leader.node);
     }
@@ -116,12 +108,11 @@ pub fn may_stop(admin: &Admin, node: u32) -> Result<(), Failure> {
     }
     if !found.needed_by.is_empty() {
         let names = found.needed_by.iter().take(EXAMPLES).map(|(topic, one)| format!("{topic}-{one}"));
-        let names: Vec<String> = names.collect();
         let more = if found.needed_by.len() > EXAMPLES { " and others" } else { "" };
         say!(
             "node {node} must not stop: {} partitions would take no records until other replicas are in sync: {}{more}",
             found.needed_by.len(),
-            names.join(", ")
+            joined(names, ", ")
         );
     }
     Err(Failure::Told(1))

@@ -91,8 +91,7 @@ pub fn run(args: &DemoArgs) -> Result<(), Failure> {
         node.stop().map_err(|error| Failure::said(format!("the broker did not stop cleanly: {error}")));
     let figures = measured?;
     stopped?;
-    output.write(|out| figures.write(out, workspace.file_system()))?;
-    output.flush()
+    output.print(|out| figures.write(out, workspace.file_system()))
 }
 
 /// The demo keeps no data, so it also runs where a broker would have to be started with `--io epoll`.

@@ -66,8 +66,7 @@ pub fn run(args: &TopArgs) -> Result<(), Failure> {
     if args.json {
         return output.write_json(&table.to_json());
     }
-    table.lines(None).iter().try_for_each(|line| output.write(|out| writeln!(out, "{line}")))?;
-    output.flush()
+    output.print(|out| table.lines(None).iter().try_for_each(|line| writeln!(out, "{line}")))
 }
 
 /// Asks all brokers at the same time, so that one that hangs does not hold up the others.
@@ -98,8 +97,7 @@ fn watch(
         lines.resize(rows.saturating_sub(1), String::new());
         lines.push(KEYS.chars().take(columns).collect());
         if lines != shown {
-            output.write(|out| Terminal::draw(out, &lines))?;
-            output.flush()?;
+            output.print(|out| Terminal::draw(out, &lines))?;
             shown = lines;
         }
         let key = terminal.key().map_err(|error| Failure::said(format!("cannot read a key: {error}")))?;

@@ -8,6 +8,7 @@ use ringlog_reactor::units::grouped;
 use serde_json::{Map, Value, json};
 
 use self::Shown::{Busy, Bytes, BytesRate, Count, Name, Rate, Seconds};
+use crate::cli::output::joined;
 
 /// What a column shows. Rows with the same names are added up, except for their ages.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -177,7 +178,7 @@ impl Table {
     /// For people. With the columns and rows of a screen, long names are cut off, and the last rows left out.
     pub fn lines(&self, screen: Option<(usize, usize)>) -> Vec<String> {
         let (width, height) = screen.unwrap_or((usize::MAX, usize::MAX));
-        let nodes = self.nodes.iter().map(u32::to_string).collect::<Vec<_>>().join(", ");
+        let nodes = joined(&self.nodes, ", ");
         let mut lines = vec![format!("{} of node {nodes}: {}", self.view.name(), self.rows.len())];
         lines.extend(self.alarms.iter().map(|alarm| format!("! {}", plain(alarm))));
         lines.push(String::new());

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::super::failure::Failure;
 use super::super::misspelled;
-use super::super::output::Output;
+use super::super::output::{Output, joined};
 use super::topic_line::TopicLine;
 
 #[derive(Serialize)]
@@ -44,22 +44,18 @@ pub fn show(admin: &Admin, name: &str, json: bool) -> Result<(), Failure> {
     let description = block_on(Description::fetch(admin, name));
     let description = description.map_err(|error| misspelled::about(admin, name, error))?;
     let mut output = Output::open()?;
-    if json {
-        return output.write_json(&description);
-    }
-    output.write(|out| writeln!(out, "topic {}, id {}", description.topic.name, description.topic.id))?;
-    for (key, value) in &description.topic.config {
-        output.write(|out| writeln!(out, "  {key} = {value}"))?;
-    }
-    let head = "PARTITION  LEADER  EPOCH  REPLICAS   IN SYNC    START OFFSET  END OFFSET     RECORDS       SIZE    LAG";
-    output.write(|out| writeln!(out, "{head}"))?;
-    for line in &description.partitions {
-        output.write(|out| line.write(out))?;
-    }
-    output.flush()
+    if json { output.write_json(&description) } else { output.print(|out| description.write(out)) }
 }
 
 impl Description {
+    fn write(&self, out: &mut impl Write) -> std::io::Result<()> {
+        writeln!(out, "topic {}, id {}", self.topic.name, self.topic.id)?;
+        self.topic.config.iter().try_for_each(|(key, value)| writeln!(out, "  {key} = {value}"))?;
+        let head = "PARTITION  LEADER  EPOCH  REPLICAS   IN SYNC    START OFFSET  END OFFSET     RECORDS       SIZE    LAG";
+        writeln!(out, "{head}")?;
+        self.partitions.iter().try_for_each(|line| line.write(out))
+    }
+
     async fn fetch(admin: &Admin, name: &str) -> Result<Description, AdminError> {
         let topic = admin.topic(name).await?;
         let cluster = admin.cluster(Some(name)).await?;
@@ -98,9 +94,8 @@ impl PartitionLine {
     }
 
     fn write(&self, out: &mut impl Write) -> std::io::Result<()> {
-        let names = |nodes: &[u32]| nodes.iter().map(u32::to_string).collect::<Vec<_>>().join(",");
         let number = |number: Option<i64>| number.map_or("-".to_owned(), |number| number.to_string());
-        let (all, in_sync) = (names(&self.replicas), names(&self.in_sync));
+        let (all, in_sync) = (joined(&self.replicas, ","), joined(&self.in_sync, ","));
         let leader = self.leader.map_or("none".to_owned(), |node| node.to_string());
         let (start, end, lag) = (number(self.start_offset), number(self.end_offset), number(self.lag));
         let records = number(self.end_offset.zip(self.start_offset).map(|(end, start)| end - start));

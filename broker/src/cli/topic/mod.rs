@@ -4,7 +4,6 @@ mod description;
 mod settings;
 mod topic_line;
 
-use std::io::Write;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
@@ -19,7 +18,7 @@ use super::broker_address::BrokerAddress;
 use super::failure::Failure;
 use super::internal;
 use super::misspelled;
-use super::output::Output;
+use super::output::{Output, counted};
 use topic_line::TopicLine;
 
 /// The setting for the number of replicas.
@@ -79,12 +78,10 @@ docs/topics.md has all of them.")]
         json: bool,
     },
     /// List the topics
-    #[command(
-        alias = "ls",
-        after_help = "\
+    #[command(alias = "ls")]
+    #[command(after_help = "\
 Example:
-  ringlog topic list"
-    )]
+  ringlog topic list")]
     List {
         /// Also list the topics of the broker itself, such as __consumer_offsets
         #[arg(long)]
@@ -94,14 +91,12 @@ Example:
         json: bool,
     },
     /// Show a topic's settings, and the replicas, offsets and sizes of its partitions
-    #[command(
-        alias = "show",
-        after_help = "\
+    #[command(alias = "show")]
+    #[command(after_help = "\
 SIZE is that of the leader's log. LAG is how many records the slowest replica lacks.
 
 Example:
-  ringlog topic describe orders --json"
-    )]
+  ringlog topic describe orders --json")]
     Describe {
         /// The topic
         name: String,
@@ -137,13 +132,11 @@ Examples:
         internal: bool,
     },
     /// Delete a topic and all its records
-    #[command(
-        alias = "rm",
-        after_help = "\
+    #[command(alias = "rm")]
+    #[command(after_help = "\
 Examples:
   ringlog topic delete orders
-  ringlog topic delete orders --data ringlog-data    # without a broker, for example on a full disk"
-    )]
+  ringlog topic delete orders --data ringlog-data    # without a broker, for example on a full disk")]
     Delete {
         /// The topic
         name: String,
@@ -249,16 +242,8 @@ fn list(admin: &Admin, internal: bool, json: bool) -> Result<(), Failure> {
     if json {
         return output.write_json(&lines);
     }
-    let width = lines.iter().map(|line| line.name.len()).max().unwrap_or(0).max("TOPIC".len());
-    output.write(|out| writeln!(out, "{:width$}  PARTITIONS", "TOPIC"))?;
-    for line in &lines {
-        output.write(|out| writeln!(out, "{:width$}  {}", line.name, line.partitions))?;
-    }
-    output.flush()
-}
-
-fn counted(count: usize, noun: &str) -> String {
-    if count == 1 { format!("1 {noun}") } else { format!("{count} {noun}s") }
+    let rows = lines.into_iter().map(|line| [line.name, line.partitions.to_string()]);
+    output.write_table(["TOPIC", "PARTITIONS"], rows)
 }
 
 #[cfg(test)]
