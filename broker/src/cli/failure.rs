@@ -1,8 +1,10 @@
 //! How a subcommand reports a failure.
 
+use std::path::Path;
 use std::process::ExitCode;
 use std::{fmt, io};
 
+use ringlog_client::AdminError;
 use ringlog_reactor::say;
 use ringlog_reactor::signal::Signal;
 
@@ -22,6 +24,12 @@ pub enum Failure {
     Told(u8),
 }
 
+impl From<AdminError> for Failure {
+    fn from(error: AdminError) -> Failure {
+        Failure::said(error)
+    }
+}
+
 impl Failure {
     /// A failure with a message.
     pub fn said(what: impl fmt::Display) -> Failure {
@@ -31,6 +39,16 @@ impl Failure {
     /// A refusal with a message.
     pub fn refused(what: impl fmt::Display) -> Failure {
         Failure::Refused(what.to_string())
+    }
+
+    /// For `map_err`: makes the message "cannot `action`: error".
+    pub fn cannot(action: &str) -> impl Fn(io::Error) -> Failure {
+        move |error| Failure::said(format!("cannot {action}: {error}"))
+    }
+
+    /// The same for a file that cannot be read.
+    pub fn cannot_read(path: &Path) -> impl Fn(io::Error) -> Failure {
+        move |error| Failure::said(format!("cannot read {}: {error}", path.display()))
     }
 
     /// A failed write to standard output.

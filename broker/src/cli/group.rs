@@ -202,7 +202,7 @@ async fn find_offsets(
 }
 
 fn list(admin: &Admin, json: bool) -> Result<(), Failure> {
-    let groups = block_on(admin.groups()).map_err(Failure::said)?;
+    let groups = block_on(admin.groups())?;
     let lines: Vec<GroupLine> = groups.into_iter().map(|(name, state)| GroupLine { name, state }).collect();
     let mut output = Output::open()?;
     if json {

@@ -25,7 +25,7 @@ pub fn leader_of(admin: &Admin, topic: &str) -> Option<String> {
 /// Fails if other brokers may have newer records. A broker that hears no majority does not know that. If
 /// another one hears it, the client has found the newest leader. Otherwise all others must have ended.
 pub fn newer_records(admin: &Admin) -> Result<(), Failure> {
-    let cluster = block_on(admin.cluster(None)).map_err(Failure::said)?;
+    let cluster = block_on(admin.cluster(None))?;
     if cluster.controller > 0 {
         return Ok(());
     }

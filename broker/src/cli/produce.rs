@@ -233,9 +233,8 @@ fn records_of<'a>(
     args: &'a ProduceArgs,
     path: &'a Path,
 ) -> Result<impl Iterator<Item = Result<(u64, Record), Failure>> + 'a, Failure> {
-    let unreadable = |error| Failure::said(format!("cannot read {}: {error}", path.display()));
-    let mut lines = lines_of(args, File::open(path).map_err(unreadable)?);
-    let texts = std::iter::from_fn(move || lines.next_line().map_err(unreadable).transpose());
+    let mut lines = lines_of(args, File::open(path).map_err(Failure::cannot_read(path))?);
+    let texts = std::iter::from_fn(move || lines.next_line().map_err(Failure::cannot_read(path)).transpose());
     Ok((1..).zip(texts).filter_map(|(line, text)| match text {
         Ok(text) => record(args, line, text).ok()?.map(|record| Ok((line, record))),
         Err(failure) => Some(Err(failure)),
@@ -249,13 +248,11 @@ fn lines_of<R: Read>(args: &ProduceArgs, input: R) -> Lines<R> {
 
 fn open_input(args: &ProduceArgs) -> Result<(Box<dyn Read + Send>, Option<u64>), Failure> {
     let Some(path) = args.file.as_ref().or(args.resume.as_ref()) else {
-        let input = Stdin::open();
-        let input = input.map_err(|error| Failure::said(format!("cannot read standard input: {error}")))?;
+        let input = Stdin::open().map_err(Failure::cannot("read standard input"))?;
         return Ok((Box::new(input), None));
     };
-    let failure = |error| Failure::said(format!("cannot read {}: {error}", path.display()));
-    let file = File::open(path).map_err(failure)?;
-    let about = file.metadata().map_err(failure)?;
+    let file = File::open(path).map_err(Failure::cannot_read(path))?;
+    let about = file.metadata().map_err(Failure::cannot_read(path))?;
     Ok((Box::new(file), about.is_file().then_some(about.len())))
 }
 

@@ -135,7 +135,7 @@ fn refuse_port(port: &str) -> Result<u16, String> {
 /// Runs a broker until SIGTERM, SIGINT or SIGHUP.
 pub fn run(args: &ServeArgs) -> Result<(), Failure> {
     // Every thread must inherit the blocked signals, so this comes before any other thread starts.
-    signal::block_termination().map_err(|error| Failure::said(format!("cannot block signals: {error}")))?;
+    signal::block_termination().map_err(Failure::cannot("block signals"))?;
     raise_limits();
     let file = match &args.config {
         Some(path) if args.ignore_unknown_settings => {

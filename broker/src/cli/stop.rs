@@ -49,8 +49,8 @@ impl Stop {
     /// Handles signals from now on. Call it before any thread is started. With a grace period, the process
     /// ends that long after the first signal.
     pub fn at_signals(grace: Option<Duration>) -> Result<Stop, Failure> {
-        let failure = |error| Failure::said(format!("cannot watch for signals: {error}"));
-        signal::block_termination().map_err(failure)?;
+        let failure = Failure::cannot("watch for signals");
+        signal::block_termination().map_err(&failure)?;
         let stop = Stop::default();
         let raised = stop.clone();
         let watch = move || {
@@ -86,7 +86,7 @@ impl Stop {
             }
         };
         let started = thread::Builder::new().name("output".to_owned()).spawn(watch);
-        started.map(drop).map_err(|error| Failure::said(format!("cannot start a thread: {error}")))
+        started.map(drop).map_err(Failure::cannot("start a thread"))
     }
 
     /// Sets the reason to stop.

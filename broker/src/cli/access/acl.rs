@@ -132,28 +132,27 @@ impl Rules {
 /// Runs the command.
 pub fn run(args: &AclArgs) -> Result<(), Failure> {
     let (mut output, admin) = (Output::open()?, args.broker.connect()?.admin());
-    let known = || block_on(admin.rules()).map_err(Failure::said);
     let (mut rules, done) = match &args.action {
         Action::Test(wish) => return test(&admin, wish, args.json, output),
         Action::List { who } => {
             let is_named = |rule: &Rule| {
                 who.as_ref().is_none_or(|who| ["User:*", &Principal::typed(who)].contains(&&*rule.principal))
             };
-            (known()?.into_iter().filter(is_named).collect(), None)
+            (block_on(admin.rules())?.into_iter().filter(is_named).collect(), None)
         }
         Action::Add(new) => {
             new.check()?;
-            block_on(admin.add_rules(&new.rules())).map_err(Failure::said)?;
+            block_on(admin.add_rules(&new.rules()))?;
             (new.rules(), Some("added"))
         }
         Action::Remove(old) => {
-            let known = known()?;
+            let known = block_on(admin.rules())?;
             if let Some(rule) = old.rules().iter().find(|rule| !known.contains(rule)) {
                 return Err(Failure::said(format!(
                     "there is no rule \"{rule}\", so nothing was removed; see `ringlog acl list`"
                 )));
             }
-            block_on(admin.remove_rules(&old.rules())).map_err(Failure::said)?;
+            block_on(admin.remove_rules(&old.rules()))?;
             (old.rules(), Some("removed"))
         }
     };
@@ -185,7 +184,7 @@ pub fn run(args: &AclArgs) -> Result<(), Failure> {
 fn test(admin: &Admin, wish: &Wish, is_json: bool, mut output: Output) -> Result<(), Failure> {
     let answers =
         wish.rules().into_iter().map(|one| block_on(admin.test_access(&one)).map(|answer| (one, answer)));
-    let answers = answers.collect::<Result<Vec<_>, _>>().map_err(Failure::said)?;
+    let answers = answers.collect::<Result<Vec<_>, _>>()?;
     if is_json {
         let all = answers.iter().map(|(Rule { operation, resource, name, .. }, (allowed, reason))| {
             json!({"operation": operation, "resource": resource, "name": name, "allowed": allowed, "reason": reason})

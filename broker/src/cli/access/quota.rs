@@ -94,9 +94,7 @@ impl Clients {
 /// Runs the command. It prints the quotas that it is about.
 pub fn run(args: &QuotaArgs) -> Result<(), Failure> {
     let (mut output, admin) = (Output::open()?, args.broker.connect()?.admin());
-    let set = |clients: &Clients, limits: Vec<_>| {
-        block_on(admin.set_quotas(&clients.entity(), &limits)).map_err(Failure::said)
-    };
+    let set = |clients: &Clients, limits: Vec<_>| block_on(admin.set_quotas(&clients.entity(), &limits));
     if let Action::Set { clients, limits: Limits { produce, consume, requests, partitions } } = &args.action {
         let limits = [
             (Rate::Produce, *produce),
@@ -106,7 +104,7 @@ pub fn run(args: &QuotaArgs) -> Result<(), Failure> {
         ];
         set(clients, limits.into_iter().filter(|(_, limit)| limit.is_some()).collect())?;
     }
-    let mut quotas = block_on(admin.quotas()).map_err(Failure::said)?;
+    let mut quotas = block_on(admin.quotas())?;
     if let Action::Set { clients, .. } | Action::Remove(clients) = &args.action {
         quotas.retain(|(entity, ..)| *entity == clients.entity());
     }

@@ -100,7 +100,7 @@ impl NewPassword {
 /// Runs the command.
 pub fn run(args: &UserArgs) -> Result<(), Failure> {
     let (mut output, admin) = (Output::open()?, args.broker.connect()?.admin());
-    let users = block_on(admin.users()).map_err(Failure::said)?;
+    let users = block_on(admin.users())?;
     let exists = |name: &str| users.iter().any(|(known, _)| known == name);
     let set = |new: &NewPassword, old_valid| {
         block_on(admin.set_password(&new.name, new.read()?.as_bytes(), old_valid)).map_err(Failure::said)
@@ -130,9 +130,7 @@ pub fn run(args: &UserArgs) -> Result<(), Failure> {
         }
         Action::Add(new) => (&new.name, set(new, Duration::ZERO).map(|()| "added")?),
         Action::Passwd { new, old_valid } => (&new.name, set(new, *old_valid).map(|()| "changed")?),
-        Action::Remove { name } => {
-            (name, block_on(admin.remove_user(name)).map(|()| "removed").map_err(Failure::said)?)
-        }
+        Action::Remove { name } => (name, block_on(admin.remove_user(name)).map(|()| "removed")?),
     };
     say!("{done} user `{name}`");
     if args.json { output.write_json(&json!({"name": name, "result": done})) } else { Ok(()) }

@@ -8,8 +8,8 @@ use super::moving::names;
 
 /// Shows what is lost if a partition without a leader gets one. Elects it only if the loss is accepted.
 pub fn elect(admin: &Admin, topic: &str, partition: u32, accepts_loss: bool) -> Result<(), Failure> {
-    let known = block_on(admin.topic(topic)).map_err(Failure::said)?;
-    let cluster = block_on(admin.cluster(Some(topic))).map_err(Failure::said)?;
+    let known = block_on(admin.topic(topic))?;
+    let cluster = block_on(admin.cluster(Some(topic)))?;
     let Some(replicas) = cluster.partitions.iter().find(|replicas| replicas.partition == partition) else {
         return Err(Failure::said(format!("topic `{topic}` has no partition {partition}")));
     };
@@ -21,7 +21,7 @@ pub fn elect(admin: &Admin, topic: &str, partition: u32, accepts_loss: bool) -> 
         cluster.nodes.iter().filter(|node| node.is_running && replicas.replicas.contains(&node.node));
     let mut candidates: Vec<(u32, ReplicaState)> = Vec::new();
     for node in running {
-        let found = block_on(admin.replicas(node.node, known.id)).map_err(Failure::said)?;
+        let found = block_on(admin.replicas(node.node, known.id))?;
         candidates
             .extend(found.into_iter().filter(|log| log.partition == partition).map(|log| (node.node, log)));
     }
@@ -50,7 +50,7 @@ pub fn elect(admin: &Admin, topic: &str, partition: u32, accepts_loss: bool) -> 
         return Err(Failure::said(words));
     }
     let change = ChangeCluster::ElectUnclean { topic: topic.to_owned(), partition, node };
-    block_on(admin.change_cluster(change)).map_err(Failure::said)?;
+    block_on(admin.change_cluster(change))?;
     say!("node {node} leads partition {partition} of topic {topic}, which ends at offset {end_offset}");
     Ok(())
 }

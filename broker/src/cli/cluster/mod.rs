@@ -196,7 +196,6 @@ pub fn run(args: &ClusterArgs) -> Result<(), Failure> {
     }
     let client = args.broker.connect()?;
     let admin = client.admin();
-    let change = |change| block_on(admin.change_cluster(change)).map(drop).map_err(Failure::said);
     match &args.action {
         Action::Status { json } => status::show(&admin, *json),
         Action::Upgrade { now, hold, json } => {
@@ -211,12 +210,12 @@ pub fn run(args: &ClusterArgs) -> Result<(), Failure> {
         Action::RestartPlan => upgrade::plan(&admin),
         Action::MayStop { node } => upgrade::may_stop(&admin, *node),
         Action::Drain { node, undo } => {
-            change(ChangeCluster::Drain { node: *node, on: !undo })?;
+            block_on(admin.change_cluster(ChangeCluster::Drain { node: *node, on: !undo }))?;
             if *undo {
                 say!("node {node} may lead partitions again");
                 return Ok(());
             }
-            let cluster = block_on(admin.cluster(None)).map_err(Failure::said)?;
+            let cluster = block_on(admin.cluster(None))?;
             let leads = cluster.nodes.iter().find(|known| known.node == *node).map_or(0, |known| known.leads);
             match leads {
                 0 => say!("node {node} leads no partitions"),
@@ -227,7 +226,7 @@ pub fn run(args: &ClusterArgs) -> Result<(), Failure> {
         Action::Empty { node } => moving::empty(&admin, *node),
         Action::Balance => moving::balance(&admin),
         Action::Remove { node } => {
-            change(ChangeCluster::Remove { node: *node })?;
+            block_on(admin.change_cluster(ChangeCluster::Remove { node: *node }))?;
             say!("removed node {node}");
             Ok(())
         }

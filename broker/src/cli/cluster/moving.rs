@@ -24,7 +24,7 @@ pub fn empty(admin: &Admin, node: u32) -> Result<(), Failure> {
 /// Moves replicas until all nodes have about the same number.
 pub fn balance(admin: &Admin) -> Result<(), Failure> {
     repeat(admin, &ChangeCluster::Balance)?;
-    let cluster = block_on(admin.cluster(None)).map_err(Failure::said)?;
+    let cluster = block_on(admin.cluster(None))?;
     let left_out = cluster.nodes.iter().filter(|node| !node.is_running || node.is_draining);
     let left_out: Vec<u32> = left_out.map(|node| node.node).collect();
     match left_out.is_empty() {
@@ -40,7 +40,7 @@ pub fn balance(admin: &Admin) -> Result<(), Failure> {
 /// Each request begins more moves, until none is left.
 fn repeat(admin: &Admin, change: &ChangeCluster) -> Result<(), Failure> {
     let mut bar = Waiting::new();
-    while !bar.is_over(block_on(admin.change_cluster(change.clone())).map_err(Failure::said)?) {}
+    while !bar.is_over(block_on(admin.change_cluster(change.clone()))?) {}
     Ok(())
 }
 
@@ -56,11 +56,11 @@ pub fn reassign(admin: &Admin, topic: &str, only: Option<u32>, to: &[u32]) -> Re
     };
     for &partition in &partitions {
         let change = ChangeCluster::Reassign { topic: topic.to_owned(), partition, nodes: to.to_vec() };
-        block_on(admin.change_cluster(change)).map_err(Failure::said)?;
+        block_on(admin.change_cluster(change))?;
     }
     let mut bar = Waiting::new();
     loop {
-        let cluster = block_on(admin.cluster(Some(topic))).map_err(Failure::said)?;
+        let cluster = block_on(admin.cluster(Some(topic)))?;
         let first = next_leader(&cluster, to);
         let moving: Vec<&PartitionReplicas> = cluster
             .partitions

@@ -11,7 +11,7 @@ use super::moving::names;
 
 /// Shows the state of the cluster. Fails if it is not healthy.
 pub fn show(admin: &Admin, json: bool) -> Result<(), Failure> {
-    let cluster = block_on(admin.cluster(None)).map_err(Failure::said)?;
+    let cluster = block_on(admin.cluster(None))?;
     let mut output = Output::open()?;
     let status = Status::of(&cluster);
     match json {

@@ -71,14 +71,14 @@ impl<'a> Upgrade<'a> {
 
 /// Shows the releases, after a decision about the level.
 pub fn show(admin: &Admin, action: UpgradeAction, json: bool) -> Result<(), Failure> {
-    let known = block_on(admin.upgrade(action)).map_err(Failure::said)?;
+    let known = block_on(admin.upgrade(action))?;
     let (mut output, upgrade) = (Output::open()?, Upgrade::of(&known));
     if json { output.write_json(&upgrade) } else { output.print(|out| upgrade.write(out)) }
 }
 
 /// Shows the order in which to restart the nodes.
 pub fn plan(admin: &Admin) -> Result<(), Failure> {
-    let known = block_on(admin.restart_plan()).map_err(Failure::said)?;
+    let known = block_on(admin.restart_plan())?;
     say!("restart the nodes in this order: {}", joined(known.iter().map(|node| node.node), ", "));
     if let Some(leader) = known.iter().find(|node| node.leads_quorum) {
         say!("node {} leads the metadata quorum, so it is the last one", leader.node);
@@ -89,7 +89,7 @@ pub fn plan(admin: &Admin) -> Result<(), Failure> {
 
 /// Fails if the cluster needs a node now.
 pub fn may_stop(admin: &Admin, node: u32) -> Result<(), Failure> {
-    let known = block_on(admin.restart_plan()).map_err(Failure::said)?;
+    let known = block_on(admin.restart_plan())?;
     let Some(found) = known.iter().find(|known| known.node == node) else {
         return Err(Failure::refused(format!("there is no node {node}; `ringlog cluster status` has all")));
     };

@@ -74,7 +74,7 @@ pub struct DemoArgs {
 pub fn run(args: &DemoArgs) -> Result<(), Failure> {
     // Signals must be blocked before any other thread exists. Then only the thread that waits for them
     // receives Ctrl-C, and removes the folder.
-    signal::block_termination().map_err(|error| Failure::said(format!("cannot block signals: {error}")))?;
+    signal::block_termination().map_err(Failure::cannot("block signals"))?;
     let mut output = Output::open()?;
     let workspace = Workspace::create(args.dir.as_deref())?;
     let io = backend();
@@ -113,7 +113,7 @@ fn measure(node: &Node, args: &DemoArgs, source: &mut Source) -> Result<Figures,
     let client = block_on(Client::connect([address.as_str()])).map_err(Failure::said)?;
     let shards = node.summary().shards;
     let partitions = args.partitions.unwrap_or(2 * shards);
-    block_on(client.admin().create_topic(TOPIC).partitions(partitions).send()).map_err(Failure::said)?;
+    block_on(client.admin().create_topic(TOPIC).partitions(partitions).send())?;
     let consumer = block_on(client.consumer(TOPIC).from(Position::Begin).build()).map_err(Failure::said)?;
     let producer = block_on(client.producer(TOPIC).build()).map_err(Failure::said)?;
     say!("publishing {} to a broker with {shards} shards at {address} …", source.name());

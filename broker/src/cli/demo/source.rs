@@ -55,9 +55,7 @@ impl Source {
             Source { name, lines, kept: Vec::new() }
         };
         if let Some(path) = file {
-            let opened = File::open(path);
-            let file =
-                opened.map_err(|error| Failure::said(format!("cannot read {}: {error}", path.display())))?;
+            let file = File::open(path).map_err(Failure::cannot_read(path))?;
             return Ok(given(format!("the lines of {}", path.display()), Box::new(file)));
         }
         if let Some(input) = piped_input()? {
@@ -116,12 +114,9 @@ fn piped_input() -> Result<Option<Input>, Failure> {
         return Ok(None);
     }
     let mut input = Input::start(input, &Stop::default()).map_err(Failure::said)?;
-    match input.begins_within(SILENT_AFTER) {
-        Ok(true) => Ok(Some(input)),
-        Ok(false) => {
-            say!("nothing comes from standard input, so Ringlog's own text is sent");
-            Ok(None)
-        }
-        Err(error) => Err(Failure::said(format!("cannot read standard input: {error}"))),
+    if input.begins_within(SILENT_AFTER).map_err(Failure::cannot("read standard input"))? {
+        return Ok(Some(input));
     }
+    say!("nothing comes from standard input, so Ringlog's own text is sent");
+    Ok(None)
 }

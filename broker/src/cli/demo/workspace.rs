@@ -47,7 +47,7 @@ impl Workspace {
             }
         };
         let thread = thread::Builder::new().name("signals".to_owned()).spawn(wait);
-        thread.map(drop).map_err(|error| Failure::said(format!("cannot start a thread: {error}")))
+        thread.map(drop).map_err(Failure::cannot("start a thread"))
     }
 }
 

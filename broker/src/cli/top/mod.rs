@@ -86,9 +86,9 @@ fn watch(
     mut view: View,
     mut last: Answers,
 ) -> Result<(), Failure> {
-    signal::block_termination().map_err(|error| Failure::said(format!("cannot block signals: {error}")))?;
+    signal::block_termination().map_err(Failure::cannot("block signals"))?;
     let terminal =
-        Terminal::open().map_err(|error| Failure::said(format!("cannot use the terminal: {error}")))?;
+        Terminal::open().map_err(Failure::cannot("use the terminal"))?;
     let (mut table, mut due, mut asking) = (Table::new(view, &[], &last), Instant::now() + EVERY, None);
     let mut shown = Vec::new();
     while !signal::is_termination_pending() {
@@ -100,7 +100,7 @@ fn watch(
             output.print(|out| Terminal::draw(out, &lines))?;
             shown = lines;
         }
-        let key = terminal.key().map_err(|error| Failure::said(format!("cannot read a key: {error}")))?;
+        let key = terminal.key().map_err(Failure::cannot("read a key"))?;
         match key.map(|key| key.to_ascii_lowercase()) {
             Some(b'q') => break,
             Some(b's' | b'\t') => table.sort_by_next(),

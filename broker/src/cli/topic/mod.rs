@@ -224,7 +224,7 @@ fn create(
         request = request.config(key, value);
     }
     let output = json.then(Output::open).transpose()?;
-    let topic = block_on(request.send()).map_err(Failure::said)?;
+    let topic = block_on(request.send())?;
     if let Some(mut output) = output {
         return output.write_json(&TopicLine::of(&topic));
     }
@@ -235,7 +235,7 @@ fn create(
 }
 
 fn list(admin: &Admin, internal: bool, json: bool) -> Result<(), Failure> {
-    let topics = block_on(admin.topics()).map_err(Failure::said)?;
+    let topics = block_on(admin.topics())?;
     let shown = topics.iter().filter(|topic| internal || !is_internal(&topic.name));
     let lines: Vec<TopicLine> = shown.map(TopicLine::of).collect();
     let mut output = Output::open()?;
