@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use ringlog_client::{
-    Admin, AdminError, Client, ConsumeError, ConsumedBatch, Consumer, OffsetInfo, OffsetReset, Position,
+    Admin, AdminError, Client, ConsumeError, Consumer, OffsetInfo, OffsetReset, Position,
     TopicInfo, block_on,
 };
 use ringlog_reactor::say;
@@ -113,22 +113,20 @@ pub fn run(args: &ConsumeArgs) -> Result<(), Failure> {
     let mut output = Output::open()?;
     stop.when_output_closes()?;
     let client = args.broker.connect_unless(&stop)?;
-    let mut left = args.count.unwrap_or(u64::MAX);
-    if left == 0 {
+    if args.count == Some(0) {
         return Ok(());
     }
     let admin = client.admin();
     if !args.until_end {
         let consumer = open(&client, &admin, args, None)?;
-        return print(&admin, consumer, args, &mut output, &stop, &mut left, None);
+        return print(&admin, consumer, args, &mut output, &stop, None);
     }
-    let fetched = block_on(unless_stopped(&stop, Ranges::fetch(&admin, args)));
-    let fetched = fetched.map_err(stopped_by)?;
+    let fetched = block_on(unless_stopped(&stop, Ranges::fetch(&admin, args))).map_err(stopped_by)?;
     let mut ranges = fetched.map_err(|error| misspelled::about(&admin, &args.topic, error))?;
     let damaged = ranges.name_damage(args);
     if !ranges.is_done() {
         let consumer = open(&client, &admin, args, Some(&ranges))?;
-        print(&admin, consumer, args, &mut output, &stop, &mut left, Some(&mut ranges))?;
+        print(&admin, consumer, args, &mut output, &stop, Some(&mut ranges))?;
     }
     if damaged { Err(Failure::Told(1)) } else { missing::newer_records(&admin) }
 }
@@ -188,9 +186,9 @@ fn print(
     args: &ConsumeArgs,
     output: &mut Output,
     stop: &Stop,
-    left: &mut u64,
     mut ranges: Option<&mut Ranges>,
 ) -> Result<(), Failure> {
+    let mut left = args.count.unwrap_or(u64::MAX);
     let timeout = args.timeout.or(args.until_end.then_some(UNTIL_END_WITHIN));
     // An error ends only its partition; the records of the others are still printed.
     let mut failed = false;
@@ -209,9 +207,15 @@ fn print(
             }
             Ok(None) => break,
             Ok(Some(Ok(batch))) => {
-                print_batch(&batch, args, output, left, ranges.as_deref())?;
+                for record in &batch.records {
+                    let is_wanted = |ranges: &Ranges| ranges.contains(batch.partition, record.offset);
+                    if left > 0 && ranges.as_deref().is_none_or(is_wanted) {
+                        output.write(|out| args.format.write(out, record, &args.null))?;
+                        left -= 1;
+                    }
+                }
                 if let Some(ranges) = ranges.as_deref_mut() {
-                    ranges.saw(&batch);
+                    ranges.passed(batch.partition, batch.next_offset);
                 }
             }
             Ok(Some(Err(error))) => {
@@ -219,15 +223,12 @@ fn print(
                 failed |= !step_over(&error, args, ranges.as_deref_mut())?;
             }
         }
-        if *left == 0 || ranges.as_deref().is_some_and(Ranges::is_done) {
+        if left == 0 || ranges.as_deref().is_some_and(Ranges::is_done) {
             break;
         }
     }
     output.flush()?;
-    if failed {
-        return Err(Failure::Told(1));
-    }
-    Ok(())
+    if failed { Err(Failure::Told(1)) } else { Ok(()) }
 }
 
 /// The error if no record arrived in time.
@@ -259,27 +260,6 @@ fn step_over(error: &ConsumeError, args: &ConsumeArgs, ranges: Option<&mut Range
         (_, None) => {}
     }
     Ok(next.is_some())
-}
-
-fn print_batch(
-    batch: &ConsumedBatch,
-    args: &ConsumeArgs,
-    output: &mut Output,
-    left: &mut u64,
-    ranges: Option<&Ranges>,
-) -> Result<(), Failure> {
-    for record in &batch.records {
-        let wanted = ranges.is_none_or(|ranges| ranges.contains(batch.partition, record.offset));
-        if !wanted {
-            continue;
-        }
-        if *left == 0 {
-            break;
-        }
-        output.write(|out| args.format.write(out, record, &args.null))?;
-        *left -= 1;
-    }
-    Ok(())
 }
 
 /// For `--until-end`: the offsets that are still to be read in each partition, up to its end at the start of
@@ -359,15 +339,7 @@ impl Ranges {
         self.open.get(&partition).is_some_and(|range| range.contains(&offset))
     }
 
-    fn saw(&mut self, batch: &ConsumedBatch) {
-        let Some(range) = self.open.get_mut(&batch.partition) else { return };
-        range.start = range.start.max(batch.next_offset);
-        if range.is_empty() {
-            self.open.remove(&batch.partition);
-        }
-    }
-
-    /// The records before `next` were skipped.
+    /// The records before `next` were printed or skipped.
     fn passed(&mut self, partition: u32, next: i64) {
         let Some(range) = self.open.get_mut(&partition) else { return };
         range.start = range.start.max(next);

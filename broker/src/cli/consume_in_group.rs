@@ -13,7 +13,7 @@ use super::failure::Failure;
 use super::misspelled;
 use super::output::Output;
 use super::position::Place;
-use super::stop::{Reason, Stop, stopped_by, unless_stopped};
+use super::stop::{Stop, stopped_by, unless_stopped};
 
 /// How often offsets are committed.
 const COMMIT_EVERY: Duration = Duration::from_secs(1);
@@ -56,9 +56,7 @@ fn print(
         let next = output.wait_at_most(Some(COMMIT_EVERY), unless_stopped(stop, consumer.next()))?;
         match next {
             None => {}
-            Some(Err(reason @ (Reason::Signal(_) | Reason::OutputClosed | Reason::RecordFailed))) => {
-                return Err(stopped_by(reason));
-            }
+            Some(Err(reason)) => return Err(stopped_by(reason)),
             Some(Ok(Ok(record))) => {
                 output.write(|out| args.format.write(out, &record, &args.null))?;
                 (left, last_at) = (left - 1, now());

@@ -4,7 +4,6 @@
 //! Invariant: when there is a reason to stop, the bytes that were already read are returned first. Then comes
 //! [`Stopped`] instead of the end of the input, so that an incomplete line is not taken for a record.
 
-use std::fmt;
 use std::io::{self, Read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -41,13 +40,9 @@ impl Input {
 
     /// Waits for the first bytes. False if there are none, or if they take too long.
     pub fn begins_within(&mut self, limit: Duration) -> io::Result<bool> {
-        match self.chunks.recv_timeout(limit) {
-            Ok(chunk) => {
-                (self.chunk, self.given) = (chunk?, 0);
-                Ok(true)
-            }
-            Err(_) => Ok(false),
-        }
+        let Ok(chunk) = self.chunks.recv_timeout(limit) else { return Ok(false) };
+        (self.chunk, self.given) = (chunk?, 0);
+        Ok(true)
     }
 
     fn next_chunk(&mut self) -> io::Result<Option<Vec<u8>>> {
@@ -63,7 +58,8 @@ impl Input {
 }
 
 /// The error at the end of a stopped input.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("the command stops")]
 pub struct Stopped;
 
 impl Stopped {
@@ -73,21 +69,11 @@ impl Stopped {
     }
 }
 
-impl fmt::Display for Stopped {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the command stops")
-    }
-}
-
-impl std::error::Error for Stopped {}
-
 impl Read for Input {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         if self.given == self.chunk.len() {
-            match self.next_chunk()? {
-                Some(chunk) => (self.chunk, self.given) = (chunk, 0),
-                None => return Ok(0),
-            }
+            let Some(chunk) = self.next_chunk()? else { return Ok(0) };
+            (self.chunk, self.given) = (chunk, 0);
         }
         let count = out.len().min(self.chunk.len() - self.given);
         out[..count].copy_from_slice(&self.chunk[self.given..self.given + count]);

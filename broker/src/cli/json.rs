@@ -12,7 +12,6 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use ringlog_client::{ConsumedRecord, Record};
 use serde::de::{Error, IgnoredAny, MapAccess, Visitor};
-use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// A record as `consume` prints it.
@@ -82,11 +81,7 @@ impl Serialize for Data<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match str::from_utf8(&self.0) {
             Ok(text) => serializer.serialize_str(text),
-            Err(_) => {
-                let mut map = serializer.serialize_map(Some(1))?;
-                map.serialize_entry("base64", &STANDARD.encode(&self.0))?;
-                map.end()
-            }
+            Err(_) => serializer.collect_map([("base64", STANDARD.encode(&self.0))]),
         }
     }
 }
@@ -158,10 +153,7 @@ pub fn read(line: &[u8]) -> Result<Record, String> {
         return Err("want an object, such as {\"value\":\"x\"}".to_owned());
     }
     let given: Given<'_> = serde_json::from_slice(line).map_err(|error| in_line(&error))?;
-    let mut record = match given.value {
-        Some(value) => Record::new(value.into_bytes()),
-        None => Record::default(),
-    };
+    let mut record = given.value.map_or_else(Record::default, |value| Record::new(value.into_bytes()));
     if let Some(key) = given.key {
         record = record.key(key.into_bytes());
     }

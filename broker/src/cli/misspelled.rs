@@ -60,8 +60,7 @@ pub fn about(admin: &Admin, topic: &str, error: impl MayLackTopic) -> Failure {
 /// A hint for the end of a message, if there is no group with this name but a similar one.
 pub fn hint_for_group(admin: &Admin, group: &str) -> Option<String> {
     let groups = block_on(admin.groups()).ok()?;
-    let groups: Vec<String> = groups.into_iter().map(|(name, _)| name).collect();
-    let names: Vec<&str> = groups.iter().map(String::as_str).collect();
+    let names: Vec<&str> = groups.iter().map(|(name, _)| name.as_str()).collect();
     let meant = meant(group, &names).filter(|_| !names.contains(&group))?;
     Some(format!("; did you mean `{}`?", meant.escape_debug()))
 }

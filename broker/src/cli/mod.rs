@@ -103,10 +103,7 @@ pub fn main() -> ExitCode {
         Command::Completions(args) => manual::completions(&args, Cli::command()),
         Command::Man(args) => manual::man(&args, Cli::command()),
     };
-    match outcome {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => failure.report(),
-    }
+    outcome.map_or_else(Failure::report, |()| ExitCode::SUCCESS)
 }
 
 /// Takes `-1` for a value and not for an option, so that its parser can name the valid ones.
@@ -158,11 +155,7 @@ mod tests {
             let words = iter::once("ringlog").chain(words.split(' ')).chain(quoted);
             let parsed =
                 Cli::command().try_get_matches_from(words).and_then(|found| Cli::from_arg_matches(&found));
-            assert!(
-                parsed.is_ok(),
-                "{line}: {}",
-                parsed.err().map(|error| error.to_string()).unwrap_or_default()
-            );
+            assert_eq!(parsed.err().map(|error| error.to_string()), None, "{line}");
         }
     }
 

@@ -218,12 +218,9 @@ pub fn run(args: &ProduceArgs) -> Result<(), Failure> {
     }
     let tally = tally.join().map_err(|_| Failure::said("the thread that counts acks has panicked"))?;
     progress.finish_and_clear();
-    match args.partition.filter(|partition| *partition >= partitions) {
-        // No record was refused, because there was none.
-        Some(partition) if tally.total() == 0 => {
-            return Err(Failure::said(SendError::UnknownPartition { partition, partitions }));
-        }
-        _ => {}
+    // No record was refused, because there was none.
+    if let Some(partition) = args.partition.filter(|partition| *partition >= partitions && tally.total() == 0) {
+        return Err(Failure::said(SendError::UnknownPartition { partition, partitions }));
     }
     tally.report(&end, stop.reason())
 }
@@ -233,17 +230,13 @@ fn records_of<'a>(
     args: &'a ProduceArgs,
     path: &'a Path,
 ) -> Result<impl Iterator<Item = Result<(u64, Record), Failure>> + 'a, Failure> {
-    let mut lines = lines_of(args, File::open(path).map_err(Failure::cannot_read(path))?);
+    let file = File::open(path).map_err(Failure::cannot_read(path))?;
+    let mut lines = Lines::new(file, args.format.max_line_bytes());
     let texts = std::iter::from_fn(move || lines.next_line().map_err(Failure::cannot_read(path)).transpose());
     Ok((1..).zip(texts).filter_map(|(line, text)| match text {
         Ok(text) => record(args, line, text).ok()?.map(|record| Ok((line, record))),
         Err(failure) => Some(Err(failure)),
     }))
-}
-
-/// The lines of an input.
-fn lines_of<R: Read>(args: &ProduceArgs, input: R) -> Lines<R> {
-    Lines::new(input, args.format.max_line_bytes())
 }
 
 fn open_input(args: &ProduceArgs) -> Result<(Box<dyn Read + Send>, Option<u64>), Failure> {
@@ -286,10 +279,7 @@ fn progress_bar(bytes: Option<u64>) -> ProgressBar {
         Some(bytes) => (ProgressBar::new(bytes), "{bar:40} {bytes}/{total_bytes}  {bytes_per_sec}  {msg}"),
         None => (ProgressBar::no_length(), "{spinner} {bytes}  {bytes_per_sec}  {msg}"),
     };
-    match ProgressStyle::with_template(template) {
-        Ok(style) => bar.with_style(style),
-        Err(_) => bar,
-    }
+    bar.with_style(ProgressStyle::with_template(template).expect("a template"))
 }
 
 /// The number of a line, from 1, and its delivery or the error.
@@ -316,7 +306,7 @@ fn send_all(
     deliveries: &SyncSender<Sent>,
     stop: &Stop,
 ) -> End {
-    let mut lines = lines_of(args, input);
+    let mut lines = Lines::new(input, args.format.max_line_bytes());
     let mut written = Written::of(producer);
     let mut next_offset = args.expect_offset;
     for line in 1.. {

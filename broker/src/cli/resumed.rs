@@ -73,14 +73,10 @@ pub fn check(
         let (line, record) = record?;
         let Passed::Written(partition, following) = written.pass(record.clone(), producer) else { continue };
         let last = last_batches.entry(partition).or_insert_with(|| last_hashes(producer, partition));
-        if last
-            .get(following as usize)
-            .is_some_and(|hash| *hash != hash_of((record.key_bytes(), record.value_bytes())))
-        {
-            return Err(another(
-                name,
-                &format!("line {line} differs from its record in partition {partition}"),
-            ));
+        let contents = (record.key_bytes(), record.value_bytes());
+        if last.get(following as usize).is_some_and(|hash| *hash != hash_of(contents)) {
+            let why = format!("line {line} differs from its record in partition {partition}");
+            return Err(another(name, &why));
         }
         if following == 0 && written.total() == 0 {
             say!("ringlog: {} records are in the log already; the others follow", grouped(total));

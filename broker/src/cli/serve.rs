@@ -203,20 +203,15 @@ fn merge_settings(args: &ServeArgs, file: FileConfig) -> Result<BrokerConfig, Co
     };
     let mut further_ports = args.ports.ports(&file.ports);
     let kafka = further_ports.extract_if(.., |port| port.protocol.name == KAFKA.name).next();
+    let kafka_advertise = args.kafka_advertise.as_ref().or(file.kafka_advertise.as_ref());
+    let new_topics = args.kafka_new_topics.or(file.kafka_new_topics);
+    let port_per_core = args.kafka_port_per_core.then_some(true).or(file.kafka_port_per_core);
     // A user who has settings for Kafka's clients needs their port.
-    let kafka_is_optional = kafka.is_some_and(|port| port.is_optional)
-        && args.kafka_advertise.as_ref().or(file.kafka_advertise.as_ref()).is_none()
-        && args.kafka_new_topics.or(file.kafka_new_topics).is_none()
-        && !args.kafka_port_per_core
-        && file.kafka_port_per_core.is_none();
+    let has_settings = kafka_advertise.is_some() || new_topics.is_some() || port_per_core.is_some();
+    let kafka_is_optional = kafka.is_some_and(|port| port.is_optional) && !has_settings;
+    let advertise = kafka_advertise.zip(kafka).map(|(text, port)| parse_advertise(text, port.address.port()));
     let kafka = kafka.map_or(OptionalListen::Off, |port| OptionalListen::On(port.address));
-    let new_topics = args.kafka_new_topics.or(file.kafka_new_topics).unwrap_or(0);
-    let advertise = match (args.kafka_advertise.as_ref().or(file.kafka_advertise.as_ref()), kafka) {
-        (Some(text), OptionalListen::On(address)) => Some(parse_advertise(text, address.port())?),
-        _ => None,
-    };
-    let port_per_core = args.kafka_port_per_core || file.kafka_port_per_core.unwrap_or(false);
-    let kafka = KafkaConfig::new(kafka, advertise, port_per_core, new_topics)?;
+    let kafka = KafkaConfig::new(kafka, advertise.transpose()?, port_per_core == Some(true), new_topics.unwrap_or(0))?;
     let listen = args.listen.or(file.listen).unwrap_or(default.listen);
     let for_clients = args.advertise.as_ref().or(file.advertise.as_ref());
     let default_admin = || parse_optional_listen(DEFAULT_ADMIN_LISTEN).expect("the default address is one");

@@ -108,13 +108,11 @@ impl Stop {
     pub async fn raised(&self) -> Reason {
         poll_fn(|context| {
             let mut state = self.lock();
-            match state.reason {
-                Some(reason) => Poll::Ready(reason),
-                None => {
-                    state.waker = Some(context.waker().clone());
-                    Poll::Pending
-                }
+            if let Some(reason) = state.reason {
+                return Poll::Ready(reason);
             }
+            state.waker = Some(context.waker().clone());
+            Poll::Pending
         })
         .await
     }

@@ -62,15 +62,12 @@ pub fn reassign(admin: &Admin, topic: &str, only: Option<u32>, to: &[u32]) -> Re
     loop {
         let cluster = block_on(admin.cluster(Some(topic)))?;
         let first = next_leader(&cluster, to);
-        let moving: Vec<&PartitionReplicas> = cluster
-            .partitions
-            .iter()
-            .filter(|known| partitions.contains(&known.partition))
-            .filter(|known| {
-                let is_led = first.is_none_or(|first| known.leader == first);
-                known.replicas != to || known.in_sync.len() < to.len() || !is_led
-            })
-            .collect();
+        let is_moving = |known: &&PartitionReplicas| {
+            let is_led = first.is_none_or(|first| known.leader == first);
+            let has_arrived = known.replicas == to && known.in_sync.len() >= to.len() && is_led;
+            partitions.contains(&known.partition) && !has_arrived
+        };
+        let moving: Vec<_> = cluster.partitions.iter().filter(is_moving).collect();
         if let Some(stuck) = moving.iter().find_map(|known| why_stuck(&cluster, known, to)) {
             return Err(Failure::said(stuck));
         }

@@ -167,18 +167,7 @@ mod tests {
     use super::*;
 
     fn cluster(controller: u32, out_of_sync: u32) -> ClusterInfo {
-        let node = ClusterNode {
-            node: 1,
-            is_running: true,
-            is_draining: false,
-            is_disk_full: false,
-            address: "a:7171".into(),
-            shards: 2,
-            generation: 1,
-            leads: 1,
-            replicas: 1,
-            out_of_sync,
-        };
+        let node = ClusterNode { is_running: true, address: "a:7171".into(), out_of_sync, ..never_seen(1) };
         ClusterInfo { controller, voters: vec![1], nodes: vec![node], partitions: Vec::new() }
     }
 

@@ -119,17 +119,7 @@ fn measure(node: &Node, args: &DemoArgs, source: &mut Source) -> Result<Figures,
     say!("publishing {} to a broker with {shards} shards at {address} …", source.name());
 
     let mut reader = Reader::start(consumer, partitions as usize);
-    let mut figures = Figures {
-        what: source.name().to_owned(),
-        shards,
-        partitions,
-        records: 0,
-        bytes: 0,
-        acked_after: Duration::ZERO,
-        received_after: Duration::ZERO,
-        acks: Vec::new(),
-        deliveries: Vec::new(),
-    };
+    let mut figures = Figures { what: source.name().to_owned(), shards, partitions, ..Figures::default() };
     while figures.add_round(source, &producer, &mut reader)? {}
     if figures.records == 0 {
         return Err(Failure::said(format!("there is nothing to publish: {} are none", source.name())));
@@ -215,6 +205,7 @@ impl Reader {
 }
 
 /// The measurements.
+#[derive(Default)]
 struct Figures {
     /// What was sent.
     what: String,
@@ -248,16 +239,16 @@ impl Figures {
             self.bytes += line.len();
             sent.push((block_on(producer.send(Record::new(line.clone()))).map_err(Failure::said)?, line));
         }
-        let is_over = sent.is_empty();
+        if sent.is_empty() {
+            return Ok(false);
+        }
         self.records += sent.len() as u64;
         for (delivery, line) in sent {
             reader.expect(delivery.wait().map_err(not_acked)?, line);
         }
-        if !is_over {
-            self.acked_after += begin.elapsed();
-            self.received_after += reader.receive_all()?.saturating_duration_since(begin);
-        }
-        Ok(!is_over)
+        self.acked_after += begin.elapsed();
+        self.received_after += reader.receive_all()?.saturating_duration_since(begin);
+        Ok(true)
     }
 
     fn write(mut self, out: &mut impl Write, file_system: &str) -> io::Result<()> {

@@ -95,7 +95,7 @@ impl Source {
     /// The beginning of the input, again and again. One empty line if all lines were too long.
     pub fn again(&self) -> impl Iterator<Item = Bytes> {
         let empty = self.kept.is_empty().then(Bytes::new);
-        self.kept.iter().cloned().chain(empty).collect::<Vec<_>>().into_iter().cycle()
+        self.kept.iter().cloned().chain(empty).cycle()
     }
 }
 

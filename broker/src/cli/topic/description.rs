@@ -1,16 +1,36 @@
-//! `ringlog topic describe`: a topic with its partitions and replicas.
+//! What is printed about a topic: a line in a list, and for `describe` also its partitions and replicas.
 
 use std::collections::BTreeMap;
 use std::io::Write;
 
-use ringlog_client::{Admin, AdminError, PartitionReplicas, ReplicaState, block_on};
+use ringlog_client::{Admin, AdminError, PartitionReplicas, ReplicaState, TopicInfo, block_on};
 use ringlog_reactor::units::size;
 use serde::Serialize;
 
 use super::super::failure::Failure;
 use super::super::misspelled;
 use super::super::output::{Output, joined};
-use super::topic_line::TopicLine;
+
+/// A topic as `list` and `create` show it.
+#[derive(Serialize)]
+pub struct TopicLine {
+    pub name: String,
+    pub id: u64,
+    pub partitions: usize,
+    pub config: BTreeMap<String, String>,
+}
+
+impl TopicLine {
+    /// What a client knows of the topic.
+    pub fn of(topic: &TopicInfo) -> TopicLine {
+        TopicLine {
+            name: topic.name.to_string(),
+            id: topic.id,
+            partitions: topic.partitions.len(),
+            config: topic.config.iter().cloned().collect(),
+        }
+    }
+}
 
 #[derive(Serialize)]
 struct Description {

@@ -2,7 +2,6 @@
 
 mod description;
 mod settings;
-mod topic_line;
 
 use std::path::PathBuf;
 
@@ -19,7 +18,7 @@ use super::failure::Failure;
 use super::internal;
 use super::misspelled;
 use super::output::{Output, counted};
-use topic_line::TopicLine;
+use description::TopicLine;
 
 /// The setting for the number of replicas.
 const REPLICAS: &str = "replication.factor";
