@@ -177,12 +177,8 @@ async fn check_storage(
     match checked.await {
         Ok(report) => found.report = report,
         Err(error) => {
-            found.add_finding(
-                Weight::RefusesStart,
-                data_dir,
-                error.to_string(),
-                "the broker does not start, for the same reason",
-            );
+            let outcome = "the broker does not start, for the same reason";
+            found.add_finding(Weight::RefusesStart, data_dir, error.to_string(), outcome);
         }
     }
 }

@@ -107,11 +107,8 @@ impl Meters {
         if all.len() <= number {
             all.resize_with(number + 1, || None);
         }
-        change(
-            all[number].get_or_insert_with(|| {
-                Box::new(Requests { name: format!("{kind:?}"), ..Requests::default() })
-            }),
-        );
+        let new = || Box::new(Requests { name: format!("{kind:?}"), ..Requests::default() });
+        change(all[number].get_or_insert_with(new));
     }
 
     /// A request has arrived.

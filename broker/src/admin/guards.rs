@@ -66,10 +66,8 @@ pub async fn admit(observer: &Observer, caller: Caller, authorization: Option<&s
     }
     let message = authorization.map(|header| sasl_message(header).ok_or_else(login_needed)).transpose()?;
     let not_now = || {
-        (
-            StatusCode::SERVICE_UNAVAILABLE,
-            format!("logins are not possible now: {}", observer.stage.describe()),
-        )
+        let why = format!("logins are not possible now: {}", observer.stage.describe());
+        (StatusCode::SERVICE_UNAVAILABLE, why)
     };
     let cores = observer.stage.active_cores().ok_or_else(not_now)?;
     cores.call(HOME_SHARD, move |home| log_in(home, caller, message)).await.ok_or_else(not_now)?
@@ -132,10 +130,8 @@ mod tests {
     #[test]
     fn other_machines_get_nothing_from_a_locked_broker_that_cannot_check_them() {
         let status = |security: &SecurityConfig, address: [u8; 4], has_tls| {
-            let observer = Observer::new(
-                Stage::default(),
-                BrokerConfig { security: security.clone(), ..BrokerConfig::default() },
-            );
+            let config = BrokerConfig { security: security.clone(), ..BrokerConfig::default() };
+            let observer = Observer::new(Stage::default(), config);
             let admitted =
                 ringlog_client::block_on(admit(&observer, Caller::new(address.into(), has_tls), None));
             admitted.err().map(|(status, _)| status.as_u16())

@@ -135,11 +135,8 @@ impl Observer {
 
     /// The cluster as it is now.
     pub async fn current_cluster(&self) -> Option<Arc<ClusterReport>> {
-        ask(
-            &self.current_cluster,
-            (&self.stage.active_cores()?, HOME_SHARD),
-            core_report::of_current_cluster,
-        );
+        let peers = self.stage.active_cores()?;
+        ask(&self.current_cluster, (&peers, HOME_SHARD), core_report::of_current_cluster);
         in_time(&self.current_cluster).await
     }
 

@@ -163,11 +163,8 @@ impl Server {
 
     fn verdict(&self, checked: Result<(), String>) -> Result<Response<Full<Bytes>>, Refusal> {
         checked.map_err(|why| (StatusCode::SERVICE_UNAVAILABLE, why))?;
-        Ok(reply(
-            StatusCode::OK,
-            JSON,
-            format!("{}\n", json!({ "ok": true, "reason": self.observer.stage.describe() })),
-        ))
+        let verdict = json!({ "ok": true, "reason": self.observer.stage.describe() });
+        Ok(reply(StatusCode::OK, JSON, format!("{verdict}\n")))
     }
 }
 

@@ -44,12 +44,8 @@ pub struct Top {
 /// The page of a view.
 pub(super) fn page(all: &Snapshot, view: View) -> Top {
     let at = all.cores().map(|(_, core)| core.at.as_nanos()).max().unwrap_or(0) as f64 / 1e9;
-    Top {
-        node: all.cluster.as_ref().map_or(0, |cluster| cluster.node),
-        at,
-        alarms: alarms(all),
-        rows: rows(all, view),
-    }
+    let node = all.cluster.as_ref().map_or(0, |cluster| cluster.node);
+    Top { node, at, alarms: alarms(all), rows: rows(all, view) }
 }
 
 fn alarms(all: &Snapshot) -> Vec<String> {

@@ -1,5 +1,6 @@
 //! Which CPUs get a shard, and how a shard waits.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
@@ -95,9 +96,7 @@ impl FromStr for Cores {
             }
             list.extend(first..=last);
         }
-        let mut distinct = list.clone();
-        distinct.sort_unstable();
-        distinct.dedup();
+        let distinct: BTreeSet<_> = list.iter().collect();
         if list.is_empty() || distinct.len() != list.len() || list.len() > MAX_SHARDS {
             return Err(bad());
         }

@@ -110,6 +110,12 @@ mod tests {
 
     use super::*;
 
+    fn file_with(text: &str) -> tempfile::TempPath {
+        let path = tempfile::NamedTempFile::new().unwrap().into_temp_path();
+        std::fs::write(&path, text).unwrap();
+        path
+    }
+
     #[test]
     fn cores_are_a_count_a_list_or_all() {
         assert_eq!("all".parse::<Cores>().unwrap(), Cores::All);
@@ -149,9 +155,7 @@ mod tests {
 
     #[test]
     fn an_unknown_key_is_named() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("ringlog.toml");
-        std::fs::write(&path, "listen = \"127.0.0.1:1\"\nretention = 5\n").unwrap();
+        let path = file_with("listen = \"127.0.0.1:1\"\nretention = 5\n");
         let error = load_file(&path).unwrap_err().to_string();
         assert!(error.contains("retention"), "{error}");
         let (file, unknown) = load_known_settings(&path).unwrap();
@@ -160,10 +164,7 @@ mod tests {
 
     #[test]
     fn a_file_says_all_that_flags_say() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("ringlog.toml");
-        std::fs::write(&path, "data = \"/d\"\nlisten = \"[::1]:9\"\ncores = 2\nwait = \"spin:20us\"\n")
-            .unwrap();
+        let path = file_with("data = \"/d\"\nlisten = \"[::1]:9\"\ncores = 2\nwait = \"spin:20us\"\n");
         let file = load_file(&path).unwrap();
         assert_eq!(file.cores, Some(Cores::Count(2)));
         assert!(matches!(file.wait, Some(WaitPolicy::Spin(d)) if d == Duration::from_micros(20)));
@@ -171,10 +172,8 @@ mod tests {
 
     #[test]
     fn a_file_names_the_port_of_a_protocol() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("ringlog.toml");
         let kafka = |value: &str| {
-            std::fs::write(&path, format!("kafka-listen = {value}")).unwrap();
+            let path = file_with(&format!("kafka-listen = {value}"));
             let ports =
                 NamedPorts::default().ports(&load_file(&path).map_err(|error| error.to_string())?.ports);
             Ok::<_, String>(ports.first().map(|port| (port.address.port(), port.is_optional)))

@@ -46,19 +46,11 @@ fn writable(data_dir: &Path, folder: &Path, written: io::Result<()>) -> Line {
 
 /// The data folder, or its nearest parent if it does not exist.
 pub fn nearest(data_dir: &Path) -> PathBuf {
-    let mut at = data_dir;
-    loop {
-        // The last parent of a relative path is the empty path, which stands for the current folder.
-        if at.as_os_str().is_empty() {
-            return PathBuf::from(".");
-        }
-        if at.symlink_metadata().is_ok() {
-            return at.to_path_buf();
-        }
-        match at.parent() {
-            Some(parent) => at = parent,
-            None => return at.to_path_buf(),
-        }
+    // The last parent of a relative path is the empty path, which stands for the current folder.
+    match data_dir.parent() {
+        _ if data_dir.as_os_str().is_empty() => PathBuf::from("."),
+        Some(parent) if data_dir.symlink_metadata().is_err() => nearest(parent),
+        _ => data_dir.to_path_buf(),
     }
 }
 

@@ -89,12 +89,8 @@ fn ring() -> Line {
     match report.set_up {
         Err(error) => Line::fail(WHAT, format!("a ring cannot be set up: {error}"), advice_for(&error)),
         Ok(()) if !report.missing_operations.is_empty() => {
-            let missing = report.missing_operations.join(", ");
-            Line::fail(
-                WHAT,
-                format!("the kernel lacks {missing}"),
-                format!("run Linux {OLDEST_KERNEL} or newer"),
-            )
+            let detail = format!("the kernel lacks {}", report.missing_operations.join(", "));
+            Line::fail(WHAT, detail, format!("run Linux {OLDEST_KERNEL} or newer"))
         }
         Ok(()) => Line::ok(WHAT, "a ring with all required features works"),
     }
@@ -188,18 +184,13 @@ fn limit_line(
 
 fn cpus() -> Line {
     const WHAT: &str = "CPUs";
-    match probe::allowed_cpus() {
-        Ok(cpus) if probe::cpu_quota() < cpus.len() => {
-            let quota = probe::cpu_quota();
-            Line::ok(
-                WHAT,
-                format!(
-                    "{quota} at a time, by the limit of this container or service; {} are there",
-                    cpus.len()
-                ),
-            )
-        }
-        Ok(cpus) => Line::ok(WHAT, format!("{} for this process: {cpus:?}", cpus.len())),
+    let quota = probe::cpu_quota();
+    match probe::allowed_cpus().map(|cpus| (cpus.len(), cpus)) {
+        Ok((count, _)) if quota < count => Line::ok(
+            WHAT,
+            format!("{quota} at a time, by the limit of this container or service; {count} are there"),
+        ),
+        Ok((count, cpus)) => Line::ok(WHAT, format!("{count} for this process: {cpus:?}")),
         Err(error) => {
             Line::warning(WHAT, format!("is unknown: {error}"), "set the number of shards with --cores")
         }
@@ -224,13 +215,8 @@ mod tests {
 
     #[test]
     fn a_low_limit_is_a_warning_with_advice() {
-        let line = limit_line(
-            "x",
-            Ok(Limit { soft: 1, hard: 2 }),
-            |limit| limit.soft > 1,
-            |v| v.to_string(),
-            "more",
-        );
+        let limit = Limit { soft: 1, hard: 2 };
+        let line = limit_line("x", Ok(limit), |limit| limit.soft > 1, |v| v.to_string(), "more");
         assert_eq!((line.status, line.advice.as_deref()), (Status::Warning, Some("more")));
     }
 

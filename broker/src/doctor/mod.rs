@@ -67,25 +67,18 @@ pub fn run(data_dir: &Path, io: Backend) -> Report {
     let mut lines = machine::lines(io);
     lines.extend(folder::lines(data_dir));
     lines.extend(security::folder_line(data_dir));
-    let fit = Report { lines };
-    if !fit.is_fit() {
-        return fit;
+    let mut report = Report { lines };
+    if report.is_fit() {
+        report.lines.push(synced_write::line(data_dir, io));
     }
-    let mut lines = fit.lines;
-    lines.push(synced_write::line(data_dir, io));
-    Report { lines }
+    report
 }
 
 /// The same for a broker with these settings.
 pub fn run_for(config: &BrokerConfig) -> Report {
-    Report {
-        lines: [
-            run(&config.data_dir, config.io).lines,
-            security::lines(config),
-            security::file_lines(config),
-        ]
-        .concat(),
-    }
+    let mut report = run(&config.data_dir, config.io);
+    report.lines.extend([security::lines(config), security::file_lines(config)].concat());
+    report
 }
 
 /// Checks who can reach a broker with these settings, and returns the warnings.

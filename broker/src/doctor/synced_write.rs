@@ -84,21 +84,14 @@ fn judge(latencies: &Histogram<u64>) -> Line {
         micros(Duration::from_nanos(latencies.max())),
         latencies.len(),
     );
-    if median > SLOW {
-        return Line::warning(
-            WHAT,
-            detail,
-            "an SSD with power-loss protection answers in tens of microseconds",
-        );
-    }
-    if median < TOO_FAST {
-        return Line::warning(
-            WHAT,
-            detail,
-            "no disk is that fast: the data may be in memory, or in a cache without a battery",
-        );
-    }
-    Line::ok(WHAT, detail)
+    let advice = if median > SLOW {
+        "an SSD with power-loss protection answers in tens of microseconds"
+    } else if median < TOO_FAST {
+        "no disk is that fast: the data may be in memory, or in a cache without a battery"
+    } else {
+        return Line::ok(WHAT, detail);
+    };
+    Line::warning(WHAT, detail, advice)
 }
 
 #[cfg(test)]

@@ -230,10 +230,8 @@ fn with_known_topics(mut cluster: Cluster, metadata: &Metadata) -> Cluster {
             }
         });
         for index in 0..topic.partitions {
-            cluster
-                .partitions
-                .entry(cluster_id(PartitionId { topic: topic.id, partition: index }))
-                .or_default();
+            let id = cluster_id(PartitionId { topic: topic.id, partition: index });
+            cluster.partitions.entry(id).or_default();
         }
     }
     cluster.last_topic_id = cluster.last_topic_id.max(metadata.cluster.next_topic_id - 1);
