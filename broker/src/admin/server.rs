@@ -1,6 +1,7 @@
 //! Accepts the connections of the admin port, and answers one request on each.
 //!
 //! Invariant: clients that are slow, or read nothing, hold a bounded number of pages for a bounded time.
+//! Tested by `wrong_requests_and_idle_connections_do_not_keep_probes_out`.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -97,6 +98,7 @@ impl Server {
                 let _its_descriptor_is_free = oldest.await;
             }
             open.push_back(spawn_local(timeout(ADMIN_REPLY_WITHIN, Rc::clone(&self).connect(socket))));
+            assert!(open.len() <= most, "the connections are bounded, and each has one page");
         }
     }
 

@@ -38,10 +38,14 @@ pub fn run(args: &ConsumeArgs, group: &str) -> Result<(), Failure> {
     let mut consumer = joined.map_err(stopped_by)?.map_err(Failure::said)?;
     let printed = print(&mut consumer, args, &mut output, &stop);
     // Also after an error: these records are printed.
-    let committed =
-        output.flush().and_then(|()| block_on(consumer.commit()).map(drop).map_err(Failure::said));
+    let committed = output.flush().and_then(|()| commit(&mut consumer, &output));
     let closed = block_on(consumer.close()).map_err(Failure::said);
     printed.and(committed).and(closed)
+}
+
+fn commit(consumer: &mut GroupConsumer, output: &Output) -> Result<(), Failure> {
+    assert!(output.is_flushed(), "records are written before their offsets are committed");
+    block_on(consumer.commit()).map(drop).map_err(Failure::said)
 }
 
 fn print(
@@ -67,7 +71,7 @@ fn print(
         }
         if now() - committed_at >= COMMIT_EVERY {
             output.flush()?;
-            block_on(consumer.commit()).map_err(Failure::said)?;
+            commit(consumer, output)?;
             committed_at = now();
         }
         if let Some(timeout) = args.timeout.filter(|timeout| now() - last_at >= *timeout) {

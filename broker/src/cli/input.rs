@@ -3,6 +3,7 @@
 //!
 //! Invariant: when there is a reason to stop, the bytes that were already read are returned first. Then comes
 //! [`Stopped`] instead of the end of the input, so that an incomplete line is not taken for a record.
+//! Tested by `a_reason_to_stop_ends_a_wait_for_bytes_and_keeps_what_was_read`.
 
 use std::io::{self, Read};
 use std::sync::Arc;

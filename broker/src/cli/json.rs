@@ -2,6 +2,7 @@
 //!
 //! Invariant: [`read`] returns the record that [`write()`] wrote. Key, value and headers have the same bytes,
 //! null values stay null, and time and partition are the same. The only line feed is the last byte.
+//! Tested by `every_record_comes_back_as_it_was`.
 
 use std::borrow::Cow;
 use std::fmt;

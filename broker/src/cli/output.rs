@@ -63,6 +63,11 @@ impl Output {
         self.out.flush().map_err(|error| Failure::output(&error))
     }
 
+    /// Whether the buffer is empty.
+    pub fn is_flushed(&self) -> bool {
+        self.out.buffer().is_empty()
+    }
+
     /// Writes with `print`, and then writes out the buffer.
     pub fn print(&mut self, print: impl FnOnce(&mut Buffer) -> io::Result<()>) -> Result<(), Failure> {
         self.write(print)?;

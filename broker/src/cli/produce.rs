@@ -1,7 +1,8 @@
 //! `ringlog produce`: publishes one record for each line, and counts the acknowledgements.
 //!
 //! Invariant: after a failed record nothing more is sent. So each partition has a prefix of its records in
-//! the input; only the last batch may have an unknown outcome.
+//! the input; only the last batches, which were in flight, may have an unknown outcome.
+//! Tested by `a_broker_that_dies_leaves_a_prefix_of_the_input`.
 //!
 //! There are three threads. One reads bytes (`input`). The main thread splits them into records and sends
 //! them. The last one waits for the ack of each record, in the order of the lines, and counts the results.
@@ -415,8 +416,10 @@ impl Tally {
         mut output: Option<Output>,
         stop: &Stop,
     ) -> Tally {
-        let mut tally = Tally::default();
+        let (mut tally, mut was_refused) = (Tally::default(), false);
         while let Some(sent) = tally.next(&deliveries, &mut output) {
+            assert!(!was_refused, "no record follows one that the producer has refused");
+            was_refused = sent.admitted.is_err();
             let outcome = match sent.admitted {
                 Ok(delivery) => tally.wait_for(delivery, &mut output).map_err(Refusal::Delivery),
                 Err(error) => Err(Refusal::Send(error)),

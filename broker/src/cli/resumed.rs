@@ -1,7 +1,9 @@
 //! Imports with a name: `produce --name NAME --resume FILE` goes on where earlier runs have stopped.
 //!
 //! Invariant: before anything is sent, the file has all records that are in the log under this name, and the
-//! last batch of each partition is equal. Otherwise it is another file.
+//! last batch of each partition is equal. Otherwise it is another file. A pipe is not checked, and a batch
+//! that the broker does not return is not compared.
+//! Tested by `an_import_notices_another_file` and `an_import_notices_another_file_with_the_same_last_line`.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};

@@ -5,6 +5,8 @@
 //!   records already read. A second signal ends the process at once. So does the end of the grace period, if
 //!   there is one.
 //! - Only the first reason counts.
+//!
+//! Tested by `a_signal_sends_and_awaits_what_was_read` and `only_the_first_reason_counts`.
 
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -142,4 +144,17 @@ pub async fn unless_stopped<F: Future>(stop: &Stop, future: F) -> Result<F::Outp
         future.as_mut().poll(context).map(Ok)
     })
     .await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_first_reason_counts() {
+        let stop = Stop::default();
+        stop.raise(Reason::RecordFailed);
+        stop.raise(Reason::OutputClosed);
+        assert_eq!(stop.reason(), Some(Reason::RecordFailed));
+    }
 }

@@ -1,7 +1,7 @@
 //! The address of a node for other nodes: a host name or an IP address, and a port.
 //!
 //! Invariant: it is kept as text, because a name can have another address tomorrow, or none while its machine
-//! is away. It is looked up at each connect.
+//! is away. It is looked up at each connect. Tested by `a_name_is_looked_up_each_time`.
 
 use std::fmt;
 use std::io;

@@ -4,6 +4,9 @@
 //! - Nothing is changed before the file `quorum` is written, and that is the only change. The next start does
 //!   the rest (`control/topics_of_single_node.rs`). So the command can be killed at any moment, and repeated.
 //! - The new cluster has a new id. So nodes of the old one cannot connect to it.
+//!
+//! Tested by `the_command_and_the_next_start_can_be_killed_at_any_moment` and
+//! `a_recovered_folder_and_the_old_cluster_do_not_mix`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

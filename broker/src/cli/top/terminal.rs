@@ -1,8 +1,10 @@
 //! The terminal of `ringlog top`: a screen of its own, and keys without Enter.
 //!
 //! Invariant: when [`Terminal`] is dropped, the terminal is as it was.
+//! Tested by `the_modes_of_a_terminal_are_restored`.
 
 use std::io::{self, Read, Write};
+use std::os::fd::AsFd;
 
 use ringlog_reactor::stdio::{Stdin, Stdout};
 use rustix::termios::{
@@ -15,13 +17,18 @@ const LEAVE: &[u8] = b"\x1b[?7h\x1b[?25h\x1b[?1049l";
 
 /// See the head of this file.
 pub struct Terminal {
+    _keys: RawMode<io::Stdin>,
+}
+
+/// Until it is dropped, a terminal delivers keys without Enter, and does not show them.
+struct RawMode<F: AsFd> {
+    terminal: F,
     before: Termios,
 }
 
-impl Terminal {
-    /// Takes over standard input and standard output, which are a terminal.
-    pub fn open() -> io::Result<Terminal> {
-        let before = tcgetattr(io::stdin())?;
+impl<F: AsFd> RawMode<F> {
+    fn set(terminal: F) -> io::Result<RawMode<F>> {
+        let before = tcgetattr(&terminal)?;
         let mut raw = before.clone();
         raw.local_modes.remove(LocalModes::ICANON | LocalModes::ECHO);
         // A read waits for a tenth of a second. Ctrl-Z would leave the shell on this screen.
@@ -30,8 +37,22 @@ impl Terminal {
         {
             raw.special_codes[code] = value;
         }
-        tcsetattr(io::stdin(), OptionalActions::Now, &raw)?;
-        let terminal = Terminal { before };
+        tcsetattr(&terminal, OptionalActions::Now, &raw)?;
+        Ok(RawMode { terminal, before })
+    }
+}
+
+impl<F: AsFd> Drop for RawMode<F> {
+    fn drop(&mut self) {
+        // If the terminal has gone, nothing is left to restore.
+        let _ = tcsetattr(&self.terminal, OptionalActions::Now, &self.before);
+    }
+}
+
+impl Terminal {
+    /// Takes over standard input and standard output, which are a terminal.
+    pub fn open() -> io::Result<Terminal> {
+        let terminal = Terminal { _keys: RawMode::set(io::stdin())? };
         Stdout::open()?.write_all(ENTER).map(|()| terminal)
     }
 
@@ -57,6 +78,20 @@ impl Drop for Terminal {
     fn drop(&mut self) {
         // If the terminal has gone, nothing is left to restore.
         let _ = Stdout::open().and_then(|mut out| out.write_all(LEAVE));
-        let _ = tcsetattr(io::stdin(), OptionalActions::Now, &self.before);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_modes_of_a_terminal_are_restored() {
+        let terminal = std::fs::File::open("/dev/ptmx").expect("a new pseudo-terminal");
+        let modes = || format!("{:?}", tcgetattr(&terminal).unwrap());
+        let (before, raw) = (modes(), RawMode::set(&terminal).unwrap());
+        assert_ne!(modes(), before);
+        drop(raw);
+        assert_eq!(modes(), before);
     }
 }
