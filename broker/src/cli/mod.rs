@@ -38,9 +38,12 @@ mod top;
 mod topic;
 mod version;
 
+use std::env;
+use std::ffi::OsString;
 use std::io::{self, Write};
 use std::process::ExitCode;
 
+use clap::error::{ContextKind, ErrorKind};
 use clap::{CommandFactory, Parser, Subcommand};
 use ringlog_reactor::{command_line, say};
 
@@ -79,7 +82,7 @@ enum Command {
 pub fn main() -> ExitCode {
     let cli = match command_line::parse::<Cli>(with_negative_values(Cli::command())) {
         Ok(cli) => cli,
-        Err(error) => return show(&error).unwrap_or_else(Failure::report),
+        Err(error) => return show(&with_suggestion(error, env::args_os())).unwrap_or_else(Failure::report),
     };
     log::to_stderr(matches!(cli.command, Command::Serve(_)));
     let outcome = match cli.command {
@@ -115,6 +118,15 @@ fn with_negative_values(command: clap::Command) -> clap::Command {
     command.mut_subcommands(with_negative_values)
 }
 
+/// Clap suggests no similar command after `help`. So this takes the error for the same words without `help`.
+fn with_suggestion(error: clap::Error, words: impl Iterator<Item = OsString>) -> clap::Error {
+    if error.kind() != ErrorKind::InvalidSubcommand {
+        return error;
+    }
+    let without_help = Cli::command().try_get_matches_from(words.filter(|word| word != "help")).err();
+    without_help.filter(|other| other.get(ContextKind::SuggestedSubcommand).is_some()).unwrap_or(error)
+}
+
 /// Prints an error about the command line, or the help or version text.
 fn show(error: &clap::Error) -> Result<ExitCode, Failure> {
     let text = error.render();
@@ -143,6 +155,19 @@ mod tests {
     #[test]
     fn the_command_line_is_well_formed() {
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn help_for_a_misspelled_command_suggests_one() {
+        for (line, expected) in [
+            ("ringlog help produc", "'produce'"),
+            ("ringlog topic help creat", "'create'"),
+            ("ringlog help produce xyz", "unrecognized subcommand 'xyz'"),
+        ] {
+            let error = Cli::command().try_get_matches_from(line.split(' ')).unwrap_err();
+            let text = with_suggestion(error, line.split(' ').map(OsString::from)).to_string();
+            assert!(text.contains(expected), "{line}: {text}");
+        }
     }
 
     #[test]
