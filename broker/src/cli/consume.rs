@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use ringlog_client::{
-    Admin, AdminError, Client, ConsumeError, Consumer, OffsetInfo, OffsetReset, Position,
-    TopicInfo, block_on,
+    Admin, AdminError, Client, ConsumeError, Consumer, OffsetInfo, OffsetReset, Position, TopicInfo, block_on,
 };
 use ringlog_reactor::say;
 use ringlog_reactor::units::parse_duration;

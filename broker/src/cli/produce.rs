@@ -220,7 +220,8 @@ pub fn run(args: &ProduceArgs) -> Result<(), Failure> {
     let tally = tally.join().map_err(|_| Failure::said("the thread that counts acks has panicked"))?;
     progress.finish_and_clear();
     // No record was refused, because there was none.
-    if let Some(partition) = args.partition.filter(|partition| *partition >= partitions && tally.total() == 0) {
+    if let Some(partition) = args.partition.filter(|partition| *partition >= partitions && tally.total() == 0)
+    {
         return Err(Failure::said(SendError::UnknownPartition { partition, partitions }));
     }
     tally.report(&end, stop.reason())

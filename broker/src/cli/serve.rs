@@ -211,7 +211,12 @@ fn merge_settings(args: &ServeArgs, file: FileConfig) -> Result<BrokerConfig, Co
     let kafka_is_optional = kafka.is_some_and(|port| port.is_optional) && !has_settings;
     let advertise = kafka_advertise.zip(kafka).map(|(text, port)| parse_advertise(text, port.address.port()));
     let kafka = kafka.map_or(OptionalListen::Off, |port| OptionalListen::On(port.address));
-    let kafka = KafkaConfig::new(kafka, advertise.transpose()?, port_per_core == Some(true), new_topics.unwrap_or(0))?;
+    let kafka = KafkaConfig::new(
+        kafka,
+        advertise.transpose()?,
+        port_per_core == Some(true),
+        new_topics.unwrap_or(0),
+    )?;
     let listen = args.listen.or(file.listen).unwrap_or(default.listen);
     let for_clients = args.advertise.as_ref().or(file.advertise.as_ref());
     let default_admin = || parse_optional_listen(DEFAULT_ADMIN_LISTEN).expect("the default address is one");

@@ -87,8 +87,7 @@ fn watch(
     mut last: Answers,
 ) -> Result<(), Failure> {
     signal::block_termination().map_err(Failure::cannot("block signals"))?;
-    let terminal =
-        Terminal::open().map_err(Failure::cannot("use the terminal"))?;
+    let terminal = Terminal::open().map_err(Failure::cannot("use the terminal"))?;
     let (mut table, mut due, mut asking) = (Table::new(view, &[], &last), Instant::now() + EVERY, None);
     let mut shown = Vec::new();
     while !signal::is_termination_pending() {
