@@ -55,9 +55,7 @@ impl ClusterFile {
     ///
     /// # Errors [`MetadataError::NewerFormat`], [`MetadataError::Damaged`] or [`MetadataError::Settings`].
     pub fn decode(file: &[u8]) -> Result<ClusterFile, MetadataError> {
-        let (_, json) = CLUSTER_FILE.open(file)?;
-        let cluster: ClusterFile =
-            serde_json::from_slice(json).map_err(|error| CLUSTER_FILE.damaged(error))?;
+        let cluster: ClusterFile = CLUSTER_FILE.decode(file)?;
         cluster.topics.iter().try_for_each(Topic::check_settings)?;
         Access::read(&cluster.access).map_err(|why| CLUSTER_FILE.damaged(why))?;
         Ok(cluster)

@@ -18,6 +18,7 @@ use ringlog_reactor::fs::{self, Kind};
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_storage::{StoreError, replace_copies, replace_copies_in_free_space};
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use crate::metadata::error::MetadataError;
 
@@ -92,6 +93,13 @@ impl CopiedFile {
         Ok((found, json))
     }
 
+    /// Checks a file, and decodes its JSON.
+    ///
+    /// # Errors [`MetadataError::NewerFormat`] or [`MetadataError::Damaged`].
+    pub fn decode<T: DeserializeOwned>(&self, file: &[u8]) -> Result<T, MetadataError> {
+        serde_json::from_slice(self.open(file)?.1).map_err(|error| self.damaged(error))
+    }
+
     /// An error about damage to this file.
     pub fn damaged(&self, why: impl ToString) -> MetadataError {
         MetadataError::Damaged { file: self.name(), why: why.to_string() }
@@ -103,6 +111,18 @@ impl CopiedFile {
     pub async fn exists(&self, data_dir: &Path) -> std::io::Result<bool> {
         let [first, second] = self.paths(data_dir);
         Ok(fs::exists(first).await? || fs::exists(second).await?)
+    }
+
+    /// As [`CopiedFile::load`], for a file that a folder need not have, and that needs no further checks.
+    pub async fn load_optional<T: DeserializeOwned>(
+        &self,
+        data_dir: &Path,
+        revision: impl Fn(&T) -> u64,
+    ) -> Result<Option<ReadCopies<T>>, MetadataError> {
+        if !self.exists(data_dir).await? {
+            return Ok(None);
+        }
+        self.load(data_dir, |file| self.decode(file), revision).await.map(Some)
     }
 
     /// Reads both copies. `revision` shows which one is newer.
@@ -117,23 +137,18 @@ impl CopiedFile {
         let (mut newest, mut damaged): (Option<T>, _) = (None, Vec::new());
         let mut unread = None;
         for path in self.paths(data_dir) {
-            let read = match fs::read(&path).await {
-                Ok(bytes) => read_copy(&bytes, &decode)?,
-                Err(error) => StoreError::unreadable("reading", &path, error).map_or_else(
-                    |error| {
-                        let reason = error.to_string();
-                        unread = Some(error);
-                        Err(reason)
-                    },
-                    Err,
-                ),
-            };
-            match read {
-                Ok(copy) => {
+            let reason = match fs::read(&path).await.map(|bytes| decode(&bytes)) {
+                Ok(Ok(copy)) => {
                     newest = newest.filter(|newest| revision(newest) >= revision(&copy)).or(Some(copy));
+                    continue;
                 }
-                Err(reason) => damaged.push((path, reason)),
-            }
+                Ok(Err(MetadataError::Damaged { why, .. })) => why,
+                // A newer format is an error of its own, not damage.
+                Ok(Err(error)) => return Err(error),
+                Err(error) => StoreError::unreadable("reading", &path, error)
+                    .unwrap_or_else(|error| unread.insert(error).to_string()),
+            };
+            damaged.push((path, reason));
         }
         let Some(newest) = newest else {
             if let Some(error) = unread {
@@ -187,16 +202,5 @@ async fn move_folder_away(path: &Path) -> std::io::Result<()> {
         Ok(Kind::Folder) => fs::rename(path, path.with_added_extension("not-a-file")).await,
         Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
         _ => Ok(()),
-    }
-}
-
-/// Decodes one copy, or returns what is wrong with it. A newer format is an error of its own, not damage.
-fn read_copy<T>(
-    bytes: &[u8],
-    decode: impl Fn(&[u8]) -> Result<T, MetadataError>,
-) -> Result<Result<T, String>, MetadataError> {
-    match decode(bytes) {
-        Err(MetadataError::Damaged { why, .. }) => Ok(Err(why)),
-        decoded => decoded.map(Ok),
     }
 }

@@ -25,15 +25,9 @@ struct Contents {
 /// # Errors
 /// If the file cannot be read now, or has a newer format.
 pub async fn load(data_dir: &Path) -> Result<Hold, MetadataError> {
-    if !HOLD_FILE.exists(data_dir).await? {
-        return Ok(Hold::default());
-    }
-    let decode = |file: &[u8]| {
-        let (_, json) = HOLD_FILE.open(file)?;
-        serde_json::from_slice::<Contents>(json).map_err(|error| HOLD_FILE.damaged(error))
-    };
-    match HOLD_FILE.load(data_dir, decode, |contents| contents.number).await {
-        Ok(read) => Ok(Hold { number: read.newest.number, is_on: read.newest.is_on }),
+    match HOLD_FILE.load_optional(data_dir, |contents: &Contents| contents.number).await {
+        Ok(None) => Ok(Hold::default()),
+        Ok(Some(read)) => Ok(Hold { number: read.newest.number, is_on: read.newest.is_on }),
         Err(error @ MetadataError::Damaged { .. }) => {
             tracing::warn!(%error, "whether the level of the cluster is held is unknown; the other nodes may know it");
             Ok(Hold::default())

@@ -8,8 +8,7 @@ use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
 use ringlog_storage::{PartitionConfig, PartitionId, PartitionSpec};
 use serde::{Deserialize, Serialize};
 
-use crate::metadata::error::MetadataError;
-use crate::metadata::topic::{NewTopic, Topic, check_settings, owner};
+use crate::metadata::topic::{NewTopic, Topic, owner};
 use crate::metadata::topic_config::partition_config;
 
 /// The partitions of one topic that this node stores.
@@ -64,13 +63,6 @@ impl HostedTopic {
     /// The numbers of its partitions.
     pub fn numbers(&self) -> BTreeSet<u32> {
         self.partitions.iter().flat_map(|(first, count)| *first..first + count).collect()
-    }
-
-    /// Checks the settings.
-    ///
-    /// # Errors [`MetadataError::Settings`].
-    pub fn check_settings(&self) -> Result<(), MetadataError> {
-        check_settings(&self.name, &self.config)
     }
 
     /// Whether the ranges are valid.

@@ -99,7 +99,6 @@ impl Metadata {
     /// Converts a file of an old format, which had the topics in it.
     fn of_old(old: OldFile) -> Metadata {
         let cluster = ClusterFile {
-            access: Default::default(),
             next_topic_id: old.next_topic_id,
             topics: old.topics,
             ..ClusterFile::new(RandomId::draw())
@@ -223,10 +222,12 @@ mod tests {
         Metadata::load(Path::new(DATA)).await
     }
 
-    /// Writes this metadata into a folder, and reads it back.
-    fn read_back(metadata: impl Fn() -> Metadata, has_records: bool) -> Result<Metadata, MetadataError> {
+    /// Changes the sample, writes it into a folder, and reads it back.
+    fn read_back(change: impl Fn(&mut Metadata), has_records: bool) -> Result<Metadata, MetadataError> {
         Simulation::new(1).run(async {
-            store(&mut metadata()).await;
+            let mut metadata = sample();
+            change(&mut metadata);
+            store(&mut metadata).await;
             if has_records {
                 fs::create_dir_all("/data/topics/orders@1/0").await.unwrap();
             }
@@ -285,20 +286,15 @@ mod tests {
 
     #[test]
     fn a_topic_that_was_begun_to_be_made_was_never_made() {
-        let begun = || {
-            let mut metadata = sample();
-            metadata.cluster.topics.clear();
-            metadata
-        };
+        let begun = |metadata: &mut Metadata| metadata.cluster.topics.clear();
         assert!(read_back(begun, false).unwrap().node.hosted.is_empty());
         // The topic has records, so it was created. Then `cluster` must be an old copy.
         let refused = read_back(begun, true).unwrap_err();
         assert!(matches!(&refused, MetadataError::Unlike(words) if words.contains("orders")), "{refused}");
         // In a cluster, the metadata log decides.
-        let replicated = || {
-            let mut metadata = begun();
+        let replicated = |metadata: &mut Metadata| {
+            begun(metadata);
             metadata.node.hosted[0].is_replicated = true;
-            metadata
         };
         assert!(read_back(replicated, false).unwrap().node.hosted.is_empty());
         assert_eq!(read_back(replicated, true).unwrap().node.hosted.len(), 1);
@@ -306,17 +302,12 @@ mod tests {
 
     #[test]
     fn partitions_that_were_begun_to_be_added_are_not_there() {
-        let begun = || {
-            let mut metadata = sample();
-            metadata.node.hosted[0].partitions = vec![(0, 5)];
-            metadata
-        };
+        let begun = |metadata: &mut Metadata| metadata.node.hosted[0].partitions = vec![(0, 5)];
         assert_eq!(read_back(begun, true).unwrap().node.hosted[0].partitions, [(0, 3)]);
         // Partition 0 has records, so this `cluster` is an old copy.
-        let old = || {
-            let mut metadata = begun();
+        let old = |metadata: &mut Metadata| {
+            begun(metadata);
             metadata.cluster.topics[0].partitions = 0;
-            metadata
         };
         let refused = read_back(old, true).unwrap_err();
         assert!(
@@ -327,11 +318,10 @@ mod tests {
 
     #[test]
     fn a_topic_that_was_begun_to_be_deleted_is_deleted() {
-        let begun = || {
-            let mut metadata = sample();
+        let begun = |metadata: &mut Metadata| {
             let cluster = metadata.cluster.clone();
             metadata.begin_deletion(1).unwrap();
-            Metadata { cluster, ..metadata }
+            metadata.cluster = cluster;
         };
         let read = read_back(begun, true).unwrap();
         assert!(read.cluster.topics.is_empty() && read.node.hosted.is_empty());
@@ -340,13 +330,9 @@ mod tests {
 
     #[test]
     fn files_that_do_not_belong_together_are_refused() {
-        let unknown = || {
-            let mut metadata = sample();
-            metadata.node.hosted.clear();
-            metadata
-        };
-        let of_another = || Metadata { cluster: Metadata::new().cluster, ..sample() };
-        for unlike in [&unknown as &dyn Fn() -> Metadata, &of_another] {
+        let unknown = |metadata: &mut Metadata| metadata.node.hosted.clear();
+        let of_another = |metadata: &mut Metadata| metadata.cluster = Metadata::new().cluster;
+        for unlike in [unknown, of_another] {
             let refused = read_back(unlike, false).unwrap_err();
             assert!(matches!(refused, MetadataError::Unlike(_)), "{refused}");
         }

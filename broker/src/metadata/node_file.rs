@@ -17,6 +17,7 @@ use crate::metadata::error::MetadataError;
 use crate::metadata::hosted_topic::{HostedTopic, ranges};
 use crate::metadata::old_formats::{self, OldFile};
 use crate::metadata::random_id::RandomId;
+use crate::metadata::topic::{Topic, check_settings};
 use ringlog_replication::levels::{self, Level};
 use ringlog_storage::PreviousGeneration;
 use ringlog_storage::check::Known;
@@ -109,17 +110,14 @@ impl NodeFile {
     pub fn decode(file: &[u8]) -> Result<ReadNode, MetadataError> {
         let (format, json) = NODE_FILE.open(file)?;
         let read = match format {
-            old_formats::FIRST..=old_formats::LAST => {
-                ReadNode::Old(serde_json::from_slice(json).map_err(|error| NODE_FILE.damaged(error))?)
-            }
-            _ => ReadNode::Today(serde_json::from_slice(json).map_err(|error| NODE_FILE.damaged(error))?),
+            old_formats::FIRST..=old_formats::LAST => serde_json::from_slice(json).map(ReadNode::Old),
+            _ => serde_json::from_slice(json).map(ReadNode::Today),
         };
-        if let ReadNode::Today(NodeFile { level, .. }) = &read
-            && *level > levels::newest()
-        {
-            return Err(MetadataError::NewerLevel { found: *level, known: levels::newest() });
-        }
+        let read = read.map_err(|error| NODE_FILE.damaged(error))?;
         let generation = match &read {
+            ReadNode::Today(node) if node.level > levels::newest() => {
+                return Err(MetadataError::NewerLevel { found: node.level, known: levels::newest() });
+            }
             ReadNode::Today(node) => node.generation,
             ReadNode::Old(old) => old.epoch,
         };
@@ -128,7 +126,7 @@ impl NodeFile {
         }
         match &read {
             ReadNode::Today(node) => node.check()?,
-            ReadNode::Old(old) => old.check()?,
+            ReadNode::Old(old) => old.topics.iter().try_for_each(Topic::check_settings)?,
         }
         Ok(read)
     }
@@ -173,9 +171,8 @@ impl NodeFile {
     }
 
     fn check(&self) -> Result<(), MetadataError> {
-        self.hosted.iter().try_for_each(HostedTopic::check_settings)?;
-        let kept = self.hosted.iter().chain(&self.deleting);
-        match kept.clone().find(|topic| !topic.is_sound()) {
+        self.hosted.iter().try_for_each(|topic| check_settings(&topic.name, &topic.config))?;
+        match self.hosted.iter().chain(&self.deleting).find(|topic| !topic.is_sound()) {
             Some(topic) => Err(NODE_FILE.damaged(format!("partitions of `{}` that cannot be", topic.name))),
             None => Ok(()),
         }

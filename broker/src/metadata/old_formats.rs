@@ -2,8 +2,6 @@
 
 use serde::Deserialize;
 
-use crate::metadata::error::MetadataError;
-use crate::metadata::hosted_topic::HostedTopic;
 use crate::metadata::topic::Topic;
 
 /// The first of these formats. It had one copy, and no `generation`.
@@ -28,13 +26,4 @@ pub struct OldFile {
     pub topics: Vec<Topic>,
     /// Deleted topics whose files were not removed yet.
     pub deleting: Vec<Topic>,
-}
-
-impl OldFile {
-    /// Checks the settings of its topics.
-    ///
-    /// # Errors [`MetadataError::Settings`].
-    pub fn check(&self) -> Result<(), MetadataError> {
-        self.topics.iter().try_for_each(|topic| HostedTopic::of(topic).check_settings())
-    }
 }

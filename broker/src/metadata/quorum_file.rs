@@ -89,14 +89,7 @@ impl QuorumFile {
     /// # Errors
     /// If neither copy can be read.
     pub async fn read(data_dir: &Path) -> Result<Option<ReadCopies<QuorumFile>>, MetadataError> {
-        if !QUORUM_FILE.exists(data_dir).await? {
-            return Ok(None);
-        }
-        let decode = |file: &[u8]| {
-            let (_, json) = QUORUM_FILE.open(file)?;
-            serde_json::from_slice::<QuorumFile>(json).map_err(|error| QUORUM_FILE.damaged(error))
-        };
-        QUORUM_FILE.load(data_dir, decode, |file| file.revision).await.map(Some)
+        QUORUM_FILE.load_optional(data_dir, |file: &QuorumFile| file.revision).await
     }
 
     /// Writes both copies durably.

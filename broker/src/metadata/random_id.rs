@@ -49,9 +49,7 @@ impl TryFrom<String> for RandomId {
 
     fn try_from(text: String) -> Result<RandomId, Self::Error> {
         let is_digit = |byte: &u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
-        match text.len() == 32 && text.as_bytes().iter().all(is_digit) {
-            true => u128::from_str_radix(&text, 16).map(RandomId).map_err(|_| "no id of 32 hex digits"),
-            false => Err("no id of 32 hex digits"),
-        }
+        let is_id = text.len() == 32 && text.as_bytes().iter().all(is_digit);
+        u128::from_str_radix(&text, 16).ok().filter(|_| is_id).map(RandomId).ok_or("no id of 32 hex digits")
     }
 }

@@ -39,15 +39,8 @@ impl StartsFile {
     /// # Errors
     /// If it cannot be read now, or has a newer format.
     pub async fn load(data_dir: &Path) -> Result<StartsFile, MetadataError> {
-        if !STARTS_FILE.exists(data_dir).await? {
-            return Ok(StartsFile::default());
-        }
-        let decode = |file: &[u8]| {
-            let (_, json) = STARTS_FILE.open(file)?;
-            serde_json::from_slice::<StartsFile>(json).map_err(|error| STARTS_FILE.damaged(error))
-        };
-        match STARTS_FILE.load(data_dir, decode, |file| file.revision).await {
-            Ok(read) => Ok(read.newest),
+        match STARTS_FILE.load_optional(data_dir, |file: &StartsFile| file.revision).await {
+            Ok(read) => Ok(read.map(|read| read.newest).unwrap_or_default()),
             Err(error @ MetadataError::Damaged { .. }) => {
                 tracing::warn!(%error, "the list of earlier starts is lost; it begins again");
                 Ok(StartsFile::default())

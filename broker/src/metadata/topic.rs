@@ -15,6 +15,7 @@ const INTERNAL_PARTITIONS: u32 = 16;
 pub const METADATA_TOPIC: &str = "__cluster_metadata";
 /// Its id. No other topic has it.
 pub const METADATA_TOPIC_ID: u64 = 0;
+
 /// A request for a new topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewTopic {
@@ -31,17 +32,12 @@ pub struct NewTopic {
 impl NewTopic {
     /// A topic with the logs of coordinators. It is created when the first client needs it.
     pub fn internal(name: &str) -> NewTopic {
-        if name == AUDIT_TOPIC {
-            return NewTopic {
-                name: name.to_owned(),
-                partitions: 1,
-                config: BTreeMap::new(),
-                nodes: Vec::new(),
-            };
-        }
         let config = [("retention.ms", "-1".to_owned()), ("max.message.bytes", MAX_BATCH_BYTES.to_string())];
-        let config = config.map(|(key, value)| (key.to_owned(), value)).into();
-        NewTopic { name: name.to_owned(), partitions: INTERNAL_PARTITIONS, config, nodes: Vec::new() }
+        let (partitions, config) = match name {
+            AUDIT_TOPIC => (1, BTreeMap::new()),
+            _ => (INTERNAL_PARTITIONS, config.map(|(key, value)| (key.to_owned(), value)).into()),
+        };
+        NewTopic { name: name.to_owned(), partitions, config, nodes: Vec::new() }
     }
 }
 

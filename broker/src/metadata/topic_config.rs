@@ -1,7 +1,10 @@
 //! The settings of a topic, with Kafka's names.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::str::FromStr;
 
+use ringlog_protocol::limits::{MAX_BATCH_BYTES, MAX_DECOMPRESSED_BYTES};
 use ringlog_storage::limits::{MAX_SEGMENT_BYTES, MIN_SEGMENT_BYTES};
 use ringlog_storage::{CompactionRules, PartitionConfig, TimestampType, TopicAck};
 
@@ -9,6 +12,8 @@ use crate::limits::MAX_REPLICAS;
 
 /// Kafka's default: seven days.
 const DEFAULT_RETENTION_MS: u64 = 7 * 24 * 60 * 60 * 1000;
+/// Kafka's range for a time span.
+const MILLISECONDS: RangeInclusive<u64> = 0..=i64::MAX as u64;
 
 /// The setting for the number of replicas.
 pub const REPLICAS: &str = "replication.factor";
@@ -163,11 +168,8 @@ fn find_setting(key: &str) -> Result<&'static Setting, String> {
         known.sort_unstable();
         let is_similar = |name: &&&str| key.len() <= name.len() + 2 && strsim::osa_distance(name, key) <= 2;
         let hint = known.iter().find(is_similar).map(|meant| format!(" (did you mean `{meant}`?)"));
-        format!(
-            "unknown setting `{key}`; valid settings are {}{}",
-            known.join(", "),
-            hint.unwrap_or_default()
-        )
+        let hint = hint.unwrap_or_default();
+        format!("unknown setting `{key}`; valid settings are {}{hint}", known.join(", "))
     })
 }
 
@@ -266,25 +268,27 @@ const SETTINGS: [Setting; 11] = [
     Setting {
         key: "max.decompressed.bytes",
         help: "the most bytes of a record batch after decompression, 1024 to 67108864 (default)",
-        apply: set_max_decompressed_bytes,
+        apply: |value, config| {
+            set_number(value, 1024..=MAX_DECOMPRESSED_BYTES as u32, &mut config.max_decompressed_bytes)
+        },
         show: |config| config.max_decompressed_bytes.to_string(),
     },
     Setting {
         key: "max.message.bytes",
         help: "the largest record batch, 1024 to 8388608",
-        apply: set_max_message_bytes,
+        apply: |value, config| set_number(value, 1024..=MAX_BATCH_BYTES as u32, &mut config.max_batch_bytes),
         show: |config| config.max_batch_bytes.to_string(),
     },
     Setting {
         key: "message.timestamp.after.max.ms",
         help: "milliseconds that a record may be ahead of the broker's clock (default: 3600000, an hour, for clients of Kafka; no limit for others)",
-        apply: |value, config| set_milliseconds(value, &mut config.timestamp_after_max_ms),
+        apply: |value, config| set_number(value, MILLISECONDS, &mut config.timestamp_after_max_ms),
         show: |config| config.timestamp_after_max_ms_for_kafka().to_string(),
     },
     Setting {
         key: "message.timestamp.before.max.ms",
         help: "milliseconds that a record may be behind the broker's clock (default: 9223372036854775807)",
-        apply: |value, config| set_milliseconds(value, &mut config.timestamp_before_max_ms),
+        apply: |value, config| set_number(value, MILLISECONDS, &mut config.timestamp_before_max_ms),
         show: |config| config.timestamp_before_max_ms.to_string(),
     },
     Setting {
@@ -310,19 +314,21 @@ const SETTINGS: [Setting; 11] = [
     Setting {
         key: "retention.bytes",
         help: "a segment is removed when the newer ones have this many bytes; -1: no limit (default)",
-        apply: set_retention_bytes,
+        apply: |value, config| set_limit(value, &mut config.retention_bytes),
         show: |config| show_limit(config.retention_bytes),
     },
     Setting {
         key: "retention.ms",
         help: "milliseconds that a record is kept; -1: for ever (default: 604800000, seven days)",
-        apply: set_retention_ms,
+        apply: |value, config| set_limit(value, &mut config.retention_ms),
         show: |config| show_limit(config.retention_ms),
     },
     Setting {
         key: "segment.bytes",
         help: "bytes of a segment file, 16384 to 2147483648",
-        apply: set_segment_bytes,
+        apply: |value, config| {
+            set_number(value, MIN_SEGMENT_BYTES..=MAX_SEGMENT_BYTES, &mut config.segment_bytes)
+        },
         show: |config| config.segment_bytes.to_string(),
     },
 ];
@@ -347,24 +353,9 @@ fn set_ack(value: &str, config: &mut PartitionConfig) -> bool {
     true
 }
 
-fn set_max_message_bytes(value: &str, config: &mut PartitionConfig) -> bool {
-    let range = 1024..=ringlog_protocol::limits::MAX_BATCH_BYTES as u64;
-    let Some(bytes) = value.parse().ok().filter(|bytes| range.contains(bytes)) else { return false };
-    config.max_batch_bytes = bytes as u32;
-    true
-}
-
-fn set_max_decompressed_bytes(value: &str, config: &mut PartitionConfig) -> bool {
-    let range = 1024..=ringlog_protocol::limits::MAX_DECOMPRESSED_BYTES as u64;
-    let Some(bytes) = value.parse().ok().filter(|bytes| range.contains(bytes)) else { return false };
-    config.max_decompressed_bytes = bytes as u32;
-    true
-}
-
-/// Parses a time span, with Kafka's range: from zero to the largest `i64`.
-fn set_milliseconds(value: &str, span: &mut u64) -> bool {
-    let Some(ms) = value.parse().ok().filter(|ms| *ms <= i64::MAX as u64) else { return false };
-    *span = ms;
+fn set_number<T: FromStr + PartialOrd>(value: &str, range: RangeInclusive<T>, field: &mut T) -> bool {
+    let Some(number) = value.parse().ok().filter(|number| range.contains(number)) else { return false };
+    *field = number;
     true
 }
 
@@ -377,30 +368,13 @@ fn set_timestamp_type(value: &str, config: &mut PartitionConfig) -> bool {
     true
 }
 
-fn set_retention_bytes(value: &str, config: &mut PartitionConfig) -> bool {
-    set_limit(value, &mut config.retention_bytes)
-}
-
-fn set_retention_ms(value: &str, config: &mut PartitionConfig) -> bool {
-    set_limit(value, &mut config.retention_ms)
-}
-
 /// Parses a number, or -1 for no limit, as in Kafka.
 fn set_limit(value: &str, limit: &mut Option<u64>) -> bool {
-    *limit = match value {
-        "-1" => None,
-        _ => match value.parse() {
-            Ok(number) => Some(number),
-            Err(_) => return false,
-        },
+    *limit = match value.parse() {
+        Ok(number) => Some(number),
+        Err(_) if value == "-1" => None,
+        Err(_) => return false,
     };
-    true
-}
-
-fn set_segment_bytes(value: &str, config: &mut PartitionConfig) -> bool {
-    let range = MIN_SEGMENT_BYTES..=MAX_SEGMENT_BYTES;
-    let Some(bytes) = value.parse().ok().filter(|bytes| range.contains(bytes)) else { return false };
-    config.segment_bytes = bytes;
     true
 }
 
