@@ -34,11 +34,7 @@ impl Replicas {
             None if self.peers.own() == 0 || self.cluster().nodes.is_empty() => {
                 return Err(NotAdmitted::NotReady);
             }
-            None => {
-                let cluster = self.cluster();
-                let known = cluster.nodes.get(&voter.node).filter(|known| known.info.data == voter.data);
-                known.map(|known| Start::of(&known.info))
-            }
+            None => self.registered_start(*voter),
         };
         if accepted.is_some_and(|accepted| history.lacks(accepted)) && !mutant("old-copy-admitted") {
             reached("old copy of a disk refused by another node");
@@ -51,9 +47,7 @@ impl Replicas {
             reached("earlier release refused by another node");
             return denied(format!(
                 "the cluster has level {level}, and the software of node {} knows levels up to {}: start it with the version of the other nodes, which is {} here",
-                voter.node,
-                other.newest,
-                self.introduction().software
+                voter.node, other.newest, self.introduction.software
             ));
         }
         let was_accepted = history.was_accepted || accepted.is_some();
@@ -102,22 +96,14 @@ impl Replicas {
     /// Ends the sessions of nodes that do not know the level of the cluster. They have not registered.
     pub(super) fn end_earlier_sessions(&self) {
         let level = self.cluster().level;
-        self.inbound
-            .borrow()
-            .iter()
-            .filter(|session| session.newest < level)
-            .for_each(|session| session.end());
+        let inbound = self.inbound.borrow();
+        inbound.iter().filter(|session| session.newest < level).for_each(|session| session.end());
     }
 
     /// Ends the sessions of nodes whose number has another data folder or a later start now.
     pub(super) fn end_replaced_sessions(&self) {
-        let cluster = self.cluster();
         for session in self.inbound.borrow().iter() {
-            let known = cluster.nodes.get(&session.peer.node).map(|known| &known.info);
-            let is_replaced = known.is_some_and(|known| {
-                known.data == session.peer.data && session.history.lacks(Start::of(known))
-            });
-            if is_replaced {
+            if self.registered_start(session.peer).is_some_and(|start| session.history.lacks(start)) {
                 session.end();
             }
         }
@@ -126,8 +112,14 @@ impl Replicas {
     /// Whether the cluster means this process by the number of this node. Another one may have replaced it
     /// while it stood still.
     pub(super) fn is_member(&self) -> bool {
+        self.registered_start(self.identity.me) == Some(self.identity.start())
+    }
+
+    /// The start with which a node has registered with this data folder. `None` for an old disk, and for a
+    /// new one whose registration this shard has not applied yet.
+    pub(super) fn registered_start(&self, voter: Voter) -> Option<Start> {
         let cluster = self.cluster();
-        let me = cluster.nodes.get(&self.identity.me.node).map(|known| &known.info);
-        me.is_some_and(|me| me.data == self.identity.me.data && Start::of(me) == self.identity.start())
+        let known = cluster.nodes.get(&voter.node).filter(|known| known.info.data == voter.data);
+        known.map(|known| Start::of(&known.info))
     }
 }

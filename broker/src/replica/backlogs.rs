@@ -43,14 +43,10 @@ impl Replicas {
         for ((node, _), places) in by_leader {
             let asked: Vec<Reader> = places.iter().map(|place| readers[*place]).collect();
             let found = match node == self.identity.me.node {
-                true => self.backlogs_here(asked).await,
-                false => timeout(BACKLOGS_WITHIN, self.ask_backlogs(asked))
-                    .await
-                    .ok()
-                    .flatten()
-                    .unwrap_or_default(),
+                true => Some(self.backlogs_here(asked).await),
+                false => timeout(BACKLOGS_WITHIN, self.ask_backlogs(asked)).await.ok().flatten(),
             };
-            places.into_iter().zip(found).for_each(|(place, found)| all[place] = found);
+            places.into_iter().zip(found.unwrap_or_default()).for_each(|(place, found)| all[place] = found);
         }
         all
     }

@@ -48,29 +48,26 @@ async fn keep_connected(replicas: Rc<Replicas>, to: (NodeId, u32)) {
                     (last, turn, complaint) = (Some(address.clone()), 0, Complaint::default());
                     replicas.addresses().reached(to.0);
                     replicas.connected(to, &session);
-                    let reader = PacketReader::new(stream.clone());
-                    serve(&replicas, &session, stream, reader).await;
+                    serve(&replicas, &session, stream).await;
                 }
                 Err(failure) => {
                     turn += 1;
                     replicas.addresses().failed(to.0, address, &failure);
                     match failure {
-                        Failure::Denied(denial) => {
-                            if complaint.lasts(&denial.reason) {
-                                let reason = denial.reason;
-                                tracing::error!(node = to.0, %address, reason, "another node refuses this one");
-                                if denial.is_final {
-                                    replicas.denied(reason);
-                                }
+                        Failure::Denied(Denial { is_final, reason }) if complaint.lasts(&reason) => {
+                            tracing::error!(node = to.0, %address, reason, "another node refuses this one");
+                            if is_final {
+                                replicas.denied(reason);
                             }
                         }
-                        Failure::Io(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
-                            // At another address, that says nothing about the node.
-                            if last.as_ref() == Some(address) {
-                                replicas.refused_connection(to.0);
-                            }
+                        // At another address, a refusal says nothing about the node.
+                        Failure::Io(error)
+                            if error.kind() == io::ErrorKind::ConnectionRefused
+                                && last.as_ref() == Some(address) =>
+                        {
+                            replicas.refused_connection(to.0);
                         }
-                        Failure::Io(_) | Failure::NotAsked | Failure::Other(_) => {}
+                        _ => {}
                     }
                 }
             }
@@ -118,10 +115,10 @@ async fn connect(
     let shard = if shard == METADATA_LANE { 0 } else { shard };
     let address = address.find().await?;
     let stream = Stream::connect(address, replicas.security.connector()).await?;
-    let Identity { cluster, me, generation, .. } = replicas.identity();
+    let Identity { cluster, me, generation, .. } = replicas.identity;
     let hello =
         |version| Packet::Hello(Hello { version, cluster, from: me, generation, to, shard }).encode(0);
-    let introduction = Opening::Introduction(replicas.introduction().clone()).encode();
+    let introduction = Opening::Introduction(replicas.introduction.clone()).encode();
     stream.send(vec![hello(INTRODUCED).into(), introduction.into()]).await?;
     let reception = match read_opening(&stream).await? {
         Opening::Reception(reception) => reception,
@@ -162,7 +159,7 @@ pub async fn accept(replicas: Rc<Replicas>, stream: Stream, other: OtherNode) {
         Err(NotAdmitted::NotReady) => return stream.shutdown(),
         Err(NotAdmitted::Denied(denial)) => Some(denial),
     };
-    let answer = answer_to(&other, replicas.identity().me, &replicas.introduction().history, denial.clone());
+    let answer = answer_to(&other, replicas.identity.me, &replicas.introduction.history, denial.clone());
     if denial.is_some() {
         let _ = timeout(HANDSHAKE_WITHIN, stream.send(vec![answer.encode().into()])).await;
         return stream.shutdown();
@@ -171,20 +168,15 @@ pub async fn accept(replicas: Rc<Replicas>, stream: Stream, other: OtherNode) {
     let session = Session::new(other);
     session.welcome(&answer);
     replicas.inbound.borrow_mut().push(Rc::clone(&session));
-    let reader = PacketReader::new(stream.clone());
-    serve(&replicas, &session, stream, reader).await;
+    serve(&replicas, &session, stream).await;
 }
 
 /// The answer to a node that has connected. A node of the first release with clusters, which has not said
 /// its address, gets one that it understands.
 pub fn answer_to(other: &OtherNode, me: Voter, history: &History, denial: Option<Denial>) -> Opening {
     if other.address.is_some() {
-        return Opening::Reception(Reception {
-            newest: levels::newest(),
-            from: me,
-            history: history.clone(),
-            denial,
-        });
+        let (newest, history) = (levels::newest(), history.clone());
+        return Opening::Reception(Reception { newest, from: me, history, denial });
     }
     Opening::Packet(match denial {
         Some(Denial { reason, .. }) => Packet::Refused { reason },
@@ -192,7 +184,8 @@ pub fn answer_to(other: &OtherNode, me: Voter, history: &History, denial: Option
     })
 }
 
-async fn serve(replicas: &Rc<Replicas>, session: &Rc<Session>, stream: Stream, mut reader: PacketReader) {
+async fn serve(replicas: &Rc<Replicas>, session: &Rc<Session>, stream: Stream) {
+    let mut reader = PacketReader::new(stream.clone());
     let sending = {
         let (session, stream) = (Rc::clone(session), stream.clone());
         spawn(async move { session.transmit(stream).await })

@@ -61,10 +61,7 @@ fn send_next(replicas: &Rc<Replicas>, session: &Rc<Session>, id: PartitionId) {
                 // Retention may have removed the batches. The follower attaches again, and learns the new
                 // start.
                 tracing::debug!(partition = %id, %error, "a follower cannot continue here");
-                session
-                    .cursors
-                    .borrow_mut()
-                    .retain(|of, cursor| *of != id || cursor.attachment != attachment);
+                session.cursors.borrow_mut().retain(|of, at| *of != id || at.attachment != attachment);
                 session.send(&Packet::Detached { partition: cluster_id(id), attachment });
             }
         }

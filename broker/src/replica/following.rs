@@ -54,8 +54,7 @@ impl Replicas {
         }
         if replica.partition.quarantined().is_some() {
             follows.asking = Asking::After(now() + PEER_RETRY_AFTER);
-            let log = self.metadata_log.get().filter(|_| id == METADATA_PARTITION);
-            if log.is_none_or(|log| log.may_be_emptied()) {
+            if self.quorum_for(id).is_none_or(|log| log.may_be_emptied()) {
                 self.rebuild(&replica);
             }
             return;
@@ -273,10 +272,7 @@ impl Replicas {
                 false => self.take_watermark(replica, follows),
             }
         }
-        if partition.id() == METADATA_PARTITION
-            && is_attached
-            && let Some(log) = self.metadata_log.get()
-        {
+        if is_attached && let Some(log) = self.quorum_for(partition.id()) {
             log.leader_committed(high_watermark);
         }
     }
@@ -325,9 +321,7 @@ impl Replicas {
             }
             match self.store.append_replica(partition, bytes) {
                 Ok(_) => {
-                    if let Some(log) =
-                        self.metadata_log.get().filter(|_| partition.id() == METADATA_PARTITION)
-                    {
+                    if let Some(log) = self.quorum_for(partition.id()) {
                         log.appended(bytes);
                     }
                     return true;
@@ -335,18 +329,14 @@ impl Replicas {
                 // The metadata log may come through the same connection, with the deletion of a topic.
                 Err(AppendError::Full | AppendError::DiskFull) if self.store.health() == Health::DiskFull => {
                     reached("follower waits for space");
-                    if let Role::Follows(follows) = &mut *replica.role.borrow_mut() {
-                        follows.detach(now() + DISK_RETRY_AFTER);
-                    }
+                    replica.detach(now() + DISK_RETRY_AFTER);
                     self.watch(replica);
                     return false;
                 }
                 Err(AppendError::Full | AppendError::DiskFull) => room.await,
                 // This node is stopping.
                 Err(AppendError::ShuttingDown) => {
-                    if let Role::Follows(follows) = &mut *replica.role.borrow_mut() {
-                        follows.detach(now() + DISK_RETRY_AFTER);
-                    }
+                    replica.detach(now() + DISK_RETRY_AFTER);
                     return false;
                 }
                 Err(error) => {
@@ -359,9 +349,7 @@ impl Replicas {
 
     fn detach_from_leader(&self, replica: &Rc<Replica>, why: &str) {
         tracing::warn!(partition = %replica.partition.id(), why, "replica detached from its leader; reconnecting");
-        if let Role::Follows(follows) = &mut *replica.role.borrow_mut() {
-            follows.detach(now());
-        }
+        replica.detach(now());
         self.watch(replica);
     }
 }

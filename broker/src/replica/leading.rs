@@ -13,10 +13,9 @@ use ringlog_replication::quorum::voter::{Epoch, NodeId, Voter};
 use ringlog_storage::{Partition, PartitionId, TopicAck};
 
 use super::metadata_log::METADATA_PARTITION;
+use super::replicas::Replicas;
 use super::role::{AttachRequest, Leads, Replica, Role, cluster_id};
 use super::session::{Cursor, Session};
-
-use super::replicas::Replicas;
 use crate::limits::SENT_AGAIN_WITHIN;
 
 /// The answer of a node that does not lead a partition at all.
@@ -42,17 +41,20 @@ impl Replicas {
     /// The partition, if this node leads it.
     pub fn led(self: &Rc<Self>, id: PartitionId) -> Option<Rc<Partition>> {
         self.take_due_role(id);
-        let replica = self.replica(id)?;
-        let leads = matches!(&*replica.role.borrow(), Role::Leads(_));
-        leads.then(|| Rc::clone(&replica.partition))
+        self.replica(id).filter(|replica| replica.is_leader()).map(|replica| Rc::clone(&replica.partition))
+    }
+
+    /// Reads the state of the leader. `None` if this node does not lead the partition.
+    fn as_leader<T>(&self, partition: &Partition, read: impl FnOnce(&Leads) -> T) -> Option<T> {
+        match &*self.replica(partition.id())?.role.borrow() {
+            Role::Leads(leads) => Some(read(leads)),
+            Role::Idle | Role::Follows(_) => None,
+        }
     }
 
     /// Whether another node may lead the partition now, without this one having learned of it.
     pub fn may_be_replaced(&self, partition: &Partition) -> bool {
-        match self.replica(partition.id()).as_ref().map(|replica| replica.role.borrow()).as_deref() {
-            Some(Role::Leads(leads)) => self.is_replaceable(leads),
-            _ => !self.has_contact.get(),
-        }
+        self.as_leader(partition, |leads| self.is_replaceable(leads)).unwrap_or(!self.has_contact.get())
     }
 
     fn is_replaceable(&self, leads: &Leads) -> bool {
@@ -89,9 +91,7 @@ impl Replicas {
     pub fn set_contact(&self, has_contact: bool) -> Vec<Rc<Partition>> {
         self.has_contact.set(has_contact);
         let replicas = self.replicas.borrow();
-        let led = replicas.iter().filter(|(id, replica)| {
-            **id != METADATA_PARTITION && matches!(&*replica.role.borrow(), Role::Leads(_))
-        });
+        let led = replicas.iter().filter(|(id, replica)| **id != METADATA_PARTITION && replica.is_leader());
         let led = led.map(|(_, replica)| Rc::clone(&replica.partition));
         led.filter(|partition| self.may_be_replaced(partition)).collect()
     }
@@ -148,28 +148,18 @@ impl Replicas {
     /// Whether the high watermark covers everything that was acknowledged. A new leader learns that only from
     /// its followers.
     pub fn knows_the_end(&self, partition: &Partition) -> bool {
-        match self.replica(partition.id()).as_ref().map(|replica| replica.role.borrow()).as_deref() {
-            Some(Role::Leads(leads)) => leads.leader.knows_the_end(),
-            _ => true,
-        }
+        self.as_leader(partition, |leads| leads.leader.knows_the_end()).unwrap_or(true)
     }
 
     /// Whether a batch that is not in this log is in none that may replace it.
     pub fn has_compared_logs(&self, partition: &Partition) -> bool {
-        match self.replica(partition.id()).as_ref().map(|replica| replica.role.borrow()).as_deref() {
-            Some(Role::Leads(leads)) => leads.leader.has_compared_logs(),
-            _ => false,
-        }
+        self.as_leader(partition, |leads| leads.leader.has_compared_logs()).unwrap_or(false)
     }
 
     /// How far the records of a partition are committed: on the disks, and in the memories. `None` if this
     /// node does not lead it.
     pub fn watermarks(&self, partition: &Partition) -> Option<Ends> {
-        let replica = self.replica(partition.id())?;
-        match &*replica.role.borrow() {
-            Role::Leads(leads) => Some(leads.leader.watermarks()),
-            Role::Idle | Role::Follows(_) => None,
-        }
+        self.as_leader(partition, |leads| leads.leader.watermarks())
     }
 
     /// Reports new watermarks to the storage and to the pending requests. The followers learn them with the
@@ -194,15 +184,14 @@ impl Replicas {
         let peer = request.session.peer;
         let replica = self.replica(id).filter(|_| match id {
             METADATA_PARTITION => !self.is_taken(peer),
-            _ => self.is_registered(peer),
+            _ => self.registered_start(peer).is_some(),
         });
-        let answer = match replica.as_ref().map(|replica| (replica, replica.role.borrow_mut())) {
-            Some((replica, mut role)) if matches!(&*role, Role::Leads(_)) => {
-                let Role::Leads(leads) = &mut *role else { unreachable!("it was just matched") };
-                self.compare_logs(replica, leads, &request)
-            }
-            _ => Answer::NotLeader { leader_epoch: NO_EPOCH },
-        };
+        let mut answer = Answer::NotLeader { leader_epoch: NO_EPOCH };
+        if let Some(replica) = &replica
+            && let Role::Leads(leads) = &mut *replica.role.borrow_mut()
+        {
+            answer = self.compare_logs(replica, leads, &request);
+        }
         if matches!(answer, Answer::NotLeader { .. }) && self.is_early(id, request.leader_epoch) {
             self.early.borrow_mut().insert((id, peer.node), request);
             return;
@@ -262,12 +251,6 @@ impl Replicas {
         early.into_iter().for_each(|(_, request)| self.attach_follower(id, request));
     }
 
-    /// Whether the cluster knows the node with this data folder. Otherwise it is an old disk, or a new one
-    /// whose registration this node has not applied yet.
-    fn is_registered(&self, peer: Voter) -> bool {
-        self.cluster().nodes.get(&peer.node).is_some_and(|known| known.info.data == peer.data)
-    }
-
     /// Whether another node with this number runs. It would lose its attachment to this one.
     pub(super) fn is_taken(&self, peer: Voter) -> bool {
         let cluster = self.cluster();
@@ -296,10 +279,7 @@ impl Replicas {
         };
         let is_attached =
             session.cursors.borrow().get(&id).is_some_and(|cursor| cursor.attachment == attachment);
-        if id == METADATA_PARTITION
-            && is_attached
-            && let Some(log) = self.metadata_log.get()
-        {
+        if is_attached && let Some(log) = self.quorum_for(id) {
             log.replica_stored(session.peer, leader_epoch, ends.durable_end);
         }
     }

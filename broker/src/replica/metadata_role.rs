@@ -10,10 +10,9 @@ use ringlog_replication::messages::Level;
 use ringlog_replication::quorum::voter::{Epoch, NodeId, Offset};
 use ringlog_storage::PartitionId;
 
-use super::metadata_log::METADATA_PARTITION;
-use super::role::{Replica, Role};
-
+use super::metadata_log::{METADATA_PARTITION, MetadataLog};
 use super::replicas::Replicas;
+use super::role::{Replica, Role};
 
 impl Replicas {
     /// This node leads the metadata quorum: sends the log to all nodes that attach.
@@ -51,9 +50,7 @@ impl Replicas {
     /// Lets the leader report again how far the log is committed.
     pub fn attach_metadata_again(&self) {
         let replica = self.metadata_replica();
-        if let Role::Follows(follows) = &mut *replica.role.borrow_mut() {
-            follows.detach(now());
-        }
+        replica.detach(now());
         self.watch(&replica);
         self.attach(&replica);
     }
@@ -72,10 +69,13 @@ impl Replicas {
         }
     }
 
+    /// The metadata quorum, if this partition is its log.
+    pub(super) fn quorum_for(&self, id: PartitionId) -> Option<&Rc<dyn MetadataLog>> {
+        self.metadata_log.get().filter(|_| id == METADATA_PARTITION)
+    }
+
     pub(super) fn metadata_changed(&self, id: PartitionId) {
-        if id == METADATA_PARTITION
-            && let Some(log) = self.metadata_log.get()
-        {
+        if let Some(log) = self.quorum_for(id) {
             log.log_changed();
         }
     }

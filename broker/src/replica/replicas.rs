@@ -40,7 +40,7 @@ pub struct Replicas {
     pub(super) security: Arc<NodeSecurity>,
     pub(super) identity: Identity,
     /// What this node says about itself to the others.
-    introduction: Introduction,
+    pub(super) introduction: Introduction,
     pub(super) store: Store,
     pub(super) addresses: AddressBook,
     pub(super) cluster: RefCell<Cluster>,
@@ -141,16 +141,6 @@ impl Replicas {
     /// Connects the metadata quorum. Only on shard 0.
     pub fn set_metadata_log(&self, log: Rc<dyn MetadataLog>) {
         assert!(self.metadata_log.set(log).is_ok(), "there is one quorum");
-    }
-
-    /// This node.
-    pub fn identity(&self) -> Identity {
-        self.identity
-    }
-
-    /// What this node says about itself to the others.
-    pub fn introduction(&self) -> &Introduction {
-        &self.introduction
     }
 
     /// The addresses of the nodes.
@@ -276,8 +266,7 @@ impl Replicas {
         let voters = self.metadata_log.get().map(|log| log.voters()).unwrap_or_default();
         let voters = self.addresses.first_nodes().chain(voters).map(|node| (node, METADATA_LANE));
         let voters = voters.filter(|(node, _)| self.peers.own() == 0 && *node != self.identity.me.node);
-        let followed = self.followed();
-        followed.into_iter().chain(voters).chain(self.questions.asked()).collect()
+        self.followed().into_iter().chain(voters).chain(self.questions.asked()).collect()
     }
 
     /// The shards with a leader that this shard follows.

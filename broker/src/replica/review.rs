@@ -90,8 +90,7 @@ impl Replicas {
         if id != METADATA_PARTITION && self.has_due_role(id) {
             return true;
         }
-        let is_leader = matches!(&*replica.role.borrow(), Role::Leads(_));
-        if is_leader && id != METADATA_PARTITION {
+        if replica.is_leader() && id != METADATA_PARTITION {
             self.give_up_damaged(replica);
         }
         let is_due = match &mut *replica.role.borrow_mut() {

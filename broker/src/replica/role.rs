@@ -126,6 +126,18 @@ impl Replica {
         })
     }
 
+    /// Whether this node leads the partition.
+    pub fn is_leader(&self) -> bool {
+        matches!(&*self.role.borrow(), Role::Leads(_))
+    }
+
+    /// See [`Follows::detach`]. In another role, this does nothing.
+    pub fn detach(&self, after: Instant) {
+        if let Role::Follows(follows) = &mut *self.role.borrow_mut() {
+            follows.detach(after);
+        }
+    }
+
     /// The ends of its log.
     pub fn ends(&self) -> Ends {
         Ends { log_end: self.partition.log_end(), durable_end: self.partition.durable_end() }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::now;
-use ringlog_replication::cluster::command::Command;
+use ringlog_replication::cluster::command::{Change, Command};
 use ringlog_replication::cluster::state::{self, Cluster, TopicId};
 use ringlog_replication::follower::Follower;
 use ringlog_replication::isr::{InSyncState, Member};
@@ -15,12 +15,11 @@ use ringlog_replication::quorum::voter::{Epoch, NodeId};
 use ringlog_storage::{Partition, PartitionId, Role as StoreRole};
 
 use super::metadata_log::METADATA_PARTITION;
+use super::replicas::Replicas;
 use super::role::{Asking, Follows, Leads, Replica, Role, cluster_id, stored_id};
 use super::session::Session;
 use super::turn::Turn;
 use crate::metadata::topic::owner;
-
-use super::replicas::Replicas;
 
 impl Replicas {
     /// This node has applied its registration: takes over the state of the cluster, and every role in it.
@@ -38,7 +37,6 @@ impl Replicas {
 
     /// Applies the next entries of the metadata log.
     pub fn apply(self: &Rc<Self>, commands: &[Command]) {
-        use ringlog_replication::cluster::command::Change;
         for command in commands {
             let Ok(changes) = self.cluster.borrow_mut().apply(command) else { continue };
             for change in changes {
