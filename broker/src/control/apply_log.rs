@@ -76,9 +76,7 @@ impl Quorum {
                     self.skips.set(true);
                 }
                 match self.log.read(self.applied.get(), METADATA_READ_BYTES).await {
-                    Ok(read) => {
-                        self.apply_batches(&read.batches).await;
-                    }
+                    Ok(read) => self.apply_batches(&read.batches).await,
                     Err(error) => {
                         if self.log.quarantined().is_some() {
                             self.lose_log();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ringlog_reactor::{now, sleep, timeout, yield_now};
 use ringlog_replication::cluster::command::{Command, Refusal};
 use ringlog_replication::cluster::placement::{PlacementError, place};
-use ringlog_replication::cluster::state::{Cluster, TopicId, TopicSettings};
+use ringlog_replication::cluster::state::{self, Cluster, TopicId, TopicSettings};
 use ringlog_replication::levels;
 use ringlog_replication::quorum::voter::NodeId;
 
@@ -48,9 +48,8 @@ impl Quorum {
             let decision = decisions.next().expect("there is one for each command");
             QuorumError::check(decision).map_err(|error| about(error, &name))?;
             let cluster = self.cluster();
-            let created = cluster.topics.iter().find(|(_, topic)| topic.name == name);
             // Another request may have deleted it since.
-            let (&id, topic) = created.ok_or(TopicError::Unknown(name))?;
+            let (id, topic) = find_topic(&cluster, &name)?;
             Ok(Arc::new(describe(&cluster, id, topic)))
         };
         names.into_iter().map(result).collect()
@@ -60,8 +59,7 @@ impl Quorum {
     pub fn check_placement(&self, request: &NewTopic) -> Result<(), TopicError> {
         let cluster = self.cluster();
         if request.nodes.is_empty() {
-            let replicas = ReplicaSettings::of(&request.config).replicas;
-            let replicas = replicas.map_or_else(|| default_replicas(&cluster), |count| count as usize);
+            let replicas = replicas_or_default(&cluster, ReplicaSettings::of(&request.config).replicas);
             return place_new(&cluster, request.partitions, replicas).map(drop);
         }
         match request.nodes.iter().flatten().all(|node| cluster.nodes.contains_key(node)) {
@@ -76,10 +74,8 @@ impl Quorum {
         let NewTopic { name, partitions, config, nodes } = request;
         let replicas = ReplicaSettings::of(&config).replicas;
         let planned = planned.filter(|_| nodes.is_empty());
-        let placed = planned.map(|cluster| {
-            let count = replicas.map_or_else(|| default_replicas(cluster), |count| count as usize);
-            place_new(cluster, partitions, count)
-        });
+        let placed =
+            planned.map(|cluster| place_new(cluster, partitions, replicas_or_default(cluster, replicas)));
         let placed = match placed {
             None if !nodes.is_empty() => nodes,
             None | Some(Err(TopicError::TooFewNodes { .. } | TopicError::AllDrained)) => {
@@ -104,7 +100,7 @@ impl Quorum {
             let (placed, is_complete) = {
                 let cluster = self.cluster();
                 let nodes = count_nodes(&cluster);
-                let replicas = replicas.map_or_else(|| default_replicas(&cluster), |count| count as usize);
+                let replicas = replicas_or_default(&cluster, replicas);
                 let running = cluster.nodes.values().filter(|node| !node.is_fenced && !node.is_draining);
                 (place_new(&cluster, partitions, replicas), running.count() >= replicas || replicas > nodes)
             };
@@ -126,7 +122,8 @@ impl Quorum {
     /// If there is no such topic, a setting is not possible, or the cluster cannot decide about it.
     pub async fn alter_topic(&self, name: &str, changes: &[SettingChange]) -> Result<(), TopicError> {
         loop {
-            let (topic, seen) = self.find_topic(name)?;
+            let (topic, seen) =
+                find_topic(&self.cluster(), name).map(|(id, known)| (id, known.settings.clone()))?;
             let replicas = fewest_replicas(&self.cluster(), topic);
             let mut config = seen.others.clone();
             config.insert(REPLICAS.to_owned(), replicas.to_string());
@@ -148,18 +145,15 @@ impl Quorum {
     pub async fn has_moved(&self, topic: TopicId) -> Result<(), TopicError> {
         let name = {
             let cluster = self.cluster();
-            let known = cluster.topics.get(&topic).filter(|known| {
-                let wanted = ReplicaSettings::of(&known.settings.others).min_in_sync;
-                wanted.is_some_and(|wanted| {
-                    wanted.min(fewest_replicas(&cluster, topic)) > known.settings.min_insync
-                })
-            });
-            known.map(|known| known.name.clone())
+            let Some(known) = cluster.topics.get(&topic) else { return Ok(()) };
+            match ReplicaSettings::of(&known.settings.others).min_in_sync {
+                Some(wanted) if wanted.min(fewest_replicas(&cluster, topic)) > known.settings.min_insync => {
+                    known.name.clone()
+                }
+                _ => return Ok(()),
+            }
         };
-        match name {
-            Some(name) => self.alter_topic(&name, &[]).await,
-            None => Ok(()),
-        }
+        self.alter_topic(&name, &[]).await
     }
 
     /// Adds partitions to topics, all at the same time. When this returns, this node knows them.
@@ -195,17 +189,11 @@ impl Quorum {
         }
     }
 
-    fn find_topic(&self, name: &str) -> Result<(TopicId, TopicSettings), TopicError> {
-        let cluster = self.cluster();
-        let found = cluster.topics.iter().find(|(_, topic)| topic.name == name);
-        let (id, topic) = found.ok_or_else(|| TopicError::Unknown(name.to_owned()))?;
-        Ok((*id, topic.settings.clone()))
-    }
-
     /// Deletes topics of the cluster, all at the same time. When this returns, this node does not know them
     /// any more.
     pub async fn delete_topics(&self, names: &[String]) -> Vec<Result<(), TopicError>> {
-        let found: Vec<_> = names.iter().map(|name| self.find_topic(name).map(|(topic, _)| topic)).collect();
+        let id_of = |name: &String| find_topic(&self.cluster(), name).map(|(id, _)| id);
+        let found: Vec<_> = names.iter().map(id_of).collect();
         let commands = found.iter().flatten().map(|topic| Command::DeleteTopic { topic: *topic });
         let mut decisions = self.change_all(&commands.collect::<Vec<_>>()).await.into_iter();
         let result = |(name, found): (&String, Result<TopicId, TopicError>)| {
@@ -228,6 +216,19 @@ pub fn default_replicas(cluster: &Cluster) -> usize {
     count_nodes(cluster).clamp(1, DEFAULT_REPLICAS)
 }
 
+fn replicas_or_default(cluster: &Cluster, set: Option<u32>) -> usize {
+    set.map_or_else(|| default_replicas(cluster), |count| count as usize)
+}
+
+/// The topic with this name, and its id.
+pub(super) fn find_topic<'a>(
+    cluster: &'a Cluster,
+    name: &str,
+) -> Result<(TopicId, &'a state::Topic), TopicError> {
+    let found = cluster.topics.iter().find(|(_, topic)| topic.name == name);
+    found.map(|(id, topic)| (*id, topic)).ok_or_else(|| TopicError::Unknown(name.to_owned()))
+}
+
 /// Chooses the nodes of new partitions.
 fn place_new(cluster: &Cluster, partitions: u32, replicas: usize) -> Result<Vec<Vec<NodeId>>, TopicError> {
     check_room(cluster.partitions.len(), partitions)?;
@@ -240,8 +241,7 @@ fn place_new(cluster: &Cluster, partitions: u32, replicas: usize) -> Result<Vec<
 /// The command that adds partitions to a topic.
 fn plan_growth(cluster: &Cluster, wanted: &Growth) -> Result<Command, TopicError> {
     let Growth { name, partitions, nodes } = wanted;
-    let found = cluster.topics.iter().find(|(_, topic)| topic.name == *name);
-    let topic = *found.ok_or_else(|| TopicError::Unknown(name.clone()))?.0;
+    let (topic, _) = find_topic(cluster, name)?;
     let present = cluster.partitions_of(topic).count() as u32;
     let added = added_partitions(name, present, *partitions)?;
     let replicas = match nodes.is_empty() {

@@ -12,7 +12,7 @@ use std::rc::Rc;
 
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::net::Listener;
-use ringlog_reactor::{mailbox, now, random_u64, sleep, spawn, timeout};
+use ringlog_reactor::{mailbox, now, sleep, spawn, timeout};
 use ringlog_replication::packet::Packet;
 use ringlog_replication::quorum::bootstrap::{
     Bootstrap, BootstrapAction, BootstrapError, Founding, Greeting,
@@ -25,6 +25,7 @@ use crate::limits::{
     PEER_RETRY_AFTER, SAY_WAITING_EVERY,
 };
 use crate::metadata::quorum_file::QuorumFile;
+use crate::metadata::random_id::RandomId;
 use crate::net::ports::secure_node;
 use crate::net::stream::Stream;
 use crate::replica::packets::read_first;
@@ -92,11 +93,8 @@ impl Founder {
                 break;
             }
             if file.founding().is_some() {
-                return Ok(Founder::new(
-                    file.first_nodes.iter().copied().map(NodeAddress::from).collect(),
-                    file,
-                    security,
-                ));
+                let nodes = file.first_nodes.iter().copied().map(NodeAddress::from).collect();
+                return Ok(Founder::new(nodes, file, security));
             }
             if is_due(&mut said_at) {
                 tracing::info!(
@@ -143,18 +141,14 @@ impl Founder {
         let mut complaint = String::new();
         let _accepting = spawn(accept(listener, heard.clone(), Rc::clone(&self.security)));
         let mut said_at = None;
-        loop {
-            if self.machine.borrow().founding().is_some() {
-                return Ok(());
-            }
+        while self.machine.borrow().founding().is_none() {
             if is_due(&mut said_at) {
                 tracing::info!(
                     "waiting for the other nodes in --cluster: start them with the same list{}",
                     self.missing()
                 );
             }
-            let draw = u128::from(random_u64()) << 64 | u128::from(random_u64());
-            let mut actions = self.machine.borrow_mut().tick(draw);
+            let mut actions = self.machine.borrow_mut().tick(RandomId::draw().bits());
             if let Ok(Some(packet)) = timeout(PEER_BEAT_EVERY, greetings.recv()).await {
                 match self.greeted(packet) {
                     Ok(more) => actions.extend(more),
@@ -177,6 +171,7 @@ impl Founder {
                 }
             }
         }
+        Ok(())
     }
 
     /// The answer to a node that does not know the cluster yet.
@@ -232,9 +227,7 @@ impl Founder {
 
     /// The nodes that cannot be reached.
     fn missing(&self) -> String {
-        let silent = self.silent.borrow();
-        let missing = silent.iter().map(|(node, why)| format!("; node {node} at {why}"));
-        missing.collect()
+        self.silent.borrow().iter().map(|(node, why)| format!("; node {node} at {why}")).collect()
     }
 
     fn addresses(&self) -> Vec<String> {

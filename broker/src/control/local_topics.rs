@@ -66,12 +66,10 @@ impl WantedTopic {
     pub async fn remove_surplus(&self, controller: &Controller) -> Result<(), TopicError> {
         let Some(hosted) = controller.hosted(self.topic.id) else { return Ok(()) };
         let surplus: BTreeSet<u32> = hosted.numbers().difference(&self.partitions).copied().collect();
-        match surplus.is_empty() {
-            true => Ok(()),
-            false => {
-                controller.remove_partitions(HostedTopic { partitions: ranges(surplus), ..hosted }).await
-            }
+        if surplus.is_empty() {
+            return Ok(());
         }
+        controller.remove_partitions(HostedTopic { partitions: ranges(surplus), ..hosted }).await
     }
 }
 

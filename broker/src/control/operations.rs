@@ -7,6 +7,7 @@ use ringlog_replication::cluster::placement::{self, Move};
 use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId};
 use ringlog_replication::quorum::voter::NodeId;
 
+use super::cluster_topics::find_topic;
 use super::level::Obstacle;
 use super::quorum::Quorum;
 use super::quorum_error::QuorumError;
@@ -194,8 +195,7 @@ impl Quorum {
 
     fn find(&self, topic: &str, partition: u32) -> Result<PartitionId, OperationError> {
         let cluster = self.cluster();
-        let named = cluster.topics.iter().find(|(_, known)| known.name == topic);
-        let id = named.map(|(id, _)| PartitionId { topic: *id, index: partition });
+        let id = find_topic(&cluster, topic).ok().map(|(topic, _)| PartitionId { topic, index: partition });
         id.filter(|id| cluster.partitions.contains_key(id))
             .ok_or_else(|| OperationError::UnknownPartition { topic: topic.to_owned(), partition })
     }

@@ -20,6 +20,7 @@ use ringlog_replication::quorum::message::Event;
 use ringlog_replication::quorum::voter::{NodeId, Voters};
 use ringlog_storage::{AppendError, Health};
 
+use super::cluster_topics::find_topic;
 use super::decisions::{Decisions, Proposal};
 use super::log_entries::{self, batch_of};
 use super::quorum::Quorum;
@@ -168,23 +169,14 @@ impl Quorum {
             Ok(command @ Command::Register { .. }) => {
                 let session = Rc::clone(session);
                 self.run(async move |quorum| {
-                    let Command::Register { node, info, .. } = &command else {
-                        unreachable!("it was matched")
-                    };
                     // It asks again. If it is too old, it is refused when the cluster has that level.
                     if !quorum.applies_earlier_entries().await || quorum.is_too_old(&session) {
                         return answer(Decision::NotLeader);
                     }
-                    match quorum.check_registration(&session, (*node, info)) {
-                        Ok(()) => quorum.append_soon(command, answer),
-                        Err(refusal) => answer(Decision::Refused(refusal)),
-                    }
+                    quorum.append_if_allowed(&session, command, answer);
                 });
             }
-            Ok(command) => match self.check_proposer(session, &command) {
-                Ok(()) => self.append_soon(command, answer),
-                Err(refusal) => answer(Decision::Refused(refusal)),
-            },
+            Ok(command) => self.append_if_allowed(session, command, answer),
             Err(why) => {
                 tracing::error!(
                     node = session.peer.node,
@@ -193,6 +185,13 @@ impl Quorum {
                 );
                 answer(Decision::Refused(Refusal::CannotApply));
             }
+        }
+    }
+
+    fn append_if_allowed(&self, proposer: &Session, command: Command, answer: Answer) {
+        match self.check_proposer(proposer, &command) {
+            Ok(()) => self.append_soon(command, answer),
+            Err(refusal) => answer(Decision::Refused(refusal)),
         }
     }
 
@@ -309,9 +308,7 @@ impl Quorum {
         }
         match command {
             // A refused entry would stay in the log, and clients may repeat such a request for ever.
-            Command::CreateTopic { name, .. }
-                if self.cluster().topics.values().any(|topic| topic.name == *name) =>
-            {
+            Command::CreateTopic { name, .. } if find_topic(&self.cluster(), name).is_ok() => {
                 Err(Refusal::TopicExists)
             }
             Command::AlterTopic { topic, seen, .. }

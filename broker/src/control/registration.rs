@@ -19,7 +19,6 @@ use crate::limits::{
     DISK_KNOWN_WITHIN, DISK_RETRY_AFTER, NUMBER_FREE_WITHIN, PEER_BEAT_EVERY, PEER_RETRY_AFTER,
     SAY_WAITING_EVERY,
 };
-use crate::metadata::error::MetadataError;
 use crate::replica::session::Session;
 
 impl Quorum {
@@ -190,7 +189,7 @@ impl Quorum {
         let (data_dir, present) = (&self.parts.data_dir, Start::of(&self.parts.info));
         loop {
             let mut file = self.starts.borrow().clone();
-            let stored: Result<(), MetadataError> = match decided {
+            let stored = match decided {
                 None => file.ask(data_dir, present).await,
                 Some(is_accepted) => file.decided(data_dir, present, is_accepted).await,
             };
@@ -237,20 +236,10 @@ impl Quorum {
         }
     }
 
-    /// Whether a node may register.
-    ///
-    /// # Errors
-    /// The refusal that the node gets.
-    pub(super) fn check_registration(
-        &self,
-        session: &Session,
-        (node, info): (NodeId, &NodeInfo),
-    ) -> Result<(), Refusal> {
-        if !self.checks_proposers() {
-            return Ok(());
-        }
+    fn check_registration(&self, session: &Session, node: NodeId, info: &NodeInfo) -> Result<(), Refusal> {
         let is_own = info.data == session.peer.data && node == session.peer.node;
-        if !is_own || session.history.lacks(self.accepted_or(info)) {
+        let accepted = self.accepted.borrow().get(&info.data).copied().unwrap_or(Start::of(info));
+        if !is_own || session.history.lacks(accepted) {
             return Err(Refusal::OldGeneration);
         }
         let is_known = self.cluster().nodes.contains_key(&node);
@@ -261,20 +250,17 @@ impl Quorum {
         Ok(())
     }
 
-    fn checks_proposers(&self) -> bool {
-        self.leads() && !mutant("refused-start-fences")
-    }
-
-    /// Whether a node may propose this command, which is no registration. A node of the first release with
-    /// clusters also proposes what does not concern it, before it is accepted.
+    /// Whether a node may propose this command. A node of the first release with clusters also proposes what
+    /// does not concern it, before it is accepted.
     ///
     /// # Errors
     /// The refusal that the node gets.
     pub(super) fn check_proposer(&self, session: &Session, command: &Command) -> Result<(), Refusal> {
-        if !self.checks_proposers() {
+        if !self.leads() || mutant("refused-start-fences") {
             return Ok(());
         }
         match command {
+            Command::Register { node, info, .. } => self.check_registration(session, *node, info),
             Command::Fence { node, .. }
             | Command::Unfence { node, .. }
             | Command::DiskFull { node, .. }
@@ -291,10 +277,5 @@ impl Quorum {
             }
             _ => Ok(()),
         }
-    }
-
-    /// The newest accepted start of a data folder; the one that asks, if there is none.
-    fn accepted_or(&self, info: &NodeInfo) -> Start {
-        self.accepted.borrow().get(&info.data).copied().unwrap_or(Start::of(info))
     }
 }

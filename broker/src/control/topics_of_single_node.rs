@@ -48,14 +48,10 @@ pub async fn append(store: &Store, log: &Rc<Log>, file: &QuorumFile, controller:
         let metadata = controller.metadata();
         let founding = file.founding().expect("a node starts when its cluster is founded");
         let is_first_node = founding.voters.iter().eq([file.me()]);
-        let had_topics =
-            metadata.cluster.next_topic_id != ClusterFile::first_topic_id(metadata.cluster.cluster);
+        let cluster = &metadata.cluster;
+        let had_topics = cluster.next_topic_id != ClusterFile::first_topic_id(cluster.cluster);
         let has_voted = file.epoch > 0;
-        if log.log_end() > 0
-            || has_voted
-            || !is_first_node
-            || !had_topics && metadata.cluster.access.is_empty()
-        {
+        if log.log_end() > 0 || has_voted || !is_first_node || !had_topics && cluster.access.is_empty() {
             return;
         }
         snapshot(file, &metadata)

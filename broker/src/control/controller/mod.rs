@@ -91,7 +91,7 @@ impl Controller {
     pub async fn create(&self, requests: Vec<NewTopic>) -> Vec<Result<Arc<Topic>, TopicError>> {
         let _turn = match self.take_turn().await {
             Ok(turn) => turn,
-            Err(error) => return requests.iter().map(|_| Err(error.clone())).collect(),
+            Err(error) => return vec![Err(error); requests.len()],
         };
         let mut room = Room::of(&self.metadata.borrow().cluster);
         let (mut valid, mut checked) = (Vec::new(), Vec::new());
@@ -188,7 +188,9 @@ impl Controller {
             Err(why) => Err(StoreFailure { why, replaced: false }),
         };
         if let Err(failure) = made {
-            self.free_id();
+            if mutant("failed-creation-frees-id") {
+                self.metadata.borrow_mut().cluster.next_topic_id -= 1;
+            }
             self.undo(topics, &failure).await;
             return Err(failure);
         }
@@ -250,7 +252,7 @@ impl Controller {
     pub async fn alter(&self, wanted: &[Alteration]) -> Vec<Result<(), TopicError>> {
         let _turn = match self.take_turn().await {
             Ok(turn) => turn,
-            Err(error) => return wanted.iter().map(|_| Err(error.clone())).collect(),
+            Err(error) => return vec![Err(error); wanted.len()],
         };
         let check = |Alteration { name, changes }: &Alteration| {
             let known = self.visible_topic(name)?;
@@ -280,7 +282,7 @@ impl Controller {
     pub async fn grow(&self, wanted: &[Growth]) -> Vec<Result<(), TopicError>> {
         let _turn = match self.take_turn().await {
             Ok(turn) => turn,
-            Err(error) => return wanted.iter().map(|_| Err(error.clone())).collect(),
+            Err(error) => return vec![Err(error); wanted.len()],
         };
         let (mut grown, mut checked) = (Vec::new(), Vec::new());
         let mut taken = partitions_of(&self.metadata.borrow().cluster);
@@ -358,13 +360,6 @@ impl Controller {
         known.cloned().ok_or_else(|| TopicError::Unknown(name.to_owned()))
     }
 
-    /// A mutant: the next topic gets the id of a topic that could not be created.
-    fn free_id(&self) {
-        if mutant("failed-creation-frees-id") {
-            self.metadata.borrow_mut().cluster.next_topic_id -= 1;
-        }
-    }
-
     /// Removes topics that could not be created. If the cluster's file may name them, their folders stay:
     /// they are durable now, and the next start might not be able to create them durably again.
     async fn undo(&self, topics: &[NewHosted], failure: &StoreFailure) {
@@ -397,35 +392,23 @@ impl Controller {
     /// Writes the node's file.
     async fn store_node(&self, mut node: NodeFile, space: Space) -> Result<(), StoreFailure> {
         node.revision += 1;
-        let stored = node.store_in(space, &self.data_dir).await;
-        let revision = node.revision;
-        match stored {
-            Ok(()) => {
-                self.metadata.borrow_mut().node = node;
-                Ok(())
-            }
-            Err(error) => {
-                self.metadata.borrow_mut().node.revision = revision;
-                Err(self.store_failed(error, |found| found.node.revision < revision).await)
-            }
+        if let Err(error) = node.store_in(space, &self.data_dir).await {
+            self.metadata.borrow_mut().node.revision = node.revision;
+            return Err(self.store_failed(error, |found| found.node.revision < node.revision).await);
         }
+        self.metadata.borrow_mut().node = node;
+        Ok(())
     }
 
     /// Writes the cluster's file.
     async fn store_cluster(&self, mut cluster: ClusterFile, space: Space) -> Result<(), StoreFailure> {
         cluster.revision += 1;
-        let stored = cluster.store_in(space, &self.data_dir).await;
-        let revision = cluster.revision;
-        match stored {
-            Ok(()) => {
-                self.metadata.borrow_mut().cluster = cluster;
-                Ok(())
-            }
-            Err(error) => {
-                self.metadata.borrow_mut().cluster.revision = revision;
-                Err(self.store_failed(error, |found| found.cluster.revision < revision).await)
-            }
+        if let Err(error) = cluster.store_in(space, &self.data_dir).await {
+            self.metadata.borrow_mut().cluster.revision = cluster.revision;
+            return Err(self.store_failed(error, |found| found.cluster.revision < cluster.revision).await);
         }
+        self.metadata.borrow_mut().cluster = cluster;
+        Ok(())
     }
 
     /// Finds out whether the new file may be on disk. On a full disk the old file remains, and the next
