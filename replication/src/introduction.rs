@@ -6,6 +6,9 @@
 //! # Invariant
 //! A data folder whose history lacks the newest start that the cluster has accepted is an old copy. It has
 //! forgotten votes and records, so it takes part in nothing.
+//!
+//! Tested by `an_old_copy_lacks_the_newest_accepted_start` and
+//! `an_old_copy_of_a_disk_is_refused_each_time_and_elects_no_one`.
 
 use rkyv::with::Skip;
 use rkyv::{Archive, Deserialize, Serialize};

@@ -13,6 +13,11 @@
 //! - The level rises only when each registered node knows the new one and its data folder says so. So no
 //!   earlier release ever meets an entry that it cannot read.
 //! - The level never falls. A node that does not know it takes part in nothing.
+//!
+//! Tested by `a_level_has_the_same_kinds_and_sections_as_in_earlier_versions`,
+//! `commands_of_earlier_versions_lead_to_the_same_states`,
+//! `a_node_goes_back_at_any_time_before_the_level_rises` and
+//! `a_new_cluster_has_the_newest_level_and_refuses_earlier_releases`.
 
 use ringlog_reactor::marks::release;
 

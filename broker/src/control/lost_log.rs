@@ -2,6 +2,9 @@
 //!
 //! Invariant: a node whose log was emptied does not vote until it has it again. The rules are in
 //! `replication/src/quorum/election.rs`.
+//!
+//! Tested by `a_node_without_its_metadata_log_elects_no_one` and
+//! `voters_agree_during_faults_and_elect_a_leader_after_them`.
 
 use ringlog_reactor::marks::reached;
 use ringlog_replication::quorum::message::Event;

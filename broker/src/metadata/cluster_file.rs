@@ -2,6 +2,10 @@
 //!
 //! Invariant: a topic id is used only once. Each cluster begins at a different id. So a client that was
 //! disconnected while the data folder was replaced does not take a topic of the new folder for the old one.
+//!
+//! Tested by `the_id_of_a_topic_that_could_not_be_made_is_used_up`,
+//! `the_id_of_a_topic_that_was_deleted_before_is_not_used_again` and
+//! `a_consumer_does_not_go_on_in_another_data_folder`.
 
 use std::path::Path;
 

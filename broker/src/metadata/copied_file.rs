@@ -5,9 +5,15 @@
 //!   newer one.
 //! - A copy is replaced as a whole: write a new file, sync it, rename it, and sync the folder. So after a
 //!   crash a copy has its old or its new contents.
-//! - A write needs no free space, because each copy has a reserve file.
+//! - A write with [`Space::Reserved`] needs no free space, because each copy has a reserve file.
 //! - If neither copy can be used, nothing is guessed and nothing is overwritten. A copy that cannot be read
 //!   now may be whole.
+//!
+//! Tested by `either_copy_of_either_file_may_be_lost_and_the_newer_one_is_used`,
+//! `a_first_start_that_ends_anywhere_can_be_done_again`,
+//! `a_folder_on_a_full_disk_says_what_a_start_needs_and_a_topic_of_it_can_be_deleted`,
+//! `damaged_metadata_is_refused_and_not_touched_if_no_copy_is_sound` and
+//! `metadata_that_cannot_be_read_now_is_not_called_damaged`.
 //!
 //! Layout: one line `ringlog-<name> <format> crc32c=<8 hex digits>`, then JSON. The checksum covers the JSON.
 

@@ -2,10 +2,15 @@
 //!
 //! Invariants:
 //! - `generation` grows at every start. Journals of any other generation are not read.
-//! - Every partition with files on this disk is in `hosted` or in `deleting`. It is added before its first
-//!   file is created, and removed when its last file is durably gone. So recovery does not depend on later
+//! - Every partition with records on this disk is in `hosted` or in `deleting`. It is added before it gets
+//!   its first record, and removed when its last file is durably gone. So recovery does not depend on later
 //!   decisions of the cluster.
-//! - A topic in `deleting` is never used again.
+//! - No partition is in both. A deleted topic is never used again, but a partition that has moved away may
+//!   return when its files are gone.
+//!
+//! Tested by `the_epoch_of_an_earlier_start_ends_where_the_next_one_begins`,
+//! `a_start_that_finds_a_topic_deleted_removes_nothing_before_that_is_durable` and
+//! `a_topic_that_was_begun_to_be_deleted_is_deleted`.
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -5,6 +5,8 @@
 //! - It is written before the node's file has the metadata log. So a folder belongs to a cluster before it
 //!   has any data of it.
 //! - A vote is on stable storage before it is sent.
+//!
+//! Tested by `what_a_voter_stores_it_reads` and `voters_agree_during_faults_and_elect_a_leader_after_them`.
 
 use std::net::SocketAddr;
 use std::path::Path;

@@ -6,6 +6,8 @@
 //! - A start that was refused does not count, however often it is repeated.
 //! - The first release with clusters does not know the file. After a start of that release, the list begins
 //!   again.
+//!
+//! Tested by `a_history_has_the_starts_that_the_cluster_may_have_accepted`.
 
 use std::path::Path;
 

@@ -1,8 +1,11 @@
 //! The addresses of the other nodes, for connections between nodes.
 //!
 //! Invariant: no address is the only one. A node may have moved, or its name may be missing, so all that are
-//! known are tried in turn: first those of the command line, then what the node has said itself, then what
-//! the metadata says.
+//! known are tried in turn: first that of `--cluster`, then what the node has said itself, then what the
+//! metadata and other nodes say, and last those of `--join`.
+//!
+//! Tested by `all_known_addresses_are_tried_and_those_of_the_command_line_first` and
+//! `nodes_that_move_one_after_the_other_are_found`.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -3,6 +3,9 @@
 //! Invariant: a data folder that has forgotten an accepted start takes part in nothing, and neither does a
 //! second process with a copy of a folder. Both have the identity of a voter and of replicas, without their
 //! votes and records.
+//!
+//! Tested by `an_old_copy_of_a_disk_is_refused_each_time_and_elects_no_one` and
+//! `a_copy_of_a_running_node_takes_part_in_nothing`.
 
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_replication::introduction::{Denial, Start};

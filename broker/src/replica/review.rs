@@ -2,8 +2,10 @@
 //! to ask their leader again.
 //!
 //! A hundred thousand quiet partitions must not cost anything. So only those are looked at where something is
-//! open, and those that an event concerns. Invariant: if time alone can change something in a replica, then
-//! the replica is watched.
+//! open, and those that an event concerns.
+//!
+//! Invariant: a replica with `is_watched` waits for a review, and only once. If time alone can change
+//! something in a replica, then it is watched, at the latest when its turn comes: see [`REVIEWS_FOR_ALL`].
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -47,7 +49,8 @@ impl Replicas {
         self.watch_some();
         let mut turn = Turn::default();
         for replica in self.watched.take() {
-            replica.is_watched.set(false);
+            let was_watched = replica.is_watched.replace(false);
+            assert!(was_watched, "a replica waits for a review only once");
             if self.must_stay_watched(&replica) {
                 self.watch(&replica);
             }
