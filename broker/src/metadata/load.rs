@@ -329,6 +329,17 @@ mod tests {
     }
 
     #[test]
+    fn a_topic_stays_while_a_partition_that_has_moved_away_is_deleted() {
+        let moved = |metadata: &mut Metadata| {
+            let topic = &mut metadata.node.hosted[0];
+            (topic.partitions, topic.is_replicated) = (vec![(0, 2)], true);
+            metadata.node.deleting.push(HostedTopic { partitions: vec![(2, 1)], ..topic.clone() });
+        };
+        let Metadata { node, cluster } = read_back(moved, true).unwrap();
+        assert_eq!((cluster.topics.len(), node.hosted.len(), node.deleting.len()), (1, 1, 1));
+    }
+
+    #[test]
     fn files_that_do_not_belong_together_are_refused() {
         let unknown = |metadata: &mut Metadata| metadata.node.hosted.clear();
         let of_another = |metadata: &mut Metadata| metadata.cluster = Metadata::new().cluster;

@@ -140,8 +140,12 @@ impl NodeFile {
     ///
     /// # Errors If one cannot be written. Each copy then has its old or its new contents.
     pub async fn store(&mut self, data_dir: &Path) -> Result<(), MetadataError> {
-        let is_deleted = |topic: &HostedTopic| self.deleting.iter().any(|deleted| deleted.id == topic.id);
-        debug_assert!(!self.hosted.iter().any(is_deleted), "a deleted topic is never used again");
+        let is_hosted = |left: &HostedTopic| {
+            self.hosted
+                .iter()
+                .any(|topic| topic.id == left.id && !topic.numbers().is_disjoint(&left.numbers()))
+        };
+        debug_assert!(!self.deleting.iter().any(is_hosted), "no partition is hosted while it is deleted");
         self.revision += 1;
         self.store_in(Space::Reserved, data_dir).await
     }
