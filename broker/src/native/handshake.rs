@@ -14,7 +14,7 @@ use ringlog_reactor::timeout;
 use ringlog_security::tls::begins_with_tls;
 
 use crate::limits::HANDSHAKE_WITHIN;
-use crate::native::request::{Handled, Request};
+use crate::native::request::{Outcome, Request};
 use crate::net::ports::{NotSecured, secure_client};
 use crate::net::stream::Stream;
 use crate::peers::Introduced;
@@ -25,9 +25,8 @@ use crate::security::state::Security;
 pub const FILE: &str = file!();
 
 /// Handles a `Hello` that is not the first frame.
-pub fn handle_another(request: Request<'_>) -> Handled {
-    request.session.close_with_error(ErrorCode::NotHandshaken, "Hello was already sent");
-    Handled::Done
+pub fn handle_another(request: Request<'_>) -> Outcome {
+    Err(request.close(ErrorCode::NotHandshaken, "Hello was already sent"))
 }
 
 /// Waits for a client's `Hello`. If it is late or invalid, sends an error and returns `None`.

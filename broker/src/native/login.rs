@@ -11,7 +11,7 @@ use ringlog_protocol::{ErrorCode, FrameHeader, Kind, try_encode};
 use ringlog_reactor::{now, timeout};
 
 use super::handshake::{HelloError, refuse};
-use super::request::{Handled, Request};
+use super::request::{Outcome, Request};
 use crate::limits::HANDSHAKE_WITHIN;
 use crate::meters::Listener;
 use crate::net::stream::Stream;
@@ -107,18 +107,16 @@ async fn answer(
 }
 
 /// Renews a login. Other requests go on meanwhile.
-pub fn handle(request: Request<'_>) -> Handled {
-    let Some(asked) = request.message::<Authenticate>() else { return Handled::Done };
-    let (security, session, number) =
-        (request.shard.security().clone(), request.session.clone(), request.number());
+pub fn handle(request: Request<'_>) -> Outcome {
+    let asked: Authenticate = request.message()?;
+    let session = request.session;
     if !matches!(session.caller().proof, Proof::Login(_)) || session.renewal.is_checked.replace(true) {
         let message = "the first login is announced in Hello, and each step waits for its reply";
-        session.close_with_error(ErrorCode::AuthenticationFailed, message);
-        return Handled::Done;
+        return Err(request.close(ErrorCode::AuthenticationFailed, message));
     }
-    request.session.park(async move {
+    request.park(async move |shard, session, number| {
         let (renewal, mut begun) = (&session.renewal, session.renewal.login.take());
-        match answer(&security, session.caller(), &mut begun, (number, asked)).await {
+        match answer(shard.security(), session.caller(), &mut begun, (number, asked)).await {
             Ok((reply, done)) => {
                 session.timing.replied(number, None);
                 session.outbox().push_pieces([reply]);
@@ -135,6 +133,5 @@ pub fn handle(request: Request<'_>) -> Handled {
                 renewal.set_end(Some(now()));
             }
         }
-    });
-    Handled::Done
+    })
 }

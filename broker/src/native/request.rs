@@ -3,11 +3,13 @@
 use std::rc::Rc;
 
 use ringlog_protocol::{Body, ErrorCode, Frame, FrameHeader};
+use ringlog_reactor::spawn;
 use ringlog_security::access::{Operation, Rate, Resource};
 use ringlog_storage::Partition;
 
 use crate::native::session::Session;
-use crate::ops::access::{Denied, Rights, check};
+use crate::ops::access::{Rights, check};
+use crate::ops::error::HasKind;
 use crate::ops::produce::Batch;
 use crate::ops::record_checks::Verdict;
 use crate::shard::state::Shard;
@@ -26,6 +28,12 @@ pub struct Request<'a> {
 }
 
 /// The result of a handler.
+pub type Outcome = Result<Handled, Refused>;
+
+/// The request has ended with an error, which is already in the client's outbox.
+pub struct Refused;
+
+/// How far a handler has come with a request.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Handled {
     /// The request is done, or a task will reply later.
@@ -71,37 +79,63 @@ impl<'a> Request<'a> {
     }
 
     /// Decodes the body. If that fails, the connection is closed with an error.
-    pub fn message<T: Body>(&self) -> Option<T> {
-        match (Frame { header: self.header, body: self.body, payload: &[] }).message::<T>() {
-            Ok(message) => Some(message),
-            Err(error) => {
-                self.session.close_with_error(error.code(), &error.to_string());
-                None
-            }
-        }
+    pub fn message<T: Body>(&self) -> Result<T, Refused> {
+        let frame = Frame { header: self.header, body: self.body, payload: &[] };
+        frame.message().map_err(|error| self.close(error.code(), &error.to_string()))
     }
 
-    /// Whether the client may do this. If not, replies with an error.
-    pub fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
-        self.passes(check(self.shard, self.session.caller(), operation, resource))
+    /// Closes the connection with an error.
+    pub fn close(&self, code: ErrorCode, message: &str) -> Refused {
+        self.session.close_with_error(code, message);
+        Refused
     }
 
-    /// The same for another check.
-    pub fn passes(&self, checked: Result<(), Denied>) -> bool {
-        checked.inspect_err(|denied| self.session.refuse(self.number(), denied)).is_ok()
+    /// Replies with an error.
+    pub fn refuse(&self, error: impl HasKind) -> Refused {
+        self.session.refuse(self.number(), &error);
+        Refused
     }
 
-    /// The partition of the request's handle, if the client may do this with it. If not, replies with an
-    /// error.
-    pub fn partition(&self, operation: Operation) -> Option<Rc<Partition>> {
+    /// Replies with an error code and a message.
+    pub fn refuse_with(&self, code: ErrorCode, message: &str) -> Refused {
+        self.session.reply_error(self.number(), code, message);
+        Refused
+    }
+
+    /// Refuses the request unless the client may do this.
+    pub fn require(&self, operation: Operation, resource: Resource<'_>) -> Result<(), Refused> {
+        check(self.shard, self.session.caller(), operation, resource).map_err(|denied| self.refuse(denied))
+    }
+
+    /// The partition of the request's handle. Refuses the request unless the client may do this with it.
+    pub fn partition(&self, operation: Operation) -> Result<Rc<Partition>, Refused> {
         let handle = self.header.handle;
         let Some(open) = self.session.partition(handle) else {
             let message = format!("handle {handle:#x} is not open on this connection; open it again");
-            self.session.reply_error(self.number(), ErrorCode::UnknownHandle, &message);
-            return None;
+            return Err(self.refuse_with(ErrorCode::UnknownHandle, &message));
         };
         let (partition, rights) = &*open;
-        self.passes(rights.check(self.shard, self.session.caller(), operation)).then(|| Rc::clone(partition))
+        rights.check(self.shard, self.session.caller(), operation).map_err(|denied| self.refuse(denied))?;
+        Ok(Rc::clone(partition))
+    }
+
+    /// Runs the rest of the request in the background, until it ends or the client disconnects. `rest` gets
+    /// the number of the request.
+    pub fn park<F: Future<Output = ()> + 'static>(
+        &self,
+        rest: impl FnOnce(Rc<Shard>, Rc<Session>, u32) -> F,
+    ) -> Outcome {
+        self.session.park(rest(self.shard.clone(), self.session.clone(), self.number()));
+        Ok(Handled::Done)
+    }
+
+    /// As [`Request::park`], but the rest runs to its end even if the client disconnects.
+    pub fn detach<F: Future<Output = ()> + 'static>(
+        &self,
+        rest: impl FnOnce(Rc<Shard>, Rc<Session>, u32) -> F,
+    ) -> Outcome {
+        spawn(rest(self.shard.clone(), self.session.clone(), self.number())).detach();
+        Ok(Handled::Done)
     }
 
     /// The rights for that partition, for a request that checks them again after it has waited.

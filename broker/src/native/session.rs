@@ -12,7 +12,7 @@ use bytes::Bytes;
 use ringlog_protocol::messages::{GroupReply, Produced};
 use ringlog_protocol::{Body, ErrorCode, FixedBody, Kind, encode_error, encode_into, try_encode};
 use ringlog_reactor::marks::{mutant, reached};
-use ringlog_reactor::{Notified, Notify, Task};
+use ringlog_reactor::{Notify, Task};
 use ringlog_security::access::Rate;
 use ringlog_storage::{Partition, PartitionId};
 
@@ -104,6 +104,7 @@ pub struct Session {
     acks_due: Cell<usize>,
     /// The client has closed its sending side, and the last acknowledgements are awaited.
     sends_no_more: Cell<bool>,
+    /// Notified when a request in progress has ended.
     progress: Notify,
     broken: Cell<bool>,
     last_resort: LastResort,
@@ -273,16 +274,11 @@ impl Session {
             || self.parked.borrow().len() >= MAX_PARKED_REQUESTS
     }
 
-    /// Notified when a request in progress has ended.
-    pub fn progress(&self) -> Notified {
-        self.progress.notified()
-    }
-
     /// Waits until no limit is reached.
     pub async fn wait_until_free(&self) {
         while self.is_busy() && !self.outbox.is_closed() {
             reached("client has too much under way");
-            let progress = self.progress();
+            let progress = self.progress.notified();
             if self.outbox.is_full() {
                 self.outbox.wait_for_room().await;
             } else {
@@ -321,23 +317,37 @@ impl Session {
 
     /// Replies with a body of any size.
     pub fn reply_long<T: Body>(&self, kind: Kind, request: u32, body: &T) {
+        self.encode_long(kind, request, body, |frame| self.outbox.push_pieces([frame]));
+    }
+
+    /// Replies with a body for which the shard's budget has reserved memory.
+    pub fn reply_within<T: Body>(&self, kind: Kind, request: u32, body: &T, permit: ReplyPermit) {
+        self.encode_long(kind, request, body, |frame| self.outbox.push_long(frame, permit));
+    }
+
+    fn encode_long<T: Body>(&self, kind: Kind, request: u32, body: &T, push: impl FnOnce(Bytes)) {
         match try_encode(kind, request, 0, 0, body) {
             Ok(frame) => {
                 self.timing.replied(request, None);
-                self.outbox.push_pieces([frame.freeze()]);
+                push(frame.freeze());
             }
             Err(error) => self.reply_error(request, ErrorCode::Internal, &error.to_string()),
         }
     }
 
-    /// Replies with a body for which the shard's budget has reserved memory.
-    pub fn reply_within<T: Body>(&self, kind: Kind, request: u32, body: &T, permit: ReplyPermit) {
-        match try_encode(kind, request, 0, 0, body) {
-            Ok(frame) => {
-                self.timing.replied(request, None);
-                self.outbox.push_long(frame.freeze(), permit);
-            }
-            Err(error) => self.reply_error(request, ErrorCode::Internal, &error.to_string()),
+    /// Replies with a body of fixed size, or with the error.
+    pub fn answer(&self, kind: Kind, request: u32, result: Result<impl FixedBody, impl HasKind>) {
+        match result {
+            Ok(body) => self.reply(kind, request, 0, &body),
+            Err(error) => self.refuse(request, &error),
+        }
+    }
+
+    /// Replies with a body of any size, or with the error.
+    pub fn answer_long(&self, kind: Kind, request: u32, result: Result<impl Body, impl HasKind>) {
+        match result {
+            Ok(body) => self.reply_long(kind, request, &body),
+            Err(error) => self.refuse(request, &error),
         }
     }
 
@@ -364,7 +374,7 @@ impl Session {
     pub async fn all_acked(&self) {
         self.sends_no_more.set(true);
         loop {
-            let progress = self.progress();
+            let progress = self.progress.notified();
             if self.acks_due.get() == 0 || self.outbox.is_closed() {
                 return;
             }
@@ -405,12 +415,8 @@ impl AckSink for Session {
 
     fn acked(&self, ticket: u64, base_offset: i64, start_offset: i64) {
         self.one_acked();
-        self.reply(
-            Kind::Produced,
-            self.timing.redeem(ticket, None),
-            0,
-            &Produced { base_offset, start_offset },
-        );
+        let request = self.timing.redeem(ticket, None);
+        self.reply(Kind::Produced, request, 0, &Produced { base_offset, start_offset });
     }
 
     fn failed(&self, ticket: u64, why: &AckError) {
@@ -423,9 +429,6 @@ impl AckSink for Session {
 impl CommitSink for Session {
     fn committed(&self, ticket: u64, outcome: Result<(), ErrorKind>) {
         self.one_acked();
-        match outcome {
-            Ok(()) => self.reply_long(Kind::GroupReply, ticket as u32, &GroupReply::Done),
-            Err(error) => self.refuse(ticket as u32, &error),
-        }
+        self.answer_long(Kind::GroupReply, ticket as u32, outcome.map(|()| GroupReply::Done));
     }
 }

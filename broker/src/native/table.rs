@@ -1,4 +1,4 @@
-//! The table of requests: the core that must handle each kind, the largest body, and the handler.
+//! The table of requests: the core that must handle each kind, and the handler.
 
 use ringlog_protocol::{ErrorCode, Frame, Kind};
 use ringlog_security::access::Rate;
@@ -9,7 +9,7 @@ use crate::native::handlers::{
     access, cluster, fetch, groups, metadata, offsets, open, produce, replicas, resume, subscribe, topics,
     transactions, upgrade,
 };
-use crate::native::request::{Handled, Request};
+use crate::native::request::{Handled, Outcome, Request};
 use crate::native::session::shard_of;
 use crate::native::{handshake, login};
 use crate::shard::state::Shard;
@@ -27,18 +27,16 @@ pub enum Scope {
     Handle,
 }
 
+type Handler = fn(Request<'_>) -> Outcome;
+
 /// One kind of request.
 pub struct Row {
     /// The core that must handle it.
     pub scope: Scope,
-    /// The largest body, in bytes. The decoder refuses frames with a larger one.
-    #[cfg_attr(not(test), expect(dead_code, reason = "the decoder holds frames to it; a test compares"))]
-    pub max_body: usize,
     /// The source file of its handler.
     #[cfg_attr(not(test), expect(dead_code, reason = "the page of the wire names it; a test compares"))]
     pub file: &'static str,
-    /// Its handler.
-    pub handle: fn(Request<'_>) -> Handled,
+    pub handle: Handler,
 }
 
 const FILE: &str = file!();
@@ -46,7 +44,7 @@ const FILE: &str = file!();
 /// The row of a kind. `None` for kinds that only brokers send. The match has no wildcard, so a new kind needs
 /// a row to compile.
 pub const fn row(kind: Kind) -> Option<Row> {
-    let (scope, file, handle): (Scope, _, fn(Request<'_>) -> Handled) = match kind {
+    let (scope, file, handle): (Scope, _, Handler) = match kind {
         Kind::Hello => (Scope::Any, handshake::FILE, handshake::handle_another),
         Kind::Metadata => (Scope::Any, metadata::FILE, metadata::handle),
         Kind::CreateTopic => (Scope::Controller, topics::FILE, topics::handle_create),
@@ -97,7 +95,7 @@ pub const fn row(kind: Kind) -> Option<Row> {
         | Kind::ListOffsetsReply
         | Kind::Error => return None,
     };
-    Some(Row { scope, max_body: kind.max_body_bytes(), file, handle })
+    Some(Row { scope, file, handle })
 }
 
 /// The shard that must handle a request.
@@ -131,14 +129,15 @@ pub fn handle(request: Request<'_>) -> Handled {
     };
     let (timing, has_quotas) = (&request.session.timing, request.shard.security().has_quotas());
     timing.begin(request.number(), kind);
-    let handled = if has_quotas { handle_within_quota(request, handle) } else { handle(request) };
+    let outcome = if has_quotas { handle_within_quota(request, handle) } else { handle(request) };
+    let handled = outcome.unwrap_or(Handled::Done);
     if handled == Handled::Done {
         timing.end();
     }
     handled
 }
 
-fn handle_within_quota(request: Request<'_>, handle: fn(Request<'_>) -> Handled) -> Handled {
+fn handle_within_quota(request: Request<'_>, handle: Handler) -> Outcome {
     let (throttle, bytes) = (&request.session.throttle, request.header.payload_len());
     let rate = match request.header.kind {
         Kind::Ping | Kind::Credit | Kind::Authenticate => return handle(request),
@@ -147,19 +146,20 @@ fn handle_within_quota(request: Request<'_>, handle: fn(Request<'_>) -> Handled)
         _ => Rate::Requests,
     };
     if let Some(rate) = [rate, Rate::Requests].into_iter().find(|rate| !throttle.pause(*rate).is_zero()) {
-        return Handled::Throttled(rate);
+        return Ok(Handled::Throttled(rate));
     }
-    let handled = handle(request);
+    // A refused request counts too.
+    let handled = handle(request).unwrap_or(Handled::Done);
     if handled == Handled::Done {
         throttle.charge(Rate::Requests, 1);
         throttle.charge(Rate::Produce, bytes);
     }
-    handled
+    Ok(handled)
 }
 
-fn handle_ping(request: Request<'_>) -> Handled {
+fn handle_ping(request: Request<'_>) -> Outcome {
     request.session.reply(Kind::PingReply, request.number(), 0, &());
-    Handled::Done
+    Ok(Handled::Done)
 }
 
 #[cfg(test)]
@@ -183,7 +183,7 @@ mod tests {
             let (cells, row) = (cells(kind), row(kind));
             assert_eq!(row.is_some(), kind.is_request(), "{kind:?}");
             assert_eq!(row.is_some(), cells[2] == "C → B", "{kind:?}");
-            let has_no_body = row.as_ref().is_some_and(|row| row.max_body == 0);
+            let has_no_body = kind.max_body_bytes() == 0;
             assert!(row.is_none() || has_no_body == cells[3].starts_with("none"), "{kind:?}");
             let file = row.as_ref().map_or(String::new(), |row| format!("`{}`", row.file));
             assert_eq!(cells[5], file, "{kind:?}");

@@ -12,7 +12,6 @@ use crate::control::at_once::at_once;
 use crate::control::controller::{HOME_SHARD, TopicError};
 use crate::control::topic_checks::{added_partitions, check_request};
 use crate::metadata::topic::{Alteration, Growth, NewTopic, Topic};
-use crate::metadata::topic_config::SettingChange;
 use crate::ops::last_resort::LastResort;
 use crate::ops::owners::readable;
 use crate::security::caller::Caller;
@@ -101,22 +100,14 @@ pub fn list(shard: &Shard, names: Option<Vec<String>>) -> Listing {
     listing
 }
 
-/// Creates a topic: on this node, or in its cluster.
-pub async fn create(
-    shard: &Shard,
-    caller: &Arc<Caller>,
-    request: NewTopic,
-) -> Result<Arc<Topic>, TopicError> {
-    create_all(shard, caller, vec![request]).await.remove(0)
-}
-
 /// Creates a topic for the broker itself. Any core may call this.
 pub async fn create_anywhere(shard: &Shard, request: NewTopic) -> Result<(), TopicError> {
     let create = async move |home: Rc<Shard>| store_new(&home, vec![request]).await.remove(0).map(drop);
     shard.peers().call(HOME_SHARD, create).await.unwrap_or(Err(TopicError::Stopping))
 }
 
-/// Creates many topics, which takes hardly longer than one. Returns the results in their order.
+/// Creates topics, on this node or in its cluster. Many take hardly longer than one. Returns the results in
+/// their order.
 pub async fn create_all(
     shard: &Shard,
     caller: &Arc<Caller>,
@@ -164,18 +155,7 @@ pub fn check(shard: &Shard, request: &NewTopic) -> Result<(), TopicError> {
     }
 }
 
-/// Changes settings of a topic.
-pub async fn alter(
-    shard: &Shard,
-    caller: &Caller,
-    name: &str,
-    changes: &[SettingChange],
-) -> Result<(), TopicError> {
-    let wanted = Alteration { name: name.to_owned(), changes: changes.to_vec() };
-    alter_all(shard, caller, &[wanted]).await.remove(0)
-}
-
-/// The same for many different topics, which takes hardly longer. Returns the results in their order.
+/// Changes settings of different topics. Many take hardly longer than one. Returns the results in order.
 pub async fn alter_all(shard: &Shard, caller: &Caller, wanted: &[Alteration]) -> Vec<Result<(), TopicError>> {
     let results = match shard.quorum() {
         Some(quorum) => at_once(wanted, |one| quorum.alter_topic(&one.name, &one.changes)).await,
@@ -199,18 +179,7 @@ pub fn check_growth(shard: &Shard, name: &str, partitions: u32) -> Result<(), To
     added_partitions(name, topic.partitions, partitions).map(drop)
 }
 
-/// Adds partitions to a topic, so that it has so many.
-pub async fn grow(
-    shard: &Shard,
-    caller: &Arc<Caller>,
-    name: &str,
-    partitions: u32,
-) -> Result<(), TopicError> {
-    let wanted = Growth { name: name.to_owned(), partitions, nodes: Vec::new() };
-    grow_all(shard, caller, vec![wanted]).await.remove(0)
-}
-
-/// The same for many topics, which takes hardly longer. Returns the results in their order.
+/// Adds partitions to topics. Many take hardly longer than one. Returns the results in their order.
 pub async fn grow_all(
     shard: &Shard,
     caller: &Arc<Caller>,
@@ -235,12 +204,7 @@ pub async fn grow_all(
     checked.into_iter().map(result).collect()
 }
 
-/// Deletes a topic and all its records.
-pub async fn delete(shard: &Shard, caller: &Arc<Caller>, name: &str) -> Result<(), TopicError> {
-    delete_all(shard, caller, &[name.to_owned()]).await.remove(0)
-}
-
-/// The same for many topics, which takes hardly longer. Returns the results in their order.
+/// Deletes topics and all their records. Many take hardly longer than one. Returns the results in order.
 pub async fn delete_all(
     shard: &Shard,
     caller: &Arc<Caller>,

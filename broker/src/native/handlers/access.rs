@@ -4,11 +4,11 @@ use std::net::Ipv4Addr;
 
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{AccessReply, AccessRequest};
-use ringlog_reactor::{spawn, wall_clock_ms};
+use ringlog_reactor::wall_clock_ms;
 use ringlog_security::access::{Access, Change, Key, Operation, Principal, Resource};
 use ringlog_security::sasl::credential::Credential;
 
-use crate::native::request::{Handled, Request};
+use crate::native::request::{Handled, Outcome, Request};
 use crate::ops::access::explain;
 use crate::ops::access_changes::{NotChanged, change, check_change, newest};
 use crate::security::caller::Caller;
@@ -18,31 +18,23 @@ use crate::shard::state::Shard;
 pub const FILE: &str = file!();
 
 /// Lists, changes or tests.
-pub fn handle(request: Request<'_>) -> Handled {
-    let Some(asked) = request.message::<AccessRequest>() else { return Handled::Done };
-    let is_allowed = match asked {
+pub fn handle(request: Request<'_>) -> Outcome {
+    let asked: AccessRequest = request.message()?;
+    match asked {
         // Each change is checked by itself.
-        AccessRequest::Change { .. } => true,
-        AccessRequest::Quotas => request.may(Operation::DescribeConfigs, Resource::CLUSTER),
-        _ => request.may(Operation::Describe, Resource::CLUSTER),
-    };
-    if !is_allowed {
-        return Handled::Done;
+        AccessRequest::Change { .. } => {}
+        AccessRequest::Quotas => request.require(Operation::DescribeConfigs, Resource::CLUSTER)?,
+        _ => request.require(Operation::Describe, Resource::CLUSTER)?,
     }
-    let (shard, session, number) = (request.shard.clone(), request.session.clone(), request.number());
     let (done, ended) = ringlog_reactor::mailbox::channel::<()>(1);
     // A change must run to its end even if the client disconnects. Until then, it counts as a request of the
     // client.
-    spawn(async move {
-        match answer(&shard, session.caller(), asked).await {
-            Ok(reply) => session.reply_long(Kind::AccessReply, number, &reply),
-            Err(error) => session.refuse(number, &error),
-        }
+    request.detach(async move |shard, session, number| {
+        session.answer_long(Kind::AccessReply, number, answer(&shard, session.caller(), asked).await);
         drop(done);
-    })
-    .detach();
+    })?;
     request.session.park(async move { ended.recv().await.unwrap_or_default() });
-    Handled::Done
+    Ok(Handled::Done)
 }
 
 async fn answer(shard: &Shard, caller: &Caller, asked: AccessRequest) -> Result<AccessReply, NotChanged> {

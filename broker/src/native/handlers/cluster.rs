@@ -5,14 +5,13 @@ use ringlog_protocol::messages::{
     ChangeCluster, ChangeClusterReply, ClusterNode, DescribeCluster, DescribeClusterReply, PartitionReplicas,
 };
 use ringlog_reactor::marks::mutant;
-use ringlog_reactor::spawn;
 use ringlog_replication::cluster::state::{Cluster, NATIVE, Node};
 use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::Health;
 
 use crate::control::operations::OperationError;
 use crate::control::quorum::Quorum;
-use crate::native::request::{Handled, Request};
+use crate::native::request::{Outcome, Request};
 use crate::ops::topics::{FindError, list};
 use crate::shard::state::Shard;
 
@@ -20,42 +19,27 @@ use crate::shard::state::Shard;
 pub const FILE: &str = file!();
 
 /// Changes the cluster. The reply is sent when the change is applied on this node.
-pub fn handle_change(request: Request<'_>) -> Handled {
-    let Some(change) = request.message::<ChangeCluster>() else { return Handled::Done };
-    if !request.may(Operation::Alter, Resource::CLUSTER) {
-        return Handled::Done;
-    }
-    let number = request.number();
-    let Some(quorum) = request.shard.quorum().cloned() else {
-        request.session.refuse(number, &OperationError::Alone);
-        return Handled::Done;
-    };
-    let (session, security) = (request.session.clone(), request.shard.security().clone());
-    // It must run to its end even if the client disconnects.
-    spawn(async move {
-        match quorum.operate(change.clone()).await {
-            Ok(moving) => {
-                security.audit.changed(session.caller(), "alter", format_args!("the cluster: {change:?}"));
-                session.reply(Kind::ChangeClusterReply, number, 0, &ChangeClusterReply { moving });
-            }
-            Err(error) => session.refuse(number, &error),
+pub fn handle_change(request: Request<'_>) -> Outcome {
+    let change: ChangeCluster = request.message()?;
+    request.require(Operation::Alter, Resource::CLUSTER)?;
+    let quorum = request.shard.quorum().cloned().ok_or_else(|| request.refuse(OperationError::Alone))?;
+    request.detach(async move |shard, session, number| {
+        let reply = quorum.operate(change.clone()).await.map(|moving| ChangeClusterReply { moving });
+        if reply.is_ok() {
+            shard.security().audit.changed(session.caller(), "alter", format_args!("the cluster: {change:?}"));
         }
+        session.answer(Kind::ChangeClusterReply, number, reply);
     })
-    .detach();
-    Handled::Done
 }
 
 /// Replies with the newest state. Without a leader of the metadata quorum, that is unknown: then the reply
 /// names none, and the nodes that this one hears are running.
-pub fn handle_describe(request: Request<'_>) -> Handled {
-    let Some(DescribeCluster { topic }) = request.message::<DescribeCluster>() else { return Handled::Done };
-    if let Some(name) = &topic
-        && !request.may(Operation::Describe, Resource::topic(name))
-    {
-        return Handled::Done;
+pub fn handle_describe(request: Request<'_>) -> Outcome {
+    let DescribeCluster { topic } = request.message()?;
+    if let Some(name) = &topic {
+        request.require(Operation::Describe, Resource::topic(name))?;
     }
-    let (shard, session, number) = (request.shard.clone(), request.session.clone(), request.number());
-    spawn(async move {
+    request.detach(async move |shard, session, number| {
         let is_current = match shard.quorum() {
             Some(quorum) if !mutant("status-of-old-state") => quorum.catch_up().await,
             _ => true,
@@ -71,8 +55,6 @@ pub fn handle_describe(request: Request<'_>) -> Handled {
         };
         session.reply_long(Kind::DescribeClusterReply, number, &reply);
     })
-    .detach();
-    Handled::Done
 }
 
 fn describe_cluster(quorum: &Quorum, is_current: bool, topic: Option<u64>) -> DescribeClusterReply {

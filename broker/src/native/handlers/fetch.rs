@@ -6,7 +6,7 @@ use ringlog_protocol::Kind;
 use ringlog_protocol::messages;
 use ringlog_security::access::Operation;
 
-use crate::native::request::{Handled, Request};
+use crate::native::request::{Handled, Outcome, Request};
 use crate::native::session::Session;
 use crate::ops::fetch::{Fetch, Fetched, fetch, try_fetch};
 
@@ -14,26 +14,24 @@ use crate::ops::fetch::{Fetch, Fetched, fetch, try_fetch};
 pub const FILE: &str = file!();
 
 /// Replies at once if the batches are in memory. Otherwise the request waits in the background.
-pub fn handle(request: Request<'_>) -> Handled {
-    let Some(asked) = request.message::<messages::Fetch>() else { return Handled::Done };
-    let Some(partition) = request.partition(Operation::Read) else { return Handled::Done };
+pub fn handle(request: Request<'_>) -> Outcome {
+    let asked: messages::Fetch = request.message()?;
+    let partition = request.partition(Operation::Read)?;
     let wait = if request.shard.is_stopping() { 0 } else { asked.max_wait_ms };
     let wait = Duration::from_millis(wait.into());
     let args = Fetch::new(asked.offset, asked.min_bytes, asked.max_bytes, wait);
-    let number = request.number();
     if let Some(fetched) = try_fetch(request.shard, &partition, &args) {
-        reply(request.session, number, fetched);
-        return Handled::Done;
+        reply(request.session, request.number(), fetched);
+        return Ok(Handled::Done);
     }
-    let (shard, session, rights) = (request.shard.clone(), request.session.clone(), request.rights());
-    request.session.park(async move {
+    let rights = request.rights();
+    request.park(async move |shard, session, number| {
         let fetched = fetch(&shard, &partition, &args, session.outbox()).await;
         match rights.check(&shard, session.caller(), Operation::Read).map_err(Into::into).and(fetched) {
             Ok(fetched) => reply(&session, number, fetched),
             Err(error) => session.refuse(number, &error),
         }
-    });
-    Handled::Done
+    })
 }
 
 fn reply(session: &Session, request: u32, fetched: Fetched) {

@@ -21,7 +21,7 @@ use crate::coordinators::offsets::{self, ByTopic};
 use crate::coordinators::registry::{Coordinator, Coordinators, ask, create_logs};
 use crate::coordinators::transactions::coordinator::Place;
 use crate::coordinators::transactions::joining::TransactionOf;
-use crate::native::request::{Handled, Request};
+use crate::native::request::{Handled, Outcome, Refused, Request};
 use crate::ops::access::{allows, may_list_group};
 use crate::ops::error::ErrorKind;
 use crate::security::caller::Caller;
@@ -32,19 +32,15 @@ use crate::shard::state::Shard;
 pub const FILE: &str = file!();
 
 /// Passes the request to the core that has the group.
-pub fn handle(request: Request<'_>) -> Handled {
-    let Some(asked) = request.message::<GroupRequest>() else { return Handled::Done };
-    if !is_allowed(&request, &asked) || commit_in_place(&request, &asked).is_some() {
-        return Handled::Done;
+pub fn handle(request: Request<'_>) -> Outcome {
+    let asked: GroupRequest = request.message()?;
+    require_rights(&request, &asked)?;
+    if commit_in_place(&request, &asked).is_some() {
+        return Ok(Handled::Done);
     }
-    let (shard, session, number) = (Rc::clone(request.shard), Rc::clone(request.session), request.number());
-    request.session.park(async move {
-        match answer(&shard, session.caller(), asked).await {
-            Ok(reply) => session.reply_long(Kind::GroupReply, number, &reply),
-            Err(error) => session.refuse(number, &error),
-        }
-    });
-    Handled::Done
+    request.park(async move |shard, session, number| {
+        session.answer_long(Kind::GroupReply, number, answer(&shard, session.caller(), asked).await);
+    })
 }
 
 /// Takes a commit without a task, if this core has the group and no earlier request waits.
@@ -65,26 +61,31 @@ fn commit_in_place(request: &Request<'_>, GroupRequest { group, action }: &Group
     Some(())
 }
 
-/// Replies with an error if the client lacks a right.
-fn is_allowed(request: &Request<'_>, GroupRequest { group, action }: &GroupRequest) -> bool {
+/// Refuses the request if the client lacks a right.
+fn require_rights(request: &Request<'_>, asked: &GroupRequest) -> Result<(), Refused> {
     use Operation::{Delete, Describe, Read, Write};
-    let on_group = |operation| request.may(operation, Resource::group(group));
-    let on_topic = |operation, name: &str| request.may(operation, Resource::topic(name));
-    let may_commit =
-        |offsets: &[GroupOffset]| on_group(Read) && offsets.iter().all(|one| on_topic(Read, &one.topic));
-    match action {
-        GroupAction::List => true,
+    let on_group = |operation| request.require(operation, Resource::group(&asked.group));
+    let on_topic = |operation, name: &str| request.require(operation, Resource::topic(name));
+    let for_commit = |offsets: &[GroupOffset]| {
+        on_group(Read)?;
+        offsets.iter().try_for_each(|one| on_topic(Read, &one.topic))
+    };
+    match &asked.action {
+        GroupAction::List => Ok(()),
         GroupAction::Describe => on_group(Describe),
         GroupAction::Offsets { partitions } => {
-            on_group(Describe) && partitions.iter().all(|(topic, _)| on_topic(Describe, topic))
+            on_group(Describe)?;
+            partitions.iter().try_for_each(|(topic, _)| on_topic(Describe, topic))
         }
         GroupAction::Delete => on_group(Delete),
         GroupAction::Heartbeat { topics, .. } => {
-            on_group(Read) && topics.iter().flatten().all(|topic| on_topic(Describe, topic))
+            on_group(Read)?;
+            topics.iter().flatten().try_for_each(|topic| on_topic(Describe, topic))
         }
-        GroupAction::Commit { offsets, .. } => may_commit(offsets),
+        GroupAction::Commit { offsets, .. } => for_commit(offsets),
         GroupAction::CommitInTransaction { offsets, transaction, .. } => {
-            request.may(Write, Resource::transaction(transaction)) && may_commit(offsets)
+            request.require(Write, Resource::transaction(transaction))?;
+            for_commit(offsets)
         }
     }
 }

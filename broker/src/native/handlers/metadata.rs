@@ -16,7 +16,7 @@ use crate::metadata::this_node::ThisNode;
 use crate::metadata::topic::{Topic, owner};
 use crate::metadata::topic_config::REPLICAS;
 use crate::metadata::topic_table::TopicTable;
-use crate::native::request::{Handled, Request};
+use crate::native::request::{Handled, Outcome, Request};
 use crate::native::session::Session;
 use crate::ops::access::allows;
 use crate::ops::topics::{Listing, list};
@@ -30,22 +30,19 @@ pub const FILE: &str = file!();
 
 /// Replies from this shard's copy of the topic table. A long reply may have to wait for memory from the
 /// shard's budget.
-pub fn handle(request: Request<'_>) -> Handled {
-    let Some(MetadataRequest { topics: mut wanted }) = request.message::<MetadataRequest>() else {
-        return Handled::Done;
-    };
+pub fn handle(request: Request<'_>) -> Outcome {
+    let MetadataRequest { topics: mut wanted } = request.message()?;
     if let Some(names) = &mut wanted {
         names.sort_unstable();
         names.dedup();
         // With these two topics, clients find the coordinators of their groups and transactions.
-        let mut guarded =
-            names.iter().filter(|name| ![GROUPS_TOPIC, TRANSACTIONS_TOPIC].contains(&name.as_str()));
-        if !guarded.all(|name| request.may(Operation::Describe, Resource::topic(name))) {
-            return Handled::Done;
+        let guarded = names.iter().filter(|name| ![GROUPS_TOPIC, TRANSACTIONS_TOPIC].contains(&name.as_str()));
+        for name in guarded {
+            request.require(Operation::Describe, Resource::topic(name))?;
         }
     }
     answer(request.shard, request.session, request.number(), wanted);
-    Handled::Done
+    Ok(Handled::Done)
 }
 
 fn answer(shard: &Rc<Shard>, session: &Rc<Session>, number: u32, wanted: Option<Vec<String>>) {

@@ -4,7 +4,7 @@ use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{ListOffsets, ListOffsetsReply, Position};
 use ringlog_security::access::Operation;
 
-use crate::native::request::{Handled, Request};
+use crate::native::request::{Outcome, Request};
 use crate::ops::offsets::{Resolved, resolve};
 
 /// This file, as `docs/wire.md` names it.
@@ -14,12 +14,10 @@ pub const FILE: &str = file!();
 const NO_TIMESTAMP: i64 = -1;
 
 /// Runs in the background, because the search for a time may read from the disk.
-pub fn handle(request: Request<'_>) -> Handled {
-    let Some(ListOffsets { at }) = request.message::<ListOffsets>() else { return Handled::Done };
-    let Some(partition) = request.partition(Operation::Describe) else { return Handled::Done };
-    let (session, number) = (request.session.clone(), request.number());
-    let shard = request.shard.clone();
-    request.session.park(async move {
+pub fn handle(request: Request<'_>) -> Outcome {
+    let ListOffsets { at } = request.message()?;
+    let partition = request.partition(Operation::Describe)?;
+    request.park(async move |shard, session, number| {
         match resolve(&shard, &partition, at).await {
             Ok(Resolved { offset, timestamp, start_offset, high_watermark }) => {
                 let end = partition.records_end().await;
@@ -32,6 +30,5 @@ pub fn handle(request: Request<'_>) -> Handled {
             }
             Err(error) => session.refuse(number, &error),
         }
-    });
-    Handled::Done
+    })
 }

@@ -6,7 +6,7 @@ use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::TopicAck;
 
 use crate::limits::MAX_HANDLES;
-use crate::native::request::{Handled, Request};
+use crate::native::request::{Handled, Outcome, Request};
 use crate::ops::access::Rights;
 use crate::ops::topics::find;
 
@@ -20,19 +20,12 @@ pub fn partition_named_in(frame: &Frame<'_>) -> Option<(String, u32)> {
 }
 
 /// Opens a partition of this shard.
-pub fn handle(request: Request<'_>) -> Handled {
-    let Some(open) = request.message::<Open>() else { return Handled::Done };
-    if !request.may(Operation::Describe, Resource::topic(&open.topic)) {
-        return Handled::Done;
-    }
+pub fn handle(request: Request<'_>) -> Outcome {
+    let open: Open = request.message()?;
+    request.require(Operation::Describe, Resource::topic(&open.topic))?;
     let (session, number) = (request.session, request.number());
-    let (topic, partition) = match find(request.shard, &open.topic, open.partition, session.last_resort()) {
-        Ok(found) => found,
-        Err(error) => {
-            session.refuse(number, &error);
-            return Handled::Done;
-        }
-    };
+    let found = find(request.shard, &open.topic, open.partition, session.last_resort());
+    let (topic, partition) = found.map_err(|error| request.refuse(error))?;
     let opened = Opened {
         topic_id: topic.id,
         start_offset: partition.start_offset(),
@@ -41,17 +34,15 @@ pub fn handle(request: Request<'_>) -> Handled {
         ack: wire_ack(partition.config().ack),
         quarantined: partition.quarantined().is_some(),
     };
-    match session.open((partition, Rights::new(topic))) {
-        Some(handle) if session.version() == 1 => {
-            session.reply(Kind::Opened, number, handle, &FirstOpened::from(opened));
-        }
-        Some(handle) => session.reply(Kind::Opened, number, handle, &opened),
-        None => {
-            let message = format!("a connection may have {MAX_HANDLES} partitions open; close some");
-            session.reply_error(number, ErrorCode::TooManyHandles, &message);
-        }
+    let Some(handle) = session.open((partition, Rights::new(topic))) else {
+        let message = format!("a connection may have {MAX_HANDLES} partitions open; close some");
+        return Err(request.refuse_with(ErrorCode::TooManyHandles, &message));
+    };
+    match session.version() {
+        1 => session.reply(Kind::Opened, number, handle, &FirstOpened::from(opened)),
+        _ => session.reply(Kind::Opened, number, handle, &opened),
     }
-    Handled::Done
+    Ok(Handled::Done)
 }
 
 /// The ack level of a topic, as the wire has it.
@@ -63,13 +54,12 @@ fn wire_ack(ack: TopicAck) -> Ack {
 }
 
 /// Closes a handle.
-pub fn handle_close(request: Request<'_>) -> Handled {
+pub fn handle_close(request: Request<'_>) -> Outcome {
     let (session, handle) = (request.session, request.header.handle);
-    if session.close_handle(handle) {
-        session.reply(Kind::CloseReply, request.number(), 0, &());
-    } else {
+    if !session.close_handle(handle) {
         let message = format!("handle {handle:#x} is not open on this connection");
-        session.reply_error(request.number(), ErrorCode::UnknownHandle, &message);
+        return Err(request.refuse_with(ErrorCode::UnknownHandle, &message));
     }
-    Handled::Done
+    session.reply(Kind::CloseReply, request.number(), 0, &());
+    Ok(Handled::Done)
 }

@@ -6,7 +6,7 @@ use ringlog_protocol::messages;
 use ringlog_protocol::{Ack, ErrorCode, Kind};
 use ringlog_security::access::Operation;
 
-use crate::native::request::{Handled, Request};
+use crate::native::request::{Handled, Outcome, Request};
 use crate::ops::produce::{Produce, ProduceError, Produced, Writer, produce};
 use crate::replica::leading::NotAdmitted;
 
@@ -15,14 +15,13 @@ pub const FILE: &str = file!();
 
 /// Appends the batch. With ack level `disk`, the reply is sent when the batch is on stable storage. The log
 /// may keep the memory of a large batch.
-pub fn handle(request: Request<'_>) -> Handled {
+pub fn handle(request: Request<'_>) -> Outcome {
     let (shard, session, number) = (request.shard, request.session, request.number());
-    let Some(partition) = request.partition(Operation::Write) else { return Handled::Done };
+    let partition = request.partition(Operation::Write)?;
     let flags = request.header.flags;
     let Some(ack) = Ack::from_flags(flags & !AT_BASE_OFFSET) else {
         let message = format!("ack level {flags} is none of 0 (none), 1 (memory), 2 (disk)");
-        session.reply_error(number, ErrorCode::UnsupportedAck, &message);
-        return Handled::Done;
+        return Err(request.refuse_with(ErrorCode::UnsupportedAck, &message));
     };
     let joined = session.transaction_of(request.header.handle);
     let (batch, verdict) = request.into_batch();
@@ -36,12 +35,11 @@ pub fn handle(request: Request<'_>) -> Handled {
             .is_ok_and(|header| session.is_at_end(&partition, header.base_offset))
     };
     let is_conditional = flags & AT_BASE_OFFSET != 0 && !is_at_end();
-    let verdict_here = verdict.take();
     let args = Produce {
         partition: &partition,
         ack,
         batch,
-        verdict: verdict_here,
+        verdict: verdict.take(),
         may_begin,
         is_conditional,
         writer: Writer::Client,
@@ -53,9 +51,9 @@ pub fn handle(request: Request<'_>) -> Handled {
         Ok(Produced::WhenCommitted | Produced::Unasked) => {}
         Ok(Produced::NoRoom(found)) => {
             *verdict = Some(found);
-            return Handled::NoRoom;
+            return Ok(Handled::NoRoom);
         }
-        Ok(Produced::Unchecked { limit }) => return Handled::Unchecked { limit },
+        Ok(Produced::Unchecked { limit }) => return Ok(Handled::Unchecked { limit }),
         Err(error) => {
             if matches!(error, ProduceError::NotAdmitted(NotAdmitted::NoContact)) {
                 session.last_resort().send_away();
@@ -63,5 +61,5 @@ pub fn handle(request: Request<'_>) -> Handled {
             session.refuse(number, &error);
         }
     }
-    Handled::Done
+    Ok(Handled::Done)
 }

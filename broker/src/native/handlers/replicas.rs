@@ -4,7 +4,7 @@ use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{DescribeReplicas, DescribeReplicasReply};
 use ringlog_security::access::{Operation, Resource};
 
-use crate::native::request::{Handled, Request};
+use crate::native::request::{Outcome, Request};
 use crate::ops::access::check;
 use crate::ops::error::ErrorKind;
 use crate::ops::replicas::on_node;
@@ -13,25 +13,16 @@ use crate::ops::replicas::on_node;
 pub const FILE: &str = file!();
 
 /// Replies with the replicas of all shards.
-pub fn handle(request: Request<'_>) -> Handled {
-    let Some(DescribeReplicas { topic_id }) = request.message::<DescribeReplicas>() else {
-        return Handled::Done;
-    };
+pub fn handle(request: Request<'_>) -> Outcome {
+    let DescribeReplicas { topic_id } = request.message()?;
     let topic = request.shard.topics().borrow().find(topic_id).cloned();
     let resource = topic.as_ref().map_or(Resource::CLUSTER, |topic| Resource::topic(&topic.name));
     if check(request.shard, request.session.caller(), Operation::Describe, resource).is_err() {
         // Without the name, which the client does not know.
-        request.session.refuse(request.number(), &ErrorKind::TopicDenied);
-        return Handled::Done;
+        return Err(request.refuse(ErrorKind::TopicDenied));
     }
-    let (shard, session, number) = (request.shard.clone(), request.session.clone(), request.number());
-    request.session.park(async move {
-        match on_node(&shard, topic_id).await {
-            Ok(replicas) => {
-                session.reply_long(Kind::DescribeReplicasReply, number, &DescribeReplicasReply { replicas });
-            }
-            Err(error) => session.refuse(number, &error),
-        }
-    });
-    Handled::Done
+    request.park(async move |shard, session, number| {
+        let reply = on_node(&shard, topic_id).await.map(|replicas| DescribeReplicasReply { replicas });
+        session.answer_long(Kind::DescribeReplicasReply, number, reply);
+    })
 }

@@ -12,7 +12,7 @@ use ringlog_protocol::producer_ids::named_producer_id;
 use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::Partition;
 
-use crate::native::request::{Handled, Request};
+use crate::native::request::{Outcome, Request};
 use crate::ops::append::{acknowledged, append_marker};
 use crate::ops::produce::{ProduceError, check_topic};
 use crate::shard::state::Shard;
@@ -21,21 +21,14 @@ use crate::shard::state::Shard;
 pub const FILE: &str = file!();
 
 /// Begins a new epoch of the producer in a partition of this shard.
-pub fn handle(request: Request<'_>) -> Handled {
-    let Some(Resume { name }) = request.message::<Resume>() else { return Handled::Done };
-    let Some(partition) = request.partition(Operation::Write) else { return Handled::Done };
+pub fn handle(request: Request<'_>) -> Outcome {
+    let Resume { name } = request.message()?;
+    let partition = request.partition(Operation::Write)?;
     // It ends the producer that has the name now.
-    if !request.may(Operation::Write, Resource::transaction(&name)) {
-        return Handled::Done;
-    }
-    let (shard, session, number) = (Rc::clone(request.shard), Rc::clone(request.session), request.number());
-    request.session.park(async move {
-        match begin_epoch(&shard, &partition, &name).await {
-            Ok(resumed) => session.reply(Kind::Resumed, number, 0, &resumed),
-            Err(error) => session.refuse(number, &error),
-        }
-    });
-    Handled::Done
+    request.require(Operation::Write, Resource::transaction(&name))?;
+    request.park(async move |shard, session, number| {
+        session.answer(Kind::Resumed, number, begin_epoch(&shard, &partition, &name).await);
+    })
 }
 
 /// Appends the end of a transaction that never was: its epoch counts from now on.

@@ -10,7 +10,7 @@ use ringlog_reactor::spawn;
 use ringlog_security::access::{Operation, Rate};
 
 use crate::limits::{DELIVERY_BYTES, MAX_SUBSCRIPTIONS};
-use crate::native::request::{Handled, Request};
+use crate::native::request::{Handled, Outcome, Request};
 use crate::native::session::{self, Session};
 use crate::ops::access::Denied;
 use crate::ops::offsets::Resolved;
@@ -21,9 +21,9 @@ use crate::ops::subscribe::Cursor;
 pub const FILE: &str = file!();
 
 /// Begins a subscription. Its id is the request number.
-pub fn handle(request: Request<'_>) -> Handled {
-    let Some(subscribe) = request.message::<Subscribe>() else { return Handled::Done };
-    let Some(partition) = request.partition(Operation::Read) else { return Handled::Done };
+pub fn handle(request: Request<'_>) -> Outcome {
+    let subscribe: Subscribe = request.message()?;
+    let partition = request.partition(Operation::Read)?;
     let (session, id) = (request.session, request.number());
     if !session.can_subscribe(id) {
         let message = match session.credit(id).is_some() {
@@ -32,8 +32,7 @@ pub fn handle(request: Request<'_>) -> Handled {
                 format!("a connection may have {MAX_SUBSCRIPTIONS} subscriptions; make another connection")
             }
         };
-        session.reply_error(id, ErrorCode::TooManySubscriptions, &message);
-        return Handled::Done;
+        return Err(request.refuse_with(ErrorCode::TooManySubscriptions, &message));
     }
     let credit = Rc::new(session::Credit::default());
     credit.grant(subscribe.credit_bytes);
@@ -49,30 +48,28 @@ pub fn handle(request: Request<'_>) -> Handled {
         pushed.subscription_ended(id);
     });
     session.subscribe(id, session::Subscription { credit, task });
-    Handled::Done
+    Ok(Handled::Done)
 }
 
 /// Adds credit to a subscription. If the subscription has just ended, the credit is ignored: the client did
 /// not know that yet.
-pub fn handle_credit(request: Request<'_>) -> Handled {
-    let Some(more) = request.message::<Credit>() else { return Handled::Done };
+pub fn handle_credit(request: Request<'_>) -> Outcome {
+    let more: Credit = request.message()?;
     if let Some(credit) = request.session.credit(request.number()) {
         credit.grant(more.bytes);
     }
-    Handled::Done
+    Ok(Handled::Done)
 }
 
 /// Ends a subscription.
-pub fn handle_unsubscribe(request: Request<'_>) -> Handled {
-    let Some(Unsubscribe { subscription }) = request.message::<Unsubscribe>() else { return Handled::Done };
-    let (session, number) = (request.session, request.number());
-    if session.unsubscribe(subscription) {
-        session.reply(Kind::UnsubscribeReply, number, 0, &());
-    } else {
+pub fn handle_unsubscribe(request: Request<'_>) -> Outcome {
+    let Unsubscribe { subscription } = request.message()?;
+    if !request.session.unsubscribe(subscription) {
         let message = format!("there is no subscription {subscription} on this connection");
-        session.reply_error(number, ErrorCode::UnknownSubscription, &message);
+        return Err(request.refuse_with(ErrorCode::UnknownSubscription, &message));
     }
-    Handled::Done
+    request.session.reply(Kind::UnsubscribeReply, request.number(), 0, &());
+    Ok(Handled::Done)
 }
 
 /// Pushes batches until there is an error. When the client unsubscribes or disconnects, the task is dropped.

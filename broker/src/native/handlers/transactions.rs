@@ -11,7 +11,7 @@ use ringlog_security::access::{Operation, Resource};
 use crate::coordinators::registry::{ask, create_logs};
 use crate::coordinators::transactions::coordinator::TransactionCoordinator;
 use crate::coordinators::transactions::joining::{JoinTransaction, TransactionOf, join_transaction};
-use crate::native::request::{Handled, Request};
+use crate::native::request::{Outcome, Request};
 use crate::ops::error::ErrorKind;
 use crate::ops::produce::check_topic;
 use crate::shard::state::Shard;
@@ -20,21 +20,13 @@ use crate::shard::state::Shard;
 pub const FILE: &str = file!();
 
 /// Passes the request to the core that has the transactional id.
-pub fn handle(request: Request<'_>) -> Handled {
-    let Some(asked) = request.message::<TransactionRequest>() else { return Handled::Done };
-    if !request.may(Operation::Write, Resource::transaction(&asked.id)) {
-        return Handled::Done;
-    }
-    let (shard, session, number) = (Rc::clone(request.shard), Rc::clone(request.session), request.number());
-    request.session.park(async move {
-        match answer(&shard, asked).await {
-            Ok((producer, epoch)) => {
-                session.reply(Kind::TransactionReply, number, 0, &TransactionReply { producer, epoch });
-            }
-            Err(error) => session.refuse(number, &error),
-        }
-    });
-    Handled::Done
+pub fn handle(request: Request<'_>) -> Outcome {
+    let asked: TransactionRequest = request.message()?;
+    request.require(Operation::Write, Resource::transaction(&asked.id))?;
+    request.park(async move |shard, session, number| {
+        let reply = answer(&shard, asked).await.map(|(producer, epoch)| TransactionReply { producer, epoch });
+        session.answer(Kind::TransactionReply, number, reply);
+    })
 }
 
 async fn answer(shard: &Shard, asked: TransactionRequest) -> Result<(i64, i16), ErrorKind> {
@@ -53,21 +45,15 @@ async fn answer(shard: &Shard, asked: TransactionRequest) -> Result<(i64, i16), 
 }
 
 /// Adds a partition of this shard to a transaction. The session may then send the first batch.
-pub fn handle_join(request: Request<'_>) -> Handled {
-    let Some(Join { transaction, producer, epoch }) = request.message::<Join>() else { return Handled::Done };
-    if !request.may(Operation::Write, Resource::transaction(&transaction)) {
-        return Handled::Done;
-    }
-    let Some(partition) = request.partition(Operation::Write) else { return Handled::Done };
-    let (shard, session, number) = (Rc::clone(request.shard), Rc::clone(request.session), request.number());
-    if let Err(error) = check_topic(&shard, &partition) {
-        session.refuse(number, &error);
-        return Handled::Done;
-    }
+pub fn handle_join(request: Request<'_>) -> Outcome {
+    let Join { transaction, producer, epoch } = request.message()?;
+    request.require(Operation::Write, Resource::transaction(&transaction))?;
+    let partition = request.partition(Operation::Write)?;
+    check_topic(request.shard, &partition).map_err(|error| request.refuse(error))?;
     let handle = request.header.handle;
     let transaction = TransactionOf { id: Arc::from(transaction), adds: true };
     let join = JoinTransaction { transaction, producer: (producer, epoch), partition: partition.id() };
-    request.session.park(async move {
+    request.park(async move |shard, session, number| {
         let joined = loop {
             match join_transaction(&shard, join.clone()).await {
                 // The answer does not count.
@@ -76,13 +62,6 @@ pub fn handle_join(request: Request<'_>) -> Handled {
                 Err(code) => break Err(code),
             }
         };
-        match joined {
-            Ok(()) => {
-                session.joined(handle, join.producer);
-                session.reply(Kind::JoinReply, number, 0, &());
-            }
-            Err(error) => session.refuse(number, &error),
-        }
-    });
-    Handled::Done
+        session.answer(Kind::JoinReply, number, joined.inspect(|()| session.joined(handle, join.producer)));
+    })
 }

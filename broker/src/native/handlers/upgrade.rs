@@ -2,45 +2,28 @@
 
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{Upgrade, UpgradeAction};
-use ringlog_reactor::spawn;
 use ringlog_replication::levels;
 use ringlog_security::access::{Operation, Resource};
 
 use crate::control::operations::OperationError;
-use crate::native::request::{Handled, Request};
+use crate::native::request::{Outcome, Request};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();
 
 /// Replies with the state after the action.
-pub fn handle(request: Request<'_>) -> Handled {
+pub fn handle(request: Request<'_>) -> Outcome {
     assert!(levels::newest() > levels::FIRST, "a simulated earlier release does not know this request");
-    let Some(Upgrade { action }) = request.message::<Upgrade>() else { return Handled::Done };
+    let Upgrade { action } = request.message()?;
     let is_change = action != UpgradeAction::Describe;
-    if !request.may(if is_change { Operation::Alter } else { Operation::Describe }, Resource::CLUSTER) {
-        return Handled::Done;
-    }
-    let number = request.number();
-    let Some(quorum) = request.shard.quorum().cloned() else {
-        request.session.refuse(number, &OperationError::Alone);
-        return Handled::Done;
-    };
-    let (session, security) = (request.session.clone(), request.shard.security().clone());
-    spawn(async move {
-        match quorum.upgrade(action).await {
-            Ok(reply) => {
-                if is_change {
-                    security.audit.changed(
-                        session.caller(),
-                        "alter",
-                        format_args!("the level of the cluster: {action:?}"),
-                    );
-                }
-                session.reply_long(Kind::UpgradeReply, number, &reply);
-            }
-            Err(error) => session.refuse(number, &error),
+    request.require(if is_change { Operation::Alter } else { Operation::Describe }, Resource::CLUSTER)?;
+    let quorum = request.shard.quorum().cloned().ok_or_else(|| request.refuse(OperationError::Alone))?;
+    request.detach(async move |shard, session, number| {
+        let reply = quorum.upgrade(action).await;
+        if is_change && reply.is_ok() {
+            let resource = format_args!("the level of the cluster: {action:?}");
+            shard.security().audit.changed(session.caller(), "alter", resource);
         }
+        session.answer_long(Kind::UpgradeReply, number, reply);
     })
-    .detach();
-    Handled::Done
 }
