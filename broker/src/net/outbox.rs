@@ -3,7 +3,7 @@
 //! Invariants:
 //! - Frames are sent in the order in which they were added.
 //! - The size is bounded. Before a reply is made, [`Outbox::is_full`] is checked; if it is true,
-//!   [`Outbox::room_freed`] is notified when to check again. Only one reply may exceed the limit.
+//!   [`Outbox::wait_for_room`] waits. Only one reply may exceed the limit.
 //! - Small frames share one buffer, so that many replies cost one allocation and one slice.
 
 use std::cell::{Cell, RefCell};
@@ -12,7 +12,7 @@ use std::ops::RangeInclusive;
 use std::rc::Rc;
 
 use bytes::{Bytes, BytesMut};
-use ringlog_reactor::{Notified, Notify};
+use ringlog_reactor::Notify;
 
 use crate::limits::{MAX_SEND_SLICES, OUTBOX_BYTES, SEND_BYTES};
 use crate::net::holder::Holder;
@@ -42,6 +42,7 @@ pub struct Outbox {
     send_bytes: Cell<Option<usize>>,
     closed: Cell<bool>,
     arrived: Notify,
+    /// Notified when bytes were sent or the outbox was closed.
     room: Notify,
 }
 
@@ -138,49 +139,36 @@ impl Outbox {
         self.bytes.get() >= OUTBOX_BYTES
     }
 
-    /// Notified when bytes were sent or the outbox was closed.
-    pub fn room_freed(&self) -> Notified {
-        self.room.notified()
-    }
-
     /// Waits until the limit is no longer reached.
     pub async fn wait_for_room(&self) {
         while self.is_full() && !self.closed.get() {
-            self.room_freed().await;
+            self.room.notified().await;
         }
     }
 
     /// Waits for output, and moves at most one gather send of it into `taken`, which is empty. False if the
     /// outbox is closed.
-    pub async fn take(&self, taken: &mut Vec<Bytes>) -> bool {
-        loop {
-            if self.closed.get() {
-                return false;
-            }
-            let arrived = self.arrived.notified();
-            self.take_now(taken);
-            if !taken.is_empty() {
-                return true;
-            }
-            arrived.await;
-        }
+    pub fn take(&self, taken: &mut Vec<Bytes>) -> impl Future<Output = bool> {
+        self.take_with(Outbox::take_now, taken)
     }
 
     /// Waits for output, and moves all of it into `taken`, which is empty. False if the outbox is closed.
     /// These are always complete frames, because no task waits while it adds a frame. So frames of other
     /// cores can follow them.
-    pub async fn take_frames(&self, taken: &mut Vec<Bytes>) -> bool {
-        loop {
-            if self.closed.get() {
-                return false;
-            }
+    pub fn take_frames(&self, taken: &mut Vec<Bytes>) -> impl Future<Output = bool> {
+        self.take_with(Outbox::take_frames_now, taken)
+    }
+
+    async fn take_with(&self, take: impl Fn(&Outbox, &mut Vec<Bytes>), taken: &mut Vec<Bytes>) -> bool {
+        while !self.closed.get() {
             let arrived = self.arrived.notified();
-            self.take_frames_now(taken);
+            take(self, taken);
             if !taken.is_empty() {
                 return true;
             }
             arrived.await;
         }
+        false
     }
 
     fn take_frames_now(&self, taken: &mut Vec<Bytes>) {
@@ -224,7 +212,7 @@ impl Outbox {
     /// Waits until all output is sent, or the outbox is closed.
     pub async fn drained(&self) {
         while self.bytes.get() > 0 && !self.closed.get() {
-            self.room_freed().await;
+            self.room.notified().await;
         }
     }
 

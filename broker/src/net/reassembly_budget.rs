@@ -10,29 +10,21 @@
 //! - Frames that are announced but not sent cannot take the memory for frames that are sent.
 //! - Frames that hold memory while they wait for more cannot block each other for ever. Frames with enough
 //!   memory end within `STALLED_AFTER`, and waiting frames come before new ones.
-//! - While a frame waits, connections that fill their memory more slowly than [`SLOWEST_BYTES_PER_SECOND`]
+//! - While a frame waits, connections that fill their memory more slowly than `SLOWEST_BYTES_PER_SECOND`
 //!   are disconnected.
 
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::cell::Cell;
 use std::rc::{Rc, Weak};
-use std::time::Duration;
 
 use ringlog_reactor::marks::reached;
-use ringlog_reactor::{Instant, Notify, now, timeout};
+use ringlog_reactor::{Notify, timeout};
 
-use crate::limits::{
-    REASSEMBLY_BYTES, REASSEMBLY_FREE_BYTES, SLOW_CLIENT_CHECK_EVERY, SLOW_CLIENT_GRACE,
-    SLOWEST_BYTES_PER_SECOND,
-};
-use crate::net::holder::Holder;
+use crate::limits::{REASSEMBLY_BYTES, REASSEMBLY_FREE_BYTES, SLOW_CLIENT_CHECK_EVERY};
+use crate::net::holder::{Deadlines, Holder};
 
 /// The size of a step, as a multiple of the received bytes. A larger factor means fewer copies, but lets a
 /// client hold more memory for each byte it has sent.
 const STEP_FACTOR: usize = 4;
-
-/// When the memory must be filled, and who holds it.
-type Deadline = (Instant, Weak<dyn Holder>);
 
 /// The two halves of the memory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -42,27 +34,14 @@ enum Half {
 }
 
 /// See the head of this file.
+#[derive(Default)]
 pub struct ReassemblyBudget {
-    free: [Cell<usize>; 2],
+    /// By [`Half`].
+    taken: [Cell<usize>; 2],
     returned: Notify,
     waiting: Cell<usize>,
     most_taken: Cell<usize>,
-    holders: RefCell<BTreeMap<u64, Deadline>>,
-    next_holder: Cell<u64>,
-}
-
-impl Default for ReassemblyBudget {
-    fn default() -> Self {
-        let half = || Cell::new(REASSEMBLY_BYTES / 2);
-        ReassemblyBudget {
-            free: [half(), half()],
-            returned: Notify::new(),
-            waiting: Cell::new(0),
-            most_taken: Cell::new(0),
-            holders: RefCell::default(),
-            next_holder: Cell::new(0),
-        }
-    }
+    deadlines: Deadlines,
 }
 
 impl ReassemblyBudget {
@@ -72,7 +51,7 @@ impl ReassemblyBudget {
     }
 
     fn taken(&self) -> usize {
-        REASSEMBLY_BYTES - self.free.iter().map(Cell::get).sum::<usize>()
+        self.taken.iter().map(Cell::get).sum()
     }
 
     /// Returns memory for a whole frame whose header has arrived, if it is available.
@@ -108,7 +87,10 @@ impl ReassemblyBudget {
             if let Some(permit) = take() {
                 return permit;
             }
-            self.disconnect_slow_holders();
+            for holder in self.deadlines.take_late() {
+                reached("slow sender of a large frame disconnected");
+                holder.disconnect();
+            }
             let _ = timeout(SLOW_CLIENT_CHECK_EVERY, returned).await;
         }
     }
@@ -119,28 +101,14 @@ impl ReassemblyBudget {
         bytes: usize,
         holder: &Weak<dyn Holder>,
     ) -> Option<ReassemblyPermit> {
-        let free = &self.free[half as usize];
-        free.set(free.get().checked_sub(bytes)?);
-        self.most_taken.set(self.most_taken.get().max(self.taken()));
-        let number = self.next_holder.get();
-        self.next_holder.set(number + 1);
-        let filled_within =
-            SLOW_CLIENT_GRACE + Duration::from_secs_f64(bytes as f64 / SLOWEST_BYTES_PER_SECOND as f64);
-        self.holders.borrow_mut().insert(number, (now() + filled_within, holder.clone()));
-        Some(ReassemblyPermit { budget: self.clone(), half, bytes, number })
-    }
-
-    fn disconnect_slow_holders(&self) {
-        let now = now();
-        let is_late = |due: &Instant| *due < now;
-        let late: Vec<_> = {
-            let mut holders = self.holders.borrow_mut();
-            holders.extract_if(.., |_, (due, _)| is_late(due)).map(|(_, (_, holder))| holder).collect()
-        };
-        for holder in late.iter().filter_map(Weak::upgrade) {
-            reached("slow sender of a large frame disconnected");
-            holder.disconnect();
+        let taken = &self.taken[half as usize];
+        if bytes > REASSEMBLY_BYTES / 2 - taken.get() {
+            return None;
         }
+        taken.set(taken.get() + bytes);
+        self.most_taken.set(self.most_taken.get().max(self.taken()));
+        let number = self.deadlines.add(bytes, holder.clone());
+        Some(ReassemblyPermit { budget: self.clone(), half, bytes, number })
     }
 }
 
@@ -176,16 +144,16 @@ impl ReassemblyPermit {
 
     /// The memory is filled, so its holder can no longer be too slow.
     pub fn mark_filled(&self) {
-        self.budget.holders.borrow_mut().remove(&self.number);
+        self.budget.deadlines.remove(self.number);
     }
 }
 
 impl Drop for ReassemblyPermit {
     fn drop(&mut self) {
         self.mark_filled();
-        let free = &self.budget.free[self.half as usize];
-        free.set(free.get() + self.bytes);
-        assert!(free.get() <= REASSEMBLY_BYTES / 2, "memory is returned once");
+        let taken = &self.budget.taken[self.half as usize];
+        assert!(self.bytes <= taken.get(), "memory is returned once");
+        taken.set(taken.get() - self.bytes);
         self.budget.returned.notify_all();
     }
 }

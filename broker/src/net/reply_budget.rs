@@ -3,52 +3,35 @@
 //!
 //! Invariants:
 //! - The long replies of a shard take at most [`REPLY_BYTES`], even if many clients ask and do not read.
-//! - While a reply waits for memory, clients that read more slowly than [`SLOWEST_BYTES_PER_SECOND`] are
+//! - While a reply waits for memory, clients that read more slowly than `SLOWEST_BYTES_PER_SECOND` are
 //!   disconnected. So they do not hold up other clients.
 
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
-use std::rc::{Rc, Weak};
-use std::time::Duration;
+use std::cell::Cell;
+use std::rc::Rc;
 
 use ringlog_reactor::marks::reached;
-use ringlog_reactor::{Instant, Notify, now, timeout};
+use ringlog_reactor::{Notify, timeout};
 
-use crate::limits::{REPLY_BYTES, SLOW_CLIENT_CHECK_EVERY, SLOW_CLIENT_GRACE, SLOWEST_BYTES_PER_SECOND};
-use crate::net::holder::Holder;
-
-/// When a reply must be sent, and who holds its memory.
-type Deadline = (Instant, Weak<dyn Holder>);
+use crate::limits::{REPLY_BYTES, SLOW_CLIENT_CHECK_EVERY};
+use crate::net::holder::{Deadlines, Holder};
 
 /// See the head of this file.
+#[derive(Default)]
 pub struct ReplyBudget {
-    free: Cell<usize>,
+    taken: Cell<usize>,
     most_taken: Cell<usize>,
     returned: Notify,
-    waiting: RefCell<BTreeMap<u64, Deadline>>,
-    next: Cell<u64>,
-}
-
-impl Default for ReplyBudget {
-    fn default() -> Self {
-        ReplyBudget {
-            free: Cell::new(REPLY_BYTES),
-            most_taken: Cell::new(0),
-            returned: Notify::new(),
-            waiting: RefCell::default(),
-            next: Cell::new(0),
-        }
-    }
+    deadlines: Deadlines,
 }
 
 impl ReplyBudget {
     /// The most memory in use since the last call, in bytes.
     pub fn most_taken(&self) -> usize {
-        self.most_taken.replace(self.taken())
+        self.most_taken.replace(self.taken.get())
     }
 
-    fn taken(&self) -> usize {
-        REPLY_BYTES - self.free.get()
+    fn free(&self) -> usize {
+        REPLY_BYTES - self.taken.get()
     }
 
     /// Returns memory for a reply of at most `bytes`, if it is available.
@@ -58,14 +41,12 @@ impl ReplyBudget {
         holder: &Rc<impl Holder + 'static>,
     ) -> Option<ReplyPermit> {
         let bytes = bytes.min(REPLY_BYTES);
-        self.free.set(self.free.get().checked_sub(bytes)?);
-        self.most_taken.set(self.most_taken.get().max(self.taken()));
-        let number = self.next.get();
-        self.next.set(number + 1);
-        let within =
-            SLOW_CLIENT_GRACE + Duration::from_secs_f64(bytes as f64 / SLOWEST_BYTES_PER_SECOND as f64);
-        let holder: Weak<dyn Holder> = Rc::downgrade(holder) as _;
-        self.waiting.borrow_mut().insert(number, (now() + within, holder));
+        if bytes > self.free() {
+            return None;
+        }
+        self.taken.set(self.taken.get() + bytes);
+        self.most_taken.set(self.most_taken.get().max(self.taken.get()));
+        let number = self.deadlines.add(bytes, Rc::downgrade(holder) as _);
         Some(ReplyPermit { budget: self.clone(), bytes, number })
     }
 
@@ -77,18 +58,9 @@ impl ReplyBudget {
                 return permit;
             }
             reached("long reply waits for memory");
-            self.disconnect_slow_holders();
+            self.deadlines.take_late().for_each(|holder| holder.disconnect());
             let _ = timeout(SLOW_CLIENT_CHECK_EVERY, returned).await;
         }
-    }
-
-    fn disconnect_slow_holders(&self) {
-        let now = now();
-        let late: Vec<_> = {
-            let mut waiting = self.waiting.borrow_mut();
-            waiting.extract_if(.., |_, (due, _)| *due < now).map(|(_, (_, holder))| holder).collect()
-        };
-        late.iter().filter_map(Weak::upgrade).for_each(|holder| holder.disconnect());
     }
 }
 
@@ -104,24 +76,26 @@ impl ReplyPermit {
     pub fn shrink(&mut self, bytes: usize) {
         let more = self.bytes.saturating_sub(bytes);
         self.bytes -= more;
-        self.budget.free.set(self.budget.free.get() + more);
+        self.budget.taken.set(self.budget.taken.get() - more);
     }
 }
 
 impl Drop for ReplyPermit {
     fn drop(&mut self) {
-        self.budget.waiting.borrow_mut().remove(&self.number);
-        self.budget.free.set(self.budget.free.get() + self.bytes);
-        assert!(self.budget.free.get() <= REPLY_BYTES, "memory is returned once");
+        self.budget.deadlines.remove(self.number);
+        assert!(self.bytes <= self.budget.taken.get(), "memory is returned once");
+        self.budget.taken.set(self.budget.taken.get() - self.bytes);
         self.budget.returned.notify_all();
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use bytes::Bytes;
     use ringlog_reactor::sim::Simulation;
-    use ringlog_reactor::spawn;
+    use ringlog_reactor::{now, spawn};
 
     use super::*;
     use crate::net::outbox::Outbox;
@@ -149,7 +123,7 @@ mod tests {
             assert!(silent.iter().any(|outbox| outbox.is_closed()));
             drop(permit);
             drop(silent);
-            assert_eq!(budget.free.get(), REPLY_BYTES);
+            assert_eq!(budget.free(), REPLY_BYTES);
         });
     }
 
@@ -166,15 +140,15 @@ mod tests {
             let mut pieces = Vec::new();
             let mut sent = 0;
             while sent < 6 + REPLY {
-                assert_eq!(budget.free.get(), REPLY_BYTES - 2 * REPLY, "after {sent} bytes");
+                assert_eq!(budget.free(), REPLY_BYTES - 2 * REPLY, "after {sent} bytes");
                 assert!(outbox.take(&mut pieces).await);
                 let bytes = pieces.drain(..).map(|piece| piece.len()).sum::<usize>();
                 outbox.sent(bytes);
                 sent += bytes;
             }
-            assert_eq!(budget.free.get(), REPLY_BYTES - REPLY);
+            assert_eq!(budget.free(), REPLY_BYTES - REPLY);
             outbox.close();
-            assert_eq!(budget.free.get(), REPLY_BYTES);
+            assert_eq!(budget.free(), REPLY_BYTES);
             let waiting = budget.clone();
             let all = budget.take(REPLY_BYTES, &outbox).await;
             let next = spawn(async move { waiting.take(REPLY, &Rc::new(Outbox::default())).await });
