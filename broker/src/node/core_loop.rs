@@ -26,7 +26,7 @@ use crate::net::freed_memory::give_back_when_quiet;
 use crate::net::stream::Stream;
 use crate::ops::audit;
 use crate::peers::call::Offers;
-use crate::peers::{ConnectionId, Introduced, PeerError, PeerMessage, Peers, RecoveryPlan};
+use crate::peers::{ConnectionId, Introduced, PeerError, PeerMessage, Peers, RecoveryPlan, reply_later};
 use crate::replica::replicas::Replicas;
 use crate::security::state::Security;
 use crate::shard::clients::Clients;
@@ -67,11 +67,7 @@ impl Core {
             }
             PeerMessage::Work(work) => work(&self.offers),
             PeerMessage::Asked { question, done } => {
-                let (groups, transactions) = (self.offers.get(), self.offers.get());
-                spawn(async move {
-                    let _ = done.send(node_requests::answer(groups, transactions, question).await).await;
-                })
-                .detach();
+                reply_later(done, node_requests::answer(self.offers.get(), self.offers.get(), question));
             }
             PeerMessage::Forward { from, caller, number, frame } => {
                 self.forwarded.forwarded(&self.shard, (from, caller), number, frame);
@@ -93,20 +89,12 @@ impl Core {
             }
             PeerMessage::Topics { change, done } => {
                 let shard = self.shard.clone();
-                spawn(async move {
-                    let changed = shard.change_topics(change).await;
-                    let _ = done.send(changed).await;
-                })
-                .detach();
+                reply_later(done, async move { shard.change_topics(change).await });
             }
             PeerMessage::OfCluster(message) => replication::handle(&self.shard, &self.data_dir, message),
             PeerMessage::Stop { done } => {
                 let core = self.clone();
-                spawn(async move {
-                    let stopped = core.stop().await;
-                    let _ = done.send(stopped).await;
-                })
-                .detach();
+                reply_later(done, async move { core.stop().await });
             }
             PeerMessage::Recover { .. } | PeerMessage::Activate { .. } | PeerMessage::End => {
                 unreachable!("a node starts its shards once, and the loop ends at End")

@@ -9,7 +9,7 @@ use ringlog_storage::{Health, Store};
 use crate::control::controller::HOME_SHARD;
 use crate::limits::{DISK_FULL_FOR, DISK_RETRY_AFTER, IN_SYNC_CHECK_EVERY};
 use crate::net::stream::Stream;
-use crate::peers::{ClusterChange, ClusterMessage, PeerError, Peers};
+use crate::peers::{ClusterChange, ClusterMessage, PeerError, Peers, reply_later};
 use crate::replica::dialer;
 use crate::replica::replicas::Replicas;
 use crate::shard::state::Shard;
@@ -28,24 +28,18 @@ pub(super) fn handle(shard: &Rc<Shard>, data_dir: &Path, message: ClusterMessage
                 ClusterChange::Install(cluster) => replicas.install((*cluster).clone()),
                 ClusterChange::Apply(commands) => replicas.apply(&commands),
             }
-            spawn(async move { drop(done.send(Ok(())).await) }).detach();
+            reply_later(done, async { Ok(()) });
         }
         ClusterMessage::Join { join, done } => {
             let (shard, data_dir) = (Rc::clone(shard), data_dir.to_path_buf());
-            spawn(async move {
-                let quorum = shard.join(data_dir, *join).await;
-                let joined = quorum.registered().await.map_err(PeerError::Failed);
-                let _ = done.send(joined).await;
-            })
-            .detach();
+            reply_later(done, async move {
+                shard.join(data_dir, *join).await.registered().await.map_err(PeerError::Failed)
+            });
         }
         ClusterMessage::Contact { has_contact } => shard.set_contact(has_contact),
         ClusterMessage::Propose { commands, done } => {
             let quorum = shard.quorum().expect("proposals go to the controller's shard").clone();
-            spawn(async move {
-                let _ = done.send(quorum.change_all(&commands).await).await;
-            })
-            .detach();
+            reply_later(done, async move { quorum.change_all(&commands).await });
         }
     }
 }

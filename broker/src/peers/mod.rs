@@ -48,6 +48,11 @@ pub struct Introduced {
 /// Takes the reply to a message that needs one.
 pub type ReplyTo<T> = mailbox::Sender<Result<T, PeerError>>;
 
+/// Runs work in a task of its own, and sends its result. The core that has asked may have ended by then.
+pub fn reply_later<T: Send + 'static>(done: mailbox::Sender<T>, work: impl Future<Output = T> + 'static) {
+    spawn(async move { drop(done.send(work.await).await) }).detach();
+}
+
 /// Why a core could not do what a message asked for.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum PeerError {
@@ -359,10 +364,7 @@ impl Peers {
         work: impl FnOnce(Rc<C>) -> F + Send + 'static,
     ) -> mailbox::Receiver<F::Output> {
         let (done, result) = mailbox::channel(1);
-        let work: Work = Box::new(move |offers| {
-            let work = work(offers.get());
-            spawn(async move { drop(done.send(work.await).await) }).detach();
-        });
+        let work: Work = Box::new(move |offers| reply_later(done, work(offers.get())));
         self.send(core, PeerMessage::Work(work)).await;
         result
     }
@@ -435,15 +437,11 @@ mod tests {
     fn a_failure_that_is_final_is_told_before_one_that_may_go_well_later() {
         let full = || Some(PeerError::DiskFull("full".into()));
         let failed = || Some(PeerError::Failed("rotten".into()));
-        assert!(
-            matches!(reported(vec![full(), failed()]), PeerError::Failed(why) if why.contains("shard 1"))
-        );
-        assert!(
-            matches!(reported(vec![failed(), full()]), PeerError::Failed(why) if why.contains("shard 0"))
-        );
-        assert!(
-            matches!(reported(vec![full(), full()]), PeerError::DiskFull(why) if why.contains("shard 0"))
-        );
+        for (answers, shard) in [([full(), failed()], "shard 1"), ([failed(), full()], "shard 0")] {
+            assert!(matches!(reported(answers.into()), PeerError::Failed(why) if why.contains(shard)));
+        }
+        let both_full = reported(vec![full(), full()]);
+        assert!(matches!(both_full, PeerError::DiskFull(why) if why.contains("shard 0")));
         assert!(matches!(reported(vec![None, failed()]), PeerError::Failed(_)));
         assert!(matches!(reported(vec![None, full()]), PeerError::Ended(0)));
     }
