@@ -4,7 +4,7 @@
 //! Invariant: the broker disconnects a client that reads nothing, or does not finish a frame, within
 //! `STALLED_AFTER`.
 
-use std::rc::{Rc, Weak};
+use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlog_protocol::ErrorCode;
@@ -27,7 +27,6 @@ use crate::shard::state::Shard;
 /// A client whose socket is on this core.
 pub struct Connection {
     id: ConnectionId,
-    this: Weak<Connection>,
     stream: Stream,
     session: Rc<Session>,
     forwarding: Forwarding,
@@ -71,13 +70,7 @@ impl Connection {
     /// A connection that is not served yet.
     pub fn new(id: ConnectionId, stream: Stream, caller: Arc<Caller>, shard: &Shard) -> Rc<Connection> {
         let session = Session::new(shard, id.version, caller.clone());
-        Rc::new_cyclic(|this| Connection {
-            id,
-            this: this.clone(),
-            stream,
-            session,
-            forwarding: Forwarding::new(id, caller),
-        })
+        Rc::new(Connection { id, stream, session, forwarding: Forwarding::new(id, caller) })
     }
 
     /// The client's session on this core.
@@ -102,7 +95,7 @@ impl Connection {
             stream: &self.stream,
             session: &self.session,
             forwarding: &self.forwarding,
-            holder: self.this.clone(),
+            holder: Rc::downgrade(&self) as _,
         });
         let ending = receiver.run().await;
         if let Err(ending) = &ending {

@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use ringlog_protocol::limits::{MAX_BATCH_BYTES, MAX_FRAME_BYTES, MAX_HANDSHAKE_BYTES};
 use ringlog_protocol::messages::{HELLO_MAGIC, Hello, Welcome};
 use ringlog_protocol::{
-    ErrorCode, Kind, PROTOCOL_VERSION, PROTOCOL_VERSION_MIN, SECURITY_VERSION, encode_error, split_frame,
+    ErrorCode, FrameError, Kind, PROTOCOL_VERSION, PROTOCOL_VERSION_MIN, SECURITY_VERSION, encode_error, split_frame,
     try_encode,
 };
 use ringlog_reactor::timeout;
@@ -72,6 +72,7 @@ pub type HelloError = (ErrorCode, String);
 /// the socket moves to another core.
 async fn read_hello(stream: &Stream, security: &Security) -> Result<Option<(u32, Hello)>, HelloError> {
     let mut received = BytesMut::new();
+    let invalid = |error: FrameError| (error.code(), error.to_string());
     let note = |reason| security.unserved.note("a client", stream.peer_addr().ip(), reason);
     loop {
         if is_of_kafka(&received) {
@@ -84,27 +85,19 @@ async fn read_hello(stream: &Stream, security: &Security) -> Result<Option<(u32,
             note("it uses TLS, which this port does not have; give the broker --tls-cert");
             return Err((ErrorCode::NotHandshaken, "this port has no TLS".into()));
         }
-        match split_frame(&received) {
-            Err(error) => return Err((error.code(), error.to_string())),
-            Ok(Some((frame, used))) => {
-                if frame.header.kind != Kind::Hello {
-                    return Err((ErrorCode::NotHandshaken, "the first frame must be Hello".into()));
-                }
+        match split_frame(&received).map_err(invalid)? {
+            Some((frame, used)) if frame.header.kind == Kind::Hello => {
                 if used < received.len() {
                     return Err((ErrorCode::NotHandshaken, "wait for Welcome before the next frame".into()));
                 }
-                let hello = frame.message::<Hello>().map_err(|error| (error.code(), error.to_string()))?;
-                return Ok(Some((frame.header.request, hello)));
+                return Ok(Some((frame.header.request, frame.message().map_err(invalid)?)));
             }
-            Ok(None) if received.len() >= MAX_HANDSHAKE_BYTES => {
-                return Err((ErrorCode::NotHandshaken, "the first frame must be Hello".into()));
-            }
-            Ok(None) => {}
+            None if received.len() < MAX_HANDSHAKE_BYTES => {}
+            _ => return Err((ErrorCode::NotHandshaken, "the first frame must be Hello".into())),
         }
         match stream.recv_once(MAX_HANDSHAKE_BYTES).await {
-            Ok(bytes) if bytes.is_empty() => return Ok(None),
-            Ok(bytes) => received.extend_from_slice(&bytes),
-            Err(_) => return Ok(None),
+            Ok(bytes) if !bytes.is_empty() => received.extend_from_slice(&bytes),
+            _ => return Ok(None),
         }
     }
 }
@@ -117,10 +110,8 @@ fn is_of_kafka(received: &[u8]) -> bool {
 
 fn agree(hello: &Hello, shards: u32) -> Result<(u16, u32), HelloError> {
     if hello.magic != HELLO_MAGIC {
-        return Err((
-            ErrorCode::NotHandshaken,
-            "this is a Ringlog broker, and the client does not speak its protocol".into(),
-        ));
+        let message = "this is a Ringlog broker, and the client does not speak its protocol";
+        return Err((ErrorCode::NotHandshaken, message.into()));
     }
     let Some(version) = hello.agree_version() else {
         let message = format!(

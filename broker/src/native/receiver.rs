@@ -11,6 +11,7 @@
 //! - While a connection waits, it holds no receive buffer of the core. The remaining bytes are copied first.
 //! - The time limit for a frame is extended by the time that the connection waited for the broker.
 
+use std::ops::ControlFlow::{self, Break, Continue};
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
@@ -28,7 +29,6 @@ use crate::native::session::Session;
 use crate::native::table::{handle, route};
 use crate::net::holder::Holder;
 use crate::net::reassembly::{Fill, PartialFrame};
-use crate::net::reassembly_budget::ReassemblyPermit;
 use crate::net::stream::Stream;
 use crate::ops::produce::Batch;
 use crate::ops::record_checks::{Verdict, check_on_worker};
@@ -123,13 +123,6 @@ enum WaitReason {
     Elsewhere { shard: u32 },
 }
 
-/// The result of [`Receiver::next_frame`].
-enum NextFrame {
-    Whole(Front),
-    NeedsBytes,
-    NeedsMemory { have: usize, whole: usize },
-}
-
 impl ReceivedBytes {
     fn bytes(&self) -> &[u8] {
         match self {
@@ -202,11 +195,8 @@ impl<'a> Receiver<'a> {
             let front = match self.front.take() {
                 Some(front) => front,
                 None => match self.next_frame()? {
-                    NextFrame::Whole(front) => front,
-                    NextFrame::NeedsBytes => return Ok(Step::NeedsBytes),
-                    NextFrame::NeedsMemory { have, whole } => {
-                        return Ok(Step::MustWait(WaitReason::Memory { have, whole }));
-                    }
+                    Continue(front) => front,
+                    Break(step) => return Ok(step),
                 },
             };
             match self.serve(front)? {
@@ -220,26 +210,26 @@ impl<'a> Receiver<'a> {
     }
 
     /// Finds the next complete frame. An incomplete frame moves into `partial`.
-    fn next_frame(&mut self) -> Result<NextFrame, Ending> {
+    fn next_frame(&mut self) -> Result<ControlFlow<Step, Front>, Ending> {
         if self.partial.is_empty() {
             if let Some((frame, _)) = split_frame(self.input.bytes())? {
-                return Ok(NextFrame::Whole(Front { header: frame.header, is_reassembled: false }));
+                return Ok(Continue(Front { header: frame.header, is_reassembled: false }));
             }
             if self.input.bytes().is_empty() {
-                return Ok(NextFrame::NeedsBytes);
+                return Ok(Break(Step::NeedsBytes));
             }
             self.frame_began = now();
         }
         loop {
             match self.partial.fill(self.input.bytes())? {
-                Fill::NeedsMemory { have, whole } => return Ok(NextFrame::NeedsMemory { have, whole }),
+                Fill::NeedsMemory { have, whole } => return Ok(Break(Step::MustWait(WaitReason::Memory { have, whole }))),
                 Fill::Taken(taken) => self.input.advance(taken),
             }
             if let Some((frame, _)) = split_frame(self.partial.bytes())? {
-                return Ok(NextFrame::Whole(Front { header: frame.header, is_reassembled: true }));
+                return Ok(Continue(Front { header: frame.header, is_reassembled: true }));
             }
             if self.input.bytes().is_empty() {
-                return Ok(NextFrame::NeedsBytes);
+                return Ok(Break(Step::NeedsBytes));
             }
         }
     }
@@ -377,7 +367,7 @@ impl<'a> Receiver<'a> {
     /// Sends the waiting frame to the core that must handle it.
     async fn forward(&mut self, to: u32) {
         let front = self.front.take().expect("its frame waits");
-        let (frame, permit): (Bytes, Option<ReassemblyPermit>) = match front.is_reassembled {
+        let (frame, permit) = match front.is_reassembled {
             true => self.partial.take(),
             false => (self.input.release_buffer().split_to(front.header.frame_len()), None),
         };

@@ -60,30 +60,15 @@ impl WireClient {
     }
 
     async fn introduce_on(stream: TcpStream, hello: Hello) -> Result<WireClient, ErrorCode> {
-        let welcome = Welcome {
-            version: 0,
-            broker: String::new(),
-            node: 0,
-            shard: 0,
-            shards: 0,
-            max_frame_bytes: 0,
-            max_batch_bytes: 0,
-        };
-        let mut client = WireClient {
-            stream,
-            received: FrameReader::default(),
-            pushed: VecDeque::new(),
-            next_request: 1,
-            welcome,
-        };
         let frame = try_encode(Kind::Hello, 0, 0, 0, &hello).expect("a hello is short").freeze();
-        client.stream.send(vec![frame]).await.expect("the broker reads");
-        let answer = client.receive().await;
+        stream.send(vec![frame]).await.expect("the broker reads");
+        let mut received = FrameReader::default();
+        let answer = receive(&stream, &mut received).await;
         if answer.header.kind == Kind::Error {
             return Err(answer.error().error_code());
         }
-        client.welcome = answer.message();
-        Ok(client)
+        let welcome = answer.message();
+        Ok(WireClient { stream, received, pushed: VecDeque::new(), next_request: 1, welcome })
     }
 
     /// Returns the reply, or the error of the broker.
@@ -151,13 +136,13 @@ impl WireClient {
     pub async fn next_frame(&mut self) -> Received {
         match self.pushed.pop_front() {
             Some(frame) => frame,
-            None => self.receive().await,
+            None => receive(&self.stream, &mut self.received).await,
         }
     }
 
     async fn reply<A: Body>(&mut self, request: u32) -> Result<(FrameHeader, A), ErrorReply> {
         loop {
-            let frame = self.receive().await;
+            let frame = receive(&self.stream, &mut self.received).await;
             if frame.header.request != request || frame.header.kind == Kind::Delivery {
                 self.pushed.push_back(frame);
             } else if frame.header.kind == Kind::Error {
@@ -172,14 +157,13 @@ impl WireClient {
         self.next_request += 1;
         self.next_request
     }
+}
 
-    async fn receive(&mut self) -> Received {
-        loop {
-            if let Some(frame) = self.received.pop().expect("the broker sends sound frames") {
-                return Received(frame);
-            }
-            let more = self.stream.recv().await.expect("the connection holds").expect("the broker stays");
-            self.received.push(&more);
+async fn receive(stream: &TcpStream, received: &mut FrameReader) -> Received {
+    loop {
+        if let Some(frame) = received.pop().expect("the broker sends sound frames") {
+            return Received(frame);
         }
+        received.push(&stream.recv().await.expect("the connection holds").expect("the broker stays"));
     }
 }

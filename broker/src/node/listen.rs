@@ -14,11 +14,10 @@ pub(super) async fn listen(address: SocketAddr) -> io::Result<Listener> {
     let until = now() + PORT_FREE_WITHIN;
     loop {
         match Listener::bind(address) {
-            Ok(listener) => return Ok(listener),
             Err(error) if error.kind() == ErrorKind::AddrInUse && now() < until => {
                 sleep(PORT_TRIED_EVERY).await;
             }
-            Err(error) => return Err(error),
+            bound => return bound,
         }
     }
 }

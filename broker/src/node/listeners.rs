@@ -102,12 +102,8 @@ impl Listeners {
             let mut cores = (0..acceptor.peers.count()).cycle();
             let (acceptor, shared) = (Rc::clone(acceptor), Rc::clone(acceptor));
             let introduce = move |stream| {
-                row.introduce(
-                    protocol,
-                    stream,
-                    cores.next().expect("a node has a shard"),
-                    Rc::clone(&acceptor),
-                )
+                let core = cores.next().expect("a node has a shard");
+                row.introduce(protocol, stream, core, Rc::clone(&acceptor))
             };
             spawn(async move { accept_each(&listener, &shared.handshakes, introduce).await })
         };
@@ -141,11 +137,7 @@ impl Row {
             return security.unserved.note("a client", stream.peer_addr().ip(), &why);
         }
         let parts = stream.into_parts();
-        acceptor.pass_on(
-            core,
-            PeerMessage::Work(Box::new(move |offers| {
-                (self.serve)(offers, Stream::from_parts(parts), caller)
-            })),
-        );
+        let serve = move |offers: &Offers| (self.serve)(offers, Stream::from_parts(parts), caller);
+        acceptor.pass_on(core, PeerMessage::Work(Box::new(serve)));
     }
 }

@@ -78,16 +78,9 @@ impl Node {
         let thread = std::thread::Builder::new()
             .name(core.name.clone())
             .spawn(move || {
-                let main = run(
-                    config,
-                    cpus,
-                    is_shared,
-                    stage,
-                    move |summary| drop(ready.send(summary)),
-                    async move {
-                        stopped.recv().await;
-                    },
-                );
+                let ready = move |summary| drop(ready.send(summary));
+                let stopped = async move { stopped.recv().await.unwrap_or_default() };
+                let main = run(config, cpus, is_shared, stage, ready, stopped);
                 ringlog_reactor::run(core, main).map_err(StartError::Core)?
             })
             .map_err(StartError::Core)?;

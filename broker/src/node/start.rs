@@ -36,7 +36,7 @@ use crate::metadata::hosted_topic::HostedTopic;
 use crate::metadata::load::{Metadata, ReadMetadata};
 use crate::metadata::node_file::NodeFile;
 use crate::metadata::this_node::{Addresses, ThisNode, address_for_clients};
-use crate::peers::{PeerError, PeerMessage, Peers, RecoveryPlan};
+use crate::peers::{PeerMessage, Peers, RecoveryPlan};
 use crate::security::node::NodeSecurity;
 use crate::security::secrets::Files;
 use crate::security::state::Security;
@@ -286,22 +286,19 @@ async fn bring_up(
 ) -> Result<(Metadata, Vec<RecoverySummary>), StartError> {
     let data_dir = config.data_dir.as_path();
     let in_folder = |source| StartError::Metadata { path: data_dir.to_path_buf(), source };
-    let failed = |why| StartError::Recovery { path: data_dir.to_path_buf(), why };
-    let shard_failed = |error: PeerError| failed(error.to_string());
 
     let (mut metadata, damaged_copies) =
         load_metadata(data_dir, member.as_deref()).await.map_err(in_folder)?;
     let NodeFile { generation: live, shards, .. } = metadata.node;
     let previous = (live > 0).then_some(PreviousGeneration { generation: live, shards });
-    let found = find_folders(data_dir, previous, &metadata.node.hosted).await;
-    found.map_err(|error| failed(error.to_string()))?;
+    find_folders(data_dir, previous, &metadata.node.hosted).await.map_err(failed(data_dir))?;
     if member.is_some() {
-        make_metadata_log(data_dir).await.map_err(|error| failed(error.to_string()))?;
+        make_metadata_log(data_dir).await.map_err(failed(data_dir))?;
     }
     let generation = live + 1;
-    prepare_generation(data_dir, generation).await.map_err(|error| failed(error.to_string()))?;
+    prepare_generation(data_dir, generation).await.map_err(failed(data_dir))?;
     // A topic whose creation failed may have left a folder. Its id must not be given to another topic.
-    let last_topic_id = last_topic_id(data_dir).await.map_err(|error| failed(error.to_string()))?;
+    let last_topic_id = last_topic_id(data_dir).await.map_err(failed(data_dir))?;
     let next_topic_id = metadata.cluster.next_topic_id.max(last_topic_id.saturating_add(1));
     metadata.cluster.next_topic_id = next_topic_id;
     let membership = match &mut member {
@@ -323,13 +320,11 @@ async fn bring_up(
     let mut recovery = peers
         .ask_all(|_, done| PeerMessage::Recover { plan: plan.clone(), done })
         .await
-        .map_err(shard_failed)?;
+        .map_err(failed(data_dir))?;
     recovery[HOME_SHARD as usize].spare_copies.extend(damaged_copies);
 
-    if let Some(PreviousGeneration { generation, .. }) =
-        previous.filter(|_| mutant("old-generation-removed-early"))
-    {
-        remove_generation(data_dir, generation).await.map_err(|error| failed(error.to_string()))?;
+    if previous.is_some() && mutant("old-generation-removed-early") {
+        remove_generation(data_dir, live).await.map_err(failed(data_dir))?;
     }
     (metadata.node.generation, metadata.node.shards) = (plan.generation, peers.count());
     // The new generation begins with the write of the node's file. Both files are written, because an earlier
@@ -341,11 +336,14 @@ async fn bring_up(
     peers
         .ask_all(|shard, done| PeerMessage::Activate { metadata: for_shard(shard), keeps_journals, done })
         .await
-        .map_err(shard_failed)?;
+        .map_err(failed(data_dir))?;
 
-    let ended = end_recovery(data_dir, previous, keeps_journals, &metadata.node.hosted).await;
-    ended.map_err(|error| failed(error.to_string()))?;
+    end_recovery(data_dir, previous, keeps_journals, &metadata.node.hosted).await.map_err(failed(data_dir))?;
     Ok((metadata, recovery))
+}
+
+fn failed<E: ToString>(data_dir: &Path) -> impl FnOnce(E) -> StartError {
+    move |error| StartError::Recovery { path: data_dir.to_path_buf(), why: error.to_string() }
 }
 
 fn must_keep_journals(recovery: &[RecoverySummary]) -> bool {

@@ -89,12 +89,8 @@ pub fn check(
     if allows(shard, caller, operation, resource) {
         return Ok(());
     }
-    shard.security().audit.tried(
-        caller,
-        operation,
-        resource,
-        Some(&explain(shard, caller, operation, resource).1),
-    );
+    let (_, reason) = explain(shard, caller, operation, resource);
+    shard.security().audit.tried(caller, operation, resource, Some(&reason));
     let words = format!(
         "{} has no right to {operation} {resource}; an administrator sees why with `ringlog acl test`",
         caller.principal

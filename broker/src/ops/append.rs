@@ -130,26 +130,19 @@ pub async fn append(
     let (sink, stored) = Acked::new();
     let mut verdict = None;
     loop {
-        let batch_here = Batch::Received(batch);
         let args = Produce {
             partition,
             ack,
-            batch: batch_here,
+            batch: Batch::Received(batch),
             verdict: verdict.take(),
             may_begin,
             is_conditional: false,
             writer,
         };
         match produce(shard, args, &sink, 0)? {
-            Produced::WhenCommitted => return Ok(stored),
-            Produced::Acked { base_offset, start_offset } => {
-                sink.acked(0, base_offset, start_offset);
-                return Ok(stored);
-            }
-            Produced::Unasked => {
-                sink.acked(0, -1, -1);
-                return Ok(stored);
-            }
+            Produced::WhenCommitted => break,
+            Produced::Acked { base_offset, start_offset } => break sink.acked(0, base_offset, start_offset),
+            Produced::Unasked => break sink.acked(0, -1, -1),
             Produced::NoRoom(found) => {
                 verdict = Some(found);
                 shard.store().room().await;
@@ -159,6 +152,7 @@ pub async fn append(
             }
         }
     }
+    Ok(stored)
 }
 
 /// Appends the end of a transaction. `marker` is asked again each time after waiting for room.

@@ -95,9 +95,7 @@ impl Cursor {
         self.shard.meters().read(self.partition.id().topic, found.bytes);
         Ok(Some(Delivery { batches: found.batches, bytes: found.bytes, high_watermark, _room: room }))
     }
-}
 
-impl Cursor {
     /// Waits for a change. The reader of a leader that may have been replaced must not wait for long.
     async fn wait(&self, changed: Notified) -> Result<(), ReadFailure> {
         let replicas = self.shard.replicas();

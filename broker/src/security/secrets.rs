@@ -44,22 +44,11 @@ pub struct Secrets {
 impl Files {
     /// Reads all files that the settings name.
     pub async fn read(config: &SecurityConfig) -> Files {
-        let SecurityConfig {
-            tls_cert,
-            tls_key,
-            tls_ca,
-            peer_cert,
-            peer_key,
-            peer_ca,
-            admin_password_file,
-            oauth_jwks,
-            ..
-        } = config;
+        let for_clients = [&config.tls_cert, &config.tls_key, &config.tls_ca];
+        let for_nodes = [&config.peer_cert, &config.peer_key, &config.peer_ca];
+        let for_logins = [&config.admin_password_file, &config.oauth_jwks];
         let mut files = BTreeMap::new();
-        for path in [tls_cert, tls_key, tls_ca, peer_cert, peer_key, peer_ca, admin_password_file, oauth_jwks]
-            .into_iter()
-            .flatten()
-        {
+        for path in for_clients.into_iter().chain(for_nodes).chain(for_logins).flatten() {
             let read =
                 fs::read(path).await.map_err(|error| format!("cannot read {}: {error}", path.display()));
             files.insert(path.clone(), read);
@@ -129,12 +118,10 @@ impl Secrets {
             return Ok(());
         };
         check_authorities(config, files)?;
-        let (own, trusted) = (
-            files.identity(path, config.peer_key.as_deref())?,
-            files.parse(authority, Authorities::from_pem)?,
-        );
-        let (acceptor, connector) =
-            (Acceptor::new(&own, Some((&trusted, true))), Connector::for_nodes(&trusted, &own));
+        let own = files.identity(path, config.peer_key.as_deref())?;
+        let trusted = files.parse(authority, Authorities::from_pem)?;
+        let acceptor = Acceptor::new(&own, Some((&trusted, true)));
+        let connector = Connector::for_nodes(&trusted, &own);
         connector.try_with(&acceptor).map_err(|error| {
             format!(
                 "nodes that trust {} would refuse a node with {}: {error}",

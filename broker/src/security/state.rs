@@ -39,17 +39,8 @@ impl Security {
     pub fn new(node: Arc<NodeSecurity>) -> Rc<Security> {
         let is_enforced = node.config.authentication() != Mode::Off;
         let audit = Audit::new(node.config.audit.unwrap_or(is_enforced));
-        let (has_quotas, access, version, unserved) = Default::default();
-        Rc::new(Security {
-            node,
-            is_enforced,
-            has_quotas,
-            access,
-            version,
-            audit,
-            unserved,
-            counts: RefCell::default(),
-        })
+        let (has_quotas, access, version, unserved, counts) = Default::default();
+        Rc::new(Security { node, is_enforced, has_quotas, access, version, audit, unserved, counts })
     }
 
     /// What all cores share.
