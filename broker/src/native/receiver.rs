@@ -61,7 +61,6 @@ impl From<Elapsed> for Ending {
 pub struct Parts<'a> {
     /// The shard of the core that has the socket.
     pub shard: &'a Rc<Shard>,
-    /// The socket.
     pub stream: &'a Stream,
     /// The client's session on this core.
     pub session: &'a Rc<Session>,

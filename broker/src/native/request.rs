@@ -16,11 +16,8 @@ use crate::shard::state::Shard;
 
 /// See the head of this file.
 pub struct Request<'a> {
-    /// The shard.
     pub shard: &'a Rc<Shard>,
-    /// The client's session.
     pub session: &'a Rc<Session>,
-    /// The frame's header.
     pub header: FrameHeader,
     body: &'a [u8],
     payload: Batch<'a>,

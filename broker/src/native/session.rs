@@ -221,7 +221,6 @@ impl Session {
         subscriptions.len() < MAX_SUBSCRIPTIONS && !subscriptions.contains_key(&id)
     }
 
-    /// Adds a subscription.
     pub fn subscribe(&self, id: u32, subscription: Subscription) {
         let previous = self.subscriptions.borrow_mut().insert(id, subscription);
         assert!(previous.is_none(), "the id was checked with `can_subscribe`");

@@ -4,7 +4,6 @@ use bytes::Bytes;
 
 /// Memory with a batch that another thread may read.
 pub trait Lent: Send + 'static {
-    /// The batch.
     fn batch(&self) -> &[u8];
 }
 

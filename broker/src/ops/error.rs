@@ -104,7 +104,6 @@ kinds! {
 
 /// An error for a client. Its text is the message.
 pub trait HasKind: Display {
-    /// Its kind.
     fn kind(&self) -> ErrorKind;
 }
 

@@ -11,7 +11,6 @@ use crate::shard::state::Shard;
 
 /// A position as an offset, and the range of the partition.
 pub struct Resolved {
-    /// The offset.
     pub offset: i64,
     /// For a time: the timestamp of the batch at `offset`, if there is one.
     pub timestamp: Option<i64>,

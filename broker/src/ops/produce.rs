@@ -34,7 +34,6 @@ pub enum Batch<'a> {
 /// Who has sent a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Writer {
-    /// A client.
     Client,
     /// A client of Kafka. The largest timestamp in its header must be that of a record, and it has Kafka's
     /// default limit for timestamps in the future.
@@ -45,11 +44,9 @@ pub enum Writer {
 
 /// The arguments of a produce.
 pub struct Produce<'a> {
-    /// The partition.
     pub partition: &'a Rc<Partition>,
     /// The ack level of the producer.
     pub ack: Ack,
-    /// The batch.
     pub batch: Batch<'a>,
     /// The result of the record check, if there was one.
     pub verdict: Option<Verdict>,
@@ -65,7 +62,6 @@ pub struct Produce<'a> {
 pub enum Produced {
     /// The batch is in the log and is acknowledged now.
     Acked {
-        /// Its base offset.
         base_offset: i64,
         /// The first offset that may be read.
         start_offset: i64,
@@ -163,7 +159,6 @@ impl HasKind for ProduceError {
 }
 
 impl Batch<'_> {
-    /// The batch.
     pub fn bytes(&self) -> &[u8] {
         match self {
             Batch::Received(bytes) => bytes,

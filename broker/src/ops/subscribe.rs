@@ -28,7 +28,6 @@ pub struct Cursor {
 
 /// The next batches for a reader.
 pub struct Delivery {
-    /// The batches.
     pub batches: Vec<Bytes>,
     /// The size of all batches.
     pub bytes: usize,

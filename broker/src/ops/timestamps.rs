@@ -16,11 +16,8 @@ pub enum InvalidTimestamp {
         "a record's timestamp, {}, is later than the broker's clock, {}, by more than the topic's message.timestamp.after.max.ms of {most_ms}; timestamps are milliseconds since 1970; nothing of the batch was appended", Time(*timestamp_ms), Time(*now_ms)
     )]
     TooLate {
-        /// The timestamp of the record.
         timestamp_ms: i64,
-        /// The broker's clock.
         now_ms: i64,
-        /// The topic's limit.
         most_ms: u64,
     },
     /// It is too far behind the broker's clock.
@@ -28,11 +25,8 @@ pub enum InvalidTimestamp {
         "a record's timestamp, {}, is earlier than the broker's clock, {}, by more than the topic's message.timestamp.before.max.ms of {most_ms}; timestamps are milliseconds since 1970; nothing of the batch was appended", Time(*timestamp_ms), Time(*now_ms)
     )]
     TooEarly {
-        /// The timestamp of the record.
         timestamp_ms: i64,
-        /// The broker's clock.
         now_ms: i64,
-        /// The topic's limit.
         most_ms: u64,
     },
 }

@@ -35,9 +35,7 @@ pub enum FindError {
     /// The topic has no such partition.
     #[error("topic `{}` has partitions 0 to {}, and no {partition}", topic.name, topic.partitions - 1)]
     UnknownPartition {
-        /// The topic.
         topic: Arc<Topic>,
-        /// The requested partition.
         partition: u32,
     },
     /// Another node leads the partition.
@@ -45,9 +43,7 @@ pub enum FindError {
         "this node does not lead partition {partition} of topic `{topic}`; the metadata names its leader"
     )]
     NotLeader {
-        /// The topic's name.
         topic: String,
-        /// The partition.
         partition: u32,
     },
     /// No node leads the partition.
@@ -56,9 +52,7 @@ pub enum FindError {
         starting(nodes)
     )]
     NoLeader {
-        /// The topic's name.
         topic: String,
-        /// The partition.
         partition: u32,
         /// The nodes that have all its records.
         nodes: Vec<u32>,

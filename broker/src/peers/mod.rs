@@ -109,7 +109,6 @@ pub enum PeerMessage {
     Recover {
         /// What to recover, the same for all shards.
         plan: Arc<RecoveryPlan>,
-        /// Takes the result.
         done: ReplyTo<RecoverySummary>,
     },
     /// The new generation is durable, so the shard may write.
@@ -118,7 +117,6 @@ pub enum PeerMessage {
         metadata: Option<Metadata>,
         /// The journals of the old generation are kept, so their files are not used again.
         keeps_journals: bool,
-        /// Takes the result.
         done: ReplyTo<()>,
     },
     /// A client whose connection the receiving core serves.
@@ -127,7 +125,6 @@ pub enum PeerMessage {
     Work(Work),
     /// A request from a client whose socket is on another core.
     Forward {
-        /// The client.
         from: ConnectionId,
         /// Who it is.
         caller: Arc<Caller>,
@@ -138,14 +135,12 @@ pub enum PeerMessage {
     },
     /// Another core has handled a forwarded request.
     ForwardHandled {
-        /// The client.
         connection: ConnectionId,
         /// The number of the request.
         number: u64,
     },
     /// Replies to a client of the receiving core. The next ones are sent after [`PeerMessage::RepliesTaken`].
     Replies {
-        /// The client.
         connection: ConnectionId,
         /// The shard that sends them.
         from: u32,
@@ -154,9 +149,7 @@ pub enum PeerMessage {
     },
     /// The client's core has taken the replies.
     RepliesTaken {
-        /// The client.
         connection: ConnectionId,
-        /// The number of bytes.
         bytes: usize,
     },
     /// A client that has a session on the receiving core has disconnected.
@@ -165,23 +158,18 @@ pub enum PeerMessage {
     SessionBroken(ConnectionId),
     /// One step of a change to a topic.
     Topics {
-        /// The step.
         change: TopicChange,
-        /// Takes the result.
         done: ReplyTo<()>,
     },
     /// Answer another node about a transaction, with Kafka's number of an error, or 0.
     Asked {
-        /// The question.
         question: Question,
-        /// Takes the answer.
         done: mailbox::Sender<i16>,
     },
     /// About the cluster of this node.
     OfCluster(ClusterMessage),
     /// Finish all commits, write a checkpoint, and stop.
     Stop {
-        /// Takes the result.
         done: ReplyTo<()>,
     },
     /// All shards have stopped, so the core can end.
@@ -194,9 +182,7 @@ pub enum ClusterMessage {
     NewNode(StreamParts, Box<OtherNode>),
     /// The cluster has changed.
     Changed {
-        /// The change.
         change: ClusterChange,
-        /// Takes the result.
         done: ReplyTo<()>,
     },
     /// Take part in the metadata quorum; only for the controller's shard.
@@ -208,14 +194,12 @@ pub enum ClusterMessage {
     },
     /// Let the metadata quorum decide about commands; only for the controller's shard.
     Propose {
-        /// The commands.
         commands: Vec<Command>,
         /// Takes the decisions, in the same order.
         done: mailbox::Sender<Vec<Decision>>,
     },
     /// This node hears no leader of the metadata quorum, or hears one again.
     Contact {
-        /// Whether it hears one.
         has_contact: bool,
     },
 }

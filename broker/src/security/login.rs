@@ -24,7 +24,6 @@ const NO_WORKER: SaslError = SaslError("the broker could not check it");
 
 /// A login that has begun.
 pub struct Login {
-    /// Its mechanism.
     pub mechanism: Mechanism,
     /// The port of the client, for metrics.
     listener: &'static str,

@@ -15,7 +15,6 @@ use crate::limits::SECRETS_READ_EVERY;
 /// See the head of this file.
 #[derive(Debug)]
 pub struct NodeSecurity {
-    /// The settings.
     pub config: SecurityConfig,
     /// Connections and failed logins.
     pub addresses: Addresses,

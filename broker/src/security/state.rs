@@ -90,7 +90,6 @@ impl Security {
         self.has_quotas.get()
     }
 
-    /// The settings.
     pub fn config(&self) -> &SecurityConfig {
         &self.node.config
     }

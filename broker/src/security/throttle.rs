@@ -18,7 +18,6 @@ use crate::limits::QUOTA_WINDOW;
 /// See the head of this file.
 pub struct Throttle {
     security: Rc<Security>,
-    /// The client.
     pub caller: Arc<Caller>,
     /// By the number of the rate, for this version of the quotas.
     buckets: RefCell<Vec<Option<Arc<Bucket>>>>,

@@ -89,7 +89,6 @@ fn nodes(shard: &Shard) -> Vec<NodeMetadata> {
     nodes.collect()
 }
 
-/// The metadata of a topic.
 pub fn topic_metadata(shard: &Shard, topic: &Topic) -> TopicMetadata {
     let partitions = (0..topic.partitions).map(|partition| leader_of(shard, topic.id, partition)).collect();
     let mut config = topic.config.clone();
