@@ -274,6 +274,8 @@ impl<'a> Receiver<'a> {
 
     /// Receives more bytes. False if the client has closed its side.
     async fn receive(&mut self) -> Result<bool, Ending> {
+        let is_executed = self.front.is_none() && self.input.bytes().is_empty();
+        assert!(is_executed, "earlier requests are executed before more bytes are received");
         let missing = self.partial.missing();
         if missing > 0 {
             return self.receive_rest(missing).await;

@@ -1,6 +1,7 @@
 //! Sends the replies of one client.
 //!
 //! Invariant: a client that reads nothing within `STALLED_AFTER` is disconnected.
+//! Tested by `sending_ends_when_the_client_reads_nothing`.
 
 use bytes::Bytes;
 use ringlog_reactor::{Elapsed, Watchdog};
@@ -28,5 +29,28 @@ pub async fn send_all(outbox: &Outbox, stream: &Stream, connection: u64) {
                 return;
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ringlog_reactor::net::{Listener, TcpStream};
+    use ringlog_reactor::sim::Simulation;
+    use ringlog_reactor::{now, timeout};
+
+    use super::*;
+    use crate::limits::OUTBOX_BYTES;
+
+    #[test]
+    fn sending_ends_when_the_client_reads_nothing() {
+        Simulation::new(1).run(async {
+            let listener = Listener::bind("127.0.0.1:0".parse().unwrap()).unwrap();
+            let _client = TcpStream::connect(listener.local_addr()).await.unwrap();
+            let stream = Stream::from(listener.accept().await.unwrap().0);
+            let (outbox, begun) = (Outbox::default(), now());
+            outbox.push_pieces([Bytes::from(vec![0; OUTBOX_BYTES])]);
+            timeout(2 * STALLED_AFTER, send_all(&outbox, &stream, 1)).await.expect("sending ends");
+            assert!(now() - begun >= STALLED_AFTER, "the client has had its time");
+        });
     }
 }

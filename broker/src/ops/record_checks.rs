@@ -93,6 +93,8 @@ pub async fn on_worker<T: Send + 'static>(
 }
 
 async fn run<M: Lent>(workers: &Workers, memory: M, limit: usize) -> (Option<M>, Verdict) {
+    let is_short = memory.batch().len() <= QUICK_BATCH_BYTES && limit <= QUICK_CHECK_BYTES;
+    assert!(is_short || std::ptr::eq(workers, &LONG), "a long check does not hold up the short ones");
     let checked = workers.run(move || {
         let verdict = check_fully(memory.batch(), limit);
         (Some(memory), verdict)

@@ -3,6 +3,8 @@
 //! Invariant: no appended record is further ahead of the broker's clock than the topic's
 //! `message.timestamp.after.max.ms`. Without that setting, clients of Kafka get Kafka's limit, and others
 //! none: reminders and expiry dates are in the future.
+//! Tested by `a_record_that_is_too_new_or_too_old_is_refused_and_nothing_is_appended` and
+//! `only_kafkas_clients_have_a_limit_for_the_future_that_no_topic_has_set`.
 
 use jiff::Timestamp;
 use ringlog_protocol::batch::{BatchHeader, Walked};

@@ -1,7 +1,7 @@
 //! One login with SASL, for all protocols.
 //!
 //! Invariant: a client that logs in again on the same connection stays the same user. Only the groups in its
-//! token may change.
+//! token may change. Tested by `a_renewal_as_another_user_is_found`.
 
 use std::time::Duration;
 

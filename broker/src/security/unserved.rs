@@ -2,6 +2,7 @@
 //! look for the reason in the log.
 //!
 //! Invariant: clients that try it again and again, and health checks, do not fill the log.
+//! Tested by `a_client_and_its_reason_have_one_line_in_an_hour`.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -55,5 +55,8 @@ async fn begin_epoch(shard: &Shard, partition: &Rc<Partition>, name: &str) -> Re
         })
     };
     acknowledged(append_marker(shard, partition, marker).await?).await?;
+    // In a cluster, another leader may have cut the log since the acknowledgement.
+    let is_durable = partition.durable_end() > resumed.offset;
+    assert!(is_durable || shard.replicas().is_some(), "the new epoch is on stable storage before the reply");
     Ok(resumed)
 }
