@@ -7,8 +7,8 @@ use bytes::{Bytes, BytesMut};
 use ringlog_protocol::limits::{MAX_BATCH_BYTES, MAX_FRAME_BYTES, MAX_HANDSHAKE_BYTES};
 use ringlog_protocol::messages::{HELLO_MAGIC, Hello, Welcome};
 use ringlog_protocol::{
-    ErrorCode, FrameError, Kind, PROTOCOL_VERSION, PROTOCOL_VERSION_MIN, SECURITY_VERSION, encode_error, split_frame,
-    try_encode,
+    ErrorCode, FrameError, Kind, PROTOCOL_VERSION, PROTOCOL_VERSION_MIN, SECURITY_VERSION, encode_error,
+    split_frame, try_encode,
 };
 use ringlog_reactor::timeout;
 use ringlog_security::tls::begins_with_tls;

@@ -221,7 +221,9 @@ impl<'a> Receiver<'a> {
         }
         loop {
             match self.partial.fill(self.input.bytes())? {
-                Fill::NeedsMemory { have, whole } => return Ok(Break(Step::MustWait(WaitReason::Memory { have, whole }))),
+                Fill::NeedsMemory { have, whole } => {
+                    return Ok(Break(Step::MustWait(WaitReason::Memory { have, whole })));
+                }
                 Fill::Taken(taken) => self.input.advance(taken),
             }
             if let Some((frame, _)) = split_frame(self.partial.bytes())? {

@@ -40,7 +40,6 @@ pub struct WireClient {
     /// Pushes that were received before an awaited reply.
     pushed: VecDeque<Received>,
     next_request: u32,
-    pub welcome: Welcome,
 }
 
 impl WireClient {
@@ -67,8 +66,8 @@ impl WireClient {
         if answer.header.kind == Kind::Error {
             return Err(answer.error().error_code());
         }
-        let welcome = answer.message();
-        Ok(WireClient { stream, received, pushed: VecDeque::new(), next_request: 1, welcome })
+        answer.message::<Welcome>();
+        Ok(WireClient { stream, received, pushed: VecDeque::new(), next_request: 1 })
     }
 
     /// Returns the reply, or the error of the broker.

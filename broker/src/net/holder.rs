@@ -15,10 +15,12 @@ pub trait Holder {
     fn disconnect(&self);
 }
 
+type Deadline = (Instant, Weak<dyn Holder>);
+
 /// When the holders of a budget must have sent or received their bytes.
 #[derive(Default)]
 pub(super) struct Deadlines {
-    due: RefCell<BTreeMap<u64, (Instant, Weak<dyn Holder>)>>,
+    due: RefCell<BTreeMap<u64, Deadline>>,
     next: Cell<u64>,
 }
 

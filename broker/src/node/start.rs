@@ -338,7 +338,9 @@ async fn bring_up(
         .await
         .map_err(failed(data_dir))?;
 
-    end_recovery(data_dir, previous, keeps_journals, &metadata.node.hosted).await.map_err(failed(data_dir))?;
+    end_recovery(data_dir, previous, keeps_journals, &metadata.node.hosted)
+        .await
+        .map_err(failed(data_dir))?;
     Ok((metadata, recovery))
 }
 

@@ -17,20 +17,12 @@ pub enum InvalidTimestamp {
     #[error(
         "a record's timestamp, {}, is later than the broker's clock, {}, by more than the topic's message.timestamp.after.max.ms of {most_ms}; timestamps are milliseconds since 1970; nothing of the batch was appended", Time(*timestamp_ms), Time(*now_ms)
     )]
-    TooLate {
-        timestamp_ms: i64,
-        now_ms: i64,
-        most_ms: u64,
-    },
+    TooLate { timestamp_ms: i64, now_ms: i64, most_ms: u64 },
     /// It is too far behind the broker's clock.
     #[error(
         "a record's timestamp, {}, is earlier than the broker's clock, {}, by more than the topic's message.timestamp.before.max.ms of {most_ms}; timestamps are milliseconds since 1970; nothing of the batch was appended", Time(*timestamp_ms), Time(*now_ms)
     )]
-    TooEarly {
-        timestamp_ms: i64,
-        now_ms: i64,
-        most_ms: u64,
-    },
+    TooEarly { timestamp_ms: i64, now_ms: i64, most_ms: u64 },
 }
 
 /// Checks the timestamps of a batch, or sets them to the broker's clock, as the topic's type says. A record

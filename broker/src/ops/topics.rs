@@ -34,18 +34,12 @@ pub enum FindError {
     UnknownTopic(String),
     /// The topic has no such partition.
     #[error("topic `{}` has partitions 0 to {}, and no {partition}", topic.name, topic.partitions - 1)]
-    UnknownPartition {
-        topic: Arc<Topic>,
-        partition: u32,
-    },
+    UnknownPartition { topic: Arc<Topic>, partition: u32 },
     /// Another node leads the partition.
     #[error(
         "this node does not lead partition {partition} of topic `{topic}`; the metadata names its leader"
     )]
-    NotLeader {
-        topic: String,
-        partition: u32,
-    },
+    NotLeader { topic: String, partition: u32 },
     /// No node leads the partition.
     #[error(
         "partition {partition} of topic `{topic}` has no leader: {}see `ringlog cluster elect {topic} --partition {partition}`",

@@ -148,30 +148,19 @@ pub enum PeerMessage {
         pieces: Vec<Bytes>,
     },
     /// The client's core has taken the replies.
-    RepliesTaken {
-        connection: ConnectionId,
-        bytes: usize,
-    },
+    RepliesTaken { connection: ConnectionId, bytes: usize },
     /// A client that has a session on the receiving core has disconnected.
     ClientGone(ConnectionId),
     /// The session of a client of the receiving core has ended with an error: close its connection.
     SessionBroken(ConnectionId),
     /// One step of a change to a topic.
-    Topics {
-        change: TopicChange,
-        done: ReplyTo<()>,
-    },
+    Topics { change: TopicChange, done: ReplyTo<()> },
     /// Answer another node about a transaction, with Kafka's number of an error, or 0.
-    Asked {
-        question: Question,
-        done: mailbox::Sender<i16>,
-    },
+    Asked { question: Question, done: mailbox::Sender<i16> },
     /// About the cluster of this node.
     OfCluster(ClusterMessage),
     /// Finish all commits, write a checkpoint, and stop.
-    Stop {
-        done: ReplyTo<()>,
-    },
+    Stop { done: ReplyTo<()> },
     /// All shards have stopped, so the core can end.
     End,
 }
@@ -181,10 +170,7 @@ pub enum ClusterMessage {
     /// Another node has connected to the receiving shard.
     NewNode(StreamParts, Box<OtherNode>),
     /// The cluster has changed.
-    Changed {
-        change: ClusterChange,
-        done: ReplyTo<()>,
-    },
+    Changed { change: ClusterChange, done: ReplyTo<()> },
     /// Take part in the metadata quorum; only for the controller's shard.
     Join {
         /// What the quorum needs.
@@ -199,9 +185,7 @@ pub enum ClusterMessage {
         done: mailbox::Sender<Vec<Decision>>,
     },
     /// This node hears no leader of the metadata quorum, or hears one again.
-    Contact {
-        has_contact: bool,
-    },
+    Contact { has_contact: bool },
 }
 
 /// A change of the cluster, for every shard.

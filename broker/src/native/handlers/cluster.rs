@@ -26,7 +26,11 @@ pub fn handle_change(request: Request<'_>) -> Outcome {
     request.detach(async move |shard, session, number| {
         let reply = quorum.operate(change.clone()).await.map(|moving| ChangeClusterReply { moving });
         if reply.is_ok() {
-            shard.security().audit.changed(session.caller(), "alter", format_args!("the cluster: {change:?}"));
+            shard.security().audit.changed(
+                session.caller(),
+                "alter",
+                format_args!("the cluster: {change:?}"),
+            );
         }
         session.answer(Kind::ChangeClusterReply, number, reply);
     })

@@ -36,7 +36,8 @@ pub fn handle(request: Request<'_>) -> Outcome {
         names.sort_unstable();
         names.dedup();
         // With these two topics, clients find the coordinators of their groups and transactions.
-        let guarded = names.iter().filter(|name| ![GROUPS_TOPIC, TRANSACTIONS_TOPIC].contains(&name.as_str()));
+        let guarded =
+            names.iter().filter(|name| ![GROUPS_TOPIC, TRANSACTIONS_TOPIC].contains(&name.as_str()));
         for name in guarded {
             request.require(Operation::Describe, Resource::topic(name))?;
         }

@@ -17,18 +17,16 @@ const NO_TIMESTAMP: i64 = -1;
 pub fn handle(request: Request<'_>) -> Outcome {
     let ListOffsets { at } = request.message()?;
     let partition = request.partition(Operation::Describe)?;
-    request.park(async move |shard, session, number| {
-        match resolve(&shard, &partition, at).await {
-            Ok(Resolved { offset, timestamp, start_offset, high_watermark }) => {
-                let end = partition.records_end().await;
-                session.told_end(partition.id(), end, high_watermark);
-                let is_end = !matches!(at, Position::Offset(_)) && offset == high_watermark;
-                let (offset, high_watermark) = (if is_end { end } else { offset }, end);
-                let timestamp = timestamp.unwrap_or(NO_TIMESTAMP);
-                let body = ListOffsetsReply { offset, timestamp, start_offset, high_watermark };
-                session.reply(Kind::ListOffsetsReply, number, 0, &body);
-            }
-            Err(error) => session.refuse(number, &error),
+    request.park(async move |shard, session, number| match resolve(&shard, &partition, at).await {
+        Ok(Resolved { offset, timestamp, start_offset, high_watermark }) => {
+            let end = partition.records_end().await;
+            session.told_end(partition.id(), end, high_watermark);
+            let is_end = !matches!(at, Position::Offset(_)) && offset == high_watermark;
+            let (offset, high_watermark) = (if is_end { end } else { offset }, end);
+            let timestamp = timestamp.unwrap_or(NO_TIMESTAMP);
+            let body = ListOffsetsReply { offset, timestamp, start_offset, high_watermark };
+            session.reply(Kind::ListOffsetsReply, number, 0, &body);
         }
+        Err(error) => session.refuse(number, &error),
     })
 }
