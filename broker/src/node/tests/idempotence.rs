@@ -40,7 +40,7 @@ async fn publish_for_ever(shards: usize, acked: Rc<Cell<i64>>) {
 
 /// Crashes three times with each seed, and returns how many batches were acknowledged. `prepare` is called
 /// before each life.
-fn crash_and_send_again(seeds: std::ops::Range<u64>, prepare: impl Fn(&Simulation)) -> i64 {
+fn crash_and_send_again(seeds: std::ops::Range<u64>, prepare: Prepare<'_>) -> i64 {
     let mut acked_in_all = 0;
     for seed in seeds {
         let acked = Rc::new(Cell::new(0));
@@ -57,16 +57,13 @@ fn crash_and_send_again(seeds: std::ops::Range<u64>, prepare: impl Fn(&Simulatio
 #[test]
 fn a_start_that_forgets_producers_is_found() {
     for mutant in ["producers-forgotten", "sequence-unchecked"] {
-        let found = std::panic::catch_unwind(|| {
-            crash_and_send_again(0..40, |simulation| simulation.set_mutant(Some(mutant)))
-        });
-        assert!(found.is_err(), "{mutant}");
+        assert_found(mutant, |plant| _ = crash_and_send_again(0..40, plant));
     }
 }
 
 #[test]
 fn a_batch_that_is_sent_again_after_a_crash_at_any_await_is_stored_once() {
-    let acked_in_all = crash_and_send_again(0..40, |_| ());
+    let acked_in_all = crash_and_send_again(0..40, &|_| ());
     assert!(acked_in_all > 500, "only {acked_in_all} batches were acknowledged: the crashes come too early");
 }
 

@@ -26,6 +26,7 @@ mod unreadable;
 use std::cell::Cell;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::pin::Pin;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -53,6 +54,32 @@ pub(super) fn config() -> BrokerConfig {
         storage: StorageSizes { journal_file_bytes: 4 << 20, ..StorageSizes::default() },
         ..BrokerConfig::default()
     }
+}
+
+/// Changes a simulation before its run, for example by planting a bug.
+type Prepare<'a> = &'a dyn Fn(&Simulation);
+type Boxed<'a> = Pin<Box<dyn Future<Output = ()> + 'a>>;
+
+/// The body of a test without its type. The code that runs it is compiled once, and not for each test.
+trait Test<T> {
+    fn run<'a>(&'a self, set_up: &'a T) -> Boxed<'a>;
+}
+
+impl<T, F: AsyncFn(&T)> Test<T> for F {
+    fn run<'a>(&'a self, set_up: &'a T) -> Boxed<'a> {
+        Box::pin(self(set_up))
+    }
+}
+
+#[cfg(feature = "mutants")]
+fn fails(test: &dyn Fn()) -> bool {
+    std::panic::catch_unwind(std::panic::AssertUnwindSafe(test)).is_err()
+}
+
+/// The test must fail with a planted bug. Its argument plants that bug in a simulation.
+#[cfg(feature = "mutants")]
+fn assert_found(mutant: &'static str, test: impl Fn(Prepare<'_>)) {
+    assert!(fails(&|| test(&|simulation| simulation.set_mutant(Some(mutant)))), "{mutant} was not found");
 }
 
 /// A node with this many shards; `stop` ends it.

@@ -90,7 +90,7 @@ fn a_folder_that_a_killed_start_has_made_is_durable_once_something_in_it_is_ackn
 }
 
 /// Damages a journal between two runs. `prepare` is called before each run.
-fn damage_a_journal(prepare: impl Fn(&Simulation)) {
+fn damage_a_journal(prepare: Prepare<'_>) {
     let simulation = Simulation::new(41);
     prepare(&simulation);
     let disk = simulation.disk();
@@ -110,16 +110,13 @@ fn damage_a_journal(prepare: impl Fn(&Simulation)) {
 
 #[test]
 fn journals_in_which_damage_is_found_are_kept() {
-    damage_a_journal(|_| ());
+    damage_a_journal(&|_| ());
 }
 
 #[cfg(feature = "mutants")]
 #[test]
 fn a_start_that_removes_damaged_journals_is_found() {
-    let found = std::panic::catch_unwind(|| {
-        damage_a_journal(|simulation| simulation.set_mutant(Some("damaged-journals-removed")));
-    });
-    assert!(found.is_err());
+    assert_found("damaged-journals-removed", damage_a_journal);
 }
 
 #[test]

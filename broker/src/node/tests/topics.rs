@@ -100,7 +100,7 @@ async fn create_named(client: &mut WireClient, name: &str) -> u64 {
 
 /// The creation of a topic fails, and then a topic with the same name is created. After a power failure the
 /// folder of the first one may be there again. `prepare` is called before each run.
-fn fail_a_creation(seed: u64, prepare: impl Fn(&Simulation)) {
+fn fail_a_creation(seed: u64, prepare: Prepare<'_>) {
     let simulation = Simulation::new(seed);
     prepare(&simulation);
     let disk = simulation.disk();
@@ -131,14 +131,11 @@ fn fail_a_creation(seed: u64, prepare: impl Fn(&Simulation)) {
 
 #[test]
 fn the_id_of_a_topic_that_could_not_be_made_is_used_up() {
-    (0..20).for_each(|seed| fail_a_creation(seed, |_| ()));
+    (0..20).for_each(|seed| fail_a_creation(seed, &|_| ()));
 }
 
 #[cfg(feature = "mutants")]
 #[test]
 fn an_id_that_is_given_again_is_found() {
-    let found = std::panic::catch_unwind(|| {
-        fail_a_creation(1, |simulation| simulation.set_mutant(Some("failed-creation-frees-id")));
-    });
-    assert!(found.is_err());
+    assert_found("failed-creation-frees-id", |plant| fail_a_creation(1, plant));
 }

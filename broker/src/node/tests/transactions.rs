@@ -46,19 +46,17 @@ async fn read_all(consumer: &mut Consumer) -> BTreeMap<u32, Vec<String>> {
 
 #[test]
 fn the_records_of_a_transaction_are_seen_together_or_never() {
-    see_together_or_never(|_| ());
+    see_together_or_never(&|_| ());
 }
 
 #[cfg(feature = "mutants")]
 #[test]
 fn a_broken_isolation_is_found() {
-    for mutant in ["undecided-read", "earlier-producer-accepted"] {
-        let found = std::panic::catch_unwind(|| see_together_or_never(|it| it.set_mutant(Some(mutant))));
-        assert!(found.is_err(), "{mutant}");
-    }
+    assert_found("undecided-read", see_together_or_never);
+    assert_found("earlier-producer-accepted", see_together_or_never);
 }
 
-fn see_together_or_never(prepare: impl Fn(&Simulation)) {
+fn see_together_or_never(prepare: Prepare<'_>) {
     for cores in 1..=3 {
         let simulation = Simulation::new(cores);
         prepare(&simulation);

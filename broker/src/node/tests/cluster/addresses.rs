@@ -1,6 +1,6 @@
 //! Nodes find each other again, however they came into the cluster and wherever they are now.
 
-use ringlog_client::{Client, Record};
+use ringlog_client::Record;
 
 use super::*;
 

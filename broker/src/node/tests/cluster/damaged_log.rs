@@ -1,10 +1,6 @@
 //! The metadata log of one node is damaged. The other nodes have it too.
 
-use std::time::Duration;
-
-use ringlog_reactor::{sleep, timeout};
-
-use super::{Machines, NODES, connect, run, runs};
+use super::*;
 
 impl Machines {
     /// Changes a bit in each block of the metadata log's segments. The node does not run.

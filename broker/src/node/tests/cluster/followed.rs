@@ -1,18 +1,12 @@
 //! Clients follow the leader of a partition, whatever happens to the last one.
 
-use std::cell::{Cell, RefCell};
-use std::rc::Rc;
-use std::time::Duration;
+use std::cell::Cell;
 
-use ringlog_client::{Client, Position, Record};
-use ringlog_protocol::messages::ChangeCluster;
+use ringlog_client::{Position, Record};
 use ringlog_reactor::sim::MAIN_IP;
-#[cfg(feature = "mutants")]
-use ringlog_reactor::sim::Simulation;
-use ringlog_reactor::{Instant, Task, now, sleep, spawn, timeout};
+use ringlog_reactor::{Instant, Task};
 
-use super::{LATER, Machines, NODES, WireClient, client_address, config_of, ip_of, peer_address, run};
-use crate::config::{Begin, BrokerConfig, ClusterConfig};
+use super::*;
 
 /// The longest time without an acknowledgement, and without a record.
 const LONGEST_GAP: Duration = Duration::from_secs(3);
@@ -177,12 +171,11 @@ fn clients_leave_the_connection_to_a_lost_machine() {
 #[cfg(feature = "mutants")]
 #[test]
 fn a_connection_to_a_lost_machine_that_is_kept_is_found() {
-    let keep = || {
+    assert_found("silent-connection-kept", |plant| {
         let simulation = Simulation::new(0);
-        simulation.set_mutant(Some("silent-connection-kept"));
+        plant(&simulation);
         simulation.run(lead_from_another_machine(&Machines::new(&simulation, 0)));
-    };
-    assert!(std::panic::catch_unwind(keep).is_err());
+    });
 }
 
 /// The only voters that are left hear nothing of the others.
@@ -354,8 +347,7 @@ fn clients_that_stay_with_a_lost_leader_are_found() {
                 machines.hosts.values().for_each(|host| host.set_mutant(Some(mutant)));
             }
             let keep = || simulation.run(follow(&machines, mutant, |node| fail(&machines, node), |_| {}));
-            let found = std::panic::catch_unwind(std::panic::AssertUnwindSafe(keep)).is_err();
-            assert_eq!(found, is_on, "{mutant}");
+            assert_eq!(fails(&keep), is_on, "{mutant}");
         }
     }
 }

@@ -1,13 +1,7 @@
 //! Nodes on full disks.
 
-use std::time::Duration;
-
-use ringlog_protocol::messages::{DeleteTopic, DescribeClusterReply};
-use ringlog_protocol::{ErrorCode, Kind};
-use ringlog_reactor::{sleep, timeout};
-
 use super::super::full_disk::leave;
-use super::{Machines, NODES, Opening, PAUSE, batch_of, connect, run};
+use super::*;
 
 impl Machines {
     /// Leaves this much free space on a disk.
@@ -110,8 +104,7 @@ fn a_topic_is_deleted_on_a_full_node_that_cannot_create_another_one() {
 #[cfg(feature = "mutants")]
 #[test]
 fn a_creation_that_takes_the_reserve_is_found() {
-    let found = std::panic::catch_unwind(|| delete_after_creations(Some("creation-takes-reserve")));
-    assert!(found.is_err());
+    assert!(fails(&|| delete_after_creations(Some("creation-takes-reserve"))));
 }
 
 fn delete_after_creations(mutant: Option<&'static str>) {

@@ -1,12 +1,8 @@
 //! A node that was alone becomes the first of a cluster.
 
-use std::time::Duration;
+use ringlog_protocol::messages::AlterTopic;
 
-use ringlog_protocol::Kind;
-use ringlog_protocol::messages::{AlterTopic, DeleteTopic, TopicMetadata};
-use ringlog_reactor::{random_u64, sleep};
-
-use super::{NODES, connect, run, topic_of};
+use super::*;
 
 #[test]
 fn a_node_that_was_alone_becomes_a_cluster_wherever_its_start_is_killed() {

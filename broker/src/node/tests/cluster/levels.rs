@@ -1,20 +1,10 @@
 //! Clusters whose nodes run two releases.
 
-use std::cell::RefCell;
-use std::rc::Rc;
-use std::time::Duration;
-
-use ringlog_client::{AdminError, Client, UpgradeAction, UpgradeInfo};
-use ringlog_reactor::sim::{DiskFaults, SimDisk};
-use ringlog_reactor::{random_u64, sleep, timeout};
+use ringlog_client::{AdminError, UpgradeAction, UpgradeInfo};
 use ringlog_replication::levels;
 
-#[cfg(feature = "mutants")]
-use super::finds;
-use super::{LATER, Machines, NODES, PAUSE, client_address, config_of, ip_of, peer_address, run};
-use crate::config::Begin;
+use super::*;
 use crate::limits::LEVEL_RISES_AFTER;
-use crate::node::serve;
 
 const EARLIER: Option<u8> = Some(levels::FIRST);
 

@@ -1,17 +1,8 @@
 //! Most disks of a cluster are lost, and the folder that is left becomes a cluster of its own.
 
-use std::cell::RefCell;
-use std::rc::Rc;
-use std::time::Duration;
+use ringlog_protocol::messages::ClusterNode;
 
-use ringlog_protocol::messages::{ClusterNode, DescribeClusterReply};
-use ringlog_reactor::sim::SimDisk;
-use ringlog_reactor::{random_u64, sleep};
-#[cfg(feature = "mutants")]
-use ringlog_reactor::{sim::Simulation, timeout};
-
-use super::{Machines, NODES, config_of, run};
-use crate::config::Begin;
+use super::*;
 use crate::offline::recover::{RemainingCopy, Remains, look};
 
 impl Machines {
@@ -140,14 +131,13 @@ fn a_recovered_folder_and_the_old_cluster_do_not_mix() {
 #[cfg(feature = "mutants")]
 #[test]
 fn a_recovered_folder_with_the_id_of_the_old_cluster_is_found() {
-    let mix = || {
+    assert_found("recovered-keeps-cluster", |plant| {
         let simulation = Simulation::new(0);
-        simulation.set_mutant(Some("recovered-keeps-cluster"));
+        plant(&simulation);
         let machines = Machines::new(&simulation, 0);
         let test = timeout(Duration::from_secs(300), recover_although_others_are_left(&machines));
         simulation.run(test).expect("it ends");
-    };
-    assert!(std::panic::catch_unwind(mix).is_err());
+    });
 }
 
 /// The node was away when the last records were written, some partitions were on the other nodes alone, and

@@ -1,8 +1,6 @@
 //! Many partitions: what happens to a node costs steps for the node, and not for each partition.
 
-use ringlog_reactor::sim::Simulation;
-
-use super::{Machines, NODES};
+use super::*;
 
 const PARTITIONS: u32 = 1_000;
 

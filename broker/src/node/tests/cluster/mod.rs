@@ -40,7 +40,9 @@ use ringlog_reactor::{now, random_u64, sleep, spawn, timeout};
 use ringlog_replication::packet::{Hello, Packet, VERSION};
 use ringlog_replication::quorum::voter::Voter;
 
-use super::{batch_of, config};
+use super::{Prepare, Test, batch_of, config};
+#[cfg(feature = "mutants")]
+use super::{assert_found, fails};
 use crate::config::{Begin, BrokerConfig, ClusterConfig, KafkaConfig, NodeAddress, StorageSizes};
 use crate::native::wire_client::WireClient;
 use crate::node::serve;
@@ -263,6 +265,11 @@ impl Machines {
 
     /// Waits until the cluster is in a state, as one of its nodes describes it.
     async fn wait_until(&self, topic: &str, is_reached: impl Fn(&DescribeClusterReply) -> bool) {
+        self.ask_until(topic, &is_reached).await;
+    }
+
+    /// Not generic, so that the loop is compiled once.
+    async fn ask_until(&self, topic: &str, is_reached: &dyn Fn(&DescribeClusterReply) -> bool) {
         loop {
             let mut client = self.connect().await;
             let describe = DescribeCluster { topic: Some(topic.to_owned()) };
@@ -362,15 +369,15 @@ async fn topic_of(node: u32) -> TopicMetadata {
 
 /// Runs a test with several seeds. Each run must reach these marks.
 fn run(seeds: u64, marks: &[&str], test: impl AsyncFn(&Machines)) {
-    run_prepared(|_| {}, seeds, marks, test);
+    run_prepared(&|_| (), seeds, marks, &test);
 }
 
-fn run_prepared(prepare: impl Fn(&Simulation), seeds: u64, marks: &[&str], test: impl AsyncFn(&Machines)) {
+fn run_prepared(prepare: Prepare<'_>, seeds: u64, marks: &[&str], test: &dyn Test<Machines>) {
     for seed in 0..seeds {
         let simulation = Simulation::new(seed);
         prepare(&simulation);
         let machines = Machines::new(&simulation, seed);
-        let ended = simulation.run(async { timeout(Duration::from_secs(300), test(&machines)).await });
+        let ended = simulation.run(timeout(Duration::from_secs(300), test.run(&machines)));
         for (node, host) in &machines.hosts {
             assert_eq!(host.panicked(), None, "seed {seed}, node {node}");
         }
@@ -384,20 +391,19 @@ fn run_prepared(prepare: impl Fn(&Simulation), seeds: u64, marks: &[&str], test:
 /// Whether one of fifty runs of the test fails with a planted bug. The same run must pass without it.
 #[cfg(feature = "mutants")]
 fn finds(mutant: &'static str, test: impl AsyncFn(&Machines)) -> bool {
-    let fails = |seed, mutant| {
-        let run = || {
-            let simulation = Simulation::new(seed);
-            let machines = Machines::new(&simulation, seed);
-            machines.hosts.values().for_each(|host| host.set_mutant(mutant));
-            let test = timeout(Duration::from_secs(300), test(&machines));
-            simulation.run(test).expect("it ends");
-        };
-        std::panic::catch_unwind(std::panic::AssertUnwindSafe(run)).is_err()
-    };
-    let Some(seed) = (0..50).find(|seed| fails(*seed, Some(mutant))) else { return false };
-    assert!(!fails(seed, None), "seed {seed} also fails without {mutant}");
+    let fails_with = |seed, mutant| fails(&|| run_with_mutant(seed, mutant, &test));
+    let Some(seed) = (0..50).find(|seed| fails_with(*seed, Some(mutant))) else { return false };
+    assert!(!fails_with(seed, None), "seed {seed} also fails without {mutant}");
     println!("seed {seed} finds {mutant}");
     true
+}
+
+#[cfg(feature = "mutants")]
+fn run_with_mutant(seed: u64, mutant: Option<&'static str>, test: &dyn Test<Machines>) {
+    let simulation = Simulation::new(seed);
+    let machines = Machines::new(&simulation, seed);
+    machines.hosts.values().for_each(|host| host.set_mutant(mutant));
+    simulation.run(timeout(Duration::from_secs(300), test.run(&machines))).expect("it ends");
 }
 
 #[test]

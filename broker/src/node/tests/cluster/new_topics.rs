@@ -1,13 +1,9 @@
 //! New topics need a majority of the nodes, and not all of them.
 
-use std::time::Duration;
-
-use ringlog_protocol::messages::{AlterTopic, ChangeCluster, CreateTopic, CreateTopicReply};
-use ringlog_protocol::{ErrorCode, Kind};
-use ringlog_reactor::now;
+use ringlog_protocol::messages::AlterTopic;
 
 use super::super::kafka::groups::Member;
-use super::{NODES, kafka_address, run, runs};
+use super::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -31,7 +27,7 @@ fn topics_partitions_and_the_first_group_are_created_while_a_node_is_away() {
             let alter = AlterTopic { partitions: 7, name: name.into(), config: Vec::new() };
             let () = client.ask(Kind::AlterTopic, 0, &alter).await.1;
             assert!(now() - begun < 4 * SECOND, "both took {:?}", now() - begun);
-            let is_led_by_others = |described: &super::DescribeClusterReply| {
+            let is_led_by_others = |described: &DescribeClusterReply| {
                 let mut partitions = described.partitions.iter();
                 partitions
                     .all(|known| known.replicas.len() == 3 && known.leader != 0 && known.replicas[0] != away)

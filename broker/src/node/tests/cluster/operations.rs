@@ -1,16 +1,6 @@
 //! What operators ask of a cluster.
 
-use std::cell::RefCell;
-use std::time::Duration;
-
-use ringlog_protocol::messages::{
-    ChangeCluster, DeleteTopic, DescribeClusterReply, Position, Subscribe, Subscribed,
-};
-use ringlog_protocol::{ErrorCode, Kind};
-use ringlog_reactor::sleep;
-
-use super::super::batch_of;
-use super::{LATER, NODES, PAUSE, run, runs};
+use super::*;
 
 /// Production settings come to small clusters, too.
 #[test]

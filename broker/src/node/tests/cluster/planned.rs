@@ -1,20 +1,11 @@
 //! A drain, and a stop in order, are noticed by clients as a short pause at most.
 
-use std::cell::{Cell, RefCell};
-use std::rc::Rc;
-use std::time::Duration;
+use std::cell::Cell;
 
-use ringlog_client::{Client, Record};
-use ringlog_protocol::ErrorCode;
-use ringlog_protocol::messages::ChangeCluster;
-use ringlog_reactor::sim::DiskFaults;
-use ringlog_reactor::{Instant, now, random_u64, sleep, spawn, timeout};
+use ringlog_client::Record;
+use ringlog_reactor::Instant;
 
-#[cfg(feature = "mutants")]
-use super::finds;
-use super::{Machines, NODES, batch_of, client_address, config_of, peer_address, run};
-use crate::config::Begin;
-use crate::node::serve;
+use super::*;
 
 /// The longest time without an acknowledgement.
 const LONGEST_GAP: Duration = Duration::from_millis(50);

@@ -1,16 +1,13 @@
 //! Clusters with TLS and users.
 
 use std::cell::Cell;
-use std::rc::Rc;
-use std::time::Duration;
 
-use ringlog_client::{Client, Position, Record};
-use ringlog_reactor::{Task, sleep, spawn};
+use ringlog_client::{Position, Record};
+use ringlog_reactor::Task;
 use ringlog_security::access::{Operation, Resource, Rule};
 
-use super::{LATER, Machines, NODES, PAUSE, client_address, config_of, ip_of, peer_address, run};
-use crate::config::{Begin, BrokerConfig, Mode, PeerTls, SecurityConfig};
-use crate::node::serve;
+use super::*;
+use crate::config::{Mode, PeerTls, SecurityConfig};
 use crate::node::tests::security::{PASSWORD, client_of, required, write_secrets};
 
 /// The settings of the three restarts in `docs/security.md`.
@@ -212,7 +209,7 @@ fn a_cluster_of_level_1_says_why_it_takes_no_user() {
 #[cfg(feature = "mutants")]
 #[test]
 fn lost_users_and_plain_nodes_are_found() {
-    assert!(super::finds("lone-users-forgotten", grow_a_single_node_with_users));
-    assert!(super::finds("snapshot-without-access", grow_a_single_node_with_users));
-    assert!(super::finds("plain-peer-taken", join_without_tls));
+    assert!(finds("lone-users-forgotten", grow_a_single_node_with_users));
+    assert!(finds("snapshot-without-access", grow_a_single_node_with_users));
+    assert!(finds("plain-peer-taken", join_without_tls));
 }

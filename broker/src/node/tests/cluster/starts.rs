@@ -104,12 +104,8 @@ async fn with_an_old_copy(machines: &Machines) {
 #[cfg(feature = "mutants")]
 #[test]
 fn starts_that_act_before_they_are_accepted_are_found() {
-    use std::panic::catch_unwind;
-    let with = |mutant| move |simulation: &Simulation| simulation.set_mutant(Some(mutant));
-    let found = catch_unwind(|| run_prepared(with("refused-start-fences"), 3, &[], with_a_wrong_number));
-    assert!(found.is_err(), "a refused start fences");
-    let found = catch_unwind(|| run_prepared(with("old-copy-admitted"), 4, &[], with_an_old_copy));
-    assert!(found.is_err(), "an old copy is admitted");
+    assert_found("refused-start-fences", |plant| run_prepared(plant, 3, &[], &with_a_wrong_number));
+    assert_found("old-copy-admitted", |plant| run_prepared(plant, 4, &[], &with_an_old_copy));
 }
 
 /// Two machines were made from one image.

@@ -1,15 +1,6 @@
 //! What a cluster says about itself is true at each moment.
 
-use std::time::Duration;
-
-use ringlog_protocol::Kind;
-use ringlog_protocol::messages::{ChangeCluster, DescribeCluster, DescribeClusterReply};
-#[cfg(feature = "mutants")]
-use ringlog_reactor::sim::Simulation;
-use ringlog_reactor::{now, random_u64, sleep, timeout};
-
-use super::{Machines, NODES, client_address, connect, run};
-use crate::native::wire_client::WireClient;
+use super::*;
 
 /// The answer of the first node that answers, as clients with a list of all nodes get it. Their lists begin
 /// with different nodes.
@@ -40,7 +31,7 @@ async fn start_and_stay_healthy(machines: &Machines) {
         machines.start(node);
         for other in (1..=NODES).filter(|other| *other != node) {
             let delay = Duration::from_micros(random_u64() % 40_000);
-            let (from, to) = (super::ip_of(node), super::ip_of(other));
+            let (from, to) = (ip_of(node), ip_of(other));
             machines.network.set_delay_between(from, to, delay, Duration::ZERO);
         }
     }
@@ -63,16 +54,12 @@ fn a_new_cluster_that_is_healthy_stays_so() {
 #[cfg(feature = "mutants")]
 #[test]
 fn a_state_that_is_not_the_newest_is_found() {
-    let finds = |seed| {
-        let start = || {
-            let simulation = Simulation::new(seed);
-            simulation.set_mutant(Some("status-of-old-state"));
-            let machines = Machines::new(&simulation, seed);
-            simulation.run(start_and_stay_healthy(&machines));
-        };
-        std::panic::catch_unwind(start).is_err()
+    let start = |seed| {
+        let simulation = Simulation::new(seed);
+        simulation.set_mutant(Some("status-of-old-state"));
+        simulation.run(start_and_stay_healthy(&Machines::new(&simulation, seed)));
     };
-    assert!((0..50).any(finds));
+    assert!((0..50).any(|seed| fails(&|| start(seed))));
 }
 
 #[test]

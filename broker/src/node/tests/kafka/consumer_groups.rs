@@ -153,8 +153,7 @@ fn partitions_move_one_by_one_and_never_have_two_readers() {
 #[cfg(feature = "mutants")]
 #[test]
 fn a_commit_of_a_lost_member_that_counts_is_found() {
-    let commits = || run_with(|it| it.set_mutant(Some("lost-member-commits")), 1, come_and_go);
-    assert!(std::panic::catch_unwind(commits).is_err());
+    assert_found("lost-member-commits", |plant| run_with(plant, 1, come_and_go));
 }
 
 async fn come_and_go(_node: SimNode, mut client: KafkaClient) {
@@ -274,17 +273,16 @@ type Known = (String, i32, BTreeSet<i32>);
 /// Members come, leave, and fall silent, and the broker is killed.
 #[test]
 fn members_go_on_after_the_broker_was_killed() {
-    kill_and_go_on(|_| ());
+    kill_and_go_on(&|_| ());
 }
 
 #[cfg(feature = "mutants")]
 #[test]
 fn a_coordinator_that_forgets_its_members_is_found() {
-    let forgetful = || kill_and_go_on(|simulation| simulation.set_mutant(Some("members-unstored")));
-    assert!(std::panic::catch_unwind(forgetful).is_err());
+    assert_found("members-unstored", kill_and_go_on);
 }
 
-fn kill_and_go_on(prepare: impl Fn(&Simulation)) {
+fn kill_and_go_on(prepare: Prepare<'_>) {
     for seed in 0..12 {
         let simulation = Simulation::new(seed);
         prepare(&simulation);

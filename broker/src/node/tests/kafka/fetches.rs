@@ -186,6 +186,5 @@ fn a_waiting_fetch_counts_batches_that_are_not_durable_yet() {
 #[cfg(feature = "mutants")]
 #[test]
 fn a_fetch_that_sleeps_too_long_is_found() {
-    let late = || run_with(|it| it.set_mutant(Some("uncommitted-bytes-uncounted")), 1, fetch_during_a_commit);
-    assert!(std::panic::catch_unwind(late).is_err());
+    assert_found("uncommitted-bytes-uncounted", |plant| run_with(plant, 1, fetch_during_a_commit));
 }

@@ -1,20 +1,12 @@
 //! A request gets the same answers in place and on the general way.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use bytes::Bytes;
-use ringlog_kafka::messages::*;
 use ringlog_kafka::reply::text;
-use ringlog_protocol::batch::{BatchBuilder, Compression, ProducerStamp, split_batches};
-use ringlog_protocol::codec::compress;
-use ringlog_reactor::sim::Simulation;
-use ringlog_reactor::{Random, sleep};
+use ringlog_reactor::Random;
 
 use super::groups::Member;
-use super::{ADDRESS, KafkaClient, PARTITIONS, fetch, produce, run_with, start};
-use crate::config::{BrokerConfig, KafkaConfig};
-use crate::node::tests::{SimNode, batch_of, config};
+use super::*;
 
 const REQUESTS: usize = 60;
 
@@ -56,7 +48,7 @@ async fn outcome(seed: u64, tags: BTreeMap<i32, Bytes>) -> (Vec<ProduceResponse>
     (replies, ends.collect())
 }
 
-fn compare_both_ways(prepare: impl Fn(&Simulation)) {
+fn compare_both_ways(prepare: Prepare<'_>) {
     for seed in 0..8 {
         let (general, in_place) = (Simulation::new(seed), Simulation::new(seed));
         prepare(&in_place);
@@ -70,7 +62,7 @@ fn compare_both_ways(prepare: impl Fn(&Simulation)) {
 
 #[test]
 fn both_ways_give_the_same_answers() {
-    compare_both_ways(|_| ());
+    compare_both_ways(&|_| ());
 }
 
 async fn produce_behind_a_fetch(_node: SimNode, mut client: KafkaClient) {
@@ -86,16 +78,14 @@ async fn produce_behind_a_fetch(_node: SimNode, mut client: KafkaClient) {
 
 #[test]
 fn a_reply_waits_for_that_to_an_earlier_fetch() {
-    run_with(|_| (), 3, produce_behind_a_fetch);
+    run(3, produce_behind_a_fetch);
 }
 
 #[cfg(feature = "mutants")]
 #[test]
 fn repeated_batches_and_early_replies_are_found() {
-    let repeated = || compare_both_ways(|it| it.set_mutant(Some("in-place-batches-repeated")));
-    assert!(std::panic::catch_unwind(repeated).is_err());
-    let early = || run_with(|it| it.set_mutant(Some("in-place-reply-overtakes")), 1, produce_behind_a_fetch);
-    assert!(std::panic::catch_unwind(early).is_err());
+    assert_found("in-place-batches-repeated", compare_both_ways);
+    assert_found("in-place-reply-overtakes", |plant| run_with(plant, 1, produce_behind_a_fetch));
 }
 
 /// The replies to the fetches of a seed. Some of them have errors.
@@ -134,7 +124,7 @@ pub(in crate::node::tests) fn commit(offset: i64, is_general: bool) -> OffsetCom
 }
 
 /// Clients send commits on both ways without waiting. The last one in the log counts, also after a restart.
-fn commit_on_both_ways(prepare: impl Fn(&Simulation), clients: usize) {
+fn commit_on_both_ways(prepare: Prepare<'_>, clients: usize) {
     for seed in 0..12 {
         let simulation = Simulation::new(seed);
         prepare(&simulation);
@@ -174,19 +164,14 @@ fn commit_on_both_ways(prepare: impl Fn(&Simulation), clients: usize) {
 
 #[test]
 fn commits_on_both_ways_take_effect_in_the_order_of_the_log() {
-    (1..=3).for_each(|clients| commit_on_both_ways(|_| (), clients));
+    (1..=3).for_each(|clients| commit_on_both_ways(&|_| (), clients));
 }
 
 #[cfg(feature = "mutants")]
 #[test]
 fn commits_that_overtake_others_are_found() {
-    for (mutant, clients) in [("in-place-commit-overtakes", 1), ("in-place-commit-beside-writes", 3)] {
-        assert!(
-            std::panic::catch_unwind(|| commit_on_both_ways(|it| it.set_mutant(Some(mutant)), clients))
-                .is_err(),
-            "{mutant}"
-        );
-    }
+    assert_found("in-place-commit-overtakes", |plant| commit_on_both_ways(plant, 1));
+    assert_found("in-place-commit-beside-writes", |plant| commit_on_both_ways(plant, 3));
 }
 
 #[test]

@@ -32,7 +32,9 @@ use ringlog_reactor::net::TcpStream;
 use ringlog_reactor::sim::Simulation;
 use ringlog_reactor::{now, sleep, spawn, timeout};
 
-use super::{SimNode, batch_of, config, ends_of};
+#[cfg(feature = "mutants")]
+use super::assert_found;
+use super::{Boxed, Prepare, SimNode, batch_of, config, ends_of};
 use crate::config::{BrokerConfig, KafkaConfig};
 use crate::kafka::table::served;
 
@@ -144,11 +146,15 @@ async fn create(mut client: KafkaClient) -> KafkaClient {
 }
 
 fn run(seeds: u64, test: impl AsyncFn(SimNode, KafkaClient)) {
-    run_with(|_| (), seeds, test);
+    run_with(&|_| (), seeds, test);
 }
 
 /// The same. `prepare` can change the simulation before.
-fn run_with(prepare: impl Fn(&Simulation), seeds: u64, test: impl AsyncFn(SimNode, KafkaClient)) {
+fn run_with(prepare: Prepare<'_>, seeds: u64, test: impl AsyncFn(SimNode, KafkaClient)) {
+    run_boxed(prepare, seeds, &|node, client| Box::pin(test(node, client)));
+}
+
+fn run_boxed<'a>(prepare: Prepare<'_>, seeds: u64, test: &dyn Fn(SimNode, KafkaClient) -> Boxed<'a>) {
     for seed in 0..seeds {
         let simulation = Simulation::new(seed);
         prepare(&simulation);

@@ -2,28 +2,19 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 use std::rc::Rc;
-use std::time::Duration;
 
 use ringlog_kafka::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
-use ringlog_kafka::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use ringlog_kafka::messages::metadata_response::MetadataResponsePartition;
 use ringlog_kafka::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use ringlog_kafka::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
 use ringlog_kafka::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
-use ringlog_kafka::messages::*;
-use ringlog_kafka::protocol::Request;
-use ringlog_kafka::{Code, StrBytes};
-use ringlog_protocol::batch::{BatchBuilder, ProducerStamp, RecordIter, records_section, split_batches};
-use ringlog_reactor::sim::{DiskFaults, Simulation};
-use ringlog_reactor::{sleep, spawn, timeout};
+use ringlog_protocol::batch::{RecordIter, records_section};
+use ringlog_reactor::sim::DiskFaults;
 
-use super::super::{SimNode, batch_of, config};
-use super::{ADDRESS, KafkaClient, PARTITIONS, ask, create, fetch, name, produce, run, run_with};
-use crate::config::{BrokerConfig, KafkaConfig};
+use super::*;
 
 /// Errors after which a client looks for the right broker, and asks again.
 const RETRIABLE: [Code; 5] = [
@@ -465,7 +456,7 @@ fn a_hanging_transaction_is_found_and_aborted() {
 
 /// The outcome may not be in the journal then. A later request must not complete the transaction on the cores
 /// whose journals are sound.
-fn commit_into_a_failing_journal(prepare: impl Fn(&Simulation)) {
+fn commit_into_a_failing_journal(prepare: Prepare<'_>) {
     for seed in 0..12 {
         let simulation = Simulation::new(seed);
         let start = async || {
@@ -501,24 +492,22 @@ fn commit_into_a_failing_journal(prepare: impl Fn(&Simulation)) {
 
 #[test]
 fn a_commit_into_a_failing_journal_is_whole_or_nothing() {
-    commit_into_a_failing_journal(|_| ());
+    commit_into_a_failing_journal(&|_| ());
 }
 
 #[cfg(feature = "mutants")]
 #[test]
 fn a_broker_that_checks_too_little_is_found() {
-    let doubtful = || commit_into_a_failing_journal(|it| it.set_mutant(Some("doubtful-outcome-marked")));
-    assert!(std::panic::catch_unwind(doubtful).is_err());
-    let unasked = || run_with(|it| it.set_mutant(Some("transaction-unasked")), 1, write_outside);
-    assert!(std::panic::catch_unwind(unasked).is_err());
-    let with_earlier = |simulation: &Simulation| {
-        with_slow_disk(simulation);
-        simulation.set_mutant(Some("arriving-ignored"));
-    };
-    let earlier = || run_with(with_earlier, 1, read_offset_during_commit);
-    assert!(std::panic::catch_unwind(earlier).is_err());
-    let same_epoch = || run_with(|it| it.set_mutant(Some("timeout-keeps-epoch")), 1, take_too_long);
-    assert!(std::panic::catch_unwind(same_epoch).is_err());
+    assert_found("doubtful-outcome-marked", commit_into_a_failing_journal);
+    assert_found("transaction-unasked", |plant| run_with(plant, 1, write_outside));
+    assert_found("arriving-ignored", |plant| {
+        let prepare = |simulation: &Simulation| {
+            with_slow_disk(simulation);
+            plant(simulation);
+        };
+        run_with(&prepare, 1, read_offset_during_commit);
+    });
+    assert_found("timeout-keeps-epoch", |plant| run_with(plant, 1, take_too_long));
 }
 
 async fn offset_of(group: &str) -> (i16, i64) {
@@ -582,7 +571,7 @@ fn with_slow_disk(simulation: &Simulation) {
 
 #[test]
 fn an_offset_is_unstable_before_it_is_stored() {
-    run_with(with_slow_disk, 3, read_offset_during_commit);
+    run_with(&with_slow_disk, 3, read_offset_during_commit);
 }
 
 #[test]
@@ -648,7 +637,7 @@ async fn check(committed_ones: &BTreeSet<String>, aborted: &BTreeSet<String>) {
 }
 
 /// Crashes three times with each seed, and returns the number of committed transactions.
-fn crash_between_transactions(seeds: std::ops::Range<u64>, prepare: impl Fn(&Simulation)) -> usize {
+fn crash_between_transactions(seeds: std::ops::Range<u64>, prepare: Prepare<'_>) -> usize {
     let (mut committed, mut aborted, mut together) = (0, false, false);
     for seed in seeds {
         let outcomes = Rc::new(RefCell::new(Outcomes::default()));
@@ -678,7 +667,7 @@ fn crash_between_transactions(seeds: std::ops::Range<u64>, prepare: impl Fn(&Sim
 
 #[test]
 fn a_crash_at_any_await_leaves_no_transaction_torn() {
-    let committed = crash_between_transactions(0..20, |_| ());
+    let committed = crash_between_transactions(0..20, &|_| ());
     assert!(committed > 100, "only {committed} transactions were committed: the crashes come too early");
 }
 
@@ -686,10 +675,7 @@ fn a_crash_at_any_await_leaves_no_transaction_torn() {
 #[test]
 fn broken_transactions_are_found() {
     for mutant in ["markers-before-outcome", "transactions-forgotten"] {
-        let found = std::panic::catch_unwind(|| {
-            crash_between_transactions(0..50, |simulation| simulation.set_mutant(Some(mutant)))
-        });
-        assert!(found.is_err(), "{mutant}");
+        assert_found(mutant, |plant| _ = crash_between_transactions(0..50, plant));
     }
 }
 

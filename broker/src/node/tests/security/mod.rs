@@ -22,7 +22,7 @@ use ringlog_security::access::{Operation, Resource, ResourceKind, Rule};
 use ringlog_security::testing::Authority;
 
 use super::kafka::KafkaClient;
-use super::{SimNode, config, create_topic};
+use super::{Prepare, SimNode, Test, config, create_topic};
 use crate::config::{BrokerConfig, KafkaConfig, Mode, SecurityConfig};
 use crate::native::wire_client::WireClient;
 
@@ -152,17 +152,16 @@ fn subsets(rights: &[Right]) -> impl Iterator<Item = Vec<Right>> {
 }
 
 /// The test must pass. With the feature `mutants`, it must also fail with each of these planted bugs.
+#[cfg_attr(not(feature = "mutants"), expect(unused_variables))]
 fn run(mutants: &[&'static str], test: impl AsyncFn(&Secured)) {
-    let run_with = |_mutant: Option<&'static str>| {
-        let simulation = Simulation::new(0);
-        #[cfg(feature = "mutants")]
-        simulation.set_mutant(_mutant);
-        let whole = async { test(&Secured::start(simulation.disk()).await).await };
-        simulation.run(async { timeout(5 * LIFETIME, whole).await }).expect("it ends");
-    };
-    run_with(None);
-    for mutant in mutants.iter().filter(|_| cfg!(feature = "mutants")) {
-        let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| run_with(Some(*mutant))));
-        assert!(outcome.is_err(), "{mutant} was not found");
-    }
+    run_prepared(&|_| (), &test);
+    #[cfg(feature = "mutants")]
+    mutants.iter().for_each(|mutant| super::assert_found(mutant, |plant| run_prepared(plant, &test)));
+}
+
+fn run_prepared(prepare: Prepare<'_>, test: &dyn Test<Secured>) {
+    let simulation = Simulation::new(0);
+    prepare(&simulation);
+    let whole = async { test.run(&Secured::start(simulation.disk()).await).await };
+    simulation.run(timeout(5 * LIFETIME, whole)).expect("it ends");
 }
