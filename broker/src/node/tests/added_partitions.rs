@@ -37,7 +37,7 @@ fn running_clients_use_partitions_that_are_added() {
         let mut found = BTreeSet::new();
         while let Ok(Some(record)) = timeout(Duration::from_secs(1), all.next()).await {
             let record = record.unwrap();
-            found.insert((record.partition, String::from_utf8(record.value.unwrap().to_vec()).unwrap()));
+            found.insert((record.partition, value_of(&record)));
         }
         assert_eq!(found, expected);
         assert!(found.iter().map(|(partition, _)| partition).collect::<BTreeSet<_>>().len() > 2);

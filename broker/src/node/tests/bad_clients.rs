@@ -32,7 +32,7 @@ fn garbage_is_refused_and_costs_nobody_else_anything() {
                 // stays open.
                 let _ = timeout(2 * STALLED_AFTER, stranger.read_to_end()).await;
                 stranger.shutdown();
-                honest.try_send_batch(handle, batch_of(&["still served"])).await.unwrap();
+                append(&mut honest, handle, batch_of(&["still served"])).await;
             }
             drop(honest);
             node.stop().await;
@@ -54,8 +54,7 @@ fn a_subscriber_that_never_reads_holds_back_nobody() {
 
         let value = "x".repeat(60 << 10);
         for offset in 0..200 {
-            let produced = producer.try_send_batch(handle, batch_of(&[&value])).await.unwrap();
-            assert_eq!(produced.base_offset, offset);
+            assert_eq!(append(&mut producer, handle, batch_of(&[&value])).await, offset);
             let delivered = live.next_frame().await;
             let (header, _) = split_batches(&delivered.payload).next().unwrap().unwrap();
             assert_eq!(header.base_offset, offset, "the live reader keeps up");
@@ -155,8 +154,7 @@ fn announced_frames_hold_nobody_up() {
         for offset in 0..5 {
             let begun = now();
             let batch = large_batch(2, 900_000 + offset * 1_000);
-            let produced = honest.try_send_batch(handle, batch).await.unwrap();
-            assert_eq!(produced.base_offset, offset as i64);
+            assert_eq!(append(&mut honest, handle, batch).await, offset as i64);
             assert!(now() - begun < Duration::from_millis(500), "batch {offset}: {:?}", now() - begun);
         }
         drop((stalled, honest));

@@ -28,19 +28,21 @@ async fn sound_start() -> StartSummary {
 }
 
 async fn create(client: &mut WireClient, name: &str) {
-    let create = CreateTopic { name: name.into(), partitions: 2, config: vec![] };
-    client.tell(Kind::CreateTopic, 0, &create).await;
-    client.next_frame().await;
+    answer_to(client, Kind::CreateTopic, 0, &new_topic(name, 2)).await;
 }
 
-/// Produces a record to both partitions of a topic, which is created if it does not exist, and waits for the
-/// acks.
-async fn promise(address: SocketAddr) {
-    let mut client = WireClient::connect(address, None).await;
+async fn delete_orders(client: &mut WireClient) {
+    answer_to(client, Kind::DeleteTopic, 0, &DeleteTopic { name: "orders".into() }).await;
+}
+
+/// Starts, produces a record to both partitions of a topic, which is created if it does not exist, and waits
+/// for the acks.
+async fn promise() {
+    let mut client = WireClient::connect(sound_start().await.address, None).await;
     create(&mut client, "orders").await;
     for partition in 0..2 {
         let handle = open(&mut client, partition).await;
-        client.try_send_batch(handle, batch_of(&["promised"])).await.unwrap();
+        append(&mut client, handle, batch_of(&["promised"])).await;
     }
 }
 
@@ -49,8 +51,7 @@ async fn troubled_life() {
     let Some(summary) = start().await else { return };
     let mut client = WireClient::connect(summary.address, None).await;
     create(&mut client, "other").await;
-    client.tell(Kind::DeleteTopic, 0, &DeleteTopic { name: "orders".into() }).await;
-    client.next_frame().await;
+    delete_orders(&mut client).await;
     create(&mut client, "orders").await;
 }
 
@@ -78,9 +79,14 @@ struct Trouble {
 /// knows.
 fn promise_twice(seed: u64, disk: &SimDisk) {
     for nth in 0..2 {
-        let simulation = Simulation::with_disk(seed + nth, disk.clone());
-        simulation.run(async { promise(sound_start().await.address).await });
+        Simulation::with_disk(seed + nth, disk.clone()).run(promise());
     }
+}
+
+fn assert_promises_outlive_a_crash(seed: u64, disk: SimDisk, case: &str) {
+    disk.crash();
+    let ends = Simulation::with_disk(seed, disk).run(async { ends_of(sound_start().await.address).await });
+    assert!(ends.is_some_and(|ends| ends.iter().all(|end| *end > 0)), "{case}: {ends:?}");
 }
 
 /// Whether the run on this disk reached this sync, which then failed.
@@ -93,14 +99,11 @@ fn is_outlived(trouble: Trouble, disk: SimDisk) -> bool {
     disk.fail_sync_after(u64::MAX, EIO);
     // The page cache is still that of the run before. The next run shows whether its journal is still there,
     // and the one after it whether its segments are.
-    life(3).run(async { promise(sound_start().await.address).await });
+    life(3).run(promise());
     let after_one = disk.copy();
-    life(4).run(async { promise(sound_start().await.address).await });
+    life(4).run(promise());
     for disk in [after_one, disk] {
-        disk.crash();
-        let ends =
-            Simulation::with_disk(seed, disk).run(async { ends_of(sound_start().await.address).await });
-        assert!(ends.is_some_and(|ends| ends.iter().all(|end| *end > 0)), "{trouble:?}: {ends:?}");
+        assert_promises_outlive_a_crash(seed, disk, &format!("{trouble:?}"));
     }
     came
 }
@@ -151,9 +154,7 @@ fn a_topic_whose_making_is_in_doubt_survives_a_start_whose_sync_fails() {
         let came = !disk.has_sync_to_fail();
         disk.fail_sync_after(u64::MAX, EIO);
         promise_twice(3, &disk);
-        disk.crash();
-        let ends = Simulation::with_disk(5, disk).run(async { ends_of(sound_start().await.address).await });
-        assert!(ends.is_some_and(|ends| ends.iter().all(|end| *end > 0)), "sync {sync}: {ends:?}");
+        assert_promises_outlive_a_crash(5, disk, &format!("sync {sync}"));
         if !came {
             break;
         }
@@ -166,8 +167,7 @@ fn a_topic_whose_making_is_in_doubt_survives_a_start_whose_sync_fails() {
 async fn deletion_in_doubt(disk: SimDisk) {
     let mut client = WireClient::connect(sound_start().await.address, None).await;
     let watcher = spawn(fail_the_sync_of_a_change(disk));
-    client.tell(Kind::DeleteTopic, 0, &DeleteTopic { name: "orders".into() }).await;
-    client.next_frame().await;
+    delete_orders(&mut client).await;
     watcher.await;
 }
 

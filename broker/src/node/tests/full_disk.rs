@@ -1,8 +1,6 @@
 //! A node on a full disk. Operations that free space work, and refused operations succeed when there is space
 //! again.
 
-use ringlog_reactor::sim::DiskFaults;
-
 use super::*;
 use crate::offline::{self, OfflineError};
 
@@ -50,8 +48,7 @@ fn a_topic_is_deleted_on_a_disk_that_is_full_to_the_last_block() {
         leave(&disk, 10 << 20);
         assert!(fill(&mut client, handle).await > 0);
         leave(&disk, 0);
-        let delete = DeleteTopic { name: "orders".into() };
-        let (_, ()) = client.ask(Kind::DeleteTopic, 0, &delete).await;
+        delete_topic(&mut client, "orders").await;
         create_topic(&mut client, 1).await;
         let handle = open(&mut client, 0).await;
         assert_eq!(produce_at_last(&mut client, handle).await, 0);
@@ -104,9 +101,7 @@ fn large_produces_that_wait_on_a_full_disk_are_refused_and_the_same_ones_are_tak
 /// A node fills its disk and is killed. Returns the end of the log.
 async fn fill_and_be_killed(disk: SimDisk, config: BrokerConfig) -> i64 {
     let node = SimNode::start_as(config.clone(), 1).await;
-    let mut client = node.connect().await;
-    create_topic(&mut client, 2).await;
-    let handle = open(&mut client, 0).await;
+    let (mut client, handle) = node.create_and_open(2).await;
     produce_at_last(&mut client, handle).await;
     drop(client);
     node.stop().await;
@@ -135,9 +130,7 @@ fn a_start_on_a_full_disk_takes_the_space_of_what_the_journal_needs_no_more() {
             let node = SimNode::start(1).await;
             let [found, _] = ends_of(node.address).await.unwrap();
             assert!(found >= end, "{found} of {end}");
-            let mut client = node.connect().await;
-            let (_, ()) = client.ask(Kind::DeleteTopic, 0, &DeleteTopic { name: "orders".into() }).await;
-            drop(client);
+            delete_topic(&mut node.connect().await, "orders").await;
             node.stop().await;
         });
     }
@@ -178,9 +171,7 @@ fn a_topic_that_a_full_disk_has_no_room_for_is_made_when_there_is_some() {
             let mut client = node.connect().await;
             sleep(Duration::from_secs(1)).await;
             disk.set_full(true);
-            let create = CreateTopic { name: "orders".into(), partitions: 6, config: vec![] };
-            client.tell(Kind::CreateTopic, 0, &create).await;
-            let refused = client.next_frame().await.error();
+            let refused = answer_to(&mut client, Kind::CreateTopic, 0, &new_topic("orders", 6)).await.error();
             assert_eq!(refused.error_code(), ErrorCode::DiskFull, "{}", refused.message);
             assert!(refused.retryable);
             disk.set_full(false);
@@ -200,8 +191,7 @@ fn a_full_disk_refuses_produces_serves_reads_and_recovers_by_itself() {
         disk.set_full(true);
         let acked = fill(&mut client, handle).await;
         assert!(acked > 0, "the journal's files were made before the disk was full");
-        let (_, fetched): (_, Fetched) = client.ask(Kind::Fetch, handle, &fetch_from(acked - 1)).await;
-        assert_eq!(fetched.high_watermark, acked);
+        assert_eq!(high_watermark(&mut client, handle, acked - 1).await, acked);
 
         disk.set_full(false);
         assert_eq!(produce_at_last(&mut client, handle).await, acked);
@@ -219,9 +209,7 @@ fn every_produce_is_answered_while_the_disk_is_full() {
             let small =
                 StorageSizes { journal_file_bytes: 64 << 10, journal_files: 2, ..StorageSizes::default() };
             let node = SimNode::start_as(BrokerConfig { storage: small, ..config() }, 1).await;
-            let mut client = node.connect().await;
-            create_topic(&mut client, 1).await;
-            let handle = open(&mut client, 0).await;
+            let (mut client, handle) = node.create_and_open(1).await;
             sleep(Duration::from_secs(1)).await;
             disk.set_full(true);
             // More than the journal has room for, and sent without waiting.
@@ -242,8 +230,7 @@ fn every_produce_is_answered_while_the_disk_is_full() {
                 }
             }
             assert!(acked > 0 && refused > 0, "{acked} acknowledged, {refused} refused");
-            let (_, fetched): (_, Fetched) = client.ask(Kind::Fetch, handle, &fetch_from(acked - 1)).await;
-            assert_eq!(fetched.high_watermark, acked);
+            assert_eq!(high_watermark(&mut client, handle, acked - 1).await, acked);
         });
     }
 }

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use ringlog_fuzz::{Random, Target, Verdict};
-use ringlog_protocol::frame_len;
+use ringlog_protocol::{ErrorReply, frame_len, try_encode};
 
 use super::*;
 
@@ -59,9 +59,7 @@ fn check(bytes: &[u8]) -> Verdict {
         let verdict = timeout(4 * STALLED_AFTER, stranger(node.address, bytes)).await;
         let produced = honest.try_send_batch(handle, batch_of(&["still served"])).await;
         // The input may delete the topic, as any client may.
-        let gone = |error: &ringlog_protocol::ErrorReply| {
-            error.error_code() == ringlog_protocol::ErrorCode::UnknownTopic
-        };
+        let gone = |error: &ErrorReply| error.error_code() == ErrorCode::UnknownTopic;
         assert!(
             produced.as_ref().is_ok_and(|done| done.base_offset >= 0) || produced.as_ref().is_err_and(gone)
         );
@@ -73,8 +71,7 @@ fn check(bytes: &[u8]) -> Verdict {
 
 #[test]
 fn fuzz_connection() {
-    let hello =
-        ringlog_protocol::try_encode(ringlog_protocol::Kind::Hello, 0, 0, 0, &Hello::new("fuzz", Some(0)));
+    let hello = try_encode(Kind::Hello, 0, 0, 0, &Hello::new("fuzz", Some(0)));
     let hello = hello.expect("a hello is short").to_vec();
     // Every input gets a new node. Its files and buffers take most of the memory.
     let target = Target::new("connection").seeds([hello]).corpus(env!("CARGO_MANIFEST_DIR"));

@@ -32,8 +32,8 @@ async fn publish_for_ever(shards: usize, acked: Rc<Cell<i64>>) {
     }
     let handle = open(&mut client, 0).await;
     for number in (acked.get() - 2).max(0).. {
-        let produced = client.try_send_batch(handle, numbered(number)).await.unwrap();
-        assert_eq!(produced.base_offset, number * RECORDS, "each batch has one place");
+        let offset = append(&mut client, handle, numbered(number)).await;
+        assert_eq!(offset, number * RECORDS, "each batch has one place");
         acked.set(acked.get().max(number + 1));
     }
 }

@@ -15,7 +15,7 @@ fn a_start_without_the_folder_of_a_topic_changes_nothing_until_an_operator_accep
     simulation.run(async {
         let (node, mut client) = start_with_topic(2, Some(0), 2).await;
         let handle = open(&mut client, 0).await;
-        client.try_send_batch(handle, batch_of(&["one"])).await.unwrap();
+        append(&mut client, handle, batch_of(&["one"])).await;
         drop(client);
         node.stop().await;
 
@@ -46,7 +46,7 @@ fn metadata_that_cannot_be_read_now_is_not_called_damaged() {
     let simulation = Simulation::new(52);
     let disk = simulation.disk();
     simulation.run(async {
-        SimNode::start(2).await.stop().await;
+        start_and_stop(2).await;
         for file in ["/data/metadata", "/data/cluster"] {
             let copy = format!("{file}.copy");
             disk.forbid(file, EACCES, false);
@@ -56,9 +56,9 @@ fn metadata_that_cannot_be_read_now_is_not_called_damaged() {
             assert!(!refused.contains("damaged"), "{refused}");
             // One copy is enough.
             disk.allow(&copy);
-            SimNode::start(2).await.stop().await;
+            start_and_stop(2).await;
             disk.allow(file);
         }
-        SimNode::start(2).await.stop().await;
+        start_and_stop(2).await;
     });
 }

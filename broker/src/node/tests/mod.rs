@@ -30,21 +30,21 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlog_client::Client;
+use ringlog_client::{Acked, Client, ConsumedRecord, DeliveryError};
 use ringlog_protocol::batch::{BatchBuilder, split_batches};
 use ringlog_protocol::limits::HEADER_BYTES;
 use ringlog_protocol::messages::{
     CreateTopic, CreateTopicReply, Credit, DeleteTopic, Fetch, Fetched, Hello, ListOffsets, ListOffsetsReply,
     MetadataReply, MetadataRequest, Open, Opened, Position, Produced, Subscribe, Subscribed, Unsubscribe,
 };
-use ringlog_protocol::{Ack, ErrorCode, Kind, encode, encode_with_payload};
+use ringlog_protocol::{Ack, Body, ErrorCode, Kind, encode, encode_with_payload};
 use ringlog_reactor::net::TcpStream;
-use ringlog_reactor::sim::{SimDisk, Simulation};
+use ringlog_reactor::sim::{DiskFaults, SimDisk, Simulation};
 use ringlog_reactor::{mailbox, now, sleep, spawn, timeout};
 
 use crate::config::{BrokerConfig, StorageSizes};
 use crate::limits::{HANDSHAKE_WITHIN, MAX_SUBSCRIPTIONS, STALLED_AFTER};
-use crate::native::wire_client::WireClient;
+use crate::native::wire_client::{Received, WireClient};
 use crate::node::{NodeError, serve};
 
 pub(super) fn config() -> BrokerConfig {
@@ -120,6 +120,14 @@ impl SimNode {
         (client, handle)
     }
 
+    /// Creates the topic `orders` on a new connection. Returns that, and its handle of partition 0.
+    async fn create_and_open(&self, partitions: u32) -> (WireClient, u32) {
+        let mut client = self.connect().await;
+        create_topic(&mut client, partitions).await;
+        let handle = open(&mut client, 0).await;
+        (client, handle)
+    }
+
     async fn client(&self) -> Client {
         Client::connect([self.address.to_string()]).await.unwrap()
     }
@@ -128,6 +136,10 @@ impl SimNode {
         self.stop.send(()).await.ok();
         assert!(self.running.await.is_ok());
     }
+}
+
+async fn start_and_stop(shards: usize) {
+    SimNode::start(shards).await.stop().await;
 }
 
 /// A node with the topic `orders`, and a client of `shard`.
@@ -140,8 +152,8 @@ async fn start_with_topic(shards: usize, shard: Option<u32>, partitions: u32) ->
 
 /// The same with one shard. Also returns the handle of partition 0.
 async fn start_and_open(partitions: u32) -> (SimNode, WireClient, u32) {
-    let (node, mut client) = start_with_topic(1, None, partitions).await;
-    let handle = open(&mut client, 0).await;
+    let node = SimNode::start(1).await;
+    let (client, handle) = node.create_and_open(partitions).await;
     (node, client, handle)
 }
 
@@ -165,9 +177,33 @@ fn crash_repeatedly<F: Future>(seed: u64, runs: u64, polls: u64, work: impl Fn(&
     }
 }
 
+/// Sends a batch that the broker must accept, and returns its offset.
+async fn append(client: &mut WireClient, handle: u32, batch: bytes::Bytes) -> i64 {
+    client.try_send_batch(handle, batch).await.unwrap().base_offset
+}
+
 /// Sends a batch that the broker must refuse.
 async fn refusal_of(client: &mut WireClient, handle: u32, batch: bytes::Bytes) -> ErrorCode {
     client.try_send_batch(handle, batch).await.unwrap_err().error_code()
+}
+
+/// Sends a request, and returns the next frame, which may be an error.
+async fn answer_to(client: &mut WireClient, kind: Kind, handle: u32, body: &impl Body) -> Received {
+    client.tell(kind, handle, body).await;
+    client.next_frame().await
+}
+
+/// The high watermark in the reply to a fetch from this offset.
+async fn high_watermark(client: &mut WireClient, handle: u32, offset: i64) -> i64 {
+    client.ask::<_, Fetched>(Kind::Fetch, handle, &fetch_from(offset)).await.1.high_watermark
+}
+
+fn is_refused(outcome: &Result<Acked, DeliveryError>, code: ringlog_client::ErrorCode) -> bool {
+    matches!(outcome, Err(DeliveryError::Refused(refusal)) if refusal.code == code)
+}
+
+fn value_of(record: &ConsumedRecord) -> String {
+    String::from_utf8(record.value.as_ref().unwrap().to_vec()).unwrap()
 }
 
 pub(super) fn batch_of(values: &[&str]) -> bytes::Bytes {
@@ -178,10 +214,21 @@ pub(super) fn batch_of(values: &[&str]) -> bytes::Bytes {
     builder.finish_plain()
 }
 
+fn new_topic(name: &str, partitions: u32) -> CreateTopic {
+    CreateTopic { name: name.into(), partitions, config: Vec::new() }
+}
+
 pub(super) async fn create_topic(client: &mut WireClient, partitions: u32) {
-    let create = CreateTopic { name: "orders".into(), partitions, config: vec![] };
-    let reply: CreateTopicReply = client.ask(Kind::CreateTopic, 0, &create).await.1;
+    let reply: CreateTopicReply = client.ask(Kind::CreateTopic, 0, &new_topic("orders", partitions)).await.1;
     assert_eq!(reply.topic.partitions.len(), partitions as usize);
+}
+
+async fn delete_topic(client: &mut WireClient, name: &str) {
+    client.ask::<_, ()>(Kind::DeleteTopic, 0, &DeleteTopic { name: name.into() }).await;
+}
+
+async fn topic_count(client: &mut WireClient) -> usize {
+    client.ask::<_, MetadataReply>(Kind::Metadata, 0, &MetadataRequest { topics: None }).await.1.topics.len()
 }
 
 pub(super) async fn open(client: &mut WireClient, partition: u32) -> u32 {
@@ -196,8 +243,7 @@ async fn produce_and_subscribe(shards: usize) {
     for partition in 0..3 {
         let handle = open(&mut client, partition).await;
         let value = format!("to {partition}");
-        let produced = client.try_send_batch(handle, batch_of(&[&value, "and more"])).await.unwrap();
-        assert_eq!(produced.base_offset, 0);
+        assert_eq!(append(&mut client, handle, batch_of(&[&value, "and more"])).await, 0);
         let subscribe = Subscribe { from: Position::Begin, credit_bytes: 1 << 20 };
         let (_, subscribed): (_, Subscribed) = client.ask(Kind::Subscribe, handle, &subscribe).await;
         assert_eq!(subscribed.high_watermark, 2);
@@ -221,9 +267,7 @@ async fn log_ends(shards: usize) -> Option<[i64; 2]> {
 
 pub(super) async fn ends_of(address: SocketAddr) -> Option<[i64; 2]> {
     let mut client = WireClient::connect(address, None).await;
-    let all = MetadataRequest { topics: None };
-    let (_, metadata): (_, MetadataReply) = client.ask(Kind::Metadata, 0, &all).await;
-    if metadata.topics.is_empty() {
+    if topic_count(&mut client).await == 0 {
         return None;
     }
     let mut ends = [0; 2];
@@ -250,6 +294,11 @@ fn large_batch(number: u8, bytes: usize) -> bytes::Bytes {
 
 fn produce_frame(request: u32, handle: u32, ack: Ack, batch: &[u8]) -> Vec<u8> {
     [&encode_with_payload(Kind::Produce, request, handle, ack.flags(), &(), batch.len())[..], batch].concat()
+}
+
+/// Every read, write and sync of the disk stalls.
+fn slow_down(disk: &SimDisk, stall_for: Duration) {
+    disk.set_faults(DiskFaults { stall: 1, stall_for, ..DiskFaults::default() });
 }
 
 /// Fails the sync of the folder, which is the next one after the node's file was replaced.

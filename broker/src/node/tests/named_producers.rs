@@ -15,8 +15,7 @@ async fn read(client: &Client) -> BTreeMap<(u32, i64), u32> {
     let mut consumer = client.consumer("orders").from(Position::Begin).build().await.unwrap();
     while let Ok(record) = timeout(Duration::from_secs(2), consumer.next()).await {
         let record = record.unwrap().unwrap();
-        let value = String::from_utf8(record.value.unwrap().to_vec()).unwrap();
-        found.insert((record.partition, record.offset), value.parse().unwrap());
+        found.insert((record.partition, record.offset), value_of(&record).parse().unwrap());
     }
     found
 }
@@ -101,10 +100,7 @@ fn an_earlier_producer_with_the_name_is_refused() {
         let later = build().await;
         assert_eq!(later.written(), [1, 0]);
         let refused = send(&earlier, "2").await;
-        let is_fenced = |refused: &DeliveryError| {
-            matches!(refused, DeliveryError::Refused(refusal) if refusal.code == ErrorCode::FencedProducer)
-        };
-        assert!(refused.as_ref().is_err_and(is_fenced), "{refused:?}");
+        assert!(is_refused(&refused, ErrorCode::FencedProducer), "{refused:?}");
         assert_eq!(send(&earlier, "3").await, Err(DeliveryError::NotSent));
         assert!(send(&later, "2").await.is_ok());
         drop((client, earlier, later));

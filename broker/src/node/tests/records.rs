@@ -78,12 +78,9 @@ fn a_damaged_large_batch_is_refused_and_the_next_is_taken() {
             let mut wrong = large_batch(1, 400_000).to_vec();
             wrong[300_000] ^= 1;
             assert_eq!(refusal_of(&mut client, handle, wrong.into()).await, ErrorCode::CorruptBatch);
-            assert_eq!(
-                refusal_of(&mut client, handle, large_batch(1, 2_000_000)).await,
-                ErrorCode::BatchTooLarge
-            );
-            let produced = client.try_send_batch(handle, large_batch(1, 400_000)).await.unwrap();
-            assert_eq!(produced.base_offset, round);
+            let too_large = large_batch(1, 2_000_000);
+            assert_eq!(refusal_of(&mut client, handle, too_large).await, ErrorCode::BatchTooLarge);
+            assert_eq!(append(&mut client, handle, large_batch(1, 400_000)).await, round);
         }
         drop(client);
         node.stop().await;
@@ -97,21 +94,19 @@ fn a_subscription_on_another_core_is_led_by_its_handle_and_refused_ones_leave_no
         for partition in 0..2 {
             let handle = open(&mut client, partition).await;
             for value in ["one", "two"] {
-                client.try_send_batch(handle, batch_of(&[value])).await.unwrap();
+                append(&mut client, handle, batch_of(&[value])).await;
             }
             for _ in 0..2 * MAX_SUBSCRIPTIONS {
                 let beyond = Subscribe { from: Position::Offset(9), credit_bytes: 1 };
-                client.tell(Kind::Subscribe, handle, &beyond).await;
-                assert_eq!(client.next_frame().await.error().error_code(), ErrorCode::OffsetOutOfRange);
+                let refused = answer_to(&mut client, Kind::Subscribe, handle, &beyond).await;
+                assert_eq!(refused.error().error_code(), ErrorCode::OffsetOutOfRange);
             }
             let first = Subscribe { from: Position::Begin, credit_bytes: 1 };
             let id = client.tell(Kind::Subscribe, handle, &first).await;
             let kinds = [client.next_frame().await.header.kind, client.next_frame().await.header.kind];
             assert_eq!(kinds, [Kind::Subscribed, Kind::Delivery]);
-            client
-                .send_raw(encode(Kind::Credit, id, handle, 0, &Credit { bytes: 1 << 20 }).freeze())
-                .await
-                .unwrap();
+            let credit = encode(Kind::Credit, id, handle, 0, &Credit { bytes: 1 << 20 });
+            client.send_raw(credit.freeze()).await.unwrap();
             assert_eq!(client.next_frame().await.header.kind, Kind::Delivery, "the credit found its way");
             let end = Unsubscribe { subscription: id };
             let (_, ()): (_, ()) = client.ask(Kind::Unsubscribe, handle, &end).await;
@@ -133,13 +128,12 @@ fn large_replies_of_another_core_come_whole_between_those_of_the_own() {
             let mut stored = Vec::new();
             for (number, offset) in (1..=4).zip(0..) {
                 let mut batch = large_batch(number, 200 << 10).to_vec();
-                client.try_send_batch(other, batch.clone().into()).await.unwrap();
+                append(&mut client, other, batch.clone().into()).await;
                 ringlog_protocol::batch::patch(&mut batch, offset, 1);
                 stored.extend(batch);
             }
             for _ in 0..ROUNDS {
-                let all = Fetch { max_bytes: 1 << 20, ..fetch_from(0) };
-                client.tell(Kind::Fetch, other, &all).await;
+                client.tell(Kind::Fetch, other, &fetch_from(0)).await;
                 for _ in 0..8 {
                     client.tell(Kind::ListOffsets, own, &ListOffsets { at: Position::End }).await;
                 }

@@ -8,8 +8,7 @@ async fn publish_for_ever(shards: usize, acked: [Rc<Cell<i64>>; 2]) {
     let handles = [open(&mut client, 0).await, open(&mut client, 1).await];
     loop {
         for (handle, acked) in handles.iter().zip(&acked) {
-            let produced = client.try_send_batch(*handle, batch_of(&["a", "b"])).await.unwrap();
-            assert_eq!(produced.base_offset, acked.get());
+            assert_eq!(append(&mut client, *handle, batch_of(&["a", "b"])).await, acked.get());
             acked.set(acked.get() + 2);
         }
     }
@@ -43,13 +42,13 @@ fn a_failed_write_stops_acknowledging_and_a_restart_recovers() {
     let disk = simulation.disk();
     let acked = simulation.run(async {
         let (_node, mut client, handle) = start_and_open(2).await;
-        let acked = client.try_send_batch(handle, batch_of(&["kept"])).await.unwrap().base_offset + 1;
+        let acked = append(&mut client, handle, batch_of(&["kept"])).await + 1;
         disk.fail_next_write(5);
         for _ in 0..3 {
             assert_eq!(refusal_of(&mut client, handle, batch_of(&["lost"])).await, ErrorCode::StorageFailed);
         }
-        let (_, fetched): (_, Fetched) = client.ask(Kind::Fetch, handle, &fetch_from(0)).await;
-        assert_eq!(fetched.high_watermark, acked, "reads go on, and show nothing that was not acknowledged");
+        let readable = high_watermark(&mut client, handle, 0).await;
+        assert_eq!(readable, acked, "reads go on, and show nothing that was not acknowledged");
         acked
     });
     let again = Simulation::with_disk(14, simulation.disk());
@@ -61,9 +60,7 @@ fn a_failed_write_stops_acknowledging_and_a_restart_recovers() {
 fn a_first_start_that_ends_anywhere_can_be_done_again() {
     for polls in (0..400).step_by(5) {
         let simulation = Simulation::new(polls);
-        simulation.run_for(polls, async {
-            SimNode::start(2).await.stop().await;
-        });
+        simulation.run_for(polls, start_and_stop(2));
         simulation.crash();
         let again = Simulation::with_disk(polls + 1000, simulation.disk());
         assert_eq!(again.run(log_ends(2)), None);
@@ -76,9 +73,7 @@ fn a_folder_that_a_killed_start_has_made_is_durable_once_something_in_it_is_ackn
     for seed in 0..60 {
         let polls = seed % 12;
         let killed = Simulation::new(seed);
-        killed.run_for(polls, async {
-            SimNode::start(1).await.stop().await;
-        });
+        killed.run_for(polls, start_and_stop(1));
         let simulation = Simulation::with_disk(seed + 100, killed.disk());
         simulation.run(async {
             let _running = start_with_topic(1, None, 2).await;
@@ -97,13 +92,13 @@ fn damage_a_journal(prepare: Prepare<'_>) {
     simulation.run(async {
         let (_node, mut client, handle) = start_and_open(1).await;
         for value in ["one", "two", "three"] {
-            client.try_send_batch(handle, batch_of(&[value])).await.unwrap();
+            append(&mut client, handle, batch_of(&[value])).await;
         }
     });
     assert!(disk.flip_bit("/data/journal/0000000001/shard-0/journal-0", 4096 + 50, 0));
     let again = Simulation::with_disk(42, disk.clone());
     prepare(&again);
-    again.run(async { SimNode::start(1).await.stop().await });
+    again.run(start_and_stop(1));
     let is_kept = |path: &Path| path.starts_with("/data/journal/0000000001.damaged/shard-0");
     assert!(disk.files().iter().any(|(path, _)| is_kept(path)), "{:?}", disk.files());
 }

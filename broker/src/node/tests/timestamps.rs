@@ -20,8 +20,7 @@ async fn fetch(client: &mut WireClient, handle: u32) -> Vec<(BatchHeader, Bytes)
     let (mut batches, mut offset) = (Vec::new(), 0);
     loop {
         let fetch = Fetch { offset, max_bytes: 4 << 20, min_bytes: 0, max_wait_ms: 0 };
-        client.tell(Kind::Fetch, handle, &fetch).await;
-        let fetched = client.next_frame().await;
+        let fetched = answer_to(client, Kind::Fetch, handle, &fetch).await;
         assert_eq!(fetched.header.kind, Kind::Fetched);
         if fetched.payload.is_empty() {
             return batches;
@@ -51,7 +50,7 @@ fn a_topic_with_log_append_time_gives_every_record_the_brokers_clock() {
         ] {
             // Far in the past and far in the future.
             let batch = batch_at(&[5, i64::MAX, 7], value_bytes, codec);
-            client.try_send_batch(handle, batch).await.unwrap();
+            append(&mut client, handle, batch).await;
         }
         let after = wall_clock_ms();
         let batches = fetch(&mut client, handle).await;
@@ -101,7 +100,7 @@ fn records_for_the_future_are_taken_unless_the_topic_says_otherwise() {
     Simulation::new(23).run(async {
         let (node, mut client, handle) = start_with_settings(&[]).await;
         let in_a_year = wall_clock_ms() + 366 * 86_400_000;
-        client.try_send_batch(handle, batch_at(&[in_a_year], 100, Compression::None)).await.unwrap();
+        append(&mut client, handle, batch_at(&[in_a_year], 100, Compression::None)).await;
         assert_eq!(fetch(&mut client, handle).await.len(), 1);
         node.stop().await;
     });

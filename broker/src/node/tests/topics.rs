@@ -11,12 +11,11 @@ fn a_deleted_topic_ends_its_subscriptions_and_its_name_can_be_used_again() {
             for _ in 0..2 {
                 create_topic(&mut client, 1).await;
                 let handle = open(&mut client, 0).await;
-                let produced = client.try_send_batch(handle, batch_of(&["a"])).await.unwrap();
-                assert_eq!(produced.base_offset, 0, "nothing of the deleted topic is left");
+                let offset = append(&mut client, handle, batch_of(&["a"])).await;
+                assert_eq!(offset, 0, "nothing of the deleted topic is left");
                 let all = Subscribe { from: Position::End, credit_bytes: 1 };
                 let (header, _): (_, Subscribed) = client.ask(Kind::Subscribe, handle, &all).await;
-                let delete = DeleteTopic { name: "orders".into() };
-                let (_, ()) = client.ask(Kind::DeleteTopic, 0, &delete).await;
+                delete_topic(&mut client, "orders").await;
                 let ended = client.next_frame().await;
                 assert_eq!(ended.header.request, header.request);
                 assert_eq!(ended.error().error_code(), ErrorCode::UnknownTopic);
@@ -35,33 +34,26 @@ fn a_client_that_hangs_up_does_not_stop_its_change_of_topics_half_way() {
             let node = SimNode::start(2).await;
             let mut patient = node.connect().await;
             let mut hasty = node.connect().await;
-            let create = CreateTopic { name: "orders".into(), partitions: 2, config: vec![] };
+            let create = new_topic("orders", 2);
             hasty.tell(Kind::CreateTopic, 0, &create).await;
             sleep(Duration::from_micros(seed * 20)).await;
             hasty.shutdown();
-            let all = MetadataRequest { topics: None };
-            loop {
-                let (_, found): (_, MetadataReply) = patient.ask(Kind::Metadata, 0, &all).await;
-                if !found.topics.is_empty() {
-                    break;
-                }
+            while topic_count(&mut patient).await == 0 {
                 // The request may be sent only just before the client disconnects.
-                patient.tell(Kind::CreateTopic, 0, &create).await;
-                patient.next_frame().await;
+                answer_to(&mut patient, Kind::CreateTopic, 0, &create).await;
             }
             let handle = open(&mut patient, 1).await;
-            patient.try_send_batch(handle, batch_of(&["a"])).await.unwrap();
+            append(&mut patient, handle, batch_of(&["a"])).await;
 
             let mut hasty = node.connect().await;
             let delete = DeleteTopic { name: "orders".into() };
             hasty.tell(Kind::DeleteTopic, 0, &delete).await;
             sleep(Duration::from_micros(seed * 20)).await;
             hasty.shutdown();
-            patient.tell(Kind::DeleteTopic, 0, &delete).await;
-            patient.next_frame().await;
+            answer_to(&mut patient, Kind::DeleteTopic, 0, &delete).await;
             create_topic(&mut patient, 2).await;
             let handle = open(&mut patient, 1).await;
-            assert_eq!(patient.try_send_batch(handle, batch_of(&["b"])).await.unwrap().base_offset, 0);
+            assert_eq!(append(&mut patient, handle, batch_of(&["b"])).await, 0);
             drop(patient);
             node.stop().await;
         });
@@ -75,15 +67,14 @@ fn a_topic_whose_deletion_is_in_doubt_takes_nothing_more_and_keeps_its_files() {
         let disk = simulation.disk();
         simulation.run(async {
             let (_node, mut client, handle) = start_and_open(2).await;
-            client.try_send_batch(handle, batch_of(&["kept"])).await.unwrap();
+            append(&mut client, handle, batch_of(&["kept"])).await;
             let watcher = spawn(fail_the_sync_of_a_change(disk.clone()));
-            client.tell(Kind::DeleteTopic, 0, &DeleteTopic { name: "orders".into() }).await;
-            let refused = client.next_frame().await;
+            let delete = DeleteTopic { name: "orders".into() };
+            let refused = answer_to(&mut client, Kind::DeleteTopic, 0, &delete).await;
             watcher.await;
             assert_eq!(refused.error().error_code(), ErrorCode::StorageFailed);
             assert_eq!(refusal_of(&mut client, handle, batch_of(&["more"])).await, ErrorCode::Quarantined);
-            let (_, fetched): (_, Fetched) = client.ask(Kind::Fetch, handle, &fetch_from(0)).await;
-            assert_eq!(fetched.high_watermark, 1);
+            assert_eq!(high_watermark(&mut client, handle, 0).await, 1);
         });
         simulation.crash();
         // The failed sync has lost its data, so the topic is not deleted.
@@ -93,9 +84,7 @@ fn a_topic_whose_deletion_is_in_doubt_takes_nothing_more_and_keeps_its_files() {
 }
 
 async fn create_named(client: &mut WireClient, name: &str) -> u64 {
-    let create = CreateTopic { name: name.into(), partitions: 2, config: vec![] };
-    let reply: CreateTopicReply = client.ask(Kind::CreateTopic, 0, &create).await.1;
-    reply.topic.id
+    client.ask::<_, CreateTopicReply>(Kind::CreateTopic, 0, &new_topic(name, 2)).await.1.topic.id
 }
 
 /// The creation of a topic fails, and then a topic with the same name is created. After a power failure the
@@ -109,13 +98,12 @@ fn fail_a_creation(seed: u64, prepare: Prepare<'_>) {
         let mut client = node.connect().await;
         let first = create_named(&mut client, "first").await;
         disk.fail_next_sync(5);
-        let create = CreateTopic { name: "orders".into(), partitions: 2, config: vec![] };
-        client.tell(Kind::CreateTopic, 0, &create).await;
-        assert_eq!(client.next_frame().await.error().error_code(), ErrorCode::StorageFailed);
+        let refused = answer_to(&mut client, Kind::CreateTopic, 0, &new_topic("orders", 2)).await;
+        assert_eq!(refused.error().error_code(), ErrorCode::StorageFailed);
         let made = create_named(&mut client, "orders").await;
         assert_eq!(made, first + 2, "the id of the topic that could not be made is not given again");
         let handle = open(&mut client, 0).await;
-        client.try_send_batch(handle, batch_of(&["kept"])).await.unwrap();
+        append(&mut client, handle, batch_of(&["kept"])).await;
         made
     });
     simulation.crash();

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use ringlog_client::{AdminError, Consumer, DeliveryError, ErrorCode, Position, Record, TransactionError};
+use ringlog_client::{AdminError, ErrorCode, Position, Record, TransactionError};
 
 use super::*;
 
@@ -31,15 +31,10 @@ async fn start(cores: usize, topics: &[&str]) -> (SimNode, Client) {
 async fn committed(client: &Client, topic: &str) -> BTreeMap<u32, Vec<String>> {
     let consumer = client.consumer(topic).from(Position::Begin).read_committed();
     let mut consumer = consumer.build().await.unwrap();
-    read_all(&mut consumer).await
-}
-
-async fn read_all(consumer: &mut Consumer) -> BTreeMap<u32, Vec<String>> {
     let mut found: BTreeMap<u32, Vec<String>> = BTreeMap::new();
     while let Ok(record) = timeout(SILENCE, consumer.next()).await {
         let record = record.unwrap().unwrap();
-        let value = String::from_utf8(record.value.unwrap().to_vec()).unwrap();
-        found.entry(record.partition).or_default().push(value);
+        found.entry(record.partition).or_default().push(value_of(&record));
     }
     found
 }
@@ -132,10 +127,7 @@ fn a_transaction_that_is_misused_says_so() {
         transaction.send(TO, Record::new("good").partition(0)).await.unwrap();
         let bad = Record::new("bad").partition(1).offset(7);
         let failed = transaction.send(TO, bad).await.unwrap().await;
-        let is_right = |refused: &DeliveryError| {
-            matches!(refused, DeliveryError::Refused(refusal) if refusal.code == ErrorCode::OtherLogEnd)
-        };
-        assert!(failed.as_ref().is_err_and(is_right), "{failed:?}");
+        assert!(is_refused(&failed, ErrorCode::OtherLogEnd), "{failed:?}");
         assert_eq!(transaction.commit().await, Err(TransactionError::Aborted { failed: 1 }));
         assert!(committed(&client, TO).await.is_empty());
         member.close().await.unwrap();

@@ -42,26 +42,18 @@ fn long_and_cut() -> (Bytes, i32) {
 }
 
 fn unreadable() -> Vec<(Bytes, ErrorCode, String)> {
-    let one = batch_of(&["good"]);
-    let mut cases = vec![
-        (batch_with(Compression::None, b"no records", 1), ErrorCode::InvalidBatch, "record 0 of 1".into()),
-        (
-            batch_with(Compression::None, records_section(&one), 3),
-            ErrorCode::InvalidBatch,
-            "states 3 records and has 1".into(),
-        ),
-        (
-            batch_with(Compression::None, records_section(&batch_of(&["a", "b"])), 1),
-            ErrorCode::InvalidBatch,
-            "bytes follow the last".into(),
-        ),
-    ];
+    let (one, two) = (batch_of(&["good"]), batch_of(&["a", "b"]));
+    let invalid = |batch, says: &str| (batch, ErrorCode::InvalidBatch, says.to_owned());
     let (cut, count) = long_and_cut();
-    cases.push((cut, ErrorCode::InvalidBatch, format!("record {} of {count}", count - 1)));
+    let mut cases = vec![
+        invalid(batch_with(Compression::None, b"no records", 1), "record 0 of 1"),
+        invalid(batch_with(Compression::None, records_section(&one), 3), "states 3 records and has 1"),
+        invalid(batch_with(Compression::None, records_section(&two), 1), "bytes follow the last"),
+        invalid(cut, &format!("record {} of {count}", count - 1)),
+    ];
     for codec in CODECS {
-        let garbage = batch_with(codec, b"this is no gzip", 5);
-        cases.push((garbage, ErrorCode::InvalidBatch, "cannot be unpacked".into()));
-        cases.push((packed(codec, &one, 3), ErrorCode::InvalidBatch, "states 3 records and has 1".into()));
+        cases.push(invalid(batch_with(codec, b"this is no gzip", 5), "cannot be unpacked"));
+        cases.push(invalid(packed(codec, &one, 3), "states 3 records and has 1"));
         // With snappy, the compressed batch is too large.
         if codec != Compression::Snappy {
             let bomb = batch_with(codec, &compress(codec, &large_record(70 << 20)).unwrap(), 1);
@@ -107,8 +99,8 @@ fn a_batch_that_nobody_could_read_is_refused_and_the_connection_goes_on() {
                 let refused = client.try_send_batch(handle, batch.clone()).await.unwrap_err();
                 assert_eq!(refused.error_code(), *code, "case {number}: {}", refused.message);
                 assert!(refused.message.contains(says), "case {number}: {}", refused.message);
-                let appended = client.try_send_batch(handle, batch_of(&["behind it"])).await.unwrap();
-                assert_eq!(appended.base_offset, number as i64, "nothing of it is in the log");
+                let offset = append(&mut client, handle, batch_of(&["behind it"])).await;
+                assert_eq!(offset, number as i64, "nothing of it is in the log");
             }
         }
         node.stop().await;
@@ -167,10 +159,10 @@ fn a_record_of_more_headers_than_a_cores_thread_looks_at_is_appended() {
         let (node, mut client, handle) = start_and_open(1).await;
         let mut builder = BatchBuilder::new(1 << 20);
         builder.push(1, None, None, vec![Header::new("n", b"v"); 100_000]).unwrap();
-        assert_eq!(client.try_send_batch(handle, builder.finish_plain()).await.unwrap().base_offset, 0);
+        assert_eq!(append(&mut client, handle, builder.finish_plain()).await, 0);
         // A small frame that needs no reassembly.
         builder.push(1, None, None, vec![Header::new("", b""); crate::limits::MAX_CHECK_STEPS]).unwrap();
-        assert_eq!(client.try_send_batch(handle, builder.finish_plain()).await.unwrap().base_offset, 1);
+        assert_eq!(append(&mut client, handle, builder.finish_plain()).await, 1);
         node.stop().await;
     });
 }

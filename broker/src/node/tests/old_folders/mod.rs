@@ -6,14 +6,9 @@ mod archive;
 mod folder;
 mod promises;
 
-use std::path::Path;
-
-use ringlog_client::Client;
-use ringlog_reactor::sim::SimDisk;
-
 use super::*;
 use crate::check::check;
-use crate::metadata::load::{Metadata, ReadMetadata};
+use crate::metadata::load::Metadata;
 pub(super) use folder::OldFolder;
 use promises::Promises;
 
@@ -21,14 +16,10 @@ const DATA: &str = "/data";
 /// How many steps of a start are tried.
 const SOME_STEPS: usize = 6;
 
-async fn load() -> ReadMetadata {
-    Metadata::load(Path::new(DATA)).await.unwrap()
-}
-
 /// Starts a broker and checks all promises. New records are added to them.
 async fn live(cores: usize, mut promises: Promises) -> Promises {
     let node = SimNode::start(cores).await;
-    let client = Client::connect([node.address.to_string()]).await.unwrap();
+    let client = node.client().await;
     promises.check(&client).await;
     promises.write_more(&client).await;
     promises
@@ -62,7 +53,7 @@ fn folders_of_earlier_versions_are_whole_with_any_number_of_cores() {
 /// A start that other brokers can see.
 async fn start() {
     let node = SimNode::start(2).await;
-    Client::connect([node.address.to_string()]).await.unwrap();
+    node.client().await;
 }
 
 /// The steps of the first start: after so many polls, the files have other names or lengths.
@@ -107,7 +98,7 @@ fn a_folder_keeps_its_ids_and_a_new_one_gets_others() {
     let ids = |seed: u64, disk: &SimDisk| {
         Simulation::with_disk(seed, disk.clone()).run(async {
             drop(SimNode::start(1).await);
-            let Metadata { node, .. } = load().await.metadata;
+            let Metadata { node, .. } = Metadata::load(Path::new(DATA)).await.unwrap().metadata;
             (node.cluster, node.data_id)
         })
     };
