@@ -5,18 +5,15 @@ use ringlog_kafka::messages::TopicName;
 use ringlog_kafka::{Code, StrBytes};
 use ringlog_protocol::messages::{GroupAction, GroupOffset, GroupReply, GroupRequest, Join, Resume, Resumed};
 
-use super::kafka::{KafkaClient, produce};
+use super::kafka::{KafkaClient, produce, start_node};
 use super::*;
-use crate::config::KafkaConfig;
 
 const TOPIC: &str = "__consumer_offsets";
 
 #[test]
 fn clients_of_no_protocol_write_to_the_log_of_a_coordinator() {
     Simulation::new(1).run(async {
-        let address = "127.0.0.1:9092".parse().unwrap();
-        let kafka = Some(KafkaConfig::on(address));
-        let node = SimNode::start_as(BrokerConfig { kafka, ..config() }, 2).await;
+        let node = start_node(2).await;
         let mut client = node.connect().await;
         // The first question about a group creates the topic.
         let group = GroupRequest { group: "g".into(), action: GroupAction::Describe };
@@ -34,7 +31,7 @@ fn clients_of_no_protocol_write_to_the_log_of_a_coordinator() {
             }
         }
 
-        let mut client = KafkaClient::connect_to(address).await.unwrap();
+        let mut client = KafkaClient::connect().await;
         let mut request = produce(-1, &[(0, batch_of(&["a"])), (1, batch_of(&["a"]))]);
         request.topic_data[0].name = TopicName(StrBytes::from_static_str(TOPIC));
         for answer in &client.ask(9, &request).await.responses[0].partition_responses {
@@ -46,7 +43,7 @@ fn clients_of_no_protocol_write_to_the_log_of_a_coordinator() {
 #[test]
 fn a_group_whose_name_does_not_fit_into_the_log_is_refused() {
     Simulation::new(1).run(async {
-        let node = SimNode::start_as(config(), 1).await;
+        let node = SimNode::start(1).await;
         let mut client = node.connect().await;
         create_topic(&mut client, 1).await;
         // The second commit to a coordinator could be taken in place.
@@ -54,11 +51,8 @@ fn a_group_whose_name_does_not_fit_into_the_log_is_refused() {
             let offsets = vec![GroupOffset { topic: "orders".into(), partition: 0, offset: 1 }];
             let action = GroupAction::Commit { member: String::new(), epoch: -1, offsets };
             let commit = GroupRequest { group: "g".repeat(bytes), action };
-            assert_eq!(
-                client.try_ask::<_, GroupReply>(Kind::Group, 0, &commit).await.is_ok(),
-                fits,
-                "{bytes}"
-            );
+            let committed = client.try_ask::<_, GroupReply>(Kind::Group, 0, &commit).await;
+            assert_eq!(committed.is_ok(), fits, "{bytes}");
         }
     });
 }

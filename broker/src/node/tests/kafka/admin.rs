@@ -7,17 +7,16 @@ use ringlog_kafka::messages::delete_acls_request::DeleteAclsFilter;
 use ringlog_kafka::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use ringlog_kafka::messages::delete_topics_request::DeleteTopicState;
 use ringlog_kafka::messages::describe_configs_request::DescribeConfigsResource;
+use ringlog_kafka::messages::describe_configs_response::DescribeConfigsResult;
 use ringlog_kafka::messages::incremental_alter_configs_request::{
     AlterConfigsResource as ChangedResource, AlterableConfig as ChangedConfig,
 };
 
 use super::*;
-use ringlog_kafka::reply::text;
-use ringlog_protocol::batch::Compression;
-
 use crate::node::tests::timestamps::batch_at;
 
 const TOPIC: i8 = 2;
+const BROKER: i8 = 4;
 
 pub(super) async fn grow(client: &mut KafkaClient, topic: &str, count: i32) -> i16 {
     let topic = CreatePartitionsTopic::default().with_name(TopicName(text(topic))).with_count(count);
@@ -29,7 +28,7 @@ pub(super) async fn grow(client: &mut KafkaClient, topic: &str, count: i32) -> i
 pub(super) async fn ask_for_rules(client: &mut KafkaClient, kind: ApiKey, versions: (i16, i16)) {
     let code = match kind {
         ApiKey::DescribeAcls => {
-            ask(client, versions, DescribeAclsRequest::default()).await;
+            ask_empty::<DescribeAclsRequest>(client, versions).await;
             client.ask(3, &DescribeAclsRequest::default()).await.error_code
         }
         ApiKey::CreateAcls => {
@@ -52,8 +51,8 @@ fn a_topic_grows_and_is_as_large_after_a_crash() {
         let simulation = Simulation::new(seed);
         simulation.run(async {
             let (_node, mut client) = start(1 + seed as usize % 3).await;
-            assert_eq!(client.produce(-1, &[(2, batch_of(&["a"]))]).await[0].error_code, 0);
-            assert_eq!(client.produce(-1, &[(6, batch_of(&["b"]))]).await[0].error_code, 3);
+            assert_eq!(client.produce_one(2, batch_of(&["a"])).await.error_code, 0);
+            assert_eq!(client.produce_one(6, batch_of(&["b"])).await.error_code, 3);
             for (topic, count, code) in [
                 ("orders", PARTITIONS, Code::InvalidPartitions),
                 ("orders", 1_000_000, Code::InvalidPartitions),
@@ -62,12 +61,11 @@ fn a_topic_grows_and_is_as_large_after_a_crash() {
                 assert_eq!(grow(&mut client, topic, count).await, code.code(), "{topic} {count}");
             }
             assert_eq!(grow(&mut client, "orders", 7).await, 0);
-            assert_eq!(client.produce(-1, &[(6, batch_of(&["b"]))]).await[0].error_code, 0);
+            assert_eq!(client.produce_one(6, batch_of(&["b"])).await.error_code, 0);
         });
         simulation.crash();
         Simulation::with_disk(seed, simulation.disk()).run(async {
-            let kafka = Some(KafkaConfig::on(ADDRESS.parse().unwrap()));
-            let _node = SimNode::start_as(BrokerConfig { kafka, ..config() }, 2).await;
+            let _node = start_node(2).await;
             let found = KafkaClient::connect().await.fetch(0, &[0; 7]).await;
             let has_records: Vec<bool> = found.iter().map(|(_, records)| !records.is_empty()).collect();
             assert_eq!(has_records, [false, false, true, false, false, false, true]);
@@ -75,20 +73,26 @@ fn a_topic_grows_and_is_as_large_after_a_crash() {
     }
 }
 
+/// Deletes the records before an offset in each partition. Returns the errors and the new starts.
+async fn delete_records(client: &mut KafkaClient, topic: &str, offsets: &[i64]) -> Vec<(i16, i64)> {
+    let partitions = (0..).zip(offsets).map(|(partition, offset)| {
+        DeleteRecordsPartition::default().with_partition_index(partition).with_offset(*offset)
+    });
+    let topic = DeleteRecordsTopic::default().with_name(TopicName(text(topic)));
+    let topics = vec![topic.with_partitions(partitions.collect())];
+    let deleted = client.ask(2, &DeleteRecordsRequest::default().with_topics(topics)).await;
+    deleted.topics[0].partitions.iter().map(|one| (one.error_code, one.low_watermark)).collect()
+}
+
 #[test]
 fn deleted_records_are_gone_on_whichever_core() {
     run(6, async |_node, mut client| {
-        let batches: Vec<_> = (0..PARTITIONS).map(|partition| (partition, batch_of(&["a", "b"]))).collect();
+        let batches = batch_for_each(PARTITIONS, &["a", "b"]);
         client.produce(-1, &batches).await;
         client.produce(-1, &batches).await;
-        let partitions = (0..).zip([2, -1, 5, 0]).map(|(partition, offset)| {
-            DeleteRecordsPartition::default().with_partition_index(partition).with_offset(offset)
-        });
-        let topic = DeleteRecordsTopic::default().with_name(name()).with_partitions(partitions.collect());
-        let deleted = client.ask(2, &DeleteRecordsRequest::default().with_topics(vec![topic])).await;
-        let results = deleted.topics[0].partitions.iter().map(|one| (one.error_code, one.low_watermark));
+        let results = delete_records(&mut client, "orders", &[2, -1, 5, 0]).await;
         let (range, unknown) = (Code::OffsetOutOfRange.code(), Code::UnknownTopicOrPartition.code());
-        assert_eq!(results.collect::<Vec<_>>(), [(0, 2), (0, 4), (range, -1), (unknown, -1)]);
+        assert_eq!(results, [(0, 2), (0, 4), (range, -1), (unknown, -1)]);
         let found = client.fetch(0, &[1, 4, 0]).await;
         assert_eq!(found.iter().map(|(error, _)| *error).collect::<Vec<_>>(), [range, 0, 0]);
     });
@@ -102,43 +106,29 @@ fn records_of_many_partitions_are_deleted_as_fast_as_those_of_one() {
     simulation.run(async {
         let (_node, mut client) = start(1).await;
         assert_eq!(grow(&mut client, "orders", MANY).await, 0);
-        client
-            .produce(-1, &Vec::from_iter((0..MANY).map(|partition| (partition, batch_of(&["a", "b"])))))
-            .await;
+        client.produce(-1, &batch_for_each(MANY, &["a", "b"])).await;
         let mut took = Vec::new();
-        for some in [0..1, 0..MANY] {
-            let partitions =
-                some.map(|one| DeleteRecordsPartition::default().with_partition_index(one).with_offset(1));
-            let topic = DeleteRecordsTopic::default().with_name(name()).with_partitions(partitions.collect());
+        for count in [1, MANY as usize] {
             let begun = now();
-            let deleted = client.ask(2, &DeleteRecordsRequest::default().with_topics(vec![topic])).await;
+            let deleted = delete_records(&mut client, "orders", &vec![1; count]).await;
             took.push(now() - begun);
-            assert!(deleted.topics[0].partitions.iter().all(|one| one.low_watermark == 1), "{deleted:?}");
+            assert!(deleted.iter().all(|(_, start)| *start == 1), "{deleted:?}");
         }
         assert!(took[1] < took[0] * 15, "{took:?}");
     });
     simulation.crash();
     simulation.run(async {
-        let kafka = Some(KafkaConfig::on(ADDRESS.parse().unwrap()));
-        let _node = SimNode::start_as(BrokerConfig { kafka, ..config() }, 1).await;
+        let _node = start_node(1).await;
         let found = KafkaClient::connect().await.fetch(0, &[0; MANY as usize]).await;
         assert!(found.iter().all(|(error, _)| *error == Code::OffsetOutOfRange.code()), "{found:?}");
     });
 }
 
-fn with_value(name: &str, value: &str) -> CreatableTopicConfig {
-    CreatableTopicConfig::default().with_name(text(name)).with_value(Some(text(value)))
-}
-
 /// Creates a topic with the default number of partitions. Returns the error and that number.
 async fn create_with(client: &mut KafkaClient, name: &str, settings: &[(&str, &str)]) -> (i16, i32) {
-    let topic = CreatableTopic::default()
-        .with_name(TopicName(text(name)))
-        .with_num_partitions(-1)
-        .with_replication_factor(-1)
-        .with_configs(settings.iter().map(|(name, value)| with_value(name, value)).collect());
-    let mut made = client.ask(7, &CreateTopicsRequest::default().with_topics(vec![topic])).await.topics;
-    (made[0].error_code, made.remove(0).num_partitions)
+    let settings = settings.iter().map(|(name, value)| setting(name, value)).collect();
+    let made = client.create_topic(7, creatable(name, -1).with_configs(settings)).await;
+    (made.error_code, made.num_partitions)
 }
 
 /// The clients of such a request would otherwise give up, and send it again.
@@ -148,10 +138,7 @@ fn many_topics_are_created_changed_and_deleted_as_fast_as_one() {
     let names: Vec<String> = (0..100).map(|number| format!("t{number}")).collect();
     simulation.run(async {
         let (_node, mut client) = start(2).await;
-        let topic = |name: &String| {
-            let topic = CreatableTopic::default().with_name(TopicName(text(name))).with_num_partitions(2);
-            topic.with_replication_factor(-1)
-        };
+        let topic = |name: &String| creatable(name, 2);
         let mut took = Vec::new();
         for some in [&names[..1], &names] {
             let begun = now();
@@ -189,9 +176,8 @@ fn many_topics_are_created_changed_and_deleted_as_fast_as_one() {
     });
     simulation.crash();
     simulation.run(async {
-        let kafka = Some(KafkaConfig::on(ADDRESS.parse().unwrap()));
-        let _node = SimNode::start_as(BrokerConfig { kafka, ..config() }, 1).await;
-        let all = KafkaClient::connect().await.ask(9, &MetadataRequest::default().with_topics(None)).await;
+        let _node = start_node(1).await;
+        let all = KafkaClient::connect().await.metadata().await;
         assert_eq!(all.topics.len(), names.len() + 1);
     });
 }
@@ -205,11 +191,7 @@ fn records_of_a_compacted_topic_cannot_be_deleted() {
         {
             let name = format!("policy-{}", policy.replace(',', "-"));
             assert_eq!(create_with(&mut client, &name, &[("cleanup.policy", policy)]).await, (0, 1));
-            let partition = DeleteRecordsPartition::default().with_partition_index(0).with_offset(-1);
-            let topic = DeleteRecordsTopic::default().with_name(TopicName(text(&name)));
-            let topic = topic.with_partitions(vec![partition]);
-            let deleted = client.ask(2, &DeleteRecordsRequest::default().with_topics(vec![topic])).await;
-            assert_eq!(deleted.topics[0].partitions[0].error_code, code, "{policy}");
+            assert_eq!(delete_records(&mut client, &name, &[-1]).await[0].0, code, "{policy}");
         }
     });
 }
@@ -220,11 +202,30 @@ fn a_broker_alone_takes_the_settings_for_a_cluster() {
     run(2, async |_node, mut client| {
         assert_eq!(create_with(&mut client, "safe", &[("min.insync.replicas", "2")]).await, (0, 1));
         // As in Kafka, a record never needs more replicas than there are.
-        let mut request = produce(-1, &[(0, batch_of(&["a"]))]);
-        request.topic_data[0].name = TopicName(text("safe"));
-        let stored = client.ask(9, &request).await;
-        assert_eq!(stored.responses[0].partition_responses[0].error_code, 0);
+        assert_eq!(client.produce_to("safe", batch_of(&["a"])).await.error_code, 0);
     });
+}
+
+/// An operation on one setting of a topic or a broker.
+fn change(kind: i8, name: &str, setting: &str, operation: i8, value: &str) -> ChangedResource {
+    let config = ChangedConfig::default().with_name(text(setting)).with_config_operation(operation);
+    let resource = ChangedResource::default().with_resource_type(kind).with_resource_name(text(name));
+    resource.with_configs(vec![config.with_value(Some(text(value)))])
+}
+
+async fn alter(client: &mut KafkaClient, changes: Vec<ChangedResource>) -> IncrementalAlterConfigsResponse {
+    client.ask(1, &IncrementalAlterConfigsRequest::default().with_resources(changes)).await
+}
+
+async fn describe(
+    client: &mut KafkaClient,
+    kind: i8,
+    name: &str,
+    keys: Option<Vec<StrBytes>>,
+) -> DescribeConfigsResult {
+    let resource = DescribeConfigsResource::default().with_resource_type(kind).with_resource_name(text(name));
+    let resources = vec![resource.with_configuration_keys(keys)];
+    client.ask(4, &DescribeConfigsRequest::default().with_resources(resources)).await.results.remove(0)
 }
 
 /// MirrorMaker sends the settings of all its topics in one request.
@@ -238,15 +239,9 @@ fn settings_of_many_topics_are_changed_as_fast_as_those_of_one() {
         names.extend(["orders", "nowhere", "orders"].map(str::to_owned));
         let (throttled, mut took) = ("leader.replication.throttled.replicas", Vec::new());
         for some in [&names[..1], &names] {
-            let append = |(at, name): (usize, &String)| {
-                let config = ChangedConfig::default().with_name(text(throttled)).with_config_operation(2);
-                let resource =
-                    ChangedResource::default().with_resource_type(TOPIC).with_resource_name(text(name));
-                resource.with_configs(vec![config.with_value(Some(text(&format!("0:{at}"))))])
-            };
+            let append = |(at, name): (usize, &String)| change(TOPIC, name, throttled, 2, &format!("0:{at}"));
             let (resources, begun) = (some.iter().enumerate().map(append).collect(), now());
-            let changed =
-                client.ask(1, &IncrementalAlterConfigsRequest::default().with_resources(resources)).await;
+            let changed = alter(&mut client, resources).await;
             took.push(now() - begun);
             for (name, changed) in some.iter().zip(changed.responses) {
                 assert_eq!(changed.error_code == 0, name != "nowhere", "{changed:?}");
@@ -260,11 +255,9 @@ fn settings_of_many_topics_are_changed_as_fast_as_those_of_one() {
 #[test]
 fn the_longest_transaction_is_as_the_broker_states() {
     run(1, async |_node, mut client| {
-        let resource = DescribeConfigsResource::default().with_resource_type(4).with_resource_name(text("1"));
-        let resource = resource.with_configuration_keys(Some(vec![text("transaction.max.timeout.ms")]));
-        let described =
-            client.ask(4, &DescribeConfigsRequest::default().with_resources(vec![resource])).await;
-        let most: i32 = described.results[0].configs[0].value.as_ref().unwrap().parse().unwrap();
+        let keys = vec![text("transaction.max.timeout.ms")];
+        let described = describe(&mut client, BROKER, "1", Some(keys)).await;
+        let most: i32 = described.configs[0].value.as_ref().unwrap().parse().unwrap();
         client.ask(1, &FindCoordinatorRequest::default().with_key_type(1).with_key(text("id"))).await;
         for (ms, code) in [(most, 0), (most + 1, Code::InvalidTransactionTimeout.code())] {
             let begin =
@@ -280,16 +273,9 @@ fn only_kafkas_settings_are_shown_as_changeable() {
     run(1, async |_node, mut client| {
         let own = [("ack", "memory"), ("max.decompressed.bytes", "5000"), ("replication.factor", "1")];
         create_with(&mut client, "own", &[&own[..], &[("retention.ms", "5")]].concat()).await;
-        let resource =
-            DescribeConfigsResource::default().with_resource_type(TOPIC).with_resource_name(text("own"));
-        let request =
-            DescribeConfigsRequest::default().with_resources(vec![resource.with_configuration_keys(None)]);
-        let described = client.ask(4, &request).await.results.remove(0).configs;
-        let is_copied = |one: &&describe_configs_response::DescribeConfigsResourceResult| {
-            one.config_source != 5 && !one.read_only
-        };
-        let copied: Vec<_> = described.iter().filter(is_copied).map(|one| one.name.to_string()).collect();
-        assert_eq!(copied, ["retention.ms"]);
+        let described = describe(&mut client, TOPIC, "own", None).await.configs;
+        let copied = described.iter().filter(|one| one.config_source != 5 && !one.read_only);
+        assert_eq!(copied.map(|one| one.name.to_string()).collect::<Vec<_>>(), ["retention.ms"]);
     });
 }
 
@@ -297,11 +283,9 @@ fn only_kafkas_settings_are_shown_as_changeable() {
 fn a_time_is_found_although_the_log_begins_inside_of_a_batch() {
     run(3, async |_node, mut client| {
         for times in [[5, 9, 7], [8, 8, 8]] {
-            client.produce(-1, &[(0, batch_at(&times, 100, Compression::Lz4))]).await;
+            client.produce_one(0, batch_at(&times, 100, Compression::Lz4)).await;
         }
-        let partition = DeleteRecordsPartition::default().with_partition_index(0).with_offset(2);
-        let topic = DeleteRecordsTopic::default().with_name(name()).with_partitions(vec![partition]);
-        client.ask(2, &DeleteRecordsRequest::default().with_topics(vec![topic])).await;
+        delete_records(&mut client, "orders", &[2]).await;
         for (time, found) in [(0, (0, 2, 7)), (8, (0, 3, 8)), (9, (0, -1, -1))] {
             assert_eq!(offset_of(&mut client, time).await, found, "time {time}");
         }
@@ -310,9 +294,7 @@ fn a_time_is_found_although_the_log_begins_inside_of_a_batch() {
 
 /// The error, the offset and the timestamp for a time, or for a special position.
 pub(in crate::node::tests) async fn offset_of(client: &mut KafkaClient, time: i64) -> (i16, i64, i64) {
-    let partition = ListOffsetsPartition::default().with_current_leader_epoch(-1).with_timestamp(time);
-    let topic = ListOffsetsTopic::default().with_name(name()).with_partitions(vec![partition]);
-    let found = client.ask(7, &ListOffsetsRequest::default().with_topics(vec![topic])).await;
+    let found = client.ask(7, &list_offsets(&[time])).await;
     let found = &found.topics[0].partitions[0];
     (found.error_code, found.offset, found.timestamp)
 }
@@ -321,14 +303,10 @@ pub(in crate::node::tests) async fn offset_of(client: &mut KafkaClient, time: i6
 fn a_topic_is_refused_or_deleted_with_kafkas_words() {
     run(2, async |_node, mut client| {
         for (replicas, code) in [(0, Code::InvalidReplicationFactor), (3, Code::InvalidReplicationFactor)] {
-            let topic = CreatableTopic::default().with_name(TopicName(text("new"))).with_num_partitions(1);
-            let topic = topic.with_replication_factor(replicas);
-            let created = client.ask(7, &CreateTopicsRequest::default().with_topics(vec![topic])).await;
-            assert_eq!(created.topics[0].error_code, code.code(), "{replicas} replicas");
+            let created = client.create_topic(7, creatable("new", 1).with_replication_factor(replicas)).await;
+            assert_eq!(created.error_code, code.code(), "{replicas} replicas");
         }
-        let topic = MetadataRequestTopic::default().with_name(Some(name()));
-        let known = client.ask(12, &MetadataRequest::default().with_topics(Some(vec![topic]))).await;
-        let id = known.topics[0].topic_id;
+        let id = client.ask(12, &metadata_of(["orders"])).await.topics[0].topic_id;
         let by_id = DeleteTopicState::default().with_name(None).with_topic_id(id);
         let by_both = by_id.clone().with_name(Some(name()));
         for (code, wanted, named) in [
@@ -344,16 +322,9 @@ fn a_topic_is_refused_or_deleted_with_kafkas_words() {
 }
 
 async fn settings(client: &mut KafkaClient) -> Vec<(String, String)> {
-    let resource = DescribeConfigsResource::default().with_resource_type(TOPIC).with_resource_name(name().0);
-    let mut described = Vec::new();
+    let described = describe(client, TOPIC, "orders", None).await;
     // No keys mean all of them.
-    for keys in [None, Some(Vec::new())] {
-        let resource = resource.clone().with_configuration_keys(keys);
-        let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
-        described.push(client.ask(4, &request).await.results.remove(0));
-    }
-    assert_eq!(described[0], described[1]);
-    let described = described.remove(0);
+    assert_eq!(described, describe(client, TOPIC, "orders", Some(Vec::new())).await);
     let set = described.configs.into_iter().filter(|config| config.config_source == 1);
     set.map(|config| (config.name.to_string(), config.value.unwrap_or_default().to_string())).collect()
 }
@@ -376,21 +347,12 @@ fn settings_are_changed_one_by_one_or_replaced() {
             ("retention.ms", 0, "soon", Code::InvalidConfig.code()),
             ("flush.ms", 0, "soon", Code::InvalidConfig.code()),
         ] {
-            let config = ChangedConfig::default().with_name(text(name)).with_config_operation(operation);
-            let resource =
-                ChangedResource::default().with_resource_type(TOPIC).with_resource_name(super::name().0);
-            let resource = resource.with_configs(vec![config.with_value(Some(text(value)))]);
-            let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-            let changed = client.ask(1, &request).await;
+            let changed = alter(&mut client, vec![change(TOPIC, "orders", name, operation, value)]).await;
             assert_eq!(changed.responses[0].error_code, code, "{name} {operation} {value}: {changed:?}");
         }
         for (operation, code) in [(0, Code::InvalidRequest.code()), (1, 0)] {
-            let rate = ChangedConfig::default().with_name(text("leader.replication.throttled.rate"));
-            let rate = rate.with_config_operation(operation).with_value(Some(text("5")));
-            let broker = ChangedResource::default().with_resource_type(4).with_resource_name(text("1"));
-            let request = IncrementalAlterConfigsRequest::default()
-                .with_resources(vec![broker.with_configs(vec![rate])]);
-            assert_eq!(client.ask(1, &request).await.responses[0].error_code, code);
+            let rate = change(BROKER, "1", "leader.replication.throttled.rate", operation, "5");
+            assert_eq!(alter(&mut client, vec![rate]).await.responses[0].error_code, code);
         }
         let set = [(throttled, "0:2"), ("retention.ms", "5"), ("segment.ms", "6")];
         assert_eq!(settings(&mut client).await, pairs(&set));
@@ -416,7 +378,7 @@ fn the_newest_record_is_found_wherever_it_is() {
         const NEWEST: i64 = -3;
         assert_eq!(offset_of(&mut client, NEWEST).await, (0, -1, -1));
         for time in [5, 1_000_000, 7, 999_999] {
-            client.produce(-1, &[(0, batch_at(&[1, time, 2], 100, Compression::Lz4))]).await;
+            client.produce_one(0, batch_at(&[1, time, 2], 100, Compression::Lz4)).await;
         }
         assert_eq!(offset_of(&mut client, NEWEST).await, (0, 4, 1_000_000));
     });

@@ -6,17 +6,13 @@ use std::rc::Rc;
 
 use ringlog_kafka::messages::consumer_group_heartbeat_request::TopicPartitions;
 use ringlog_kafka::messages::leave_group_request::MemberIdentity;
-use ringlog_kafka::messages::offset_commit_request::{
-    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-};
 use ringlog_kafka::messages::offset_delete_request::{
     OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
-use ringlog_kafka::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
-use ringlog_kafka::reply::text;
 use ringlog_reactor::random_u64;
 
 use super::admin::grow;
+use super::groups::{self, commit_of, offset_query};
 use super::*;
 
 /// Which member reads each partition now, as far as the members know.
@@ -111,23 +107,14 @@ impl Member {
     }
 
     async fn commit(&mut self, epoch: i32) -> i16 {
-        let partition = OffsetCommitRequestPartition::default().with_committed_offset(5);
-        let topic = OffsetCommitRequestTopic::default().with_name(name()).with_partitions(vec![partition]);
-        let commit = OffsetCommitRequest::default()
-            .with_group_id(GroupId(text("readers")))
-            .with_member_id(text(&self.id))
-            .with_generation_id_or_member_epoch(epoch)
-            .with_topics(vec![topic]);
+        let commit = commit_of(GroupId(text("readers")), 5);
+        let commit = commit.with_member_id(text(&self.id)).with_generation_id_or_member_epoch(epoch);
         self.client.ask(9, &commit).await.topics[0].partitions[0].error_code
     }
 
     async fn committed(&mut self, epoch: i32) -> Result<i64, i16> {
-        let topic = OffsetFetchRequestTopics::default().with_name(name()).with_partition_indexes(vec![0]);
-        let group = OffsetFetchRequestGroup::default()
-            .with_group_id(GroupId(text("readers")))
-            .with_member_id(Some(text(&self.id)))
-            .with_member_epoch(epoch)
-            .with_topics(Some(vec![topic]));
+        let group = offset_query(GroupId(text("readers")));
+        let group = group.with_member_id(Some(text(&self.id))).with_member_epoch(epoch);
         let found = self.client.ask(9, &OffsetFetchRequest::default().with_groups(vec![group])).await;
         match found.groups[0].error_code {
             0 => Ok(found.groups[0].topics[0].partitions[0].committed_offset),
@@ -224,15 +211,19 @@ fn offsets_can_be_deleted_when_no_member_reads_the_topic() {
     });
 }
 
+/// Two members with names of their own, which have their partitions.
+async fn two_named_members(readers: &Readers) -> Vec<Member> {
+    let first = Member::new("a", Some("first"), readers).await;
+    let mut members = vec![first, Member::new("b", Some("second"), readers).await];
+    settle(&mut members).await;
+    members
+}
+
 #[test]
 fn a_member_with_a_name_of_its_own_gets_its_partitions_back() {
     run(2, async |_node, _client| {
         let readers = Readers::default();
-        let mut members = vec![
-            Member::new("a", Some("first"), &readers).await,
-            Member::new("b", Some("second"), &readers).await,
-        ];
-        settle(&mut members).await;
+        let mut members = two_named_members(&readers).await;
         let (before, epoch) = (members[0].owned.clone(), members[1].epoch);
         let mut again = Member::new("c", Some("first"), &readers).await;
         assert_eq!(again.beat(0).await, Err(Code::UnreleasedInstanceId.code()));
@@ -250,11 +241,7 @@ fn a_member_with_a_name_of_its_own_gets_its_partitions_back() {
 fn an_operator_removes_a_member_by_the_name_of_its_own() {
     run(2, async |_node, mut client| {
         let readers = Readers::default();
-        let mut members = vec![
-            Member::new("a", Some("first"), &readers).await,
-            Member::new("b", Some("second"), &readers).await,
-        ];
-        settle(&mut members).await;
+        let mut members = two_named_members(&readers).await;
         members[0].beat(-2).await.unwrap();
         members.remove(0).release(&BTreeSet::new());
         for (instance, code) in [("third", Code::UnknownMemberId.code()), ("first", 0)] {
@@ -290,8 +277,7 @@ fn kill_and_go_on(prepare: Prepare<'_>) {
         let known: Rc<RefCell<Vec<Known>>> = Rc::default();
         for life in 0..4 {
             simulation.run(async {
-                let kafka = Some(KafkaConfig::on(ADDRESS.parse().unwrap()));
-                let _node = SimNode::start_as(BrokerConfig { kafka, ..config() }, 1 + life % 3).await;
+                let _node = start_node(1 + life % 3).await;
                 let mut client = KafkaClient::connect().await;
                 if life == 0 {
                     client = create(client).await;
@@ -337,24 +323,20 @@ fn kill_and_go_on(prepare: Prepare<'_>) {
 #[test]
 fn a_forgotten_group_begins_again_with_the_other_protocol() {
     let simulation = Simulation::new(0);
-    let kafka = || Some(KafkaConfig::on(ADDRESS.parse().unwrap()));
-    let brokers = [ADDRESS.parse().unwrap()];
     let (id, generation) = simulation.run(async {
-        let _node = SimNode::start_as(BrokerConfig { kafka: kafka(), ..config() }, 1).await;
-        create(KafkaClient::connect().await).await;
+        let (_node, _) = start(1).await;
         let mut consumer = Member::new("first", None, &Readers::default()).await;
         for epoch in [0, -1, 0, -1] {
             consumer.beat(epoch).await.unwrap();
         }
         sleep(Duration::from_secs(1)).await;
-        let mut classic = super::groups::Member::at(&brokers, "readers", None).await;
-        classic.take_part().await;
+        let classic = groups::Member::joined("readers", None).await;
         (classic.id, classic.generation)
     });
     simulation.crash();
     simulation.run(async {
-        let _node = SimNode::start_as(BrokerConfig { kafka: kafka(), ..config() }, 1).await;
-        let mut member = super::groups::Member::at(&brokers, "readers", None).await;
+        let _node = start_node(1).await;
+        let mut member = groups::Member::new("readers", None).await;
         (member.id, member.generation) = (id, generation);
         assert_eq!(member.heartbeat().await, 0);
     });

@@ -2,7 +2,6 @@
 
 use ringlog_kafka::Uuid;
 use ringlog_kafka::messages::fetch_request::ForgottenTopic;
-use ringlog_protocol::batch::BatchBuilder;
 
 use super::admin::grow;
 use super::*;
@@ -21,8 +20,7 @@ fn a_request_that_does_not_fit_into_memory_is_appended_as_it_arrives() {
         let mut batches: Vec<_> = (0..count).map(batch_of_a_mebibyte).collect();
         batches[5].0 = 1_000;
         for version in [7, 9] {
-            client.send(version, &produce(-1, &batches)).await;
-            let stored = client.next::<ProduceRequest>(version).await.expect("an answer");
+            let stored = client.ask(version, &produce(-1, &batches)).await;
             assert_eq!(stored.responses.len(), 1, "one topic");
             for (at, stored) in (0..).zip(&stored.responses[0].partition_responses) {
                 let code = if at == 5 { Code::UnknownTopicOrPartition.code() } else { 0 };
@@ -86,8 +84,7 @@ impl Session {
             .with_session_epoch(self.epoch)
             .with_topics(if changed.is_empty() { vec![] } else { vec![topic] })
             .with_forgotten_topics_data(vec![forgotten]);
-        client.send(self.version, &request).await;
-        let found = client.next::<FetchRequest>(self.version).await.expect("an answer");
+        let found = client.ask(self.version, &request).await;
         if found.error_code == 0 {
             (self.id, self.epoch) = (found.session_id, self.epoch + 1);
         }
@@ -101,8 +98,7 @@ impl Session {
 #[test]
 fn in_a_session_only_changes_are_sent() {
     run(4, async |_node, mut client| {
-        let topics = vec![MetadataRequestTopic::default().with_name(Some(name()))];
-        let known = client.ask(12, &MetadataRequest::default().with_topics(Some(topics))).await;
+        let known = client.ask(12, &metadata_of(["orders"])).await;
         // The first round leaves a record in partitions 0 and 1.
         for (version, start) in [(11, 0), (16, 1)] {
             let mut session = Session { id: 0, epoch: 0, version, topic: known.topics[0].topic_id };
@@ -111,9 +107,9 @@ fn in_a_session_only_changes_are_sent() {
             assert_eq!(session.fetch(&mut client, &all, &[]).await, (0, quiet(false)));
             assert!(session.id > 0);
             assert_eq!(session.fetch(&mut client, &[], &[]).await, (0, vec![]), "no news");
-            client.produce(-1, &[(1, batch_of(&["a"]))]).await;
+            client.produce_one(1, batch_of(&["a"])).await;
             assert_eq!(session.fetch(&mut client, &[], &[]).await, (0, vec![(1, true)]));
-            client.produce(-1, &[(0, batch_of(&["a"]))]).await;
+            client.produce_one(0, batch_of(&["a"])).await;
             let forgets = session.fetch(&mut client, &[(1, start + 1)], &[0]).await;
             assert_eq!(forgets, (0, vec![]), "it has read partition 1, and does not want 0 any more");
             assert_eq!(session.fetch(&mut client, &[(0, start)], &[]).await, (0, vec![(0, true)]));
@@ -130,13 +126,12 @@ fn in_a_session_only_changes_are_sent() {
 #[test]
 fn all_partitions_of_a_session_have_their_turn() {
     run(3, async |_node, mut client| {
-        let batches: Vec<_> = (0..PARTITIONS).map(|partition| (partition, batch_of(&["a"]))).collect();
-        client.produce(-1, &batches).await;
+        client.produce(-1, &batch_for_each(PARTITIONS, &["a"])).await;
         let mut request = fetch(1, &[0, 0, 0]).with_max_bytes(1).with_session_epoch(0);
         let mut served = Vec::new();
         for epoch in 1..=7 {
             let found = client.ask(11, &request).await;
-            let has_records = |one: &&fetch_response::PartitionData| one.records != Some(Bytes::new());
+            let has_records = |one: &&PartitionData| one.records != Some(Bytes::new());
             served.extend(
                 found.responses[0].partitions.iter().filter(has_records).map(|one| one.partition_index),
             );
@@ -156,7 +151,7 @@ fn a_fetch_is_hardly_woken_before_its_bytes_are_there() {
             let (mut reader, begun) = (KafkaClient::connect().await, now());
             reader.send(11, &fetch(300 * batch.len() as i32, from)).await;
             for _ in 0..300 {
-                writer.produce(-1, &[(0, batch.clone())]).await;
+                writer.produce_one(0, batch.clone()).await;
             }
             let found = reader.next::<FetchRequest>(11).await.expect("an answer");
             assert_eq!(found.responses[0].partitions[0].records.as_ref().unwrap().len(), 300 * batch.len());

@@ -1,26 +1,29 @@
 //! Consumer groups.
 
-use std::net::SocketAddr;
-use std::time::Duration;
-
-use bytes::Bytes;
 use ringlog_kafka::messages::join_group_request::JoinGroupRequestProtocol;
 use ringlog_kafka::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use ringlog_kafka::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use ringlog_kafka::messages::sync_group_request::SyncGroupRequestAssignment;
-use ringlog_kafka::messages::*;
-use ringlog_kafka::{Code, StrBytes};
-use ringlog_reactor::sim::Simulation;
-use ringlog_reactor::{now, sleep, spawn, timeout};
 
-use super::super::{SimNode, config};
-use super::{ADDRESS, KafkaClient, ask, name, run, transactions};
-use crate::config::{BrokerConfig, KafkaConfig};
+use super::*;
 
 const SESSION_MS: i32 = 10_000;
 const REBALANCE_MS: i32 = 300_000;
+
+/// Commits an offset of partition 0.
+pub(super) fn commit_of(group: GroupId, offset: i64) -> OffsetCommitRequest {
+    let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
+    let topic = OffsetCommitRequestTopic::default().with_name(name()).with_partitions(vec![partition]);
+    OffsetCommitRequest::default().with_group_id(group).with_topics(vec![topic])
+}
+
+/// Asks for the offset of partition 0.
+pub(super) fn offset_query(group: GroupId) -> OffsetFetchRequestGroup {
+    let topic = OffsetFetchRequestTopics::default().with_name(name()).with_partition_indexes(vec![0]);
+    OffsetFetchRequestGroup::default().with_group_id(group).with_topics(Some(vec![topic]))
+}
 
 /// A client that is a member of a group.
 pub(in crate::node::tests) struct Member {
@@ -36,13 +39,20 @@ pub(in crate::node::tests) struct Member {
 }
 
 impl Member {
-    async fn new(group: &'static str, instance: Option<&'static str>) -> Member {
-        Member::at(&[ADDRESS.parse().unwrap()], group, instance).await
+    pub(super) async fn new(group: &'static str, instance: Option<&'static str>) -> Member {
+        Member::at(&[ADDRESS], group, instance).await
+    }
+
+    /// A new member that has its partitions.
+    pub(super) async fn joined(group: &'static str, instance: Option<&'static str>) -> Member {
+        let mut member = Member::new(group, instance).await;
+        member.take_part().await;
+        member
     }
 
     /// Connects to the coordinator, which one of these brokers names.
     pub async fn at(brokers: &[SocketAddr], group: &'static str, instance: Option<&'static str>) -> Member {
-        let group = GroupId(StrBytes::from_static_str(group));
+        let group = GroupId(text(group));
         let find = FindCoordinatorRequest::default().with_coordinator_keys(vec![group.0.clone()]);
         let instance = instance.map(StrBytes::from_static_str);
         for broker in brokers.iter().cycle() {
@@ -71,16 +81,15 @@ impl Member {
     /// Joins, also with the id that a new client gets first.
     async fn join(&mut self) -> Result<(), i16> {
         loop {
-            let protocol = JoinGroupRequestProtocol::default()
-                .with_name(StrBytes::from_static_str("range"))
-                .with_metadata(self.wish.clone());
+            let protocol =
+                JoinGroupRequestProtocol::default().with_name(text("range")).with_metadata(self.wish.clone());
             let join = JoinGroupRequest::default()
                 .with_group_id(self.group.clone())
                 .with_session_timeout_ms(SESSION_MS)
                 .with_rebalance_timeout_ms(REBALANCE_MS)
                 .with_member_id(self.id.clone())
                 .with_group_instance_id(self.instance.clone())
-                .with_protocol_type(StrBytes::from_static_str("consumer"))
+                .with_protocol_type(text("consumer"))
                 .with_protocols(vec![protocol]);
             let joined = self.client.ask(9, &join).await;
             match joined.error_code {
@@ -124,23 +133,15 @@ impl Member {
     }
 
     pub async fn commit(&mut self, offset: i64) -> i16 {
-        let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
-        let topic = OffsetCommitRequestTopic::default().with_name(name()).with_partitions(vec![partition]);
-        let commit = OffsetCommitRequest::default()
-            .with_group_id(self.group.clone())
+        let commit = commit_of(self.group.clone(), offset)
             .with_generation_id_or_member_epoch(self.generation)
             .with_member_id(self.id.clone())
-            .with_group_instance_id(self.instance.clone())
-            .with_topics(vec![topic]);
+            .with_group_instance_id(self.instance.clone());
         self.client.ask(8, &commit).await.topics[0].partitions[0].error_code
     }
 
     pub async fn committed(&mut self) -> i64 {
-        let topic = OffsetFetchRequestTopics::default().with_name(name()).with_partition_indexes(vec![0]);
-        let group = OffsetFetchRequestGroup::default()
-            .with_group_id(self.group.clone())
-            .with_topics(Some(vec![topic]));
-        let fetch = OffsetFetchRequest::default().with_groups(vec![group]);
+        let fetch = OffsetFetchRequest::default().with_groups(vec![offset_query(self.group.clone())]);
         let found = self.client.ask(8, &fetch).await;
         assert_eq!(found.groups[0].error_code, 0);
         found.groups[0].topics[0].partitions[0].committed_offset
@@ -169,47 +170,45 @@ impl Member {
 /// Sends the requests about groups.
 pub(super) async fn ask_all_versions(client: &mut KafkaClient, kind: ApiKey, versions: (i16, i16)) {
     match kind {
-        ApiKey::OffsetCommit => ask(client, versions, OffsetCommitRequest::default()).await,
-        ApiKey::OffsetFetch => ask(client, versions, OffsetFetchRequest::default()).await,
+        ApiKey::OffsetCommit => ask_empty::<OffsetCommitRequest>(client, versions).await,
+        ApiKey::OffsetFetch => ask_empty::<OffsetFetchRequest>(client, versions).await,
         ApiKey::FindCoordinator => {
             ask(client, (versions.0, 3), FindCoordinatorRequest::default()).await;
-            let keys = vec![StrBytes::from_static_str("a group")];
+            let keys = vec![text("a group")];
             let request = FindCoordinatorRequest::default().with_coordinator_keys(keys);
             ask(client, (4, versions.1), request).await;
         }
-        ApiKey::JoinGroup => ask(client, versions, JoinGroupRequest::default()).await,
-        ApiKey::Heartbeat => ask(client, versions, HeartbeatRequest::default()).await,
-        ApiKey::LeaveGroup => ask(client, versions, LeaveGroupRequest::default()).await,
-        ApiKey::SyncGroup => ask(client, versions, SyncGroupRequest::default()).await,
+        ApiKey::JoinGroup => ask_empty::<JoinGroupRequest>(client, versions).await,
+        ApiKey::Heartbeat => ask_empty::<HeartbeatRequest>(client, versions).await,
+        ApiKey::LeaveGroup => ask_empty::<LeaveGroupRequest>(client, versions).await,
+        ApiKey::SyncGroup => ask_empty::<SyncGroupRequest>(client, versions).await,
         ApiKey::DescribeGroups => {
-            let groups = vec![GroupId(StrBytes::from_static_str("a group"))];
+            let groups = vec![GroupId(text("a group"))];
             ask(client, versions, DescribeGroupsRequest::default().with_groups(groups)).await;
         }
-        ApiKey::ListGroups => ask(client, versions, ListGroupsRequest::default()).await,
-        ApiKey::ElectLeaders => ask(client, versions, ElectLeadersRequest::default()).await,
+        ApiKey::ListGroups => ask_empty::<ListGroupsRequest>(client, versions).await,
+        ApiKey::ElectLeaders => ask_empty::<ElectLeadersRequest>(client, versions).await,
         ApiKey::AlterPartitionReassignments => {
-            ask(client, versions, AlterPartitionReassignmentsRequest::default()).await;
+            ask_empty::<AlterPartitionReassignmentsRequest>(client, versions).await
         }
         // Without a login that has begun, it ends the connection.
         ApiKey::SaslAuthenticate => {}
-        ApiKey::DescribeClientQuotas => ask(client, versions, DescribeClientQuotasRequest::default()).await,
-        ApiKey::AlterClientQuotas => ask(client, versions, AlterClientQuotasRequest::default()).await,
+        ApiKey::DescribeClientQuotas => ask_empty::<DescribeClientQuotasRequest>(client, versions).await,
+        ApiKey::AlterClientQuotas => ask_empty::<AlterClientQuotasRequest>(client, versions).await,
         ApiKey::DescribeUserScramCredentials => {
-            ask(client, versions, DescribeUserScramCredentialsRequest::default()).await
+            ask_empty::<DescribeUserScramCredentialsRequest>(client, versions).await
         }
         ApiKey::AlterUserScramCredentials => {
-            ask(client, versions, AlterUserScramCredentialsRequest::default()).await
+            ask_empty::<AlterUserScramCredentialsRequest>(client, versions).await
         }
-        ApiKey::SaslHandshake => ask(client, versions, SaslHandshakeRequest::default()).await,
-        ApiKey::DeleteGroups => ask(client, versions, DeleteGroupsRequest::default()).await,
-        ApiKey::ConsumerGroupHeartbeat => {
-            ask(client, versions, ConsumerGroupHeartbeatRequest::default()).await;
-        }
+        ApiKey::SaslHandshake => ask_empty::<SaslHandshakeRequest>(client, versions).await,
+        ApiKey::DeleteGroups => ask_empty::<DeleteGroupsRequest>(client, versions).await,
+        ApiKey::ConsumerGroupHeartbeat => ask_empty::<ConsumerGroupHeartbeatRequest>(client, versions).await,
         ApiKey::ConsumerGroupDescribe => {
-            let groups = vec![GroupId(StrBytes::from_static_str("a group"))];
+            let groups = vec![GroupId(text("a group"))];
             ask(client, versions, ConsumerGroupDescribeRequest::default().with_group_ids(groups)).await;
         }
-        ApiKey::OffsetDelete => ask(client, versions, OffsetDeleteRequest::default()).await,
+        ApiKey::OffsetDelete => ask_empty::<OffsetDeleteRequest>(client, versions).await,
         other => transactions::ask_all_versions(client, other, versions).await,
     }
 }
@@ -313,12 +312,11 @@ fn a_group_needs_a_name() {
 #[test]
 fn a_new_topic_does_not_have_the_offsets_of_a_deleted_one() {
     run(2, async |_node, mut client| {
-        let mut member = Member::new("g", None).await;
-        member.take_part().await;
+        let mut member = Member::joined("g", None).await;
         assert_eq!((member.commit(5).await, member.committed().await), (0, 5));
         let delete = DeleteTopicsRequest::default().with_topic_names(vec![name()]);
         assert_eq!(client.ask(5, &delete).await.responses[0].error_code, 0);
-        super::create(client).await;
+        create(client).await;
         assert_eq!(member.committed().await, -1);
     });
 }
@@ -329,17 +327,14 @@ fn the_offsets_of_a_deleted_topic_go_with_it() {
     for seed in 0..3 {
         let simulation = Simulation::new(seed);
         simulation.run(async {
-            let (_node, mut client) = super::start(1 + seed as usize).await;
-            let mut member = Member::new("g", None).await;
-            member.take_part().await;
-            assert_eq!(
-                (member.commit(5).await, member.all_committed().await),
-                (0, vec!["orders".to_owned()])
-            );
+            let (_node, mut client) = start(1 + seed as usize).await;
+            let mut member = Member::joined("g", None).await;
+            assert_eq!(member.commit(5).await, 0);
+            assert_eq!(member.all_committed().await, ["orders"]);
             let delete = DeleteTopicsRequest::default().with_topic_names(vec![name()]);
             assert_eq!(client.ask(5, &delete).await.responses[0].error_code, 0);
             assert_eq!(member.all_committed().await, Vec::<String>::new());
-            client = super::create(client).await;
+            client = create(client).await;
             assert_eq!(member.all_committed().await, Vec::<String>::new());
             // The new topic can be read while the old offsets are removed.
             assert_eq!((member.commit(7).await, member.committed().await), (0, 7));
@@ -347,13 +342,12 @@ fn the_offsets_of_a_deleted_topic_go_with_it() {
             while member.heartbeat().await == 0 && !simulation.reached().contains_key(FORGOTTEN) {
                 sleep(Duration::from_millis(50)).await;
             }
-            super::create(client).await;
+            create(client).await;
             assert_eq!(member.commit(9).await, 0);
         });
         simulation.crash();
         simulation.run(async {
-            let kafka = Some(KafkaConfig::on(ADDRESS.parse().unwrap()));
-            let _node = SimNode::start_as(BrokerConfig { kafka, ..config() }, 2).await;
+            let _node = start_node(2).await;
             let mut member = Member::new("g", None).await;
             assert_eq!((member.committed().await, member.all_committed().await.len()), (9, 1));
         });
@@ -366,8 +360,7 @@ const FORGOTTEN: &str = "offsets that are not needed any more deleted";
 #[test]
 fn a_member_that_commits_runs() {
     run(1, async |_node, _client| {
-        let mut member = Member::new("g", None).await;
-        member.take_part().await;
+        let mut member = Member::joined("g", None).await;
         for offset in 0..5 {
             sleep(Duration::from_millis(SESSION_MS as u64 - 1_000)).await;
             assert_eq!(member.commit(offset).await, 0);
@@ -380,8 +373,7 @@ fn a_member_that_commits_runs() {
 #[test]
 fn a_member_with_a_name_comes_back_without_a_new_generation() {
     run(3, async |_node, _client| {
-        let mut first = Member::new("g", Some("one")).await;
-        first.take_part().await;
+        let mut first = Member::joined("g", Some("one")).await;
         let mut again = Member::new("g", Some("one")).await;
         // Java's consumers put their last generation there.
         again.wish = Bytes::from_static(b"orders, and the generation");
@@ -397,16 +389,10 @@ fn a_member_with_a_name_comes_back_without_a_new_generation() {
 fn groups_are_the_same_after_a_crash() {
     for seed in 0..6 {
         let simulation = Simulation::new(seed);
-        let kafka = Some(KafkaConfig::on(ADDRESS.parse().unwrap()));
-        let start =
-            async |shards| SimNode::start_as(BrokerConfig { kafka: kafka.clone(), ..config() }, shards).await;
         let (id, generation, committed, assignment) = simulation.run(async {
-            let _node = start(1 + seed as usize % 3).await;
-            let client = KafkaClient::connect().await;
-            super::create(client).await;
+            let (_node, _) = start(1 + seed as usize % 3).await;
             let instance = (seed % 2 == 1).then_some("one");
-            let mut member = Member::new("g", instance).await;
-            member.take_part().await;
+            let mut member = Member::joined("g", instance).await;
             if instance.is_some() {
                 // A member with a name has another id now, and the same generation.
                 member = Member::new("g", instance).await;
@@ -420,7 +406,7 @@ fn groups_are_the_same_after_a_crash() {
         });
         simulation.disk().crash();
         simulation.run(async {
-            let _node = start(1 + seed as usize % 2).await;
+            let _node = start_node(1 + seed as usize % 2).await;
             let mut member = Member::new("g", (seed % 2 == 1).then_some("one")).await;
             (member.id, member.generation) = (id, generation);
             assert_eq!((member.heartbeat().await, member.committed().await), (0, committed));
@@ -432,7 +418,7 @@ fn groups_are_the_same_after_a_crash() {
 #[test]
 fn a_leader_that_gives_out_no_partitions_holds_up_nobody_for_ever() {
     Simulation::new(1).run(async {
-        let (_node, _client) = super::start(2).await;
+        let (_node, _client) = start(2).await;
         let mut leader = Member::new("g", None).await;
         leader.join().await.unwrap();
         let idle = spawn(async move {
@@ -453,9 +439,8 @@ fn a_leader_that_gives_out_no_partitions_holds_up_nobody_for_ever() {
 fn a_long_log_of_groups_begins_again_with_a_snapshot() {
     let simulation = Simulation::new(5);
     simulation.run(async {
-        let (node, _client) = super::start(2).await;
-        let mut member = Member::new("g", None).await;
-        member.take_part().await;
+        let (node, _client) = start(2).await;
+        let mut member = Member::joined("g", None).await;
         for offset in 0..15_000 {
             assert_eq!(member.commit(offset).await, 0);
         }

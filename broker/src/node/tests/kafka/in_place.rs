@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use ringlog_kafka::reply::text;
 use ringlog_reactor::Random;
 
-use super::groups::Member;
+use super::groups::{Member, commit_of};
 use super::*;
 
 const REQUESTS: usize = 60;
@@ -43,7 +42,7 @@ async fn outcome(seed: u64, tags: BTreeMap<i32, Bytes>) -> (Vec<ProduceResponse>
     for _ in 0..REQUESTS {
         replies.push(client.next::<ProduceRequest>(9).await.expect("an answer"));
     }
-    let all: Vec<_> = (0..PARTITIONS).map(|partition| (partition, batch_of(&["last"]))).collect();
+    let all = batch_for_each(PARTITIONS, &["last"]);
     let ends = client.produce(-1, &all).await.into_iter().map(|last| last.base_offset);
     (replies, ends.collect())
 }
@@ -70,7 +69,7 @@ async fn produce_behind_a_fetch(_node: SimNode, mut client: KafkaClient) {
     sleep(Duration::from_millis(10)).await;
     client.send(9, &produce(1, &[(1, batch_of(&["for another partition"]))])).await;
     sleep(Duration::from_millis(10)).await;
-    KafkaClient::connect().await.produce(-1, &[(0, batch_of(&["a"]))]).await;
+    KafkaClient::connect().await.produce_one(0, batch_of(&["a"])).await;
     let fetched = client.next::<FetchRequest>(11).await.expect("an answer");
     assert_eq!(split_batches(fetched.responses[0].partitions[0].records.as_ref().unwrap()).count(), 1);
     client.next::<ProduceRequest>(9).await.expect("an answer");
@@ -115,12 +114,8 @@ fn one_core_and_several_give_the_same_answers_to_fetches() {
 
 /// A commit from outside of a group. With a tagged field, it takes the general way.
 pub(in crate::node::tests) fn commit(offset: i64, is_general: bool) -> OffsetCommitRequest {
-    let partition =
-        offset_commit_request::OffsetCommitRequestPartition::default().with_committed_offset(offset);
-    let topic = offset_commit_request::OffsetCommitRequestTopic::default().with_name(super::name());
-    let commit = OffsetCommitRequest::default().with_group_id(GroupId(text("readers")));
     let tags = is_general.then(|| (9, Bytes::new())).into_iter().collect();
-    commit.with_topics(vec![topic.with_partitions(vec![partition])]).with_unknown_tagged_fields(tags)
+    commit_of(GroupId(text("readers")), offset).with_unknown_tagged_fields(tags)
 }
 
 /// Clients send commits on both ways without waiting. The last one in the log counts, also after a restart.
@@ -130,7 +125,7 @@ fn commit_on_both_ways(prepare: Prepare<'_>, clients: usize) {
         prepare(&simulation);
         simulation.run(async {
             let ((node, _), random) = (start(1).await, Random::new(seed));
-            let mut reader = Member::at(&[ADDRESS.parse().unwrap()], "readers", None).await;
+            let mut reader = Member::new("readers", None).await;
             assert_eq!(reader.commit(0).await, 0);
             let mut all = Vec::new();
             for _ in 0..clients {
@@ -151,12 +146,8 @@ fn commit_on_both_ways(prepare: Prepare<'_>, clients: usize) {
             let committed = reader.committed().await;
             assert!(clients > 1 || committed == last, "the commits of one client keep their order");
             node.stop().await;
-            let kafka = Some(KafkaConfig::on(ADDRESS.parse().unwrap()));
-            let _node = SimNode::start_as(BrokerConfig { kafka, ..config() }, 1).await;
-            assert_eq!(
-                Member::at(&[ADDRESS.parse().unwrap()], "readers", None).await.committed().await,
-                committed
-            );
+            let _node = start_node(1).await;
+            assert_eq!(Member::new("readers", None).await.committed().await, committed);
         });
         assert!(simulation.reached().contains_key("offsets committed in place"));
     }
@@ -179,12 +170,11 @@ fn heartbeats_in_place_keep_members_of_both_protocols_in_their_groups() {
     let simulation = Simulation::new(1);
     simulation.run(async {
         let (_node, mut client) = start(1).await;
-        let mut classic = Member::at(&[ADDRESS.parse().unwrap()], "classic", None).await;
-        classic.take_part().await;
+        let mut classic = Member::joined("classic", None).await;
         let beat = ConsumerGroupHeartbeatRequest::default().with_group_id(GroupId(text("newer")));
         let beat = beat.with_member_id(text("a"));
         let join = beat.clone().with_rebalance_timeout_ms(1_000).with_topic_partitions(Some(Vec::new()));
-        let joined = client.ask(1, &join.with_subscribed_topic_names(Some(vec![super::name()]))).await;
+        let joined = client.ask(1, &join.with_subscribed_topic_names(Some(vec![name()]))).await;
         let beat = beat.with_member_epoch(joined.member_epoch);
         let general = beat.clone().with_unknown_tagged_field(9, Bytes::new());
         let expected = client.ask(1, &general).await;

@@ -27,7 +27,7 @@ fn a_batch_without_its_largest_timestamp_is_stored_with_it() {
             for stated in [-1, 0, i64::MAX] {
                 let batch =
                     with_header(&batch_at(&times, 100, codec), |header| header.max_timestamp = stated);
-                let stored = client.produce(-1, &[(0, batch)]).await.remove(0);
+                let stored = client.produce_one(0, batch).await;
                 assert_eq!(stored.error_code, 0, "{codec:?} {stated}: {stored:?}");
             }
         }
@@ -49,11 +49,11 @@ fn a_damaged_header_is_no_reason_to_give_up() {
         for at in [21, 22, 35] {
             let mut damaged = good.to_vec();
             damaged[at] ^= 0x80;
-            let stored = client.produce(-1, &[(0, damaged.into())]).await.remove(0);
+            let stored = client.produce_one(0, damaged.into()).await;
             assert_eq!(stored.error_code, Code::CorruptMessage.code(), "byte {at}: {stored:?}");
         }
         let control = with_header(&good, |header| header.attributes |= 0x20);
-        let stored = client.produce(-1, &[(0, control)]).await.remove(0);
+        let stored = client.produce_one(0, control).await;
         assert_eq!(stored.error_code, Code::InvalidRecord.code(), "only brokers write control records");
     });
 }

@@ -8,14 +8,16 @@ pub(super) mod in_place;
 mod incomplete_batches;
 pub(super) mod transactions;
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use bytes::Bytes;
 use ringlog_kafka::client::{Replies, request};
 use ringlog_kafka::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use ringlog_kafka::messages::create_topics_response::CreatableTopicResult;
 use ringlog_kafka::messages::describe_topic_partitions_request::Cursor;
 use ringlog_kafka::messages::fetch_request::{FetchPartition, FetchTopic};
+use ringlog_kafka::messages::fetch_response::PartitionData;
 use ringlog_kafka::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use ringlog_kafka::messages::metadata_request::MetadataRequestTopic;
 use ringlog_kafka::messages::offset_for_leader_epoch_request::{
@@ -25,6 +27,7 @@ use ringlog_kafka::messages::produce_request::{PartitionProduceData, TopicProduc
 use ringlog_kafka::messages::produce_response::PartitionProduceResponse;
 use ringlog_kafka::messages::*;
 use ringlog_kafka::protocol::Request;
+use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, StrBytes};
 use ringlog_protocol::batch::{BatchBuilder, Compression, ProducerStamp, split_batches};
 use ringlog_protocol::codec::compress;
@@ -38,7 +41,7 @@ use super::{Boxed, Prepare, SimNode, batch_of, config, ends_of};
 use crate::config::{BrokerConfig, KafkaConfig};
 use crate::kafka::table::served;
 
-const ADDRESS: &str = "127.0.0.1:9092";
+pub(super) const ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9092);
 const PARTITIONS: i32 = 3;
 
 pub(super) struct KafkaClient {
@@ -49,8 +52,8 @@ pub(super) struct KafkaClient {
 }
 
 impl KafkaClient {
-    async fn connect() -> KafkaClient {
-        KafkaClient::connect_to(ADDRESS.parse().unwrap()).await.expect("the broker listens")
+    pub(super) async fn connect() -> KafkaClient {
+        KafkaClient::connect_to(ADDRESS).await.expect("the broker listens")
     }
 
     pub(super) async fn connect_to(address: SocketAddr) -> std::io::Result<KafkaClient> {
@@ -93,16 +96,41 @@ impl KafkaClient {
         response.responses.into_iter().flat_map(|topic| topic.partition_responses).collect()
     }
 
+    pub(super) async fn produce_one(&mut self, partition: i32, batch: Bytes) -> PartitionProduceResponse {
+        self.produce(-1, &[(partition, batch)]).await.remove(0)
+    }
+
+    /// Produces to partition 0 of another topic than `orders`.
+    async fn produce_to(&mut self, topic: &str, batch: Bytes) -> PartitionProduceResponse {
+        let mut request = produce(-1, &[(0, batch)]);
+        request.topic_data[0].name = TopicName(text(topic));
+        self.ask(9, &request).await.responses.remove(0).partition_responses.remove(0)
+    }
+
+    /// The reply for the first partition of the request.
+    pub(super) async fn fetch_one(&mut self, request: &FetchRequest) -> PartitionData {
+        self.ask(11, request).await.responses.remove(0).partitions.remove(0)
+    }
+
     /// Reads the partitions from these offsets on. Returns errors and batches.
     async fn fetch(&mut self, min_bytes: i32, from: &[i64]) -> Vec<(i16, Bytes)> {
         let response = self.ask(11, &fetch(min_bytes, from)).await;
         let partitions = response.responses.into_iter().flat_map(|topic| topic.partitions);
         partitions.map(|partition| (partition.error_code, partition.records.unwrap())).collect()
     }
+
+    /// Asks for all topics.
+    pub(super) async fn metadata(&mut self) -> MetadataResponse {
+        self.ask(9, &MetadataRequest::default().with_topics(None)).await
+    }
+
+    pub(super) async fn create_topic(&mut self, version: i16, topic: CreatableTopic) -> CreatableTopicResult {
+        self.ask(version, &CreateTopicsRequest::default().with_topics(vec![topic])).await.topics.remove(0)
+    }
 }
 
 fn name() -> TopicName {
-    TopicName(StrBytes::from_static_str("orders"))
+    TopicName(text("orders"))
 }
 
 pub(super) fn produce(acks: i16, batches: &[(i32, Bytes)]) -> ProduceRequest {
@@ -129,19 +157,52 @@ pub(super) fn fetch(min_bytes: i32, from: &[i64]) -> FetchRequest {
         .with_topics(vec![topic])
 }
 
-/// Starts a node that listens for Kafka's clients, and creates the topic.
+/// Asks for the offsets of these times in partition 0.
+fn list_offsets(times: &[i64]) -> ListOffsetsRequest {
+    let partition = ListOffsetsPartition::default().with_current_leader_epoch(-1);
+    let partitions = times.iter().map(|time| partition.clone().with_timestamp(*time));
+    let topic = ListOffsetsTopic::default().with_name(name()).with_partitions(partitions.collect());
+    ListOffsetsRequest::default().with_topics(vec![topic])
+}
+
+pub(super) fn metadata_of(names: impl IntoIterator<Item: AsRef<str>>) -> MetadataRequest {
+    let topic = |name: &str| MetadataRequestTopic::default().with_name(Some(TopicName(text(name))));
+    MetadataRequest::default().with_topics(Some(names.into_iter().map(|name| topic(name.as_ref())).collect()))
+}
+
+/// A topic with the default number of replicas.
+pub(super) fn creatable(name: &str, partitions: i32) -> CreatableTopic {
+    let topic = CreatableTopic::default().with_name(TopicName(text(name)));
+    topic.with_num_partitions(partitions).with_replication_factor(-1)
+}
+
+fn setting(name: &str, value: &str) -> CreatableTopicConfig {
+    CreatableTopicConfig::default().with_name(text(name)).with_value(Some(text(value)))
+}
+
+fn batch_for_each(partitions: i32, values: &[&str]) -> Vec<(i32, Bytes)> {
+    (0..partitions).map(|partition| (partition, batch_of(values))).collect()
+}
+
+/// Starts a node that listens for Kafka's clients.
+pub(super) async fn start_node(shards: usize) -> SimNode {
+    SimNode::start_as(BrokerConfig { kafka: Some(KafkaConfig::on(ADDRESS)), ..config() }, shards).await
+}
+
+/// The same with two shards. A topic that a client names is created with so many partitions.
+async fn start_creating(new_topics: u32) -> SimNode {
+    let kafka = Some(KafkaConfig { new_topics, ..KafkaConfig::on(ADDRESS) });
+    SimNode::start_as(BrokerConfig { kafka, ..config() }, 2).await
+}
+
+/// Starts a node, and creates the topic.
 async fn start(shards: usize) -> (SimNode, KafkaClient) {
-    let kafka = Some(KafkaConfig::on(ADDRESS.parse().unwrap()));
-    let node = SimNode::start_as(BrokerConfig { kafka, ..config() }, shards).await;
-    let client = KafkaClient::connect().await;
-    (node, create(client).await)
+    (start_node(shards).await, create(KafkaClient::connect().await).await)
 }
 
 async fn create(mut client: KafkaClient) -> KafkaClient {
-    let topic = CreatableTopic::default().with_name(name()).with_num_partitions(PARTITIONS);
-    let create = CreateTopicsRequest::default().with_topics(vec![topic.with_replication_factor(-1)]);
-    let created = client.ask(5, &create).await;
-    assert_eq!(created.topics[0].error_code, 0, "{created:?}");
+    let created = client.create_topic(5, creatable("orders", PARTITIONS)).await;
+    assert_eq!(created.error_code, 0, "{created:?}");
     client
 }
 
@@ -169,8 +230,7 @@ fn run_boxed<'a>(prepare: Prepare<'_>, seeds: u64, test: &dyn Fn(SimNode, KafkaC
 fn batches_are_read_as_they_were_written_on_whichever_core() {
     run(9, async |node, mut client| {
         for round in 0..3 {
-            let batches: Vec<_> =
-                (0..PARTITIONS).map(|partition| (partition, batch_of(&["a", "b"]))).collect();
+            let batches = batch_for_each(PARTITIONS, &["a", "b"]);
             for (partition, stored) in (0..).zip(client.produce(-1, &batches).await) {
                 assert_eq!((stored.index, stored.error_code, stored.base_offset), (partition, 0, 2 * round));
             }
@@ -211,7 +271,7 @@ fn a_fetch_waits_until_any_of_its_partitions_has_records() {
             sleep(Duration::from_secs(2)).await;
             for partition in 0..PARTITIONS {
                 sleep(Duration::from_secs(1)).await;
-                other.produce(-1, &[(partition, batch_of(&["late"]))]).await;
+                other.produce_one(partition, batch_of(&["late"])).await;
             }
         });
         let mut from = [0; PARTITIONS as usize];
@@ -245,8 +305,8 @@ fn errors_have_kafkas_numbers() {
             (PARTITIONS, good.clone(), Code::UnknownTopicOrPartition),
         ];
         for (partition, batch, code) in cases {
-            let stored = client.produce(-1, &[(partition, batch)]).await;
-            assert_eq!(stored[0].error_code, code.code(), "{stored:?}");
+            let stored = client.produce_one(partition, batch).await;
+            assert_eq!(stored.error_code, code.code(), "{stored:?}");
         }
         assert_eq!(client.produce(7, &[(0, good)]).await[0].error_code, Code::InvalidRequiredAcks.code());
         assert_eq!(client.fetch(0, &[5]).await[0].0, Code::OffsetOutOfRange.code());
@@ -272,35 +332,29 @@ fn batches_with_zstd_need_a_client_that_knows_it() {
 #[test]
 fn a_compacted_topic_names_the_records_without_a_key() {
     run(3, async |_node, mut client| {
-        let config = |name: &str, value: &str| {
-            let value = Some(StrBytes::from_string(value.to_owned()));
-            CreatableTopicConfig::default()
-                .with_name(StrBytes::from_string(name.to_owned()))
-                .with_value(value)
-        };
-        let compacted = TopicName(StrBytes::from_static_str("compacted"));
-        let topic = CreatableTopic::default().with_name(compacted.clone()).with_num_partitions(1);
-        let topic = topic.with_replication_factor(-1).with_configs(vec![config("cleanup.policy", "compact")]);
-        client.ask(5, &CreateTopicsRequest::default().with_topics(vec![topic])).await;
+        let settings = vec![setting("cleanup.policy", "compact")];
+        client.create_topic(5, creatable("compacted", 1).with_configs(settings)).await;
         for codec in [Compression::None, Compression::Lz4] {
             let mut builder = BatchBuilder::new(1 << 10);
             for key in [Some(&b"a"[..]), None, Some(b"b"), None] {
                 builder.push(1, key, Some(b"value"), []).unwrap();
             }
             let batch = builder.finish(codec, |records| compress(codec, records)).unwrap();
-            let mut request = produce(-1, &[(0, batch)]);
-            request.topic_data[0].name = compacted.clone();
-            let refused = client.ask(9, &request).await.responses.remove(0).partition_responses.remove(0);
+            let refused = client.produce_to("compacted", batch).await;
             let records: Vec<i32> = refused.record_errors.iter().map(|record| record.batch_index).collect();
             assert_eq!((refused.error_code, &records[..]), (Code::InvalidRecord.code(), &[1, 3][..]));
         }
     });
 }
 
-async fn ask<R: Request + Default>(client: &mut KafkaClient, versions: (i16, i16), body: R) {
+async fn ask<R: Request>(client: &mut KafkaClient, versions: (i16, i16), body: R) {
     for version in versions.0..=versions.1 {
         client.ask(version, &body).await;
     }
+}
+
+async fn ask_empty<R: Request + Default>(client: &mut KafkaClient, versions: (i16, i16)) {
+    ask(client, versions, R::default()).await;
 }
 
 fn next_of(found: &DescribeTopicPartitionsResponse) -> Option<Cursor> {
@@ -314,7 +368,7 @@ fn next_of(found: &DescribeTopicPartitionsResponse) -> Option<Cursor> {
 fn every_version_that_is_named_is_answered() {
     run(2, async |_node, mut client| {
         let client = &mut client;
-        client.produce(-1, &[(0, batch_of(&["a"]))]).await;
+        client.produce_one(0, batch_of(&["a"])).await;
         for (kind, first, last) in &served() {
             let versions = (*first, *last);
             match kind {
@@ -324,43 +378,35 @@ fn every_version_that_is_named_is_answered() {
                     ask(client, (13, *last), FetchRequest::default()).await;
                 }
                 ApiKey::Metadata => {
-                    let topics = vec![MetadataRequestTopic::default().with_name(Some(name()))];
-                    ask(client, versions, MetadataRequest::default().with_topics(Some(topics))).await;
+                    ask(client, versions, metadata_of(["orders"])).await;
                     ask(client, (1, *last), MetadataRequest::default().with_topics(None)).await;
                 }
                 ApiKey::ListOffsets => {
-                    let partitions = [-1, -2, 0, i64::MAX].map(|time| {
-                        ListOffsetsPartition::default().with_current_leader_epoch(-1).with_timestamp(time)
-                    });
-                    let topic =
-                        ListOffsetsTopic::default().with_name(name()).with_partitions(partitions.to_vec());
-                    let request = ListOffsetsRequest::default().with_topics(vec![topic]);
+                    let request = list_offsets(&[-1, -2, 0, i64::MAX]);
                     let found = client.ask(5, &request).await;
                     let offsets = found.topics[0].partitions.iter().map(|partition| partition.offset);
                     assert!(offsets.eq([11, 0, 0, -1]), "{found:?}");
                     ask(client, versions, request).await;
                 }
-                ApiKey::ApiVersions => ask(client, versions, ApiVersionsRequest::default()).await,
-                ApiKey::CreateTopics => ask(client, versions, CreateTopicsRequest::default()).await,
-                ApiKey::DeleteTopics => ask(client, versions, DeleteTopicsRequest::default()).await,
+                ApiKey::ApiVersions => ask_empty::<ApiVersionsRequest>(client, versions).await,
+                ApiKey::CreateTopics => ask_empty::<CreateTopicsRequest>(client, versions).await,
+                ApiKey::DeleteTopics => ask_empty::<DeleteTopicsRequest>(client, versions).await,
                 ApiKey::InitProducerId => {
                     ask(client, versions, InitProducerIdRequest::default().with_transactional_id(None)).await;
                 }
                 ApiKey::OffsetForLeaderEpoch => {
-                    ask(client, versions, OffsetForLeaderEpochRequest::default()).await;
+                    ask_empty::<OffsetForLeaderEpochRequest>(client, versions).await
                 }
-                ApiKey::DescribeLogDirs => ask(client, versions, DescribeLogDirsRequest::default()).await,
-                ApiKey::DescribeConfigs => {
-                    ask(client, versions, DescribeConfigsRequest::default()).await;
-                }
-                ApiKey::AlterConfigs => ask(client, versions, AlterConfigsRequest::default()).await,
-                ApiKey::CreatePartitions => ask(client, versions, CreatePartitionsRequest::default()).await,
-                ApiKey::DeleteRecords => ask(client, versions, DeleteRecordsRequest::default()).await,
+                ApiKey::DescribeLogDirs => ask_empty::<DescribeLogDirsRequest>(client, versions).await,
+                ApiKey::DescribeConfigs => ask_empty::<DescribeConfigsRequest>(client, versions).await,
+                ApiKey::AlterConfigs => ask_empty::<AlterConfigsRequest>(client, versions).await,
+                ApiKey::CreatePartitions => ask_empty::<CreatePartitionsRequest>(client, versions).await,
+                ApiKey::DeleteRecords => ask_empty::<DeleteRecordsRequest>(client, versions).await,
                 ApiKey::IncrementalAlterConfigs => {
-                    ask(client, versions, IncrementalAlterConfigsRequest::default()).await;
+                    ask_empty::<IncrementalAlterConfigsRequest>(client, versions).await
                 }
                 ApiKey::ListPartitionReassignments => {
-                    ask(client, versions, ListPartitionReassignmentsRequest::default()).await;
+                    ask_empty::<ListPartitionReassignmentsRequest>(client, versions).await
                 }
                 ApiKey::DescribeTopicPartitions => {
                     let request = DescribeTopicPartitionsRequest::default().with_response_partition_limit(2);
@@ -372,7 +418,7 @@ fn every_version_that_is_named_is_answered() {
                 ApiKey::DescribeAcls | ApiKey::CreateAcls | ApiKey::DeleteAcls => {
                     admin::ask_for_rules(client, *kind, versions).await;
                 }
-                ApiKey::DescribeCluster => ask(client, versions, DescribeClusterRequest::default()).await,
+                ApiKey::DescribeCluster => ask_empty::<DescribeClusterRequest>(client, versions).await,
                 other => groups::ask_all_versions(client, *other, versions).await,
             }
         }
@@ -387,7 +433,7 @@ fn an_unknown_producer_learns_where_the_log_begins() {
         let mut builder = BatchBuilder::new(1 << 10);
         builder.push(1, None, None, []).unwrap();
         builder.set_producer(Some(ProducerStamp { id: 7, epoch: 0, sequence: 4 }));
-        let refused = client.produce(-1, &[(0, builder.finish_plain())]).await.remove(0);
+        let refused = client.produce_one(0, builder.finish_plain()).await;
         assert_eq!((refused.error_code, refused.log_start_offset), (Code::UnknownProducerId.code(), 0));
     });
 }
@@ -399,13 +445,12 @@ fn the_epoch_of_an_earlier_start_ends_where_the_next_one_begins() {
     let simulation = Simulation::new(1);
     let asked_in = |shards| {
         simulation.run(async move {
-            let kafka = Some(KafkaConfig::on(ADDRESS.parse().unwrap()));
-            let _node = SimNode::start_as(BrokerConfig { kafka, ..config() }, shards).await;
+            let _node = start_node(shards).await;
             let mut client = KafkaClient::connect().await;
             if shards == 1 {
                 client = create(client).await;
             } else {
-                client.produce(-1, &[(0, batch_of(&["new"]))]).await;
+                client.produce_one(0, batch_of(&["new"])).await;
             }
             let partition =
                 OffsetForLeaderPartition::default().with_current_leader_epoch(-1).with_leader_epoch(1);
@@ -422,19 +467,15 @@ fn the_epoch_of_an_earlier_start_ends_where_the_next_one_begins() {
 fn a_topic_is_created_when_a_client_names_it_if_the_broker_is_set_so() {
     for (new_topics, found) in [(0, 0), (4, 4)] {
         Simulation::new(1).run(async {
-            let kafka = Some(KafkaConfig { new_topics, ..KafkaConfig::on(ADDRESS.parse().unwrap()) });
-            let _node = SimNode::start_as(BrokerConfig { kafka, ..config() }, 2).await;
+            let _node = start_creating(new_topics).await;
             let mut client = KafkaClient::connect().await;
-            let topics = vec![MetadataRequestTopic::default().with_name(Some(name()))];
-            let request = MetadataRequest::default().with_topics(Some(topics));
+            let request = metadata_of(["orders"]);
             let only_looks = request.clone().with_allow_auto_topic_creation(false);
             assert_eq!(client.ask(9, &only_looks).await.topics[0].partitions.len(), 0);
             assert_eq!(client.ask(9, &request).await.topics[0].partitions.len(), found);
             // The stated default holds for other new topics, too.
-            let topic = CreatableTopic::default().with_name(TopicName(StrBytes::from_static_str("other")));
-            let topic = topic.with_num_partitions(-1).with_replication_factor(-1);
-            let made = client.ask(7, &CreateTopicsRequest::default().with_topics(vec![topic])).await;
-            assert_eq!(made.topics[0].num_partitions as usize, found.max(1));
+            let made = client.create_topic(7, creatable("other", -1)).await;
+            assert_eq!(made.num_partitions as usize, found.max(1));
         });
     }
 }
@@ -442,15 +483,12 @@ fn a_topic_is_created_when_a_client_names_it_if_the_broker_is_set_so() {
 #[test]
 fn many_named_topics_are_created_as_fast_as_one() {
     Simulation::new(1).run(async {
-        let kafka = Some(KafkaConfig { new_topics: 1, ..KafkaConfig::on(ADDRESS.parse().unwrap()) });
-        let _node = SimNode::start_as(BrokerConfig { kafka, ..config() }, 2).await;
+        let _node = start_creating(1).await;
         let (mut client, mut took) = (KafkaClient::connect().await, Vec::new());
         for count in [1, 100] {
             let names = (0..count).map(|number| format!("t{number}")).chain(["not valid".to_owned()]);
-            let topics =
-                names.map(|name| MetadataRequestTopic::default().with_name(Some(TopicName(name.into()))));
             let begun = now();
-            let found = client.ask(9, &MetadataRequest::default().with_topics(Some(topics.collect()))).await;
+            let found = client.ask(9, &metadata_of(names)).await;
             took.push(now() - begun);
             assert_eq!(found.topics.iter().filter(|topic| topic.partitions.len() == 1).count(), count);
             assert_eq!(found.topics[count].error_code, Code::InvalidTopicException.code());
@@ -463,12 +501,9 @@ fn many_named_topics_are_created_as_fast_as_one() {
 #[test]
 fn the_log_of_groups_is_as_it_must_be_whoever_creates_it() {
     Simulation::new(1).run(async {
-        let kafka = Some(KafkaConfig { new_topics: 4, ..KafkaConfig::on(ADDRESS.parse().unwrap()) });
-        let _node = SimNode::start_as(BrokerConfig { kafka, ..config() }, 2).await;
+        let _node = start_creating(4).await;
         let mut client = KafkaClient::connect().await;
-        let groups = TopicName(StrBytes::from_static_str("__consumer_offsets"));
-        let topics = vec![MetadataRequestTopic::default().with_name(Some(groups))];
-        let found = client.ask(9, &MetadataRequest::default().with_topics(Some(topics))).await;
+        let found = client.ask(9, &metadata_of(["__consumer_offsets"])).await;
         assert_eq!((found.topics[0].partitions.len(), found.topics[0].is_internal), (16, true));
     });
 }
@@ -477,7 +512,7 @@ fn the_log_of_groups_is_as_it_must_be_whoever_creates_it() {
 #[test]
 fn a_client_with_a_password_learns_that_there_is_no_authentication() {
     run(1, async |_node, mut client| {
-        let request = SaslHandshakeRequest::default().with_mechanism(StrBytes::from_static_str("PLAIN"));
+        let request = SaslHandshakeRequest::default().with_mechanism(text("PLAIN"));
         assert_eq!(client.ask(1, &request).await.error_code, Code::IllegalSaslState.code());
     });
 }
@@ -504,9 +539,7 @@ fn what_is_not_kafkas_protocol_ends_only_its_own_connection() {
         client.stream.send(vec![newer]).await.unwrap();
         client.answered = 0;
         let known = client.next::<ApiVersionsRequest>(0).await.expect("an answer");
-        assert_eq!(
-            (known.error_code, known.api_keys.len()),
-            (Code::UnsupportedVersion.code(), served().len())
-        );
+        assert_eq!(known.error_code, Code::UnsupportedVersion.code());
+        assert_eq!(known.api_keys.len(), served().len());
     });
 }

@@ -6,7 +6,6 @@ use std::rc::Rc;
 
 use ringlog_kafka::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use ringlog_kafka::messages::metadata_response::MetadataResponsePartition;
-use ringlog_kafka::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use ringlog_kafka::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
@@ -14,7 +13,9 @@ use ringlog_kafka::messages::write_txn_markers_request::{WritableTxnMarker, Writ
 use ringlog_protocol::batch::{RecordIter, records_section};
 use ringlog_reactor::sim::DiskFaults;
 
+use super::groups::offset_query;
 use super::*;
+use crate::node::tests::slow_down;
 
 /// Errors after which a client looks for the right broker, and asks again.
 const RETRIABLE: [Code; 5] = [
@@ -35,10 +36,6 @@ pub(in crate::node::tests) struct Versions {
 
 pub(in crate::node::tests) const OLD: Versions = Versions { produce: 11, end: 4, commit: 3 };
 pub(in crate::node::tests) const NEW: Versions = Versions { produce: 12, end: 5, commit: 5 };
-
-fn text(text: &str) -> StrBytes {
-    StrBytes::from_string(text.to_owned())
-}
 
 /// What a client looks for.
 enum Target {
@@ -126,7 +123,7 @@ pub(in crate::node::tests) struct Producer {
 
 impl Producer {
     async fn new(id: &str, versions: Versions, timeout_ms: i32) -> Result<Producer, Code> {
-        Producer::at(&[ADDRESS.parse().unwrap()], id, versions, timeout_ms).await
+        Producer::at(&[ADDRESS], id, versions, timeout_ms).await
     }
 
     pub async fn at(
@@ -283,7 +280,7 @@ pub(in crate::node::tests) async fn committed(brokers: &[SocketAddr], partition:
 }
 
 async fn committed_here(partition: i32) -> (Vec<String>, i64) {
-    committed(&[ADDRESS.parse().unwrap()], partition).await
+    committed(&[ADDRESS], partition).await
 }
 
 const ALL: [i32; PARTITIONS as usize] = [0, 1, 2];
@@ -370,11 +367,9 @@ fn a_reader_of_committed_records_finds_no_time_in_an_open_transaction() {
     run(2, async |_node, mut client| {
         let mut producer = Producer::new("a", NEW, 60_000).await.unwrap();
         producer.write(&[0], "open").await.unwrap();
-        let partition = ListOffsetsPartition::default().with_current_leader_epoch(-1).with_timestamp(0);
-        let topic = ListOffsetsTopic::default().with_name(name()).with_partitions(vec![partition]);
         let mut find = async |isolation| {
-            let request = ListOffsetsRequest::default().with_isolation_level(isolation);
-            client.ask(7, &request.with_topics(vec![topic.clone()])).await.topics[0].partitions[0].offset
+            let request = list_offsets(&[0]).with_isolation_level(isolation);
+            client.ask(7, &request).await.topics[0].partitions[0].offset
         };
         assert_eq!((find(0).await, find(1).await), (0, -1));
         producer.end(true).await.unwrap();
@@ -433,7 +428,7 @@ fn a_hanging_transaction_is_found_and_aborted() {
     run(3, async |_node, mut client| {
         let mut producer = Producer::new("a", OLD, 900_000).await.unwrap();
         producer.write(&[0], "hangs").await.unwrap();
-        client.produce(-1, &[(0, batch_of(&["waits"]))]).await;
+        client.produce_one(0, batch_of(&["waits"])).await;
         assert_eq!(committed_here(0).await, (vec![], 0));
         let topic = describe_producers_request::TopicRequest::default()
             .with_name(name())
@@ -459,15 +454,10 @@ fn a_hanging_transaction_is_found_and_aborted() {
 fn commit_into_a_failing_journal(prepare: Prepare<'_>) {
     for seed in 0..12 {
         let simulation = Simulation::new(seed);
-        let start = async || {
-            let kafka = Some(KafkaConfig::on(ADDRESS.parse().unwrap()));
-            SimNode::start_as(BrokerConfig { kafka, ..config() }, 3).await
-        };
         let disk = simulation.disk();
         prepare(&simulation);
         simulation.run(async {
-            let _node = start().await;
-            create(KafkaClient::connect().await).await;
+            let (_node, _) = start(3).await;
             let mut producer = Producer::new(&format!("id {seed}"), OLD, 900_000).await.unwrap();
             producer.write(&ALL, "record").await.unwrap();
             disk.fail_next_write(5);
@@ -478,7 +468,7 @@ fn commit_into_a_failing_journal(prepare: Prepare<'_>) {
         simulation.crash();
         let later = Simulation::with_disk(seed, disk);
         later.run(async {
-            let _node = start().await;
+            let _node = start_node(3).await;
             // This ends what was open.
             Producer::new(&format!("id {seed}"), OLD, 900_000).await.unwrap();
             let mut seen = Vec::new();
@@ -511,10 +501,8 @@ fn a_broker_that_checks_too_little_is_found() {
 }
 
 async fn offset_of(group: &str) -> (i16, i64) {
-    let mut coordinator = Line::new(&[ADDRESS.parse().unwrap()], Target::Coordinator(0, text(group)));
-    let topic = OffsetFetchRequestTopics::default().with_name(name()).with_partition_indexes(vec![0]);
-    let group =
-        OffsetFetchRequestGroup::default().with_group_id(GroupId(text(group))).with_topics(Some(vec![topic]));
+    let mut coordinator = Line::new(&[ADDRESS], Target::Coordinator(0, text(group)));
+    let group = offset_query(GroupId(text(group)));
     let fetch = OffsetFetchRequest::default().with_groups(vec![group]).with_require_stable(true);
     let read = |mut found: OffsetFetchResponse| {
         let mut group = found.groups.remove(0);
@@ -565,8 +553,7 @@ async fn read_offset_during_commit(_node: SimNode, _client: KafkaClient) {
 }
 
 fn with_slow_disk(simulation: &Simulation) {
-    let stall_for = Duration::from_millis(200);
-    simulation.disk().set_faults(DiskFaults { stall: 1, stall_for, ..DiskFaults::default() });
+    slow_down(&simulation.disk(), Duration::from_millis(200));
 }
 
 #[test]
@@ -595,11 +582,9 @@ struct Outcomes {
 
 /// Commits and aborts transactions for ever, after it has checked those of earlier lives.
 async fn transact_for_ever(shards: usize, outcomes: Rc<RefCell<Outcomes>>) {
-    let kafka = Some(KafkaConfig::on(ADDRESS.parse().unwrap()));
-    let _node = SimNode::start_as(BrokerConfig { kafka, ..config() }, shards).await;
+    let _node = start_node(shards).await;
     let mut client = KafkaClient::connect().await;
-    let all = MetadataRequest::default().with_topics(None);
-    if client.ask(9, &all).await.topics.iter().all(|topic| topic.name != Some(name())) {
+    if client.metadata().await.topics.iter().all(|topic| topic.name != Some(name())) {
         create(client).await;
     }
     let versions = if outcomes.borrow().begun.is_multiple_of(2) { OLD } else { NEW };
@@ -682,18 +667,18 @@ fn broken_transactions_are_found() {
 /// Sends the requests about transactions.
 pub(super) async fn ask_all_versions(client: &mut KafkaClient, kind: ApiKey, versions: (i16, i16)) {
     match kind {
-        ApiKey::AddPartitionsToTxn => ask(client, versions, AddPartitionsToTxnRequest::default()).await,
-        ApiKey::AddOffsetsToTxn => ask(client, versions, AddOffsetsToTxnRequest::default()).await,
-        ApiKey::EndTxn => ask(client, versions, EndTxnRequest::default()).await,
-        ApiKey::TxnOffsetCommit => ask(client, versions, TxnOffsetCommitRequest::default()).await,
-        ApiKey::WriteTxnMarkers => ask(client, versions, WriteTxnMarkersRequest::default()).await,
-        ApiKey::DescribeProducers => ask(client, versions, DescribeProducersRequest::default()).await,
+        ApiKey::AddPartitionsToTxn => ask_empty::<AddPartitionsToTxnRequest>(client, versions).await,
+        ApiKey::AddOffsetsToTxn => ask_empty::<AddOffsetsToTxnRequest>(client, versions).await,
+        ApiKey::EndTxn => ask_empty::<EndTxnRequest>(client, versions).await,
+        ApiKey::TxnOffsetCommit => ask_empty::<TxnOffsetCommitRequest>(client, versions).await,
+        ApiKey::WriteTxnMarkers => ask_empty::<WriteTxnMarkersRequest>(client, versions).await,
+        ApiKey::DescribeProducers => ask_empty::<DescribeProducersRequest>(client, versions).await,
         ApiKey::DescribeTransactions => {
             let ids = vec![TransactionalId(text("a"))];
             let describe = DescribeTransactionsRequest::default().with_transactional_ids(ids);
             ask(client, versions, describe).await;
         }
-        ApiKey::ListTransactions => ask(client, versions, ListTransactionsRequest::default()).await,
+        ApiKey::ListTransactions => ask_empty::<ListTransactionsRequest>(client, versions).await,
         other => panic!("{other:?} is not tried"),
     }
 }

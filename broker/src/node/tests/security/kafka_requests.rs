@@ -9,10 +9,10 @@ use ringlog_kafka::protocol::Request;
 use ringlog_security::access::Operation::*;
 use ringlog_security::access::Resource;
 
-use super::{CLUSTER, GROUP, ORDERS, OTHER, Right, TRANSACTION, kafka, kafka_address, run, subsets};
+use super::{CLUSTER, GROUP, ORDERS, OTHER, Right, TRANSACTION, kafka, run, subsets};
 use crate::kafka::table::served;
 use crate::node::tests::batch_of;
-use crate::node::tests::kafka::{KafkaClient, fetch, produce};
+use crate::node::tests::kafka::{KafkaClient, fetch, metadata_of, produce};
 
 /// The reply as text. `None` if the broker has closed the connection.
 type Answer<'a> = Pin<Box<dyn Future<Output = Option<String>> + 'a>>;
@@ -261,9 +261,7 @@ fn of_the_cluster() -> Vec<Row> {
 
 /// Later rows use what earlier ones have created.
 async fn table() -> Vec<Row> {
-    let mut asked = MetadataRequest::default();
-    one(asked.topics.insert(Vec::new())).name = Some(name(ORDERS));
-    let known = kafka("admin").await.ask(12, &asked).await;
+    let known = kafka("admin").await.ask(12, &metadata_of([ORDERS.1])).await;
     let parts = [of_records(&known), of_topics(), of_groups(), of_transactions(), of_the_cluster()];
     let rows: Vec<Row> = parts.into_iter().flatten().collect();
     for (kind, ..) in served() {
@@ -278,7 +276,7 @@ fn no_request_is_found_that_is_served_before_the_login() {
     run(&["served-before-login"], async |_| {
         for row in table().await {
             for version in row.versions() {
-                let mut client = KafkaClient::connect_to(kafka_address()).await.unwrap();
+                let mut client = KafkaClient::connect().await;
                 assert_eq!((row.ask)(&mut client, version).await, None);
             }
         }

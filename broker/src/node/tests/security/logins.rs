@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use ringlog_client::{Login, Record, Tls};
+use ringlog_client::{Client, ConnectError, Login, Record, Tls};
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::MetadataRequest;
 use ringlog_protocol::messages::{Authenticate, Authenticated};
@@ -15,11 +15,12 @@ use ringlog_security::sasl::single::bearer;
 use ringlog_security::testing::Authority;
 
 use super::{
-    FOR_CLIENTS, LIFETIME, ORDERS, PASSWORD, client_of, kafka, kafka_address, log_in, log_in_with, plain, run,
+    FOR_CLIENTS, LIFETIME, ORDERS, PASSWORD, Secured, client_of, kafka, log_in, log_in_with, plain, run,
 };
 use crate::limits::{FAILED_LOGIN_PAUSE, SECRETS_READ_EVERY};
 use crate::node::tests::batch_of;
-use crate::node::tests::kafka::{KafkaClient, produce};
+use crate::node::tests::kafka::KafkaClient;
+use crate::security::login::FAILED;
 
 /// A token of `alice` that is valid for a minute.
 fn signed(audience: &str, groups: &[&str]) -> String {
@@ -33,6 +34,10 @@ fn token(audience: &'static str) -> Login {
     Login::token(move || Ok(signed(audience, &[])))
 }
 
+async fn connect(secured: &Secured, login: Login) -> Result<Client, ConnectError> {
+    client_of("alice").login(login).connect([secured.node.address.to_string()]).await
+}
+
 #[test]
 fn the_library_works_for_longer_than_a_login_with_each_mechanism() {
     run(&[], async |secured| {
@@ -40,8 +45,7 @@ fn the_library_works_for_longer_than_a_login_with_each_mechanism() {
         for login in
             [Login::password("alice", PASSWORD), Login::password_sha512("alice", PASSWORD), token("ringlog")]
         {
-            let client =
-                client_of("alice").login(login).connect([secured.node.address.to_string()]).await.unwrap();
+            let client = connect(secured, login).await.unwrap();
             let producer = client.producer("orders").build().await.unwrap();
             for _ in 0..10 {
                 sleep(LIFETIME / 8).await;
@@ -55,12 +59,8 @@ fn the_library_works_for_longer_than_a_login_with_each_mechanism() {
 fn all_wrong_logins_get_the_same_words() {
     run(&[], async |secured| {
         for login in [Login::password("alice", "wrong"), Login::password("bob", PASSWORD), token("other")] {
-            let refused = client_of("alice").login(login).connect([secured.node.address.to_string()]).await;
-            let error = refused.map(drop).unwrap_err();
-            assert!(
-                !error.is_retryable() && error.to_string().contains(crate::security::login::FAILED),
-                "{error}"
-            );
+            let error = connect(secured, login).await.map(drop).unwrap_err();
+            assert!(!error.is_retryable() && error.to_string().contains(FAILED), "{error}");
         }
     });
 }
@@ -81,15 +81,12 @@ fn a_renewal_as_another_user_is_found() {
 fn a_renewal_with_other_groups_changes_the_rights_of_a_client_of_kafka() {
     run(&[], async |secured| {
         secured.admin.admin().add_rules(&[Rule::allow("Group:shop", Write, ORDERS)]).await.unwrap();
-        let mut client = KafkaClient::connect_to(kafka_address()).await.unwrap();
+        let mut client = KafkaClient::connect().await;
         for (groups, code) in [(&["shop"][..], 0), (&["ops", "shop"], 0), (&["ops"], 29)] {
             let token = bearer(&signed("ringlog", groups)).into_bytes();
-            assert_eq!(
-                log_in_with(&mut client, Authenticate { mechanism: "OAUTHBEARER".into(), token }).await,
-                0
-            );
-            let reply = client.ask(9, &produce(-1, &[(0, batch_of(&["a"]))])).await;
-            assert_eq!(reply.responses[0].partition_responses[0].error_code, code, "{groups:?}");
+            let login = Authenticate { mechanism: "OAUTHBEARER".into(), token };
+            assert_eq!(log_in_with(&mut client, login).await, 0);
+            assert_eq!(client.produce_one(0, batch_of(&["a"])).await.error_code, code, "{groups:?}");
         }
     });
 }
@@ -101,8 +98,7 @@ fn a_renewal_with_other_groups_changes_the_rights_of_the_library() {
         let groups = Arc::new(Mutex::new(vec!["shop"]));
         let newest = Arc::clone(&groups);
         let login = Login::token(move || Ok(signed("ringlog", &newest.lock().unwrap())));
-        let client =
-            client_of("alice").login(login).connect([secured.node.address.to_string()]).await.unwrap();
+        let client = connect(secured, login).await.unwrap();
         let producer = client.producer("orders").build().await.unwrap();
         let send = async || producer.send(Record::new("a")).await.ok()?.await.ok();
         groups.lock().unwrap().push("ops");
@@ -125,7 +121,7 @@ fn wrong_logins_wait_longer_and_longer_and_a_right_one_does_not() {
             ("SCRAM-SHA-512", "n,,n=a\0,r=1".to_owned()),
         ];
         for ((mechanism, token), seconds) in wrong.iter().cycle().zip([0, 0, 0, 0, 0, 1, 2, 3, 4, 4]) {
-            let (mut client, begun) = (KafkaClient::connect_to(kafka_address()).await.unwrap(), now());
+            let (mut client, begun) = (KafkaClient::connect().await, now());
             let login = Authenticate { mechanism: (*mechanism).into(), token: token.clone().into_bytes() };
             assert_eq!(log_in_with(&mut client, login).await, Code::SaslAuthenticationFailed.code());
             assert_eq!((now() - begun).as_secs(), seconds);

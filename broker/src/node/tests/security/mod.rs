@@ -8,7 +8,6 @@ mod quotas;
 mod rules;
 mod tls;
 
-use std::net::SocketAddr;
 use std::sync::LazyLock;
 use std::time::Duration;
 
@@ -21,7 +20,7 @@ use ringlog_reactor::{fs, timeout};
 use ringlog_security::access::{Operation, Resource, ResourceKind, Rule};
 use ringlog_security::testing::Authority;
 
-use super::kafka::KafkaClient;
+use super::kafka::{ADDRESS, KafkaClient};
 use super::{Prepare, SimNode, Test, config, create_topic};
 use crate::config::{BrokerConfig, KafkaConfig, Mode, SecurityConfig};
 use crate::native::wire_client::WireClient;
@@ -91,7 +90,7 @@ impl Secured {
             oauth_groups_claim: Some("groups".into()),
             ..required()
         };
-        let kafka = Some(KafkaConfig::on(kafka_address()));
+        let kafka = Some(KafkaConfig::on(ADDRESS));
         let node = SimNode::start_as(BrokerConfig { kafka, security, ..config() }, 2).await;
         let admin = client_of("admin").connect([node.address.to_string()]).await.unwrap();
         admin.admin().set_password("alice", PASSWORD.as_bytes(), Duration::ZERO).await.unwrap();
@@ -125,12 +124,8 @@ fn plain(user: &str) -> Authenticate {
     Authenticate { mechanism: "PLAIN".into(), token: format!("\0{user}\0{PASSWORD}").into_bytes() }
 }
 
-fn kafka_address() -> SocketAddr {
-    "127.0.0.1:9092".parse().unwrap()
-}
-
 async fn kafka(user: &str) -> KafkaClient {
-    let mut client = KafkaClient::connect_to(kafka_address()).await.unwrap();
+    let mut client = KafkaClient::connect().await;
     assert_eq!(log_in(&mut client, user).await, 0);
     client
 }

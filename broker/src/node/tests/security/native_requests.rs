@@ -9,7 +9,7 @@ use ringlog_security::sasl::credential::Hash;
 
 use super::{CLUSTER, GROUP, ORDERS, OTHER, Right, TRANSACTION, run, subsets};
 use crate::native::wire_client::WireClient;
-use crate::node::tests::{batch_of, fetch_from, produce_frame};
+use crate::node::tests::{batch_of, fetch_from, new_topic, produce_frame};
 
 /// These log in, or concern only what the connection has already.
 const FREE: [Kind; 6] =
@@ -39,11 +39,7 @@ fn of_topics(topic_id: u64) -> Vec<Row> {
         Row(Kind::Produce, &[(Write, ORDERS)], Box::new(produce)),
         row(Kind::Fetch, &[(Read, ORDERS)], fetch_from(0)),
         row(Kind::Subscribe, &[(Read, ORDERS)], Subscribe { from: Position::End, credit_bytes: 1 }),
-        row(
-            Kind::CreateTopic,
-            &[(Create, OTHER)],
-            CreateTopic { name: OTHER.1.into(), partitions: 1, config: vec![] },
-        ),
+        row(Kind::CreateTopic, &[(Create, OTHER)], new_topic(OTHER.1, 1)),
         row(Kind::AlterTopic, &[(Alter, OTHER)], alter(2, vec![])),
         row(Kind::AlterTopic, &[(AlterConfigs, OTHER)], alter(0, vec![("retention.ms".into(), None)])),
         row(Kind::AlterTopic, &[(AlterConfigs, OTHER)], alter(0, vec![])),
@@ -134,11 +130,8 @@ fn no_request_is_found_that_is_served_before_the_login() {
         for Row(kind, _, frame) in table(1).into_iter().chain(rest) {
             let mut client = secured.announce().await;
             client.send_raw(frame(1, 1)).await.unwrap();
-            assert_eq!(
-                client.next_frame().await.error().error_code(),
-                ErrorCode::AuthenticationRequired,
-                "{kind:?}"
-            );
+            let refused = client.next_frame().await.error();
+            assert_eq!(refused.error_code(), ErrorCode::AuthenticationRequired, "{kind:?}");
             assert_eq!(client.read_to_end().await, 0);
         }
     });
@@ -162,11 +155,8 @@ fn no_request_is_found_that_needs_other_rights_on_any_core() {
                         reply = client.next_frame().await;
                     }
                     let error = (reply.header.kind == Kind::Error).then(|| reply.error().error_code());
-                    assert_eq!(
-                        error == Some(ErrorCode::NotAuthorized),
-                        rights != needed,
-                        "{kind:?} with {rights:?}: {error:?}"
-                    );
+                    let is_refused = error == Some(ErrorCode::NotAuthorized);
+                    assert_eq!(is_refused, rights != needed, "{kind:?} with {rights:?}: {error:?}");
                 }
             }
         }

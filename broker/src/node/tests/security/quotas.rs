@@ -33,12 +33,12 @@ fn a_user_over_its_quota_is_found_at_its_next_request_on_any_core() {
 fn a_reader_over_its_quota_gets_no_records() {
     run(&[], async |secured| {
         secured.allow(&[(Read, ORDERS)]).await;
-        kafka("admin").await.ask(9, &produce(-1, &[(0, large_batch(0, 10_000))])).await;
+        kafka("admin").await.produce_one(0, large_batch(0, 10_000)).await;
         let each = Entity { user: Name::Default, client: Name::Any };
         secured.admin.admin().set_quotas(&each, &[(Rate::Consume, Some(1000.0))]).await.unwrap();
         let (mut client, mut native, begun) = (kafka("alice").await, secured.native("alice").await, now());
         for is_over in [false, true, true] {
-            let found = client.ask(11, &fetch(1, &[0])).await.responses.remove(0).partitions.remove(0);
+            let found = client.fetch_one(&fetch(1, &[0])).await;
             assert_eq!((found.error_code, found.records.unwrap().is_empty()), (0, is_over));
         }
         let handle = open(&mut native, 0).await;

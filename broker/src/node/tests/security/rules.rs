@@ -7,7 +7,7 @@ use ringlog_kafka::messages::{FindCoordinatorRequest, TopicName};
 use ringlog_protocol::batch::BatchBuilder;
 use ringlog_protocol::internal_topics::AUDIT_TOPIC;
 use ringlog_protocol::limits::MAX_FRAME_BYTES;
-use ringlog_protocol::messages::{MetadataReply, MetadataRequest, Position, Subscribe, Subscribed};
+use ringlog_protocol::messages::{Position, Subscribe, Subscribed};
 use ringlog_protocol::{ErrorCode, Kind};
 use ringlog_reactor::{sleep, spawn};
 use ringlog_security::access::Operation::{Read, Write};
@@ -15,14 +15,14 @@ use ringlog_security::access::{Resource, Rule};
 
 use super::{ORDERS, PASSWORD, kafka, run};
 use crate::node::tests::kafka::in_place::commit;
-use crate::node::tests::kafka::{fetch, produce};
-use crate::node::tests::{batch_of, open};
+use crate::node::tests::kafka::{KafkaClient, fetch, produce};
+use crate::node::tests::{batch_of, open, topic_count};
 
 /// The error code, and the batches as text.
 async fn read(user: &str, topic: &'static str) -> (i16, String) {
     let mut asked = fetch(1, &[0]);
     asked.topics[0].topic = TopicName(topic.into());
-    let found = kafka(user).await.ask(11, &asked).await.responses.remove(0).partitions.remove(0);
+    let found = kafka(user).await.fetch_one(&asked).await;
     (found.error_code, String::from_utf8_lossy(&found.records.unwrap_or_default()).into())
 }
 
@@ -41,7 +41,7 @@ fn a_waiting_reader_that_has_lost_its_right_is_found() {
         let fetching = spawn(read("alice", "orders"));
         sleep(Duration::from_secs(1)).await;
         secured.allow(&[]).await;
-        kafka("admin").await.ask(9, &produce(-1, &[(0, batch_of(&["secret"]))])).await;
+        kafka("admin").await.produce_one(0, batch_of(&["secret"])).await;
         let pushed = client.next_frame().await;
         assert_eq!(pushed.header.kind, Kind::Error);
         assert_eq!(pushed.error().error_code(), ErrorCode::NotAuthorized);
@@ -66,10 +66,13 @@ fn a_produce_in_place_without_the_right_is_found() {
         let mut client = kafka("alice").await;
         // The first request of a connection takes the general way.
         for partition in [0, 0, 1] {
-            let reply = client.ask(9, &produce(-1, &[(partition, batch_of(&["a"]))])).await;
-            assert_eq!(reply.responses[0].partition_responses[0].error_code, denied().0);
+            assert_eq!(client.produce_one(partition, batch_of(&["a"])).await.error_code, denied().0);
         }
     });
+}
+
+async fn code_of_commit(client: &mut KafkaClient) -> i16 {
+    client.ask(8, &commit(1, false)).await.topics[0].partitions[0].error_code
 }
 
 #[test]
@@ -81,16 +84,11 @@ fn a_fetch_or_a_commit_in_place_without_the_right_is_found() {
         for mut client in [kafka("alice").await, kafka("alice").await] {
             secured.allow(&[(Read, Resource::group("readers"))]).await;
             for _ in 0..2 {
-                let found = client.ask(11, &fetch(0, &[0])).await;
-                assert_eq!(found.responses[0].partitions[0].error_code, denied().0);
-                assert_eq!(
-                    client.ask(8, &commit(1, false)).await.topics[0].partitions[0].error_code,
-                    denied().0
-                );
+                assert_eq!(client.fetch_one(&fetch(0, &[0])).await.error_code, denied().0);
+                assert_eq!(code_of_commit(&mut client).await, denied().0);
             }
             secured.allow(&[(Read, ORDERS)]).await;
-            let code = client.ask(8, &commit(1, false)).await.topics[0].partitions[0].error_code;
-            assert_eq!(code, Code::GroupAuthorizationFailed.code());
+            assert_eq!(code_of_commit(&mut client).await, Code::GroupAuthorizationFailed.code());
         }
     });
 }
@@ -145,9 +143,7 @@ fn the_list_of_topics_has_only_those_with_a_right() {
         let mut client = secured.native("alice").await;
         for rights in [&[][..], &[(Read, Resource::topic("*"))]] {
             secured.allow(rights).await;
-            let listed: MetadataReply =
-                client.ask(Kind::Metadata, 0, &MetadataRequest { topics: None }).await.1;
-            assert_eq!(listed.topics.len(), rights.len());
+            assert_eq!(topic_count(&mut client).await, rights.len());
         }
     });
 }

@@ -7,10 +7,10 @@ use ringlog_reactor::net::TcpStream;
 use ringlog_reactor::timeout;
 use ringlog_security::tls::{Authorities, Connector, Identity, Session};
 
-use super::{FOR_CLIENTS, kafka_address, run};
+use super::{FOR_CLIENTS, run};
 use crate::limits::STALLED_AFTER;
 use crate::node::tests::batch_of;
-use crate::node::tests::kafka::produce;
+use crate::node::tests::kafka::{ADDRESS, produce};
 
 /// Connects with the certificate of a super user. Returns the end of the handshake and a request, not sent.
 async fn connect() -> (TcpStream, Session, Bytes) {
@@ -18,7 +18,7 @@ async fn connect() -> (TcpStream, Session, Bytes) {
     let own = Identity::from_pem(own.as_bytes(), own.as_bytes()).unwrap();
     let trusted = Authorities::from_pem(FOR_CLIENTS.pem().as_bytes()).unwrap();
     let mut session = Connector::new(&trusted, Some(&own)).connect("127.0.0.1").unwrap();
-    let socket = TcpStream::connect(kafka_address()).await.unwrap();
+    let socket = TcpStream::connect(ADDRESS).await.unwrap();
     socket.send(vec![session.take_output()]).await.unwrap();
     while session.is_handshaking() {
         session.decrypt(&socket.recv().await.unwrap().unwrap(), |_| {}).unwrap();
