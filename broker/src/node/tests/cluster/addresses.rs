@@ -15,14 +15,14 @@ fn a_cluster_that_has_grown_from_one_node_comes_back_after_all_have_stopped() {
         };
         (1..=NODES).for_each(start);
         machines.create("orders", 1, "2").await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.wait_until_sound("orders").await;
         assert_eq!(machines.open().await.produce("before").await, 0);
-        (1..=NODES).for_each(|node| machines.kill(node));
+        machines.kill_all();
         // The majority does not have the node that the others name with `--join`.
         (2..=NODES).for_each(start);
         assert_eq!(machines.open().await.produce("after").await, 1);
         start(1);
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.wait_until_sound("orders").await;
     });
 }
 
@@ -40,17 +40,17 @@ fn names_are_looked_up_at_each_connect() {
         };
         (1..=NODES).for_each(|node| start(node, node));
         machines.create("orders", 1, "2").await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.wait_until_sound("orders").await;
         assert_eq!(machines.open().await.produce("before").await, 0);
         // One machine is lost, and its name with it. The others start again without it.
-        (1..=NODES).for_each(|node| machines.kill(node));
+        machines.kill_all();
         machines.network.set_name("node-3", None);
         (1..NODES).for_each(|node| start(node, node));
         assert_eq!(machines.open().await.produce("without it").await, 1);
         // Its disk comes back in another machine.
         machines.hosts[&LATER].replace_disk(machines.hosts[&NODES].disk());
         start(NODES, LATER);
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.wait_until_sound("orders").await;
     });
 }
 
@@ -64,23 +64,20 @@ async fn move_all(machines: &Machines, order: impl IntoIterator<Item = u32>, pau
         machines.kill(last);
         machines.hosts[&free].replace_disk(machines.hosts[&last].disk());
         let nodes = at.values().map(|machine| peer_address(*machine).into()).collect();
-        let config = config_of(free, Begin::With(nodes));
-        let cluster = config.cluster.clone().map(|cluster| ClusterConfig { node, ..cluster });
-        machines.start_as(free, BrokerConfig { cluster, ..config });
+        machines.start_as(free, config_on(free, node, Begin::With(nodes)));
         let is_there = |described: &DescribeClusterReply| {
             let mut nodes = described.nodes.iter();
             nodes.any(|known| (known.node, known.generation, known.is_running) == (node, 2, true))
         };
         machines.wait_until("orders", is_there).await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.wait_until_sound("orders").await;
         sleep(pause).await;
         free = last;
     }
 }
 
 async fn move_each_node(machines: &Machines) {
-    machines.begin().await;
-    machines.wait_until_sound("orders", &[1, 2, 3]).await;
+    machines.begin_in_sync().await;
     move_all(machines, (1..=NODES).rev(), Duration::ZERO).await;
     machines.create("later", 1, "3").await;
 }
@@ -100,15 +97,13 @@ fn nodes_that_use_only_their_command_lines_are_found() {
 #[test]
 fn a_client_finds_nodes_that_have_all_moved_while_it_used_one() {
     run(3, &[], async |machines| {
-        machines.begin().await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.begin_in_sync().await;
         let leader = machines.open().await.leader;
-        let client = Client::connect([client_address(leader).to_string()]).await.unwrap();
+        let client = client_at(leader).await;
         let producer = client.producer("orders").build().await.unwrap();
         let sent = async || producer.send(Record::new("a")).await.unwrap().await.unwrap().offset;
         assert_eq!(sent().await, 0);
-        let others = (1..=NODES).filter(|node| *node != leader);
-        move_all(machines, others.chain([leader]), Duration::from_secs(70)).await;
+        move_all(machines, all_but(leader).chain([leader]), Duration::from_secs(70)).await;
         assert_eq!(client.admin().topics().await.unwrap().len(), 1);
         assert_eq!(sent().await, 1);
     });

@@ -6,8 +6,7 @@ use super::*;
 
 /// A replica has a key, and is away for much longer than the deletion of that key is kept.
 async fn delete_a_key_while_a_replica_is_away(machines: &Machines) {
-    machines.begin().await;
-    machines.wait_until_sound("orders", &[1, 2, 3]).await;
+    machines.begin_in_sync().await;
     let client = machines.client().await;
     let settings = [
         ("cleanup.policy", "compact"),
@@ -27,9 +26,9 @@ async fn delete_a_key_while_a_replica_is_away(machines: &Machines) {
         sleep(Duration::from_secs(1)).await;
     }
     machines.start(3);
-    machines.wait_until_sound("orders", &[1, 2, 3]).await;
+    machines.wait_until_sound("orders").await;
     machines.reassign(vec![3, 1, 2]).await;
-    machines.wait_until("orders", |described| described.partitions[0].leader == 3).await;
+    machines.wait_for_leader(3).await;
     let mut consumer = client.consumer("orders").from(ringlog_client::Position::Begin).build().await.unwrap();
     let mut values = BTreeMap::new();
     loop {

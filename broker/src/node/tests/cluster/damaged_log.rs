@@ -22,18 +22,16 @@ impl Machines {
 #[test]
 fn a_damaged_metadata_log_is_copied_from_the_others_and_the_node_votes_again() {
     run(4, &["metadata log given up", "voter has its log again"], async |machines| {
-        machines.begin().await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.begin_in_sync().await;
         for damaged in 1..=NODES {
-            machines.kill(damaged);
-            machines.start(damaged);
+            machines.restart(damaged);
             sleep(Duration::from_secs(5)).await;
-            machines.wait_until_sound("orders", &[1, 2, 3]).await;
+            machines.wait_until_sound("orders").await;
             machines.kill(damaged);
             machines.damage_metadata_log(damaged);
             machines.start(damaged);
             sleep(Duration::from_secs(10)).await;
-            machines.wait_until_sound("orders", &[1, 2, 3]).await;
+            machines.wait_until_sound("orders").await;
             // The next majority needs its vote.
             let other = 1 + damaged % NODES;
             machines.kill(other);
@@ -50,18 +48,16 @@ fn a_damaged_metadata_log_is_copied_from_the_others_and_the_node_votes_again() {
 #[test]
 fn a_node_without_its_metadata_log_elects_no_one() {
     run(3, &["metadata log given up"], async |machines| {
-        machines.begin().await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
-        machines.kill(3);
-        machines.start(3);
+        machines.begin_in_sync().await;
+        machines.restart(3);
         sleep(Duration::from_secs(5)).await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
-        (1..=NODES).for_each(|node| machines.kill(node));
+        machines.wait_until_sound("orders").await;
+        machines.kill_all();
         machines.damage_metadata_log(3);
         machines.start(2);
         machines.start(3);
         assert!(timeout(Duration::from_secs(30), connect(2)).await.is_err(), "the cluster has no leader");
         machines.start(1);
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.wait_until_sound("orders").await;
     });
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use ringlog_reactor::fs;
 
-use super::{NODES, run};
+use super::run;
 use crate::check::{FolderReport, Weight, check};
 
 const DATA: &str = "/data";
@@ -18,7 +18,7 @@ fn findings(found: &FolderReport, of: &str) -> Vec<Weight> {
 fn a_check_knows_the_votes_of_a_node_and_finds_damage_in_them() {
     run(1, &[], async |machines| {
         machines.begin().await;
-        (1..=NODES).for_each(|node| machines.kill(node));
+        machines.kill_all();
         machines.hosts[&1].start(|| async {
             let checked = async || check(Path::new(DATA), &mut |_| ()).await.unwrap();
             let found = checked().await;

@@ -1,8 +1,6 @@
 //! Clients follow the leader of a partition, whatever happens to the last one.
 
-use std::cell::Cell;
-
-use ringlog_client::{Position, Record};
+use ringlog_client::{Position, Producer, Record};
 use ringlog_reactor::sim::MAIN_IP;
 use ringlog_reactor::{Instant, Task};
 
@@ -13,13 +11,56 @@ const LONGEST_GAP: Duration = Duration::from_secs(3);
 /// A record is sent every so often.
 const SEND_EVERY: Duration = Duration::from_millis(50);
 
+/// A producer that sends records at a steady rate, and does not wait for their acknowledgements.
+pub(super) struct Writer {
+    ends: Rc<Cell<bool>>,
+    writing: Task<usize>,
+    acked: Rc<RefCell<Vec<Instant>>>,
+}
+
+impl Writer {
+    /// `record` makes a record from the count of those before it.
+    pub(super) fn start(producer: Producer, every: Duration, record: fn(usize) -> Record) -> Writer {
+        let (ends, acked): (Rc<Cell<bool>>, Rc<RefCell<Vec<Instant>>>) = Default::default();
+        let (is_over, into) = (Rc::clone(&ends), Rc::clone(&acked));
+        let writing = spawn(async move {
+            let mut deliveries = Vec::new();
+            while !is_over.get() {
+                let delivery = producer.send(record(deliveries.len())).await.unwrap();
+                let into = Rc::clone(&into);
+                deliveries.push(spawn(async move {
+                    delivery.await.unwrap();
+                    into.borrow_mut().push(now());
+                }));
+                sleep(every).await;
+            }
+            let count = deliveries.len();
+            for delivery in deliveries {
+                delivery.await;
+            }
+            count
+        });
+        Writer { ends, writing, acked }
+    }
+
+    /// Stops sending. Returns the number of records, and the longest time without an acknowledgement.
+    pub(super) async fn end(self) -> (usize, Duration) {
+        self.ends.set(true);
+        let count =
+            timeout(Duration::from_secs(60), self.writing).await.expect("all records are acknowledged");
+        (count, longest_between(&self.acked.borrow()))
+    }
+}
+
+fn longest_between(times: &[Instant]) -> Duration {
+    times.windows(2).map(|pair| pair[1] - pair[0]).max().expect("there are several records")
+}
+
 /// A producer, and a consumer that reads its records.
 struct Flow {
     client: Client,
-    ends: Rc<Cell<bool>>,
-    writing: Task<usize>,
-    /// When the records were acknowledged, and when they were read.
-    acked: Rc<RefCell<Vec<Instant>>>,
+    writer: Writer,
+    /// The numbers that were read, and when.
     read: Rc<RefCell<Vec<(Instant, usize)>>>,
     _reading: Task<()>,
 }
@@ -36,50 +77,24 @@ impl Flow {
         let client = client_of(first).await;
         let producer = client.producer("orders").build().await.unwrap();
         let mut consumer = client.consumer("orders").from(Position::Begin).build().await.unwrap();
-        let (ends, acked, read) = (Rc::new(Cell::new(false)), Rc::default(), Rc::default());
-        let (is_over, into) = (Rc::clone(&ends), Rc::clone(&acked));
-        let writing = spawn(async move {
-            let mut count = 0;
-            let mut deliveries = Vec::new();
-            while !is_over.get() {
-                let delivery = producer.send(Record::new(count.to_string())).await.unwrap();
-                let into: Rc<RefCell<Vec<Instant>>> = Rc::clone(&into);
-                deliveries.push(spawn(async move {
-                    delivery.await.unwrap();
-                    into.borrow_mut().push(now());
-                }));
-                count += 1;
-                sleep(SEND_EVERY).await;
-            }
-            for delivery in deliveries {
-                delivery.await;
-            }
-            count
-        });
-        let into: Rc<RefCell<Vec<(Instant, usize)>>> = Rc::clone(&read);
+        let writer = Writer::start(producer, SEND_EVERY, |number| Record::new(number.to_string()));
+        let read: Rc<RefCell<Vec<(Instant, usize)>>> = Rc::default();
+        let into = Rc::clone(&read);
         let reading = spawn(async move {
             while let Some(Ok(record)) = consumer.next().await {
-                let value = String::from_utf8(record.value.unwrap().to_vec()).unwrap();
-                into.borrow_mut().push((now(), value.parse().unwrap()));
+                into.borrow_mut().push((now(), value_of(&record).parse().unwrap()));
             }
         });
-        Flow { client, ends, writing, acked, read, _reading: reading }
+        Flow { client, writer, read, _reading: reading }
     }
 
     /// Stops sending. Each record must be there once, in order, and no gap may be too long.
     async fn end(self, what: &str) {
-        self.ends.set(true);
-        let count =
-            timeout(Duration::from_secs(60), self.writing).await.expect("all records are acknowledged");
+        let (count, acked) = self.writer.end().await;
         sleep(Duration::from_secs(5)).await;
         let read = self.read.borrow();
         assert!(read.iter().map(|(_, value)| *value).eq(0..count), "{what}: {:?}", read.len());
-        let longest = |times: &mut dyn Iterator<Item = Instant>| {
-            let times: Vec<Instant> = times.collect();
-            times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
-        };
-        let acked = longest(&mut self.acked.borrow().iter().copied());
-        let seen = longest(&mut read.iter().map(|(at, _)| *at));
+        let seen = longest_between(&Vec::from_iter(read.iter().map(|(at, _)| *at)));
         println!("{what}: {acked:?} without an acknowledgement, {seen:?} without a record");
         assert!(acked <= LONGEST_GAP && seen <= LONGEST_GAP, "{what}: acks {acked:?}, records {seen:?}");
         drop(self.client);
@@ -88,8 +103,7 @@ impl Flow {
 
 /// Lets the leader fail for some time.
 async fn follow(machines: &Machines, what: &str, fail: impl Fn(u32), heal: impl Fn(u32)) {
-    machines.begin().await;
-    machines.wait_until_sound("orders", &[1, 2, 3]).await;
+    machines.begin_in_sync().await;
     let leader = machines.open().await.leader;
     let flow = Flow::start(leader).await;
     sleep(Duration::from_secs(3)).await;
@@ -138,27 +152,29 @@ fn clients_leave_a_leader_with_a_network_that_fails_in_part() {
     }
 }
 
+/// Drains the other nodes, and waits until this one leads.
+async fn drain_all_but(machines: &Machines, leader: u32) {
+    for node in all_but(leader) {
+        machines.drain(node, true).await;
+    }
+    machines.wait_for_leader(leader).await;
+}
+
 /// The client has a connection to a node that leads nothing. Its machine is lost, and no packet says so.
 async fn lead_from_another_machine(machines: &Machines) {
-    machines.begin().await;
-    machines.wait_until_sound("orders", &[1, 2, 3]).await;
+    machines.begin_in_sync().await;
     let leader = machines.open().await.leader;
     let moved = leader % NODES + 1;
     let flow = Flow::start(moved).await;
     sleep(Duration::from_secs(1)).await;
     machines.hosts[&moved].power_off();
-    machines.running.borrow_mut().retain(|node| *node != moved);
+    machines.avoid(moved);
     machines.hosts[&LATER].replace_disk(machines.hosts[&moved].disk());
     let place = |node| peer_address(if node == moved { LATER } else { node }).into();
-    let config = config_of(LATER, Begin::With((1..=NODES).map(place).collect()));
-    let cluster = config.cluster.clone().map(|cluster| ClusterConfig { node: moved, ..cluster });
-    machines.start_as(LATER, BrokerConfig { cluster, ..config });
+    machines.start_as(LATER, config_on(LATER, moved, Begin::With((1..=NODES).map(place).collect())));
     sleep(Duration::from_secs(5)).await;
-    machines.wait_until_sound("orders", &[1, 2, 3]).await;
-    for node in (1..=NODES).filter(|node| *node != moved) {
-        machines.change(&ChangeCluster::Drain { node, on: true }).await;
-    }
-    machines.wait_until("orders", |described| described.partitions[0].leader == moved).await;
+    machines.wait_until_sound("orders").await;
+    drain_all_but(machines, moved).await;
     sleep(Duration::from_secs(5)).await;
     flow.end("moved without a word").await;
 }
@@ -189,7 +205,7 @@ fn readers_go_on_without_a_majority() {
         for number in 0..10 {
             producer.send(Record::new(number.to_string())).await.unwrap().await.unwrap();
         }
-        (1..=NODES).filter(|node| *node != leader).for_each(|node| machines.kill(node));
+        all_but(leader).for_each(|node| machines.kill(node));
         sleep(Duration::from_secs(5)).await;
         for client in [client, client_of(leader).await] {
             let mut consumer = client.consumer("orders").from(Position::Begin).build().await.unwrap();
@@ -206,8 +222,7 @@ fn readers_go_on_without_a_majority() {
 #[test]
 fn clients_leave_a_leader_with_a_damaged_log() {
     run(3, &["reader sent away from a damaged log", "damaged replica rebuilt"], async |machines| {
-        machines.begin().await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.begin_in_sync().await;
         let mut open = machines.open().await;
         let damaged = open.leader;
         for _ in 0..40 {
@@ -226,12 +241,9 @@ fn clients_leave_a_leader_with_a_damaged_log() {
             }
             machines.start(damaged);
             sleep(Duration::from_secs(3)).await;
-            machines.wait_until_sound("orders", &[1, 2, 3]).await;
+            machines.wait_until_sound("orders").await;
         }
-        for node in (1..=NODES).filter(|node| *node != damaged) {
-            machines.change(&ChangeCluster::Drain { node, on: true }).await;
-        }
-        machines.wait_until("orders", |described| described.partitions[0].leader == damaged).await;
+        drain_all_but(machines, damaged).await;
         let client = client_of(damaged).await;
         let producer = client.producer("orders").build().await.unwrap();
         let mut consumer = client.consumer("orders").from(Position::Begin).build().await.unwrap();
@@ -242,7 +254,7 @@ fn clients_leave_a_leader_with_a_damaged_log() {
             assert_eq!(acked.expect("no gap is long").unwrap().offset, 40 + offset);
         }
         machines.wait_until("orders", |described| described.partitions[0].leader != damaged).await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.wait_until_sound("orders").await;
     });
 }
 
@@ -311,12 +323,12 @@ fn a_node_that_waits_for_its_cluster_refuses_clients_at_once() {
 #[test]
 fn a_partition_without_a_leader_names_the_node_to_start() {
     run(2, &[], async |machines| {
-        (1..=NODES).for_each(|node| machines.start(node));
+        machines.start_all();
         machines.create_on("orders", 1, ("1", "1")).await;
         let only = machines.open().await.leader;
         machines.wait_until("orders", |described| described.nodes.len() == NODES as usize).await;
         machines.kill(only);
-        machines.wait_until("orders", |described| described.partitions[0].leader == 0).await;
+        machines.wait_for_leader(0).await;
         let (client, begun) = (client_of(only % NODES + 1).await, now());
         let patience = Duration::from_secs(1);
         let refused = client.admin().offsets_within("orders", 0, Position::End, patience).await;

@@ -34,46 +34,45 @@ impl Opening {
 #[test]
 fn other_nodes_lead_the_partitions_of_one_with_a_full_disk() {
     run(3, &["partitions handed over"], async |machines| {
-        machines.begin().await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.begin_in_sync().await;
         let mut open = machines.open().await;
         let full = open.leader;
         machines.leave(full, 5 << 20);
         let acked = open.fill().await;
-        let leader = |described: &DescribeClusterReply| described.partitions[0].leader;
-        machines.wait_until("orders", |described| ![0, full].contains(&leader(described))).await;
+        machines.wait_until("orders", |described| ![0, full].contains(&described.partitions[0].leader)).await;
         let mut open = machines.open().await;
         assert!(open.produce("more").await >= acked);
         machines.leave(full, 1 << 30);
-        machines.wait_until("orders", |described| leader(described) == full).await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.wait_for_leader(full).await;
+        machines.wait_until_sound("orders").await;
     });
+}
+
+/// Begins a cluster, and fills the disk of a node with records of the partitions that it follows.
+async fn fill_as_a_follower(machines: &Machines, full: u32) {
+    machines.start_all();
+    machines.create("orders", 6, "1").await;
+    machines.wait_until_sound("orders").await;
+    machines.leave(full, 4 << 20);
+    let value = "y".repeat(50_000);
+    for partition in 0..6 {
+        let mut open = machines.open_one(partition).await;
+        if open.leader != full {
+            for _ in 0..60 {
+                open.produce(&value).await;
+            }
+        }
+    }
 }
 
 /// The metadata log may come through the connection with the batches that have no place.
 #[test]
 fn a_follower_with_a_full_disk_learns_that_a_topic_is_deleted() {
     run(3, &["follower waits for space"], async |machines| {
-        (1..=NODES).for_each(|node| machines.start(node));
-        machines.create("orders", 6, "1").await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
         let full = 2;
-        machines.leave(full, 4 << 20);
-        let value = "y".repeat(50_000);
-        for partition in 0..6 {
-            let mut open = machines.open_one(partition).await;
-            if open.leader != full {
-                for _ in 0..60 {
-                    open.produce(&value).await;
-                }
-            }
-        }
-        let delete = DeleteTopic { name: "orders".into() };
-        let _: (_, ()) = connect(1).await.ask(Kind::DeleteTopic, 0, &delete).await;
-        let disk = machines.hosts[&full].disk();
-        while disk.files().iter().any(|(path, _)| path.to_string_lossy().contains("/orders@")) {
-            sleep(PAUSE).await;
-        }
+        fill_as_a_follower(machines, full).await;
+        delete_topic(&mut connect(1).await, "orders").await;
+        machines.wait_until_files_are_gone(full).await;
     });
 }
 
@@ -87,8 +86,7 @@ fn a_topic_can_be_deleted_when_the_disks_of_all_nodes_are_full() {
         assert!(open.fill().await > 0);
         (1..=NODES).for_each(|node| machines.leave(node, 0));
         sleep(Duration::from_secs(20)).await;
-        let delete = DeleteTopic { name: "orders".into() };
-        let _: (_, ()) = machines.connect().await.ask(Kind::DeleteTopic, 0, &delete).await;
+        delete_topic(&mut machines.connect().await, "orders").await;
         machines.create("orders", 1, "2").await;
         assert_eq!(machines.open().await.produce("new").await, 0);
     });
@@ -113,20 +111,8 @@ fn delete_after_creations(mutant: Option<&'static str>) {
         machines.hosts[&2].set_mutant(mutant);
         #[cfg(not(feature = "mutants"))]
         assert_eq!(mutant, None);
-        (1..=NODES).for_each(|node| machines.start(node));
-        machines.create("orders", 6, "1").await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
         let full = 2;
-        machines.leave(full, 4 << 20);
-        let value = "y".repeat(50_000);
-        for partition in 0..6 {
-            let mut open = machines.open_one(partition).await;
-            if open.leader != full {
-                for _ in 0..60 {
-                    open.produce(&value).await;
-                }
-            }
-        }
+        fill_as_a_follower(machines, full).await;
         machines.leave(full, 0);
         for name in ["second", "third", "fourth"] {
             machines.create(name, 3, "1").await;
@@ -136,14 +122,9 @@ fn delete_after_creations(mutant: Option<&'static str>) {
                 machines.leave(full, 0);
             }
         }
-        let delete = DeleteTopic { name: "orders".into() };
-        let _: (_, ()) = connect(1).await.ask(Kind::DeleteTopic, 0, &delete).await;
-        let disk = machines.hosts[&full].disk();
-        let has = |name: &str| disk.files().iter().any(|(path, _)| path.to_string_lossy().contains(name));
-        while has("/orders@") {
-            sleep(PAUSE).await;
-        }
+        delete_topic(&mut connect(1).await, "orders").await;
+        machines.wait_until_files_are_gone(full).await;
         // Now there is space.
-        machines.wait_until_sound("fourth", &[1, 2, 3]).await;
+        machines.wait_until_sound("fourth").await;
     });
 }

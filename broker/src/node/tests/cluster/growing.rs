@@ -11,9 +11,7 @@ fn a_node_that_was_alone_becomes_a_cluster_wherever_its_start_is_killed() {
         machines.create_on("many", 5, ("1", "1")).await;
         machines.create_on("orders", 1, ("1", "1")).await;
         let mut open = machines.open().await;
-        for offset in 0..10 {
-            assert_eq!(open.produce("from before").await, offset);
-        }
+        open.produce_each(0..10, "from before").await;
         drop(open);
         for _ in 0..6 {
             machines.kill(1);
@@ -24,16 +22,14 @@ fn a_node_that_was_alone_becomes_a_cluster_wherever_its_start_is_killed() {
             sleep(Duration::from_micros(random_u64() % 20_000)).await;
         }
         (2..=NODES).for_each(|node| machines.start(node));
-        machines.wait_until_sound("many", &[1, 2, 3]).await;
-        let mut open = machines.open().await;
-        assert_eq!(open.produce("from now").await, 10);
-        drop(open);
+        machines.wait_until_sound("many").await;
+        assert_eq!(machines.open().await.produce("from now").await, 10);
         machines.reassign(vec![1, 2, 3]).await;
         let config = vec![("min.insync.replicas".to_owned(), Some("2".to_owned()))];
         let alter = AlterTopic { partitions: 3, name: "orders".into(), config };
         let () = connect(3).await.ask(Kind::AlterTopic, 0, &alter).await.1;
         machines.create("later", 3, "2").await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.wait_until_sound("orders").await;
         machines.kill(1);
         let mut open = machines.open().await;
         assert_eq!(open.produce("without the first node").await, 11);
@@ -54,10 +50,8 @@ fn the_id_of_a_topic_that_was_deleted_before_is_not_used_again() {
         machines.start_alone(1);
         machines.create_on("orders", 1, ("1", "1")).await;
         let deleted = topic_of(1).await.id;
-        let delete = DeleteTopic { name: "orders".into() };
-        let () = connect(1).await.ask(Kind::DeleteTopic, 0, &delete).await.1;
-        machines.kill(1);
-        machines.start(1);
+        delete_topic(&mut connect(1).await, "orders").await;
+        machines.restart(1);
         machines.create_on("orders", 1, ("1", "1")).await;
         assert!(topic_of(1).await.id > deleted);
     });

@@ -1,29 +1,29 @@
 //! Clients of Kafka's protocol in a cluster.
 
-use std::time::Duration;
-
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };
 use ringlog_kafka::messages::create_partitions_request::{CreatePartitionsAssignment, CreatePartitionsTopic};
-use ringlog_kafka::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
+use ringlog_kafka::messages::create_topics_request::CreatableReplicaAssignment;
 use ringlog_kafka::messages::elect_leaders_request::TopicPartitions;
 use ringlog_kafka::messages::metadata_response::MetadataResponsePartition;
 use ringlog_kafka::messages::{
     AlterPartitionReassignmentsRequest, BrokerId, CreatePartitionsRequest, CreateTopicsRequest,
-    DeleteTopicsRequest, ElectLeadersRequest, MetadataRequest, TopicName,
+    DeleteTopicsRequest, ElectLeadersRequest, TopicName,
 };
 use ringlog_kafka::reply::text;
 use ringlog_protocol::batch::{ProducerStamp, restamp};
-use ringlog_reactor::{now, sleep};
 
-use super::super::batch_of;
 use super::super::kafka::admin::offset_of;
 use super::super::kafka::groups::Member;
 use super::super::kafka::transactions::{NEW, OLD, Producer, committed};
-use super::super::kafka::{KafkaClient, fetch, produce};
-use super::{NODES, kafka_address, run};
+use super::super::kafka::{KafkaClient, creatable, fetch};
+use super::*;
+
+async fn connect_to(node: u32) -> KafkaClient {
+    KafkaClient::connect_to(kafka_address(node)).await.unwrap()
+}
 
 #[test]
 fn a_group_outlives_its_coordinators() {
@@ -47,7 +47,7 @@ fn a_group_outlives_its_coordinators() {
             }
             assert_eq!(next.committed().await, round);
             machines.start(coordinator);
-            machines.wait_until_sound("__consumer_offsets", &[1, 2, 3]).await;
+            machines.wait_until_sound("__consumer_offsets").await;
             member = next;
         }
     });
@@ -56,12 +56,10 @@ fn a_group_outlives_its_coordinators() {
 #[test]
 fn a_batch_after_a_refused_one_may_be_sent_again() {
     run(1, &[], async |machines| {
-        machines.begin().await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.begin_in_sync().await;
         let send = async |node, sequence| {
             let batch = restamp(&batch_of(&["a"]), ProducerStamp { id: 7, epoch: 0, sequence });
-            let mut client = KafkaClient::connect_to(kafka_address(node)).await.unwrap();
-            client.ask(9, &produce(-1, &[(0, batch)])).await.responses[0].partition_responses[0].error_code
+            connect_to(node).await.produce_one(0, batch).await.error_code
         };
         let leader = machines.open().await.leader;
         let next = leader % NODES + 1;
@@ -77,7 +75,7 @@ fn a_batch_after_a_refused_one_may_be_sent_again() {
 /// Partition 0 of the topic, as a broker describes it.
 async fn described_by(client: &mut KafkaClient) -> MetadataResponsePartition {
     let partitions = loop {
-        let found = client.ask(9, &MetadataRequest::default().with_topics(None)).await;
+        let found = client.metadata().await;
         let is_it = |name: &TopicName| name.as_str() == "orders";
         match found.topics.into_iter().find(|topic| topic.name.as_ref().is_some_and(is_it)) {
             Some(topic) => break topic.partitions,
@@ -91,15 +89,15 @@ async fn described_by(client: &mut KafkaClient) -> MetadataResponsePartition {
 #[test]
 fn clients_learn_the_leader_and_the_replicas_and_old_epochs_are_fenced() {
     run(3, &[], async |machines| {
-        (1..=NODES).for_each(|node| machines.start(node));
+        machines.start_all();
         machines.create("orders", 3, "2").await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
-        let mut client = KafkaClient::connect_to(kafka_address(1)).await.unwrap();
+        machines.wait_until_sound("orders").await;
+        let mut client = connect_to(1).await;
         let before = described_by(&mut client).await;
         assert_eq!((before.replica_nodes.len(), before.isr_nodes.len()), (3, 3), "{before:?}");
         let killed = before.leader_id.0 as u32;
         machines.kill(killed);
-        let mut client = KafkaClient::connect_to(kafka_address(1 + killed % NODES)).await.unwrap();
+        let mut client = connect_to(1 + killed % NODES).await;
         let after = loop {
             let now = described_by(&mut client).await;
             if now.leader_id.0 > 0 && now.leader_id != before.leader_id && now.isr_nodes.len() == 2 {
@@ -110,26 +108,24 @@ fn clients_learn_the_leader_and_the_replicas_and_old_epochs_are_fenced() {
         assert!(after.leader_epoch > before.leader_epoch && !after.isr_nodes.contains(&before.leader_id));
         assert_eq!(after.replica_nodes.len(), 3, "it is still a replica");
         // librdkafka must learn the new leader before the old one is removed.
-        assert_eq!(client.ask(9, &MetadataRequest::default().with_topics(None)).await.brokers.len(), 3);
+        assert_eq!(client.metadata().await.brokers.len(), 3);
         sleep(crate::limits::CLIENTS_MOVE_WITHIN).await;
         // Tools ask all brokers that are named, and fail if one of them does not answer.
-        let named = client.ask(9, &MetadataRequest::default().with_topics(None)).await.brokers;
+        let named = client.metadata().await.brokers;
         assert_eq!(named.len(), 2, "{named:?}");
         assert!(named.iter().all(|broker| broker.node_id != before.leader_id));
 
         let leader = after.leader_id.0 as u32;
-        let mut client = KafkaClient::connect_to(kafka_address(leader)).await.unwrap();
+        let mut client = connect_to(leader).await;
         let mut request = fetch(0, &[0]);
         for (epoch, code) in [(before.leader_epoch, Code::FencedLeaderEpoch.code()), (after.leader_epoch, 0)]
         {
             request.topics[0].partitions[0].current_leader_epoch = epoch;
-            let found = client.ask(11, &request).await;
-            assert_eq!(found.responses[0].partitions[0].error_code, code);
+            assert_eq!(client.fetch_one(&request).await.error_code, code);
         }
         let follower = (1..=NODES).find(|node| ![leader, killed].contains(node)).expect("there are three");
-        let mut client = KafkaClient::connect_to(kafka_address(follower)).await.unwrap();
-        let refused = client.ask(9, &produce(-1, &[(0, batch_of(&["a"]))])).await;
-        let refused = &refused.responses[0].partition_responses[0];
+        let mut client = connect_to(follower).await;
+        let refused = client.produce_one(0, batch_of(&["a"])).await;
         assert_eq!(refused.error_code, Code::NotLeaderOrFollower.code());
     });
 }
@@ -137,60 +133,52 @@ fn clients_learn_the_leader_and_the_replicas_and_old_epochs_are_fenced() {
 #[test]
 fn a_leader_that_is_cut_off_sends_clients_away_and_lets_them_read_at_last() {
     run(3, &["reader finds no newer leader"], async |machines| {
-        machines.begin().await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.begin_in_sync().await;
         let mut open = machines.open().await;
         assert_eq!(open.produce("a").await, 0);
         let leader = open.leader;
         machines.cut_off(leader, true);
         sleep(Duration::from_secs(4)).await;
-        let mut client = KafkaClient::connect_to(kafka_address(leader)).await.unwrap();
+        let mut client = connect_to(leader).await;
         let named = described_by(&mut client).await;
         assert_eq!((named.leader_id.0, named.error_code), (-1, Code::LeaderNotAvailable.code()));
-        let refused = client.ask(9, &produce(-1, &[(0, batch_of(&["b"]))])).await;
-        let refused = refused.responses[0].partition_responses[0].error_code;
-        assert_eq!(refused, Code::NotLeaderOrFollower.code());
-        let mut other = KafkaClient::connect_to(kafka_address(leader % NODES + 1)).await.unwrap();
+        let refused = client.produce_one(0, batch_of(&["b"])).await;
+        assert_eq!(refused.error_code, Code::NotLeaderOrFollower.code());
+        let mut other = connect_to(leader % NODES + 1).await;
         let next = described_by(&mut other).await;
         assert!(next.leader_id.0 > 0 && next.leader_id.0 as u32 != leader, "{next:?}");
         // This client finds no other node.
-        let code = client.ask(11, &fetch(0, &[0])).await.responses[0].partitions[0].error_code;
-        assert_eq!(code, Code::NotLeaderOrFollower.code());
+        assert_eq!(client.fetch_one(&fetch(0, &[0])).await.error_code, Code::NotLeaderOrFollower.code());
         sleep(Duration::from_secs(3)).await;
         assert_eq!(described_by(&mut client).await.leader_id.0 as u32, leader);
-        let found = client.ask(11, &fetch(0, &[0])).await;
-        assert_eq!(found.responses[0].partitions[0].error_code, 0);
+        assert_eq!(client.fetch_one(&fetch(0, &[0])).await.error_code, 0);
     });
 }
 
 #[test]
 fn the_leaders_of_many_new_topics_are_on_all_nodes() {
     run(2, &[], async |machines| {
-        (1..=NODES).for_each(|node| machines.start(node));
-        machines.create("orders", 1, "2").await;
-        let mut client = KafkaClient::connect_to(kafka_address(1)).await.unwrap();
+        machines.begin().await;
+        let mut client = connect_to(1).await;
         let names: Vec<_> = (0..60).map(|number| TopicName(text(&format!("t{number}")))).collect();
-        let new = names.iter().map(|name| {
-            let topic = CreatableTopic::default().with_name(name.clone()).with_num_partitions(1);
-            topic.with_replication_factor(-1)
-        });
+        let new = names.iter().map(|name| creatable(name, 1));
         let made = client.ask(7, &CreateTopicsRequest::default().with_topics(new.collect())).await.topics;
         assert!(made.iter().all(|topic| topic.error_code == 0), "{made:?}");
-        let found = client.ask(9, &MetadataRequest::default().with_topics(None)).await.topics;
+        let found = client.metadata().await.topics;
         for node in 1..=NODES as i32 {
             let leads = found.iter().filter(|topic| topic.partitions[0].leader_id.0 == node).count();
             assert!((15..=25).contains(&leads), "node {node} leads {leads}");
         }
         let deleted = client.ask(5, &DeleteTopicsRequest::default().with_topic_names(names)).await.responses;
         assert!(deleted.iter().all(|topic| topic.error_code == 0), "{deleted:?}");
-        let left = client.ask(9, &MetadataRequest::default().with_topics(None)).await.topics;
+        let left = client.metadata().await.topics;
         assert_eq!(left.len(), 1);
     });
 }
 
 /// The nodes of a partition, the leader first, as a broker describes them.
 async fn nodes_of(client: &mut KafkaClient, topic: &str, partition: i32) -> (i32, Vec<i32>) {
-    let found = client.ask(9, &MetadataRequest::default().with_topics(None)).await.topics;
+    let found = client.metadata().await.topics;
     let topic = found.into_iter().find(|one| one.name.as_ref().is_some_and(|name| name.as_str() == topic));
     let partitions = topic.expect("it is there").partitions;
     let known = partitions.into_iter().find(|one| one.partition_index == partition).expect("it is there");
@@ -200,9 +188,8 @@ async fn nodes_of(client: &mut KafkaClient, topic: &str, partition: i32) -> (i32
 #[test]
 fn clients_choose_the_nodes_of_partitions() {
     run(2, &[], async |machines| {
-        (1..=NODES).for_each(|node| machines.start(node));
-        machines.create("orders", 1, "2").await;
-        let mut client = KafkaClient::connect_to(kafka_address(1)).await.unwrap();
+        machines.begin().await;
+        let mut client = connect_to(1).await;
         let ids = |nodes: [i32; 2]| nodes.map(BrokerId).to_vec();
         let name = || TopicName(text("placed"));
         for (nodes, code) in [([2, 9], Code::InvalidReplicaAssignment.code()), ([2, 3], 0)] {
@@ -211,10 +198,9 @@ fn clients_choose_the_nodes_of_partitions() {
                     .with_partition_index(partition)
                     .with_broker_ids(ids(nodes))
             });
-            let topic = CreatableTopic::default().with_name(name()).with_assignments(assigned.collect());
-            let topic = topic.with_num_partitions(-1).with_replication_factor(-1);
-            let made = client.ask(7, &CreateTopicsRequest::default().with_topics(vec![topic])).await;
-            assert_eq!(made.topics[0].error_code, code, "{made:?}");
+            let topic = creatable("placed", -1).with_assignments(assigned.collect());
+            let made = client.create_topic(7, topic).await;
+            assert_eq!(made.error_code, code, "{made:?}");
         }
         assert_eq!(nodes_of(&mut client, "placed", 0).await, (2, vec![2, 3]));
         assert_eq!(nodes_of(&mut client, "placed", 1).await, (3, vec![3, 1]));
@@ -257,7 +243,7 @@ fn a_new_leader_names_no_end_before_it_knows_it() {
             sleep(Duration::from_secs(1)).await;
             let next = machines.open().await.leader;
             if next != open.leader {
-                break KafkaClient::connect_to(kafka_address(next)).await.unwrap();
+                break connect_to(next).await;
             }
         };
         assert_eq!(offset_of(&mut client, -1).await.0, Code::OffsetNotAvailable.code());
@@ -272,11 +258,11 @@ fn a_new_leader_names_no_end_before_it_knows_it() {
 #[test]
 fn a_transaction_is_committed_although_a_partition_has_no_leader() {
     run(2, &[], async |machines| {
-        (1..=NODES).for_each(|node| machines.start(node));
+        machines.start_all();
         machines.create_on("orders", 3, ("1", "1")).await;
         let brokers: Vec<_> = (1..=NODES).map(kafka_address).collect();
         let mut producer = Producer::at(&brokers, "a", NEW, 600_000).await.unwrap();
-        machines.wait_until_sound("__transaction_state", &[1, 2, 3]).await;
+        machines.wait_until_sound("__transaction_state").await;
         producer.write(&[0, 1, 2], "first").await.unwrap();
         machines.kill(2);
         let begun = now();
@@ -296,7 +282,7 @@ fn a_transaction_is_committed_although_a_partition_has_no_leader() {
 #[test]
 fn transactions_outlive_their_coordinators_and_leaders() {
     run(4, &["state of a coordinator read from its log"], async |machines| {
-        (1..=NODES).for_each(|node| machines.start(node));
+        machines.start_all();
         machines.create("orders", 3, "2").await;
         let brokers: Vec<_> = (1..=NODES).map(kafka_address).collect();
         let mut expected = Vec::new();
@@ -314,8 +300,8 @@ fn transactions_outlive_their_coordinators_and_leaders() {
                     expected.push(value);
                 }
                 machines.start(node);
-                machines.wait_until_sound("orders", &[1, 2, 3]).await;
-                machines.wait_until_sound("__transaction_state", &[1, 2, 3]).await;
+                machines.wait_until_sound("orders").await;
+                machines.wait_until_sound("__transaction_state").await;
             }
         }
         sleep(Duration::from_secs(1)).await;

@@ -1,6 +1,7 @@
 //! Clusters whose nodes run two releases.
 
 use ringlog_client::{AdminError, UpgradeAction, UpgradeInfo};
+use ringlog_reactor::sim::DiskFaults;
 use ringlog_replication::levels;
 
 use super::*;
@@ -24,8 +25,7 @@ impl Machines {
     /// Begins a cluster with the earlier release.
     pub(super) async fn begin_earlier(&self) {
         self.hosts.values().for_each(|host| host.set_release(EARLIER));
-        self.begin().await;
-        self.wait_until_sound("orders", &[1, 2, 3]).await;
+        self.begin_in_sync().await;
     }
 
     /// The same, and upgrades all nodes as `docs/upgrading.md` says.
@@ -35,10 +35,7 @@ impl Machines {
             self.wait_until_it_may_stop(known.node).await;
             self.restart_with(known.node, None);
         }
-        self.wait_for_the_hour_to_begin().await;
-    }
-
-    async fn wait_for_the_hour_to_begin(&self) {
+        // Waits until the hour before the next level has begun.
         while !self.upgrade(UpgradeAction::Describe).await.is_ok_and(|known| known.rises_in.is_some()) {
             sleep(PAUSE).await;
         }
@@ -75,23 +72,14 @@ impl Machines {
 
     /// Starts an earlier release, which must refuse. Returns the reason.
     async fn refusal_of_earlier(&self, node: u32) -> String {
-        let reason = self.start_to_fail(node, EARLIER);
-        self.hosts[&node].ended().await;
-        reason.take()
+        self.hosts[&node].set_release(EARLIER);
+        self.refusal_of(node).await
     }
 
-    /// Starts a node that may end with an error. The result has that error then.
-    fn start_to_fail(&self, node: u32, release: Option<u8>) -> Rc<RefCell<String>> {
-        let reason: Rc<RefCell<String>> = Rc::default();
-        let result = Rc::clone(&reason);
-        let nodes = (1..=NODES).map(|node| peer_address(node).into()).collect();
-        let begin = if node == LATER { Begin::Join(nodes) } else { Begin::With(nodes) };
+    /// Starts a release that may end with an error. The result has that error then.
+    fn try_release(&self, node: u32, release: Option<u8>) -> Rc<RefCell<String>> {
         self.hosts[&node].set_release(release);
-        self.hosts[&node].start(move || async move {
-            let stopped = serve(config_of(node, begin), 2, |_| {}, std::future::pending()).await;
-            *result.borrow_mut() = stopped.expect_err("the node is refused").to_string();
-        });
-        reason
+        self.start_to_fail(node, config_of(node, begin_of(node)), 2)
     }
 }
 
@@ -119,7 +107,7 @@ async fn upgrade_node_by_node(machines: &Machines) {
         machines.restart_with(node, release);
         assert_eq!(machines.open().await.produce("a record").await, acked);
         acked += 1;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.wait_until_sound("orders").await;
     }
     assert_eq!(machines.level().await, levels::FIRST);
     machines.raise_level().await;
@@ -128,7 +116,7 @@ async fn upgrade_node_by_node(machines: &Machines) {
         // Each of them reads what was written before and after.
         machines.restart_with(node, None);
         machines.open().await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.wait_until_sound("orders").await;
     }
     assert_eq!(machines.open().await.read(acked).await.len(), acked as usize);
 }
@@ -144,7 +132,7 @@ fn restarts_are_planned_while_an_earlier_release_leads() {
         machines.begin_earlier().await;
         let [leader, first, _] = machines.voters().await;
         machines.refused_because(&format!("node {leader} runs an earlier release")).await;
-        let client = Client::connect([client_address(first).to_string()]).await.unwrap();
+        let client = client_at(first).await;
         let plan = client.admin().restart_plan().await.unwrap();
         assert!(plan.iter().all(|known| known.may_stop()) && plan[2].node == leader, "{plan:?}");
         // The cluster has not noticed this yet.
@@ -167,11 +155,11 @@ async fn upgrade_without_a_node(machines: &Machines) {
     machines.refused_because("node 3 does not run").await;
     machines.start(3);
     machines.open().await;
-    machines.wait_until_sound("orders", &[1, 2, 3]).await;
+    machines.wait_until_sound("orders").await;
     machines.refused_because("node 3 runs an earlier release").await;
     machines.restart_with(3, None);
     machines.open().await;
-    machines.wait_until_sound("orders", &[1, 2, 3]).await;
+    machines.wait_until_sound("orders").await;
     machines.upgrade(UpgradeAction::Hold).await.unwrap();
     machines.refused_because("it is held").await;
     machines.upgrade(UpgradeAction::Allow).await.unwrap();
@@ -193,7 +181,7 @@ fn the_level_rises_after_the_hour_also_if_the_upgrade_has_replaced_all_disks() {
             machines.hosts[&node].set_release(None);
             machines.start(node);
             sleep(Duration::from_secs(8)).await;
-            machines.wait_until_sound("orders", &[1, 2, 3]).await;
+            machines.wait_until_sound("orders").await;
         }
         for level in [levels::FIRST, levels::NEWEST] {
             sleep(LEVEL_RISES_AFTER * 2 / 3).await;
@@ -207,7 +195,7 @@ fn raising_the_level_succeeds_exactly_if_the_cluster_has_it() {
     run(1, &[], async |machines| {
         machines.begin_upgraded().await;
         let disk = machines.hosts[&machines.voters().await[1]].disk();
-        disk.set_faults(DiskFaults { stall: 1, stall_for: Duration::from_secs(20), ..DiskFaults::default() });
+        slow_down(&disk, Duration::from_secs(20));
         machines.refused_because("not all nodes have stored it").await;
         disk.set_faults(DiskFaults::default());
         machines.raise_level().await;
@@ -221,7 +209,7 @@ fn a_hold_outlives_the_leader_that_has_answered_it() {
         machines.begin_upgraded().await;
         let [leader, others @ ..] = machines.voters().await;
         // An operator names one node, which need not be the leader.
-        let client = Client::connect([client_address(others[0]).to_string()]).await.unwrap();
+        let client = client_at(others[0]).await;
         client.admin().upgrade(UpgradeAction::Hold).await.unwrap();
         machines.kill(leader);
         others.into_iter().for_each(|node| machines.restart_with(node, None));
@@ -234,7 +222,7 @@ fn no_folder_changes_while_a_node_is_cut_off() {
     run(3, &[], async |machines| {
         machines.begin_upgraded().await;
         let [leader, away, _] = machines.voters().await;
-        let client = Client::connect([client_address(leader).to_string()]).await.unwrap();
+        let client = client_at(leader).await;
         machines.cut_off(away, true);
         let refused = client.admin().upgrade(UpgradeAction::Now).await.unwrap_err().to_string();
         assert!(refused.contains(&format!("node {away} does not run")), "{refused}");
@@ -250,7 +238,7 @@ async fn go_back_while_the_level_rises(machines: &Machines) {
     let raising = machines.raise_level();
     let _ = timeout(Duration::from_micros(random_u64() % 5_000_000), raising).await;
     machines.kill(1);
-    let reason = machines.start_to_fail(1, EARLIER);
+    let reason = machines.try_release(1, EARLIER);
     let _ = timeout(Duration::from_secs(20), machines.hosts[&1].ended()).await;
     let refused = reason.take();
     assert!(refused.is_empty() || refused.contains("data of level 2"), "{refused}");
@@ -268,7 +256,7 @@ async fn meet_an_unreadable_entry(machines: &Machines, is_committed: bool) {
     machines.raise_level().await;
     let [leader, node, other] = machines.voters().await;
     machines.kill(node);
-    let reason = machines.start_to_fail(node, None);
+    let reason = machines.try_release(node, None);
     machines.wait_until_it_may_stop(other).await;
     machines.hosts[&node].set_release(EARLIER);
     if !is_committed {

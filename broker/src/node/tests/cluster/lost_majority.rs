@@ -1,21 +1,14 @@
 //! Most disks of a cluster are lost, and the folder that is left becomes a cluster of its own.
 
-use ringlog_protocol::messages::ClusterNode;
-
 use super::*;
 use crate::offline::recover::{RemainingCopy, Remains, look};
 
 impl Machines {
     /// Runs the command on the disk of a node that does not run.
     async fn recover(&self, node: u32, accepts_loss: bool) -> Remains {
-        let found: Rc<RefCell<Option<Remains>>> = Rc::default();
-        let result = Rc::clone(&found);
-        self.hosts[&node].start(move || async move {
-            let folder = config_of(node, Begin::With(Vec::new())).data_dir;
-            *result.borrow_mut() = Some(look(&folder, accepts_loss).await.expect("the folder is whole"));
-        });
-        self.hosts[&node].ended().await;
-        found.take().expect("it has ended")
+        let looking =
+            async move { look(&config().data_dir, accepts_loss).await.expect("the folder is whole") };
+        self.run_on(node, looking).await
     }
 
     fn lose_disk(&self, node: u32) {
@@ -28,15 +21,13 @@ fn the_folder_that_is_left_becomes_a_cluster_and_gives_the_others_their_replicas
     run(4, &["cluster began with the state of a lost one"], async |machines| {
         machines.begin().await;
         machines.create("many", 6, "2").await;
-        machines.wait_until_sound("many", &[1, 2, 3]).await;
+        machines.wait_until_sound("many").await;
         let mut open = machines.open().await;
-        for offset in 0..20 {
-            assert_eq!(open.produce("kept").await, offset);
-        }
+        open.produce_each(0..20, "kept").await;
         drop(open);
-        (1..=NODES).for_each(|node| machines.kill(node));
+        machines.kill_all();
         let left = 1 + random_u64() as u32 % NODES;
-        let others: Vec<u32> = (1..=NODES).filter(|node| *node != left).collect();
+        let others: Vec<u32> = all_but(left).collect();
         others.iter().for_each(|node| machines.lose_disk(*node));
 
         let found = machines.recover(left, false).await;
@@ -52,8 +43,8 @@ fn the_folder_that_is_left_becomes_a_cluster_and_gives_the_others_their_replicas
         assert_eq!(open.produce("alone").await, 20);
         drop(open);
         others.iter().for_each(|node| machines.start(*node));
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
-        machines.wait_until_sound("many", &[1, 2, 3]).await;
+        machines.wait_until_sound("orders").await;
+        machines.wait_until_sound("many").await;
         machines.kill(left);
         let mut open = machines.open().await;
         assert_eq!(open.produce("together").await, 21);
@@ -64,18 +55,12 @@ fn the_folder_that_is_left_becomes_a_cluster_and_gives_the_others_their_replicas
 #[test]
 fn the_command_and_the_next_start_can_be_killed_at_any_moment() {
     run(12, &["cluster began with the state of a lost one"], async |machines| {
-        machines.begin().await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
-        let mut open = machines.open().await;
-        assert_eq!(open.produce("kept").await, 0);
-        drop(open);
-        (1..=NODES).for_each(|node| machines.kill(node));
+        machines.begin_in_sync().await;
+        assert_eq!(machines.open().await.produce("kept").await, 0);
+        machines.kill_all();
         let disk = machines.hosts[&2].disk();
         for _ in 0..4 {
-            machines.hosts[&2].start(|| async {
-                let folder = config_of(2, Begin::With(Vec::new())).data_dir;
-                drop(look(&folder, true).await);
-            });
+            machines.hosts[&2].start(|| async { drop(look(&config().data_dir, true).await) });
             sleep(Duration::from_micros(random_u64() % 3_000)).await;
             machines.kill(2);
             disk.crash();
@@ -96,12 +81,9 @@ fn the_command_and_the_next_start_can_be_killed_at_any_moment() {
 
 /// The operator was wrong: the other disks are not lost.
 async fn recover_although_others_are_left(machines: &Machines) {
-    machines.begin().await;
-    machines.wait_until_sound("orders", &[1, 2, 3]).await;
-    let mut open = machines.open().await;
-    assert_eq!(open.produce("kept").await, 0);
-    drop(open);
-    (1..=NODES).for_each(|node| machines.kill(node));
+    machines.begin_in_sync().await;
+    assert_eq!(machines.open().await.produce("kept").await, 0);
+    machines.kill_all();
     machines.recover(3, true).await;
     machines.start(1);
     machines.start(2);
@@ -147,22 +129,19 @@ fn what_the_folder_lacks_is_named_and_begins_empty() {
     run(4, &[], async |machines| {
         machines.begin().await;
         machines.create_on("spread", 12, ("1", "1")).await;
-        machines.wait_until_sound("spread", &[1, 2, 3]).await;
+        machines.wait_until_sound("spread").await;
         let mut open = machines.open().await;
         assert_eq!(open.produce("kept").await, 0);
-        let left = (1..=NODES).find(|node| *node != open.leader).expect("there are three");
+        let left = other_than(open.leader);
         // A start writes the metadata log into segments.
-        machines.kill(left);
-        machines.start(left);
-        let is_back = |known: &ClusterNode| known.node == left && known.generation == 2;
-        machines.wait_until("orders", |described| described.nodes.iter().any(is_back)).await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.restart(left);
+        machines.wait_for_second_start(left).await;
+        machines.wait_until_sound("orders").await;
         machines.kill(left);
         machines.wait_until("orders", |described| described.partitions[0].in_sync.len() == 2).await;
         assert_eq!(open.produce("lost").await, 1);
         drop(open);
-        let others = (1..=NODES).filter(|node| *node != left);
-        others.for_each(|node| machines.kill(node));
+        all_but(left).for_each(|node| machines.kill(node));
         // The node has not learned that it is out of sync.
         let found = machines.recover(left, false).await;
         let count = |copy| found.partitions.iter().filter(|known| known.copy == copy).count();

@@ -11,14 +11,14 @@ fn appends_at_a_return(set_up: impl FnOnce(&Simulation)) -> u64 {
     set_up(&simulation);
     let machines = Machines::new(&simulation, 1);
     simulation.run(async {
-        (1..=NODES).for_each(|node| machines.start(node));
+        machines.start_all();
         machines.create("orders", PARTITIONS, "2").await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.wait_until_sound("orders").await;
         machines.kill(2);
         machines.wait_until("orders", |described| described.nodes[1].leads == 0).await;
         assert_eq!(machines.open().await.produce("while one node is away").await, 0);
         machines.start(2);
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.wait_until_sound("orders").await;
     });
     for host in machines.hosts.values() {
         assert_eq!(host.panicked(), None);

@@ -20,27 +20,28 @@ mod security;
 mod starts;
 mod status;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
 use ringlog_client::Client;
 use ringlog_protocol::batch::split_batches;
 use ringlog_protocol::messages::{
-    ChangeCluster, ChangeClusterReply, CreateTopic, CreateTopicReply, Credit, DeleteTopic, DescribeCluster,
+    ChangeCluster, ChangeClusterReply, ClusterNode, CreateTopic, CreateTopicReply, Credit, DescribeCluster,
     DescribeClusterReply, Fetch, Fetched, MetadataReply, MetadataRequest, Open, Opened, PartitionMetadata,
     Position, Subscribe, Subscribed, TopicMetadata,
 };
 use ringlog_protocol::{ErrorCode, Kind};
 use ringlog_reactor::net::TcpStream;
-use ringlog_reactor::sim::{DiskFaults, Host, SimDisk, SimNet, Simulation};
+use ringlog_reactor::sim::{Host, SimDisk, SimNet, Simulation};
 use ringlog_reactor::{now, random_u64, sleep, spawn, timeout};
 use ringlog_replication::packet::{Hello, Packet, VERSION};
 use ringlog_replication::quorum::voter::Voter;
 
-use super::{Prepare, Test, batch_of, config};
+use super::{Prepare, Test, batch_of, config, delete_topic, new_topic, slow_down, value_of};
 #[cfg(feature = "mutants")]
 use super::{assert_found, fails};
 use crate::config::{Begin, BrokerConfig, ClusterConfig, KafkaConfig, NodeAddress, StorageSizes};
@@ -79,6 +80,28 @@ fn config_of(node: u32, begin: Begin) -> BrokerConfig {
     BrokerConfig { listen: client_address(node), kafka, cluster: Some(cluster), storage, ..config() }
 }
 
+fn first_nodes() -> Vec<NodeAddress> {
+    (1..=NODES).map(|node| peer_address(node).into()).collect()
+}
+
+fn begin_of(node: u32) -> Begin {
+    if node == LATER { Begin::Join(first_nodes()) } else { Begin::With(first_nodes()) }
+}
+
+/// The settings of a node on the machine of another one.
+fn config_on(machine: u32, node: u32, begin: Begin) -> BrokerConfig {
+    let config = config_of(machine, begin);
+    BrokerConfig { cluster: config.cluster.map(|cluster| ClusterConfig { node, ..cluster }), ..config }
+}
+
+fn all_but(node: u32) -> impl Iterator<Item = u32> {
+    (1..=NODES).filter(move |other| *other != node)
+}
+
+fn other_than(node: u32) -> u32 {
+    all_but(node).next().expect("there are three")
+}
+
 /// The machines of the nodes, and which of them run.
 struct Machines {
     hosts: BTreeMap<u32, Host>,
@@ -95,8 +118,11 @@ impl Machines {
     }
 
     fn start(&self, node: u32) {
-        let nodes = (1..=NODES).map(|node| peer_address(node).into()).collect();
-        self.start_with(node, if node == LATER { Begin::Join(nodes) } else { Begin::With(nodes) });
+        self.start_with(node, begin_of(node));
+    }
+
+    fn start_all(&self) {
+        (1..=NODES).for_each(|node| self.start(node));
     }
 
     fn start_with(&self, node: u32, begin: Begin) {
@@ -120,20 +146,59 @@ impl Machines {
 
     /// Starts a node that the cluster does not accept. Returns the reason.
     async fn refusal_of(&self, node: u32) -> String {
-        let reason: Rc<RefCell<String>> = Rc::default();
-        let result = Rc::clone(&reason);
-        let nodes = (1..=NODES).map(|node| peer_address(node).into()).collect();
-        self.hosts[&node].start(move || async move {
-            let stopped = serve(config_of(node, Begin::With(nodes)), 2, |_| {}, std::future::pending()).await;
-            *result.borrow_mut() = stopped.expect_err("the node is refused").to_string();
-        });
+        let reason = self.start_to_fail(node, config_of(node, begin_of(node)), 2);
         self.hosts[&node].ended().await;
         reason.take()
     }
 
+    /// Starts a node that may end with an error. The result has that error then.
+    fn start_to_fail(&self, machine: u32, config: BrokerConfig, shards: usize) -> Rc<RefCell<String>> {
+        let reason: Rc<RefCell<String>> = Rc::default();
+        let result = Rc::clone(&reason);
+        self.hosts[&machine].start(move || async move {
+            let stopped = serve(config, shards, |_| {}, std::future::pending()).await;
+            *result.borrow_mut() = stopped.expect_err("the node is refused").to_string();
+        });
+        reason
+    }
+
+    /// Runs a program on the machine of a node that does not run.
+    async fn run_on<T: 'static>(&self, node: u32, program: impl Future<Output = T> + 'static) -> T {
+        let outcome = Rc::new(Cell::new(None));
+        let result = Rc::clone(&outcome);
+        self.hosts[&node].start(move || async move { result.set(Some(program.await)) });
+        self.hosts[&node].ended().await;
+        outcome.take().expect("it has ended")
+    }
+
     fn kill(&self, node: u32) {
         self.hosts[&node].kill();
+        self.avoid(node);
+    }
+
+    fn kill_all(&self) {
+        (1..=NODES).for_each(|node| self.kill(node));
+    }
+
+    fn restart(&self, node: u32) {
+        self.kill(node);
+        self.start(node);
+    }
+
+    /// The test does not connect to this node any more.
+    fn avoid(&self, node: u32) {
         self.running.borrow_mut().retain(|running| *running != node);
+    }
+
+    /// Whether a node has files of the topic `orders`.
+    fn has_files(&self, node: u32) -> bool {
+        self.hosts[&node].disk().files().iter().any(|(path, _)| path.to_string_lossy().contains("/orders@"))
+    }
+
+    async fn wait_until_files_are_gone(&self, node: u32) {
+        while self.has_files(node) {
+            sleep(PAUSE).await;
+        }
     }
 
     /// Cuts a node off from the other nodes, or connects it again. Clients still reach it.
@@ -176,8 +241,14 @@ impl Machines {
         self.begin_with("2").await;
     }
 
+    /// The same, and waits until all replicas are in sync.
+    async fn begin_in_sync(&self) {
+        self.begin().await;
+        self.wait_until_sound("orders").await;
+    }
+
     async fn begin_with(&self, min_in_sync: &str) {
-        (1..=NODES).for_each(|node| self.start(node));
+        self.start_all();
         self.create("orders", 1, min_in_sync).await;
     }
 
@@ -256,6 +327,10 @@ impl Machines {
         }
     }
 
+    async fn drain(&self, node: u32, on: bool) {
+        self.change(&ChangeCluster::Drain { node, on }).await;
+    }
+
     /// Moves the partition `orders` to these nodes.
     async fn reassign(&self, nodes: Vec<u32>) {
         let change = ChangeCluster::Reassign { topic: "orders".into(), partition: 0, nodes: nodes.clone() };
@@ -285,8 +360,23 @@ impl Machines {
         }
     }
 
-    /// Waits until all replicas of a topic are in sync, and these nodes are the voters.
-    async fn wait_until_sound(&self, topic: &str, voters: &[u32]) {
+    /// Waits until this node leads partition 0 of `orders`. With 0, until no node does.
+    async fn wait_for_leader(&self, node: u32) {
+        self.wait_until("orders", |described| described.partitions[0].leader == node).await;
+    }
+
+    /// Waits until the cluster knows the second start of a node.
+    async fn wait_for_second_start(&self, node: u32) {
+        let is_back = |known: &ClusterNode| known.node == node && known.generation == 2;
+        self.wait_until("orders", |described| described.nodes.iter().any(is_back)).await;
+    }
+
+    /// Waits until all replicas of a topic are in sync, and the first nodes are the voters.
+    async fn wait_until_sound(&self, topic: &str) {
+        self.wait_until_sound_with(topic, &[1, 2, 3]).await;
+    }
+
+    async fn wait_until_sound_with(&self, topic: &str, voters: &[u32]) {
         self.wait_until(topic, |described| {
             let mut partitions = described.partitions.iter();
             described.voters == voters && partitions.all(|known| known.in_sync.len() == known.replicas.len())
@@ -312,6 +402,18 @@ impl Opening {
                 Err(error) => panic!("{error:?}"),
             }
         }
+    }
+
+    /// Produces a batch for each of these offsets, which it must get.
+    async fn produce_each(&mut self, offsets: Range<i64>, value: &str) {
+        for offset in offsets {
+            assert_eq!(self.produce(value).await, offset);
+        }
+    }
+
+    /// Sends a batch once. The leader must refuse it.
+    async fn refusal(&mut self, value: &str) -> ErrorCode {
+        super::refusal_of(&mut self.client, self.handle, batch_of(&[value])).await
     }
 
     async fn high_watermark(&mut self) -> i64 {
@@ -348,6 +450,15 @@ async fn connect(node: u32) -> WireClient {
         }
         sleep(PAUSE).await;
     }
+}
+
+/// A client of the library that knows only this node.
+async fn client_at(node: u32) -> Client {
+    Client::connect([client_address(node).to_string()]).await.unwrap()
+}
+
+async fn described_to(client: &mut WireClient, topic: Option<&str>) -> DescribeClusterReply {
+    client.ask(Kind::DescribeCluster, 0, &DescribeCluster { topic: topic.map(str::to_owned) }).await.1
 }
 
 /// Whether a node runs.
@@ -441,7 +552,7 @@ fn what_a_cut_off_leader_appends_is_not_acknowledged_and_is_cut() {
         let cut_off = old.leader;
         machines.cut_off(cut_off, true);
         // It does not know that others elect another leader.
-        machines.running.borrow_mut().retain(|node| *node != cut_off);
+        machines.avoid(cut_off);
         let lonely =
             spawn(async move { old.client.try_send_batch(old.handle, batch_of(&["lost", "lost"])).await });
         let mut new = machines.open().await;
@@ -465,13 +576,11 @@ fn a_replica_that_was_away_is_filled_from_the_leaders_disk() {
     run(1, &["follower reads from the leader's disk"], async |machines| {
         machines.begin().await;
         let leader = machines.open().await.leader;
-        let away = (1..=NODES).find(|node| *node != leader).expect("there are three");
+        let away = other_than(leader);
         machines.kill(away);
         let value = "x".repeat(200 << 10);
         let mut open = machines.open().await;
-        for offset in 0..40 {
-            assert_eq!(open.produce(&value).await, offset);
-        }
+        open.produce_each(0..40, &value).await;
         machines.start(away);
         sleep(Duration::from_secs(20)).await;
         drop(open);
@@ -487,13 +596,11 @@ fn a_damaged_replica_is_rebuilt_from_the_others() {
     run(3, &["damaged replica rebuilt"], async |machines| {
         machines.begin().await;
         let mut open = machines.open().await;
-        for offset in 0..20 {
-            assert_eq!(open.produce(&"y".repeat(1000)).await, offset);
-        }
-        let damaged = (1..=NODES).find(|node| *node != open.leader).expect("there are three");
+        open.produce_each(0..20, &"y".repeat(1000)).await;
+        let damaged = other_than(open.leader);
         machines.kill(damaged);
         let disk = machines.hosts[&damaged].disk();
-        let owner = format!("journal/0000000001/shard-{}", u64::from(damaged % 2 > 0));
+        let owner = format!("journal/0000000001/shard-{}", damaged % 2);
         for (path, bytes) in disk.files() {
             if path.to_string_lossy().contains(&owner) && path.to_string_lossy().contains("journal-") {
                 for block in 0..bytes / 4096 {
@@ -517,10 +624,10 @@ fn a_damaged_replica_is_rebuilt_from_the_others() {
 #[test]
 fn the_only_replica_is_served_when_its_checkpoints_are_lost() {
     run(2, &[], async |machines| {
-        (1..=NODES).for_each(|node| machines.start(node));
+        machines.start_all();
         // All nodes must run before the partitions are distributed.
         machines.create("first", 1, "2").await;
-        machines.wait_until_sound("first", &[1, 2, 3]).await;
+        machines.wait_until_sound("first").await;
         machines.create_on("orders", 12, ("1", "1")).await;
         // Shard 0 also has the metadata log. A node that has lost it starts with an empty folder.
         let is_elsewhere = |known: &PartitionMetadata| known.shard == 1;
@@ -531,8 +638,7 @@ fn the_only_replica_is_served_when_its_checkpoints_are_lost() {
         assert_eq!(open.produce("a").await, 0);
         drop(open);
         // This start writes the record into a segment.
-        machines.kill(leader);
-        machines.start(leader);
+        machines.restart(leader);
         drop(machines.open_one(partition).await);
         machines.kill(leader);
         let disk = machines.hosts[&leader].disk();
@@ -544,8 +650,7 @@ fn the_only_replica_is_served_when_its_checkpoints_are_lost() {
         machines.start(leader);
         let mut open = machines.open_one(partition).await;
         assert_eq!(open.read(1).await.len(), 1);
-        let refused = open.client.try_send_batch(open.handle, batch_of(&["b"])).await;
-        assert_eq!(refused.expect_err("it is damaged").error_code(), ErrorCode::Quarantined);
+        assert_eq!(open.refusal("b").await, ErrorCode::Quarantined, "it is damaged");
     });
 }
 
@@ -555,12 +660,10 @@ fn below_the_minimum_in_sync_batches_are_refused_and_reads_go_on() {
         machines.begin_with("3").await;
         let mut open = machines.open().await;
         assert_eq!(open.produce("a").await, 0);
-        let away = (1..=NODES).find(|node| *node != open.leader).expect("there are three");
+        let away = other_than(open.leader);
         machines.kill(away);
         sleep(Duration::from_secs(5)).await;
-        let refused = open.client.try_send_batch(open.handle, batch_of(&["b"])).await;
-        let code = refused.expect_err("two of three are left").error_code();
-        assert_eq!(code, ErrorCode::NotEnoughReplicas);
+        assert_eq!(open.refusal("b").await, ErrorCode::NotEnoughReplicas, "two of three are left");
         assert_eq!(open.read(1).await.len(), 1);
         machines.start(away);
         assert_eq!(open.produce("c").await, 1, "the refused batch was never in the log");
@@ -583,14 +686,8 @@ fn strangers_on_the_port_for_nodes_cost_nothing() {
             })
             .detach();
         }
-        let hello = Hello {
-            version: VERSION,
-            cluster: 1,
-            from: Voter { node: 9, data: 9 },
-            generation: 1,
-            to: open.leader,
-            shard: 0,
-        };
+        let from = Voter { node: 9, data: 9 };
+        let hello = Hello { version: VERSION, cluster: 1, from, generation: 1, to: open.leader, shard: 0 };
         let stranger = TcpStream::connect(port).await.unwrap();
         stranger.send(vec![Packet::Hello(hello).encode(0).into()]).await.unwrap();
         let Ok(Packet::Refused { reason }) = read_first(&stranger.into()).await else {
@@ -607,18 +704,15 @@ fn without_a_majority_nothing_is_acknowledged() {
         machines.begin().await;
         let mut open = machines.open().await;
         assert_eq!(open.produce("a").await, 0);
-        let others: Vec<u32> = (1..=NODES).filter(|node| *node != open.leader).collect();
+        let others: Vec<u32> = all_but(open.leader).collect();
         // A majority stays, so that the metadata can change.
         machines.hosts[&others[0]].pause(Duration::from_secs(3600));
         sleep(Duration::from_secs(5)).await;
         assert_eq!(open.produce("b").await, 1);
         machines.kill(others[1]);
         // It may be in the log of the next leader.
-        let refused = open.client.try_send_batch(open.handle, batch_of(&["c"])).await;
-        let code = refused.expect_err("one node alone acknowledges nothing").error_code();
-        assert_eq!(code, ErrorCode::LeadershipLost);
-        let refused = open.client.try_send_batch(open.handle, batch_of(&["d"])).await;
-        assert_eq!(refused.expect_err("it is not appended").error_code(), ErrorCode::NotLeader);
+        assert_eq!(open.refusal("c").await, ErrorCode::LeadershipLost, "one node alone acknowledges nothing");
+        assert_eq!(open.refusal("d").await, ErrorCode::NotLeader, "it is not appended");
         machines.start(others[1]);
         assert!(open.produce("e").await >= 2);
     });
@@ -636,13 +730,12 @@ fn a_leader_whose_storage_fails_leaves_its_partitions_to_others() {
         let refused = open.client.try_send_batch(open.handle, batch_of(&["b"])).await;
         assert!(refused.is_err(), "its outcome is unknown");
         drop(open);
-        machines.running.borrow_mut().retain(|node| *node != failed);
+        machines.avoid(failed);
         let mut next = machines.open().await;
         // The other replicas may have the refused record.
         let offset = next.produce("c").await;
         assert!(offset == 1 || offset == 2, "{offset}");
-        machines.kill(failed);
-        machines.start(failed);
+        machines.restart(failed);
         sleep(Duration::from_secs(10)).await;
         assert_eq!(next.produce("d").await, offset + 1);
     });
@@ -658,8 +751,8 @@ fn an_acknowledgement_takes_one_round_trip_and_one_sync() {
         let mut open = machines.open().await;
         assert_eq!(open.produce("a").await, 0);
         for (node, host) in &machines.hosts {
-            host.disk().set_faults(DiskFaults { stall: 1, stall_for: SYNC, ..DiskFaults::default() });
-            for other in (1..=NODES).filter(|other| other != node) {
+            slow_down(&host.disk(), SYNC);
+            for other in all_but(*node) {
                 machines.network.set_delay_between(ip_of(*node), ip_of(other), LINK, Duration::ZERO);
             }
         }
@@ -684,14 +777,10 @@ fn an_acknowledgement_takes_one_round_trip_and_one_sync() {
 fn changes_do_not_wait_for_the_next_one_if_the_leaders_disk_is_slow() {
     const SLOW: Duration = Duration::from_millis(50);
     run(3, &[], async |machines| {
-        machines.begin().await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
-        let (_, described): (_, DescribeClusterReply) =
-            connect(1).await.ask(Kind::DescribeCluster, 0, &DescribeCluster { topic: None }).await;
-        let leader = described.controller;
-        let slow = DiskFaults { stall: 1, stall_for: SLOW, ..DiskFaults::default() };
-        machines.hosts[&leader].disk().set_faults(slow);
-        let mut client = connect((1..=NODES).find(|node| *node != leader).expect("there are three")).await;
+        machines.begin_in_sync().await;
+        let leader = described_to(&mut connect(1).await, None).await.controller;
+        slow_down(&machines.hosts[&leader].disk(), SLOW);
+        let mut client = connect(other_than(leader)).await;
         for number in 0..5 {
             let config = vec![("replication.factor".to_owned(), "1".to_owned())];
             let create = CreateTopic { name: format!("new-{number}"), partitions: 1, config };
@@ -709,23 +798,20 @@ fn every_disk_can_be_replaced_in_turn() {
         let mut acked = 0;
         for node in 1..=NODES {
             let mut open = machines.open().await;
-            for _ in 0..10 {
-                assert_eq!(open.produce("kept").await, acked);
-                acked += 1;
-            }
+            open.produce_each(acked..acked + 10, "kept").await;
+            acked += 10;
             drop(open);
             // The starts of the new disk are counted from 1 again.
             for _ in 0..3 {
-                machines.kill(node);
-                machines.start(node);
+                machines.restart(node);
                 sleep(Duration::from_secs(3)).await;
-                machines.wait_until_sound("orders", &[1, 2, 3]).await;
+                machines.wait_until_sound("orders").await;
             }
             machines.kill(node);
             machines.hosts[&node].replace_disk(SimDisk::new(u64::from(node) + 100));
             machines.start(node);
             sleep(Duration::from_secs(5)).await;
-            machines.wait_until_sound("orders", &[1, 2, 3]).await;
+            machines.wait_until_sound("orders").await;
         }
         let mut open = machines.open().await;
         assert_eq!(open.produce("last").await, acked);
@@ -739,16 +825,13 @@ fn an_old_copy_of_a_disk_is_refused_and_the_later_one_is_not() {
     run(4, &[], async |machines| {
         machines.begin().await;
         for (node, acked) in (1..=NODES).zip((0..).step_by(2)) {
-            machines.wait_until_sound("orders", &[1, 2, 3]).await;
+            machines.wait_until_sound("orders").await;
             assert_eq!(machines.open().await.produce("before").await, acked);
             machines.kill(node);
             let old = machines.hosts[&node].disk().copy();
             machines.start(node);
-            let has_registered = |described: &DescribeClusterReply| {
-                described.nodes.iter().any(|known| known.node == node && known.generation == 2)
-            };
-            machines.wait_until("orders", has_registered).await;
-            machines.wait_until_sound("orders", &[1, 2, 3]).await;
+            machines.wait_for_second_start(node).await;
+            machines.wait_until_sound("orders").await;
             assert_eq!(machines.open().await.produce("after").await, acked + 1);
             machines.kill(node);
             let later = machines.hosts[&node].disk();
@@ -769,16 +852,15 @@ fn a_node_that_joins_later_gets_partitions_and_a_vote_when_one_is_free() {
         machines.start(LATER);
         machines.wait_until("orders", |described| described.nodes.len() == 4).await;
         machines.create("later", 4, "2").await;
-        machines.wait_until_sound("later", &[1, 2, 3]).await;
+        machines.wait_until_sound("later").await;
         let has_later = |described: &DescribeClusterReply| {
             described.partitions.iter().any(|partition| partition.leader == LATER)
         };
         machines.wait_until("later", has_later).await;
         // It keeps its number and its replicas after a restart.
-        machines.kill(LATER);
-        machines.start(LATER);
+        machines.restart(LATER);
         sleep(Duration::from_secs(5)).await;
-        machines.wait_until_sound("later", &[1, 2, 3]).await;
+        machines.wait_until_sound("later").await;
     });
 }
 
@@ -800,25 +882,23 @@ fn a_node_that_was_away_for_long_takes_a_snapshot_of_the_metadata() {
         machines.begin().await;
         let mut open = machines.open().await;
         assert_eq!(open.produce("a").await, 0);
-        let away = (1..=NODES).find(|node| *node != open.leader).expect("there are three");
+        let away = other_than(open.leader);
         machines.kill(away);
         for number in 0..60 {
             let name = format!("short-lived-{number}");
             machines.create_on(&name, 2, ("2", "1")).await;
-            let mut client = connect(open.leader).await;
-            let () = client.ask(Kind::DeleteTopic, 0, &DeleteTopic { name }).await.1;
+            delete_topic(&mut connect(open.leader).await, &name).await;
         }
         machines.create_on("new", 3, ("2", "1")).await;
         // The metadata log begins later only when it is in segments, as it is after a start.
-        for node in (1..=NODES).filter(|node| *node != away) {
-            machines.kill(node);
-            machines.start(node);
+        for node in all_but(away) {
+            machines.restart(node);
             drop(machines.open().await);
         }
         sleep(Duration::from_secs(5)).await;
         machines.start(away);
-        machines.wait_until_sound("new", &[1, 2, 3]).await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.wait_until_sound("new").await;
+        machines.wait_until_sound("orders").await;
         assert_eq!(machines.open().await.produce("b").await, 1);
     });
 }
@@ -827,7 +907,7 @@ fn a_node_that_was_away_for_long_takes_a_snapshot_of_the_metadata() {
 fn a_client_that_knows_one_node_lists_the_groups_of_all() {
     run(1, &[], async |machines| {
         machines.begin().await;
-        let client = Client::connect([client_address(1).to_string()]).await.unwrap();
+        let client = client_at(1).await;
         assert_eq!(client.admin().groups().await, Ok(Vec::new()));
     });
 }

@@ -1,22 +1,18 @@
 //! New topics need a majority of the nodes, and not all of them.
 
-use ringlog_protocol::messages::AlterTopic;
+use ringlog_protocol::messages::{AlterTopic, PartitionReplicas};
 
 use super::super::kafka::groups::Member;
 use super::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-fn new_topic(name: &str, partitions: u32) -> CreateTopic {
-    CreateTopic { name: name.into(), partitions, config: Vec::new() }
-}
-
 #[test]
 fn topics_partitions_and_the_first_group_are_created_while_a_node_is_away() {
     run(3, &["new replica on a node that is away"], async |machines| {
         machines.begin().await;
         for (away, name) in (1..).zip(["without-1", "without-2", "without-3"]) {
-            machines.wait_until_sound("orders", &[1, 2, 3]).await;
+            machines.wait_until_sound("orders").await;
             machines.kill(away);
             machines.wait_until("orders", |described| !runs(described, away)).await;
             let begun = now();
@@ -33,15 +29,14 @@ fn topics_partitions_and_the_first_group_are_created_while_a_node_is_away() {
                     .all(|known| known.replicas.len() == 3 && known.leader != 0 && known.replicas[0] != away)
             };
             machines.wait_until(name, is_led_by_others).await;
-            let brokers: Vec<_> =
-                (1..=NODES).map(kafka_address).filter(|at| *at != kafka_address(away)).collect();
+            let brokers: Vec<_> = all_but(away).map(kafka_address).collect();
             let mut member = Member::at(&brokers, name, None).await;
             member.take_part().await;
             assert_eq!(member.commit(7).await, 0);
             // It follows when it is back.
             machines.start(away);
-            machines.wait_until_sound(name, &[1, 2, 3]).await;
-            machines.wait_until_sound("__consumer_offsets", &[1, 2, 3]).await;
+            machines.wait_until_sound(name).await;
+            machines.wait_until_sound("__consumer_offsets").await;
         }
     });
 }
@@ -49,17 +44,13 @@ fn topics_partitions_and_the_first_group_are_created_while_a_node_is_away() {
 #[test]
 fn a_drained_node_gets_replicas_only_if_there_is_no_other() {
     run(2, &[], async |machines| {
-        machines.begin().await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
-        machines.change(&ChangeCluster::Drain { node: 2, on: true }).await;
+        machines.begin_in_sync().await;
+        machines.drain(2, true).await;
         machines.create("during-the-work", 3, "2").await;
-        machines
-            .wait_until("during-the-work", |described| {
-                described.partitions.iter().all(|known| known.replicas[2] == 2 && known.leader != 2)
-            })
-            .await;
+        let is_last = |known: &PartitionReplicas| known.replicas[2] == 2 && known.leader != 2;
+        machines.wait_until("during-the-work", |described| described.partitions.iter().all(is_last)).await;
         for node in [1, 3] {
-            machines.change(&ChangeCluster::Drain { node, on: true }).await;
+            machines.drain(node, true).await;
         }
         let mut client = machines.connect().await;
         let refused = client.try_ask::<_, CreateTopicReply>(Kind::CreateTopic, 0, &new_topic("u", 1)).await;

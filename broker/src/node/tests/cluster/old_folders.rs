@@ -16,8 +16,8 @@ fn a_cluster_of_an_earlier_version_is_whole() {
                 machines.start(*node);
             }
             sleep(Duration::from_micros(random_u64() % (4_000_000 >> (random_u64() % 12)))).await;
-            (1..=NODES).for_each(|node| machines.kill(node));
-            (1..=NODES).for_each(|node| machines.start(node));
+            machines.kill_all();
+            machines.start_all();
             let client = machines.client().await;
             let mut promises = folder.promises.clone();
             promises.check(&client).await;

@@ -6,17 +6,15 @@ use super::*;
 #[test]
 fn a_record_needs_no_more_replicas_than_its_topic_has_now() {
     run(2, &[], async |machines| {
-        (1..=NODES).for_each(|node| machines.start(node));
+        machines.start_all();
         machines.create_on("orders", 1, ("1", "2")).await;
         assert_eq!(machines.open().await.produce("alone").await, 0);
         machines.reassign(vec![1, 2]).await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.wait_until_sound("orders").await;
         machines.kill(2);
         sleep(Duration::from_secs(5)).await;
         let mut open = machines.open().await;
-        let refused = open.client.try_send_batch(open.handle, batch_of(&["b"])).await;
-        let code = refused.expect_err("one of two is left").error_code();
-        assert_eq!(code, ErrorCode::NotEnoughReplicas);
+        assert_eq!(open.refusal("b").await, ErrorCode::NotEnoughReplicas, "one of two is left");
     });
 }
 
@@ -25,38 +23,28 @@ fn a_partition_moves_while_it_is_used() {
     run(3, &["partition moved", "subscription ended with the leadership"], async |machines| {
         machines.begin().await;
         let mut open = machines.open().await;
-        for offset in 0..50 {
-            assert_eq!(open.produce(&"m".repeat(10_000)).await, offset);
-        }
+        open.produce_each(0..50, &"m".repeat(10_000)).await;
         let old = open.leader;
         drop(open);
-        let has_files = || {
-            let files = machines.hosts[&old].disk().files();
-            files.iter().any(|(path, _)| path.to_string_lossy().contains("/orders@"))
-        };
         // A start writes its records into segments.
-        machines.kill(old);
-        machines.start(old);
+        machines.restart(old);
         machines.start(LATER);
-        machines.wait_until("orders", |described| described.partitions[0].leader == old).await;
+        machines.wait_for_leader(old).await;
         machines.wait_until("orders", |described| runs(described, LATER)).await;
-        assert!(has_files());
+        assert!(machines.has_files(old));
         let mut reading = machines.open().await;
         let subscribe = Subscribe { from: Position::End, credit_bytes: 1 << 20 };
         let (subscription, _): (_, Subscribed) =
             reading.client.ask(Kind::Subscribe, reading.handle, &subscribe).await;
-        let others = (1..=NODES).filter(|node| *node != old);
-        machines.reassign([LATER].into_iter().chain(others).collect()).await;
+        machines.reassign([LATER].into_iter().chain(all_but(old)).collect()).await;
         let ended = reading.client.next_frame().await;
         assert_eq!((ended.header.kind, ended.header.request), (Kind::Error, subscription.request));
         assert_eq!(ended.error().error_code(), ErrorCode::NotLeader);
-        machines.wait_until("orders", |described| described.partitions[0].leader == LATER).await;
+        machines.wait_for_leader(LATER).await;
         let mut open = machines.open().await;
         assert_eq!((open.leader, open.produce("last").await), (LATER, 50));
         assert_eq!(open.read(51).await.len(), 51);
-        while has_files() {
-            sleep(PAUSE).await;
-        }
+        machines.wait_until_files_are_gone(old).await;
         // The partition can return to a node that had it before.
         machines.reassign(vec![old, LATER]).await;
         drop(open);
@@ -76,15 +64,13 @@ fn a_new_node_takes_over_replicas_and_an_old_one_is_removed() {
         machines.wait_until("many", |described| runs(described, LATER)).await;
         machines.change(&ChangeCluster::Balance).await;
         machines.wait_until("many", |described| described.nodes[3].replicas >= 9).await;
-        let mut open = machines.open().await;
-        assert_eq!(open.produce("kept").await, 0);
-        drop(open);
+        assert_eq!(machines.open().await.produce("kept").await, 0);
         machines.change(&ChangeCluster::Empty { node: 1 }).await;
         machines.wait_until("many", |described| described.nodes[0].replicas == 0).await;
         machines.kill(1);
         machines.wait_until("many", |described| !described.nodes[0].is_running).await;
         machines.change(&ChangeCluster::Remove { node: 1 }).await;
-        machines.wait_until_sound("many", &[2, 3, 4]).await;
+        machines.wait_until_sound_with("many", &[2, 3, 4]).await;
         machines.wait_until("many", |described| described.nodes.len() == 3).await;
         let mut open = machines.open().await;
         assert_eq!(open.produce("more").await, 1);
@@ -97,11 +83,11 @@ fn a_drained_node_leads_nothing() {
     run(2, &["partitions handed over"], async |machines| {
         machines.begin().await;
         machines.create("many", 12, "2").await;
-        machines.wait_until_sound("many", &[1, 2, 3]).await;
+        machines.wait_until_sound("many").await;
         let leads =
             |wanted: bool| move |described: &DescribeClusterReply| (described.nodes[1].leads > 0) == wanted;
         machines.wait_until("many", leads(true)).await;
-        machines.change(&ChangeCluster::Drain { node: 2, on: true }).await;
+        machines.drain(2, true).await;
         machines.wait_until("many", leads(false)).await;
         // It leads when no other node can.
         machines.kill(1);
@@ -110,7 +96,7 @@ fn a_drained_node_leads_nothing() {
         machines.start(3);
         sleep(Duration::from_secs(40)).await;
         machines.wait_until("many", leads(false)).await;
-        machines.change(&ChangeCluster::Drain { node: 2, on: false }).await;
+        machines.drain(2, false).await;
         machines.wait_until("many", leads(true)).await;
     });
 }
@@ -119,9 +105,9 @@ fn a_drained_node_leads_nothing() {
 #[test]
 fn an_unclean_election_loses_only_what_the_new_leader_lacks() {
     run(3, &["follower's log shortened"], async |machines| {
-        (1..=NODES).for_each(|node| machines.start(node));
+        machines.start_all();
         machines.create_on("orders", 1, ("2", "1")).await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.wait_until_sound("orders").await;
         let mut open = machines.open().await;
         assert_eq!(open.produce("kept").await, 0);
         let (best, late) = (open.leader, RefCell::new(0));
@@ -134,9 +120,7 @@ fn an_unclean_election_loses_only_what_the_new_leader_lacks() {
             .await;
         let late = late.take();
         machines.kill(late);
-        for offset in 1..5 {
-            assert_eq!(open.produce("lost").await, offset);
-        }
+        open.produce_each(1..5, "lost").await;
         drop(open);
         machines.kill(best);
         machines.start(late);
@@ -166,31 +150,27 @@ fn a_replica_that_was_moved_away_unnoticed_does_not_count_when_it_returns() {
         machines.start(LATER);
         machines.wait_until("orders", |described| runs(described, LATER)).await;
         let mut open = machines.open().await;
-        for offset in 0..10 {
-            assert_eq!(open.produce("kept").await, offset);
-        }
-        let away = (1..=NODES).find(|node| *node != open.leader).expect("there are three");
+        open.produce_each(0..10, "kept").await;
+        let away = other_than(open.leader);
         drop(open);
         machines.cut_off(away, true);
-        machines.running.borrow_mut().retain(|node| *node != away);
+        machines.avoid(away);
         let others = (1..=LATER).filter(|node| *node != away);
         machines.reassign(others.clone().collect()).await;
         for number in 0..60 {
             let name = format!("short-lived-{number}");
             machines.create(&name, 2, "1").await;
-            let mut client = machines.connect().await;
-            let () = client.ask(Kind::DeleteTopic, 0, &DeleteTopic { name }).await.1;
+            delete_topic(&mut machines.connect().await, &name).await;
         }
         for node in others {
-            machines.kill(node);
-            machines.start(node);
+            machines.restart(node);
             drop(machines.open().await);
         }
         machines.cut_off(away, false);
         machines.running.borrow_mut().push(away);
         machines.wait_until("orders", |described| runs(described, away)).await;
         machines.reassign(vec![away, LATER]).await;
-        machines.wait_until("orders", |described| described.partitions[0].leader == away).await;
+        machines.wait_for_leader(away).await;
         let mut open = machines.open().await;
         assert_eq!((open.leader, open.produce("more").await), (away, 10));
         assert_eq!(open.read(11).await.len(), 11);
@@ -211,6 +191,6 @@ fn a_move_to_a_node_that_is_lost_can_be_replaced() {
         machines.change(&ChangeCluster::Balance).await;
         machines.change(&ChangeCluster::Empty { node: LATER }).await;
         machines.change(&ChangeCluster::Remove { node: LATER }).await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.wait_until_sound("orders").await;
     });
 }

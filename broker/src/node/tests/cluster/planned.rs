@@ -1,10 +1,8 @@
 //! A drain, and a stop in order, are noticed by clients as a short pause at most.
 
-use std::cell::Cell;
-
 use ringlog_client::Record;
-use ringlog_reactor::Instant;
 
+use super::followed::Writer;
 use super::*;
 
 /// The longest time without an acknowledgement.
@@ -18,13 +16,12 @@ impl Machines {
         let stops: Vec<Rc<Cell<bool>>> = (0..=NODES).map(|_| Rc::default()).collect();
         (1..=NODES).for_each(|node| self.start_until(node, &stops[node as usize]));
         self.create("orders", 1, "2").await;
-        self.wait_until_sound("orders", &[1, 2, 3]).await;
+        self.wait_until_sound("orders").await;
         stops
     }
 
     /// Starts a node that stops in order when the flag is set.
     fn start_until(&self, node: u32, stops: &Rc<Cell<bool>>) {
-        let nodes = (1..=NODES).map(|node| peer_address(node).into()).collect();
         let stops = Rc::clone(stops);
         self.hosts[&node].start(move || async move {
             let stop = async move {
@@ -32,7 +29,7 @@ impl Machines {
                     sleep(Duration::from_millis(1)).await;
                 }
             };
-            serve(config_of(node, Begin::With(nodes)), 1 + node as usize % 2, |_| {}, stop).await.unwrap();
+            serve(config_of(node, begin_of(node)), 1 + node as usize % 2, |_| {}, stop).await.unwrap();
         });
         self.running.borrow_mut().push(node);
     }
@@ -43,37 +40,28 @@ impl Machines {
 async fn longest_gap(change: impl Future<Output = ()>) -> Duration {
     let client = Client::connect((1..=NODES).map(|node| client_address(node).to_string())).await.unwrap();
     let producer = client.producer("orders").build().await.unwrap();
-    let (ends, acked): (Rc<Cell<bool>>, Rc<RefCell<Vec<Instant>>>) = Default::default();
-    let (is_over, into) = (Rc::clone(&ends), Rc::clone(&acked));
-    let writing = spawn(async move {
-        let mut deliveries = Vec::new();
-        while !is_over.get() {
-            let delivery = producer.send(Record::new("x")).await.unwrap();
-            let into = Rc::clone(&into);
-            deliveries.push(spawn(async move {
-                delivery.await.unwrap();
-                into.borrow_mut().push(now());
-            }));
-            sleep(Duration::from_millis(3)).await;
-        }
-        for delivery in deliveries {
-            delivery.await;
-        }
-    });
+    let writer = Writer::start(producer, Duration::from_millis(3), |_| Record::new("x"));
     sleep(Duration::from_millis(500)).await;
     change.await;
     sleep(Duration::from_millis(800)).await;
-    ends.set(true);
-    timeout(Duration::from_secs(60), writing).await.expect("all records are acknowledged");
-    let acked = acked.borrow();
-    acked.windows(2).map(|pair| pair[1] - pair[0]).max().expect("there are acknowledgements")
+    writer.end().await.1
+}
+
+/// Stops a node in order. Returns the longest time without an acknowledgement.
+async fn gap_of_stop(machines: &Machines, node: u32, stops: &[Rc<Cell<bool>>]) -> Duration {
+    machines.avoid(node);
+    let stop = async {
+        stops[node as usize].set(true);
+        machines.hosts[&node].ended().await;
+    };
+    longest_gap(stop).await
 }
 
 /// Each partition gets a record, so that the stop has to flush them all.
 async fn stop_a_leader_that_has_much_to_flush(machines: &Machines) {
     let stops = machines.begin_until().await;
     machines.create("others", MANY, "2").await;
-    machines.wait_until_sound("others", &[1, 2, 3]).await;
+    machines.wait_until_sound("others").await;
     let client = Client::connect((1..=NODES).map(|node| client_address(node).to_string())).await.unwrap();
     let producer = client.producer("others").build().await.unwrap();
     for partition in 0..MANY {
@@ -81,14 +69,8 @@ async fn stop_a_leader_that_has_much_to_flush(machines: &Machines) {
     }
     producer.flush().await;
     let leader = machines.open().await.leader;
-    let slow = DiskFaults { stall: 1, stall_for: Duration::from_millis(5), ..DiskFaults::default() };
-    machines.hosts[&leader].disk().set_faults(slow);
-    machines.running.borrow_mut().retain(|node| *node != leader);
-    let stopped = longest_gap(async {
-        stops[leader as usize].set(true);
-        machines.hosts[&leader].ended().await;
-    })
-    .await;
+    slow_down(&machines.hosts[&leader].disk(), Duration::from_millis(5));
+    let stopped = gap_of_stop(machines, leader, &stops).await;
     assert!(stopped <= LONGEST_GAP, "{stopped:?}");
 }
 
@@ -119,16 +101,11 @@ fn a_leader_does_not_wait_for_a_follower_that_stops() {
 async fn drain_and_stop_the_leader(machines: &Machines) {
     let stops = machines.begin_until().await;
     let leader = machines.open().await.leader;
-    let drained = longest_gap(machines.change(&ChangeCluster::Drain { node: leader, on: true })).await;
-    machines.change(&ChangeCluster::Drain { node: leader, on: false }).await;
+    let drained = longest_gap(machines.drain(leader, true)).await;
+    machines.drain(leader, false).await;
     machines.wait_until("orders", |described| described.partitions[0].leader > 0).await;
     let leader = machines.open().await.leader;
-    machines.running.borrow_mut().retain(|node| *node != leader);
-    let stopped = longest_gap(async {
-        stops[leader as usize].set(true);
-        machines.hosts[&leader].ended().await;
-    })
-    .await;
+    let stopped = gap_of_stop(machines, leader, &stops).await;
     println!("drained: {drained:?}, stopped: {stopped:?}");
     assert!(drained.max(stopped) <= LONGEST_GAP, "drained: {drained:?}, stopped: {stopped:?}");
 }
@@ -164,7 +141,7 @@ async fn stop_a_busy_leader(machines: &Machines) {
     let mut open = machines.open().await;
     let mut last = open.produce("first").await;
     stops[open.leader as usize].set(true);
-    machines.running.borrow_mut().retain(|node| *node != open.leader);
+    machines.avoid(open.leader);
     let refused = loop {
         match open.client.try_send_batch(open.handle, batch_of(&["more"])).await {
             Ok(produced) => last = produced.base_offset,

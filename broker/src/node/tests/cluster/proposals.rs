@@ -1,7 +1,5 @@
 //! Proposals that must not get into the metadata log.
 
-use std::cell::Cell;
-
 use ringlog_replication::cluster::codec::encode;
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::NodeInfo;
@@ -18,14 +16,11 @@ const PROPOSER: Voter = Voter { node: LATER, data: 4 };
 /// Kills a node, and reads the id of the cluster from its disk.
 async fn cluster_of(machines: &Machines, node: u32) -> u128 {
     machines.kill(node);
-    let id = Rc::new(Cell::new(0));
-    let result = Rc::clone(&id);
-    machines.hosts[&node].start(move || async move {
+    let reading = async {
         let file = QuorumFile::load(&config().data_dir).await.unwrap().unwrap();
-        result.set(file.founding().unwrap().cluster);
-    });
-    machines.hosts[&node].ended().await;
-    id.get()
+        file.founding().unwrap().cluster
+    };
+    machines.run_on(node, reading).await
 }
 
 /// Proposes an entry until the node decides about it. `None`: the connection has ended.
@@ -70,16 +65,15 @@ fn an_earlier_release_cannot_register_before_a_new_leader_knows_the_level() {
         for node in 1..=NODES {
             let (cluster, register) = (cluster_of(machines, node).await, register.clone());
             // So the first commit of the next leader takes a while.
-            let slow = DiskFaults { stall: 1, stall_for: Duration::from_millis(10), ..DiskFaults::default() };
-            machines.hosts[&node].disk().set_faults(slow);
+            slow_down(&machines.hosts[&node].disk(), Duration::from_millis(10));
             proposing.push(spawn(async move {
                 while propose(cluster, node, &register).await.is_none() {
                     sleep(PAUSE).await;
                 }
             }));
         }
-        (1..=NODES).for_each(|node| machines.start(node));
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.start_all();
+        machines.wait_until_sound("orders").await;
         assert_eq!(machines.client().await.admin().cluster(None).await.unwrap().nodes.len(), 3);
     });
 }

@@ -1,7 +1,5 @@
 //! Clusters with TLS and users.
 
-use std::cell::Cell;
-
 use ringlog_client::{Position, Record};
 use ringlog_reactor::Task;
 use ringlog_security::access::{Operation, Resource, Rule};
@@ -22,9 +20,7 @@ fn secured(node: u32, step: PeerTls) -> BrokerConfig {
         super_users: optional.map(|_| vec!["User:ANONYMOUS".into()]),
         ..required()
     };
-    let nodes = (1..=NODES).map(|node| peer_address(node).into()).collect();
-    let begin = if node == LATER { Begin::Join(nodes) } else { Begin::With(nodes) };
-    BrokerConfig { security, ..config_of(node, begin) }
+    BrokerConfig { security, ..config_of(node, begin_of(node)) }
 }
 
 impl Machines {
@@ -35,6 +31,11 @@ impl Machines {
             serve(config, 1 + node as usize % 2, |_| {}, std::future::pending()).await.unwrap();
         });
         self.running.borrow_mut().push(node);
+    }
+
+    /// Starts all nodes at once with the settings of the last step.
+    fn restart_all_with_tls(&self) {
+        (1..=NODES).for_each(|node| self.restart_secured(node, secured(node, PeerTls::Require)));
     }
 
     async fn restart_all(&self, step: PeerTls, admin: &Client) {
@@ -89,8 +90,7 @@ async fn under_load(client: &Client, mut next: u32, change: impl Future<Output =
 #[test]
 fn a_running_cluster_is_secured_without_a_lost_record() {
     run(2, &[], async |machines| {
-        machines.begin().await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.begin_in_sync().await;
         machines.raise_level().await;
         let (plain, mut sent) = (machines.client().await, 0);
         for step in [PeerTls::Accept, PeerTls::Prefer] {
@@ -114,7 +114,7 @@ fn a_running_cluster_is_secured_without_a_lost_record() {
 #[test]
 fn a_removed_rule_ends_the_readers_and_writers_of_all_nodes_within_a_second() {
     run(2, &[], async |machines| {
-        (1..=NODES).for_each(|node| machines.restart_secured(node, secured(node, PeerTls::Require)));
+        machines.restart_all_with_tls();
         sleep(Duration::from_secs(3)).await;
         let admin = log_in("admin", &[1]).await;
         add_alice(&admin).await;
@@ -150,7 +150,7 @@ async fn grow_a_single_node_with_users(machines: &Machines) {
         .restart_secured(1, BrokerConfig { cluster: None, security: required(), ..secured(1, PeerTls::Off) });
     add_alice(&log_in("admin", &[1]).await).await;
     for _ in 0..2 {
-        (1..=NODES).for_each(|node| machines.restart_secured(node, secured(node, PeerTls::Require)));
+        machines.restart_all_with_tls();
         for node in (1..=NODES).rev() {
             assert_eq!(log_in("alice", &[node]).await.admin().rules().await.unwrap().len(), 2);
         }
@@ -163,7 +163,7 @@ fn a_single_node_keeps_its_users_when_it_becomes_a_cluster() {
 }
 
 async fn join_without_tls(machines: &Machines) {
-    (1..=NODES).for_each(|node| machines.restart_secured(node, secured(node, PeerTls::Require)));
+    machines.restart_all_with_tls();
     let admin = log_in("admin", &[1]).await;
     for (step, nodes) in [(PeerTls::Accept, 3), (PeerTls::Require, 4)] {
         machines.restart_secured(LATER, secured(LATER, step));
@@ -180,7 +180,7 @@ fn a_node_joins_only_with_tls() {
 #[test]
 fn a_node_without_a_majority_never_refuses_a_right_password() {
     run(1, &[], async |machines| {
-        (1..=NODES).for_each(|node| machines.restart_secured(node, secured(node, PeerTls::Require)));
+        machines.restart_all_with_tls();
         sleep(Duration::from_secs(3)).await;
         add_alice(&log_in("admin", &[1]).await).await;
         sleep(Duration::from_secs(1)).await;

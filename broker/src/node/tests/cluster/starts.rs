@@ -3,30 +3,14 @@
 use super::*;
 
 impl Machines {
-    /// Starts `node` on the machine of another one. The result gets the reason when the start is refused.
-    fn start_elsewhere(&self, node: u32, machine: u32, begin: Begin) -> Rc<RefCell<String>> {
-        let reason: Rc<RefCell<String>> = Rc::default();
-        let result = Rc::clone(&reason);
-        let config = config_of(machine, begin);
-        let cluster = config.cluster.clone().map(|cluster| ClusterConfig { node, ..cluster });
-        self.hosts[&machine].start(move || async move {
-            let config = BrokerConfig { cluster, ..config };
-            if let Err(error) = serve(config, 1, |_| {}, std::future::pending()).await {
-                *result.borrow_mut() = error.to_string();
-            }
-        });
-        reason
-    }
-
-    fn others(&self) -> Begin {
-        Begin::Join((1..=NODES).map(|node| peer_address(node).into()).collect())
+    /// Starts `node` on the machine of `LATER`. The result gets the reason when the start is refused.
+    fn start_elsewhere(&self, node: u32, begin: Begin) -> Rc<RefCell<String>> {
+        self.start_to_fail(LATER, config_on(LATER, node, begin), 1)
     }
 
     /// All nodes run, and all replicas are in sync.
     async fn assert_sound(&self) {
-        let describe = DescribeCluster { topic: Some("orders".to_owned()) };
-        let (_, described): (_, DescribeClusterReply) =
-            self.connect().await.ask(Kind::DescribeCluster, 0, &describe).await;
+        let described = described_to(&mut self.connect().await, Some("orders")).await;
         assert!((1..=NODES).all(|node| runs(&described, node)), "{described:?}");
         assert!(described.partitions.iter().all(|partition| partition.in_sync.len() == 3), "{described:?}");
     }
@@ -39,11 +23,10 @@ fn a_start_with_the_number_of_a_running_node_is_refused_and_changes_nothing() {
 }
 
 async fn with_a_wrong_number(machines: &Machines) {
-    machines.begin().await;
-    machines.wait_until_sound("orders", &[1, 2, 3]).await;
+    machines.begin_in_sync().await;
     // The service manager starts it again and again. The number may be that of the quorum's leader.
     for number in [1, 2, 3, 3, 3] {
-        let reason = machines.start_elsewhere(number, LATER, machines.others());
+        let reason = machines.start_elsewhere(number, begin_of(LATER));
         while machines.hosts[&LATER].is_running() {
             machines.assert_sound().await;
             sleep(PAUSE).await;
@@ -55,7 +38,7 @@ async fn with_a_wrong_number(machines: &Machines) {
         }
     }
     // An impatient operator stops it.
-    machines.start_elsewhere(3, LATER, machines.others());
+    machines.start_elsewhere(3, begin_of(LATER));
     sleep(Duration::from_secs(3)).await;
     machines.hosts[&LATER].kill();
     machines.assert_sound().await;
@@ -71,18 +54,15 @@ fn an_old_copy_of_a_disk_is_refused_each_time_and_elects_no_one() {
 }
 
 async fn with_an_old_copy(machines: &Machines) {
-    machines.begin().await;
-    machines.wait_until_sound("orders", &[1, 2, 3]).await;
+    machines.begin_in_sync().await;
     assert_eq!(machines.open().await.produce("before").await, 0);
-    (1..=NODES).for_each(|node| machines.kill(node));
+    machines.kill_all();
     let old = machines.hosts[&1].disk().copy();
-    (1..=NODES).for_each(|node| machines.start(node));
-    machines.wait_until_sound("orders", &[1, 2, 3]).await;
+    machines.start_all();
+    machines.wait_until_sound("orders").await;
     machines.kill(3);
     let mut open = machines.open().await;
-    for offset in 1..10 {
-        assert_eq!(open.produce("acknowledged by two").await, offset);
-    }
+    open.produce_each(1..10, "acknowledged by two").await;
     drop(open);
     machines.kill(2);
     machines.kill(1);
@@ -112,11 +92,9 @@ fn starts_that_act_before_they_are_accepted_are_found() {
 #[test]
 fn a_copy_of_a_running_node_takes_part_in_nothing() {
     run(3, &["copy of a running node refused"], async |machines| {
-        machines.begin().await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.begin_in_sync().await;
         machines.hosts[&LATER].replace_disk(machines.hosts[&3].disk().copy());
-        let nodes = (1..=NODES).map(|node| peer_address(node).into()).collect();
-        machines.start_elsewhere(3, LATER, Begin::With(nodes));
+        machines.start_elsewhere(3, begin_of(3));
         for offset in 0..20 {
             assert_eq!(machines.open().await.produce("a").await, offset);
             machines.assert_sound().await;
@@ -131,13 +109,12 @@ fn a_copy_of_a_running_node_takes_part_in_nothing() {
 #[test]
 fn a_node_that_was_replaced_leaves_its_number_to_the_new_one() {
     run(3, &["replaced node takes part in nothing"], async |machines| {
-        machines.begin().await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.begin_in_sync().await;
         machines.hosts[&3].pause(Duration::from_secs(20));
-        machines.running.borrow_mut().retain(|node| *node != 3);
+        machines.avoid(3);
         sleep(Duration::from_secs(4)).await;
-        machines.start_elsewhere(3, LATER, machines.others());
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.start_elsewhere(3, begin_of(LATER));
+        machines.wait_until_sound("orders").await;
         sleep(Duration::from_secs(40)).await;
         machines.assert_sound().await;
         machines.hosts[&3].kill();
@@ -156,7 +133,7 @@ fn a_removed_node_is_not_a_member_again_by_its_next_start() {
         machines.kill(LATER);
         machines.wait_until("orders", |described| !runs(described, LATER)).await;
         machines.change(&ChangeCluster::Remove { node: LATER }).await;
-        let reason = machines.start_elsewhere(LATER, LATER, machines.others());
+        let reason = machines.start_elsewhere(LATER, begin_of(LATER));
         machines.hosts[&LATER].ended().await;
         assert!(reason.borrow().contains("removed from the cluster"), "{reason:?}");
         machines.hosts[&LATER].replace_disk(SimDisk::new(99));

@@ -29,7 +29,7 @@ fn is_healthy(described: &DescribeClusterReply) -> bool {
 async fn start_and_stay_healthy(machines: &Machines) {
     for node in 1..=NODES {
         machines.start(node);
-        for other in (1..=NODES).filter(|other| *other != node) {
+        for other in all_but(node) {
             let delay = Duration::from_micros(random_u64() % 40_000);
             let (from, to) = (ip_of(node), ip_of(other));
             machines.network.set_delay_between(from, to, delay, Duration::ZERO);
@@ -65,15 +65,13 @@ fn a_state_that_is_not_the_newest_is_found() {
 #[test]
 fn without_a_majority_only_the_nodes_that_are_heard_are_running() {
     run(2, &[], async |machines| {
-        machines.begin().await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.begin_in_sync().await;
         machines.kill(2);
         machines.kill(3);
         sleep(Duration::from_secs(4)).await;
         let mut client = connect(1).await;
         let begun = now();
-        let (_, described): (_, DescribeClusterReply) =
-            client.ask(Kind::DescribeCluster, 0, &DescribeCluster { topic: None }).await;
+        let described = described_to(&mut client, None).await;
         let running: Vec<_> = described.nodes.iter().map(|known| known.is_running).collect();
         assert_eq!((described.controller, running), (0, vec![true, false, false]));
         assert!(now() - begun < Duration::from_secs(1), "the answer took {:?}", now() - begun);
@@ -83,14 +81,13 @@ fn without_a_majority_only_the_nodes_that_are_heard_are_running() {
 #[test]
 fn the_first_node_leads_soon_after_a_move() {
     run(2, &[], async |machines| {
-        machines.begin().await;
-        machines.wait_until_sound("orders", &[1, 2, 3]).await;
+        machines.begin_in_sync().await;
         for first in [3, 1, 2] {
             let nodes = vec![first, 1 + first % NODES, 1 + (first + 1) % NODES];
             let change = ChangeCluster::Reassign { topic: "orders".into(), partition: 0, nodes };
             machines.change(&change).await;
             let begun = now();
-            machines.wait_until("orders", |described| described.partitions[0].leader == first).await;
+            machines.wait_for_leader(first).await;
             assert!(now() - begun < Duration::from_secs(2), "node {first} leads after {:?}", now() - begun);
         }
     });
