@@ -1,7 +1,8 @@
 //! Events about a client's connections, for the application.
 //!
 //! Invariant: `Lost` and `Restored` alternate, and `Lost` comes first. An outage is reported once, and so is
-//! its end, however often the client tries to connect in between.
+//! its end, however often the client tries to connect in between. Tested by
+//! `an_outage_and_its_end_are_reported_once`.
 
 use std::fmt;
 use std::sync::Arc;
@@ -75,5 +76,28 @@ impl Connections {
 impl fmt::Debug for Connections {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Connections").field("lost", &self.lost).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+
+    use super::*;
+
+    #[test]
+    fn an_outage_and_its_end_are_reported_once() {
+        let events = Arc::new(Mutex::new(Vec::new()));
+        let noted = Arc::clone(&events);
+        let listener = move |event: &ConnectionEvent| noted.lock().unwrap().push(event.clone());
+        let connections = Connections::new(Some(Arc::new(listener)));
+        let address = Arc::from("broker");
+        connections.made(&address);
+        connections.lost(&address, &"first");
+        connections.lost(&address, &"second");
+        connections.made(&address);
+        connections.made(&address);
+        let lost = ConnectionEvent::Lost { address: Arc::clone(&address), reason: "first".into() };
+        assert_eq!(*events.lock().unwrap(), [lost, ConnectionEvent::Restored { address }]);
     }
 }

@@ -32,11 +32,11 @@ impl InOrder {
             self.window.pop_front();
             self.first += 1;
         }
-        debug_assert_ne!(self.window.front(), Some(&true), "the first item is not finished");
     }
 
     /// Whether everything before `number` is finished.
     pub fn all_before(&self, number: u64) -> bool {
+        assert_ne!(self.window.front(), Some(&true), "the first item is not finished");
         self.first >= number
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! Invariant: the broker gives a partition to another member only when a heartbeat has shown that this one
 //! does not have it any more. So the consumer stops reading first ([`Membership::reads`]), and a heartbeat
-//! also names the partitions that the consumer may begin to read before the reply comes.
+//! also names the partitions that the consumer may begin to read before the reply comes. Tested by
+//! `a_member_names_what_it_may_begin_to_read`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

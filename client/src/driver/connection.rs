@@ -308,7 +308,7 @@ impl Connection {
     }
 
     /// Sends a batch. `sender` gets the broker's reply or, for a batch without an ack, a call when the socket
-    /// has taken the batch.
+    /// has taken the batch. The connection must not have ended.
     pub fn produce(
         &self,
         handle: u32,
@@ -318,6 +318,7 @@ impl Connection {
         sender: Arc<dyn BatchSender>,
         flight: u64,
     ) {
+        assert!(!self.has_ended(), "a batch on a connection that has ended would never get a result");
         self.counters.lock().sent_records +=
             BatchHeader::parse(&batch).map_or(0, |header| header.record_count as u64);
         let sent_at = now();

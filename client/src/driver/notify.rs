@@ -1,7 +1,8 @@
 //! Wakes the driver's tasks, under any runtime.
 //!
 //! Invariant: a [`Notified`] resolves for every [`Notify::notify_all`] after its *creation*, polled or not.
-//! So "make the future, check the condition, await" cannot lose a wake-up.
+//! So "make the future, check the condition, await" cannot lose a wake-up. Tested by
+//! `a_notice_between_creation_and_the_first_poll_is_not_lost`.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -75,7 +76,8 @@ impl Future for Notified<'_> {
         match this.id {
             Some(id) => {
                 let mine = state.waiting.iter_mut().find(|(other, _)| *other == id);
-                mine.into_iter().for_each(|(_, waker)| waker.clone_from(context.waker()));
+                let (_, waker) = mine.expect("a waker stays until the round ends");
+                waker.clone_from(context.waker());
             }
             None => {
                 state.last_id += 1;

@@ -12,7 +12,8 @@
 //!
 //! Invariant: `wake` sends at once, in the caller's thread. The caller may be the engine, with its handles
 //! locked, or the connection. So sending must never call back into either of them: it only puts bytes into
-//! the connection's session and completes batches.
+//! the connection's session and completes batches. Tested by `records_are_acknowledged_with_their_places`. A
+//! call into the engine would make it hang.
 
 use std::sync::Arc;
 

@@ -185,7 +185,8 @@ impl Pool {
     fn attempted(&self, key: SlotKey, result: &Result<Arc<Connection>, ConnectError>) {
         let mut slots = self.slots.lock();
         let slot = slots.entry(key).or_default();
-        slot.attempt = None;
+        let attempt = slot.attempt.take();
+        assert!(attempt.is_some(), "only one attempt runs for a slot, and only its end removes it");
         slot.not_before = Some(now() + slot.backoff.next_pause());
         let Ok(connection) = result else { return };
         self.config.connections.made(connection.name());

@@ -8,7 +8,10 @@
 //! - The broker may push to a subscription only while its credit is above zero; one push may make it
 //!   negative. Anything else ends the session. So a broker cannot make the client buffer more than the credit
 //!   and one frame.
-//! - Before `Welcome` the client sends only `Hello`, and accepts only `Welcome` or an error.
+//! - Before `Welcome` the session accepts only `Welcome` or an error. The caller makes no request until then.
+//!
+//! Tested by `hostile_bytes_never_panic_and_every_token_comes_back_once`,
+//! `a_push_without_credit_ends_the_session` and `nothing_but_welcome_is_taken_before_it`.
 //!
 //! After an error only `end` may be called, because the start of the next frame is not known.
 

@@ -1,7 +1,7 @@
 //! The driver's timers. They share one timer of the runtime, set to the earliest deadline.
 //!
 //! Invariant: a timer never fires early. How late it fires depends on the runtime; tokio's clock has a
-//! resolution of one millisecond.
+//! resolution of one millisecond. Tested by `a_timer_does_not_end_before_its_deadline`.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -109,5 +109,33 @@ impl Drop for Sleep {
             let waker = self.timers.state.lock().waiting.remove(&(self.deadline, id));
             drop(waker);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use ringlog_reactor::sim::Simulation;
+
+    use super::*;
+
+    #[test]
+    fn a_timer_does_not_end_before_its_deadline() {
+        Simulation::new(1).run(async {
+            let timers = Arc::new(Timers::default());
+            let deadline = now() + Duration::from_secs(1);
+            let mut sleep = timers.sleep_until(deadline);
+            let mut poll = || Pin::new(&mut sleep).poll(&mut Context::from_waker(Waker::noop()));
+            assert!(poll().is_pending());
+
+            ringlog_reactor::sleep(Duration::from_millis(900)).await;
+            assert!(matches!(timers.fire(), NextCheck::At(next) if next == deadline));
+            assert!(poll().is_pending(), "another event may wake its task");
+
+            ringlog_reactor::sleep_until(deadline).await;
+            assert!(matches!(timers.fire(), NextCheck::WhenChanged));
+            assert!(poll().is_ready());
+        });
     }
 }
