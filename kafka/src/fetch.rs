@@ -1,6 +1,6 @@
 //! Reads a fetch where it is, and writes its reply around the batches, so that none of them is copied.
 //!
-//! Invariant: a fetch has the same fields as the library finds in it. A fuzz test compares both.
+//! Invariant: a fetch has the same fields as the library finds in it. Tested by `fuzz_fetches_in_place`.
 
 use bytes::{BufMut, BytesMut};
 

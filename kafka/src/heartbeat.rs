@@ -1,7 +1,7 @@
 //! Reads the usual heartbeat of a group's member where it is, and writes the reply that nothing has changed.
 //!
 //! Invariant: what [`Heartbeat::read`] accepts, [`Request`](crate::request::Request) accepts too, with the
-//! same fields. A fuzz test compares both.
+//! same fields. Tested by `fuzz_heartbeats_in_place`.
 
 use bytes::{BufMut, BytesMut};
 

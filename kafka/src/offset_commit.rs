@@ -1,7 +1,7 @@
 //! Reads the usual commit of offsets where it is, and writes its reply.
 //!
-//! Invariant: what [`OffsetCommit::read`] accepts, [`Request`](crate::request::Request) accepts too, with
-//! the same fields. A fuzz test compares both.
+//! Invariant: what [`OffsetCommit::read`] accepts, [`Request`](crate::request::Request) accepts too, with the
+//! same fields. Tested by `fuzz_commits_in_place`.
 
 use bytes::{BufMut, BytesMut};
 

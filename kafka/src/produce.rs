@@ -1,7 +1,7 @@
 //! Reads a produce where it is, and writes the reply for batches that were stored.
 //!
-//! Invariant: what [`Produce::read`] accepts, [`Request`](crate::request::Request) accepts too, with the
-//! same fields. It leaves all other requests to that, also unusual valid ones. A fuzz test compares both.
+//! Invariant: what [`Produce::read`] accepts, [`Request`](crate::request::Request) accepts too, with the same
+//! fields. It leaves all other requests to that, also unusual valid ones. Tested by `fuzz_produces_in_place`.
 
 use bytes::{BufMut, BytesMut};
 

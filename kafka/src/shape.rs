@@ -7,6 +7,9 @@
 //! - A tagged field that a decoder knows has the length that it says. The decoder ignores that length, so it
 //!   would otherwise go on at another place than this check.
 //!
+//! Tested by `a_count_that_no_bytes_follow_is_refused` and
+//! `a_known_tagged_field_has_the_length_that_it_says`.
+//!
 //! Bytes after the last field are ignored, as Kafka does. librdkafka 2.16 sends three of them when it asks
 //! for the metadata of all topics.
 

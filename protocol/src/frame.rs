@@ -5,7 +5,7 @@
 //!  | length | kind | flags | body_words | request | handle | body … | payload … |
 //! ```
 //! Invariants of every [`Frame`] handed out: the whole frame is there; `body` is as long as the header says;
-//! body and payload are within the bounds of the frame's kind.
+//! body and payload are within the bounds of the frame's kind. Tested by `fuzz_frames`.
 
 use crate::body::Body;
 use crate::frame_error::FrameError;

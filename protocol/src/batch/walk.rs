@@ -1,8 +1,8 @@
 //! Checks all records of a batch without creating them. A broker does this before it assigns offsets.
 //!
-//! Invariant: a batch passes exactly if [`RecordIter`](super::RecordIter) can read all its records, and no
-//! record is later than the largest timestamp in the header. Otherwise a search by time would miss that
-//! record.
+//! Invariant: a batch passes exactly if [`RecordIter`](super::RecordIter) can read all its records, a reader
+//! needs at most [`MAX_UNPACKED_BYTES`] for them, and no record is later than the largest timestamp in the
+//! header. Otherwise a search by time would miss that record. Tested by `fuzz_records`.
 //!
 //! The bytes come one after the other from a `Source`: a slice, or a codec that decompresses step by step.
 //! Nothing is allocated.
