@@ -3,7 +3,8 @@
 //! Invariant: no operation meets a descriptor that was closed, because its number may stand for another file
 //! then. An operation on a file holds the descriptor until its last completion: the kernel looks up the
 //! number of an fsync, fallocate, ftruncate or statx only when it begins the work. Operations on a socket
-//! take the socket when they are submitted, so there the close is queued after them.
+//! take the socket when they are submitted, so there the close is queued after them. Tested by
+//! `an_operation_whose_future_is_dropped_changes_no_file_that_is_opened_later`.
 
 use std::os::fd::RawFd;
 

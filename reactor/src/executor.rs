@@ -53,6 +53,8 @@ impl Executor {
 
     /// Drops all tasks. Called on the core's thread, while the core is still the current one.
     pub(crate) fn drop_all(&self, shared: &Shared) {
+        let is_current = core::try_with(|core| std::ptr::eq(core.executor(), self));
+        assert_eq!(is_current, Some(true), "futures are dropped only on their own core");
         loop {
             self.accept(shared);
             while let Some(runnable) = self.pop() {

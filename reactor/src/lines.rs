@@ -5,6 +5,9 @@
 //! - Lines are written in order. If lines were dropped, a line with their number is written in their place.
 //!   If writing failed, it comes before the next line that can be written.
 //! - At most [`QUEUE_BYTES`] wait.
+//!
+//! Tested by `nothing_waits_for_a_sink_that_is_stuck`, `a_full_queue_drops_what_comes_and_says_how_much` and
+//! `lines_that_cannot_be_written_are_counted_and_the_next_one_says_so`.
 
 use std::collections::VecDeque;
 use std::io;

@@ -4,7 +4,9 @@
 //! core's doorbell only if the core sleeps. So sending to a busy core needs no system call.
 //!
 //! Invariant: after the receiver is dropped, no value stays in the queue. A value can contain the sender for
-//! a reply, and only dropping it shows the other side that no reply will come.
+//! a reply, and only dropping it shows the other side that no reply will come. Tested by
+//! `a_dropped_receiver_drops_what_waits_in_its_mailbox`, `a_dropped_receiver_drops_what_waits_for_room` and
+//! `a_value_put_in_while_the_receiver_goes_is_dropped`.
 
 use std::fmt;
 use std::sync::Arc;

@@ -2,7 +2,8 @@
 //!
 //! getaddrinfo(3) blocks, for half a minute if no name server answers. So it runs on a thread of its own.
 //!
-//! Invariant: at most one thread looks for each name, however many callers wait and give up.
+//! Invariant: at most one thread looks for each name, however many callers wait and give up. Tested by
+//! `callers_share_the_thread_that_looks_for_a_name`.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -61,5 +62,25 @@ fn find(name: &str) {
     for caller in callers.expect("one thread looks for each name") {
         // A caller that has given up does not receive it.
         let _ = caller.send(found.clone());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn callers_share_the_thread_that_looks_for_a_name() {
+        // A name with a zero byte fails at once, without a name server.
+        const NAME: &str = "no\0name";
+        // The test has the role of the thread. Its first caller has given up.
+        WAITING.lock().unwrap().insert(NAME.to_owned(), vec![flume::bounded(1).0]);
+        drop(ask(NAME).unwrap());
+        let callers = [ask(NAME).unwrap(), ask(NAME).unwrap()];
+        assert!(callers[0].recv_timeout(Duration::from_millis(50)).is_err(), "no other thread answers");
+        find(NAME);
+        assert!(callers.iter().all(|caller| matches!(caller.try_recv(), Ok(Err(_)))));
     }
 }

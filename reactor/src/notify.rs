@@ -2,7 +2,7 @@
 //!
 //! Invariant: a [`Notified`] resolves at the first [`Notify::notify_all`] after its creation, even if it was
 //! not polled yet. So no wake-up is lost in this order: create the future, check the condition, await the
-//! future.
+//! future. Tested by `a_notification_between_the_check_and_the_wait_is_not_lost`.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -84,7 +84,10 @@ impl Future for Notified {
         }
         match this.registered.and_then(|key| state.waiting.get_mut(key)) {
             Some(slot) => *slot = waker,
-            None => this.registered = Some(state.waiting.insert(waker)),
+            None => {
+                assert!(this.registered.is_none(), "a waker stays until the round ends");
+                this.registered = Some(state.waiting.insert(waker));
+            }
         }
         Poll::Pending
     }

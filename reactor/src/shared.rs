@@ -2,7 +2,8 @@
 //!
 //! Invariant (no lost wake-up): a waker first queues the task, then sets `pending`, then reads `sleeping`.
 //! The core first sets `sleeping`, then reads `pending`, then sleeps. All four accesses are `SeqCst`, so at
-//! least one side sees the other: either the core does not sleep, or the waker rings the doorbell.
+//! least one side sees the other: either the core does not sleep, or the waker rings the doorbell. Tested by
+//! `plain_threads_wake_a_sleeping_core` and `tasks_are_woken_one_by_one_from_another_thread`.
 
 use std::collections::VecDeque;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};

@@ -1,7 +1,8 @@
 //! A table of values with unique keys.
 //!
 //! Invariant: a key always stands for the same value. When a slot is used again, its generation changes. So a
-//! late completion for an old value finds nothing, and not the new value.
+//! late completion for an old value finds nothing, and not the new value. Tested by
+//! `a_key_of_an_earlier_use_finds_nothing`.
 
 /// The key of a value: a slot, and the generation of its use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -60,6 +61,7 @@ impl<T> Slab<T> {
     pub(crate) fn insert(&mut self, value: T) -> Key {
         if let Some(index) = self.free.pop() {
             let slot = &mut self.slots[index as usize];
+            assert!(slot.value.is_none(), "a slot is free only after its value was removed");
             slot.value = Some(value);
             return Key { index, generation: slot.generation };
         }

@@ -7,6 +7,10 @@
 //!   `/dev/null`.)
 //! - Standard error is for messages: if it cannot be written, lines are dropped and counted. Nothing waits
 //!   for it longer than [`ERROR_WITHIN`], and [`log_line`] does not wait at all.
+//!
+//! Tested by `a_log_that_is_full_or_closed_does_not_concern_a_broker`,
+//! `a_command_that_cannot_print_its_result_fails_and_says_so`, `input_that_cannot_be_read_is_no_empty_input`
+//! and `a_log_that_is_stuck_holds_up_neither_requests_nor_the_stop`.
 
 use std::fmt;
 use std::io::{self, Read, Write};

@@ -1,6 +1,7 @@
 //! Timers of one core.
 //!
-//! Invariant: a timer never fires early. It fires in the first turn of the loop after its deadline.
+//! Invariant: a timer never fires early. It fires in the first turn of the loop after its deadline. Tested by
+//! `timers_fire_in_the_order_of_their_deadlines`.
 
 use std::collections::BTreeMap;
 use std::future::{Future, poll_fn};

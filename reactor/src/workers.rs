@@ -5,6 +5,9 @@
 //! - Workers do not slow down the cores much: they have a lower priority, and may run on any CPU of the
 //!   process.
 //!
+//! Tested by `work_begins_in_its_order_and_more_than_the_queue_holds_waits` and
+//! `a_worker_has_a_low_priority_and_is_not_pinned`.
+//!
 //! A simulation has no threads. Work is done at once, and its result is returned after a random time.
 
 use std::io;
@@ -95,5 +98,27 @@ fn work_on(queue: &flume::Receiver<Work>) {
     for work in queue {
         // After a panic the result's channel is closed, which the waiting task notices.
         let _ = catch_unwind(AssertUnwindSafe(work));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::CoreConfig;
+
+    #[test]
+    fn a_worker_has_a_low_priority_and_is_not_pinned() {
+        static WORKERS: Workers = Workers::new("worker-test", 1);
+        let work = || {
+            // SAFETY: it takes no pointers; 0 is the calling thread.
+            let nice = unsafe { libc::getpriority(libc::PRIO_PROCESS, 0) };
+            (nice, sys::allowed_cpus().unwrap(), sys::cpus_of_process().unwrap())
+        };
+        // A new thread inherits the CPU of the core that starts it.
+        let config = CoreConfig { cpu: Some(sys::allowed_cpus().unwrap()[0]), ..CoreConfig::default() };
+        let core = std::thread::spawn(move || crate::run(config, WORKERS.run(work)).unwrap().unwrap());
+        let (nice, allowed, of_process) = core.join().unwrap();
+        assert!(nice >= NICE, "{nice}");
+        assert_eq!(allowed, of_process);
     }
 }

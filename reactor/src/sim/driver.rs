@@ -1,7 +1,9 @@
 //! Carries out the operations of one process in the simulated world.
 //!
 //! Invariant: every operation is a pending event of the world, or is blocked on exactly one socket, or is
-//! about to complete. So each operation completes, unless it waits for something that never happens.
+//! about to complete. So each operation completes, unless it waits for something that never happens. Tested
+//! by `shutdown_wakes_a_receive_under_way` and `a_slow_reader_stops_its_sender`. If an operation is lost, the
+//! simulation reports a deadlock.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::os::fd::RawFd;

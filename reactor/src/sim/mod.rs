@@ -8,6 +8,7 @@
 //!
 //! Invariant: the seed, the disks and the calls of the test determine a run. Nothing here reads a clock, an
 //! entropy source or the order of a hash map, so the same seed gives the same [`Simulation::trace_hash`].
+//! Tested by `the_same_seed_gives_the_same_run_with_all_faults_together`.
 //!
 //! Time passes only between polls, and jumps to the next event when no task can run. If there is no next
 //! event either, all tasks wait for each other: the run panics and reports this.

@@ -2,6 +2,8 @@
 //!
 //! Invariant: as with the ring, all pointers of a call point into memory of the operation's table entry or of
 //! its [`Scratch`], and the entry holds the file open. It stays in the table until the result is taken.
+//! Tested by `a_write_whose_future_is_dropped_still_owns_its_memory`. It uses this file with
+//! `RINGLOG_IO=epoll`.
 
 use std::sync::Arc;
 use std::thread;

@@ -1,7 +1,9 @@
 //! Reads, writes and syncs of the simulated disk, with their faults.
 //!
 //! Invariant: if a synced write or a sync reports success, its data is durable, unless a test has switched on
-//! silent faults (`misdirect`, `lost_write`, `bit_rot`).
+//! silent faults (`misdirect`, `lost_write`, `bit_rot`). The data of a failed sync is not saved by a later
+//! one. Tested by `a_synced_write_is_durable_whatever_else_goes_wrong` and
+//! `syncs_fail_now_and_then_and_save_nothing`.
 
 use super::super::machine::OpenFile;
 use super::content::{Content, PAGE, SECTOR};

@@ -2,7 +2,8 @@
 //!
 //! Invariant: a change of a folder (an entry that is made, renamed or removed) certainly survives a crash
 //! only if that folder is synced after the change. A sync of a file does not save the file's entry. POSIX
-//! guarantees no more than this; ext4 does.
+//! guarantees no more than this; ext4 does. Tested by `what_was_synced_with_its_folder_survives_every_crash`
+//! and `a_file_synced_without_its_folder_may_be_lost`.
 
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};

@@ -2,6 +2,7 @@
 //!
 //! Invariants: the bytes of one direction arrive once and in order. A direction holds at most [`WINDOW`]
 //! unread bytes; after that, its sender waits. A close with unread bytes resets the connection, as on Linux.
+//! Tested by `a_delay_counts_for_every_packet_between_hosts_and_keeps_their_order` and `a_reset_is_an_error`.
 
 mod faults;
 mod links;
@@ -233,7 +234,9 @@ impl Net {
         if closed || (ended && unread.is_none()) {
             return Progress::Failed(libc::EPIPE);
         }
-        let room = WINDOW - unread.unwrap_or(wasted);
+        let used = unread.unwrap_or(wasted);
+        assert!(used <= WINDOW, "a direction holds at most one window");
+        let room = WINDOW - used;
         if room == 0 {
             return Progress::Blocked;
         }

@@ -120,6 +120,7 @@ impl Stream {
         if arrival <= now {
             // Earlier packets may have arrived and still be in `transit`.
             self.arrive(now);
+            assert!(self.transit.is_empty(), "no packet overtakes an earlier one");
             self.heard = now;
             self.take_in(load);
         } else {
