@@ -1,10 +1,16 @@
 //! Lists the partitions that retention has to check, and when. Other partitions cost retention nothing.
 //!
 //! Invariants:
-//! - A partition with records and a time limit is in the agenda. Its time is not later than the time at which
-//!   the next records may be removed.
+//! - A partition with records and a time limit is in the agenda, unless it is quarantined or follows a
+//!   leader. Its time is not later than the time at which the next records may be removed.
 //! - A partition with a size limit is in the agenda after one of its segments was sealed.
-//! - A partition is in the agenda at most once. Until it is taken, its time can only become earlier.
+//! - Until a partition is taken, its time can only become earlier.
+//!
+//! Tested by `records_expire_in_time_in_a_topic_with_few_records`, `the_journal_counts_for_retention_bytes`
+//! and `a_partition_is_taken_once_at_its_earliest_scheduled_time`.
+//!
+//! A partition usually has one entry. It gets a second one if it is scheduled between [`Agenda::take`] and
+//! the reset of its slot, or if it is deleted and created again. That only costs another check.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
