@@ -6,6 +6,10 @@
 //!   entry can come from an earlier start whose sync has failed, and no later sync repairs that.
 //! - The folder of a generation with journal files is removed only after the metadata names a later
 //!   generation durably.
+//!
+//! Tested by `a_generation_is_durable_although_a_sync_of_an_earlier_start_has_failed` and
+//! `journals_of_a_generation_that_the_metadata_does_not_know_stay`. The simulator checks the order of the
+//! calls in a start: see the mutant `old-generation-removed-early`.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -263,5 +267,51 @@ pub(crate) fn absent_is_fine(done: std::io::Result<()>) -> std::io::Result<()> {
     match done {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         done => done,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ringlog_reactor::sim::Simulation;
+
+    use super::*;
+
+    const EIO: i32 = 5;
+
+    #[test]
+    fn a_generation_is_durable_although_a_sync_of_an_earlier_start_has_failed() {
+        let data_dir = Path::new("/data");
+        for good_syncs in 0..3 {
+            let simulation = Simulation::new(good_syncs);
+            let disk = simulation.disk();
+            simulation.run(async {
+                make_durable(data_dir, Path::new("/")).await.unwrap();
+                disk.fail_sync_after(good_syncs, EIO);
+                prepare_generation(data_dir, 1).await.expect_err("a sync fails");
+                prepare_generation(data_dir, 1).await.unwrap();
+            });
+            simulation.crash();
+            Simulation::with_disk(good_syncs, disk).run(async {
+                for folder in [layout::generation_dir(data_dir, 1), layout::topics_dir(data_dir)] {
+                    assert!(fs::exists(&folder).await.unwrap(), "{folder:?} after {good_syncs} good syncs");
+                }
+            });
+        }
+    }
+
+    #[test]
+    fn journals_of_a_generation_that_the_metadata_does_not_know_stay() {
+        Simulation::new(1).run(async {
+            let data_dir = Path::new("/data");
+            let shard = layout::shard_dir(data_dir, 2, 0);
+            let journal = layout::journal_file(&shard, 0);
+            fs::create_dir_all(&shard).await.unwrap();
+            fs::replace(&journal, b"records").await.unwrap();
+            for generation in [1, 2] {
+                let prepared = prepare_generation(data_dir, generation).await;
+                assert!(matches!(prepared, Err(RecoveryError::OldMetadata { .. })), "{prepared:?}");
+            }
+            assert!(fs::exists(&journal).await.unwrap());
+        });
     }
 }

@@ -7,6 +7,9 @@
 //!   copy. It uses the newer one, because then less is replayed.
 //! - If one copy is damaged or cannot be read, nothing is lost: a start reports it, and the first checkpoint
 //!   writes both copies again.
+//!
+//! Tested by `acknowledged_batches_survive_kills_and_power_failures_at_any_await`,
+//! `one_damaged_or_old_copy_of_each_checkpoint_loses_nothing` and `one_copy_of_a_checkpoint_is_enough`.
 
 use std::io;
 use std::path::{Path, PathBuf};

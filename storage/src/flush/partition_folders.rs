@@ -10,6 +10,8 @@
 //!   for a part of the log.
 //! - Shards share the folders of topics. If a sync fails, it can lose a directory entry of another shard,
 //!   whose own sync would then succeed anyway. So only one shard at a time creates and syncs entries.
+//!
+//! Tested by `without_a_bug_no_run_fails` and `merged_segments_do_not_come_back_after_a_failed_sync`.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

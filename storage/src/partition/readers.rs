@@ -1,6 +1,7 @@
 //! The tasks that wait for more records of a partition. This needs only a pointer until there is one.
 //!
-//! Invariant: a task that waits for some bytes is woken at the latest when they may be read.
+//! Invariant: a task that waits for some bytes is woken at the latest when they may be read. Tested by
+//! `a_task_is_woken_when_its_bytes_may_be_read`.
 
 use std::cell::{Cell, OnceCell};
 
@@ -54,5 +55,32 @@ impl Readers {
             waiting.for_change.notify_all();
             waiting.for_bytes.notify_all();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::Pin;
+    use std::task::{Context, Waker};
+
+    use super::*;
+
+    fn is_woken(notified: &mut Notified) -> bool {
+        Pin::new(notified).poll(&mut Context::from_waker(Waker::noop())).is_ready()
+    }
+
+    #[test]
+    fn a_task_is_woken_when_its_bytes_may_be_read() {
+        let readers = Readers::default();
+        let mut first = readers.grown(100);
+        readers.appended(60);
+        readers.advanced();
+        assert!(!is_woken(&mut first), "40 bytes are missing");
+
+        let _wants_more = readers.grown(1_000);
+        readers.appended(50);
+        assert!(!is_woken(&mut first), "the bytes may not be read yet");
+        readers.advanced();
+        assert!(is_woken(&mut first));
     }
 }

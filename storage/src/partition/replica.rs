@@ -5,6 +5,8 @@
 //! - Leader epochs never decrease in a log: a leader's epoch is at least that of the last batch.
 //! - What an earlier leader has reported about the replicas is forgotten when the role changes. It is not
 //!   true for batches that are appended later.
+//!
+//! Tested by `a_batch_that_does_not_continue_the_log_is_refused_with_a_reason`.
 
 use ringlog_protocol::batch::BatchHeader;
 
@@ -38,10 +40,12 @@ impl Partition {
             return Err(StaleEpoch { last, found });
         }
         self.role.set(role);
+        let committed = self.ends.high_watermark.get();
         let is_alone = matches!(role, Role::LeadsAlone { .. });
         // What the earlier leader reported is not true for batches that are appended now.
-        self.ends.replicated_end.set(if is_alone { i64::MAX } else { self.ends.high_watermark.get() });
+        self.ends.replicated_end.set(if is_alone { i64::MAX } else { committed });
         self.advance_high_watermark();
+        assert!(is_alone || self.ends.high_watermark.get() == committed, "a new role commits nothing");
         self.readers.notify_all();
         // A follower does not remove old segments by itself, so some may be expired now.
         self.note_recovered();

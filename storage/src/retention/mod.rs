@@ -5,6 +5,9 @@
 //!   with the reserve if the disk is full.
 //! - A round handles only partitions in the agenda, so the others cost nothing.
 //! - A file is removed only after a checkpoint has a start offset that is after it.
+//!
+//! Tested by `retention_frees_space_on_a_full_disk`,
+//! `retention_opens_no_files_of_partitions_without_expired_records` and `without_a_bug_no_run_fails`.
 
 pub(crate) mod age_clock;
 pub(crate) mod delete_records;
@@ -90,7 +93,8 @@ async fn round(inner: &Rc<Inner>) -> Result<(), StoreError> {
 
 /// Makes the new start offsets durable, and removes the files below them.
 async fn remove_expired(inner: &Rc<Inner>) -> Result<(), StoreError> {
-    if inner.flusher.expired.borrow().is_empty() {
+    let files = inner.flusher.expired.borrow().len();
+    if files == 0 {
         return Ok(());
     }
     if mutant("retention-flushes-first") {
@@ -98,6 +102,7 @@ async fn remove_expired(inner: &Rc<Inner>) -> Result<(), StoreError> {
     } else if !mutant("start-offset-not-durable") {
         checkpoint_starts(inner).await?;
     }
+    assert_eq!(inner.flusher.expired.borrow().len(), files, "the checkpoint is after every file to remove");
     remove_files(inner).await;
     // Tasks that wait for space try again at once.
     inner.flusher.wake.notify_all();

@@ -215,6 +215,12 @@ impl Cut {
     /// Puts the files after the cut `aside`, and gives the new segment its final name. Steps that are done
     /// already are skipped.
     async fn change_files(&self, inner: &Inner, aside: &mut Vec<PathBuf>) -> Result<(), StoreError> {
+        let is_durable = inner.committer.journal.borrow().durable() >= self.sequence;
+        assert!(
+            is_durable || mutant("cut-before-durable"),
+            "the cut record is durable before a file changes"
+        );
+        assert!(inner.flusher.lock.is_held() || mutant("cut-freed-early"), "no flush sees a partly cut log");
         let dir = self.partition.dir();
         if is_there(&self.prepared).await? {
             for segment in self.segments.gone.iter().chain(&self.segments.shortened) {

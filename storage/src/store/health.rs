@@ -1,6 +1,6 @@
 //! Whether a shard's storage accepts appends, and the notifications for changes.
 //!
-//! Invariant: a failure is final.
+//! Invariant: a failure is final. Tested by `a_failure_stays_when_the_disk_fills_or_has_space_again`.
 
 use std::cell::RefCell;
 
@@ -94,5 +94,21 @@ impl HealthState {
         }
         // Tasks that wait for room get an error now, or try again.
         self.held_up.iter().for_each(Notify::notify_all);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_stays_when_the_disk_fills_or_has_space_again() {
+        let health = HealthState::new(0, Vec::new(), Vec::new());
+        health.fail("first".to_owned());
+        health.fail("second".to_owned());
+        for full in [true, false] {
+            health.set_disk_full(full);
+            assert_eq!(health.now(), Health::Failed("first".to_owned()));
+        }
     }
 }

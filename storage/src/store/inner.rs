@@ -1,7 +1,8 @@
 //! The state that the tasks of a store share: one part for each concern, with its own notifications.
 //!
 //! Invariant: no borrow of a `RefCell` is held across an await. So a task can borrow all of them when it
-//! continues.
+//! continues. Tested by `acknowledged_batches_survive_kills_and_power_failures_at_any_await`. Clippy's
+//! `await_holding_refcell_ref` checks it too.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
