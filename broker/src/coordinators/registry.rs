@@ -5,7 +5,7 @@
 //!
 //! Invariant: a coordinator knows everything that the log has before it answers. After a change of the
 //! leader, the log is read again.
-//! Tested by `groups_are_the_same_after_a_crash`.
+//! Tested by `groups_are_the_same_after_a_crash` and `a_group_outlives_its_coordinators`.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

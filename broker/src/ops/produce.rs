@@ -5,7 +5,7 @@
 //!   the same bytes that are appended.
 //! - Only coordinators write to their logs. A record of a client would count there at the next start.
 //!
-//! Tested by `the_topic_says_what_a_batch_may_unpack_to`,
+//! Tested by `a_batch_that_nobody_could_read_is_refused_and_the_connection_goes_on`,
 //! `a_record_that_is_too_new_or_too_old_is_refused_and_nothing_is_appended` and
 //! `clients_of_no_protocol_write_to_the_log_of_a_coordinator`.
 

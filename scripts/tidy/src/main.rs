@@ -11,6 +11,7 @@ mod circles;
 mod docs;
 mod formats;
 mod imports;
+mod invariants;
 mod layers;
 mod marks;
 mod rooms;
@@ -35,6 +36,7 @@ fn main() -> ExitCode {
     findings.extend(rooms::check(&tree));
     findings.extend(formats::check(&tree));
     findings.extend(source::check(&tree));
+    findings.extend(invariants::check(&tree));
     findings.extend(docs::check(&tree));
     findings.extend(words::check(&tree));
     findings.extend(marks::check(&tree));

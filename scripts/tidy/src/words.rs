@@ -61,7 +61,7 @@ pub fn check(tree: &Tree) -> Vec<String> {
 }
 
 fn banned_in(line: &str) -> impl Iterator<Item = String> + '_ {
-    let words = line.split(|letter: char| !letter.is_alphanumeric() && letter != '\'');
+    let words = line.split(|letter: char| !letter.is_alphanumeric() && !['\'', '_'].contains(&letter));
     words.filter_map(|word| {
         let word = word.to_lowercase();
         let (banned, plain) = WORDS.iter().find(|(banned, _)| *banned == word)?;
@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn a_banned_word_is_found_in_comments_and_pages_and_not_in_code() {
-        let text = "// Made anew.\nlet anew = 1; // fine\n/// A renewal.\n";
+        let text = "// Made anew.\nlet anew = 1; // fine\n/// A renewal: see `made_anew`.\n";
         let findings = check(&Tree::of(&[("client/src/a.rs", text), ("README.md", "Whoever reads.\n")]));
         assert_eq!(
             findings,
