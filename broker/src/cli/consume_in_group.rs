@@ -37,14 +37,15 @@ pub fn run(args: &ConsumeArgs, group: &str) -> Result<(), Failure> {
     let joined = block_on(unless_stopped(&stop, member.build()));
     let mut consumer = joined.map_err(stopped_by)?.map_err(Failure::said)?;
     let printed = print(&mut consumer, args, &mut output, &stop);
-    // Also after an error: these records are printed.
-    let committed = output.flush().and_then(|()| commit(&mut consumer, &output));
+    let flushed = output.flush();
+    // Also after an error, unless it was one of the output.
+    let committed = if output.is_complete() { commit(&mut consumer, &output) } else { Ok(()) };
     let closed = block_on(consumer.close()).map_err(Failure::said);
-    printed.and(committed).and(closed)
+    printed.and(flushed).and(committed).and(closed)
 }
 
 fn commit(consumer: &mut GroupConsumer, output: &Output) -> Result<(), Failure> {
-    assert!(output.is_flushed(), "records are written before their offsets are committed");
+    assert!(output.is_complete(), "records are written before their offsets are committed");
     block_on(consumer.commit()).map(drop).map_err(Failure::said)
 }
 

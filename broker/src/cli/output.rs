@@ -33,6 +33,11 @@ pub fn counted(count: usize, noun: &str) -> String {
     if count == 1 { format!("1 {noun}") } else { format!("{count} {noun}s") }
 }
 
+/// Escapes control characters, so that a text of a client cannot command the terminal.
+pub fn plain(text: String) -> String {
+    if text.contains(char::is_control) { text.escape_debug().collect() } else { text }
+}
+
 /// The width of a column with this title and these cells.
 pub fn column_width<'a>(title: &str, cells: impl Iterator<Item = &'a str>) -> usize {
     cells.map(str::len).fold(title.len(), usize::max)
@@ -41,6 +46,8 @@ pub fn column_width<'a>(title: &str, cells: impl Iterator<Item = &'a str>) -> us
 /// Buffered standard output.
 pub struct Output {
     out: Buffer,
+    /// After a failed write, bytes can be missing although the buffer is empty: long texts bypass it.
+    has_failed: bool,
 }
 
 type Buffer = BufWriter<Stdout>;
@@ -50,12 +57,14 @@ impl Output {
     /// output is closed.
     pub fn open() -> Result<Output, Failure> {
         let out = Stdout::open().map_err(|error| Failure::output(&error))?;
-        Ok(Output { out: BufWriter::with_capacity(BUFFER_BYTES, out) })
+        Ok(Output { out: BufWriter::with_capacity(BUFFER_BYTES, out), has_failed: false })
     }
 
     /// Writes with `print`. The bytes may stay in the buffer.
     pub fn write(&mut self, print: impl FnOnce(&mut Buffer) -> io::Result<()>) -> Result<(), Failure> {
-        print(&mut self.out).map_err(|error| Failure::output(&error))
+        let printed = print(&mut self.out);
+        self.has_failed |= printed.is_err();
+        printed.map_err(|error| Failure::output(&error))
     }
 
     /// Writes out the buffer.
@@ -63,9 +72,9 @@ impl Output {
         self.out.flush().map_err(|error| Failure::output(&error))
     }
 
-    /// Whether the buffer is empty.
-    pub fn is_flushed(&self) -> bool {
-        self.out.buffer().is_empty()
+    /// Whether standard output has taken all bytes so far.
+    pub fn is_complete(&self) -> bool {
+        self.out.buffer().is_empty() && !self.has_failed
     }
 
     /// Writes with `print`, and then writes out the buffer.
@@ -86,8 +95,6 @@ impl Output {
         head: [&str; N],
         rows: impl Iterator<Item = [String; N]>,
     ) -> Result<(), Failure> {
-        let plain =
-            |cell: String| if cell.contains(char::is_control) { cell.escape_debug().collect() } else { cell };
         let rows: Vec<_> =
             [head.map(str::to_owned)].into_iter().chain(rows.map(|row| row.map(plain))).collect();
         let widths: [_; N] =

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::helpers::{Broker, Running, folder, run};
+use super::streams::redirected;
 
 fn consume(broker: &Broker, more: &[&str]) -> Running {
     let always = ["consume", "orders", "--group", "billing", "--format", "%p %v\\n"];
@@ -88,4 +89,27 @@ fn what_a_group_cannot_do_is_an_error_with_a_way_out() {
     assert!(refused(&["group", "delete", "billing"]).contains("stop them first"));
     let wrong = ["consume", "orders", "--group", "billing", "--partition", "1"];
     run(&mut broker.ringlog(&wrong)).code(2);
+}
+
+#[test]
+fn a_record_that_cannot_be_printed_is_not_committed() {
+    let data = folder();
+    let broker = Broker::start(data.path());
+    broker.create_topic("orders", 1);
+    // It is longer than the buffer of the output.
+    broker.run_with_input(&["produce", "orders"], "x".repeat(200_000));
+    let arguments = ["consume", "orders", "--group", "billing", "--count", "1", "--timeout", "60s"];
+    run(&mut redirected(&broker.ringlog(&arguments), ">/dev/full")).code(1);
+    assert_eq!(broker.run(&arguments).text().len(), 200_001);
+}
+
+#[test]
+fn the_name_of_a_group_does_not_command_the_terminal() {
+    let data = folder();
+    let broker = Broker::start(data.path());
+    broker.create_topic("orders", 1);
+    broker.run(&["group", "reset-offsets", "a\x1b[2J", "--topic", "orders", "--to", "begin"]);
+    for arguments in [["group", "list"].as_slice(), &["group", "describe", "a\x1b[2J"]] {
+        assert!(broker.run(arguments).text().contains(r"a\u{1b}[2J"), "{arguments:?}");
+    }
 }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use super::helpers::{Broker, Running, folder, patiently, ringlog, run, run_with_input};
 
 /// The command with a redirection, as a shell does it.
-fn redirected(command: &Command, redirection: &str) -> Command {
+pub fn redirected(command: &Command, redirection: &str) -> Command {
     let mut shell = Command::new("sh");
     shell.arg("-c").arg(format!("exec \"$@\" {redirection}")).arg("sh").arg(command.get_program());
     shell.args(command.get_args()).stdin(Stdio::null());
