@@ -49,7 +49,7 @@ pub fn run(args: &DoctorArgs) -> Result<(), Failure> {
     match output.print(|out| report.print(out)) {
         // The exit code is the result of the checks, even if the reader closed the output early.
         Ok(()) | Err(Failure::OutputClosed) if report.is_fit() => Ok(()),
-        Ok(()) => Err(Failure::Told(1)),
+        Ok(()) | Err(Failure::OutputClosed) => Err(Failure::Told(1)),
         Err(failure) => Err(failure),
     }
 }

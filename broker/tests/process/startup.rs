@@ -215,6 +215,11 @@ fn a_folder_that_cannot_be_made_is_refused_with_the_doctors_words() {
     let doctor = run(ringlog().args(["doctor", "--data"]).arg(&below)).code(1);
     let words = doctor.text().lines().find(|line| line.starts_with("fail")).expect("a line says fail");
     assert!(refused.stderr.contains(words), "{} against {words}", refused.stderr);
+
+    // The exit code is the same if the report is not read.
+    let (_, closed) = std::io::pipe().expect("a pipe");
+    let unread = ringlog().args(["doctor", "--data"]).arg(&below).stdout(closed).status();
+    assert_eq!(unread.expect("it runs").code(), Some(1));
 }
 
 #[test]
