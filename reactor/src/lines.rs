@@ -62,12 +62,13 @@ impl LineQueue {
         state.is_full |= state.bytes + line.len() > QUEUE_BYTES;
         if !state.has_writer || state.is_full {
             state.dropped += 1;
-            return;
+        } else {
+            state.bytes += line.len();
+            state.accepted += 1;
+            state.waiting.push_back(line.into());
         }
-        state.bytes += line.len();
-        state.accepted += 1;
-        state.waiting.push_back(line.into());
         drop(state);
+        // Also for a dropped line: one that is longer than the queue fills it while the writer sleeps.
         self.arrived.notify_one();
     }
 
@@ -96,7 +97,7 @@ impl LineQueue {
     /// Waits for lines and writes them.
     fn write_waiting<W: FnMut(&[u8]) -> io::Result<usize>>(&self, writer: &mut LineWriter<W>) {
         let mut state = unpoisoned(self.state.lock());
-        while state.waiting.is_empty() {
+        while state.waiting.is_empty() && !state.is_full {
             state = unpoisoned(self.arrived.wait(state));
         }
         let lines = std::mem::take(&mut state.waiting);
@@ -221,6 +222,20 @@ mod tests {
         let (head, tail) = out.split_at(fit * LINE);
         assert_eq!(head, line.repeat(fit));
         assert_eq!(tail, "ringlog: 4 log lines are missing here: standard error did not take more\nlater\n");
+    }
+
+    #[test]
+    fn lines_after_one_that_is_longer_than_the_queue_are_written() {
+        static QUEUE: LineQueue = LineQueue::new();
+        let (out, lines) = mpsc::channel();
+        thread::spawn(move || {
+            QUEUE.write_all(|bytes| out.send(bytes.to_vec()).map(|()| bytes.len()).map_err(io::Error::other));
+        });
+        let next = || lines.recv_timeout(Duration::from_secs(60)).expect("the writer goes on");
+        push(&QUEUE, &"x".repeat(QUEUE_BYTES + 1));
+        assert!(next().starts_with(b"ringlog: 1 log line"));
+        push(&QUEUE, "later\n");
+        assert_eq!(next(), b"later\n");
     }
 
     #[test]
