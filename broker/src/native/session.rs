@@ -93,8 +93,8 @@ pub struct Session {
     outbox: Rc<Outbox>,
     handles: RefCell<Vec<Option<OpenPartition>>>,
     free_slots: RefCell<Vec<u32>>,
-    /// The id and the epoch of the producer whose transaction has joined a partition, by its handle.
-    joined: RefCell<BTreeMap<u32, (i64, i16)>>,
+    /// The id and the epoch of the producer whose transaction has joined a partition, by its slot.
+    joined: RefCell<BTreeMap<usize, (i64, i16)>>,
     /// The ends that the client knows, if ends of transactions come after the last record: the offset after
     /// that record, and the end of the log.
     told_ends: RefCell<BTreeMap<PartitionId, (i64, i64)>>,
@@ -192,23 +192,24 @@ impl Session {
         Ref::filter_map(self.handles.borrow(), |all| all.get(slot_of(handle))?.as_ref()).ok()
     }
 
-    /// Lets this producer begin its transaction in a partition.
-    pub fn joined(&self, handle: u32, producer: (i64, i16)) {
-        if self.partition(handle).is_some() {
-            self.joined.borrow_mut().insert(handle, producer);
+    /// Lets this producer begin its transaction in a partition. The client may have closed the handle while
+    /// it waited, and got the same one for another partition.
+    pub fn joined(&self, handle: u32, partition: PartitionId, producer: (i64, i16)) {
+        if self.partition(handle).is_some_and(|open| open.0.id() == partition) {
+            self.joined.borrow_mut().insert(slot_of(handle), producer);
         }
     }
 
     /// The producer that may begin its transaction in a partition.
     pub fn transaction_of(&self, handle: u32) -> Option<(i64, i16)> {
-        self.joined.borrow().get(&handle).copied()
+        self.joined.borrow().get(&slot_of(handle)).copied()
     }
 
     /// Closes a handle. False if it is not open.
     pub fn close_handle(&self, handle: u32) -> bool {
         let closed = self.handles.borrow_mut().get_mut(slot_of(handle)).and_then(Option::take).is_some();
         if closed {
-            self.joined.borrow_mut().remove(&handle);
+            self.joined.borrow_mut().remove(&slot_of(handle));
             self.free_slots.borrow_mut().push(slot_of(handle) as u32);
         }
         closed

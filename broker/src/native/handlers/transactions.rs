@@ -62,6 +62,7 @@ pub fn handle_join(request: Request<'_>) -> Outcome {
                 Err(code) => break Err(code),
             }
         };
-        session.answer(Kind::JoinReply, number, joined.inspect(|()| session.joined(handle, join.producer)));
+        let joined = joined.inspect(|()| session.joined(handle, join.partition, join.producer));
+        session.answer(Kind::JoinReply, number, joined);
     })
 }

@@ -4,6 +4,8 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use ringlog_client::{AdminError, ErrorCode, Position, Record, TransactionError};
+use ringlog_protocol::batch::ProducerStamp;
+use ringlog_protocol::messages::{Join, TransactionAction, TransactionReply, TransactionRequest};
 
 use super::*;
 
@@ -99,6 +101,29 @@ fn see_together_or_never(prepare: Prepare<'_>) {
             node.stop().await;
         });
     }
+}
+
+#[test]
+fn a_join_does_not_count_for_the_next_partition_with_its_handle() {
+    Simulation::new(1).run(async {
+        let node = SimNode::start(1).await;
+        let (mut client, handle) = node.create_and_open(2).await;
+        let action = TransactionAction::Begin { timeout_ms: 60_000 };
+        let begin = TransactionRequest { id: "t".into(), action };
+        let TransactionReply { producer, epoch } = client.ask(Kind::Transaction, 0, &begin).await.1;
+        let mut batch = BatchBuilder::new(usize::MAX);
+        batch.set_producer(Some(ProducerStamp { id: producer, epoch, sequence: 0 }));
+        batch.set_transactional();
+        batch.push(0, None, Some(b"a"), []).unwrap();
+
+        // The join waits for the disk, and the other requests do not.
+        client.tell(Kind::Join, handle, &Join { transaction: "t".into(), producer, epoch }).await;
+        client.tell(Kind::Close, handle, &()).await;
+        assert_eq!(open(&mut client, 1).await, handle);
+        sleep(SILENCE).await;
+        let refusal = client.try_send_batch(handle, batch.finish_plain()).await.unwrap_err();
+        assert!(refusal.message.contains("does not have this partition"), "{refusal:?}");
+    });
 }
 
 #[test]
