@@ -1,7 +1,7 @@
 //! The log with the state of a coordinator. The last record with a key counts.
 //!
 //! Invariants:
-//! - A coordinator begins a write only while its node leads the log in the epoch in which it has read it.
+//! - A coordinator appends only while its node leads the log in the epoch in which it has read it.
 //! - The log begins with a snapshot of the whole state when it is much longer than one.
 //! - A record that this version does not know stays in the log: a later version may have written it, and may
 //!   come back. A later record with the same key replaces it, as any other.
@@ -256,6 +256,7 @@ impl StateLog {
         }
         appended.bytes = batches.iter().map(Bytes::len).sum();
         for batch in &batches {
+            assert_eq!(self.log.leader_epoch(), self.epoch, "`append` refuses a batch in a later epoch");
             let new = append(&self.shard, &self.log, (batch, Ack::Disk), Writer::Coordinator, false).await;
             appended.batches.push(new.map_err(|error| not_stored(&error))?);
         }

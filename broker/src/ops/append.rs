@@ -12,6 +12,7 @@ use ringlog_storage::{AppendError, Partition};
 
 use super::produce::{Batch, Produce, ProduceError, Produced, Writer, end_transaction, produce};
 use super::record_checks::check_on_worker;
+use crate::replica::leading::NotAdmitted;
 use crate::shard::acks::{AckError, AckSink};
 use crate::shard::state::Shard;
 
@@ -128,8 +129,12 @@ pub async fn append(
     may_begin: bool,
 ) -> Result<StoredLater, ProduceError> {
     let (sink, stored) = Acked::new();
-    let mut verdict = None;
+    let (mut verdict, epoch) = (None, partition.leader_epoch());
     loop {
+        // Another node has led the log while this waited, and may have written a newer state.
+        if writer == Writer::Coordinator && partition.leader_epoch() != epoch {
+            return Err(NotAdmitted::NotLeader.into());
+        }
         let args = Produce {
             partition,
             ack,
