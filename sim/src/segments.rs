@@ -34,10 +34,10 @@ pub fn remaining(context: &Context, disk: &SimDisk) -> Remaining {
 /// Parses the path `…/topics/<name>@<id>/<partition>/<base offset>.log`, and returns the id, the partition
 /// and the base offset.
 fn parse(path: &Path) -> Option<(u64, u32, i64)> {
-    let base = path.file_name()?.to_str()?.strip_suffix(".log")?.parse().ok()?;
-    let partition = path.parent()?;
-    let (_, topic) = partition.parent()?.file_name()?.to_str()?.rsplit_once('@')?;
-    Some((topic.parse().ok()?, partition.file_name()?.to_str()?.parse().ok()?, base))
+    // This runs for each file after each change of a folder, and the parts of a `Path` are slow.
+    let (folder, base) = path.to_str()?.strip_suffix(".log")?.rsplit_once('/')?;
+    let (topic, partition) = folder.rsplit_once('/')?;
+    Some((topic.rsplit_once('@')?.1.parse().ok()?, partition.parse().ok()?, base.parse().ok()?))
 }
 
 /// Records which segments are removed from the beginning of a log while the broker is up. With `clock_jumps`,

@@ -25,8 +25,9 @@ fn one_reader(history: &History) -> Result<(), String> {
                 readers.retain(|(_, member), _| !producers.contains(member));
             }
             Event::Reads { group, member, places, until } => {
+                readers.retain(|_, (_, until)| *until > *at);
                 let of_group = readers.range((*group, 0)..=(*group, u32::MAX));
-                let others = of_group.filter(|((_, other), (_, until))| other != member && until > at);
+                let others = of_group.filter(|((_, other), _)| other != member);
                 let mut reads =
                     others.flat_map(|((_, other), (places, _))| places.iter().map(move |one| (other, one)));
                 if let Some((other, place)) = reads.find(|(_, place)| places.contains(place)) {
