@@ -1,6 +1,5 @@
 //! Three real brokers that are one cluster.
 
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 use std::thread;
@@ -10,10 +9,8 @@ use tempfile::TempDir;
 
 use super::helpers::{Broker, PATIENCE, Ran, Running, folder, many_lines, ringlog, run, run_with_input};
 
-/// Free addresses. The kernel does not give the same ports again soon.
 pub fn free_addresses(count: usize) -> Vec<String> {
-    let bound: Vec<_> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
-    bound.iter().map(|listener| listener.local_addr().expect("it is bound").to_string()).collect()
+    (0..count).map(|_| super::helpers::free_address()).collect()
 }
 
 pub struct Cluster {

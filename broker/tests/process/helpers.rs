@@ -1,11 +1,11 @@
 //! Starts the binary, gives it input and collects its output. It ends all processes it started.
 
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener};
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::sync::{Arc, Once};
 use std::thread;
@@ -16,6 +16,21 @@ use tempfile::TempDir;
 
 /// Far above the normal time of any step, so that only a hang reaches it.
 pub const PATIENCE: Duration = Duration::from_secs(60);
+
+/// A free port that no other test gets. The kernel gives ports from 32,768 on to any socket, also directly
+/// after they were free, so these are lower. Two runs of the tests at a time begin at different ones.
+pub fn free_port() -> u16 {
+    static TAKEN: AtomicU32 = AtomicU32::new(0);
+    let first = std::process::id() % 24 * 500;
+    let next = || 20_000 + ((first + TAKEN.fetch_add(1, Ordering::Relaxed)) % 12_000) as u16;
+    let is_free = |port: &u16| TcpListener::bind(("127.0.0.1", *port)).is_ok();
+    std::iter::repeat_with(next).take(12_000).find(is_free).expect("a free port")
+}
+
+/// The same on the loopback address.
+pub fn free_address() -> String {
+    format!("127.0.0.1:{}", free_port())
+}
 
 /// Calls `look` repeatedly, each time with a short limit, until it returns something or the time is up. If
 /// the whole machine is paused, only one call fails and not the whole wait.

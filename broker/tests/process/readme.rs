@@ -3,13 +3,12 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use ringlog_broker::config::DEFAULT_ADMIN_LISTEN;
 
-use super::helpers::{folder, ringlog};
+use super::helpers::{folder, free_address, ringlog};
 
 const README: &str = include_str!("../../../README.md");
 /// Their examples use the broker and the topic of the README.
@@ -50,14 +49,11 @@ fn with_free_ports(text: &str) -> String {
     const HOST: &str = "127.0.0.1:";
     let mut parts = text.split(HOST);
     let mut replaced = parts.next().unwrap_or_default().to_owned();
-    let mut ports: BTreeMap<&str, TcpListener> = BTreeMap::new();
+    let mut ports: BTreeMap<&str, String> = BTreeMap::new();
     for part in parts {
         let end = part.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(part.len());
         let (port, rest) = part.split_at(end);
-        // All are held until the end, so that none is given twice.
-        let free =
-            ports.entry(port).or_insert_with(|| TcpListener::bind("127.0.0.1:0").expect("a free port"));
-        replaced += &format!("{}{rest}", free.local_addr().expect("it is bound"));
+        replaced += &format!("{}{rest}", ports.entry(port).or_insert_with(free_address));
     }
     replaced
 }
@@ -66,10 +62,7 @@ fn with_free_ports(text: &str) -> String {
 fn run(pages: &[&'static str]) -> String {
     let folder = folder();
     let script = pages.iter().map(|page| commands(page)).collect::<Vec<_>>().join("\n");
-    let [main, kafka, admin] = [(); 3].map(|()| {
-        let free = TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr());
-        free.expect("a free port").to_string()
-    });
+    let [main, kafka, admin] = [(); 3].map(|()| free_address());
     let script = with_free_ports(&script.replace(DEFAULT_ADMIN_LISTEN, "$RINGLOG_ADMIN"));
     let script = script.replace(READ_AUDIT, &format!("{WAIT_FOR_AUDIT}\n{READ_AUDIT}"));
     let program = PathBuf::from(ringlog().get_program());

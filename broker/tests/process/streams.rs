@@ -3,12 +3,12 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{BufRead, BufReader, Read, Write, pipe};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::helpers::{Broker, Running, folder, patiently, ringlog, run, run_with_input};
+use super::helpers::{Broker, Running, folder, free_port, patiently, ringlog, run, run_with_input};
 
 /// The command with a redirection, as a shell does it.
 pub fn redirected(command: &Command, redirection: &str) -> Command {
@@ -41,12 +41,6 @@ fn serves(port: u16) {
         run_here(&["produce", &topic], "a\nb\n");
         assert_eq!(run_here(&["consume", &topic, "--until-end"], "").text().lines().count(), 2);
     }
-}
-
-/// A port that is free now.
-fn free_port() -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    listener.local_addr().expect("it is bound").port()
 }
 
 fn accepts(port: u16) -> Option<()> {
