@@ -129,7 +129,8 @@ pub async fn append(
     may_begin: bool,
 ) -> Result<StoredLater, ProduceError> {
     let (sink, stored) = Acked::new();
-    let (mut verdict, epoch) = (None, partition.leader_epoch());
+    let epoch = partition.leader_epoch();
+    let mut verdict = None;
     loop {
         // Another node has led the log while this waited, and may have written a newer state.
         if writer == Writer::Coordinator && partition.leader_epoch() != epoch {

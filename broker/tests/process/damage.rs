@@ -3,6 +3,7 @@
 //! runs more cycles.
 
 use std::collections::BTreeMap;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use serde_json::Value;
@@ -244,11 +245,12 @@ fn records_without_a_key_leave_a_quarantined_partition_out() {
 /// Changes a byte in a journal file, at these contents.
 fn flip_in_journal(data: &Path, what: &[u8]) {
     for path in files_of(&data.join("journal")) {
-        let mut bytes = std::fs::read(&path).expect("a file");
-        let found = bytes.windows(what.len()).position(|window| window == what);
-        if let Some(at) = found {
-            bytes[at] ^= 1;
-            return std::fs::write(path, bytes).expect("written");
+        let file = std::fs::File::options().read(true).write(true).open(path).expect("a file");
+        // The few records are at the start of a long file.
+        let mut start = vec![0; 1 << 20];
+        let _ = file.read_at(&mut start, 0).expect("it can be read");
+        if let Some(at) = start.windows(what.len()).position(|window| window == what) {
+            return file.write_all_at(&[what[0] ^ 1], at as u64).expect("written");
         }
     }
     panic!("no journal file holds it");

@@ -300,13 +300,14 @@ pub fn batch(seed: u64, bytes: usize) -> Bytes {
     let mut builder = BatchBuilder::new(8 << 20);
     let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     for _ in 0..3 {
-        let mut value = vec![0; bytes / 3];
-        for byte in &mut value {
+        let mut value = Vec::with_capacity(bytes / 3 + 8);
+        while value.len() < bytes / 3 {
             state ^= state << 13;
             state ^= state >> 7;
             state ^= state << 17;
-            *byte = state as u8;
+            value.extend_from_slice(&state.to_le_bytes());
         }
+        value.truncate(bytes / 3);
         builder.push(seed as i64 * 1000, None, Some(&value), []).expect("it fits");
     }
     builder.finish_plain()
