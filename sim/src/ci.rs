@@ -17,14 +17,12 @@ use crate::tally::Tally;
 
 /// Seeds that are run twice.
 const TWICE: std::ops::Range<u64> = 1..21;
-/// The most new seeds, if the budget has time for them. Longer runs use `--minutes`.
-const FRESH_SEEDS: usize = 3_000;
 /// Seeds in which a mutant must be found. Some mutants are found by one seed in fifty, and any change of the
 /// code changes the runs of all seeds.
 const MUTANT_SEEDS: usize = 300;
 
-/// Runs all checks. Returns false if one of them fails.
-pub fn run(budget: Duration, mutant: Option<&'static Mutant>, jobs: usize) -> bool {
+/// Runs all checks. New seeds end at their number, or with the budget. Returns false if one of them fails.
+pub fn run(budget: Duration, new_seeds: usize, mutant: Option<&'static Mutant>, jobs: usize) -> bool {
     let begin = Instant::now();
     let past = seeds::past();
     let known = past.into_iter().map(|past| Order::of(past.seed));
@@ -41,7 +39,7 @@ pub fn run(budget: Duration, mutant: Option<&'static Mutant>, jobs: usize) -> bo
             return false;
         }
     }
-    let new = seeds_of_today().take_while(move |_| begin.elapsed() < budget);
+    let new = seeds_of_today().take(new_seeds).take_while(move |_| begin.elapsed() < budget);
     step("the new seeds of today", new.map(Order::of), jobs, true)
 }
 
@@ -83,7 +81,7 @@ fn is_caught(mutant: &'static Mutant, jobs: usize) -> bool {
 
 /// The seeds change each day, but not during a day. So a failure can be repeated on the same day.
 fn seeds_of_today() -> impl Iterator<Item = u64> + Send {
-    (today() << 20..).take(FRESH_SEEDS)
+    today() << 20..
 }
 
 fn today() -> u64 {

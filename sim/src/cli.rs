@@ -107,6 +107,9 @@ enum Command {
         /// Time budget in seconds
         #[arg(long, value_name = "S", default_value_t = 240)]
         budget: u64,
+        /// The most new seeds, if the budget has time for them
+        #[arg(long, value_name = "N", default_value_t = 3_000)]
+        new_seeds: usize,
         /// The mutant [default: a different one each day]
         #[arg(long, value_name = "NAME", value_parser = parse_mutant)]
         mutant: Option<&'static Mutant>,
@@ -141,7 +144,9 @@ pub fn main() -> ExitCode {
         None => run_seeds(&cli.run, jobs),
         Some(Command::Mutants { seeds, only }) => all_mutants(&seeds.0, only, jobs),
         Some(Command::Controls { seed }) => all_controls(seed),
-        Some(Command::Ci { budget, mutant }) => ci::run(Duration::from_secs(budget), mutant, jobs),
+        Some(Command::Ci { budget, new_seeds, mutant }) => {
+            ci::run(Duration::from_secs(budget), new_seeds, mutant, jobs)
+        }
     };
     if let Some(error) = stdio::output_failure() {
         say!("ringlog-sim: cannot write to standard output: {error}");
