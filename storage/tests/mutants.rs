@@ -13,6 +13,9 @@ use common::rot::Rot;
 use common::scenarios::{Scenario, longest_journaled_batches, times_after_a_restart, what_a_replica_keeps};
 use common::{aging, full, not_now, replicas};
 
+/// Runs one seed, with a mutant or without one.
+type Life = fn(u64, Option<&'static str>);
+
 /// At least one of these seeds must find a mutant.
 const SEEDS: u64 = 50;
 /// Runs of one seed on the same disk. Some bugs need a crash at one exact moment.
@@ -81,7 +84,7 @@ const AGING: &[(&str, i64)] =
 /// Found when the disk is full of records that retention may remove.
 const FULL: &[&str] = &["retention-flushes-first"];
 /// Found when a part of the data folder cannot be used at one start.
-const NOT_NOW: &[(&str, fn(u64, Option<&'static str>))] = &[
+const NOT_NOW: &[(&str, Life)] = &[
     ("unreadable-taken-for-damage", not_now::unopened),
     ("missing-folder-is-damage", not_now::unmounted),
     ("quarantine-for-ever", not_now::comes_back),
