@@ -56,9 +56,12 @@ async fn live(driver: impl Future<Output = ()> + Send + 'static) {
     .await;
 }
 
-/// An executor of glommio that goes to sleep can miss a wake-up from another thread, and then sleeps until
-/// something else happens (seen with glommio-ng 0.12 on Linux 6.18: up to ten seconds). A timer limits this.
+/// An executor of glommio-ng 0.12 goes to sleep although tasks are ready, if its time slice ends before it
+/// has run the first one. That happens on a busy machine. It sleeps until the next event, so a timer limits
+/// this.
 const WAKE_EVERY: Duration = Duration::from_millis(10);
+/// The task that sets that timer may be one of those that are ready. These timers wake the executor then.
+const SPARE_WAKE_UPS: [Duration; 2] = [Duration::from_millis(20), Duration::from_millis(100)];
 /// A hundred years.
 const NEVER: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
@@ -86,6 +89,11 @@ async fn run_timers(timers: Arc<Timers>) {
             NextCheck::WhenChanged => WAKE_EVERY,
             NextCheck::Never => return,
         };
+        let mut spare = SPARE_WAKE_UPS.map(Timer::new);
+        for timer in &mut spare {
+            // Only once, because each poll sets a further timer.
+            let _pending = Pin::new(timer).poll(&mut Context::from_waker(Waker::noop()));
+        }
         drop(select(pin!(changed), Timer::new(pause)).await);
     }
 }
