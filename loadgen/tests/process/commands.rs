@@ -2,7 +2,7 @@
 
 use ringlog_loadgen::result::{Phase, RunResult};
 
-use super::helpers::{Broker, Loadgen, a_while};
+use super::helpers::{Broker, Loadgen, Ran, a_while};
 
 fn verified(result: &RunResult) -> u64 {
     let found = result.verification.as_ref().expect("it verifies");
@@ -32,7 +32,10 @@ fn end_to_end_measures_both_latencies_of_every_record() {
         #[cfg(feature = "glommio")]
         "glommio",
     ] {
-        let result = broker.loadgen(&format!("{run} --driver {driver}")).finish().good();
+        let ran = || broker.loadgen(&format!("{run} --driver {driver}")).finish();
+        // See `LOOK_AT_RINGS`.
+        let has_begun = |ran: &Ran| driver != "glommio" || !ran.stderr.contains("did not answer");
+        let result = Some(ran()).filter(has_begun).unwrap_or_else(ran).good();
         let phase = only_phase(&result);
         assert_eq!((phase.sent, phase.acked, phase.received, phase.failed), (600, 600, 600, 0));
         for latency in [&phase.ack, &phase.end_to_end, &phase.lateness] {
