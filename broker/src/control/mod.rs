@@ -20,6 +20,7 @@ mod contact;
 pub mod controller;
 mod decisions;
 pub mod found_cluster;
+mod growth;
 mod hold_level;
 pub mod level;
 pub mod local_topics;
