@@ -191,6 +191,13 @@ pub const PEER_SILENT_AFTER: Duration = Duration::from_secs(3);
 /// The time for connecting to another node, with the handshake.
 pub const PEER_CONNECT_WITHIN: Duration = Duration::from_secs(1);
 
+/// A node founds a cluster only after so many times [`PEER_BEAT_EVERY`] without a call from a member of one.
+/// That covers an attempt to connect that began before this node listened, and those at other addresses.
+pub const ROUNDS_BEFORE_FOUNDING: u32 = 8;
+const _: () = assert!(
+    ROUNDS_BEFORE_FOUNDING as u128 * PEER_BEAT_EVERY.as_millis() >= 2 * PEER_CONNECT_WITHIN.as_millis()
+);
+
 /// How long an answer to a new node waits for the address of a name. The new node waits one second.
 pub const NAME_FOUND_WITHIN: Duration = Duration::from_millis(150);
 

@@ -2,6 +2,10 @@
 //!
 //! Each greeting has a connection of its own, because the nodes have no common cluster yet. A node that has
 //! one answers in the same connection.
+//!
+//! Invariant: a node founds no cluster while a member of one calls it by its number. Its list may be older
+//! than that member, so it listens first, and joins the cluster of the caller.
+//! Tested by `an_emptied_first_node_joins_the_nodes_that_came_later`.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -10,10 +14,11 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::rc::Rc;
 
-use ringlog_reactor::marks::reached;
+use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::net::Listener;
 use ringlog_reactor::{mailbox, now, sleep, spawn, timeout};
-use ringlog_replication::packet::Packet;
+use ringlog_replication::introduction::Opening;
+use ringlog_replication::packet::{Hello, Packet};
 use ringlog_replication::quorum::bootstrap::{
     Bootstrap, BootstrapAction, BootstrapError, Founding, Greeting,
 };
@@ -22,13 +27,13 @@ use ringlog_replication::quorum::voter::{NodeId, Voter};
 use crate::config::node_address::NodeAddress;
 use crate::limits::{
     HANDSHAKE_WITHIN, MAX_PEER_HANDSHAKES, NAME_FOUND_WITHIN, PEER_BEAT_EVERY, PEER_CONNECT_WITHIN,
-    PEER_RETRY_AFTER, SAY_WAITING_EVERY,
+    PEER_RETRY_AFTER, ROUNDS_BEFORE_FOUNDING, SAY_WAITING_EVERY,
 };
 use crate::metadata::quorum_file::QuorumFile;
 use crate::metadata::random_id::RandomId;
 use crate::net::ports::secure_node;
 use crate::net::stream::Stream;
-use crate::replica::packets::read_first;
+use crate::replica::packets::{read_first, read_opening};
 use crate::security::state::Security;
 
 /// The nodes that a cluster began with, and what this one knows of the cluster.
@@ -39,6 +44,16 @@ pub struct Founder {
     /// Why the last greeting of a node had no answer.
     silent: Rc<RefCell<BTreeMap<NodeId, String>>>,
 }
+
+/// A member of a cluster that has called this node by its number.
+struct Call {
+    cluster: u128,
+    /// Where it listens. Nodes of the first release with clusters do not say it.
+    address: Option<NodeAddress>,
+}
+
+/// The calls since the last round of greetings.
+type Calls = Rc<RefCell<BTreeMap<NodeId, Call>>>;
 
 impl Founder {
     /// `nodes` has the address of each first node, in the order of their numbers.
@@ -77,7 +92,7 @@ impl Founder {
                 let known = file.founding().map(|known| known.cluster);
                 if known.is_some_and(|known| known != cluster) {
                     return Err(format!(
-                        "the data folder {} belongs to another cluster than the node at {address}: correct --join or --data",
+                        "the data folder {} belongs to another cluster than the node at {address}: correct --join or --data. If that node has lost its disk and founded a new cluster, stop it, start this node, and then start that one with an empty directory",
                         data_dir.display()
                     ));
                 }
@@ -127,7 +142,7 @@ impl Founder {
         &self.nodes
     }
 
-    /// Waits until the nodes have founded the cluster, and stores that.
+    /// Waits until the nodes have founded the cluster, or one names its own, and stores that.
     ///
     /// # Errors
     /// If it cannot be stored.
@@ -138,18 +153,33 @@ impl Founder {
         file: &mut QuorumFile,
     ) -> Result<(), String> {
         let (heard, greetings) = mailbox::channel(MAX_PEER_HANDSHAKES);
-        let mut complaint = String::new();
-        let _accepting = spawn(accept(listener, heard.clone(), Rc::clone(&self.security)));
-        let mut said_at = None;
+        let (mut complaint, calls) = (String::new(), Calls::default());
+        let security = Rc::clone(&self.security);
+        let _accepting = spawn(accept(listener, (file.node, heard.clone(), Rc::clone(&calls)), security));
+        let (mut said_at, mut warned_at) = (None, None);
+        // Rounds are counted instead of time, because a process that stands still hears no calls.
+        let (mut next_round, mut quiet_rounds) = (now(), 0);
         while self.machine.borrow().founding().is_none() {
             if is_due(&mut said_at) {
-                tracing::info!(
-                    "waiting for the other nodes in --cluster: start them with the same list{}",
-                    self.missing()
-                );
+                self.say_waiting();
             }
-            let mut actions = self.machine.borrow_mut().tick(RandomId::draw().bits());
-            if let Ok(Some(packet)) = timeout(PEER_BEAT_EVERY, greetings.recv()).await {
+            let mut actions = Vec::new();
+            if now() >= next_round {
+                next_round = now() + PEER_BEAT_EVERY;
+                for (node, call) in calls.take() {
+                    quiet_rounds = 0;
+                    if is_due(&mut warned_at) {
+                        call.explain(node);
+                    }
+                    self.call_back(call, file, &heard);
+                }
+                actions = if quiet_rounds >= ROUNDS_BEFORE_FOUNDING || mutant("founds-without-listening") {
+                    self.machine.borrow_mut().tick(RandomId::draw().bits())
+                } else {
+                    quiet_rounds += 1;
+                    self.machine.borrow().greetings()
+                };
+            } else if let Ok(Some(packet)) = timeout(next_round - now(), greetings.recv()).await {
                 match self.greeted(packet) {
                     Ok(more) => actions.extend(more),
                     // Either node may be the wrong one, and the other nodes must be able to begin without it.
@@ -225,9 +255,30 @@ impl Founder {
         }
     }
 
-    /// The nodes that cannot be reached.
-    fn missing(&self) -> String {
-        self.silent.borrow().iter().map(|(node, why)| format!("; node {node} at {why}")).collect()
+    /// Logs what the start waits for, with the nodes that cannot be reached.
+    fn say_waiting(&self) {
+        if self.nodes.len() == 1 {
+            return tracing::info!("listening for members of an existing cluster before founding a new one");
+        }
+        let silent = self.silent.borrow();
+        let missing: String = silent.iter().map(|(node, why)| format!("; node {node} at {why}")).collect();
+        tracing::info!("waiting for the other nodes in --cluster: start them with the same list{missing}");
+    }
+
+    /// Asks a caller for the founding of its cluster. If it does not answer, it is asked after its next call.
+    fn call_back(&self, call: Call, file: &QuorumFile, heard: &mailbox::Sender<Packet>) {
+        let Some(address) = call.address else { return };
+        let (file, heard, security) = (file.clone(), heard.clone(), Rc::clone(&self.security));
+        spawn(async move {
+            let answer = ask_member(&address, &file, &security).await;
+            if let Some(answer @ Packet::Greeting { founding: Some((cluster, _)), .. }) = answer
+                && cluster == call.cluster
+            {
+                reached("emptied node called back a member");
+                let _ = heard.try_send(answer);
+            }
+        })
+        .detach();
     }
 
     fn addresses(&self) -> Vec<String> {
@@ -264,6 +315,26 @@ impl Founder {
     }
 }
 
+impl Call {
+    /// Reads what follows the `Hello` of a member.
+    async fn read(hello: &Hello, stream: &Stream) -> Call {
+        let address = match timeout(PEER_CONNECT_WITHIN, read_opening(stream)).await {
+            Ok(Ok(Opening::Introduction(introduction))) => introduction.address.parse().ok(),
+            _ => None,
+        };
+        Call { cluster: hello.cluster, address }
+    }
+
+    /// Logs why this node founds no cluster.
+    fn explain(&self, node: NodeId) {
+        let at = self.address.as_ref().map(|address| format!(" at {address}")).unwrap_or_default();
+        tracing::warn!(
+            "node {node}{at} calls this node as a member of cluster {:032x}, so this node joins that cluster and founds none; if this message repeats, node {node} cannot be reached: start this node with --join and the address of a member",
+            self.cluster
+        );
+    }
+}
+
 /// Whether it is time to say again what the start waits for.
 fn is_due(said_at: &mut Option<ringlog_reactor::Instant>) -> bool {
     let is_due = said_at.is_none_or(|at| now() - at > SAY_WAITING_EVERY);
@@ -290,19 +361,33 @@ async fn exchange(
     Ok(read_first(&stream).await.ok())
 }
 
-/// Receives greetings, until the cluster exists.
-async fn accept(listener: Rc<Listener>, heard: mailbox::Sender<Packet>, security: Rc<Security>) {
+/// Receives greetings, and the calls for node `me`, until the cluster exists.
+async fn accept(
+    listener: Rc<Listener>,
+    (me, heard, calls): (NodeId, mailbox::Sender<Packet>, Calls),
+    security: Rc<Security>,
+) {
     loop {
         let Ok((stream, _)) = listener.accept().await else {
             sleep(PEER_RETRY_AFTER).await;
             continue;
         };
         let (heard, security, mut stream) = (heard.clone(), Rc::clone(&security), stream.into());
+        let calls = Rc::clone(&calls);
         spawn(async move {
-            if secure_node(&mut stream, &security).await.is_ok()
-                && let Ok(Ok(packet)) = timeout(HANDSHAKE_WITHIN, read_first(&stream)).await
-            {
-                let _ = heard.try_send(packet);
+            if secure_node(&mut stream, &security).await.is_err() {
+                return;
+            }
+            match timeout(HANDSHAKE_WITHIN, read_first(&stream)).await {
+                // A member that looks for another node tries all addresses that it knows.
+                Ok(Ok(Packet::Hello(hello))) if hello.to == me && hello.from.node != me => {
+                    let call = Call::read(&hello, &stream).await;
+                    if calls.borrow().len() < MAX_PEER_HANDSHAKES {
+                        calls.borrow_mut().insert(hello.from.node, call);
+                    }
+                }
+                Ok(Ok(greeting @ Packet::Greeting { .. })) => drop(heard.try_send(greeting)),
+                _ => {}
             }
         })
         .detach();

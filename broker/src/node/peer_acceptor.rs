@@ -86,8 +86,11 @@ impl Host {
             }
             Err(reason) => {
                 // A node that tries all addresses that it knows reaches wrong ones too.
-                if hello.to == self.identity.me.node || other.address.is_none() {
-                    tracing::warn!(node = hello.from.node, reason, "refused the connection of another node");
+                let is_for_me = hello.to == self.identity.me.node;
+                if is_for_me || other.address.is_none() {
+                    let is_of_other_cluster = is_for_me && hello.cluster != self.identity.cluster;
+                    let refused = &self.security.node().refused_nodes;
+                    refused.note(hello.from.node, stream.peer_addr().ip(), &reason, is_of_other_cluster);
                 }
                 let denial = Some(Denial { is_final: false, reason });
                 let answer = answer_to(&other, self.identity.me, &self.history, denial);

@@ -7,6 +7,7 @@ pub mod caller;
 pub mod counts;
 pub mod login;
 pub mod node;
+pub mod refused_nodes;
 pub mod secrets;
 pub mod state;
 pub mod throttle;

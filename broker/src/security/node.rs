@@ -8,6 +8,7 @@ use ringlog_security::tls::Connector;
 
 use super::addresses::Addresses;
 use super::buckets::Buckets;
+use super::refused_nodes::RefusedNodes;
 use super::secrets::{Files, Secrets, WORKERS};
 use crate::config::{ConfigError, PeerTls, SecurityConfig};
 use crate::limits::SECRETS_READ_EVERY;
@@ -20,6 +21,8 @@ pub struct NodeSecurity {
     pub addresses: Addresses,
     /// The use of quotas.
     pub buckets: Buckets,
+    /// The nodes that call this one, and are refused.
+    pub refused_nodes: RefusedNodes,
     /// From it come the salts of unknown users. It is the same on all nodes and at each start, and clients
     /// learn it only after their login.
     pub cluster_id: OnceLock<String>,
@@ -38,6 +41,7 @@ impl NodeSecurity {
             config: config.clone(),
             addresses: Addresses::default(),
             buckets: Buckets::default(),
+            refused_nodes: RefusedNodes::default(),
             cluster_id: OnceLock::new(),
             secrets: Mutex::new(Arc::new(secrets)),
         };

@@ -2,7 +2,8 @@
 //!
 //! Each node is started with the same list of nodes. The node with the lowest number founds the cluster, when
 //! it has heard from every node of the list that its data folder is empty and its list is the same. The other
-//! nodes accept that founding.
+//! nodes accept that founding. Nodes that joined an earlier cluster are not in the list, so the caller first
+//! listens for them, and only sends [`Bootstrap::greetings`] meanwhile.
 //!
 //! # Invariants
 //! - A data folder accepts one founding and keeps it. A node that has accepted one offers it to others, and
@@ -92,6 +93,11 @@ impl Bootstrap {
         if self.founding.is_none() && is_founder && has_heard_all {
             return self.take(Founding { cluster: draw, voters: self.heard.values().copied().collect() });
         }
+        self.greetings()
+    }
+
+    /// What [`Bootstrap::tick`] sends, for a node that must not found a cluster yet.
+    pub fn greetings(&self) -> Vec<BootstrapAction> {
         if self.founding.is_some() {
             return Vec::new();
         }

@@ -27,6 +27,12 @@ pub const MUTANTS: &[Mutant] = &[
         "only nodes get copies",
     )
     .found_by(Finder::Broker),
+    mutant(
+        "founds-without-listening",
+        "a node with an empty data directory founds a cluster while members of the first one call it",
+        "1 acked",
+    )
+    .found_by(Finder::Broker),
     mutant("served-before-login", "a client is served without the required login", LOGIN)
         .found_by(Finder::Broker),
     mutant("renewal-changes-user", "a client becomes another user when it renews its login", LOGIN)

@@ -102,6 +102,8 @@ fn a_new_cluster_has_the_newest_level_and_refuses_earlier_releases() {
 /// Upgrades a cluster node by node, takes one of them back, and raises the level at the end.
 async fn upgrade_node_by_node(machines: &Machines) {
     machines.begin_earlier().await;
+    // The other nodes may not know yet that the topic is committed.
+    sleep(PAUSE).await;
     let mut acked = 0;
     for (node, release) in [(1, None), (2, None), (1, EARLIER), (1, None), (3, None)] {
         machines.restart_with(node, release);

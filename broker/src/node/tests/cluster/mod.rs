@@ -3,6 +3,7 @@
 mod addresses;
 mod compaction;
 mod damaged_log;
+mod emptied;
 mod folders;
 mod followed;
 mod full_disks;
