@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use ringlog_reactor::fs;
-use ringlog_storage::{ACCEPT_LOSS, PartitionId, Reserve};
+use ringlog_storage::{ACCEPT_LOSS, PartitionId, Reserve, SIDE_FILES};
 
 pub use ringlog_storage::check::{CheckProgress, CheckReport, Finding, Weight};
 
@@ -27,7 +27,7 @@ const NAMES: [&[&str]; 7] = [
     &QUORUM_FILE.names,
     &STARTS_FILE.names,
     &Reserve::NAMES,
-    &["journal", "topics", ACCEPT_LOSS],
+    &["journal", "topics", SIDE_FILES, ACCEPT_LOSS],
 ];
 
 /// Why a folder could not be checked.

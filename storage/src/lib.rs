@@ -15,6 +15,7 @@
 //!   frees `journal::files`.
 //! - `compaction` writes sealed segments again without replaced records.
 //! - [`Store::cut`] and [`Store::reset`] → `store::cut`: a record in the journal, then the files.
+//! - [`Store::keep_aside`] copies what a cut will remove into a side file.
 //! - [`check`](check::check) checks a folder while no broker runs, with the survey of `recovery` and with
 //!   `segment::walk`.
 //! - [`OfflineStore`] reads single logs of such a folder.
@@ -59,6 +60,8 @@ pub use files::folders::{
     prepare_generation, remove_generation, remove_leftover_topics, remove_partitions, remove_topic,
     topic_has_files,
 };
+pub use files::layout::{SIDE_FILES, is_side_file};
+pub use files::side_files::count_side_files;
 pub use flush::reserve::{Reserve, is_full, replace_copies, replace_copies_in_free_space};
 pub use offline::{OfflineError, OfflineLog, OfflineStore};
 pub use partition::epochs::EpochStart;
@@ -69,4 +72,5 @@ pub use recovery::{Damage, Recovered, RecoverySummary, recover};
 pub use stats::StoreStats;
 pub use store::Store;
 pub use store::health::Health;
+pub use store::keep_aside::KeptAside;
 pub use types::{Appended, CommitSeq, PartitionId, ReadBatches};

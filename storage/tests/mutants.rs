@@ -11,7 +11,7 @@ use common::lives::{Faults, Run};
 use common::lost_end::{Size, lives_with_a_lost_end};
 use common::rot::Rot;
 use common::scenarios::{Scenario, longest_journaled_batches, times_after_a_restart, what_a_replica_keeps};
-use common::{aging, full, not_now, replicas};
+use common::{aging, full, not_now, replicas, side_files};
 
 /// Runs one seed, with a mutant or without one.
 type Life = fn(u64, Option<&'static str>);
@@ -255,4 +255,11 @@ fn bugs_that_rot_shows_are_found() {
     let rot_of = |name| ROT.iter().find(|(mutant, _)| *mutant == name).expect("it is listed").1;
     let names = ROT.iter().map(|(mutant, _)| *mutant);
     every_one_is_found(names, |seed, mutant| lives_and_rot(seed, Some(mutant), rot_of(mutant)));
+}
+
+#[test]
+fn a_cut_without_a_side_file_is_found() {
+    every_one_is_found(["cut-keeps-nothing"].into_iter(), |seed, mutant| {
+        side_files::cut_and_crash(seed, |simulation| simulation.set_mutant(Some(mutant)));
+    });
 }

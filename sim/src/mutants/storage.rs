@@ -247,6 +247,8 @@ pub const MUTANTS: &[Mutant] = &[
     // What replicas need.
     mutant("cut-unjournaled", "a log is cut in memory and in its files, but not in the journal", "12 epochs")
         .found_by(Finder::Storage),
+    mutant("cut-keeps-nothing", "records that a cut removes are not copied into a side file", "1 acked")
+        .found_by(Finder::Storage),
     mutant("cut-before-durable", "files are set aside before the cut record is durable", "1 acked")
         .found_by(Finder::Storage),
     mutant(

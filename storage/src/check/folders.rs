@@ -15,7 +15,7 @@ const SET_ASIDE: &str =
 const LEFT_ALONE: &str = "a start leaves it alone";
 const LEFT_UNLESS_EMPTY: &str = "a start removes it if it is empty, and leaves it alone otherwise";
 
-/// Lists the folders of journals and topics.
+/// Lists the folders of journals, topics and side files.
 pub(super) async fn look(
     data_dir: &Path,
     known: &Known,
@@ -26,6 +26,20 @@ pub(super) async fn look(
     look_at_topics(data_dir, known, report).await?;
     for state in survey.states.values() {
         look_at_partition(state, report).await?;
+    }
+    look_at_side_files(data_dir, report).await
+}
+
+async fn look_at_side_files(data_dir: &Path, report: &mut CheckReport) -> Result<(), RecoveryError> {
+    for (path, entry) in list(&layout::side_dir(data_dir)).await? {
+        if layout::is_side_file(&entry.name) {
+            let what = "a side file: records that were cut from a log, and may have been acknowledged";
+            report.note(path, what, "it stays until you delete it; read it with `ringlog side-file print`");
+        } else if layout::is_incomplete_side_file(&entry.name) {
+            report.note(path, "an incomplete side file; its log was not cut", "a start removes it");
+        } else {
+            report.note(path, "not a file of Ringlog", LEFT_ALONE);
+        }
     }
     Ok(())
 }

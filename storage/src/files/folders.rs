@@ -19,7 +19,7 @@ use ringlog_reactor::marks::{mutant, reached};
 
 use crate::config::PreviousGeneration;
 use crate::error::{RecoveryError, SYNCING, StoreError};
-use crate::files::layout;
+use crate::files::{layout, side_files};
 use crate::flush::reserve::Reserve;
 use crate::types::PartitionId;
 
@@ -43,6 +43,7 @@ pub async fn prepare_generation(data_dir: &Path, generation: u64) -> Result<(), 
 
 async fn make_generation(data_dir: &Path, generation: u64) -> Result<(), RecoveryError> {
     refuse_later_journals(data_dir, generation).await?;
+    side_files::remove_incomplete(data_dir).await;
     for begun in later_generations(data_dir, generation).await? {
         remove_folder(&begun).await?;
     }
@@ -253,7 +254,7 @@ async fn remove_folder(dir: &Path) -> Result<(), StoreError> {
     absent_is_fine(fs::remove_dir_all(dir).await).map_err(StoreError::io("removing", dir))
 }
 
-async fn remove_if_empty(dir: &Path) -> Result<(), StoreError> {
+pub(crate) async fn remove_if_empty(dir: &Path) -> Result<(), StoreError> {
     use ErrorKind::{DirectoryNotEmpty, NotADirectory, ResourceBusy};
     match fs::remove_dir(dir).await {
         // An operator may have mounted a disk there, or replaced the folder with a link. Both are kept.

@@ -1,5 +1,6 @@
 //! The names of all files and folders.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use crate::types::PartitionId;
@@ -15,6 +16,12 @@ const OFFSET_DIGITS: usize = 20;
 /// The bytes of a topic's name that its folder's name can have. A file name has at most 255 bytes, and `@`
 /// with the longest id needs 21.
 const NAME_BYTES: usize = 255 - 21;
+/// The directory of the side files, in the data directory.
+pub const SIDE_FILES: &str = "side-files";
+const SIDE: &str = ".side";
+const INCOMPLETE: &str = ".incomplete";
+/// The bytes of a topic's name in the name of a side file. The rest of that name needs at most 86.
+const SIDE_NAME_BYTES: usize = 255 - 86;
 
 /// The folder of all journals.
 pub(crate) fn journals_dir(data_dir: &Path) -> PathBuf {
@@ -139,6 +146,38 @@ pub(crate) fn is_unsynced_file(name: &str) -> bool {
     name.contains(".log.unsynced-")
 }
 
+/// The directory of all side files.
+pub(crate) fn side_dir(data_dir: &Path) -> PathBuf {
+    data_dir.join(SIDE_FILES)
+}
+
+/// The side file with these offsets of a partition. `checksum` distinguishes logs with the same offsets.
+pub(crate) fn side_file(
+    data_dir: &Path,
+    topic_name: &str,
+    PartitionId { topic, partition }: PartitionId,
+    Range { start, end }: &Range<i64>,
+    checksum: u32,
+) -> PathBuf {
+    let name = &topic_name[..topic_name.len().min(SIDE_NAME_BYTES)];
+    side_dir(data_dir).join(format!("{name}@{topic}-{partition}-{start}-{}-{checksum:08x}{SIDE}", end - 1))
+}
+
+/// The temporary name of a partition's next side file.
+pub(crate) fn incomplete_side_file(data_dir: &Path, id: PartitionId) -> PathBuf {
+    side_dir(data_dir).join(format!("{}-{}{INCOMPLETE}", id.topic, id.partition))
+}
+
+/// Whether a name in the directory [`SIDE_FILES`] is that of a side file.
+pub fn is_side_file(name: &str) -> bool {
+    name.ends_with(SIDE)
+}
+
+/// Whether it is the name of an [`incomplete_side_file`].
+pub(crate) fn is_incomplete_side_file(name: &str) -> bool {
+    name.ends_with(INCOMPLETE)
+}
+
 /// The base offset in a file's name, if it is a segment.
 pub(crate) fn segment_base(name: &str) -> Option<i64> {
     base_before(name, LOG)
@@ -172,6 +211,14 @@ mod tests {
         let name = topic_dir(Path::new(""), &longest, u64::MAX);
         assert_eq!(name.file_name().map(|name| name.len()), Some(255));
         assert_ne!(name, topic_dir(Path::new(""), &longest, 1));
+    }
+
+    #[test]
+    fn the_side_file_of_the_longest_topic_can_be_made() {
+        let longest = "n".repeat(ringlog_protocol::limits::MAX_TOPIC_NAME);
+        let id = PartitionId { topic: u64::MAX, partition: u32::MAX };
+        let path = side_file(Path::new(""), &longest, id, &(i64::MAX - 1..i64::MAX), 0);
+        assert_eq!(path.file_name().map(|name| name.len()), Some(255));
     }
 
     #[test]

@@ -9,3 +9,4 @@ pub(crate) mod pace;
 pub(crate) mod parallel;
 pub(crate) mod permits;
 pub(crate) mod reading;
+pub(crate) mod side_files;

@@ -23,6 +23,7 @@ use super::index::{Index, IndexEntry};
 use super::journal_file;
 use super::segment::SegmentHeader;
 use super::segment_commit::{SEGMENT_COMMIT_BYTES, SegmentCommit};
+use super::side_file::{SideFileHeader, SideFileReader, SideItem};
 use crate::limits::BLOCK_BYTES;
 use crate::partition::epochs::{EpochStart, Epochs};
 use crate::partition::producers::{ProducedBatch, ProducerState};
@@ -407,4 +408,41 @@ fn entries_begin_where_their_envelope_fits_a_block() {
     assert_eq!(entry_start(8192 - 23), 8192);
     assert_eq!(entry_start(8191), 8192);
     assert!(is_padding(&[0; 24]) && !is_padding(&entry(0, 1).1) && !is_padding(&[0; 3]));
+}
+
+/// Reads a side file to its end. It is accepted if nothing is lost.
+fn take_side_file(bytes: &[u8]) -> Verdict {
+    let mut reader = SideFileReader::new(bytes).expect("memory can be read");
+    let header = reader.header().cloned();
+    let (mut next, mut verdict) = (header.as_ref().ok().map(|header| header.offsets.start), Ok(()));
+    while let Some(item) = reader.read().expect("memory can be read") {
+        let offsets = match item {
+            SideItem::Batch(_, header, batch) => {
+                assert_eq!((crc_of(&batch), batch.len()), (header.crc, header.total_len()));
+                header.base_offset..header.next_offset()
+            }
+            SideItem::Lost(offsets) => {
+                verdict = Err("offsets are lost".to_owned());
+                offsets
+            }
+        };
+        assert!(!offsets.is_empty() && next.is_none_or(|next| next == offsets.start), "a silent gap");
+        next = Some(offsets.end);
+    }
+    let header = header.map_err(words)?;
+    assert!(next >= Some(header.offsets.end), "the end is lost silently");
+    again(bytes, &header.encode()).and(verdict)
+}
+
+#[test]
+fn fuzz_side_file() {
+    let topic_name = "orders".to_owned();
+    let header = SideFileHeader { id: ID, topic_name, offsets: 5..8, high_watermark: 6, kept_at_ms: 1 };
+    let sound = [header.encode(), entry(5, 10).1, entry(6, 90).1, entry(7, 30).1].concat();
+    let mend = |bytes: &mut Vec<u8>| {
+        if bytes.len() >= 66 {
+            mend_crc(bytes, 56, |bytes| crc32c_append(crc32c(&bytes[..56]), &bytes[60..66]));
+        }
+    };
+    Target::new("side_file").seeds([sound]).mending(mend).run(take_side_file);
 }

@@ -9,6 +9,7 @@ use super::identity::JournalIdentity;
 use super::index::{Index, IndexEntry};
 use super::segment::SegmentHeader;
 use super::segment_commit::SegmentCommit;
+use super::side_file::SideFileHeader;
 use super::{index, journal_file};
 use crate::partition::epochs::{EpochStart, Epochs};
 use crate::partition::producers::{ProducedBatch, ProducerState};
@@ -206,4 +207,18 @@ fn a_file_of_another_version_is_not_reported_as_damage() {
         journal_file::decode(&bytes),
         Err(super::FormatError::Version { found: 9, known: journal_file::FORMAT_VERSION })
     );
+}
+
+#[test]
+fn a_side_file_header_is_encoded_as_documented() {
+    let header = SideFileHeader {
+        id: ID,
+        topic_name: "orders".to_owned(),
+        offsets: 300..900,
+        high_watermark: 890,
+        kept_at_ms: 1_700_000_000_000,
+    };
+    let bytes = golden("side file");
+    assert_eq!(header.encode(), bytes);
+    assert_eq!(SideFileHeader::decode(&bytes), Ok(header));
 }

@@ -15,6 +15,7 @@ pub mod journal_file;
 pub mod producer;
 pub mod segment;
 pub mod segment_commit;
+pub mod side_file;
 pub mod transactions;
 
 #[cfg(test)]

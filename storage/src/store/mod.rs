@@ -6,6 +6,7 @@ pub(crate) mod activate;
 pub(crate) mod cut;
 pub(crate) mod health;
 pub(crate) mod inner;
+pub(crate) mod keep_aside;
 pub(crate) mod shutdown;
 
 use std::ops::Bound;

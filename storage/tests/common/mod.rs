@@ -12,6 +12,7 @@ pub mod random_damage;
 pub mod replicas;
 pub mod rot;
 pub mod scenarios;
+pub mod side_files;
 
 use std::collections::BTreeMap;
 use std::future::Future;

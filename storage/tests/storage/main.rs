@@ -12,6 +12,7 @@ mod restart;
 mod retention;
 mod rot;
 mod scenarios;
+mod side_files;
 
 #[path = "../common/mod.rs"]
 mod common;
