@@ -33,6 +33,7 @@ mod produce;
 mod resumed;
 mod serve;
 mod service_manager;
+mod side_file;
 mod stop;
 mod top;
 mod topic;
@@ -74,6 +75,7 @@ enum Command {
     Health(health::HealthArgs),
     Doctor(doctor::DoctorArgs),
     Check(check::CheckArgs),
+    SideFile(side_file::SideFileArgs),
     Completions(manual::CompletionsArgs),
     Man(manual::ManArgs),
 }
@@ -101,6 +103,7 @@ pub fn main() -> ExitCode {
         Command::Quota(args) => access::quota::run(&args),
         Command::Doctor(args) => doctor::run(&args),
         Command::Check(args) => check::run(&args),
+        Command::SideFile(args) => side_file::run(&args),
         Command::Top(args) => top::run(&args),
         Command::Health(args) => health::run(&args),
         Command::Completions(args) => manual::completions(&args, Cli::command()),

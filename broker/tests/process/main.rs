@@ -25,6 +25,7 @@ mod random_damage;
 mod readers;
 mod readme;
 mod rescue;
+mod side_files;
 mod startup;
 mod stopping;
 mod streams;
