@@ -1,9 +1,9 @@
 //! Carries out the operations of one process in the simulated world.
 //!
-//! Invariant: every operation is a pending event of the world, or is blocked on exactly one socket, or is
-//! about to complete. So each operation completes, unless it waits for something that never happens. Tested
-//! by `shutdown_wakes_a_receive_under_way` and `a_slow_reader_stops_its_sender`. If an operation is lost, the
-//! simulation reports a deadlock.
+//! Invariant: every operation is a pending event of the world, or is blocked on exactly one socket or on a
+//! hung disk, or is about to complete. So each operation completes, unless it waits for something that never
+//! happens. Tested by `shutdown_wakes_a_receive_under_way` and `a_slow_reader_stops_its_sender`. If an
+//! operation is lost, the simulation reports a deadlock.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::os::fd::RawFd;
@@ -72,7 +72,8 @@ impl SimDriver {
         {
             self.targets.insert(key, file);
         }
-        self.machine.schedule(key, least);
+        let delay = self.machine.sickness().delay_of(op);
+        self.machine.world().schedule_later(self.machine.op(key), least, delay);
     }
 
     pub(crate) fn cancel(&mut self, key: Key) {
@@ -149,6 +150,9 @@ impl SimDriver {
     }
 
     fn look_at(&mut self, key: Key, op: &mut Op, target: Option<OpenFile>) -> Option<Completion> {
+        if self.machine.sickness().holds(op, self.machine.op(key)) {
+            return None;
+        }
         if let Some(result) = files::perform(&self.machine, op, target.ok_or(libc::EBADF)) {
             return Some(self.finish(key, result));
         }

@@ -16,7 +16,8 @@ use super::clock::HostClock;
 use super::disk::SimDisk;
 use super::machine::Machine;
 use super::process::{End, Process};
-use super::world::World;
+use super::sickness::Sickness;
+use super::world::{World, nanos};
 
 /// The first port for sockets that did not ask for a certain port.
 const FIRST_EPHEMERAL_PORT: u16 = 32_768;
@@ -42,6 +43,7 @@ pub(super) struct HostState {
     pub(super) open_files: Cell<usize>,
     /// The process is paused until this time, in nanoseconds.
     paused_until: Cell<u64>,
+    pub(super) sickness: Sickness,
     ports_used: Cell<u16>,
     panic: RefCell<Option<String>>,
     /// Tasks that wait for the end of the process.
@@ -63,6 +65,7 @@ impl HostState {
             lives: Cell::new(0),
             open_files: Cell::new(usize::MAX),
             paused_until: Cell::new(0),
+            sickness: Sickness::default(),
             ports_used: Cell::new(0),
             panic: RefCell::default(),
             waiting: RefCell::default(),
@@ -99,7 +102,7 @@ impl HostState {
 
     /// The end of the pause, if the process is paused at `now`.
     pub(super) fn paused(&self, now: u64) -> Option<u64> {
-        Some(self.paused_until.get()).filter(|&until| until > now)
+        Some(self.paused_until.get()).filter(|&until| until > now).or_else(|| self.sickness.next_slice(now))
     }
 
     /// Starts a process with `main`. With `None`, the caller polls the main future itself.
@@ -229,8 +232,7 @@ impl Host {
     /// Stops the process for this time (SIGSTOP). None of its tasks is polled, and none of its timers fires.
     /// Its operations in flight continue, and data that is sent to it waits.
     pub fn pause(&self, duration: Duration) {
-        let nanos = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
-        self.state.paused_until.set(self.world.nanos().saturating_add(nanos));
+        self.state.paused_until.set(self.world.nanos().saturating_add(nanos(duration)));
         self.world.log(&self.state.name, || format!("is paused for {duration:?}"));
     }
 

@@ -11,6 +11,7 @@ use std::rc::Rc;
 use super::disk::{Errno, Inode, SimDisk};
 use super::host::{HostState, ProcessId};
 use super::net::Progress;
+use super::sickness::Sickness;
 use super::world::{OpRef, World};
 use crate::descriptor::{Descriptor, FIRST_SIMULATED};
 use crate::fs::{DirEntry, Space};
@@ -50,6 +51,10 @@ impl Machine {
 
     pub(super) fn process(&self) -> ProcessId {
         self.process
+    }
+
+    pub(super) fn sickness(&self) -> &Sickness {
+        &self.host.sickness
     }
 
     pub(super) fn disk(&self) -> &SimDisk {

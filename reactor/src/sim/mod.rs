@@ -16,7 +16,8 @@
 //! # Map
 //! - `world` has the clock, the random choices and the pending events; `trace` records what happened.
 //! - `host` is a machine, `clock` has its clocks, `process` is a core on it, `machine` is what that core uses
-//!   of the machine; `schedule` chooses which of them runs next.
+//!   of the machine; `schedule` chooses which of them runs next; `sickness` has the faults of a machine that
+//!   still runs.
 //! - `driver` carries out operations: `files` those on the `disk`, the others on the `net`; `describe`
 //!   describes them in words.
 
@@ -30,6 +31,7 @@ mod machine;
 mod net;
 mod process;
 mod schedule;
+mod sickness;
 mod trace;
 mod world;
 
@@ -43,7 +45,8 @@ pub use disk::{DiskFaults, SimDisk};
 pub(crate) use driver::SimDriver;
 pub use host::Host;
 pub(crate) use machine::Machine;
-pub use net::SimNet;
+pub use net::{Bottleneck, SimNet};
+pub use sickness::DiskHang;
 use world::World;
 
 /// The address of the machine that [`Simulation::run`] runs its main future on.

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::os::fd::RawFd;
 use std::rc::Rc;
+use std::time::Duration;
 
 use super::disk::SimDisk;
 use super::host::{HostState, ProcessId};
@@ -47,6 +48,11 @@ pub(super) enum Event {
     Watch(RawFd),
     /// The peer of a socket answers that it does not know the connection.
     Refuse(RawFd),
+}
+
+/// A duration in nanoseconds, or the largest number.
+pub(super) fn nanos(duration: Duration) -> u64 {
+    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
 impl World {
@@ -129,7 +135,12 @@ impl World {
 
     /// Schedules an operation after a time between `least` and twice `least`, in nanoseconds.
     pub(super) fn schedule(&self, op: OpRef, least: u64) {
-        let due = self.nanos.get() + least + self.random.below(least.max(1));
+        self.schedule_later(op, least, 0);
+    }
+
+    /// Schedules an operation `delay` nanoseconds later than [`World::schedule`] does.
+    pub(super) fn schedule_later(&self, op: OpRef, least: u64, delay: u64) {
+        let due = self.nanos.get() + delay + least + self.random.below(least.max(1));
         self.schedule_at(due, Event::Operation(op));
     }
 

@@ -55,6 +55,7 @@ pub(super) struct Faults {
     pub(super) next_sync: Option<(u64, Errno)>,
     pub(super) next_read: Option<Errno>,
     pub(super) full: bool,
+    pub(super) no_inodes: bool,
     /// The last silent fault, in words.
     lie: Option<String>,
 }
@@ -68,6 +69,7 @@ impl Faults {
             next_sync: None,
             next_read: None,
             full: false,
+            no_inodes: false,
             lie: None,
         }
     }

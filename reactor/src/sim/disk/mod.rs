@@ -74,6 +74,11 @@ impl SimDisk {
         self.state.borrow_mut().faults.full = full;
     }
 
+    /// Without free inodes, new files and folders fail with `ENOSPC`. Files that exist can still grow.
+    pub fn set_no_inodes(&self, no_inodes: bool) {
+        self.state.borrow_mut().faults.no_inodes = no_inodes;
+    }
+
     /// Flips one bit of the byte at `offset` of the file at `path`, in memory and on the disk. Returns false
     /// if there is no such byte.
     pub fn flip_bit(&self, path: impl AsRef<Path>, offset: u64, bit: u8) -> bool {
@@ -108,6 +113,12 @@ impl SimDisk {
         disk.faults.plan = faults;
     }
 
+    /// Removes a folder with everything in it, durably, as `rm -r` does. A process can still read and write
+    /// the files that it has open. Returns false if there is no such folder.
+    pub fn remove_all(&self, path: impl AsRef<Path>) -> bool {
+        self.state.borrow_mut().remove_all(path.as_ref()).is_ok()
+    }
+
     /// All files with their lengths, in the order of their paths.
     pub fn files(&self) -> Vec<(PathBuf, u64)> {
         let files = self.state.borrow().files();
@@ -129,6 +140,8 @@ impl SimDisk {
     }
 
     /// Another disk with the same content and without faults. The next crash has the same result on both.
+    /// A copy of a running machine's disk has its unsynced data, too, as after `cp -r`. After a
+    /// [`crash`](SimDisk::crash) of the copy, it is a snapshot of the block device.
     pub fn copy(&self) -> SimDisk {
         let mut copy = self.state.borrow().clone();
         copy.faults = copy.faults.without_plan();

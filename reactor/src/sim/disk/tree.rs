@@ -215,7 +215,7 @@ impl Disk {
     }
 
     fn create(&mut self, folder: Inode, name: String, node: Node) -> Result<Inode, Errno> {
-        if self.room() == Some(0) {
+        if self.room() == Some(0) || self.faults.no_inodes {
             return Err(libc::ENOSPC);
         }
         self.last_inode += 1;
@@ -268,6 +268,19 @@ impl Disk {
         self.free(inode);
         self.change(Change { set: None, clear: Some(entry) });
         Ok(())
+    }
+
+    pub(super) fn remove_all(&mut self, path: &Path) -> Result<(), Errno> {
+        self.folder(self.find(path)?)?;
+        let (parent, name) = self.parent(path)?;
+        self.change(Change { set: None, clear: Some((parent, name)) });
+        self.sync_folder(parent, true);
+        self.count_used_bytes();
+        Ok(())
+    }
+
+    fn count_used_bytes(&mut self) {
+        self.used_bytes = self.files().iter().map(|(_, _, len)| len).sum();
     }
 
     pub(in super::super) fn rename(&mut self, from: &Path, to: &Path) -> Result<(), Errno> {
@@ -339,7 +352,7 @@ impl Disk {
             }
         }
         self.forget_unreachable();
-        self.used_bytes = self.files().iter().map(|(_, _, len)| len).sum();
+        self.count_used_bytes();
     }
 
     fn forget_unreachable(&mut self) {

@@ -11,8 +11,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use super::super::host::ProcessId;
-use super::super::world::{Event, World};
-use super::links::Delay;
+use super::super::world::{Event, World, nanos};
+use super::links::{Bottleneck, Delay};
 use super::stream::{Load, Stream};
 use super::{Net, Socket};
 
@@ -76,6 +76,14 @@ impl SimNet {
         }
     }
 
+    /// From now on, only some data gets from the host at `from` to the host at `to`. With `None`, all does
+    /// again, also what has waited.
+    pub fn set_bottleneck(&self, from: IpAddr, to: IpAddr, bottleneck: Option<Bottleneck>) {
+        let (from_host, to_host) = (self.world.host_at(from), self.world.host_at(to));
+        self.world.net(|net| net.set_bottleneck(from_host, to_host, bottleneck));
+        self.world.log("network", || format!("has the bottleneck {bottleneck:?} from {from} to {to}"));
+    }
+
     /// Resets every connection between two hosts.
     pub fn reset(&self, one: IpAddr, other: IpAddr) {
         let (one_host, other_host) = (self.world.host_at(one), self.world.host_at(other));
@@ -113,10 +121,6 @@ impl fmt::Debug for SimNet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SimNet").finish_non_exhaustive()
     }
-}
-
-fn nanos(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
 impl Net {
@@ -158,6 +162,18 @@ impl Net {
             let other = stream.other;
             self.wake(fd);
             self.post(other, Load::End);
+        }
+    }
+
+    fn set_bottleneck(&mut self, from: u32, to: u32, bottleneck: Option<Bottleneck>) {
+        let had_one = self.links.bottleneck(from, to).is_some();
+        self.links.set_bottleneck(from, to, bottleneck);
+        let is_cut = self.links.is_cut(from, to);
+        for fd in self.streams(|stream| had_one && stream.is_from(to, from)) {
+            let again = self.now + self.links.until_sent_again();
+            let Some(stream) = self.stream(fd) else { continue };
+            stream.leave_bottleneck(again, is_cut);
+            self.wake(fd);
         }
     }
 

@@ -1,6 +1,7 @@
-//! The current state of the network between hosts: delays, cuts, resets and power.
+//! The current state of the network between hosts: delays, cuts, bottlenecks, resets and power.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU64;
 
 use super::stream::HELD;
 use crate::clock::Random;
@@ -17,6 +18,8 @@ pub(super) struct Links {
     reset_one_in: u64,
     /// Directions (from, to) with a `reset_one_in` of their own.
     resets: BTreeMap<(u32, u32), u64>,
+    /// Directions (from, to) that let only some data through.
+    bottlenecks: BTreeMap<(u32, u32), Bottleneck>,
 }
 
 /// The delay of packets between hosts, in nanoseconds, in addition to their time within a host.
@@ -25,6 +28,16 @@ pub(super) struct Delay {
     pub(super) least: u64,
     /// The largest random addition to `least`.
     pub(super) spread: u64,
+}
+
+/// What limits one direction between two hosts ([`SimNet::set_bottleneck`](super::SimNet::set_bottleneck)).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Bottleneck {
+    /// Packets with more than this many bytes are lost, as with a wrong MTU. A connection stands still from
+    /// its first larger send on. Smaller sends before it arrive, and so do those of other connections.
+    LargestPacket(usize),
+    /// Each connection carries at most this many bytes a second.
+    BytesPerSecond(NonZeroU64),
 }
 
 impl Links {
@@ -37,6 +50,7 @@ impl Links {
             dark: BTreeSet::new(),
             reset_one_in: 0,
             resets: BTreeMap::new(),
+            bottlenecks: BTreeMap::new(),
         }
     }
 
@@ -56,6 +70,17 @@ impl Links {
 
     pub(super) fn set_reset_one_in_between(&mut self, from: u32, to: u32, packets: u64) {
         self.resets.insert((from, to), packets);
+    }
+
+    pub(super) fn set_bottleneck(&mut self, from: u32, to: u32, bottleneck: Option<Bottleneck>) {
+        match bottleneck {
+            Some(bottleneck) => self.bottlenecks.insert((from, to), bottleneck),
+            None => self.bottlenecks.remove(&(from, to)),
+        };
+    }
+
+    pub(super) fn bottleneck(&self, from: u32, to: u32) -> Option<Bottleneck> {
+        self.bottlenecks.get(&(from, to)).copied()
     }
 
     pub(super) fn cut(&mut self, from: u32, to: u32) {

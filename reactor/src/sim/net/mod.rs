@@ -15,6 +15,7 @@ use std::os::fd::RawFd;
 use bytes::Bytes;
 
 pub use self::faults::SimNet;
+pub use self::links::Bottleneck;
 use self::links::Links;
 use self::stream::{Load, Received, Stream};
 use super::disk::Errno;
@@ -242,6 +243,11 @@ impl Net {
         }
         let wanted = data.iter().map(Bytes::len).sum::<usize>().min(room);
         let lost = self.links.loses(here, far, wanted);
+        if matches!(self.links.bottleneck(here, far), Some(Bottleneck::LargestPacket(most)) if wanted > most)
+            && let Some(peer) = self.stream(other)
+        {
+            peer.is_stalled = true;
+        }
         let sent = self.put(other, data, lost.unwrap_or(wanted));
         if lost.is_some() {
             self.sever(fd);
@@ -284,8 +290,13 @@ impl Net {
         let Some(stream) = self.stream(fd) else { return };
         let (here, far) = (stream.owner.host, stream.far);
         let arrival = self.links.arrival(far, here, now);
-        if let Some(stream) = self.stream(fd) {
-            stream.post(load, arrival, now);
+        let bottleneck = self.links.bottleneck(far, here);
+        let Some(stream) = self.stream(fd) else { return };
+        match (bottleneck, load) {
+            (Some(Bottleneck::BytesPerSecond(rate)), Load::Bytes(bytes)) => {
+                stream.post_at_rate(bytes, rate, arrival, now);
+            }
+            (_, load) => stream.post(load, arrival, now),
         }
         self.wake(fd);
     }

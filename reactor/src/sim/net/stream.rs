@@ -4,6 +4,7 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
+use std::num::NonZeroU64;
 use std::os::fd::RawFd;
 
 use bytes::{Bytes, BytesMut};
@@ -24,7 +25,10 @@ const fn seconds(seconds: i32) -> u64 {
     seconds as u64 * 1_000_000_000
 }
 
-/// The arrival time of data that is held back until a cut is undone.
+/// The data of one packet of Ethernet, in bytes.
+const SEGMENT_BYTES: usize = 1448;
+
+/// The arrival time of data that is held back until a cut or a bottleneck is undone.
 pub(super) const HELD: u64 = u64::MAX;
 
 pub(super) struct Stream {
@@ -48,6 +52,8 @@ pub(super) struct Stream {
     pub(super) wasted: usize,
     /// The host of the other end has lost its power.
     pub(super) is_forgotten: bool,
+    /// A packet to this end is too large for the link, so nothing after it arrives.
+    pub(super) is_stalled: bool,
     /// When this end last received something from the other end, or an acknowledgement, in nanoseconds.
     heard: u64,
     /// Since when the two ends cannot reach each other.
@@ -102,6 +108,7 @@ impl Stream {
             failed: None,
             wasted: 0,
             is_forgotten: false,
+            is_stalled: false,
             heard: now,
             silent_since: None,
             unacknowledged_since: None,
@@ -116,6 +123,7 @@ impl Stream {
     /// Adds something on its way to this end, after everything that is already there.
     pub(super) fn post(&mut self, load: Load, arrival: u64, now: u64) {
         self.unread += load.len();
+        let arrival = if self.is_stalled { HELD } else { arrival };
         let arrival = self.transit.back().map_or(arrival, |last| last.arrival.max(arrival));
         if arrival <= now {
             // Earlier packets may have arrived and still be in `transit`.
@@ -125,6 +133,25 @@ impl Stream {
             self.take_in(load);
         } else {
             self.transit.push_back(Packet { arrival, load });
+        }
+    }
+
+    /// Adds data in packets that arrive one after the other, with `rate` bytes a second.
+    pub(super) fn post_at_rate(&mut self, mut bytes: Bytes, rate: NonZeroU64, earliest: u64, now: u64) {
+        while !bytes.is_empty() {
+            let packet = bytes.split_to(bytes.len().min(SEGMENT_BYTES));
+            let free_at = self.transit.back().map_or(earliest, |last| last.arrival.max(earliest));
+            let arrival = free_at.saturating_add(packet.len() as u64 * seconds(1) / rate);
+            self.post(Load::Bytes(packet), arrival, now);
+        }
+    }
+
+    /// The link to this end has no bottleneck any more. What has waited for it arrives at `arrival`, unless
+    /// the link is cut.
+    pub(super) fn leave_bottleneck(&mut self, arrival: u64, is_cut: bool) {
+        self.is_stalled = false;
+        for packet in self.transit.iter_mut().filter(|packet| packet.arrival != HELD || !is_cut) {
+            packet.arrival = packet.arrival.min(arrival);
         }
     }
 
@@ -184,6 +211,9 @@ impl Stream {
 
     /// Data that was held back on its way to this end arrives at `arrival`.
     pub(super) fn send_held(&mut self, arrival: u64) {
+        if self.is_stalled {
+            return;
+        }
         let mut before = 0;
         for packet in &mut self.transit {
             if packet.arrival == HELD {
