@@ -12,6 +12,7 @@ use ringlog_reactor::{print_line, say, stdio};
 use crate::ci;
 use crate::controls;
 use crate::coverage::is_good;
+use crate::log;
 use crate::mutant::{Finder, Mutant};
 use crate::mutants;
 use crate::plan::Incident;
@@ -83,6 +84,9 @@ struct RunArgs {
     /// Print this many of the last events of a failed run
     #[arg(long, value_name = "N", default_value_t = swarm::EVENTS)]
     events: usize,
+    /// Add the brokers' log to these events, such as `info`; `info,history=debug` also adds what clients saw
+    #[arg(long, value_name = "FILTER")]
+    log: Option<String>,
 }
 
 #[derive(Subcommand)]
@@ -156,6 +160,9 @@ pub fn main() -> ExitCode {
 }
 
 fn run_seeds(args: &RunArgs, jobs: usize) -> bool {
+    if let Some(filter) = &args.log {
+        log::add_to_events(filter);
+    }
     let (twice, mutant) = (args.twice, args.mutant.map(|mutant| mutant.name));
     let order = move |seed| Order { twice, mutant, ..Order::of(seed) };
     let (clusters, incident) = (args.clusters, args.incident);

@@ -14,8 +14,8 @@
 //!   names.
 //! - `controls`: show that every checker can fail. `mutants`: known bugs that the tests must find.
 //!   `coverage`: rare states.
-//! - `run`, `panics`: one run. `swarm`, `tally`: many runs. `cli`, `report`, `ci`: the commands and their
-//!   output. `seeds`: past failures.
+//! - `run`, `panics`: one run. `swarm`, `tally`: many runs. `cli`, `report`, `log`, `ci`: the commands and
+//!   their output. `seeds`: past failures.
 #![forbid(unsafe_code)]
 
 mod broker;
@@ -31,6 +31,7 @@ mod faults;
 pub mod history;
 mod incidents;
 pub mod invariant;
+mod log;
 mod machines;
 mod members;
 pub mod mutant;
