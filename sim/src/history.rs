@@ -276,6 +276,8 @@ pub enum Event {
         group: &'static str,
         /// The id of the member.
         member: String,
+        /// When it asked.
+        begun: Nanos,
     },
     /// A transaction has ended, or was given up.
     Transacted(Transacted),

@@ -46,17 +46,26 @@ fn one_reader(history: &History) -> Result<(), String> {
 
 /// With the classic protocol, a generation has only members that have asked for a place in it, and the others
 /// learn at once that a member has left.
+///
+/// As in Kafka, a leave is not stored before the next generation is. So the next coordinator does not know of
+/// it until the member's session ends. In a cluster, the coordinator may change at any time.
 fn places_are_lost(history: &History) -> Result<(), String> {
     let is_cluster = history.events().iter().any(|(_, event)| matches!(event, Event::Up { node: 1.., .. }));
     let mut generations: BTreeMap<(&str, i32), &[String]> = BTreeMap::new();
     // How often each member has asked for a place and got one, and when it has left.
     let mut members: BTreeMap<(&str, &str), (u32, u32, Nanos)> = BTreeMap::new();
+    let mut last_end = 0;
     for (at, event) in history.events() {
         match event {
             Event::Joining { group, member } => members.entry((*group, member)).or_default().0 += 1,
-            Event::Left { group, member } => members.entry((*group, member)).or_default().2 = *at,
-            // The next coordinator does not know that a member has left, until its session ends.
-            Event::Down { .. } => members.values_mut().for_each(|(_, _, left)| *left = 0),
+            // The reply of a broker may arrive after its end.
+            Event::Left { group, member, begun } if !is_cluster && *begun > last_end => {
+                members.entry((*group, member)).or_default().2 = *at;
+            }
+            Event::Down { .. } => {
+                last_end = *at;
+                members.values_mut().for_each(|(_, _, left)| *left = 0);
+            }
             Event::Generation { group, number, members: got, begun } => {
                 let is_new = generations.insert((*group, *number), got).is_none();
                 for id in got {
@@ -70,7 +79,7 @@ fn places_are_lost(history: &History) -> Result<(), String> {
                     }
                 }
             }
-            Event::Stays { group, generation, begun } if !is_cluster => {
+            Event::Stays { group, generation, begun } => {
                 let known = generations.get(&(*group, *generation)).copied().unwrap_or_default();
                 let has_left =
                     |id: &&String| (1..*begun).contains(&members.get(&(*group, id)).map_or(0, |one| one.2));
@@ -85,4 +94,26 @@ fn places_are_lost(history: &History) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The broker ends at 20. A member asks to leave at `begun`, gets the reply at 30, and joins again.
+    fn joins_after_leaving(begun: Nanos) -> Result<(), String> {
+        let (group, member) = ("group", "one".to_owned());
+        let mut history = History::over(Trust::Sound, true);
+        history.push(20, Event::Down { node: 0, in_order: false });
+        history.push(30, Event::Left { group, member: member.clone(), begun });
+        history.push(40, Event::Joining { group, member: member.clone() });
+        history.push(50, Event::Generation { group, number: 3, members: vec![member], begun: 40 });
+        places_are_lost(&history)
+    }
+
+    #[test]
+    fn only_the_broker_that_has_answered_a_leave_must_know_of_it() {
+        assert_eq!(joins_after_leaving(10), Ok(()));
+        assert!(joins_after_leaving(25).is_err_and(|seen| seen.contains("had not joined again")));
+    }
 }

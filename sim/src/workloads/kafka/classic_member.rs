@@ -71,10 +71,11 @@ async fn take_part(
 async fn leave(context: &Context, client: &mut GroupClient<'_>, id: &StrBytes) -> Result<(), Ended> {
     let member = MemberIdentity::default().with_member_id(id.clone());
     let leave = LeaveGroupRequest::default().with_group_id(client.id()).with_members(vec![member]);
+    let begun = now().as_nanos();
     let left = client.connection.ask(4, &leave).await?;
     if left.error_code == 0 && left.members.iter().all(|member| member.error_code == 0) {
         marks::reached("member has left a classic group");
-        context.saw(Event::Left { group: GROUP, member: id.to_string() });
+        context.saw(Event::Left { group: GROUP, member: id.to_string(), begun });
     }
     Ok(())
 }
