@@ -13,6 +13,9 @@ use crate::history::{Event, History, Node, Outcome, Place, TopicMade, Trust};
 
 /// Without faults, every request of a client gets a reply in this time.
 pub const ANSWERED_WITHIN: Duration = Duration::from_secs(120);
+/// While faults go on, the client library tries for this time to deliver a record, unless a producer has
+/// another limit. It is Kafka's `delivery.timeout.ms`.
+const DEFAULT_DELIVERY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A topic that producers and consumers may use.
 #[derive(Debug)]
@@ -129,6 +132,7 @@ impl Context {
 
     /// Adds an event to the history, at the current time.
     pub fn saw(&self, event: Event) {
+        tracing::debug!(target: "history", "{event:?}");
         if matches!(event, Event::Resolved(_, Outcome::Acked(..))) {
             self.acks.set(self.acks.get() + 1);
             self.acked.notify_all();
@@ -184,11 +188,20 @@ impl Context {
 
     /// Waits for something that must end in time. If it does not, records that and returns `None`.
     pub async fn in_time<F: Future>(&self, what: &str, future: F) -> Option<F::Output> {
-        match timeout(ANSWERED_WITHIN, future).await {
+        self.within(ANSWERED_WITHIN, what, future).await
+    }
+
+    /// Like [`Context::in_time`], for something that first waits for records with the default delivery timeout.
+    pub async fn after_delivery<F: Future>(&self, what: &str, future: F) -> Option<F::Output> {
+        self.within(DEFAULT_DELIVERY_TIMEOUT + ANSWERED_WITHIN, what, future).await
+    }
+
+    async fn within<F: Future>(&self, limit: Duration, what: &str, future: F) -> Option<F::Output> {
+        match timeout(limit, future).await {
             Ok(output) => Some(output),
             Err(_) => {
-                marks::note(&format!("not done within {ANSWERED_WITHIN:?}: {what}"));
-                self.saw(Event::Late(format!("{what} was not done within {ANSWERED_WITHIN:?}")));
+                marks::note(&format!("not done within {limit:?}: {what}"));
+                self.saw(Event::Late(format!("{what} was not done within {limit:?}")));
                 None
             }
         }

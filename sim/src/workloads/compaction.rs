@@ -162,7 +162,7 @@ async fn send(context: &Context, producer: &Producer, put: Put, bytes: usize) ->
 }
 
 async fn acked(context: &Context, put: Put, delivery: Delivery) -> Option<Spot> {
-    let acked = context.in_time("a record of a compacted topic", delivery).await?.ok()?;
+    let acked = context.after_delivery("a record of a compacted topic", delivery).await?.ok()?;
     context.saw(Event::PutAcked { version: put.version, offset: acked.offset });
     Some(Spot { topic: SETTINGS, partition: acked.partition, offset: acked.offset })
 }
@@ -187,7 +187,7 @@ async fn transact(
     if !wants_commit {
         // Otherwise, the client would abort the transaction before it has sent them.
         for delivery in deliveries.drain(..) {
-            context.in_time("a record of a compacted topic", delivery).await?.ok()?;
+            context.after_delivery("a record of a compacted topic", delivery).await?.ok()?;
         }
     }
     if !end(context, &mut transaction, wants_commit).await?.ok()? {

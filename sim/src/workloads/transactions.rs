@@ -214,7 +214,7 @@ pub async fn end(
             false => transaction.abort().await.map_err(TransactionError::from),
         }
     };
-    match context.in_time("the end of a transaction", end).await? {
+    match context.after_delivery("the end of a transaction", end).await? {
         Ok(()) => Some(Ok(wants_commit)),
         Err(TransactionError::Aborted { .. }) => Some(Ok(false)),
         Err(error) => Some(Err(error)),
@@ -253,7 +253,8 @@ impl Open<'_> {
     async fn settle(&mut self) {
         for (topic, delivery) in self.deliveries.drain(..) {
             // If a record has failed, then so has the commit.
-            if let Some(Ok(acked)) = self.context.in_time("a record of a transaction", delivery).await {
+            if let Some(Ok(acked)) = self.context.after_delivery("a record of a transaction", delivery).await
+            {
                 self.spots.push(Spot { topic, partition: acked.partition, offset: acked.offset });
             }
         }
@@ -277,5 +278,44 @@ impl Open<'_> {
         let (number, spots, is_fenced) = (self.number, self.spots.clone(), self.is_fenced);
         self.context.saw(Event::Transacted(Transacted { number, spots, is_commit, is_fenced }));
         is_commit
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ringlog_reactor::now;
+    use ringlog_reactor::sim::Simulation;
+
+    use super::*;
+    use crate::broker::Started;
+    use crate::context::{ANSWERED_WITHIN, SharedHistory};
+    use crate::history::Trust;
+    use crate::machines::Scenario;
+    use crate::plans::draw::draw;
+    use crate::workloads::connect;
+
+    #[test]
+    fn a_commit_is_not_late_while_its_record_may_still_be_delivered() {
+        let world = Rc::new(Simulation::new(1));
+        let mut plan = draw(1);
+        plan.nodes.truncate(1);
+        let node = Scenario::all(&world, SharedHistory::new(Trust::Sound, false), &Rc::new(plan)).remove(0);
+        let context = &node.context;
+        world.run(async {
+            assert_eq!(node.broker.start(1).await, Started::Up);
+            let client = connect(&context.addresses()).await;
+            create(context, &client, TRANSFERS).await;
+            let mut open = Open::new(context, 0, take_over(context, &client, "id").await.expect("an id"));
+            open.send(TRANSFERS, 0, None).await.expect("the first record builds the producer");
+            node.broker.host().pause(Duration::from_secs(150));
+            open.send(TRANSFERS, 1, None).await.expect("the buffer has room");
+            let begun = now();
+            assert_ne!(open.end(true).await, Some(true));
+            assert!(now() - begun > ANSWERED_WITHIN);
+        });
+        let history = context.history().borrow();
+        let late: Vec<_> =
+            history.events().iter().filter(|(_, event)| matches!(event, Event::Late(_))).collect();
+        assert!(late.is_empty(), "{late:?}");
     }
 }
