@@ -51,7 +51,8 @@ fn use_disk(host: &Host) -> Rc<(Cell<u32>, Cell<u32>)> {
 
 /// The reads and writes that end within this time.
 async fn ended_within(counts: &(Cell<u32>, Cell<u32>), time: Duration) -> (u32, u32) {
-    (counts.0.take(), counts.1.take());
+    counts.0.set(0);
+    counts.1.set(0);
     sleep(time).await;
     (counts.0.take(), counts.1.take())
 }

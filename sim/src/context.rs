@@ -191,7 +191,7 @@ impl Context {
         self.within(ANSWERED_WITHIN, what, future).await
     }
 
-    /// Like [`Context::in_time`], for something that first waits for records with the default delivery timeout.
+    /// Like [`Context::in_time`], for what first waits for records with the default delivery timeout.
     pub async fn after_delivery<F: Future>(&self, what: &str, future: F) -> Option<F::Output> {
         self.within(DEFAULT_DELIVERY_TIMEOUT + ANSWERED_WITHIN, what, future).await
     }

@@ -72,7 +72,7 @@ impl SimDriver {
         {
             self.targets.insert(key, file);
         }
-        let delay = self.machine.sickness().delay_of(op);
+        let delay = files::disk_use(op).map_or(0, |used| self.machine.sickness().delay_of(used));
         self.machine.world().schedule_later(self.machine.op(key), least, delay);
     }
 
@@ -150,7 +150,7 @@ impl SimDriver {
     }
 
     fn look_at(&mut self, key: Key, op: &mut Op, target: Option<OpenFile>) -> Option<Completion> {
-        if self.machine.sickness().holds(op, self.machine.op(key)) {
+        if files::disk_use(op).is_some_and(|used| self.machine.sickness().holds(self.machine.op(key), used)) {
             return None;
         }
         if let Some(result) = files::perform(&self.machine, op, target.ok_or(libc::EBADF)) {

@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use super::disk::{Errno, PAGE};
 use super::machine::{Machine, OpenFile};
+use super::sickness::DiskUse;
 use crate::buffer::DIRECT_ALIGN;
 use crate::op::{Gather, Op};
 
@@ -34,6 +35,18 @@ fn usual_nanos(op: &Op) -> u64 {
         }
         Op::Sync { .. } => 100_000,
         _ => 10_000,
+    }
+}
+
+/// What `op` does to the disk, if it is an operation on files or folders.
+pub(super) fn disk_use(op: &Op) -> Option<DiskUse> {
+    match op {
+        Op::Sync { .. } | Op::Write { sync: true, .. } => Some(DiskUse::Syncs),
+        Op::Open { flags, .. } if flags & (libc::O_CREAT | libc::O_TRUNC) != 0 => Some(DiskUse::Changes),
+        Op::Write { .. } | Op::Allocate { .. } | Op::Truncate { .. } => Some(DiskUse::Changes),
+        Op::MakeDir { .. } | Op::Rename { .. } | Op::Unlink { .. } => Some(DiskUse::Changes),
+        Op::Open { .. } | Op::Read { .. } | Op::Stat { .. } => Some(DiskUse::Reads),
+        _ => None,
     }
 }
 

@@ -15,9 +15,10 @@ use std::time::Duration;
 use super::clock::HostClock;
 use super::disk::SimDisk;
 use super::machine::Machine;
+use super::net::PACKET_NANOS;
 use super::process::{End, Process};
-use super::sickness::Sickness;
-use super::world::{World, nanos};
+use super::sickness::{DiskHang, Sickness, Starving};
+use super::world::{OpRef, World, nanos};
 
 /// The first port for sockets that did not ask for a certain port.
 const FIRST_EPHEMERAL_PORT: u16 = 32_768;
@@ -43,7 +44,7 @@ pub(super) struct HostState {
     pub(super) open_files: Cell<usize>,
     /// The process is paused until this time, in nanoseconds.
     paused_until: Cell<u64>,
-    pub(super) sickness: Sickness,
+    pub(super) sickness: Sickness<OpRef>,
     ports_used: Cell<u16>,
     panic: RefCell<Option<String>>,
     /// Tasks that wait for the end of the process.
@@ -65,7 +66,7 @@ impl HostState {
             lives: Cell::new(0),
             open_files: Cell::new(usize::MAX),
             paused_until: Cell::new(0),
-            sickness: Sickness::default(),
+            sickness: Sickness::none(),
             ports_used: Cell::new(0),
             panic: RefCell::default(),
             waiting: RefCell::default(),
@@ -234,6 +235,47 @@ impl Host {
     pub fn pause(&self, duration: Duration) {
         self.state.paused_until.set(self.world.nanos().saturating_add(nanos(duration)));
         self.world.log(&self.state.name, || format!("is paused for {duration:?}"));
+    }
+
+    /// From now on, operations on the disk neither end nor fail, until [`release_disk`](Host::release_disk).
+    /// They cannot be cancelled. The process can still be killed. Calls that are not operations of the
+    /// reactor (listing a folder, its free space, a lock) still return.
+    pub fn hang_disk(&self, hang: DiskHang) {
+        self.state.sickness.hang.set(Some(hang));
+        self.world.log(&self.state.name, || format!("disk hangs: {hang:?}"));
+    }
+
+    /// The hung disk works again, and the operations that have waited end in any order.
+    pub fn release_disk(&self) {
+        self.state.sickness.hang.set(None);
+        for op in self.state.sickness.hung.take() {
+            self.world.schedule(op, PACKET_NANOS);
+        }
+        self.world.log(&self.state.name, || "disk is released".to_owned());
+    }
+
+    /// Each sync and each synced write that begins from now on takes this much longer. Zero ends that.
+    pub fn slow_disk(&self, sync_time: Duration) {
+        self.state.sickness.sync_nanos.set(nanos(sync_time));
+        self.world.log(&self.state.name, || format!("disk needs {sync_time:?} more for each sync"));
+    }
+
+    /// From now on, the process stands still for `pause` (see [`pause`](Host::pause)) and then runs for
+    /// `slice`, again and again, as under a CPU quota. A poll takes about a microsecond.
+    ///
+    /// # Panics
+    /// If `slice` is zero.
+    pub fn starve(&self, slice: Duration, pause: Duration) {
+        assert!(!slice.is_zero(), "a process without any slice is paused, not starved");
+        let starving = Starving { since: self.world.nanos(), pause: nanos(pause), slice: nanos(slice) };
+        self.state.sickness.starving.set(Some(starving));
+        self.world.log(&self.state.name, || format!("runs for {slice:?} after each pause of {pause:?}"));
+    }
+
+    /// Ends what [`starve`](Host::starve) has begun.
+    pub fn stop_starving(&self) {
+        self.state.sickness.starving.set(None);
+        self.world.log(&self.state.name, || "runs without pauses".to_owned());
     }
 
     /// Sets the wall clock `ms` milliseconds ahead of the true time. The monotonic clock stays right.

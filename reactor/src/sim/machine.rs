@@ -53,7 +53,7 @@ impl Machine {
         self.process
     }
 
-    pub(super) fn sickness(&self) -> &Sickness {
+    pub(super) fn sickness(&self) -> &Sickness<OpRef> {
         &self.host.sickness
     }
 
