@@ -357,6 +357,17 @@ impl TcpStream {
         Ok(())
     }
 
+    /// Whether the peer has closed its sending side or the connection has failed, also if received bytes are
+    /// still unread. The end of the stream arrives only after all bytes, so a peer with unsent bytes is
+    /// noticed only after something was sent to it. This is a system call.
+    pub fn has_peer_closed(&self) -> bool {
+        let fd = self.inner.descriptor.raw();
+        core::with(|core| match core.machine() {
+            Some(machine) => machine.has_peer_closed(fd),
+            None => sys::has_peer_closed(fd),
+        })
+    }
+
     /// Closes both directions. A receive in progress sees the end of the stream, and a send fails.
     pub fn shutdown(&self) {
         let fd = self.inner.descriptor.raw();

@@ -355,6 +355,13 @@ pub(crate) fn peer_addr(fd: RawFd) -> io::Result<SocketAddr> {
 }
 
 /// Ends both directions of a connection.
+pub(crate) fn has_peer_closed(fd: RawFd) -> bool {
+    // POLLHUP and POLLERR are always reported.
+    let mut asked = libc::pollfd { fd, events: libc::POLLRDHUP, revents: 0 };
+    // SAFETY: the pointer is to one valid pollfd. With a time-out of 0 the call does not block.
+    unsafe { libc::poll(&raw mut asked, 1, 0) > 0 }
+}
+
 pub(crate) fn shutdown_socket(fd: RawFd) {
     // SAFETY: the call takes no pointers. It fails only if there is no connection left to end.
     unsafe { libc::shutdown(fd, libc::SHUT_RDWR) };

@@ -194,6 +194,10 @@ impl Machine {
         self.world.net(|net| net.peer_addr(fd)).map_err(io::Error::from_raw_os_error)
     }
 
+    pub(crate) fn has_peer_closed(&self, fd: RawFd) -> bool {
+        self.world.net(|net| net.has_peer_closed(fd))
+    }
+
     pub(crate) fn shutdown(&self, fd: RawFd) {
         self.world.net(|net| net.shutdown(fd));
     }

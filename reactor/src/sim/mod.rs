@@ -90,6 +90,11 @@ impl Simulation {
         self.main.disk()
     }
 
+    /// Sets the wall clock of the main machine ahead of the true time, as [`Host::set_clock_skew`] does.
+    pub fn set_clock_skew(&self, ms: i64) {
+        self.main.set_clock_skew(ms);
+    }
+
     /// Runs `main` to its end. Then all other tasks of its process are dropped, as if the process were
     /// killed. Data that they had written stays in the page cache, unless the power fails too
     /// ([`Simulation::crash`]). The processes of other hosts stop until the next run.

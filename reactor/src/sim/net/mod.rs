@@ -302,6 +302,14 @@ impl Net {
     }
 
     /// Ends both directions, and wakes all operations that wait on either end.
+    pub(super) fn has_peer_closed(&mut self, fd: RawFd) -> bool {
+        let now = self.now;
+        self.stream(fd).is_none_or(|stream| {
+            stream.arrive(now);
+            stream.ended || stream.failed.is_some()
+        })
+    }
+
     pub(super) fn shutdown(&mut self, fd: RawFd) {
         let Some(stream) = self.stream(fd) else { return };
         stream.ended = true;
