@@ -20,7 +20,9 @@ seccompProfile: ringlog.json
 secrets:
   # The password of the user `admin`, in the key `password`.
   adminPassword: ""
-  # For the brokers among each other: tls.crt, tls.key and ca.crt. That authority must sign nothing else.
+  # For the brokers among each other: tls.crt, tls.key and ca.crt. Every certificate under ca.crt makes a broker.
+  # cert-manager writes the root CA into ca.crt. If that root signs anything else, give the brokers an intermediate of
+  # their own, and trust only that one: `peer-ca: /secrets/peer-tls/tls.crt` in settings.
   peerTls: ""
   # For clients: tls.crt and tls.key, for the name of the service and those of the pods.
   tls: ""

@@ -1,13 +1,15 @@
 //! Certificates and tokens for tests. All keys are Ed25519, whose signatures have a fixed length: so a
 //! simulation sends the same number of bytes in each run of a seed.
 
+use std::ops::Range;
+
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, PKCS_ED25519, SigningKey,
 };
 
 /// Signs certificates and tokens.
-pub struct Authority(CertifiedIssuer<'static, KeyPair>);
+pub struct Authority(CertifiedIssuer<'static, KeyPair>, String);
 
 fn unsigned(name: &str, hosts: &[&str]) -> (CertificateParams, KeyPair) {
     let hosts: Vec<String> = hosts.iter().map(|host| host.to_string()).collect();
@@ -18,12 +20,27 @@ fn unsigned(name: &str, hosts: &[&str]) -> (CertificateParams, KeyPair) {
     (certificate, KeyPair::generate_for(&PKCS_ED25519).expect("a key"))
 }
 
+/// From the beginning of one year to that of another.
+fn limit(certificate: &mut CertificateParams, years: Range<i32>) {
+    certificate.not_before = rcgen::date_time_ymd(years.start, 1, 1);
+    certificate.not_after = rcgen::date_time_ymd(years.end, 1, 1);
+}
+
 impl Authority {
     /// An authority with a new key.
     pub fn new(name: &str) -> Authority {
         let (mut certificate, key) = unsigned(name, &[]);
         certificate.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        Authority(CertifiedIssuer::self_signed(certificate, key).expect("a certificate"))
+        Authority(CertifiedIssuer::self_signed(certificate, key).expect("a certificate"), name.to_owned())
+    }
+
+    /// Another certificate for the name and the key of this authority, signed by `issuer`: an intermediate, a
+    /// cross-signed CA or a renewal. It is valid from the beginning of one year to that of another.
+    pub fn signed_by(&self, issuer: &Authority, years: Range<i32>) -> String {
+        let (mut certificate, _) = unsigned(&self.1, &[]);
+        certificate.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        limit(&mut certificate, years);
+        certificate.signed_by(self.0.key(), &issuer.0).expect("a certificate").pem()
     }
 
     /// Its certificate in PEM.
@@ -38,8 +55,13 @@ impl Authority {
 
     /// The same for a certificate that expires when this year begins.
     pub fn issue_until(&self, name: &str, hosts: &[&str], year: i32) -> String {
+        self.issue_for(name, hosts, 1970..year)
+    }
+
+    /// A certificate and its key that are valid from the beginning of one year to that of another.
+    pub fn issue_for(&self, name: &str, hosts: &[&str], years: Range<i32>) -> String {
         let (mut certificate, key) = unsigned(name, hosts);
-        certificate.not_after = rcgen::date_time_ymd(year, 1, 1);
+        limit(&mut certificate, years);
         certificate.signed_by(&key, &self.0).expect("a certificate").pem() + &key.serialize_pem()
     }
 

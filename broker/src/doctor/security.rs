@@ -82,7 +82,7 @@ pub fn file_lines(config: &BrokerConfig) -> Vec<Line> {
     let hosts = Addresses { native, kafka: kafka.unwrap_or_default() }.hosts();
     match ringlog_reactor::run(CoreConfig::default(), NodeSecurity::load(&config.security)) {
         Ok(Ok((node, _))) => {
-            let warnings = node.secrets().warnings(&config.security, &hosts).into_iter();
+            let warnings = node.secrets().warnings(&hosts).into_iter();
             warnings
                 .map(|words| Line::warning(WHAT, words, "a running broker reads a new file by itself"))
                 .collect()

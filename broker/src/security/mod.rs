@@ -4,6 +4,7 @@ pub mod addresses;
 pub mod audit;
 mod buckets;
 pub mod caller;
+mod certificates;
 pub mod counts;
 pub mod login;
 pub mod node;

@@ -34,7 +34,7 @@ impl NodeSecurity {
     pub async fn load(config: &SecurityConfig) -> Result<(Arc<NodeSecurity>, Files), ConfigError> {
         config.check()?;
         let (files, mut secrets) = (Files::read(config).await, Secrets::default());
-        if let Some(error) = secrets.update(config, &files).into_iter().next() {
+        if let Some(error) = secrets.update(config, &files, &[]).into_iter().next() {
             return Err(ConfigError::Security(error));
         }
         let node = NodeSecurity {
@@ -64,7 +64,7 @@ impl NodeSecurity {
     pub async fn reload(self: Arc<Self>, mut known: Files, hosts: Vec<String>) {
         let (mut errors, mut logged) = (Vec::new(), Vec::new());
         loop {
-            let mut warnings = self.secrets().warnings(&self.config, &hosts);
+            let mut warnings = self.secrets().warnings(&hosts);
             warnings.extend(errors.iter().map(|error| format!("{error}; the earlier contents stay in use")));
             warnings.iter().filter(|one| !logged.contains(*one)).for_each(|one| tracing::warn!("{one}"));
             logged = warnings;
@@ -74,9 +74,9 @@ impl NodeSecurity {
             if files == known && errors.is_empty() {
                 continue;
             }
-            let mut secrets = Secrets::clone(&self.secrets());
+            let (mut secrets, hosts) = (Secrets::clone(&self.secrets()), hosts.clone());
             let Ok(updated) =
-                WORKERS.run(move || (secrets.update(&node.config, &files), files, secrets)).await
+                WORKERS.run(move || (secrets.update(&node.config, &files, &hosts), files, secrets)).await
             else {
                 continue;
             };

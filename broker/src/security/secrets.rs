@@ -5,18 +5,17 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ringlog_reactor::{Workers, fs, wall_clock_ms};
+use ringlog_reactor::{Workers, fs};
 use ringlog_security::sasl::credential::{Credential, Hash, read_secret};
 use ringlog_security::sasl::jwt::{Expected, KeySet};
-use ringlog_security::tls::certificate::validity_ms;
 use ringlog_security::tls::{Acceptor, Authorities, Connector, Identity};
 
+use super::certificates::{Certificates, Own, Trusted};
 use crate::config::{Mode, PeerTls, SecurityConfig};
-use crate::limits::{CERTIFICATE_WARNING_DAYS, HANDSHAKE_WORKERS};
+use crate::limits::HANDSHAKE_WORKERS;
 
 /// The user whose password is in a file, so that no rule and no lost quorum can lock it out.
 pub const ADMIN: &str = "admin";
-const DAY_MS: i64 = 86_400_000;
 
 /// For signatures and passwords. Many handshakes must not delay the checks of compressed batches, which have
 /// other threads.
@@ -37,8 +36,8 @@ pub struct Secrets {
     pub admin: BTreeMap<Hash, Credential>,
     /// The keys for tokens, and what tokens must say.
     pub tokens: Option<Arc<(KeySet, Expected)>>,
-    /// The certificates of this node, by their files.
-    identities: BTreeMap<PathBuf, Identity>,
+    /// What both ports were set up from.
+    certificates: Certificates,
 }
 
 impl Files {
@@ -64,73 +63,61 @@ impl Files {
         parse(self.0[path].as_ref()?).map_err(|error| format!("{}: {error}", path.display()))
     }
 
-    fn identity(&self, certificate: &Path, key: Option<&Path>) -> Result<Identity, String> {
+    fn own(&self, certificate: &Path, key: Option<&Path>) -> Result<Own, String> {
         let key = key.unwrap_or(certificate);
         let own = Identity::from_pem(self.0[certificate].as_ref()?, self.0[key].as_ref()?);
         let own = own.map_err(|error| {
             format!("{} with the key in {}: {error}", certificate.display(), key.display())
         })?;
-        match days_left(&own) {
-            0.. => Ok(own),
-            _ => Err(format!("the certificate in {} has expired", certificate.display())),
+        let own = Own(certificate.to_owned(), own);
+        match own.has_expired() {
+            false => Ok(own),
+            true => Err(format!("the certificate in {} has expired", certificate.display())),
         }
+    }
+
+    fn trusted(&self, path: &Path) -> Result<Trusted, String> {
+        Ok(Trusted(path.to_owned(), self.parse(path, Authorities::from_pem)?))
     }
 }
 
-fn days_left(own: &Identity) -> i64 {
-    validity_ms(own.certificate())
-        .map_or(i64::MAX, |valid| (valid.end() - wall_clock_ms()).div_euclid(DAY_MS))
-}
+/// Reads the files of one port.
+type ReadPort<'a> = &'a dyn Fn(&mut Certificates) -> Result<(), String>;
 
 impl Secrets {
-    /// The files with certificates of this node, and when each expires, in Unix milliseconds.
+    /// The files with certificates and CAs, and the earliest end in each, in Unix milliseconds.
     pub fn expirations(&self) -> impl Iterator<Item = (&Path, i64)> {
-        let end = |own: &Identity| validity_ms(own.certificate()).map(|valid| *valid.end());
-        self.identities.iter().filter_map(move |(path, own)| Some((path.as_path(), end(own)?)))
+        self.certificates.expirations().into_iter()
+    }
+
+    /// What an operator should change. `hosts` are those that the node names to its clients.
+    pub fn warnings(&self, hosts: &[String]) -> Vec<String> {
+        self.certificates.warnings(hosts)
     }
 
     /// Takes what can be used of the files, and returns what is wrong with the others. For those, the earlier
-    /// contents stay.
-    pub fn update(&mut self, config: &SecurityConfig, files: &Files) -> Vec<String> {
-        let parts = [
-            Secrets::update_for_clients,
-            Secrets::update_for_nodes,
-            Secrets::update_admin,
-            Secrets::update_tokens,
-        ];
-        parts.into_iter().filter_map(|update| update(self, config, files).err()).collect()
+    /// contents stay. `hosts` are those that the node names to its clients.
+    pub fn update(&mut self, config: &SecurityConfig, files: &Files, hosts: &[String]) -> Vec<String> {
+        let clients: ReadPort<'_> = &|new| read_for_clients(new, config, files, hosts);
+        let nodes: ReadPort<'_> = &|new| read_for_nodes(new, config, files);
+        let mut errors = Vec::new();
+        // The new CAs of one port may fit only those that the other port gets at the same time.
+        if self.update_ports(config, &[clients, nodes]).is_err() {
+            errors.extend(
+                [clients, nodes].into_iter().filter_map(|one| self.update_ports(config, &[one]).err()),
+            );
+        }
+        errors.extend(self.update_admin(config, files).err());
+        errors.extend(self.update_tokens(config, files).err());
+        errors
     }
 
-    fn update_for_clients(&mut self, config: &SecurityConfig, files: &Files) -> Result<(), String> {
-        let Some(path) = &config.tls_cert else { return Ok(()) };
-        check_authorities(config, files)?;
-        let (own, mode) = (files.identity(path, config.tls_key.as_deref())?, config.tls_client_cert());
-        let trusted = config.tls_ca.as_ref().filter(|_| mode != Mode::Off);
-        let trusted = trusted.map(|path| files.parse(path, Authorities::from_pem)).transpose()?;
-        self.for_clients = Some(Acceptor::new(&own, trusted.as_ref().map(|it| (it, mode == Mode::Required))));
-        self.identities.insert(path.clone(), own);
-        Ok(())
-    }
-
-    fn update_for_nodes(&mut self, config: &SecurityConfig, files: &Files) -> Result<(), String> {
-        let paths = config.peer_cert.as_ref().zip(config.peer_ca.as_ref());
-        let Some((path, authority)) = paths.filter(|_| config.peer_tls() != PeerTls::Off) else {
-            return Ok(());
-        };
-        check_authorities(config, files)?;
-        let own = files.identity(path, config.peer_key.as_deref())?;
-        let trusted = files.parse(authority, Authorities::from_pem)?;
-        let acceptor = Acceptor::new(&own, Some((&trusted, true)));
-        let connector = Connector::for_nodes(&trusted, &own);
-        connector.try_with(&acceptor).map_err(|error| {
-            format!(
-                "nodes that trust {} would refuse a node with {}: {error}",
-                authority.display(),
-                path.display()
-            )
-        })?;
-        self.for_nodes = Some((acceptor, connector));
-        self.identities.insert(path.clone(), own);
+    fn update_ports(&mut self, config: &SecurityConfig, ports: &[ReadPort<'_>]) -> Result<(), String> {
+        let mut new = self.certificates.clone();
+        ports.iter().try_for_each(|read| read(&mut new))?;
+        self.for_nodes = new.nodes_port(&self.certificates)?;
+        self.for_clients = new.clients_port(config.tls_client_cert());
+        self.certificates = new;
         Ok(())
     }
 
@@ -150,36 +137,31 @@ impl Secrets {
         }
         Ok(())
     }
-
-    /// What an operator should change. `hosts` are those that the node names to its clients.
-    pub fn warnings(&self, config: &SecurityConfig, hosts: &[String]) -> Vec<String> {
-        let mut warnings = Vec::new();
-        for (path, own) in &self.identities {
-            let mut warn = |words| warnings.push(format!("the certificate in {} {words}", path.display()));
-            match days_left(own) {
-                ..0 => warn("has expired; replace the file".to_owned()),
-                days @ 0..CERTIFICATE_WARNING_DAYS => {
-                    warn(format!("expires within {} d; replace the file", days + 1))
-                }
-                _ => {}
-            }
-            for host in
-                hosts.iter().filter(|host| config.tls_cert.as_ref() == Some(path) && !own.has_name(host))
-            {
-                warn(format!(
-                    "is not for {host}, where clients are sent; add that name, or set --advertise and --kafka-advertise"
-                ));
-            }
-        }
-        warnings
-    }
 }
 
-fn check_authorities(config: &SecurityConfig, files: &Files) -> Result<(), String> {
-    match [&config.tls_ca, &config.peer_ca].map(|path| files.parse(path.as_ref()?, Authorities::from_pem).ok()) {
-        [Some(clients), Some(nodes)] if clients.overlaps(&nodes) => Err(
-            "--tls-ca and --peer-ca have the same authority, so each client could act as a node; give the nodes their own".to_owned(),
-        ),
-        _ => Ok(()),
+fn read_for_clients(
+    new: &mut Certificates,
+    config: &SecurityConfig,
+    files: &Files,
+    hosts: &[String],
+) -> Result<(), String> {
+    let Some(path) = &config.tls_cert else { return Ok(()) };
+    let own = files.own(path, config.tls_key.as_deref())?;
+    if let Some(earlier) = &new.for_clients {
+        own.check_renewal(earlier, hosts)?;
     }
+    let trusted = match config.tls_ca.as_deref().map(|path| files.trusted(path)) {
+        Some(Err(_)) if config.tls_client_cert() == Mode::Off => None,
+        trusted => trusted.transpose()?,
+    };
+    new.set_clients(own, trusted);
+    Ok(())
+}
+
+fn read_for_nodes(new: &mut Certificates, config: &SecurityConfig, files: &Files) -> Result<(), String> {
+    let paths = config.peer_cert.as_ref().zip(config.peer_ca.as_ref());
+    if let Some((path, authority)) = paths.filter(|_| config.peer_tls() != PeerTls::Off) {
+        new.of_nodes = Some((files.own(path, config.peer_key.as_deref())?, files.trusted(authority)?));
+    }
+    Ok(())
 }

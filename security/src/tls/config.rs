@@ -3,15 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::time_provider::TimeProvider;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConfig, ServerConnection};
 
+use super::apart::{ApartVerifier, OtherPort, contains};
 use super::nodes::NodeVerifier;
 use super::session::{Session, TlsError};
 
@@ -80,6 +83,11 @@ impl Identity {
         &self.0.cert[0]
     }
 
+    /// All certificates of its file, in DER.
+    pub fn certificates(&self) -> impl Iterator<Item = &[u8]> {
+        self.0.cert.iter().map(|certificate| &certificate[..])
+    }
+
     /// Whether the certificate is for this host name or IP address.
     pub fn has_name(&self, host: &str) -> bool {
         let parsed = rustls::server::ParsedCertificate::try_from(&self.0.cert[0]).ok();
@@ -95,7 +103,11 @@ impl Identity {
 
 /// The authorities whose certificates are trusted.
 #[derive(Clone, Debug)]
-pub struct Authorities(Arc<RootCertStore>);
+pub struct Authorities {
+    store: Arc<RootCertStore>,
+    certificates: Vec<CertificateDer<'static>>,
+    other_port: Option<Arc<OtherPort>>,
+}
 
 impl Authorities {
     /// Reads the contents of a PEM file with one certificate or more.
@@ -103,16 +115,46 @@ impl Authorities {
     /// # Errors
     /// If none can be used.
     pub fn from_pem(pem: &[u8]) -> Result<Authorities, TlsError> {
-        let mut store = RootCertStore::empty();
-        match store.add_parsable_certificates(certificates(pem)?) {
+        let (mut store, certificates) = (RootCertStore::empty(), certificates(pem)?);
+        match store.add_parsable_certificates(certificates.iter().cloned()) {
             (0, _) => Err(TlsError("no certificate of an authority can be read".into())),
-            _ => Ok(Authorities(Arc::new(store))),
+            _ => Ok(Authorities { store: Arc::new(store), certificates, other_port: None }),
         }
     }
 
     /// Whether one authority is in both.
     pub fn overlaps(&self, other: &Authorities) -> bool {
-        self.0.roots.iter().any(|one| other.0.roots.contains(one))
+        self.store.roots.iter().any(|one| contains(&other.store, one))
+    }
+
+    /// All certificates of the file, in DER.
+    pub fn certificates(&self) -> impl Iterator<Item = &[u8]> {
+        self.certificates.iter().map(|certificate| &certificate[..])
+    }
+
+    /// Trusts the same, except for certificates that come from the CAs of another port. That matters if one
+    /// root is above both. It holds for [`Acceptor::new`] and [`Connector::for_nodes`].
+    #[must_use]
+    pub fn apart_from<'a>(&self, others: impl IntoIterator<Item = &'a Authorities>) -> Authorities {
+        let others = others.into_iter().flat_map(|other| &other.store.roots);
+        let authorities: Arc<RootCertStore> =
+            Arc::new(others.filter(|one| !contains(&self.store, one)).cloned().collect());
+        // Without a CA there is no verifier, and nothing to keep apart.
+        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&authorities), provider());
+        let other_port = verifier.build().ok().map(|verifier| Arc::new(OtherPort { authorities, verifier }));
+        Authorities { other_port, ..self.clone() }
+    }
+
+    fn client_verifier(&self, is_required: bool) -> Arc<dyn ClientCertVerifier> {
+        let usual = WebPkiClientVerifier::builder_with_provider(Arc::clone(&self.store), provider());
+        let usual = if is_required { usual } else { usual.allow_unauthenticated() };
+        let usual = usual.build().expect("there is an authority");
+        match self.other_port.clone() {
+            Some(other_port) => {
+                Arc::new(ApartVerifier { usual, trusted: Arc::clone(&self.store), other_port })
+            }
+            None => usual,
+        }
     }
 }
 
@@ -124,9 +166,7 @@ impl Acceptor {
     /// `clients` has the authorities for certificates of clients, and whether each client needs one.
     pub fn new(own: &Identity, clients: Option<(&Authorities, bool)>) -> Acceptor {
         let verifier = clients.map_or_else(WebPkiClientVerifier::no_client_auth, |(trusted, is_required)| {
-            let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&trusted.0), provider());
-            let verifier = if is_required { verifier } else { verifier.allow_unauthenticated() };
-            verifier.build().expect("there is an authority")
+            trusted.client_verifier(is_required)
         });
         let mut config = ServerConfig::builder_with_details(provider(), Arc::new(Clock))
             .with_safe_default_protocol_versions()
@@ -159,7 +199,7 @@ impl Connector {
         let config = ClientConfig::builder_with_details(provider(), Arc::new(Clock))
             .with_safe_default_protocol_versions()
             .expect("the provider has both versions")
-            .with_root_certificates(Arc::clone(&trusted.0));
+            .with_root_certificates(Arc::clone(&trusted.store));
         Connector(Arc::new(match own {
             Some(own) => config.with_client_cert_resolver(own.resolver()),
             None => config.with_no_client_auth(),
@@ -169,10 +209,15 @@ impl Connector {
     /// The same between the nodes of a cluster: their certificates may have any name.
     pub fn for_nodes(trusted: &Authorities, own: &Identity) -> Connector {
         let Connector(mut config) = Connector::new(trusted, Some(own));
-        let (trusted, algorithms) = (Arc::clone(&trusted.0), provider().signature_verification_algorithms);
-        Arc::make_mut(&mut config)
-            .dangerous()
-            .set_certificate_verifier(Arc::new(NodeVerifier { trusted, algorithms }));
+        let verifier = NodeVerifier {
+            trusted: Arc::clone(&trusted.store),
+            other_port: trusted.other_port.clone(),
+            algorithms: provider().signature_verification_algorithms,
+        };
+        let settings = Arc::make_mut(&mut config);
+        settings.dangerous().set_certificate_verifier(Arc::new(verifier));
+        // A resumed session would not verify the other node.
+        settings.resumption = Resumption::disabled();
         Connector(config)
     }
 

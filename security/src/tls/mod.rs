@@ -1,7 +1,10 @@
 //! TLS 1.2 and 1.3. Only this folder names `rustls`.
 
+mod apart;
 #[cfg(feature = "server")]
 pub mod certificate;
+#[cfg(feature = "server")]
+pub mod chain;
 mod config;
 #[cfg(feature = "server")]
 pub mod names;

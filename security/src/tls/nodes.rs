@@ -11,9 +11,12 @@ use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_t
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
+use super::apart::OtherPort;
+
 #[derive(Debug)]
 pub(super) struct NodeVerifier {
     pub trusted: Arc<RootCertStore>,
+    pub other_port: Option<Arc<OtherPort>>,
     pub algorithms: WebPkiSupportedAlgorithms,
 }
 
@@ -26,13 +29,14 @@ impl ServerCertVerifier for NodeVerifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        verify_server_cert_signed_by_trust_anchor(
-            &own.try_into()?,
-            &self.trusted,
-            chain,
-            now,
-            self.algorithms.all,
-        )?;
+        let parsed = own.try_into()?;
+        let verify = |chain: &[CertificateDer<'_>]| {
+            verify_server_cert_signed_by_trust_anchor(&parsed, &self.trusted, chain, now, self.algorithms.all)
+        };
+        verify(chain)?;
+        if let Some(other_port) = &self.other_port {
+            other_port.check(&self.trusted, (own, chain, now), |rest| verify(rest).is_ok())?;
+        }
         Ok(ServerCertVerified::assertion())
     }
 

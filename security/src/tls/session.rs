@@ -22,8 +22,8 @@ pub struct TlsError(pub(crate) String);
 impl From<Error> for TlsError {
     fn from(error: Error) -> TlsError {
         use AlertDescription::{
-            BadCertificate, CertificateExpired, CertificateRequired, CertificateUnknown, DecryptError,
-            UnknownCA,
+            AccessDenied, BadCertificate, CertificateExpired, CertificateRequired, CertificateUnknown,
+            DecryptError, UnknownCA,
         };
         let words = match &error {
             Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
@@ -39,6 +39,9 @@ impl From<Error> for TlsError {
             {
                 "its certificate is not X.509 version 3; sign it with an extension"
             }
+            Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure) => {
+                "its certificate comes from the CA of the other port: nodes need one of --peer-ca, and clients one of --tls-ca"
+            }
             // Their own words have the present time, so each attempt would be a new line in the log.
             Error::InvalidCertificate(CertificateError::ExpiredContext { .. }) => {
                 "its certificate has expired"
@@ -53,7 +56,7 @@ impl From<Error> for TlsError {
                 "it does not trust the authority of this side's certificate"
             }
             Error::AlertReceived(CertificateExpired) => "it says that this side's certificate has expired",
-            Error::AlertReceived(BadCertificate | CertificateUnknown) => {
+            Error::AlertReceived(AccessDenied | BadCertificate | CertificateUnknown) => {
                 "it refuses this side's certificate; check its names and its authority"
             }
             Error::InvalidMessage(_) => "it sends bytes that are not TLS",

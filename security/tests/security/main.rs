@@ -1,5 +1,6 @@
 //! TLS, the mechanisms and the rules, without a broker.
 
+mod chains;
 mod rules;
 mod sasl;
 mod tls;
@@ -7,7 +8,8 @@ mod tls;
 #[cfg(feature = "mutants")]
 #[test]
 fn known_bugs_are_found() {
-    let tests: [(&str, fn()); 6] = [
+    let tests: [(&str, fn()); 7] = [
+        ("certificate-for-both-ports", chains::no_certificate_is_valid_on_both_ports),
         ("allow-before-deny", rules::rules_decide_as_a_plain_reading_of_them_does),
         ("deny-implies-describe", rules::rules_decide_as_a_plain_reading_of_them_does),
         ("prefix-star-is-all", rules::rules_decide_as_a_plain_reading_of_them_does),

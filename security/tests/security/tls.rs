@@ -7,7 +7,7 @@ use ringlog_security::tls::certificate::subject;
 use ringlog_security::tls::names::NameRules;
 use ringlog_security::tls::{Acceptor, Authorities, Connector, Identity, Session, TlsError, begins_with_tls};
 
-fn identity(pem: &str) -> Identity {
+pub fn identity(pem: &str) -> Identity {
     Identity::from_pem(pem.as_bytes(), pem.as_bytes()).unwrap()
 }
 

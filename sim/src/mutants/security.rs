@@ -33,6 +33,16 @@ pub const MUTANTS: &[Mutant] = &[
         "1 acked",
     )
     .found_by(Finder::Broker),
+    mutant(
+        "certificate-for-both-ports",
+        "a client is accepted as a node if one root is above both CAs",
+        "only nodes get copies",
+    )
+    .found_by(Finder::Broker),
+    mutant("refused-renewal-taken", "a certificate that clients refuse replaces a good one", "7 liveness")
+        .found_by(Finder::Broker),
+    mutant("only-first-certificate-counts", "an intermediate expires without a warning", "7 liveness")
+        .found_by(Finder::Broker),
     mutant("served-before-login", "a client is served without the required login", LOGIN)
         .found_by(Finder::Broker),
     mutant("renewal-changes-user", "a client becomes another user when it renews its login", LOGIN)

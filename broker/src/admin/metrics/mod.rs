@@ -155,7 +155,7 @@ pub const OF_NODE: &[Metric<Snapshot>] = table! {
         |_, to| optional(to, process::resident_bytes());
     gauge process_open_fds [] "Its open files and sockets."
         |_, to| optional(to, process::open_descriptors());
-    gauge certificate_expires_seconds [file] "When a certificate of this node expires, in Unix time."
+    gauge certificate_expires_seconds [file] "The earliest end in a file with a certificate chain or with CAs, in Unix time."
         sums::certificates;
 };
 

@@ -1,5 +1,6 @@
 //! TLS, logins, access rules, quotas and audit on one node. `cluster/security.rs` has several.
 
+mod certificates;
 mod defaults;
 mod kafka_requests;
 mod logins;

@@ -1,0 +1,109 @@
+//! Keeps the certificates of two ports apart, if one root is above the CAs of both.
+//!
+//! Invariant: a certificate counts only for the port whose CA is the first one above it. The other side
+//! chooses which intermediates it sends, so a certificate must be valid without those of the other port.
+//! Tested by `no_certificate_is_valid_on_both_ports`.
+
+use std::sync::Arc;
+
+use ringlog_reactor::marks::mutant;
+use rustls::client::danger::HandshakeSignatureValid;
+use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::{
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
+};
+
+/// Whether the store has this CA. One that was issued again, or cross-signed, keeps its name and its key.
+pub(super) fn contains(store: &RootCertStore, ca: &TrustAnchor<'_>) -> bool {
+    let is_same = |one: &TrustAnchor<'_>| {
+        one.subject == ca.subject && one.subject_public_key_info == ca.subject_public_key_info
+    };
+    store.roots.iter().any(is_same)
+}
+
+/// The intermediates that are no CA of the store.
+fn without<'a>(chain: &[CertificateDer<'a>], store: &RootCertStore) -> Vec<CertificateDer<'a>> {
+    let is_other = |certificate: &&CertificateDer<'a>| {
+        let mut read = RootCertStore::empty();
+        read.add((*certificate).clone()).is_ok() && !contains(store, &read.roots[0])
+    };
+    chain.iter().filter(is_other).cloned().collect()
+}
+
+/// The CAs of the other port.
+#[derive(Debug)]
+pub(super) struct OtherPort {
+    pub authorities: Arc<RootCertStore>,
+    pub verifier: Arc<dyn ClientCertVerifier>,
+}
+
+impl OtherPort {
+    /// Checks a certificate that `verify` has accepted with the whole chain, for the port that trusts `own`.
+    pub fn check(
+        &self,
+        own: &RootCertStore,
+        (leaf, chain, now): (&CertificateDer<'_>, &[CertificateDer<'_>], UnixTime),
+        verify: impl FnOnce(&[CertificateDer<'_>]) -> bool,
+    ) -> Result<(), Error> {
+        let rest = without(chain, &self.authorities);
+        let needs_other_ca = rest.len() < chain.len() && !verify(&rest);
+        let is_valid_there = self.verifier.verify_client_cert(leaf, &without(chain, own), now).is_ok();
+        match (needs_other_ca || is_valid_there) && !mutant("certificate-for-both-ports") {
+            true => Err(CertificateError::ApplicationVerificationFailure.into()),
+            false => Ok(()),
+        }
+    }
+}
+
+/// Verifies the side that connects, and refuses the certificates of the other port.
+#[derive(Debug)]
+pub(super) struct ApartVerifier {
+    pub usual: Arc<dyn ClientCertVerifier>,
+    pub trusted: Arc<RootCertStore>,
+    pub other_port: Arc<OtherPort>,
+}
+
+impl ClientCertVerifier for ApartVerifier {
+    fn verify_client_cert(
+        &self,
+        leaf: &CertificateDer<'_>,
+        chain: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        let verified = self.usual.verify_client_cert(leaf, chain, now)?;
+        let verify = |rest: &[CertificateDer<'_>]| self.usual.verify_client_cert(leaf, rest, now).is_ok();
+        self.other_port.check(&self.trusted, (leaf, chain, now), verify)?;
+        Ok(verified)
+    }
+
+    fn client_auth_mandatory(&self) -> bool {
+        self.usual.client_auth_mandatory()
+    }
+
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        self.usual.root_hint_subjects()
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.usual.verify_tls12_signature(message, leaf, signature)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.usual.verify_tls13_signature(message, leaf, signature)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.usual.supported_verify_schemes()
+    }
+}
