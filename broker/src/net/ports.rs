@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 
 use ringlog_reactor::marks::mutant;
-use ringlog_reactor::timeout;
+use ringlog_reactor::{Workers, timeout};
 use ringlog_security::access::Principal;
 use ringlog_security::tls::Acceptor;
 
@@ -11,6 +11,7 @@ use super::stream::Stream;
 use crate::config::{Mode, PeerTls};
 use crate::limits::HANDSHAKE_WITHIN;
 use crate::security::caller::{Caller, Proof};
+use crate::security::secrets::{NODE_WORKERS, WORKERS};
 use crate::security::state::Security;
 use crate::security::unserved::short;
 
@@ -30,7 +31,7 @@ pub async fn secure_client(
     security: &Security,
 ) -> Result<Caller, NotSecured> {
     let acceptor = security.node().secrets().for_clients.clone().filter(|_| mode != Mode::Off);
-    secure(stream, acceptor, mode == Mode::Required, ("a client", security)).await?;
+    secure(stream, acceptor, mode == Mode::Required, ("a client", &WORKERS, security)).await?;
     let caller = Caller::new(stream.peer_addr().ip(), stream.has_tls());
     let Some(subject) = stream.subject() else { return Ok(caller) };
     let user = security
@@ -52,20 +53,21 @@ pub async fn secure_client(
 pub async fn secure_node(stream: &mut Stream, security: &Security) -> Result<(), NotSecured> {
     let acceptor = security.node().secrets().for_nodes.as_ref().map(|(acceptor, _)| acceptor.clone());
     let is_required = security.config().peer_tls() == PeerTls::Require && !mutant("plain-peer-taken");
-    secure(stream, acceptor, is_required, ("another node", security)).await
+    let workers = if mutant("nodes-wait-for-logins") { &WORKERS } else { &NODE_WORKERS };
+    secure(stream, acceptor, is_required, ("another node", workers, security)).await
 }
 
 async fn secure(
     stream: &mut Stream,
     acceptor: Option<Acceptor>,
     is_required: bool,
-    (who, security): (&str, &Security),
+    (who, workers, security): (&str, &Workers, &Security),
 ) -> Result<(), NotSecured> {
     let Some(acceptor) = acceptor else {
         assert!(!is_required, "a node with TLS does not start without its certificate");
         return Ok(());
     };
-    let (why, reason) = match timeout(HANDSHAKE_WITHIN, stream.detect_tls(acceptor)).await {
+    let (why, reason) = match timeout(HANDSHAKE_WITHIN, stream.detect_tls(acceptor, workers)).await {
         Ok(Ok(())) if stream.has_tls() || !is_required => return Ok(()),
         Ok(Ok(())) => (NotSecured::Plain, "it does not use TLS, which this port requires".to_owned()),
         Ok(Err(error)) if error.kind() == ErrorKind::InvalidData => (NotSecured::Failed, error.to_string()),
@@ -74,4 +76,44 @@ async fn secure(
     };
     security.unserved.note(who, stream.peer_addr().ip(), &reason);
     Err(why)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Arc, RwLock};
+
+    use ringlog_reactor::net::Listener;
+    use ringlog_reactor::{CoreConfig, spawn, yield_now};
+    use ringlog_security::testing::Authority;
+
+    use super::*;
+    use crate::config::SecurityConfig;
+    use crate::limits::HANDSHAKE_WORKERS;
+    use crate::security::node::NodeSecurity;
+
+    /// A simulation has no worker threads.
+    #[test]
+    fn nodes_shake_hands_while_logins_keep_all_their_workers() {
+        let (folder, ca) = (tempfile::tempdir().unwrap(), Authority::new("nodes"));
+        let [peer_cert, peer_ca] = [("node", ca.issue("node", &[])), ("ca", ca.pem())].map(|(name, text)| {
+            std::fs::write(folder.path().join(name), text).unwrap();
+            Some(folder.path().join(name))
+        });
+        let config = SecurityConfig { peer_cert, peer_ca, ..SecurityConfig::default() };
+        let gate = Arc::new(RwLock::new(()));
+        let _closed = gate.write().unwrap();
+        let test = async {
+            let security = Security::new(NodeSecurity::load(&config).await.unwrap().0);
+            for gate in vec![Arc::clone(&gate); HANDSHAKE_WORKERS] {
+                spawn(WORKERS.run(move || drop(gate.read()))).detach();
+            }
+            yield_now().await;
+            let listener = Listener::bind("127.0.0.1:0".parse().unwrap()).unwrap();
+            let dialing = spawn(Stream::connect(listener.local_addr(), security.node().connector()));
+            let mut accepted = Stream::from(listener.accept().await.unwrap().0);
+            assert_eq!(secure_node(&mut accepted, &security).await, Ok(()));
+            assert!(dialing.await.unwrap().has_tls());
+        };
+        ringlog_reactor::run(CoreConfig::default(), test).unwrap();
+    }
 }

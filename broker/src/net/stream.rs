@@ -6,12 +6,14 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 
 use bytes::{Bytes, BytesMut};
+use ringlog_reactor::Workers;
 use ringlog_reactor::net::{RecvBuf, SocketParts, TcpStream};
 use ringlog_security::tls::{Acceptor, Connector, begins_with_tls};
 
 use super::tls::Tls;
 use crate::meters::Transferred;
 use crate::security::addresses::Counted;
+use crate::security::secrets::NODE_WORKERS;
 
 /// Its methods are those of [`TcpStream`], with the same rules.
 #[derive(Clone)]
@@ -34,23 +36,24 @@ impl From<TcpStream> for Stream {
 }
 
 impl Stream {
-    /// Connects, with TLS if there is a connector.
+    /// Connects to another node, with TLS if there is a connector.
     pub async fn connect(address: SocketAddr, tls: Option<Connector>) -> io::Result<Stream> {
         let mut stream = Stream::from(TcpStream::connect(address).await?);
         if let Some(connector) = tls {
             let begin = move || connector.connect(&address.ip().to_string());
-            stream.tls = Some(Rc::new(Tls::handshake(&stream.socket, begin).await?));
+            stream.tls = Some(Rc::new(Tls::handshake(&stream.socket, &NODE_WORKERS, begin).await?));
         }
         Ok(stream)
     }
 
     /// Waits for the first bytes, and does the handshake if they are those of TLS. `InvalidData`: it has
     /// failed.
-    pub async fn detect_tls(&mut self, acceptor: Acceptor) -> io::Result<()> {
+    pub async fn detect_tls(&mut self, acceptor: Acceptor, workers: &Workers) -> io::Result<()> {
         let first = self.read_exactly(3).await?;
         self.socket.unread(&first);
         if begins_with_tls(&first) {
-            self.tls = Some(Rc::new(Tls::handshake(&self.socket, move || Ok(acceptor.accept())).await?));
+            self.tls =
+                Some(Rc::new(Tls::handshake(&self.socket, workers, move || Ok(acceptor.accept())).await?));
         }
         Ok(())
     }

@@ -9,12 +9,11 @@ use std::io;
 use bytes::{Bytes, BytesMut};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::net::{RecvBuf, TcpStream};
-use ringlog_reactor::{Instant, now, timeout};
+use ringlog_reactor::{Instant, Workers, now, timeout};
 use ringlog_security::tls::certificate::subject;
 use ringlog_security::tls::{Session, TlsError};
 
 use crate::limits::{ENCRYPTED_BYTES, STALLED_AFTER};
-use crate::security::secrets::WORKERS;
 
 /// The most bytes of a single receive.
 const RECEIVE_BYTES: usize = 4 << 10;
@@ -34,10 +33,11 @@ impl Tls {
     /// Does the handshake of either side. The caller sets the time limit.
     pub async fn handshake(
         socket: &TcpStream,
+        workers: &Workers,
         begin: impl FnOnce() -> Result<Session, TlsError> + Send + 'static,
     ) -> io::Result<Tls> {
         let (mut session, mut plain, mut outcome) =
-            (WORKERS.run(begin).await?.map_err(failed)?, BytesMut::new(), Ok(()));
+            (workers.run(begin).await?.map_err(failed)?, BytesMut::new(), Ok(()));
         loop {
             // After an error, this is the alert that names it to the other side.
             let sent = socket.send(vec![session.take_output()]).await;
@@ -55,7 +55,7 @@ impl Tls {
             }
             let step =
                 move || (session.decrypt(&received, |text| plain.extend_from_slice(text)), session, plain);
-            (outcome, session, plain) = WORKERS.run(step).await?;
+            (outcome, session, plain) = workers.run(step).await?;
         }
     }
 

@@ -17,9 +17,11 @@ use crate::limits::HANDSHAKE_WORKERS;
 /// The user whose password is in a file, so that no rule and no lost quorum can lock it out.
 pub const ADMIN: &str = "admin";
 
-/// For signatures and passwords. Many handshakes must not delay the checks of compressed batches, which have
-/// other threads.
+/// For the signatures and passwords of clients. Many handshakes must not delay the checks of compressed
+/// batches, which have other threads.
 pub static WORKERS: Workers = Workers::new("handshake", HANDSHAKE_WORKERS);
+/// For the handshakes between nodes. They have one second, so they must not wait in one queue with clients.
+pub static NODE_WORKERS: Workers = Workers::new("handshake-node", HANDSHAKE_WORKERS);
 
 /// The contents of the files, or why they cannot be read.
 #[derive(Clone, PartialEq, Eq)]

@@ -22,6 +22,8 @@ pub const MUTANTS: &[Mutant] = &[
         .found_by(Finder::Machine),
     mutant("live-fails-in-recovery", "a node is not alive before it serves", "a recovery is not killed")
         .found_by(Finder::Machine),
+    mutant("nodes-wait-for-logins", "handshakes of nodes wait in one queue with logins", "7 liveness")
+        .found_by(Finder::Machine),
     mutant("moved-socket-kept", "a socket stays in the epoll of the core that it has left", "7 liveness")
         .found_by(Finder::Machine),
 ];
