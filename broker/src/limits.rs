@@ -79,7 +79,8 @@ pub const MAX_AUDIT_RECORDS: usize = 1_000;
 /// Repetitions of a login or a refusal within this time are one audit record.
 pub const AUDIT_REPEATED_FOR: Duration = Duration::from_secs(10);
 
-/// A client may use its quota of so much time at once. It is also the longest pause at a time.
+/// A client may use its quota of so much time at once. A request that waits looks so often whether its quota
+/// has changed, or its client has gone.
 pub const QUOTA_WINDOW: Duration = Duration::from_secs(1);
 
 /// The log warns so many days before a certificate expires.

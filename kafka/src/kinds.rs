@@ -30,10 +30,13 @@ pub trait ReplyBody {
     /// # Errors
     /// As [`ReplyBody::length`].
     fn write(&self, to: &mut BytesMut, version: i16) -> anyhow::Result<()>;
+    /// States for how long the client is over its quota, if this kind and version has a field for it.
+    fn set_throttle_ms(&mut self, _version: i16, _pause_ms: i32) {}
 }
 
+/// A reply that states a pause is followed by the name of that field.
 macro_rules! kinds {
-    ($($request:ident => $reply:ident,)*) => {$(
+    ($($request:ident => $reply:ident $(. $throttle:ident)?,)*) => {$(
         impl RequestBody for $request {
             fn read(mut bytes: Bytes, version: i16) -> anyhow::Result<Self> {
                 Decodable::decode(&mut bytes, version)
@@ -52,59 +55,67 @@ macro_rules! kinds {
             fn write(&self, to: &mut BytesMut, version: i16) -> anyhow::Result<()> {
                 self.encode(to, version)
             }
+
+            $(fn set_throttle_ms(&mut self, version: i16, pause_ms: i32) {
+                self.$throttle = pause_ms;
+                // The encoders of some early versions refuse the field.
+                if pause_ms > 0 && self.length(version).is_err() {
+                    self.$throttle = 0;
+                }
+            })?
         }
     )*};
 }
 
 kinds! {
-    AddOffsetsToTxnRequest => AddOffsetsToTxnResponse,
-    AddPartitionsToTxnRequest => AddPartitionsToTxnResponse,
-    AlterClientQuotasRequest => AlterClientQuotasResponse,
-    AlterConfigsRequest => AlterConfigsResponse,
-    AlterPartitionReassignmentsRequest => AlterPartitionReassignmentsResponse,
-    AlterUserScramCredentialsRequest => AlterUserScramCredentialsResponse,
-    ApiVersionsRequest => ApiVersionsResponse,
-    ConsumerGroupDescribeRequest => ConsumerGroupDescribeResponse,
-    ConsumerGroupHeartbeatRequest => ConsumerGroupHeartbeatResponse,
-    CreateAclsRequest => CreateAclsResponse,
-    CreatePartitionsRequest => CreatePartitionsResponse,
-    CreateTopicsRequest => CreateTopicsResponse,
-    DeleteAclsRequest => DeleteAclsResponse,
-    DeleteGroupsRequest => DeleteGroupsResponse,
-    DeleteRecordsRequest => DeleteRecordsResponse,
-    DeleteTopicsRequest => DeleteTopicsResponse,
-    DescribeAclsRequest => DescribeAclsResponse,
-    DescribeClientQuotasRequest => DescribeClientQuotasResponse,
-    DescribeClusterRequest => DescribeClusterResponse,
-    DescribeConfigsRequest => DescribeConfigsResponse,
-    DescribeGroupsRequest => DescribeGroupsResponse,
-    DescribeLogDirsRequest => DescribeLogDirsResponse,
-    DescribeProducersRequest => DescribeProducersResponse,
-    DescribeTopicPartitionsRequest => DescribeTopicPartitionsResponse,
-    DescribeTransactionsRequest => DescribeTransactionsResponse,
-    DescribeUserScramCredentialsRequest => DescribeUserScramCredentialsResponse,
-    ElectLeadersRequest => ElectLeadersResponse,
-    EndTxnRequest => EndTxnResponse,
-    FetchRequest => FetchResponse,
-    FindCoordinatorRequest => FindCoordinatorResponse,
-    HeartbeatRequest => HeartbeatResponse,
-    IncrementalAlterConfigsRequest => IncrementalAlterConfigsResponse,
-    InitProducerIdRequest => InitProducerIdResponse,
-    JoinGroupRequest => JoinGroupResponse,
-    LeaveGroupRequest => LeaveGroupResponse,
-    ListGroupsRequest => ListGroupsResponse,
-    ListOffsetsRequest => ListOffsetsResponse,
-    ListPartitionReassignmentsRequest => ListPartitionReassignmentsResponse,
-    ListTransactionsRequest => ListTransactionsResponse,
-    MetadataRequest => MetadataResponse,
-    OffsetCommitRequest => OffsetCommitResponse,
-    OffsetDeleteRequest => OffsetDeleteResponse,
-    OffsetFetchRequest => OffsetFetchResponse,
-    OffsetForLeaderEpochRequest => OffsetForLeaderEpochResponse,
-    ProduceRequest => ProduceResponse,
+    AddOffsetsToTxnRequest => AddOffsetsToTxnResponse.throttle_time_ms,
+    AddPartitionsToTxnRequest => AddPartitionsToTxnResponse.throttle_time_ms,
+    AlterClientQuotasRequest => AlterClientQuotasResponse.throttle_time_ms,
+    AlterConfigsRequest => AlterConfigsResponse.throttle_time_ms,
+    AlterPartitionReassignmentsRequest => AlterPartitionReassignmentsResponse.throttle_time_ms,
+    AlterUserScramCredentialsRequest => AlterUserScramCredentialsResponse.throttle_time_ms,
+    ApiVersionsRequest => ApiVersionsResponse.throttle_time_ms,
+    ConsumerGroupDescribeRequest => ConsumerGroupDescribeResponse.throttle_time_ms,
+    ConsumerGroupHeartbeatRequest => ConsumerGroupHeartbeatResponse.throttle_time_ms,
+    CreateAclsRequest => CreateAclsResponse.throttle_time_ms,
+    CreatePartitionsRequest => CreatePartitionsResponse.throttle_time_ms,
+    CreateTopicsRequest => CreateTopicsResponse.throttle_time_ms,
+    DeleteAclsRequest => DeleteAclsResponse.throttle_time_ms,
+    DeleteGroupsRequest => DeleteGroupsResponse.throttle_time_ms,
+    DeleteRecordsRequest => DeleteRecordsResponse.throttle_time_ms,
+    DeleteTopicsRequest => DeleteTopicsResponse.throttle_time_ms,
+    DescribeAclsRequest => DescribeAclsResponse.throttle_time_ms,
+    DescribeClientQuotasRequest => DescribeClientQuotasResponse.throttle_time_ms,
+    DescribeClusterRequest => DescribeClusterResponse.throttle_time_ms,
+    DescribeConfigsRequest => DescribeConfigsResponse.throttle_time_ms,
+    DescribeGroupsRequest => DescribeGroupsResponse.throttle_time_ms,
+    DescribeLogDirsRequest => DescribeLogDirsResponse.throttle_time_ms,
+    DescribeProducersRequest => DescribeProducersResponse.throttle_time_ms,
+    DescribeTopicPartitionsRequest => DescribeTopicPartitionsResponse.throttle_time_ms,
+    DescribeTransactionsRequest => DescribeTransactionsResponse.throttle_time_ms,
+    DescribeUserScramCredentialsRequest => DescribeUserScramCredentialsResponse.throttle_time_ms,
+    ElectLeadersRequest => ElectLeadersResponse.throttle_time_ms,
+    EndTxnRequest => EndTxnResponse.throttle_time_ms,
+    FetchRequest => FetchResponse.throttle_time_ms,
+    FindCoordinatorRequest => FindCoordinatorResponse.throttle_time_ms,
+    HeartbeatRequest => HeartbeatResponse.throttle_time_ms,
+    IncrementalAlterConfigsRequest => IncrementalAlterConfigsResponse.throttle_time_ms,
+    InitProducerIdRequest => InitProducerIdResponse.throttle_time_ms,
+    JoinGroupRequest => JoinGroupResponse.throttle_time_ms,
+    LeaveGroupRequest => LeaveGroupResponse.throttle_time_ms,
+    ListGroupsRequest => ListGroupsResponse.throttle_time_ms,
+    ListOffsetsRequest => ListOffsetsResponse.throttle_time_ms,
+    ListPartitionReassignmentsRequest => ListPartitionReassignmentsResponse.throttle_time_ms,
+    ListTransactionsRequest => ListTransactionsResponse.throttle_time_ms,
+    MetadataRequest => MetadataResponse.throttle_time_ms,
+    OffsetCommitRequest => OffsetCommitResponse.throttle_time_ms,
+    OffsetDeleteRequest => OffsetDeleteResponse.throttle_time_ms,
+    OffsetFetchRequest => OffsetFetchResponse.throttle_time_ms,
+    OffsetForLeaderEpochRequest => OffsetForLeaderEpochResponse.throttle_time_ms,
+    ProduceRequest => ProduceResponse.throttle_time_ms,
     SaslAuthenticateRequest => SaslAuthenticateResponse,
     SaslHandshakeRequest => SaslHandshakeResponse,
-    SyncGroupRequest => SyncGroupResponse,
-    TxnOffsetCommitRequest => TxnOffsetCommitResponse,
+    SyncGroupRequest => SyncGroupResponse.throttle_time_ms,
+    TxnOffsetCommitRequest => TxnOffsetCommitResponse.throttle_time_ms,
     WriteTxnMarkersRequest => WriteTxnMarkersResponse,
 }

@@ -24,6 +24,7 @@ use crate::coordinators::groups::coordinator::GroupCoordinator;
 use crate::coordinators::registry::{Coordinators, ask};
 use crate::coordinators::transactions::coordinator::TransactionCoordinator;
 use crate::net::outbox::Outbox;
+use crate::net::stream::Stream;
 use crate::ops::error::{ErrorKind, HasKind};
 use crate::ops::last_resort::LastResort;
 use crate::ops::owners::locate;
@@ -86,6 +87,8 @@ pub struct Client {
     pub core: Rc<Core>,
     /// Its connection.
     pub id: ConnectionId,
+    /// Its socket.
+    pub stream: Stream,
     /// Who it is.
     pub caller: RefCell<Arc<Caller>>,
     /// Its quotas, as they were at its last request.

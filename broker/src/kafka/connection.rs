@@ -36,7 +36,6 @@ use crate::security::throttle::Throttle;
 pub struct Connection {
     client: Rc<Client>,
     this: Weak<Connection>,
-    stream: Stream,
 }
 
 impl Holder for Connection {
@@ -59,7 +58,7 @@ impl ClientOfCore for Connection {
     }
 
     fn stream(&self) -> &Stream {
-        &self.stream
+        &self.client.stream
     }
 
     fn outbox(&self) -> &Rc<Outbox> {
@@ -68,7 +67,7 @@ impl ClientOfCore for Connection {
 
     fn close(&self) {
         self.outbox().close();
-        self.stream.shutdown();
+        self.client.stream.shutdown();
     }
 }
 
@@ -80,22 +79,27 @@ impl Connection {
             RefCell::new(Rc::new(Throttle::new(core.shard.security(), Arc::clone(&caller.borrow()))));
         let (outbox, session, last_resort) = (Rc::default(), RefCell::default(), Rc::default());
         let replies = ReplyQueue::new(&outbox, core.shard.meters());
-        let client = Rc::new(Client { core, id, caller, throttle, outbox, replies, session, last_resort });
-        Rc::new_cyclic(|this| Connection { client, this: this.clone(), stream })
+        let client =
+            Rc::new(Client { core, id, stream, caller, throttle, outbox, replies, session, last_resort });
+        Rc::new_cyclic(|this| Connection { client, this: this.clone() })
     }
 
     /// Serves the client until it disconnects, breaks the protocol, or is disconnected.
     pub async fn serve(self: Rc<Self>) {
         let sending = Rc::clone(&self);
         let sender = spawn(async move {
-            send_all(sending.outbox(), &sending.stream, sending.client.id.number).await;
+            send_all(sending.outbox(), &sending.client.stream, sending.client.id.number).await;
             sending.close();
         });
         let mut answerer = spawn(answer(Rc::clone(&self.client)));
         if let Err(ending) = self.receive().await {
             tracing::debug!(connection = self.client.id.number, %ending, "connection ended");
             if let Some(reason) = reason_of(&ending, &self.client.core.served) {
-                self.client.core.shard.security().unserved.note(WHO, self.stream.peer_addr().ip(), &reason);
+                self.client.core.shard.security().unserved.note(
+                    WHO,
+                    self.client.stream.peer_addr().ip(),
+                    &reason,
+                );
             }
         }
         self.client.replies.end();
@@ -114,7 +118,7 @@ impl Connection {
 
     async fn receive(&self) -> Result<(), Ending> {
         let (client, holder): (_, Weak<dyn Holder>) = (&self.client, self.this.clone());
-        let mut receiver = Receiver::new(&self.stream, client.core.shard.reassembly_budget(), holder);
+        let mut receiver = Receiver::new(&self.client.stream, client.core.shard.reassembly_budget(), holder);
         let mut login = Dialogue::new(client.core.shard.security(), &client.core.served);
         while !self.outbox().is_closed() {
             let mut appended = 0;

@@ -15,6 +15,7 @@ use ringlog_reactor::marks::mutant;
 use super::client::Client;
 use super::handlers::produce::append_all;
 use super::produced::Begun;
+use super::quota::hold_produce;
 use super::receiver::{Ending, Received, Receiver};
 use super::reply::Answer;
 use crate::limits::{MAX_PARTITIONS, REASSEMBLY_FREE_BYTES};
@@ -46,6 +47,8 @@ pub async fn begin(client: &Client, receiver: &mut Receiver<'_>, length: usize) 
     let transaction = Some(from.text().await?).filter(|id| !id.is_empty()).map(TransactionalId);
     let acks = from.number(2).await? as i16;
     let _within = from.number(4).await?;
+    // It waits only here, so that its client cannot time out between two of its batches.
+    let admitted = hold_produce(client, acks, length).await?;
     let mut begun = Begun::default();
     for _ in 0..from.length(4).await? {
         from.count_one()?;
@@ -71,7 +74,7 @@ pub async fn begin(client: &Client, receiver: &mut Receiver<'_>, length: usize) 
     while from.left > 0 {
         from.take(from.left.min(REASSEMBLY_FREE_BYTES)).await?;
     }
-    Ok(Box::pin(begun.reply(call.shard().meters().clone(), version, correlation as i32)))
+    Ok(admitted.complete(begun.reply(call.shard().meters().clone(), version, correlation as i32)))
 }
 
 /// The fields of a request that is still arriving.

@@ -22,6 +22,7 @@ pub mod login;
 mod long_produce;
 pub mod owners;
 mod produced;
+mod quota;
 pub mod receiver;
 pub mod reply;
 pub mod reply_queue;

@@ -1,7 +1,6 @@
 //! The batches of a produce that has begun, and the reply to it.
 
 use std::rc::Rc;
-use std::time::Duration;
 
 use ringlog_kafka::messages::produce_response::{
     BatchIndexAndErrorMessage, PartitionProduceResponse, TopicProduceResponse,
@@ -54,7 +53,7 @@ pub struct Begun {
     pub topics: Vec<(TopicName, Vec<BegunBatch>)>,
     pub wants_no_reply: bool,
     /// For how long the client is over its quota.
-    pub pause: Duration,
+    pub pause_ms: i32,
 }
 
 impl Begun {
@@ -68,7 +67,7 @@ impl Begun {
 
     /// Adds the next batches of the same request.
     pub fn add(&mut self, next: Begun) {
-        (self.wants_no_reply, self.pause) = (next.wants_no_reply, next.pause);
+        (self.wants_no_reply, self.pause_ms) = (next.wants_no_reply, next.pause_ms);
         for (name, partitions) in next.topics {
             match self.topics.last_mut() {
                 Some((last, all)) if *last == name => all.extend(partitions),
@@ -102,9 +101,8 @@ impl Begun {
             None if self.wants_no_reply => Reply::None,
             Some(why) if self.wants_no_reply => Reply::Close(why),
             _ => {
-                let response = ProduceResponse::default()
-                    .with_responses(responses)
-                    .with_throttle_time_ms(self.pause.as_millis() as i32);
+                let response =
+                    ProduceResponse::default().with_responses(responses).with_throttle_time_ms(self.pause_ms);
                 match reply::encode(version, correlation, &response) {
                     Ok(reply) => reply.into(),
                     Err(error) => Reply::Close(error.to_string()),

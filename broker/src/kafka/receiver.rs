@@ -36,6 +36,9 @@ pub enum Ending {
     /// A request was not completed in time.
     #[error("no progress for {} s", STALLED_AFTER.as_secs())]
     Stalled,
+    /// The client has closed the connection while a request waited for its quota.
+    #[error("the client has gone while it was over its quota")]
+    Gone,
 }
 
 impl From<Elapsed> for Ending {

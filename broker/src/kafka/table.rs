@@ -4,12 +4,12 @@ use std::pin::Pin;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use ringlog_kafka::kinds::ReplyBody;
 use ringlog_kafka::messages::ApiKey::{self, *};
 use ringlog_kafka::messages::TxnOffsetCommitRequest;
 use ringlog_kafka::reply;
 use ringlog_kafka::request::{Request, RequestError};
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
-use ringlog_security::access::Rate;
 
 use super::client::{Call, Client};
 use super::handlers::{
@@ -17,6 +17,7 @@ use super::handlers::{
     log_dirs, metadata, moves, offsets, partitions, produce, quotas, records, topics, transaction_tools,
     transactions, users,
 };
+use super::quota;
 use super::receiver::Ending;
 use super::reply::{Answer, Reply};
 use super::reply_queue::Waiting;
@@ -60,7 +61,11 @@ macro_rules! on {
     ($place:ident, $handler:path) => {
         Runs::On(Place::$place, |call, request| {
             let (correlation, asked) = (request.correlation, request.body());
-            Box::pin(async move { reply::encode(call.version, correlation, &$handler(&call, asked?).await) })
+            Box::pin(async move {
+                let mut body = $handler(&call, asked?).await;
+                body.set_throttle_ms(call.version, quota::stated_ms(&call));
+                reply::encode(call.version, correlation, &body)
+            })
         })
     };
 }
@@ -148,11 +153,12 @@ pub async fn begin(
     client.set_name(request.client.as_deref().unwrap_or_default());
     let call = client.call(*kind, version);
     call.shard().meters().requested(*kind);
-    let throttle = client.throttle();
-    throttle.take(Rate::Requests, 1).await;
+    if !matches!(runs, Runs::Produce) {
+        quota::hold(client, quota::rate_of(*kind), true).await?;
+    }
     let close = |error: RequestError| Reply::Close(error.to_string());
     let answer: Answer = match *runs {
-        Runs::Produce => return Ok(produce::begin(&call, &throttle, &request, in_place).await?),
+        Runs::Produce => return produce::begin(client, &call, &request, in_place).await,
         Runs::Login => unreachable!("`Dialogue::take` has answered it"),
         Runs::Fetch => {
             let client = Rc::clone(client);

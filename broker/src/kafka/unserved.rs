@@ -34,7 +34,7 @@ pub fn reason_of(ending: &Ending, served: &[Served]) -> Option<String> {
         }
         Ending::Request(error) => Some(error.to_string()),
         Ending::Login(why) => Some((*why).to_owned()),
-        Ending::Io(_) | Ending::Stalled => None,
+        Ending::Io(_) | Ending::Stalled | Ending::Gone => None,
     }
 }
 

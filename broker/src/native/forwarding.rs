@@ -43,9 +43,7 @@ impl Forwarding {
 
     /// Sends a request to the core that must handle it. Waits until there is room.
     pub async fn forward(&self, peers: &Peers, to: u32, frame: Bytes, permit: Option<ReassemblyPermit>) {
-        while !self.has_room(frame.len()) && !self.ended.get() {
-            self.handled.notified().await;
-        }
+        self.wait_for_room(frame.len()).await;
         let number = self.next.get();
         self.next.set(number + 1);
         self.under_way.borrow_mut().insert(number, (frame.len(), permit));
@@ -53,6 +51,13 @@ impl Forwarding {
         peers
             .send(to, PeerMessage::Forward { from: self.from, caller: self.caller.clone(), number, frame })
             .await;
+    }
+
+    /// Waits until a request of this size may be sent, or the connection has ended.
+    pub async fn wait_for_room(&self, bytes: usize) {
+        while !self.has_room(bytes) && !self.ended.get() {
+            self.handled.notified().await;
+        }
     }
 
     fn has_room(&self, more: usize) -> bool {

@@ -9,6 +9,7 @@
 //! - Requests are executed in the order in which they were received. A request that has to wait stops the
 //!   reading of this socket only.
 //! - While a connection waits, it holds no receive buffer of the core. The remaining bytes are copied first.
+//! - A request that waits for a quota is dropped if its client has gone, unless it wants no reply.
 //! - The time limit for a frame is extended by the time that the connection waited for the broker.
 
 use std::ops::ControlFlow::{self, Break, Continue};
@@ -16,13 +17,14 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use ringlog_protocol::{ErrorCode, FrameError, FrameHeader, Kind, split_frame};
-use ringlog_reactor::marks::reached;
+use ringlog_protocol::frame::AT_BASE_OFFSET;
+use ringlog_protocol::{Ack, ErrorCode, FrameError, FrameHeader, Kind, split_frame};
+use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::net::RecvBuf;
 use ringlog_reactor::{Elapsed, Instant, now, timeout};
 use ringlog_security::access::Rate;
 
-use crate::limits::{PEEK_BYTES, REASSEMBLY_FREE_BYTES, STALLED_AFTER};
+use crate::limits::{PEEK_BYTES, QUOTA_WINDOW, REASSEMBLY_FREE_BYTES, STALLED_AFTER};
 use crate::native::forwarding::Forwarding;
 use crate::native::request::{Handled, Request};
 use crate::native::session::Session;
@@ -49,6 +51,9 @@ pub enum Ending {
     /// A frame was not completed in time.
     #[error("no progress for {} s", STALLED_AFTER.as_secs())]
     Stalled,
+    /// The client has closed the connection while a request waited for its quota.
+    #[error("the client has gone while it was over its quota")]
+    Gone,
 }
 
 impl From<Elapsed> for Ending {
@@ -322,14 +327,27 @@ impl<'a> Receiver<'a> {
         self.input.release_buffer();
         match reason {
             WaitReason::Busy => self.parts.session.wait_until_free().await,
-            WaitReason::Quota(rate) => self.parts.session.throttle.wait(rate).await,
+            WaitReason::Quota(rate) => {
+                self.parts.session.throttle.wait(rate).await;
+                self.check_client_is_there()?;
+            }
             WaitReason::NoRoom => self.parts.shard.store().room().await,
             WaitReason::Memory { have, whole } => self.wait_for_memory(have, whole).await,
             WaitReason::Check { limit } => self.check(limit).await?,
-            WaitReason::Elsewhere { shard } => self.forward(shard).await,
+            WaitReason::Elsewhere { shard } => self.forward(shard).await?,
         }
         self.frame_began = self.frame_began + (now() - paused);
         Ok(())
+    }
+
+    /// Fails if the client has gone, and the waiting frame wants a reply. The socket is not read meanwhile.
+    fn check_client_is_there(&self) -> Result<(), Ending> {
+        let FrameHeader { kind, flags, .. } = self.front.expect("its frame waits").header;
+        let wants_reply = kind != Kind::Produce || flags & !AT_BASE_OFFSET != Ack::None.flags();
+        match wants_reply && self.parts.stream.has_peer_closed() && !mutant("gone-native-client-served") {
+            true => Err(Ending::Gone),
+            false => Ok(()),
+        }
     }
 
     async fn wait_for_memory(&mut self, have: usize, whole: usize) {
@@ -368,7 +386,14 @@ impl<'a> Receiver<'a> {
     }
 
     /// Sends the waiting frame to the core that must handle it.
-    async fn forward(&mut self, to: u32) {
+    async fn forward(&mut self, to: u32) -> Result<(), Ending> {
+        if self.parts.shard.security().has_quotas() {
+            // The other core may hold earlier requests, and cannot see that the client has gone.
+            let bytes = self.front.expect("its frame waits").header.frame_len();
+            while timeout(QUOTA_WINDOW / 10, self.parts.forwarding.wait_for_room(bytes)).await.is_err() {
+                self.check_client_is_there()?;
+            }
+        }
         let front = self.front.take().expect("its frame waits");
         let (frame, permit) = match front.is_reassembled {
             true => self.partial.take(),
@@ -376,5 +401,6 @@ impl<'a> Receiver<'a> {
         };
         let Parts { shard, forwarding, .. } = &self.parts;
         forwarding.forward(shard.peers(), to, frame, permit).await;
+        Ok(())
     }
 }

@@ -139,6 +139,10 @@ impl Stream {
         }
     }
 
+    pub fn has_peer_closed(&self) -> bool {
+        self.socket.has_peer_closed()
+    }
+
     pub fn shutdown(&self) {
         self.socket.shutdown();
     }

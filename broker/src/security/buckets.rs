@@ -23,10 +23,19 @@ pub struct Bucket {
 impl Bucket {
     /// Counts bytes, requests or partitions.
     pub fn charge(&self, amount: usize) {
-        let (age, cost) =
-            (self.created.elapsed().as_nanos() as u64, (amount as f64 * 1e9 / self.per_second) as u64);
+        let (age, cost) = (self.created.elapsed().as_nanos() as u64, self.nanos_for(amount));
         let _ =
             self.paid_until.fetch_update(Relaxed, Relaxed, |until| Some(until.max(age).saturating_add(cost)));
+    }
+
+    /// Takes a charge back.
+    pub fn refund(&self, amount: usize) {
+        let cost = self.nanos_for(amount);
+        let _ = self.paid_until.fetch_update(Relaxed, Relaxed, |until| Some(until.saturating_sub(cost)));
+    }
+
+    fn nanos_for(&self, amount: usize) -> u64 {
+        (amount as f64 * 1e9 / self.per_second) as u64
     }
 
     /// How long its clients must wait.

@@ -58,9 +58,23 @@ impl Throttle {
         self.with(rate, |bucket| bucket.charge(amount));
     }
 
-    /// How long the client waits before it asks again. Its quota may change meanwhile.
+    /// Takes back what was counted for a request that is not served.
+    pub fn refund(&self, rate: Rate, amount: usize) {
+        self.with(rate, |bucket| bucket.refund(amount));
+    }
+
+    /// How long the client's next request has to wait.
     pub fn pause(&self, rate: Rate) -> Duration {
-        self.with(rate, Bucket::debt).unwrap_or_default().min(QUOTA_WINDOW)
+        self.with(rate, Bucket::debt).unwrap_or_default()
+    }
+
+    /// The whole pause for a reply, in milliseconds: that of this rate, or that of the requests.
+    pub fn stated_ms(&self, rate: Rate) -> i32 {
+        let mut pause = self.pause(rate).max(self.pause(Rate::Requests));
+        if mutant("pause-understated") {
+            pause = pause.min(QUOTA_WINDOW);
+        }
+        i32::try_from(pause.as_micros().div_ceil(1000)).unwrap_or(i32::MAX)
     }
 
     /// Waits until the client is within its quota, and then counts this amount.
@@ -71,9 +85,9 @@ impl Throttle {
         self.charge(rate, amount);
     }
 
-    /// Waits for one [`pause`](Throttle::pause).
+    /// Waits for the [`pause`](Throttle::pause), or for its first part: the quota may change meanwhile.
     pub async fn wait(&self, rate: Rate) {
-        let pause = self.pause(rate);
+        let pause = self.pause(rate).min(QUOTA_WINDOW);
         *self.security.counts.borrow_mut().throttled.entry(rate).or_default() += pause;
         sleep(pause).await;
     }

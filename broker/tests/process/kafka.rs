@@ -69,11 +69,11 @@ impl KafkaClient {
     }
 }
 
-fn start(data: &Path) -> Broker {
+pub fn start(data: &Path) -> Broker {
     Broker::start_with(data, &["--cores", "2", "--kafka-listen", "127.0.0.1:0"])
 }
 
-fn port_of(broker: &Broker) -> SocketAddr {
+pub fn port_of(broker: &Broker) -> SocketAddr {
     let address = broker.ready.split("for Kafka on ").nth(1).and_then(|rest| rest.split(',').next());
     address.and_then(|address| address.parse().ok()).expect("it listens for Kafka's clients")
 }

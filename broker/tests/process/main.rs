@@ -20,6 +20,7 @@ mod kafka;
 mod large;
 mod monitoring;
 mod produce;
+mod quotas;
 #[path = "../../../storage/tests/common/random_damage.rs"]
 mod random_damage;
 mod readers;

@@ -24,6 +24,8 @@ pub const MUTANTS: &[Mutant] = &[
         .found_by(Finder::Machine),
     mutant("nodes-wait-for-logins", "handshakes of nodes wait in one queue with logins", "7 liveness")
         .found_by(Finder::Machine),
+    mutant("gone-client-not-probed", "a client that leaves with a full socket is not noticed", "2 offset")
+        .found_by(Finder::Machine),
     mutant("moved-socket-kept", "a socket stays in the epoll of the core that it has left", "7 liveness")
         .found_by(Finder::Machine),
 ];

@@ -85,6 +85,20 @@ pub const MUTANTS: &[Mutant] = &[
         "7 liveness",
     )
     .found_by(Finder::Broker),
+    mutant("pause-understated", "a reply states a shorter pause than the next request gets", "2 offset")
+        .found_by(Finder::Broker),
+    mutant(
+        "gone-client-served",
+        "a request that waits for a quota is served after its client has gone",
+        "2 offset",
+    )
+    .found_by(Finder::Broker),
+    mutant(
+        "gone-native-client-served",
+        "a batch that waits for a quota is stored after its client has gone",
+        "2 offset",
+    )
+    .found_by(Finder::Broker),
     mutant("audit-before-commit", "a change that has failed is recorded as done", "the audit topic is true")
         .found_by(Finder::Broker),
     mutant("allow-before-deny", "a rule that allows wins over one that denies", RULES)

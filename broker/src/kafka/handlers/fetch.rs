@@ -176,7 +176,7 @@ fn conclude(client: &Client, fetching: Fetching, gathered: &mut Gathered) -> Out
     }
     let throttle = client.throttle();
     throttle.charge(Rate::Consume, gathered.bytes);
-    let pause_ms = throttle.pause(Rate::Consume).as_millis() as i32;
+    let pause_ms = throttle.stated_ms(Rate::Consume);
     client.outbox.set_send_bytes(shard.store().step_bytes(SEND_BYTES));
     gathered.reply(&client.outbox, &mut client.session.borrow_mut(), header, pause_ms);
     Outcome::Sent

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ringlog_kafka::messages::{ProduceRequest, TopicName};
 use ringlog_kafka::reply::text;
-use ringlog_kafka::request::{Request, RequestError};
+use ringlog_kafka::request::Request;
 use ringlog_kafka::{Code, Header};
 use ringlog_protocol::Ack;
 use ringlog_protocol::batch::compact::without_key;
@@ -19,10 +19,12 @@ use ringlog_security::access::{Operation, Rate, Resource};
 use ringlog_storage::{AppendError, Partition, PartitionId, TopicAck};
 
 use crate::coordinators::transactions::joining::{JoinTransaction, TransactionOf, join_transaction};
-use crate::kafka::client::Call;
+use crate::kafka::client::{Call, Client};
 use crate::kafka::errors::{Refusal, refusal};
 use crate::kafka::owners::on_owners;
 use crate::kafka::produced::{Appended, Begun, RefusedBatch};
+use crate::kafka::quota::{Admitted, hold_produce};
+use crate::kafka::receiver::Ending;
 use crate::kafka::reply_queue::{InPlace, Waiting};
 use crate::limits::MAX_NAMED_RECORDS;
 use crate::ops::append::{StoredLater, append};
@@ -35,11 +37,11 @@ use crate::shard::state::Shard;
 
 /// Appends the batches, except for the first `in_place`, which are in the log already.
 pub async fn begin(
+    client: &Client,
     call: &Call,
-    throttle: &Throttle,
     request: &Request,
     in_place: usize,
-) -> Result<Waiting, RequestError> {
+) -> Result<Waiting, Ending> {
     let (mut asked, mut skipped): (ProduceRequest, _) = (request.body()?, in_place);
     asked.topic_data.retain_mut(|topic| {
         let here = skipped.min(topic.partition_data.len());
@@ -47,10 +49,16 @@ pub async fn begin(
         skipped -= here;
         here == 0 || !topic.partition_data.is_empty()
     });
-    let (rest, &Request { version, correlation, .. }) = (append_all(call, throttle, asked).await, request);
+    // A request that was begun in place has arrived before its client had a quota.
+    let admitted = match in_place {
+        0 => hold_produce(client, asked.acks, batches_of(&asked).map(Bytes::len).sum()).await?,
+        _ => Admitted::default(),
+    };
+    let (rest, &Request { version, correlation, .. }) =
+        (append_all(call, &client.throttle(), asked).await, request);
     if in_place == 0 {
         let reply = rest.reply(Rc::clone(call.shard().meters()), version, correlation);
-        return Ok(Waiting::Later(Box::pin(reply), Some(call.kind)));
+        return Ok(Waiting::Later(admitted.complete(reply), Some(call.kind)));
     }
     let (header, wants_reply) = (Header { version, correlation }, !rest.wants_no_reply);
     Ok(Waiting::InPlace(InPlace { header, batches: in_place, wants_reply, rest: Some(Box::new(rest)) }))
@@ -87,18 +95,22 @@ pub struct NewBatch {
     transaction: Option<TransactionOf>,
 }
 
-/// Appends the batches of a request.
+fn batches_of(asked: &ProduceRequest) -> impl Iterator<Item = &Bytes> {
+    asked.topic_data.iter().flat_map(|topic| &topic.partition_data).flat_map(|data| &data.records)
+}
+
+/// Appends the batches of a request that was counted for the client's quota.
 pub async fn append_all(call: &Call, throttle: &Throttle, asked: ProduceRequest) -> Begun {
     let (shard, version) = (call.shard(), call.version);
-    let sent = asked.topic_data.iter().flat_map(|topic| &topic.partition_data).flat_map(|data| &data.records);
-    throttle.take(Rate::Produce, sent.clone().map(Bytes::len).sum()).await;
     if mutant("throttle-before-answer") {
         throttle.take(Rate::Produce, 0).await;
     }
     let transaction = asked.transactional_id.as_ref();
     let allowed = match transaction.filter(|id| !id.is_empty()) {
         Some(id) => call.check(Operation::Write, Resource::transaction(id)),
-        None if needs_id(shard, sent.map(|batch| &batch[..])) => Err(ErrorKind::TransactionDenied),
+        None if needs_id(shard, batches_of(&asked).map(|batch| &batch[..])) => {
+            Err(ErrorKind::TransactionDenied)
+        }
         None => Ok(()),
     };
     let transaction =
@@ -140,7 +152,7 @@ pub async fn append_all(call: &Call, throttle: &Throttle, asked: ProduceRequest)
     Begun {
         topics: topics.collect(),
         wants_no_reply: ack == Ok(Ack::None),
-        pause: throttle.pause(Rate::Produce),
+        pause_ms: throttle.stated_ms(Rate::Produce),
     }
 }
 

@@ -5,6 +5,7 @@ mod defaults;
 mod kafka_requests;
 mod logins;
 mod native_requests;
+mod pauses;
 mod quotas;
 mod rules;
 mod tls;
