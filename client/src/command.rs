@@ -79,6 +79,8 @@ pub(crate) enum Command {
     /// Asks the broker that has a group.
     Group {
         ask: GroupRequest,
+        /// How long to wait for that broker.
+        patience: Duration,
         reply: ReplyTo<GroupReply, AdminError>,
     },
     /// Names all groups.

@@ -22,8 +22,8 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    /// Whether the broker no longer knows the handle, or its topic is gone. Only opening the partition again
-    /// shows whether a new topic has the same name.
+    /// Whether the partition must be opened again: another node may lead it, the broker no longer knows the
+    /// handle, or the topic is gone. Only that shows whether a new topic has the same name.
     pub(crate) fn invalidates_handle(&self) -> bool {
         matches!(
             self.code,
@@ -32,7 +32,14 @@ impl Refusal {
                 | ErrorCode::UnknownPartition
                 | ErrorCode::NotLeader
                 | ErrorCode::LeadershipLost
+                | ErrorCode::StorageFailed
         )
+    }
+
+    /// Whether a broker of a cluster has failed, or was replaced, during the request. The request may have
+    /// had its effect, and another broker can answer it.
+    pub(crate) fn is_for_next_leader(&self) -> bool {
+        matches!(self.code, ErrorCode::LeadershipLost | ErrorCode::StorageFailed | ErrorCode::Undecided)
     }
 }
 
@@ -161,6 +168,7 @@ impl ConnectError {
             Self::NoBroker { .. }
             | Self::NoAnswer { .. }
             | Self::ClosedEarly { .. }
+            | Self::OtherNode { .. }
             | Self::UnknownHost { .. } => true,
             Self::Refused { refusal, .. } => refusal.retryable,
             _ => false,
@@ -386,6 +394,7 @@ pub enum DeliveryError {
     },
     /// The broker refused the batch permanently. The record is not in the log, except with the code
     /// [`StorageFailed`](ErrorCode::StorageFailed): it may then be in the log after the broker's next start.
+    /// In a cluster, the batch is sent to the next leader instead.
     #[error(transparent)]
     Refused(#[from] Refusal),
     /// The topic was deleted before the record was sent, and another one was created with the same name. The

@@ -11,12 +11,13 @@ use std::time::Duration;
 use ringlog_protocol::messages::{
     GroupAction, GroupOffset, GroupPartition, GroupReply, GroupRequest, TopicMetadata, TransactionReply,
 };
+use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{Instant, now};
 
 use crate::command::{Command, CommandSender};
 use crate::consumer::{Consumer, ConsumerBuilder};
-use crate::error::{AdminError, ErrorCode, GroupError, TransactionError};
-use crate::limits::NEXT_LEADER_WITHIN;
+use crate::error::{AdminError, ConnectError, ErrorCode, GroupError, OpenError, TransactionError};
+use crate::limits::{AUTO_COMMIT_WITHIN, COORDINATOR_WITHIN, NEXT_LEADER_WITHIN, TOPIC_KNOWN_WITHIN};
 use crate::membership::Membership;
 use crate::plan::OffsetReset;
 use crate::position::Position;
@@ -80,6 +81,7 @@ impl GroupBuilder {
             commits_itself,
             committed,
             seen: 0,
+            lacked_topics_at: None,
             losses: 0,
             parts: Vec::new(),
             turn: 0,
@@ -106,6 +108,8 @@ pub struct GroupConsumer {
     committed: bool,
     /// The version of the assignment that `parts` was built from.
     seen: u64,
+    /// When a broker did not know all topics of that assignment. They are looked up again.
+    lacked_topics_at: Option<Instant>,
     /// How often the group has given all partitions of this member to others.
     losses: u64,
     parts: Vec<Part>,
@@ -146,6 +150,7 @@ impl Next {
 
 impl GroupConsumer {
     /// The next record, of any partition. If the future is dropped before it is ready, no record is lost.
+    /// While brokers are offline, this waits for them.
     ///
     /// # Errors
     /// After an error about one partition, the others go on: call it again.
@@ -153,15 +158,20 @@ impl GroupConsumer {
         loop {
             if self.commits_itself && now() - self.committed_at >= COMMIT_EVERY {
                 // The next commit has these offsets too.
-                let _ = self.commit().await;
+                let _ = self.store(None, AUTO_COMMIT_WITHIN).await;
+                self.committed_at = now();
             }
             let member = Arc::clone(&self.member);
             let mut heard = pin!(member.heard());
             if let Some(failure) = member.take_failure() {
                 return Err(failure.into());
             }
-            if member.version() != self.seen {
-                self.change_partitions().await?;
+            let lacks_topics = self.lacked_topics_at.is_some_and(|at| now() - at >= TOPIC_KNOWN_WITHIN);
+            if member.version() != self.seen || lacks_topics {
+                match self.change_partitions().await {
+                    Err(error) if is_temporary(&error) && !mutant("outage-ends-member") => heard.await,
+                    changed => changed?,
+                }
                 continue;
             }
             let next = poll_fn(|context| match self.poll_record(context) {
@@ -192,7 +202,7 @@ impl GroupConsumer {
     async fn change_partitions(&mut self) -> Result<(), GroupError> {
         if self.commits_itself {
             // Without it, the next readers begin at the last commit.
-            let _ = self.commit().await;
+            let _ = self.store(None, NEXT_LEADER_WITHIN).await;
         }
         let losses = self.member.id().2;
         if losses != self.losses {
@@ -209,7 +219,8 @@ impl GroupConsumer {
         if !self.member.reads(version) {
             return Ok(());
         }
-        if by_topic.len() > self.parts.len() {
+        let count = by_topic.len();
+        if count > self.parts.len() {
             let topics = self.commands.request(|reply| Command::Topics { reply }).await?;
             let Some(committed) = self.committed(self.unknown(&topics, &by_topic), version).await? else {
                 return Ok(());
@@ -217,42 +228,67 @@ impl GroupConsumer {
             for topic in topics {
                 let is_read = self.parts.iter().any(|part| part.topic_id == topic.id);
                 let Some(partitions) = by_topic.remove(&topic.id).filter(|_| !is_read) else { continue };
-                let (topic_id, name): (_, Arc<str>) = (topic.id, topic.name.as_str().into());
-                let mut offsets = Vec::new();
-                for partition in &partitions {
-                    let key = (Arc::clone(&name), *partition);
-                    let own = self.positions.get(&key).map(|next| next.offset);
-                    let of_group = committed.get(&(topic.name.clone(), *partition)).copied();
-                    let offset = match own.or(of_group) {
-                        Some(offset) => offset,
-                        // The group begins here, also if another member reads the first record.
-                        None => {
-                            let (topic, partition, at) = (Arc::clone(&name), *partition, self.from.into());
-                            let patience = NEXT_LEADER_WITHIN;
-                            let ask = |reply| Command::Offsets { topic, partition, at, patience, reply };
-                            let offset = self.commands.request(ask).await?.1.offset;
-                            let next = Next { topic_id, offset, is_read: false, is_committed: false };
-                            self.positions.insert(key, next);
-                            offset
-                        }
-                    };
-                    offsets.push((*partition, offset));
-                }
-                let reset = match self.from {
-                    Position::End => OffsetReset::Latest,
-                    _ => OffsetReset::Earliest,
-                };
-                let consumer = ConsumerBuilder::new(self.commands.clone(), &topic.name)
-                    .topic_id(topic.id)
-                    .partitions(partitions.iter().copied())
-                    .from_offsets(offsets)
-                    .offset_reset(reset);
-                let consumer = if self.committed { consumer.read_committed() } else { consumer };
-                self.parts.push(Part { topic_id: topic.id, partitions, consumer: consumer.build().await? });
+                let part = self.open(&topic, partitions, &committed).await?;
+                self.parts.push(part);
             }
         }
+        self.lacked_topics_at = (self.parts.len() < count).then(now);
         self.seen = version;
         Ok(())
+    }
+
+    /// Begins to read partitions of a topic.
+    async fn open(
+        &mut self,
+        topic: &TopicMetadata,
+        partitions: Vec<u32>,
+        committed: &BTreeMap<(String, u32), i64>,
+    ) -> Result<Part, GroupError> {
+        let (topic_id, name): (_, Arc<str>) = (topic.id, topic.name.as_str().into());
+        let mut offsets = Vec::new();
+        for &partition in &partitions {
+            let own = self.positions.get(&(Arc::clone(&name), partition)).map(|next| next.offset);
+            let offset = match own.or(committed.get(&(topic.name.clone(), partition)).copied()) {
+                Some(offset) => Some(offset),
+                None => self.begin(&name, topic_id, partition).await?,
+            };
+            offsets.extend(offset.map(|offset| (partition, offset)));
+        }
+        let reset = match self.from {
+            Position::End => OffsetReset::Latest,
+            _ => OffsetReset::Earliest,
+        };
+        let consumer = ConsumerBuilder::new(self.commands.clone(), &topic.name)
+            .topic_id(topic_id)
+            .partitions(partitions.iter().copied())
+            .from(self.from)
+            .from_offsets(offsets)
+            .offset_reset(reset);
+        let consumer = if self.committed { consumer.read_committed() } else { consumer };
+        Ok(Part { topic_id, partitions, consumer: consumer.build().await? })
+    }
+
+    /// Looks up where the group begins in a partition. That holds also if another member reads the first
+    /// record. `None` if the partition has no leader, and its position means the same offset later: the other
+    /// partitions do not wait for it then.
+    async fn begin(
+        &mut self,
+        name: &Arc<str>,
+        topic_id: u64,
+        partition: u32,
+    ) -> Result<Option<i64>, GroupError> {
+        let is_moving = self.from == Position::End || mutant("member-awaits-all-leaders");
+        let patience = if is_moving { NEXT_LEADER_WITHIN } else { Duration::ZERO };
+        let (topic, at) = (Arc::clone(name), self.from.into());
+        let ask = |reply| Command::Offsets { topic, partition, at, patience, reply };
+        let offset = match self.commands.request(ask).await.map_err(GroupError::Admin) {
+            Ok((_, found)) => found.offset,
+            Err(error) if !is_moving && is_temporary(&error) => return Ok(None),
+            Err(error) => return Err(error),
+        };
+        let next = Next { topic_id, offset, is_read: false, is_committed: false };
+        self.positions.insert((Arc::clone(name), partition), next);
+        Ok(Some(offset))
     }
 
     /// Forgets what this member has read in other partitions.
@@ -286,7 +322,11 @@ impl GroupConsumer {
         let ask = GroupRequest { group: self.member.group().to_owned(), action };
         while self.member.version() == version {
             let ask = ask.clone();
-            match self.commands.request(|reply| Command::Group { ask, reply }).await {
+            match self
+                .commands
+                .request(|reply| Command::Group { ask, patience: NEXT_LEADER_WITHIN, reply })
+                .await
+            {
                 Ok(GroupReply::Offsets { offsets }) => {
                     let offset = |one: GroupOffset| ((one.topic, one.partition), one.offset);
                     return Ok(Some(offsets.into_iter().map(offset).collect()));
@@ -302,8 +342,10 @@ impl GroupConsumer {
     /// Stores up to where this member has read. When this returns `true`, the offsets of all records that
     /// `next` has returned are on stable storage, and the group does not read these records again. `false`:
     /// other members have got partitions of this one since the last commit, and begin there.
+    ///
+    /// If the broker of the group has failed, this waits up to a minute for the next one.
     pub async fn commit(&mut self) -> Result<bool, AdminError> {
-        self.store(None).await
+        self.store(None, COORDINATOR_WITHIN).await
     }
 
     /// Commits the offsets with a transaction.
@@ -315,7 +357,7 @@ impl GroupConsumer {
         if self.commits_itself {
             return Err(TransactionError::CommitsItself);
         }
-        Ok(self.store(Some((id, stamp))).await?)
+        Ok(self.store(Some((id, stamp)), COORDINATOR_WITHIN).await?)
     }
 
     /// Whether there is anything to commit.
@@ -329,7 +371,11 @@ impl GroupConsumer {
         self.forget(self.losses);
     }
 
-    async fn store(&mut self, transaction: Option<(&str, TransactionReply)>) -> Result<bool, AdminError> {
+    async fn store(
+        &mut self,
+        transaction: Option<(&str, TransactionReply)>,
+        patience: Duration,
+    ) -> Result<bool, AdminError> {
         self.committed_at = now();
         if self.has_lost_some && transaction.is_some() {
             self.forget(self.losses);
@@ -369,7 +415,7 @@ impl GroupConsumer {
                 }
             };
             let ask = GroupRequest { group: self.member.group().to_owned(), action };
-            match self.commands.request(|reply| Command::Group { ask, reply }).await {
+            match self.commands.request(|reply| Command::Group { ask, patience, reply }).await {
                 Ok(_) => break,
                 // The member has another epoch since, or is lost. The next heartbeat finds out.
                 Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::UnknownMember => {
@@ -393,11 +439,26 @@ impl GroupConsumer {
     /// Leaves the group, so that other members get the partitions at once. Unless the application commits
     /// itself, the last offsets are committed first.
     pub async fn close(mut self) -> Result<(), AdminError> {
-        let committed = if self.commits_itself { self.commit().await.map(drop) } else { Ok(()) };
+        let committed =
+            if self.commits_itself { self.store(None, NEXT_LEADER_WITHIN).await.map(drop) } else { Ok(()) };
         self.parts.clear();
         self.member.leave();
         self.member.left().await;
         committed
+    }
+}
+
+/// Whether the error ends when the brokers are back.
+fn is_temporary(error: &GroupError) -> bool {
+    match error {
+        GroupError::Admin(AdminError::Connect(error)) | GroupError::Open(OpenError::Connect(error)) => {
+            *error != ConnectError::Closed && !error.is_about_identity()
+        }
+        GroupError::Admin(AdminError::Refused(refusal)) | GroupError::Open(OpenError::Refused(refusal)) => {
+            refusal.retryable
+        }
+        GroupError::Admin(AdminError::OutcomeUnknown) | GroupError::Open(OpenError::ConnectionLost) => true,
+        _ => false,
     }
 }
 

@@ -61,6 +61,15 @@ pub(crate) const DISTRUSTED_FOR: Duration = Duration::from_secs(3);
 pub(crate) const NODES_ASKED_EVERY: Duration = Duration::from_secs(60);
 /// How long a request about a partition waits for its next leader, in a cluster.
 pub(crate) const NEXT_LEADER_WITHIN: Duration = Duration::from_secs(10);
+/// How long a commit, a transaction or a named producer waits for its broker (Kafka's `max.block.ms`).
+pub(crate) const COORDINATOR_WITHIN: Duration = Duration::from_secs(60);
+/// How long a commit that the application has not asked for waits for its broker. No record is returned
+/// meanwhile.
+pub(crate) const AUTO_COMMIT_WITHIN: Duration = Duration::from_millis(500);
+/// How long the client looks for a node with the newest state of the cluster, if another one has answered.
+pub(crate) const CURRENT_FOUND_WITHIN: Duration = Duration::from_millis(2_500);
+/// How long such a node gets admin requests before the client checks its state again.
+pub(crate) const CURRENT_FOR: Duration = Duration::from_secs(1);
 
 /// How often a client looks for partitions that were added to its topics.
 pub(crate) const TOPICS_CHECKED_EVERY: Duration = Duration::from_secs(10);

@@ -119,7 +119,9 @@ impl Membership {
                 state.version += 1;
                 state.losses += 1;
             }
-            Err(error @ AdminError::Refused(refusal)) if !refusal.code.is_retryable() => {
+            Err(error @ AdminError::Refused(refusal))
+                if !refusal.code.is_retryable() && !refusal.is_for_next_leader() =>
+            {
                 state.failure = Some(error.clone());
             }
             // The broker may not know what the consumer reads.

@@ -6,18 +6,20 @@ use std::time::Duration;
 use ringlog_protocol::Kind;
 use ringlog_protocol::batch::split_batches;
 use ringlog_protocol::codec::first_since;
+use ringlog_protocol::internal_topics::GROUPS_TOPIC;
 use ringlog_protocol::limits::MAX_DECOMPRESSED_BYTES;
 use ringlog_protocol::messages::{
-    AccessReply, AccessRequest, AlterTopic, ChangeCluster, CreateTopic, DeleteTopic, DescribeCluster,
-    DescribeClusterReply, DescribeReplicas, Fetch, GroupAction, GroupReply, GroupRequest, ListOffsets,
-    ListOffsetsReply, Opened, Position, ReplicaState, TopicMetadata, Upgrade, UpgradeAction, UpgradeReply,
+    AccessReply, AccessRequest, AlterTopic, ChangeCluster, CreateTopic, DeleteTopic, DescribeClusterReply,
+    DescribeReplicas, Fetch, GroupAction, GroupReply, GroupRequest, ListOffsets, ListOffsetsReply, Opened,
+    Position, ReplicaState, TopicMetadata, Upgrade, UpgradeAction, UpgradeReply,
 };
 
 use super::connection::{Connection, RequestError, unexpected_reply};
-use super::next_leader::NextLeader;
+use super::next_leader::{NextLeader, is_temporary};
 use super::node_shard::NodeShard;
 use super::pool::Pool;
 use crate::error::{AdminError, ErrorCode, Refusal};
+use crate::limits::NEXT_LEADER_WITHIN;
 use crate::session::Reply;
 
 /// Creates a topic.
@@ -54,7 +56,7 @@ pub(crate) async fn delete_topic(pool: &Arc<Pool>, name: String) -> Result<(), A
 
 /// All topics.
 pub(crate) async fn topics(pool: &Arc<Pool>) -> Result<Vec<TopicMetadata>, AdminError> {
-    let mut topics = pool.metadata(None).await?;
+    let mut topics = pool.current_metadata(None).await?;
     topics.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(topics)
 }
@@ -64,10 +66,7 @@ pub(crate) async fn cluster(
     pool: &Arc<Pool>,
     topic: Option<String>,
 ) -> Result<DescribeClusterReply, AdminError> {
-    match ask_once(pool, Kind::DescribeCluster, &DescribeCluster { topic }).await? {
-        Reply::Cluster(found) => Ok(found),
-        other => Err(unexpected_reply(&other).into()),
-    }
+    pool.describe(topic).await?.reply
 }
 
 /// Changes the cluster. Returns how many partitions still have to move.
@@ -78,8 +77,20 @@ pub(crate) async fn change_cluster(pool: &Arc<Pool>, change: &ChangeCluster) -> 
     }
 }
 
-/// The names and the states of all groups.
+/// The names and the states of all groups. If a node has failed, this waits until others have its groups.
 pub(crate) async fn groups(pool: &Arc<Pool>) -> Result<Vec<(String, String)>, AdminError> {
+    let mut next_leader = NextLeader::within(NEXT_LEADER_WITHIN);
+    loop {
+        let answer = groups_now(pool).await;
+        if !answer.as_ref().is_err_and(|error| is_without_leader(pool, error))
+            || !next_leader.wait(pool, GROUPS_TOPIC).await
+        {
+            return answer;
+        }
+    }
+}
+
+async fn groups_now(pool: &Arc<Pool>) -> Result<Vec<(String, String)>, AdminError> {
     let request = GroupRequest { group: String::new(), action: GroupAction::List };
     let mut groups = Vec::new();
     // The client may not know the addresses of the other nodes yet.
@@ -97,7 +108,7 @@ pub(crate) async fn groups(pool: &Arc<Pool>) -> Result<Vec<(String, String)>, Ad
 
 /// Lists, changes or tests users, rules and quotas.
 pub(crate) async fn access(pool: &Arc<Pool>, ask: &AccessRequest) -> Result<AccessReply, AdminError> {
-    let connection = pool.connection(None).await?;
+    let connection = pool.current().await?;
     if !connection.has_security() {
         let message = "it is older than version 0.2, and has no users, rules or quotas".into();
         return Err(Refusal { code: ErrorCode::UnsupportedVersion, retryable: false, message }.into());
@@ -154,9 +165,11 @@ pub(crate) async fn offsets(
     let mut next_leader = NextLeader::within(patience);
     loop {
         let answer = offsets_now(pool, topic, partition, at).await;
-        if !answer.as_ref().is_err_and(|error| is_without_leader(pool, error))
-            || !next_leader.wait(pool, topic).await
-        {
+        if !answer.as_ref().is_err_and(|error| is_without_leader(pool, error)) {
+            return answer;
+        }
+        pool.distrust_leader(topic, partition);
+        if !next_leader.wait(pool, topic).await {
             return answer;
         }
     }
@@ -165,9 +178,8 @@ pub(crate) async fn offsets(
 /// Whether another broker may answer soon.
 fn is_without_leader(pool: &Pool, error: &AdminError) -> bool {
     match error {
-        AdminError::Refused(refusal) => refusal.code == ErrorCode::NotLeader,
-        AdminError::Connect(_) | AdminError::OutcomeUnknown => pool.is_cluster(),
-        _ => false,
+        AdminError::Refused(refusal) if refusal.code == ErrorCode::NotLeader => true,
+        _ => pool.is_cluster() && is_temporary(pool, error),
     }
 }
 
@@ -256,18 +268,31 @@ async fn exact(
     })
 }
 
-/// Sends a request that must not run twice. It is repeated only if the first one was certainly not sent.
+/// Sends a request that must not run twice. It is repeated only if the first one certainly had no effect.
 async fn ask_once<B: ringlog_protocol::Body>(
     pool: &Arc<Pool>,
     kind: Kind,
     request: &B,
 ) -> Result<Reply, AdminError> {
-    match pool.connection(None).await?.ask(kind, 0, request).await {
-        Err(RequestError::Lost { sent: false }) => {
-            Ok(pool.connection(None).await?.ask(kind, 0, request).await?)
+    let first = pool.current().await?;
+    let error = match first.ask(kind, 0, request).await {
+        Ok(reply) => return Ok(reply),
+        Err(error) => error,
+    };
+    let next = match &error {
+        RequestError::Lost { sent: false } => pool.current().await?,
+        RequestError::Refused(Refusal { code: ErrorCode::NoQuorum | ErrorCode::ShuttingDown, .. })
+            if pool.is_cluster() =>
+        {
+            pool.distrust_node(first.shard().node);
+            match pool.describe(None).await.ok().and_then(|_| pool.known_as_current()) {
+                Some(next) => next,
+                None => return Err(error.into()),
+            }
         }
-        answer => Ok(answer?),
-    }
+        _ => return Err(error.into()),
+    };
+    Ok(next.ask(kind, 0, request).await?)
 }
 
 /// Adds the topic's name to an error about an unknown topic.

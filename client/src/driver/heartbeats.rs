@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::coordinators::ask_group;
 use super::pool::Pool;
 use crate::error::AdminError;
-use crate::limits::BACKOFF_MAX;
+use crate::limits::{BACKOFF_MAX, NEXT_LEADER_WITHIN};
 use crate::membership::Membership;
 
 /// Joins a group, and sends heartbeats until the member leaves.
@@ -45,6 +45,6 @@ async fn attend(pool: Arc<Pool>, member: Arc<Membership>, mut pause: Duration) {
 
 /// Sends one heartbeat. Returns when the next one is due.
 async fn beat(pool: &Arc<Pool>, member: &Membership) -> Result<Duration, AdminError> {
-    let answer = ask_group(pool, &member.heartbeat(pool.client_id())).await;
+    let answer = ask_group(pool, &member.heartbeat(pool.client_id()), NEXT_LEADER_WITHIN, || true).await;
     member.take(answer)
 }

@@ -24,13 +24,16 @@ pub(crate) fn metadata_of(topic: &TopicMetadata, partition: u32) -> Option<&Part
     by_number.or_else(|| topic.partitions.iter().find(is_it))
 }
 
-/// Takes over those leaders from `known` that are later than the ones in `topic`.
+/// Takes over those leaders from `known` that are later than the ones in `topic`, and the partitions that
+/// were added later.
 pub(crate) fn keep_later_leaders(topic: &mut TopicMetadata, known: &TopicMetadata) {
     for partition in &mut topic.partitions {
         let later = metadata_of(known, partition.partition)
             .filter(|known| known.leader_epoch > partition.leader_epoch);
         *partition = later.copied().unwrap_or(*partition);
     }
+    let count = topic.partitions.len();
+    topic.partitions.extend(known.partitions.iter().filter(|known| known.partition as usize >= count));
 }
 
 #[cfg(test)]
@@ -52,5 +55,9 @@ mod tests {
         let mut found = topic([(1, 4), (2, 7), (3, 5)]);
         keep_later_leaders(&mut found, &topic([(2, 5), (2, 7), (1, 4)]));
         assert_eq!(found, topic([(2, 5), (2, 7), (3, 5)]));
+        let mut earlier = found.clone();
+        earlier.partitions.pop();
+        keep_later_leaders(&mut earlier, &found);
+        assert_eq!(earlier, found, "a topic never loses partitions");
     }
 }

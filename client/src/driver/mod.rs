@@ -16,6 +16,7 @@ pub(crate) mod config;
 mod connection;
 mod control;
 mod coordinators;
+mod current;
 mod growth;
 mod heartbeats;
 mod known_topic;
@@ -57,6 +58,7 @@ use crate::statistics::Counters;
 use config::DriverConfig;
 use connection::BatchReceiver;
 use lock::Lock;
+use next_leader::{NextLeader, is_temporary};
 use notify::Notify;
 use partition_sender::PartitionSender;
 use pool::Pool;
@@ -166,7 +168,7 @@ impl Engine {
             Command::DeleteTopic { name, reply } => drop(reply.send(control::delete_topic(pool, name).await)),
             Command::Topics { reply } => drop(reply.send(control::topics(pool).await)),
             Command::Topic { name, reply } => {
-                drop(reply.send(pool.fresh_topic(&name).await.map(|topic| (*topic).clone())));
+                drop(reply.send(pool.current_topic(&name).await.map(|topic| (*topic).clone())));
             }
             Command::Offsets { topic, partition, at, patience, reply } => {
                 drop(reply.send(control::offsets(pool, &topic, partition, at, patience).await));
@@ -175,7 +177,10 @@ impl Engine {
             Command::ChangeCluster { change, reply } => {
                 drop(reply.send(control::change_cluster(pool, &change).await));
             }
-            Command::Group { ask, reply } => drop(reply.send(coordinators::ask_group(pool, &ask).await)),
+            Command::Group { ask, patience, reply } => {
+                let answer = coordinators::ask_group(pool, &ask, patience, || !reply.is_disconnected()).await;
+                drop(reply.send(answer));
+            }
             Command::Groups { reply } => drop(reply.send(control::groups(pool).await)),
             Command::JoinGroup { group, topics, reply } => {
                 let joined = heartbeats::join(pool, group, topics).await;
@@ -196,14 +201,8 @@ impl Engine {
             Command::LastWritten { topic, topic_id, partition, start, reply } => {
                 drop(reply.send(named::last_written(pool, &topic, topic_id, partition, start).await));
             }
-            Command::OpenProducer { topic, mut settings, name, commands, reply } => {
-                if let Some(name) = name {
-                    match named::begin(pool, &topic, name).await {
-                        Ok(identity) => settings.identity = identity,
-                        Err(error) => return drop(reply.send(Err(error.into()))),
-                    }
-                }
-                drop(reply.send(self.open_producer(topic, settings, commands).await));
+            Command::OpenProducer { topic, settings, name, commands, reply } => {
+                drop(reply.send(self.open_producer(topic, settings, name, commands).await));
             }
             Command::CloseProducer { id, deadline, reply } => {
                 self.retire(id, deadline).await;
@@ -218,11 +217,28 @@ impl Engine {
     async fn open_producer(
         &self,
         topic: Arc<str>,
-        settings: ProducerSettings,
+        mut settings: ProducerSettings,
+        name: Option<Arc<str>>,
         commands: CommandSender,
     ) -> Result<Endpoint<Accumulator>, OpenError> {
-        let known = self.pool.fresh_topic(&topic).await?;
-        let broker_limit = self.pool.connection(None).await?.max_batch_bytes();
+        if let Some(name) = name {
+            settings.identity = named::begin(&self.pool, &topic, name).await?;
+        }
+        // Each transaction builds its producers when it sends, which waits for a broker like its commit.
+        let is_transaction = settings.identity.transaction().is_some();
+        let patience = if is_transaction { limits::COORDINATOR_WITHIN } else { Duration::ZERO };
+        let mut next_leader = NextLeader::within(patience);
+        let (known, broker_limit) = loop {
+            let found = async {
+                let known = self.pool.fresh_topic(&topic).await?;
+                Ok((known, self.pool.connection(None).await?.max_batch_bytes()))
+            };
+            match found.await {
+                Err(error)
+                    if is_temporary(&self.pool, &error) && next_leader.wait(&self.pool, &topic).await => {}
+                found => break found?,
+            }
+        };
         let max_batch_bytes = broker_limit.min(topic_limit(&known));
         // The topic may have got more partitions since the identity was made.
         let most = settings.identity.most_partitions().unwrap_or(u32::MAX);

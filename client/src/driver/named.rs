@@ -11,9 +11,10 @@ use ringlog_protocol::messages::{Fetch, Resume, Resumed};
 use super::connection::{Connection, RequestError, unexpected_reply};
 use super::next_leader::{NextLeader, is_temporary};
 use super::pool::Pool;
-use crate::error::AdminError;
+use crate::error::{AdminError, ErrorCode};
 use crate::identity::{Identity, NamedStart};
 use crate::inbox::{Inbox, Reading, Received, Taken};
+use crate::limits::COORDINATOR_WITHIN;
 use crate::record::ConsumedRecord;
 use crate::session::Reply;
 use crate::ticket::{Fate, RecordNumber, Source};
@@ -113,6 +114,16 @@ pub(crate) async fn last_written(
     partition: u32,
     start: NamedStart,
 ) -> Result<Vec<ConsumedRecord>, AdminError> {
+    at_leader(pool, topic, partition, || last_written_now(pool, topic, topic_id, partition, start)).await
+}
+
+async fn last_written_now(
+    pool: &Arc<Pool>,
+    topic: &Arc<str>,
+    topic_id: u64,
+    partition: u32,
+    start: NamedStart,
+) -> Result<Vec<ConsumedRecord>, AdminError> {
     let (_, connection) = pool.route(topic, partition).await?;
     let (handle, opened) = connection.open_partition(topic, partition).await?;
     let found = async {
@@ -178,14 +189,30 @@ async fn resume(
     after: i64,
     sequences: &[i32],
 ) -> Result<(Resumed, Places), AdminError> {
-    let is_temporary = |error: &AdminError| {
-        is_temporary(error) || matches!(error, AdminError::Refused(refusal) if refusal.invalidates_handle())
+    at_leader(pool, &source.topic, source.partition, || resume_now(pool, source, after, sequences)).await
+}
+
+/// Repeats requests about a partition until its leader has answered them.
+async fn at_leader<T, F: Future<Output = Result<T, AdminError>>>(
+    pool: &Arc<Pool>,
+    topic: &str,
+    partition: u32,
+    ask: impl Fn() -> F,
+) -> Result<T, AdminError> {
+    // The partition may have been moved. The metadata says whether it exists.
+    let is_moved = |error: &AdminError| {
+        let codes = [ErrorCode::UnknownHandle, ErrorCode::UnknownTopic, ErrorCode::UnknownPartition];
+        matches!(error, AdminError::Refused(refusal) if codes.contains(&refusal.code))
     };
-    let mut next_leader = NextLeader::expected();
+    let mut next_leader = NextLeader::within(COORDINATOR_WITHIN);
     loop {
-        let answer = resume_now(pool, source, after, sequences).await;
-        if !answer.as_ref().is_err_and(is_temporary) || !next_leader.wait(pool, &source.topic).await {
-            return answer;
+        let error = match ask().await {
+            Err(error) if is_temporary(pool, &error) || is_moved(&error) => error,
+            answer => return answer,
+        };
+        pool.distrust_leader(topic, partition);
+        if !next_leader.wait(pool, topic).await {
+            return Err(error);
         }
     }
 }

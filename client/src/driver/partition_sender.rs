@@ -54,6 +54,8 @@ struct State {
     numbering: Numbering,
     /// The handle is not known any more.
     reopen: bool,
+    /// Another node can lead the partition if the storage of this one fails.
+    is_cluster: bool,
     not_before: Option<Instant>,
     backoff: Backoff,
     /// The next leader was looked up without a pause since the last acknowledgement.
@@ -226,7 +228,7 @@ impl PartitionSender {
                 self.set_refusing(opened.quarantined);
                 let mut state = self.state.lock();
                 state.open = Some((Arc::clone(connection), handle));
-                state.reopen = false;
+                (state.reopen, state.is_cluster) = (false, pool.is_cluster());
                 drop(state);
                 Ok((known, seat, handle))
             }
@@ -238,7 +240,16 @@ impl PartitionSender {
     }
 
     async fn interruption(&self, pool: &Arc<Pool>, error: AdminError) -> Interruption {
-        Interruption::from(pool.explain_missing(error, &self.owner.topic, self.owner.topic_id).await)
+        match pool.explain_missing(error, &self.owner.topic, self.owner.topic_id).await {
+            // The leader may not know an added partition yet. The metadata says whether it exists.
+            AdminError::Refused(refusal)
+                if pool.is_cluster()
+                    && (refusal.is_for_next_leader() || refusal.code == ErrorCode::UnknownPartition) =>
+            {
+                Interruption::retry(Retry::AfterBackoff, refusal.to_string())
+            }
+            error => Interruption::from(error),
+        }
     }
 
     /// Records whether the partition refuses records. Records that may go to any partition then move to
@@ -485,6 +496,11 @@ impl State {
                     ErrorCode::DuplicateSequence => Answer::Accepted(NO_OFFSET),
                     // The next leader may have the batch. It recognises a batch with a number.
                     ErrorCode::LeadershipLost if is_numbered => Answer::Lost,
+                    ErrorCode::StorageFailed
+                        if is_numbered && self.is_cluster && !mutant("failed-storage-ends-producer") =>
+                    {
+                        Answer::Lost
+                    }
                     _ if may_resend(&refusal) => {
                         reached("batch refused for now");
                         Answer::RefusedForNow

@@ -44,6 +44,8 @@ pub(crate) struct Pool {
     pub(super) nodes_asked_at: Lock<Option<Instant>>,
     pub(super) topics: Lock<BTreeMap<Arc<str>, KnownTopic>>,
     pub(super) look_ups: Lock<BTreeMap<Arc<str>, Arc<LookUp>>>,
+    /// The last node that had the newest state of the cluster, and when.
+    pub(super) current: Lock<Option<(Arc<Connection>, Instant)>>,
 }
 
 /// The shard (`None`: any shard), and the number of the connection to it.
@@ -105,6 +107,7 @@ impl Pool {
             nodes_asked_at: Lock::default(),
             topics: Lock::default(),
             look_ups: Lock::default(),
+            current: Lock::default(),
         })
     }
 
@@ -145,13 +148,17 @@ impl Pool {
             .for_each(|connection| connection.end(End::Unwanted));
     }
 
-    fn live(&self, key: SlotKey) -> Option<Arc<Connection>> {
+    pub(super) fn live(&self, key: SlotKey) -> Option<Arc<Connection>> {
         let slots = self.slots.lock();
         let alive = |slot: &Slot| slot.connection.clone().filter(|connection| !connection.has_ended());
         match key {
             (Some(_), _) => slots.get(&key).and_then(alive),
             (None, _) => {
-                slots.values().filter_map(alive).min_by_key(|connection| connection.is_silent(now()))
+                let nodes = self.nodes.lock();
+                slots.values().filter_map(alive).min_by_key(|connection| {
+                    let node = nodes.get(&connection.shard().node);
+                    (connection.is_silent(now()), node.and_then(|node| node.distrusted_at))
+                })
             }
         }
     }

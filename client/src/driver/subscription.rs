@@ -19,6 +19,7 @@ use ringlog_protocol::batch::{BatchError, BatchHeader, split_batches};
 use ringlog_protocol::messages::{Fetch, ListOffsets, Opened, Position, Subscribed};
 use ringlog_protocol::{Ack, Kind};
 use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::{Instant, now};
 
 use super::backoff::{Backoff, Retry};
 use super::connection::{BatchReceiver, Connection, RequestError, unexpected_reply};
@@ -27,6 +28,7 @@ use super::notify::Notify;
 use super::pool::Pool;
 use crate::error::{AdminError, ConsumeError, ErrorCode, Refusal};
 use crate::inbox::{Inbox, Received};
+use crate::limits::NEXT_LEADER_WITHIN;
 use crate::plan::OffsetReset;
 use crate::session::Reply;
 
@@ -47,6 +49,8 @@ struct State {
     refused: Option<Refusal>,
     /// The received data cannot be read.
     bad: Option<ConsumeError>,
+    /// Since when leaders have been unable to read the next batch.
+    unreadable_since: Option<Instant>,
 }
 
 /// Why a subscription ended.
@@ -99,7 +103,7 @@ impl BatchReceiver for Subscription {
         }
         if !batches.is_empty() {
             assert!(next > expected, "the next offset only grows");
-            state.next = Position::Offset(next);
+            (state.next, state.unreadable_since) = (Position::Offset(next), None);
         }
         let failed = state.bad.is_some();
         drop(state);
@@ -134,7 +138,8 @@ impl Subscription {
             Position::Time(time_ms) => inbox.begin_at(place, 0, Some(time_ms)),
             Position::Begin | Position::End => {}
         }
-        let state = Lock::new(State { next: from, last: None, refused: None, bad: None });
+        let state =
+            Lock::new(State { next: from, last: None, refused: None, bad: None, unreadable_since: None });
         Arc::new(Self { inbox, place, partition, reset, changed: Notify::new(), state })
     }
 
@@ -178,11 +183,29 @@ impl Subscription {
             Err(stop) => stop,
         };
         connection.close_partition(handle);
+        let stop = match stop {
+            Stop::Failed(ConsumeError::Refused { refusal, .. })
+                if pool.is_cluster() && self.awaits_next_leader(&refusal, &opened) =>
+            {
+                Stop::Retry(Retry::AfterBackoff)
+            }
+            stop => stop,
+        };
         if matches!(stop, Stop::Retry(Retry::AfterBackoff)) {
             // Another node may lead the partition.
             pool.distrust(&known, self.partition);
         }
         stop
+    }
+
+    /// Whether another node may soon serve what this leader cannot read. A leader that was damaged when the
+    /// partition was opened has no successor.
+    fn awaits_next_leader(&self, refusal: &Refusal, opened: &Opened) -> bool {
+        let has_found_damage = refusal.code == ErrorCode::Quarantined && !opened.quarantined;
+        let since = *self.state.lock().unreadable_since.get_or_insert_with(now);
+        (has_found_damage || refusal.is_for_next_leader())
+            && now() - since < NEXT_LEADER_WITHIN
+            && !mutant("failed-read-ends-consumer")
     }
 
     /// Checks that the received records are still in the log, unless the topic's ack level guarantees it. In

@@ -22,7 +22,7 @@ use super::known_topic::{KnownTopic, LookUp, keep_later_leaders, metadata_of};
 use super::node_shard::NodeShard;
 use super::pool::Pool;
 use super::race::first_success;
-use crate::error::AdminError;
+use crate::error::{AdminError, ErrorCode, Refusal};
 use crate::limits::{DISTRUSTED_FOR, NEXT_BROKER_AFTER, NODES_ASKED_EVERY, TOPIC_KNOWN_WITHIN};
 use crate::session::Reply;
 
@@ -56,21 +56,59 @@ impl Pool {
 
     /// A topic from the broker. If it is new, a node of a cluster may not know it yet.
     pub async fn fresh_topic(self: &Arc<Self>, name: &Arc<str>) -> Result<Arc<TopicMetadata>, AdminError> {
+        let found = self.metadata(Some(vec![name.to_string()])).await?;
+        match found.into_iter().find(|topic| *topic.name == **name) {
+            Some(topic) => Ok(self.remember(topic)),
+            None if self.is_cluster() => self.current_topic(name).await,
+            None => Err(self.unknown(name)),
+        }
+    }
+
+    /// A topic from a node with the newest state of the cluster.
+    pub async fn current_topic(self: &Arc<Self>, name: &Arc<str>) -> Result<Arc<TopicMetadata>, AdminError> {
         let (until, mut backoff) = (now() + TOPIC_KNOWN_WITHIN, Backoff::default());
         loop {
-            let found = self.metadata(Some(vec![name.to_string()])).await?;
+            let found = self.current_metadata(Some(vec![name.to_string()])).await?;
             match found.into_iter().find(|topic| *topic.name == **name) {
                 Some(topic) => return Ok(self.remember(topic)),
                 // An internal topic is created when it is first needed.
                 None if self.is_cluster() && !is_internal(name) && now() < until => {
                     self.runtime.sleep(backoff.next_pause()).await;
                 }
-                None => {
-                    self.topics.lock().remove(name);
-                    return Err(AdminError::UnknownTopic { topic: Arc::clone(name) });
-                }
+                None => return Err(self.unknown(name)),
             }
         }
+    }
+
+    /// Topics from a node with the newest state of the cluster; those that do not exist are left out.
+    pub async fn current_metadata(
+        self: &Arc<Self>,
+        topics: Option<Vec<String>>,
+    ) -> Result<Vec<TopicMetadata>, AdminError> {
+        if !self.is_cluster() {
+            // The first reply shows whether there are other nodes.
+            let found = self.metadata(topics.clone()).await?;
+            if !self.is_cluster() {
+                return Ok(found);
+            }
+        }
+        let (node, request) = (self.current().await?.shard(), MetadataRequest { topics });
+        let asked = [Some(node)].into_iter().chain(self.informants());
+        self.first_metadata(asked, &request).await
+    }
+
+    /// The error for a topic that a broker does not know. A node with an old state may only lack it, so
+    /// its answer does not end the producers and consumers of that topic.
+    fn unknown(&self, name: &Arc<str>) -> AdminError {
+        let is_certain = !self.is_cluster() || self.current.lock().is_some();
+        let mut topics = self.topics.lock();
+        if !is_certain && topics.contains_key(name) {
+            let message =
+                format!("it does not know topic `{name}`, and no broker can reach a majority").into();
+            return Refusal { code: ErrorCode::NoQuorum, retryable: true, message }.into();
+        }
+        topics.remove(name);
+        AdminError::UnknownTopic { topic: Arc::clone(name) }
     }
 
     fn remember(&self, mut topic: TopicMetadata) -> Arc<TopicMetadata> {
@@ -133,6 +171,13 @@ impl Pool {
         }
     }
 
+    /// The cached leader of a partition has refused. Asks other nodes first who leads.
+    pub fn distrust_leader(&self, name: &str, partition: u32) {
+        if let Some(known) = self.cached(name, partition) {
+            self.distrust_node(known.leader);
+        }
+    }
+
     /// Asks other nodes for metadata for a while, if there are any.
     pub fn distrust_node(&self, node: u32) {
         if let Some(node) = self.nodes.lock().get_mut(&node) {
@@ -152,9 +197,17 @@ impl Pool {
         self: &Arc<Self>,
         topics: Option<Vec<String>>,
     ) -> Result<Vec<TopicMetadata>, AdminError> {
+        self.first_metadata(self.informants().into_iter(), &MetadataRequest { topics }).await
+    }
+
+    /// Topics from the first of these nodes that answers.
+    async fn first_metadata(
+        self: &Arc<Self>,
+        informants: impl Iterator<Item = Option<NodeShard>>,
+        request: &MetadataRequest,
+    ) -> Result<Vec<TopicMetadata>, AdminError> {
         *self.nodes_asked_at.lock() = Some(now());
-        let request = MetadataRequest { topics };
-        let asked = self.informants().into_iter().map(|informant| self.ask_for_metadata(informant, &request));
+        let asked = informants.map(|informant| self.ask_for_metadata(informant, request));
         match first_success(&self.runtime, NEXT_BROKER_AFTER, asked).await {
             Ok(found) => {
                 self.learn(&found.nodes);
@@ -182,7 +235,7 @@ impl Pool {
 
     /// Where to ask about topics, in this order. Every other time, it begins with the next node of the
     /// cluster, because a node that was cut off from the others names an old leader.
-    fn informants(&self) -> Vec<Option<NodeShard>> {
+    pub(super) fn informants(&self) -> Vec<Option<NodeShard>> {
         let turn = self.asked.fetch_add(1, Ordering::Relaxed);
         let connected = self.connected_shards();
         let nodes = self.nodes.lock();
