@@ -4,16 +4,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ringlog_protocol::internal_topics::AUDIT_TOPIC;
 use ringlog_protocol::messages::{
     AlterTopic, GroupAction, GroupOffset, GroupReply, GroupRequest, ListOffsetsReply, Opened, TopicMetadata,
 };
+use ringlog_reactor::marks::mutant;
 
 use crate::cluster::{ChangeCluster, ClusterInfo, GroupMember, ReplicaState};
 use crate::command::{Command, CommandSender};
 use crate::error::{AdminError, ErrorCode};
 use crate::limits::NEXT_LEADER_WITHIN;
 use crate::position::Position;
-use crate::restart::NodeRestart;
+use crate::restart::{NodeRestart, Unseen};
 use crate::upgrade::{UpgradeAction, UpgradeInfo};
 
 /// Topic administration; from [`Client::admin`](crate::Client::admin).
@@ -72,7 +74,8 @@ impl Admin {
         self.commands.request(|reply| Command::Topic { name, reply }).await.map(TopicInfo::from)
     }
 
-    /// The nodes of the cluster, and the replicas of `topic`.
+    /// The nodes of the cluster, and the replicas of `topic`. If a node knows no leader of the metadata
+    /// quorum, the next one is asked.
     pub async fn cluster(&self, topic: Option<&str>) -> Result<ClusterInfo, AdminError> {
         let topic = topic.map(str::to_owned);
         self.commands.request(|reply| Command::Cluster { topic, reply }).await.map(ClusterInfo::from)
@@ -95,6 +98,8 @@ impl Admin {
 
     /// The nodes in the order in which to restart them, and whether each may stop now. The leader of the
     /// metadata quorum is the last one, because its successor would otherwise be restarted too.
+    ///
+    /// A node must not stop if it has replicas of topics that the user may not describe.
     pub async fn restart_plan(&self) -> Result<Vec<NodeRestart>, AdminError> {
         let (topics, cluster) = (self.topics().await?, self.cluster(None).await?);
         let mut running = Vec::new();
@@ -107,6 +112,7 @@ impl Admin {
         }
         let plan = cluster.nodes.iter().map(|known| NodeRestart::new(known.node, &cluster, &running));
         let mut plan: Vec<NodeRestart> = plan.collect();
+        let (mut seen, sees_audit) = (Vec::new(), topics.iter().any(|topic| topic.name == AUDIT_TOPIC));
         for TopicInfo { name, config, .. } in topics {
             let partitions = match self.cluster(Some(&name)).await {
                 // It was deleted since.
@@ -116,6 +122,14 @@ impl Admin {
             let least = config.iter().find(|(key, _)| key == "min.insync.replicas");
             let least = least.and_then(|(_, value)| value.parse().ok()).unwrap_or(1);
             plan.iter_mut().for_each(|node| node.add(&name, least, &partitions, &running));
+            seen.extend(partitions);
+        }
+        let mut unseen = Unseen::all(&cluster, &self.cluster(None).await?);
+        seen.iter().for_each(|partition| unseen.see(partition));
+        // An ACL for all topics does not cover the audit topic, which has one partition.
+        let is_only_audit = !sees_audit && unseen.is_one_sound_partition(&running);
+        if !is_only_audit && !mutant("hidden-topics-ignored") {
+            plan.iter_mut().for_each(|node| node.hidden = unseen.of(node.node));
         }
         plan.sort_by_key(|node| node.leads_quorum);
         Ok(plan)
@@ -164,7 +178,7 @@ impl Admin {
 
     async fn ask_group(&self, name: &str, action: GroupAction) -> Result<GroupReply, AdminError> {
         let ask = GroupRequest { group: name.to_owned(), action };
-        self.commands.request(|reply| Command::Group { ask, reply }).await
+        self.commands.request(|reply| Command::Group { ask, patience: NEXT_LEADER_WITHIN, reply }).await
     }
 
     /// The offset that a position in a partition means now. For a time, it is the offset of the first record

@@ -1,7 +1,7 @@
 //! Which nodes may stop now, and in which order to restart them. The client works that out itself, from
 //! answers that brokers of all versions give: it is needed most while some of them are not upgraded yet.
 
-use crate::cluster::{ClusterInfo, PartitionReplicas};
+use crate::cluster::{ClusterInfo, ClusterNode, PartitionReplicas};
 
 /// A node of a cluster, and what needs it now.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,12 +17,15 @@ pub struct NodeRestart {
     pub needed_by: Vec<(String, u32)>,
     /// How many partitions take no records without it, because they have too few replicas.
     pub alone: u32,
+    /// How many of its replicas belong to topics that the user may not describe. It is not known whether
+    /// those need it.
+    pub hidden: u32,
 }
 
 impl NodeRestart {
     /// Whether the node can stop, and everything goes on that ever goes on without it.
     pub fn may_stop(&self) -> bool {
-        !self.quorum_needs && self.needed_by.is_empty()
+        !self.quorum_needs && self.needed_by.is_empty() && self.hidden == 0
     }
 
     /// A node that no partition needs yet. Only the `running` nodes can replace it.
@@ -32,7 +35,14 @@ impl NodeRestart {
         let least = (voters.len() / 2 + 1).min(voters.len().saturating_sub(1));
         let quorum_needs =
             *controller == 0 || voters.contains(&node) && others(voters, node, running) < least;
-        NodeRestart { node, leads_quorum: node == *controller, quorum_needs, needed_by: Vec::new(), alone: 0 }
+        NodeRestart {
+            node,
+            leads_quorum: node == *controller,
+            quorum_needs,
+            needed_by: Vec::new(),
+            alone: 0,
+            hidden: 0,
+        }
     }
 
     /// Adds the partitions of a topic whose records need `least` in-sync replicas.
@@ -50,6 +60,44 @@ impl NodeRestart {
                 self.needed_by.push((topic.to_owned(), known.partition));
             }
         }
+    }
+}
+
+/// How many replicas of each node were not among those that the client has seen.
+#[derive(Debug)]
+pub(crate) struct Unseen(Vec<ClusterNode>);
+
+impl Unseen {
+    /// All replicas. Topics come and go while the client looks at them, so only those count that the cluster
+    /// has named before and after that.
+    pub fn all(before: &ClusterInfo, after: &ClusterInfo) -> Unseen {
+        let fewer = |node: &ClusterNode| {
+            let earlier = before.nodes.iter().find(|earlier| earlier.node == node.node);
+            ClusterNode { replicas: node.replicas.min(earlier.map_or(0, |it| it.replicas)), ..node.clone() }
+        };
+        Unseen(after.nodes.iter().map(fewer).collect())
+    }
+
+    /// The client has seen this partition.
+    pub fn see(&mut self, partition: &PartitionReplicas) {
+        for node in self.0.iter_mut().filter(|node| partition.replicas.contains(&node.node)) {
+            node.replicas = node.replicas.saturating_sub(1);
+            node.leads = node.leads.saturating_sub((partition.leader == node.node).into());
+            node.out_of_sync =
+                node.out_of_sync.saturating_sub((!partition.in_sync.contains(&node.node)).into());
+        }
+    }
+
+    /// Whether they are one partition, with all replicas in sync on `running` nodes. It needs none of them.
+    pub fn is_one_sound_partition(&self, running: &[u32]) -> bool {
+        let nodes = || self.0.iter().filter(|node| node.replicas > 0);
+        nodes().all(|node| node.replicas == 1 && node.out_of_sync == 0 && running.contains(&node.node))
+            && nodes().map(|node| node.leads).sum::<u32>() == 1
+    }
+
+    /// Those of one node.
+    pub fn of(&self, node: u32) -> u32 {
+        self.0.iter().find(|known| known.node == node).map_or(0, |known| known.replicas)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use ringlog_client::{Admin, AdminError, ErrorCode, OpenError, block_on};
+use ringlog_client::{Admin, AdminError, ErrorCode, OpenError, TopicInfo, block_on};
 use ringlog_protocol::internal_topics::is_internal;
 
 use super::failure::Failure;
@@ -46,7 +46,8 @@ pub fn about(admin: &Admin, topic: &str, error: impl MayLackTopic) -> Failure {
         topics.iter().map(|known| &*known.name).filter(|name| !is_internal(name)).collect();
     Failure::said(match meant(topic, &names) {
         Some(meant) => format!("there is no topic `{topic}`; did you mean `{meant}`?"),
-        None if names.is_empty() => {
+        // The list lacks the topics that the user may not describe.
+        None if names.is_empty() && !has_others(admin, &topics) => {
             format!(
                 "there is no topic `{topic}`, and no other one; create it with `ringlog topic create {topic}`"
             )
@@ -55,6 +56,13 @@ pub fn about(admin: &Admin, topic: &str, error: impl MayLackTopic) -> Failure {
             "there is no topic `{topic}`; `ringlog topic list` shows all, and `ringlog topic create {topic}` creates it"
         ),
     })
+}
+
+/// Whether the cluster has more partitions than these topics.
+fn has_others(admin: &Admin, topics: &[TopicInfo]) -> bool {
+    let seen: usize = topics.iter().map(|topic| topic.partitions.len()).sum();
+    let cluster = block_on(admin.cluster(None));
+    cluster.is_ok_and(|cluster| cluster.nodes.iter().map(|node| node.leads as usize).sum::<usize>() > seen)
 }
 
 /// A hint for the end of a message, if there is no group with this name but a similar one.

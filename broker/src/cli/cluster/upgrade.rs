@@ -115,5 +115,11 @@ pub fn may_stop(admin: &Admin, node: u32) -> Result<(), Failure> {
             joined(names, ", ")
         );
     }
+    if found.hidden > 0 {
+        say!(
+            "node {node} must not stop: {} of its replicas belong to topics that this user may not describe, and those may need it; ask as a user who may describe all topics, including `__audit`",
+            found.hidden
+        );
+    }
     Err(Failure::Told(1))
 }

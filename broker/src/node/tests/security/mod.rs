@@ -2,6 +2,7 @@
 
 mod certificates;
 mod defaults;
+mod hidden_topics;
 mod kafka_requests;
 mod logins;
 mod native_requests;
