@@ -33,6 +33,11 @@ impl TopicTable {
         self.internal.contains(&id)
     }
 
+    /// The number of topics.
+    pub fn count(&self) -> usize {
+        self.by_id.len()
+    }
+
     /// Grows with every change.
     pub fn revision(&self) -> u64 {
         self.revision

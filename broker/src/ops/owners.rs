@@ -1,11 +1,14 @@
 //! Finds partitions, by name, and the cores and nodes that they are on.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use ringlog_protocol::internal_topics::partition_of;
+use ringlog_reactor::marks::mutant;
 use ringlog_storage::{Partition, PartitionId};
 
 use super::error::ErrorKind;
+use crate::control::local_topics::describe;
 use crate::metadata::topic::{Topic, owner};
 use crate::replica::replicas::Replicas;
 use crate::shard::state::Shard;
@@ -13,7 +16,29 @@ use crate::shard::state::Shard;
 /// Finds a partition by the name of its topic, and the core that owns it.
 pub fn locate(shard: &Shard, topic: &str, partition: i32) -> Result<(u32, PartitionId), ErrorKind> {
     let table = shard.topics().borrow();
-    place(shard, table.get(topic).ok_or(ErrorKind::UnknownTopic)?, partition)
+    match table.get(topic) {
+        Some(topic) => place(shard, topic, partition),
+        None => place(shard, &*named(shard, topic).ok_or(ErrorKind::UnknownTopic)?, partition),
+    }
+}
+
+/// The topic with this name, also if this node could not create it.
+pub fn named(shard: &Shard, name: &str) -> Option<Arc<Topic>> {
+    let found = shard.topics().borrow().get(name).cloned();
+    found.or_else(|| not_created(shard, |other| other == name).pop())
+}
+
+/// The wanted topics that the cluster has, and that this node could not create. Other nodes serve them.
+pub fn not_created(shard: &Shard, is_wanted: impl Fn(&str) -> bool) -> Vec<Arc<Topic>> {
+    let Some(replicas) = shard.replicas() else { return Vec::new() };
+    let (cluster, table) = (replicas.cluster(), shard.topics().borrow());
+    // A request may have thousands of unknown names, and each would cost a search.
+    if cluster.topics.len() <= table.count() || mutant("uncreated-topic-unknown") {
+        return Vec::new();
+    }
+    let missing =
+        cluster.topics.iter().filter(|(_, topic)| is_wanted(&topic.name) && table.get(&topic.name).is_none());
+    missing.map(|(id, topic)| Arc::new(describe(&cluster, *id, topic))).collect()
 }
 
 /// Finds a partition of a topic, and the core that owns it.
@@ -31,7 +56,7 @@ pub fn place(shard: &Shard, topic: &Topic, partition: i32) -> Result<(u32, Parti
 /// # Errors
 /// If the topic does not exist yet. Clients then ask for the coordinator, and that request creates the topic.
 pub fn log_of(shard: &Shard, topic: &str, name: &str) -> Result<(u32, PartitionId), ErrorKind> {
-    let count = shard.topics().borrow().get(topic).map_or(1, |topic| topic.partitions);
+    let count = named(shard, topic).map_or(1, |topic| topic.partitions);
     locate(shard, topic, partition_of(name, count) as i32).map_err(|_| ErrorKind::NotCoordinator)
 }
 

@@ -13,14 +13,14 @@ use crate::control::controller::{HOME_SHARD, TopicError};
 use crate::control::topic_checks::{added_partitions, check_request};
 use crate::metadata::topic::{Alteration, Growth, NewTopic, Topic};
 use crate::ops::last_resort::LastResort;
-use crate::ops::owners::readable;
+use crate::ops::owners::{elsewhere, named, not_created, readable};
 use crate::security::caller::Caller;
 use crate::security::throttle::Throttle;
 use crate::shard::state::Shard;
 
 /// The result of a look-up by name.
 pub struct Listing {
-    /// The topics that exist, in the order of their names.
+    /// The topics that exist.
     pub topics: Vec<Arc<Topic>>,
     /// The names without a topic.
     pub unknown: Vec<String>,
@@ -40,6 +40,11 @@ pub enum FindError {
         "this node does not lead partition {partition} of topic `{topic}`; the metadata names its leader"
     )]
     NotLeader { topic: String, partition: u32 },
+    /// This node is the leader, and has no replica.
+    #[error(
+        "node {node} could not create its replica of partition {partition} of topic `{topic}`, and another node is to lead it; `ringlog cluster status` and the log of the node name the cause"
+    )]
+    NotCreated { topic: String, partition: u32, node: u32 },
     /// No node leads the partition.
     #[error(
         "partition {partition} of topic `{topic}` has no leader: {}see `ringlog cluster elect {topic} --partition {partition}`",
@@ -58,7 +63,9 @@ impl HasKind for FindError {
         match self {
             FindError::UnknownTopic(_) => ErrorKind::UnknownTopic,
             FindError::UnknownPartition { .. } => ErrorKind::UnknownPartition,
-            FindError::NotLeader { .. } | FindError::NoLeader { .. } => ErrorKind::NotLeader,
+            FindError::NotLeader { .. } | FindError::NotCreated { .. } | FindError::NoLeader { .. } => {
+                ErrorKind::NotLeader
+            }
         }
     }
 }
@@ -76,12 +83,13 @@ fn starting(nodes: &[u32]) -> String {
 pub fn list(shard: &Shard, names: Option<Vec<String>>) -> Listing {
     let table = shard.topics().borrow();
     let Some(names) = names else {
-        return Listing { topics: table.iter().cloned().collect(), unknown: Vec::new() };
+        let topics = table.iter().cloned().chain(not_created(shard, |_| true)).collect();
+        return Listing { topics, unknown: Vec::new() };
     };
     let mut listing = Listing { topics: Vec::new(), unknown: Vec::new() };
     for name in names {
-        match table.get(&name) {
-            Some(topic) => listing.topics.push(topic.clone()),
+        match named(shard, &name) {
+            Some(topic) => listing.topics.push(topic),
             None => listing.unknown.push(name),
         }
     }
@@ -124,7 +132,7 @@ async fn mutate<T>(
 }
 
 fn partitions_of(shard: &Shard, name: &str) -> u32 {
-    shard.topics().borrow().get(name).map_or(0, |topic| topic.partitions)
+    named(shard, name).map_or(0, |topic| topic.partitions)
 }
 
 async fn store_new(shard: &Shard, requests: Vec<NewTopic>) -> Vec<Result<Arc<Topic>, TopicError>> {
@@ -162,8 +170,7 @@ pub fn check_growth(shard: &Shard, name: &str, partitions: u32) -> Result<(), To
             format!("`{name}` has the state of coordinators, so the number of its partitions is fixed");
         return Err(TopicError::Config(words));
     }
-    let topics = shard.topics().borrow();
-    let topic = topics.get(name).ok_or_else(|| TopicError::Unknown(name.to_owned()))?;
+    let topic = named(shard, name).ok_or_else(|| TopicError::Unknown(name.to_owned()))?;
     added_partitions(name, topic.partitions, partitions).map(drop)
 }
 
@@ -215,8 +222,7 @@ pub fn find(
     partition: u32,
     last_resort: &LastResort,
 ) -> Result<(Arc<Topic>, Rc<Partition>), FindError> {
-    let found = shard.topics().borrow().get(topic).cloned();
-    let topic = found.ok_or_else(|| FindError::UnknownTopic(topic.to_owned()))?;
+    let topic = named(shard, topic).ok_or_else(|| FindError::UnknownTopic(topic.to_owned()))?;
     let id = PartitionId { topic: topic.id, partition };
     match readable(shard, id, || last_resort.is_reached()) {
         Ok(found) => Ok((topic, found)),
@@ -226,6 +232,9 @@ pub fn find(
         {
             let topic = topic.name.clone();
             Err(match replicas.awaited_leaders(id) {
+                None if elsewhere(shard, id).is_none() && shard.store().partition(id).is_none() => {
+                    FindError::NotCreated { topic, partition, node: shard.node().number }
+                }
                 None => FindError::NotLeader { topic, partition },
                 Some(nodes) => FindError::NoLeader { topic, partition, nodes },
             })

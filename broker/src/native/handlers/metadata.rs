@@ -15,10 +15,10 @@ use crate::limits::{MAX_WAITING_NAMES_BYTES, SHORT_REPLY_BYTES};
 use crate::metadata::this_node::ThisNode;
 use crate::metadata::topic::{Topic, owner};
 use crate::metadata::topic_config::REPLICAS;
-use crate::metadata::topic_table::TopicTable;
 use crate::native::request::{Handled, Outcome, Request};
 use crate::native::session::Session;
 use crate::ops::access::allows;
+use crate::ops::owners::named;
 use crate::ops::topics::{Listing, list};
 use crate::shard::state::Shard;
 
@@ -48,7 +48,7 @@ pub fn handle(request: Request<'_>) -> Outcome {
 
 fn answer(shard: &Rc<Shard>, session: &Rc<Session>, number: u32, wanted: Option<Vec<String>>) {
     let addresses: usize = nodes(shard).iter().map(|node| 32 + node.address.len()).sum();
-    let most = addresses + most_bytes(&shard.topics().borrow(), wanted.as_deref());
+    let most = addresses + most_bytes(shard, wanted.as_deref());
     if most <= SHORT_REPLY_BYTES {
         return session.reply_long(Kind::MetadataReply, number, &reply(shard, session, wanted));
     }
@@ -118,16 +118,17 @@ fn leader_of(shard: &Shard, topic: u64, partition: u32) -> PartitionMetadata {
 }
 
 /// An upper limit for the size of the topics in the reply.
-fn most_bytes(table: &TopicTable, wanted: Option<&[String]>) -> usize {
+fn most_bytes(shard: &Shard, wanted: Option<&[String]>) -> usize {
     let of_topic = |topic: &Topic| {
         let settings: usize = topic.config.iter().map(|(key, value)| 32 + key.len() + value.len()).sum();
         64 + topic.name.len() + settings + 24 * topic.partitions as usize
     };
     let all = match wanted {
-        None => table.iter().map(|topic| of_topic(topic)).sum::<usize>(),
-        Some(names) => {
-            names.iter().map(|name| table.get(name).map_or(16 + name.len(), |topic| of_topic(topic))).sum()
-        }
+        None => list(shard, None).topics.iter().map(|topic| of_topic(topic)).sum::<usize>(),
+        Some(names) => names
+            .iter()
+            .map(|name| named(shard, name).map_or(16 + name.len(), |topic| of_topic(&topic)))
+            .sum(),
     };
     64 + all
 }
