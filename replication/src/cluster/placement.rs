@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use ringlog_reactor::marks::{mutant, reached};
 
-use crate::cluster::state::{Cluster, Node, PartitionId};
+use crate::cluster::state::{Cluster, Node, Partition, PartitionId, TopicId};
 use crate::quorum::voter::NodeId;
 
 /// Why a partition cannot be placed, and what to do.
@@ -35,7 +35,8 @@ pub struct Move {
 /// partition yet. So a rack that fails takes only one copy. Leaders are distributed in the same way.
 ///
 /// Nodes that run come first. If there are too few of them, nodes that are away get replicas too, but never
-/// the first one: they follow when they are back.
+/// the first one: they follow when they are back. A full node gets a replica only if the others that run are
+/// too few.
 ///
 /// # Errors
 /// See [`PlacementError`].
@@ -44,7 +45,9 @@ pub fn place(
     partitions: u32,
     replicas: usize,
 ) -> Result<Vec<Vec<NodeId>>, PlacementError> {
-    let mut loads = Loads::of(cluster, |node| can_move_to(node) || !mutant("placed-on-running-nodes"));
+    let mut loads = Loads::of(cluster, cluster.partitions.values(), |node| {
+        may_lead(node) || !mutant("placed-on-running-nodes")
+    });
     let place_one = |_| {
         let mut chosen = Vec::new();
         while chosen.len() < replicas.max(1) {
@@ -59,29 +62,66 @@ pub fn place(
 }
 
 /// Returns a move for each partition that has a replica on `node`, and is not being moved away from it.
-/// Another node takes the place of that replica, also as the preferred leader.
+/// Another node takes the place of that replica, also as the preferred leader. A move away from it that
+/// [waits for a node](holds_up) gets another one, if there is one.
 ///
 /// # Errors
-/// The first partition that already has replicas on all other nodes.
+/// The first partition that already has replicas on all other nodes that can take one.
 pub fn empty(cluster: &Cluster, node: NodeId) -> Result<Vec<Move>, PartitionId> {
-    let mut loads = Loads::of(cluster, can_move_to);
+    empty_or_shrink(cluster, node, |_, _| false)
+}
+
+/// As [`empty`]. If no other node can take a replica and `may_shrink` allows it, the partition has one
+/// replica less after its move. The arguments are the partition and its number of replicas.
+///
+/// # Errors
+/// As [`empty`].
+pub fn empty_or_shrink(
+    cluster: &Cluster,
+    node: NodeId,
+    may_shrink: impl Fn(PartitionId, usize) -> bool,
+) -> Result<Vec<Move>, PartitionId> {
+    let mut loads = Loads::of(cluster, cluster.partitions.values(), can_move_to);
     loads.of.remove(&node);
     let mut moves = Vec::new();
-    for (&partition, known) in &cluster.partitions {
+    for (&partition, known) in cluster.partitions.iter().filter(|(_, known)| known.replicas.contains(&node)) {
         let mut replicas: Vec<NodeId> = known.target().collect();
-        let Some(position) = replicas.iter().position(|replica| *replica == node) else { continue };
-        let best = loads.take_best(&replicas, position == 0, None);
-        replicas[position] = best.map_err(|_| partition)?;
+        let own = replicas.iter().position(|replica| *replica == node);
+        let stuck = || replicas.iter().position(|replica| holds_up(cluster, known, *replica));
+        let Some(position) = own.or_else(stuck) else { continue };
+        match loads.take_best(&replicas, position == 0, None) {
+            Ok(best) => replicas[position] = best,
+            Err(_) if own.is_none() => continue,
+            Err(_) if may_shrink(partition, replicas.len()) => drop(replicas.remove(position)),
+            Err(_) => return Err(partition),
+        }
         moves.push(Move { partition, replicas });
     }
     Ok(moves)
+}
+
+/// Returns moves after which each partition of a topic has at least so many replicas. Partitions that move
+/// or have no leader are left out. Only this topic is looked at, so the cost does not grow with the others.
+pub fn widen(cluster: &Cluster, topic: TopicId, wanted: usize) -> Vec<Move> {
+    let mut loads = Loads::of(cluster, cluster.partitions_of(topic).map(|(_, known)| known), can_move_to);
+    let widen_one = |(partition, known): (PartitionId, &Partition)| {
+        if known.replicas.len() >= wanted || known.is_moving() || known.leader.is_none() {
+            return None;
+        }
+        let mut replicas = known.replicas.clone();
+        while replicas.len() < wanted {
+            replicas.push(loads.take_best(&replicas, false, None).ok()?);
+        }
+        Some(Move { partition, replicas })
+    };
+    cluster.partitions_of(topic).filter_map(widen_one).collect()
 }
 
 /// Returns moves after which all nodes have about as many replicas and leaders. Each of them changes one node
 /// of a partition. When they are decided, there may be more. In the end there are none, because each move
 /// makes the distribution better.
 pub fn balance(cluster: &Cluster) -> Vec<Move> {
-    let mut loads = Loads::of(cluster, can_move_to);
+    let mut loads = Loads::of(cluster, cluster.partitions.values(), can_move_to);
     let mut moves = Vec::new();
     for (&partition, known) in &cluster.partitions {
         let mut replicas: Vec<NodeId> = known.target().collect();
@@ -105,16 +145,36 @@ struct Loads<'a> {
     of: BTreeMap<NodeId, (usize, usize)>,
 }
 
-/// Whether a node can take over replicas of others: it runs, and is to stay.
-fn can_move_to(node: &Node) -> bool {
+/// Whether a node can take over replicas of others: it runs, is to stay, and has space.
+pub fn can_move_to(node: &Node) -> bool {
+    may_lead(node) && !is_full(node)
+}
+
+/// Whether a node runs, and is to stay.
+fn may_lead(node: &Node) -> bool {
     !node.is_fenced && !node.is_draining
 }
 
+fn is_full(node: &Node) -> bool {
+    node.is_disk_full && !mutant("placed-on-full-nodes")
+}
+
+/// Whether a move waits for this node, which is offline or full.
+pub fn holds_up(cluster: &Cluster, partition: &Partition, node: NodeId) -> bool {
+    let is_unable = cluster.nodes.get(&node).is_none_or(|known| known.is_fenced || is_full(known));
+    is_unable && partition.adding.contains(&node) && !partition.isr.contains(&node)
+}
+
 impl Loads<'_> {
-    fn of(cluster: &Cluster, is_candidate: impl Fn(&Node) -> bool) -> Loads<'_> {
+    /// Counts the replicas of these partitions.
+    fn of<'a>(
+        cluster: &'a Cluster,
+        partitions: impl Iterator<Item = &'a Partition>,
+        is_candidate: impl Fn(&Node) -> bool,
+    ) -> Loads<'a> {
         let candidates = cluster.nodes.iter().filter(|(_, node)| is_candidate(node));
         let mut of: BTreeMap<NodeId, (usize, usize)> = candidates.map(|(node, _)| (*node, (0, 0))).collect();
-        for partition in cluster.partitions.values() {
+        for partition in partitions {
             for (position, node) in partition.target().enumerate() {
                 if let Some((leads, has)) = of.get_mut(&node) {
                     *leads += usize::from(position == 0);
@@ -135,12 +195,12 @@ impl Loads<'_> {
     ) -> Result<NodeId, PlacementError> {
         let rack = |node: &NodeId| self.cluster.nodes.get(node).map_or("", |known| &known.info.rack);
         let known = &self.cluster.nodes;
-        let may_take = |node: &NodeId| !is_to_lead || can_move_to(&known[node]);
+        let may_take = |node: &NodeId| !is_to_lead || may_lead(&known[node]);
         let free = self.of.iter().filter(|(node, _)| !others.contains(node) && may_take(node));
         let best = free.min_by_key(|(node, (leads, has))| {
             let is_shared = |other: &&NodeId| !rack(node).is_empty() && rack(other) == rack(node);
             let shared = others.iter().filter(is_shared).count();
-            let is_last_choice = (known[node].is_fenced, known[node].is_draining);
+            let is_last_choice = (known[node].is_fenced, known[node].is_draining, is_full(&known[node]));
             let leads = if is_to_lead { *leads } else { 0 };
             (is_last_choice, shared, leads, *has, Some(**node) != present, **node)
         });
@@ -159,7 +219,7 @@ impl Loads<'_> {
 
     /// Moves a replica to the best node. It stays where it is if no other node is better.
     fn move_to_best(&mut self, node: NodeId, others: &[NodeId], is_to_lead: bool) -> NodeId {
-        // A node that does not run keeps its replicas, because it may come back.
+        // A node that does not run or is full keeps its replicas, because that may end soon.
         let Some((leads, has)) = self.of.get_mut(&node) else { return node };
         *leads -= usize::from(is_to_lead);
         *has -= 1;
