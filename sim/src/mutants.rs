@@ -1,6 +1,7 @@
 //! Known bugs that can be switched on in the code. The tests must find each of them.
 
 mod machine;
+mod operation;
 mod security;
 mod storage;
 
@@ -9,7 +10,12 @@ use crate::plan::Incident;
 
 /// All mutants, from the client down to the disk.
 pub fn all() -> impl Iterator<Item = &'static Mutant> {
-    MUTANTS.iter().chain(machine::MUTANTS).chain(security::MUTANTS).chain(storage::MUTANTS)
+    MUTANTS
+        .iter()
+        .chain(machine::MUTANTS)
+        .chain(operation::MUTANTS)
+        .chain(security::MUTANTS)
+        .chain(storage::MUTANTS)
 }
 
 /// Those above the storage.

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ringlog_protocol::internal_topics::is_internal;
 use ringlog_reactor::{now, sleep, timeout, yield_now};
 use ringlog_replication::cluster::command::{Command, Refusal};
-use ringlog_replication::cluster::placement::{PlacementError, place};
+use ringlog_replication::cluster::placement::{PlacementError, can_move_to, place};
 use ringlog_replication::cluster::state::{self, Cluster, TopicId, TopicSettings};
 use ringlog_replication::levels;
+use ringlog_replication::quorum::membership::MAX_VOTERS;
 use ringlog_replication::quorum::voter::NodeId;
 
 use super::controller::TopicError;
@@ -20,7 +22,7 @@ use crate::metadata::topic::{Growth, NewTopic, Topic};
 use crate::metadata::topic_config::{REPLICAS, ReplicaSettings, SettingChange, change_settings, name_policy};
 
 /// See [`default_replicas`]; there may be fewer nodes.
-const DEFAULT_REPLICAS: usize = 3;
+pub(super) const DEFAULT_REPLICAS: usize = 3;
 
 impl Quorum {
     /// Creates topics in the cluster, all at the same time. When this returns, this node knows them.
@@ -72,7 +74,9 @@ impl Quorum {
     async fn plan_topic(&self, request: NewTopic, planned: Option<&Cluster>) -> Result<Command, TopicError> {
         check_request(&request)?;
         let NewTopic { name, partitions, config, nodes } = request;
-        let replicas = ReplicaSettings::of(&config).replicas;
+        let internal = Some(internal_replicas(&self.cluster())).filter(|_| is_internal(&name));
+        let internal = internal.filter(|count| *count > DEFAULT_REPLICAS).map(|count| count as u32);
+        let replicas = ReplicaSettings::of(&config).replicas.or(internal);
         let planned = planned.filter(|_| nodes.is_empty());
         let placed =
             planned.map(|cluster| place_new(cluster, partitions, replicas_or_default(cluster, replicas)));
@@ -216,6 +220,12 @@ pub fn default_replicas(cluster: &Cluster) -> usize {
     count_nodes(cluster).clamp(1, DEFAULT_REPLICAS)
 }
 
+/// How many replicas the internal topics have at least: as many as the quorum can have voters.
+pub(super) fn internal_replicas(cluster: &Cluster) -> usize {
+    let nodes = cluster.nodes.values().filter(|node| can_move_to(node)).count();
+    [MAX_VOTERS, DEFAULT_REPLICAS].into_iter().find(|count| nodes >= *count).unwrap_or(1)
+}
+
 fn replicas_or_default(cluster: &Cluster, set: Option<u32>) -> usize {
     set.map_or_else(|| default_replicas(cluster), |count| count as usize)
 }
@@ -255,7 +265,7 @@ fn plan_growth(cluster: &Cluster, wanted: &Growth) -> Result<Command, TopicError
 }
 
 /// How many replicas each partition of a topic has at least. An operator may have moved some of them.
-fn fewest_replicas(cluster: &Cluster, topic: TopicId) -> u32 {
+pub(super) fn fewest_replicas(cluster: &Cluster, topic: TopicId) -> u32 {
     let counts = cluster.partitions_of(topic).map(|(_, partition)| partition.target().count());
     counts.min().expect("a topic has partitions") as u32
 }

@@ -1,17 +1,22 @@
 //! What operators ask of a cluster: to drain, empty and remove nodes, to move partitions, to elect a
 //! leader that may lack records, and to decide about the level.
 
+use ringlog_protocol::internal_topics::is_internal;
 use ringlog_protocol::messages::{ChangeCluster, UpgradeAction, UpgradeReply};
+use ringlog_reactor::marks::mutant;
+use ringlog_reactor::{now, sleep};
 use ringlog_replication::cluster::command::{Command, Refusal};
-use ringlog_replication::cluster::placement::{self, Move};
-use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId};
+use ringlog_replication::cluster::placement::{self, Move, holds_up};
+use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId, TopicId};
+use ringlog_replication::quorum::membership::VoterChangeError;
 use ringlog_replication::quorum::voter::NodeId;
 
-use super::cluster_topics::find_topic;
+use super::cluster_topics::{DEFAULT_REPLICAS, find_topic};
+use super::growth::{replicas_in_settings, settings_for_replicas};
 use super::level::Obstacle;
 use super::quorum::Quorum;
 use super::quorum_error::QuorumError;
-use crate::limits::MAX_MOVES;
+use crate::limits::{DECIDED_WITHIN, MAX_MOVES, PEER_RETRY_AFTER};
 
 /// Why the cluster was not changed, and what to do.
 #[derive(Debug, thiserror::Error)]
@@ -29,7 +34,7 @@ pub enum OperationError {
     },
     /// A replica has no other place.
     #[error(
-        "partition {partition} of topic `{topic}` already has a replica on each other node that runs; start one more node with `ringlog serve --join`, or name fewer nodes for it with `ringlog cluster reassign`"
+        "partition {partition} of topic `{topic}` already has a replica on each other node that runs, has space and is not drained; start one more node with `ringlog serve --join`, or name fewer nodes for it with `ringlog cluster reassign`"
     )]
     NoOtherNode {
         /// The topic's name.
@@ -111,11 +116,11 @@ impl Quorum {
     }
 
     async fn empty(&self, node: NodeId) -> Result<u32, OperationError> {
-        let moves = placement::empty(&self.cluster(), node).map_err(|id| {
-            let (topic, partition) = name_of(&self.cluster(), id);
-            OperationError::NoOtherNode { topic, partition }
-        })?;
+        plan_emptying(&self.cluster(), node)?;
         self.change(Command::Drain { node, on: true }).await?;
+        // This node knows the newest state now, and internal topics do not grow to the drained one.
+        let moves = plan_emptying(&self.cluster(), node)?;
+        self.lower_minimums(&moves).await?;
         self.begin_moves(moves, Some(node)).await?;
         let left = self.count(|known| known.replicas.contains(&node));
         let cluster = self.cluster();
@@ -131,6 +136,29 @@ impl Quorum {
             }
             _ => Ok(left),
         }
+    }
+
+    /// Lowers `min.insync.replicas` of the internal topics that these moves shrink. A move to fewer replicas
+    /// than that would be refused.
+    async fn lower_minimums(&self, moves: &[Move]) -> Result<(), QuorumError> {
+        for of_topic in moves.chunk_by(|one, next| one.partition.topic == next.partition.topic) {
+            let topic = of_topic[0].partition.topic;
+            let replicas = of_topic.iter().map(|planned| planned.replicas.len() as u32).min().unwrap_or(0);
+            let lowering = {
+                let cluster = self.cluster();
+                let shrinks =
+                    is_internal_topic(&cluster, topic) && replicas < replicas_in_settings(&cluster, topic);
+                shrinks.then(|| settings_for_replicas(&cluster, topic, replicas)).flatten()
+            };
+            if let Some(lowering) = lowering {
+                match self.change(lowering).await {
+                    // Another request has done the same.
+                    Ok(()) | Err(QuorumError::Refused(Refusal::StaleSettings)) => {}
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        Ok(())
     }
 
     async fn balance(&self) -> Result<u32, OperationError> {
@@ -159,11 +187,11 @@ impl Quorum {
         Ok(())
     }
 
-    /// Whether a move of the partition goes on. It does not while one of the new nodes does not run, and must
-    /// not if that is the node that is emptied: then another move replaces it.
+    /// Whether a move of the partition goes on. It does not while one of the new nodes is offline or full,
+    /// and must not if that is the node that is emptied: then another move replaces it.
     fn is_moving(&self, partition: &Partition, leaving: Option<NodeId>) -> bool {
         let cluster = self.cluster();
-        let is_coming = |node: &NodeId| cluster.is_active(*node) && Some(*node) != leaving;
+        let is_coming = |node: &NodeId| !holds_up(&cluster, partition, *node) && Some(*node) != leaving;
         partition.is_moving() && partition.leader.is_some() && partition.adding.iter().all(is_coming)
     }
 
@@ -173,24 +201,38 @@ impl Quorum {
 
     /// Removes a node that does not run and has no replicas. Its vote goes first.
     async fn remove(&self, node: NodeId) -> Result<(), OperationError> {
-        let (is_known, voters) = {
+        let (is_known, is_voter) = {
             let cluster = self.cluster();
             let has_replicas = cluster.partitions.values().any(|known| known.replicas.contains(&node));
             if cluster.is_active(node) || has_replicas {
                 return Err(OperationError::NodeInUse(node));
             }
-            let voter = cluster.voters.iter().find(|voter| voter.node == node);
-            (cluster.nodes.contains_key(&node), voter.map(|voter| cluster.voters.without(voter)))
+            (cluster.nodes.contains_key(&node), cluster.voters.contains_node(node))
         };
-        let is_voter = voters.is_some();
-        if let Some(voters) = voters {
-            self.change(Command::Voters(voters)).await?;
-        }
+        self.remove_vote(node).await?;
         // A node that has never run has only a vote.
         if is_known || !is_voter {
             self.change(Command::Leave { node }).await?;
         }
         Ok(())
+    }
+
+    /// Waits while the voters cannot change: after an election, and until their last change is committed.
+    async fn remove_vote(&self, node: NodeId) -> Result<(), QuorumError> {
+        let until = now() + DECIDED_WITHIN;
+        loop {
+            let voters = self.cluster().voters.clone();
+            let Some(voter) = voters.iter().find(|voter| voter.node == node) else { return Ok(()) };
+            match self.change(Command::Voters(voters.without(voter))).await {
+                Err(
+                    QuorumError::Refused(Refusal::Voters(
+                        VoterChangeError::Busy | VoterChangeError::NotLeader,
+                    ))
+                    | QuorumError::Undecided,
+                ) if now() < until && !mutant("remove-does-not-wait") => sleep(PEER_RETRY_AFTER).await,
+                changed => return changed,
+            }
+        }
     }
 
     fn find(&self, topic: &str, partition: u32) -> Result<PartitionId, OperationError> {
@@ -199,6 +241,25 @@ impl Quorum {
         id.filter(|id| cluster.partitions.contains_key(id))
             .ok_or_else(|| OperationError::UnknownPartition { topic: topic.to_owned(), partition })
     }
+}
+
+/// The moves that empty a node. The internal topics have grown with the cluster, so they shrink with it. They
+/// keep three replicas while the cluster has a node for them, also if that one is offline.
+fn plan_emptying(cluster: &Cluster, node: NodeId) -> Result<Vec<Move>, OperationError> {
+    let may_shrink = |id: PartitionId, replicas: usize| {
+        let is_on_all = replicas > 1 && replicas >= cluster.nodes.len();
+        is_internal_topic(cluster, id.topic)
+            && (replicas > DEFAULT_REPLICAS || is_on_all)
+            && !mutant("internal-topics-never-shrink")
+    };
+    placement::empty_or_shrink(cluster, node, may_shrink).map_err(|id| {
+        let (topic, partition) = name_of(cluster, id);
+        OperationError::NoOtherNode { topic, partition }
+    })
+}
+
+fn is_internal_topic(cluster: &Cluster, topic: TopicId) -> bool {
+    cluster.topics.get(&topic).is_some_and(|known| is_internal(&known.name))
 }
 
 fn name_of(cluster: &Cluster, id: PartitionId) -> (String, u32) {

@@ -15,9 +15,11 @@ mod many_partitions;
 mod new_topics;
 mod old_folders;
 mod operations;
+mod own_clients;
 mod planned;
 mod proposals;
 mod security;
+mod sizes;
 mod starts;
 mod status;
 

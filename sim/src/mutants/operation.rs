@@ -1,0 +1,30 @@
+//! Mutants of clients that give up too early, and of clusters that do not follow their size.
+
+use crate::mutant::{Finder, Mutant, mutant};
+
+/// One that the tests of the broker find.
+const fn row(name: &'static str, what: &'static str, breaks: &'static str) -> Mutant {
+    mutant(name, what, breaks).found_by(Finder::Broker)
+}
+
+const LIVENESS: &str = "7 liveness";
+
+/// Those of the client, and then those of the broker.
+pub const MUTANTS: &[Mutant] = &[
+    row("failed-storage-ends-producer", "a batch fails with the disk of its leader", LIVENESS),
+    row("failed-read-ends-consumer", "a consumer ends when one leader cannot read", LIVENESS),
+    row("first-node-believed", "a client stays at a node with an old state", LIVENESS),
+    row("outage-ends-member", "a member returns an error while all brokers are offline", LIVENESS),
+    row("member-awaits-all-leaders", "a member reads nothing while one partition has no leader", LIVENESS),
+    row(
+        "hidden-topics-ignored",
+        "a node may stop although its topics are not known",
+        "a planned stop is safe",
+    ),
+    row("uncreated-topic-unknown", "a node denies a topic that it could not create", LIVENESS),
+    row("three-voters-stay", "five nodes have three voters", LIVENESS),
+    row("internal-topics-stay", "internal topics keep the replicas of a smaller cluster", LIVENESS),
+    row("internal-topics-never-shrink", "a node cannot be emptied because of internal topics", LIVENESS),
+    row("remove-does-not-wait", "a node is not removed while the voters change", LIVENESS),
+    row("placed-on-full-nodes", "replicas go to nodes without space", LIVENESS),
+];
