@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use ringlog_client::{GroupConsumer, GroupError, block_on};
+use ringlog_client::{AdminError, GroupBuilder, GroupConsumer, GroupError, block_on, block_on_timeout};
 use ringlog_reactor::{now, say};
 
 use super::consume::{ConsumeArgs, PRINT_WITHIN};
@@ -17,6 +17,12 @@ use super::stop::{Stop, stopped_by, unless_stopped};
 
 /// How often offsets are committed.
 const COMMIT_EVERY: Duration = Duration::from_secs(1);
+/// How long a commit may hold up the next record. After that, the next commit has its offsets.
+const COMMIT_WITHIN: Duration = Duration::from_secs(2);
+/// How long the commit at the end may take.
+const LAST_COMMIT_WITHIN: Duration = Duration::from_secs(10);
+/// What an operator does if a group has no broker.
+const ADVICE: &str = "`ringlog cluster status` shows which brokers are offline or full";
 
 /// Prints records until there are enough, or there is a reason to stop.
 pub fn run(args: &ConsumeArgs, group: &str) -> Result<(), Failure> {
@@ -34,19 +40,53 @@ pub fn run(args: &ConsumeArgs, group: &str) -> Result<(), Failure> {
     block_on(admin.topic(&args.topic)).map_err(|error| misspelled::about(&admin, &args.topic, error))?;
     let member = client.consumer_group(group).topics([&args.topic]).from(from).manual_commits();
     let member = if args.committed { member.read_committed() } else { member };
-    let joined = block_on(unless_stopped(&stop, member.build()));
-    let mut consumer = joined.map_err(stopped_by)?.map_err(Failure::said)?;
+    let mut consumer = join(&member, args, &stop)?;
     let printed = print(&mut consumer, args, &mut output, &stop);
     let flushed = output.flush();
     // Also after an error, unless it was one of the output.
-    let committed = if output.is_complete() { commit(&mut consumer, &output) } else { Ok(()) };
+    let committed = if output.is_complete() { commit_last(&mut consumer) } else { Ok(()) };
     let closed = block_on(consumer.close()).map_err(Failure::said);
     printed.and(flushed).and(committed).and(closed)
 }
 
-fn commit(consumer: &mut GroupConsumer, output: &Output) -> Result<(), Failure> {
+/// Joins the group. While it has no broker, this waits as for a record.
+fn join(member: &GroupBuilder, args: &ConsumeArgs, stop: &Stop) -> Result<GroupConsumer, Failure> {
+    let (begun, mut has_said) = (now(), false);
+    loop {
+        match block_on(unless_stopped(stop, member.clone().build())).map_err(stopped_by)? {
+            Err(error) if is_temporary(&error) && args.timeout.is_none_or(|limit| now() - begun < limit) => {
+                if !std::mem::replace(&mut has_said, true) {
+                    say!("ringlog: waiting for the broker of the group: {error}; {ADVICE}");
+                }
+            }
+            joined => return joined.map_err(Failure::said),
+        }
+    }
+}
+
+/// Commits the offsets. Returns the reason if that is not possible now, but may be later.
+fn commit(consumer: &mut GroupConsumer, output: &Output, stop: &Stop) -> Result<Option<String>, Failure> {
     assert!(output.is_complete(), "records are written before their offsets are committed");
-    block_on(consumer.commit()).map(drop).map_err(Failure::said)
+    let committed = block_on_timeout(COMMIT_WITHIN, unless_stopped(stop, consumer.commit()));
+    match committed.transpose().map_err(stopped_by)? {
+        None => Ok(Some(format!("no broker has stored them within {COMMIT_WITHIN:?}"))),
+        Some(Err(error)) if is_temporary(&error) => Ok(Some(error.to_string())),
+        Some(committed) => committed.map(|_| None).map_err(Failure::said),
+    }
+}
+
+fn commit_last(consumer: &mut GroupConsumer) -> Result<(), Failure> {
+    let committed = block_on_timeout(LAST_COMMIT_WITHIN, consumer.commit()).ok_or_else(|| {
+        Failure::said(format!(
+            "no broker has stored the offsets within {LAST_COMMIT_WITHIN:?}, so the group may print the last records again; {ADVICE}"
+        ))
+    });
+    committed?.map(drop).map_err(Failure::said)
+}
+
+/// Whether the error ends when the brokers are back.
+fn is_temporary(error: &AdminError) -> bool {
+    error.is_retryable() || *error == AdminError::OutcomeUnknown
 }
 
 fn print(
@@ -56,7 +96,7 @@ fn print(
     stop: &Stop,
 ) -> Result<(), Failure> {
     let mut left = args.count.unwrap_or(u64::MAX);
-    let (mut committed_at, mut last_at) = (now(), now());
+    let (mut committed_at, mut last_at, mut is_failing) = (now(), now(), false);
     while left > 0 {
         let next = output.wait_at_most(Some(COMMIT_EVERY), unless_stopped(stop, consumer.next()))?;
         match next {
@@ -70,13 +110,20 @@ fn print(
             Some(Ok(Err(GroupError::Consume(error)))) => say!("ringlog: {error}"),
             Some(Ok(Err(error))) => return Err(Failure::said(error)),
         }
-        if now() - committed_at >= COMMIT_EVERY {
-            output.flush()?;
-            commit(consumer, output)?;
-            committed_at = now();
-        }
         if let Some(timeout) = args.timeout.filter(|timeout| now() - last_at >= *timeout) {
             return Err(Failure::said(format!("no record arrived within {timeout:?}")));
+        }
+        if now() - committed_at >= COMMIT_EVERY {
+            output.flush()?;
+            let failure = commit(consumer, output, stop)?;
+            match &failure {
+                Some(why) if !is_failing => say!(
+                    "ringlog: the offsets cannot be committed now: {why}; the member goes on, and tries again; {ADVICE}"
+                ),
+                None if is_failing => say!("ringlog: the offsets are committed again"),
+                _ => {}
+            }
+            (committed_at, is_failing) = (now(), failure.is_some());
         }
     }
     Ok(())

@@ -19,6 +19,7 @@ mod helpers;
 mod kafka;
 mod large;
 mod monitoring;
+mod outages;
 mod produce;
 mod quotas;
 #[path = "../../../storage/tests/common/random_damage.rs"]

@@ -1,18 +1,25 @@
 //! Moves partitions, and waits until the new replicas are in sync.
 
 use std::thread::sleep;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
-use ringlog_client::{Admin, ChangeCluster, ClusterInfo, PartitionReplicas, block_on};
+use ringlog_client::{
+    Admin, AdminError, ChangeCluster, ClusterInfo, ClusterNode, ErrorCode, PartitionReplicas, block_on,
+};
+use ringlog_protocol::internal_topics::is_internal;
 use ringlog_reactor::say;
 
 use super::super::failure::Failure;
 use super::super::misspelled;
-use super::super::output::joined;
+use super::super::output::{counted, joined};
 
 /// How often the state of a move is looked up.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// If no move has ended for this long, the command says what it waits for.
+const SILENT_FOR: Duration = Duration::from_secs(3);
+/// How often a request is sent if its outcome is unknown. Such requests can be repeated.
+const ATTEMPTS: usize = 3;
 
 /// Moves all replicas of a node to other nodes.
 pub fn empty(admin: &Admin, node: u32) -> Result<(), Failure> {
@@ -25,12 +32,13 @@ pub fn empty(admin: &Admin, node: u32) -> Result<(), Failure> {
 pub fn balance(admin: &Admin) -> Result<(), Failure> {
     repeat(admin, &ChangeCluster::Balance)?;
     let cluster = block_on(admin.cluster(None))?;
-    let left_out = cluster.nodes.iter().filter(|node| !node.is_running || node.is_draining);
+    let left_out =
+        cluster.nodes.iter().filter(|node| !node.is_running || node.is_draining || node.is_disk_full);
     let left_out: Vec<u32> = left_out.map(|node| node.node).collect();
     match left_out.is_empty() {
         true => say!("all nodes have about as many replicas; `ringlog cluster status` shows them"),
         false => say!(
-            "the other nodes have about as many replicas; left out, because they are away or drained: {}",
+            "the other nodes have about as many replicas; left out, because they are away, full or drained: {}",
             names(&left_out)
         ),
     }
@@ -40,8 +48,20 @@ pub fn balance(admin: &Admin) -> Result<(), Failure> {
 /// Each request begins more moves, until none is left.
 fn repeat(admin: &Admin, change: &ChangeCluster) -> Result<(), Failure> {
     let mut bar = Waiting::new();
-    while !bar.is_over(block_on(admin.change_cluster(change.clone()))?) {}
+    while !bar.is_over(admin, request(admin, change)?) {}
     Ok(())
+}
+
+/// Sends a change. If the broker or the leader of the quorum fails meanwhile, the next one gets it.
+fn request(admin: &Admin, change: &ChangeCluster) -> Result<u32, AdminError> {
+    for _ in 1..ATTEMPTS {
+        match block_on(admin.change_cluster(change.clone())) {
+            Err(AdminError::OutcomeUnknown) => {}
+            Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::Undecided => {}
+            answer => return answer,
+        }
+    }
+    block_on(admin.change_cluster(change.clone()))
 }
 
 /// Moves the partitions of a topic to these nodes.
@@ -56,22 +76,33 @@ pub fn reassign(admin: &Admin, topic: &str, only: Option<u32>, to: &[u32]) -> Re
     };
     for &partition in &partitions {
         let change = ChangeCluster::Reassign { topic: topic.to_owned(), partition, nodes: to.to_vec() };
-        block_on(admin.change_cluster(change))?;
+        request(admin, &change)?;
     }
     let mut bar = Waiting::new();
     loop {
         let cluster = block_on(admin.cluster(Some(topic)))?;
         let first = next_leader(&cluster, to);
+        // The cluster adds replicas to an internal topic that has too few.
+        let has_grown = |known: &PartitionReplicas| {
+            is_internal(topic)
+                && known.replicas.starts_with(to)
+                && known.removing.is_empty()
+                && known.replicas != to
+        };
+        if cluster.partitions.iter().filter(|known| partitions.contains(&known.partition)).all(has_grown) {
+            say!("topic {topic} belongs to the broker, which adds replicas to those on nodes {}", names(to));
+            return Ok(());
+        }
         let is_moving = |known: &&PartitionReplicas| {
             let is_led = first.is_none_or(|first| known.leader == first);
             let has_arrived = known.replicas == to && known.in_sync.len() >= to.len() && is_led;
-            partitions.contains(&known.partition) && !has_arrived
+            partitions.contains(&known.partition) && !has_arrived && !has_grown(known)
         };
         let moving: Vec<_> = cluster.partitions.iter().filter(is_moving).collect();
         if let Some(stuck) = moving.iter().find_map(|known| why_stuck(&cluster, known, to)) {
             return Err(Failure::said(stuck));
         }
-        if bar.is_over(moving.len() as u32) {
+        if bar.is_over(admin, moving.len() as u32) {
             let which = only.map_or(String::new(), |partition| format!("partition {partition} of "));
             say!("{which}topic {topic} is on nodes {}", names(to));
             return Ok(());
@@ -112,24 +143,67 @@ pub fn names(nodes: &[u32]) -> String {
 struct Waiting {
     bar: ProgressBar,
     most: u32,
+    /// How many partitions were left at the last look, and since when.
+    left: (u32, Instant),
+    /// The causes that were printed last.
+    said: Vec<String>,
 }
 
 impl Waiting {
     fn new() -> Waiting {
         let style =
             ProgressStyle::with_template("{bar:40} {pos}/{len} partitions moved").expect("a template");
-        Waiting { bar: ProgressBar::new(0).with_style(style), most: 0 }
+        Waiting {
+            bar: ProgressBar::new(0).with_style(style),
+            most: 0,
+            left: (0, Instant::now()),
+            said: Vec::new(),
+        }
     }
 
     /// Whether nothing is left. Otherwise waits a little.
-    fn is_over(&mut self, left: u32) -> bool {
+    fn is_over(&mut self, admin: &Admin, left: u32) -> bool {
         self.most = self.most.max(left);
         self.bar.set_length(self.most.into());
         self.bar.set_position((self.most - left).into());
+        if left != self.left.0 {
+            self.left = (left, Instant::now());
+        } else if left > 0 && self.left.1.elapsed() >= SILENT_FOR {
+            self.explain(admin);
+        }
         match left {
             0 => self.bar.finish_and_clear(),
             _ => sleep(LOOK_EVERY),
         }
         left == 0
     }
+
+    /// Says what the moves wait for, unless that was said last.
+    fn explain(&mut self, admin: &Admin) {
+        self.left.1 = Instant::now();
+        let Ok(cluster) = block_on(admin.cluster(None)) else { return };
+        let causes = causes(&cluster);
+        if !causes.is_empty() && causes != self.said {
+            let left = counted(self.left.0 as usize, "partition");
+            self.bar.suspend(|| say!("ringlog: waiting for {left}: {}", causes.join("; ")));
+            self.said = causes;
+        }
+    }
+}
+
+/// Why replicas are not in sync, for each node that has such replicas.
+fn causes(cluster: &ClusterInfo) -> Vec<String> {
+    if cluster.controller == 0 {
+        return vec!["the metadata quorum has no leader: start a majority of the nodes".to_owned()];
+    }
+    let cause = |&ClusterNode { node, is_running, is_disk_full, .. }| match (is_running, is_disk_full) {
+        (false, _) => format!("node {node} is offline: start it, or run `ringlog cluster empty {node}`"),
+        (true, true) => {
+            format!("node {node} is full: free space there, or run `ringlog cluster empty {node}`")
+        }
+        (true, false) => format!("node {node} copies records"),
+    };
+    // A node that is being emptied has nothing to copy.
+    let is_awaited = |node: &&ClusterNode| node.out_of_sync > 0 && (node.is_running || !node.is_draining);
+    cluster.nodes.iter().filter(is_awaited).map(cause).collect()
 }
