@@ -29,7 +29,7 @@
 //! - `fs`, `net`, `timer`, `mailbox`, `notify` and `buffer` are for the other crates, and `marks` is for
 //!   their tests. `signal`, `stdio`, `units` and `command_line` (feature `clap`) are for the whole process.
 //!   `workers` runs long computations on other threads, and `names` looks up the addresses of hosts there.
-//!   `activity` and `latencies` are for metrics.
+//!   `activity` and `latencies` are for metrics, and `attention` measures the time in which a core has run.
 //!
 //! # Architecture invariants
 //! - This is the only crate of the workspace with `unsafe`, and it knows no logs and no protocols.
@@ -38,6 +38,7 @@
 //! - Nothing blocks a core's thread, except functions marked as "only for start-up".
 
 mod activity;
+mod attention;
 mod backend;
 mod buffer;
 mod clock;
@@ -71,6 +72,7 @@ pub mod units;
 mod workers;
 
 pub use activity::Activity;
+pub use attention::Attention;
 pub use backend::Backend;
 pub use buffer::{DIRECT_ALIGN, aligned};
 pub use clock::{Instant, Random, now, random_u64, turn_began, wall_clock_ms};

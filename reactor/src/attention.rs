@@ -1,0 +1,87 @@
+//! A clock that stands still while its core does not run.
+//!
+//! A core that was stopped, or had no CPU, has not read its sockets and its completions. If it counted that
+//! time, it would blame other nodes and its disk for its own pause.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use crate::clock::{Instant, now};
+use crate::marks::{mutant, reached};
+
+/// So many pauses are remembered. Earlier ones count as time in which the core has run.
+const MAX_PAUSES: usize = 64;
+
+/// Measures the time in which a core has run. Its owner reads it regularly: a long gap between two readings
+/// is a pause.
+#[derive(Debug)]
+pub struct Attention {
+    read_every: Duration,
+    began: Instant,
+    read_at: Cell<Instant>,
+    /// The sum of all pauses.
+    paused: Cell<Duration>,
+    /// The end and the length of the last pauses, the newest first.
+    pauses: RefCell<VecDeque<(Instant, Duration)>>,
+}
+
+impl Attention {
+    /// A clock that is read at least so often while its core runs.
+    pub fn new(read_every: Duration) -> Attention {
+        let (began, paused, pauses) = (now(), Cell::default(), RefCell::default());
+        Attention { read_every, began, read_at: Cell::new(began), paused, pauses }
+    }
+
+    /// The time since [`Attention::new`], without pauses. It never decreases.
+    pub fn elapsed(&self) -> Duration {
+        (self.read() - self.began).saturating_sub(self.paused.get())
+    }
+
+    /// The time since `at`, without pauses.
+    pub fn since(&self, at: Instant) -> Duration {
+        let passed = self.read() - at;
+        let pauses = self.pauses.borrow();
+        let later = pauses.iter().take_while(|(end, _)| *end > at);
+        passed.saturating_sub(later.map(|(end, length)| (*end - at).min(*length)).sum())
+    }
+
+    fn read(&self) -> Instant {
+        let now = now();
+        let gap = now - self.read_at.replace(now);
+        if gap > 3 * self.read_every && !mutant("own-pause-counts-as-silence") {
+            reached("own pause not counted");
+            let length = gap - self.read_every;
+            self.paused.set(self.paused.get() + length);
+            let mut pauses = self.pauses.borrow_mut();
+            pauses.truncate(MAX_PAUSES - 1);
+            pauses.push_front((now, length));
+        }
+        now
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sim::Simulation;
+    use crate::timer::sleep;
+
+    #[test]
+    fn a_gap_between_readings_counts_as_one_interval() {
+        Simulation::new(1).run(async {
+            let attention = Attention::new(Duration::from_secs(1));
+            let before = now();
+            sleep(Duration::from_secs(2)).await;
+            assert_eq!(attention.elapsed().as_secs(), 2);
+            sleep(Duration::from_secs(30)).await;
+            let within = now();
+            sleep(Duration::from_secs(30)).await;
+            assert_eq!((attention.elapsed().as_secs(), attention.since(before).as_secs()), (3, 3));
+            assert_eq!(attention.since(within), Duration::ZERO);
+            let after = now();
+            sleep(Duration::from_secs(2)).await;
+            assert_eq!((attention.since(before).as_secs(), attention.since(after).as_secs()), (5, 2));
+        });
+    }
+}
