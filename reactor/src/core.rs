@@ -93,12 +93,21 @@ impl Drop for Back {
 
 static NEXT_ID: AtomicU64 = AtomicU64::new(1);
 
+/// A file operation that has not ended.
+pub(crate) struct InFlight {
+    key: Key,
+    pub(crate) began: Instant,
+    pub(crate) is_synced_write: bool,
+}
+
 pub(crate) struct Core {
     id: u64,
     shared: Arc<Shared>,
     executor: Executor,
     timers: RefCell<Timers>,
     ops: RefCell<Slab<Entry>>,
+    /// A list is enough, because the storage has only a few operations in flight.
+    files_in_flight: RefCell<Vec<InFlight>>,
     driver: RefCell<Driver>,
     /// Descriptors to close. They are a separate cell, because descriptors can be dropped while other cells
     /// are borrowed.
@@ -123,6 +132,7 @@ impl Core {
             executor: Executor::default(),
             timers: RefCell::default(),
             ops: RefCell::default(),
+            files_in_flight: RefCell::default(),
             driver: RefCell::new(driver),
             closing: RefCell::default(),
             random,
@@ -150,6 +160,10 @@ impl Core {
 
     pub(crate) fn driver(&self) -> &RefCell<Driver> {
         &self.driver
+    }
+
+    pub(crate) fn files_in_flight(&self) -> &RefCell<Vec<InFlight>> {
+        &self.files_in_flight
     }
 
     pub(crate) fn activity(&self) -> &RefCell<Activity> {
@@ -183,6 +197,11 @@ impl Core {
         self.activity.borrow_mut().submissions += 1;
         let key = ops.insert(Entry::new(op));
         let entry = ops.get_mut(key).expect("it was inserted just now");
+        if entry.op.socket().is_none() {
+            let began = self.turn_began.get().unwrap_or_else(now);
+            let is_synced_write = matches!(entry.op, Op::Write { sync: true, .. });
+            self.files_in_flight.borrow_mut().push(InFlight { key, began, is_synced_write });
+        }
         self.driver.borrow_mut().start(key, &mut entry.op);
         key
     }
@@ -277,6 +296,9 @@ impl Core {
         let key = completion.key;
         // An operation is removed only after its last completion, so its entry exists.
         let entry = ops.get_mut(key).expect("an operation stays in the table until its last completion");
+        if entry.op.socket().is_none() {
+            self.files_in_flight.borrow_mut().retain(|open| open.key != key);
+        }
         let aftermath = entry.apply(completion);
         if aftermath.cancel {
             driver.cancel(key, &entry.op);

@@ -6,6 +6,7 @@
 
 mod file;
 mod folder;
+mod in_flight;
 mod lock;
 
 pub use crate::op::{FileTimes, Kind};
@@ -14,4 +15,5 @@ pub use folder::{
     DirEntry, create_dir_all, exists, kind, read, read_dir, remove_dir, remove_dir_all, remove_file, rename,
     replace, replace_cache, sync_dir, times, unmake,
 };
+pub use in_flight::{Oldest, oldest_in_flight};
 pub use lock::{LockedFile, Space, lock, overwrite_in_place, space};
