@@ -63,13 +63,21 @@ impl Cluster {
             | Command::AllocateProducerIds { .. }
             | Command::Leader { .. } => return None,
         };
+        Some(self.copy_with(touched.into_iter()))
+    }
+
+    /// A copy with all nodes, and only these partitions with their topics.
+    pub(super) fn copy_with<'a>(
+        &self,
+        partitions: impl Iterator<Item = (PartitionId, &'a Partition)>,
+    ) -> Cluster {
         let (level, nodes, last_topic_id) = (self.level, self.nodes.clone(), self.last_topic_id);
         let mut copy = Cluster { level, nodes, last_topic_id, ..Cluster::default() };
-        for (id, partition) in touched {
+        for (id, partition) in partitions {
             copy.topics.entry(id.topic).or_insert_with(|| self.topics[&id.topic].clone());
             copy.partitions.insert(id, partition.clone());
         }
-        Some(copy)
+        copy
     }
 
     fn execute(&mut self, command: &Command) -> Result<Vec<Change>, Refusal> {
@@ -137,12 +145,12 @@ fn changed_partitions(changes: &[Change]) -> impl Iterator<Item = PartitionId> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use crate::cluster::state::{NodeInfo, TopicSettings};
 
     /// Three nodes, and topics with a hundred partitions each.
-    fn cluster_with(topics: u32) -> Cluster {
+    pub fn cluster_with(topics: u32) -> Cluster {
         let mut cluster = Cluster::default();
         for node in 1..=3 {
             let (listeners, rack) = Default::default();

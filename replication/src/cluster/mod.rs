@@ -16,4 +16,5 @@ pub mod placement;
 pub mod snapshot;
 pub mod state;
 pub mod survivor;
+pub mod sweep;
 pub mod topics;
