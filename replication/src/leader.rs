@@ -180,6 +180,21 @@ impl Leader {
         self.is_alone
     }
 
+    /// Whether the leader is the only in-sync replica, and that is too few to commit anything.
+    pub fn is_left_alone(&self) -> bool {
+        self.in_sync.is_too_small() && self.in_sync.members().len() == 1
+    }
+
+    /// Whether this start of a follower has attached, and has not received all records since.
+    pub fn lacks_records(&self, node: u32, incarnation: u64) -> bool {
+        let ends = self
+            .followers
+            .iter()
+            .find(|follower| follower.node == node)
+            .map(|known| known.counted(incarnation));
+        ends.is_some_and(|ends| ends != Ends::UNKNOWN && ends.log_end < self.own.log_end)
+    }
+
     /// Whether every in-sync replica has attached in this leadership. Before that, one of them may have
     /// records that this leader lacks, and may be the next leader.
     pub fn has_compared_logs(&self) -> bool {

@@ -13,7 +13,7 @@
 //! - `follower`: which batches a follower takes, what it cuts off, how far it may be read.
 //! - `isr`: for whom the leader has to wait while the quorum has a change of the in-sync set.
 //! - `epochs`: up to where two logs are equal. `lag`: since when a follower lacks something.
-//! - `messages`, `packet`: what nodes say to each other, and its bytes.
+//! - `messages`, `packet`: what nodes say to each other, and its bytes. `notice`: about their health.
 //!
 //! A batch: `Leader::admit` → the leader's log → `Leader::appended` → `Follower::check_append` → the
 //! follower's log → `Follower::stored` → its report → `Leader::progress`; meanwhile `Leader::synced` →
@@ -31,6 +31,7 @@ mod lag;
 pub mod leader;
 pub mod levels;
 pub mod messages;
+pub mod notice;
 pub mod packet;
 pub mod quorum;
 pub mod readiness;
