@@ -7,6 +7,7 @@ pub(crate) mod cut;
 pub(crate) mod health;
 pub(crate) mod inner;
 pub(crate) mod keep_aside;
+mod presence;
 pub(crate) mod shutdown;
 
 use std::ops::Bound;
