@@ -11,6 +11,7 @@ pub mod config;
 mod control;
 mod coordinators;
 pub mod doctor;
+mod health;
 mod kafka;
 pub mod limits;
 mod metadata;

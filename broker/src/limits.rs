@@ -302,6 +302,9 @@ pub const METADATA_READ_BYTES: usize = 1 << 20;
 /// The metadata log gets all proposals that have arrived as one batch, until it has so many bytes.
 pub const METADATA_BATCH_BYTES: usize = 64 << 10;
 
+/// A shard has at most so many proposals that wait for their decisions.
+pub const PROPOSED_TOGETHER: usize = 1_000;
+
 /// So many entries of the metadata log are applied together. Other tasks run in between.
 pub const APPLIED_TOGETHER: usize = 500;
 
@@ -356,6 +359,58 @@ const _: () = assert!(REPLY_BYTES >= MAX_FRAME_BYTES, "the longest reply fits");
 const _: () = assert!(SEND_BYTES <= OUTBOX_BYTES);
 const _: () = assert!(FENCED_AFTER.as_millis() > ELECTION_TIMEOUT.as_millis());
 const _: () = assert!(MAX_HANDLES < 1 << 24, "a handle keeps 24 bits for the slot");
+
+// The health of a node. The times do not include pauses of the core that measures them.
+
+/// How often a node examines itself. A node that is alone can only report what it finds.
+pub const fn checkup_every(has_cluster: bool) -> Duration {
+    if has_cluster { IN_SYNC_CHECK_EVERY } else { Duration::from_secs(1) }
+}
+/// A disk hangs while a synced write has been in flight for so long. Two commits are in flight at a time, so
+/// this is above the wait of a disk that needs a second for each.
+pub const DISK_HANGS_AFTER: Duration = Duration::from_secs(3);
+/// The limit for a file operation that no append waits for.
+pub const OPERATION_HANGS_AFTER: Duration = Duration::from_secs(30);
+/// A synced write that takes so long shows a slow disk.
+pub const DISK_SLOW_AFTER: Duration = Duration::from_millis(800);
+/// The disk counts as slow for so long after such a write.
+pub const DISK_SLOW_FOR: Duration = Duration::from_secs(30);
+/// A node is sick while one of its cores has not answered for so long.
+pub const CORE_SICK_AFTER: Duration = Duration::from_secs(3);
+/// A node is late while it has not applied what was committed so long ago.
+pub const METADATA_LATE_AFTER: Duration = Duration::from_secs(2);
+/// A node that was down is unfenced when it has been well for so long.
+pub const TAKES_PART_AFTER: Duration = Duration::from_millis(500);
+/// A node that was sick gets its partitions back when it has been well for so long.
+pub const LEADS_AGAIN_AFTER: Duration = Duration::from_secs(10);
+/// An illness within this time after the last one is a relapse, which doubles both waits.
+pub const RELAPSE_WITHIN: Duration = Duration::from_secs(30 * 60);
+/// The waits are doubled at most so often: to half a minute, and to ten minutes.
+pub const MAX_RELAPSES: u32 = 6;
+/// A leader that is left alone hands over after this time, if an eligible follower is stuck.
+pub const ALONE_FOR: Duration = Duration::from_millis(300);
+/// A follower that lacks records is stuck when it has stored nothing of a shard for so long.
+pub const STUCK_AFTER: Duration = Duration::from_secs(2);
+/// A leader that is left alone hands over after this time, if that follower is too slow or does not attach.
+pub const LONG_ALONE_FOR: Duration = Duration::from_secs(10);
+/// A node that was fenced has all its sessions again within this time.
+pub const BACK_WITHIN: Duration = Duration::from_secs(5);
+/// The size of the packet that tests the way to a follower.
+pub const PROBE_BYTES: usize = FEED_BYTES;
+/// The time limit for that packet and its answer.
+pub const PROBED_WITHIN: Duration = Duration::from_secs(1);
+/// The pause between two such tests. A lost one ends its session after [`PEER_SILENT_AFTER`].
+pub const PROBE_EVERY: Duration = Duration::from_secs(5);
+/// The symptoms of another node end when it has not repeated them for so long.
+pub const SYMPTOMS_KEPT_FOR: Duration = Duration::from_millis(750);
+/// The most symptoms of another node that are kept.
+pub const MAX_SYMPTOMS: usize = 16;
+/// The most bytes of the words of a symptom.
+pub const MAX_SYMPTOM_BYTES: usize = 500;
+/// A node waits so long for a data directory that has gone, before it starts again with an empty one.
+pub const DIRECTORY_AWAITED_FOR: Duration = Duration::from_secs(30);
+/// How often a node counts its side files.
+pub const SIDE_FILES_COUNTED_EVERY: Duration = Duration::from_secs(2);
 
 // The admin port.
 

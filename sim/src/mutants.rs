@@ -1,5 +1,6 @@
 //! Known bugs that can be switched on in the code. The tests must find each of them.
 
+mod health;
 mod machine;
 mod operation;
 mod security;
@@ -12,6 +13,7 @@ use crate::plan::Incident;
 pub fn all() -> impl Iterator<Item = &'static Mutant> {
     MUTANTS
         .iter()
+        .chain(health::MUTANTS)
         .chain(machine::MUTANTS)
         .chain(operation::MUTANTS)
         .chain(security::MUTANTS)

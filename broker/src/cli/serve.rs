@@ -1,7 +1,9 @@
 //! `ringlog serve`: runs a broker until a signal stops it.
 
 use std::net::SocketAddr;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf, absolute};
+use std::process::Command;
 
 use clap::Args;
 use ringlog_broker::admin::{self, Stage};
@@ -10,7 +12,8 @@ use ringlog_broker::config::{
     KAFKA, KafkaConfig, Mode, NamedPorts, NodeAddress, OptionalListen, SecurityConfig, data_folder,
     parse_advertise, parse_listen, parse_optional_listen, parse_wait,
 };
-use ringlog_broker::{doctor, node::Node};
+use ringlog_broker::doctor;
+use ringlog_broker::node::{Node, StopError};
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
 use ringlog_reactor::{Backend, WaitPolicy, probe, signal};
 use tracing::{info, warn};
@@ -167,9 +170,19 @@ pub fn run(args: &ServeArgs) -> Result<(), Failure> {
     let node = Node::start_watched(config, stage).map_err(Failure::said)?;
     info!("ready: {}{open}", node.summary());
     service_manager::ready();
-    node.wait().map_err(Failure::said)?;
+    match node.wait() {
+        Err(StopError::DirectoryGone(_)) => return Err(start_again()),
+        stopped => stopped.map_err(Failure::said)?,
+    }
     info!("stopped");
     Ok(())
+}
+
+/// Replaces this process by a new one with the same command line. Returns only if that fails.
+fn start_again() -> Failure {
+    let mut args = std::env::args_os();
+    let name = args.next().unwrap_or_default();
+    Failure::cannot("start again")(Command::new("/proc/self/exe").arg0(name).args(args).exec())
 }
 
 /// A broker needs a descriptor for each client and segment. The soft limit is low only for programs that use

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ringlog_reactor::marks::mutant;
-use ringlog_reactor::{sleep, timeout};
+use ringlog_reactor::{sleep, timeout, yield_now};
 use ringlog_replication::cluster::command::{Change, Command};
 use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId, TopicId};
 use ringlog_replication::packet::Decision;
@@ -28,6 +28,7 @@ use super::log_entries::{Entry, entries};
 use super::quorum::Quorum;
 use crate::limits::{APPLIED_TOGETHER, DISK_RETRY_AFTER, METADATA_READ_BYTES};
 use crate::peers::{ClusterChange, ClusterMessage, PeerMessage};
+use crate::replica::steps;
 
 /// What entries that were applied to the cluster mean for this node.
 #[derive(Default)]
@@ -88,7 +89,7 @@ impl Quorum {
                 }
             }
             self.append_snapshot();
-            if self.not_hosted.borrow().is_none() {
+            if self.not_created.borrow().is_empty() && !self.has_surplus.get() {
                 changed.await;
             } else {
                 let _ = timeout(DISK_RETRY_AFTER, changed).await;
@@ -155,7 +156,7 @@ impl Quorum {
         {
             self.name_level(level).await;
         }
-        let result = self.cluster.borrow_mut().apply(&command);
+        let result = steps::apply(&self.cluster, &command).await;
         let decision = match &result {
             Ok(_) => Decision::Applied(offset),
             Err(refusal) => Decision::Refused(*refusal),
@@ -170,7 +171,12 @@ impl Quorum {
         }
         tracing::debug!(offset, ?command, "the cluster has changed");
         if self.is_registered.get() {
-            self.note_topics(&command, &changes, effects);
+            for some in changes.chunks(APPLIED_TOGETHER) {
+                self.note_topics(&command, some, effects);
+                if some.len() == APPLIED_TOGETHER {
+                    yield_now().await;
+                }
+            }
             effects.commands.push(command);
         } else if matches!(&command, Command::Register { info, .. } if self.is_this_start(info)) {
             self.take_roles().await;
@@ -260,8 +266,12 @@ impl Quorum {
         let wanted: Vec<WantedTopic> = topics.iter().filter_map(of).collect();
         // If the new ones cannot be created together, each is tried alone.
         let _ = WantedTopic::create_new(&wanted, &self.parts.controller).await;
+        self.not_created.borrow_mut().retain(|topic, _| self.cluster().topics.contains_key(topic));
         for wanted in wanted {
-            self.note(wanted.create_missing(&self.parts.controller).await);
+            match wanted.create_missing(&self.parts.controller).await {
+                Ok(()) => self.not_created.borrow_mut().remove(&wanted.id()),
+                Err(error) => self.not_created.borrow_mut().insert(wanted.id(), error.to_string()),
+            };
         }
     }
 
@@ -272,30 +282,37 @@ impl Quorum {
         for topic in topics {
             let wanted = WantedTopic::of(&self.cluster(), *topic, self.me().node);
             match wanted {
-                Some(wanted) => self.note(wanted.remove_surplus(&self.parts.controller).await),
+                Some(wanted) => self.note_removal(wanted.remove_surplus(&self.parts.controller).await),
                 None => deleted.push(*topic),
             }
         }
         let last = self.cluster().last_topic_id;
-        self.note(local_topics::delete(&self.parts.controller, &deleted, last).await);
+        self.note_removal(local_topics::delete(&self.parts.controller, &deleted, last).await);
         if self.parts.controller.has_left_files() {
-            self.run(async |quorum| quorum.note(quorum.parts.controller.remove_left_files().await));
+            self.run(async |quorum| quorum.note_removal(quorum.parts.controller.remove_left_files().await));
         }
     }
 
-    fn note(&self, done: Result<(), TopicError>) {
+    fn note_removal(&self, done: Result<(), TopicError>) {
         if let Err(error) = done {
-            tracing::error!(%error, "a topic of the cluster could not be created or deleted on this node; it tries again");
-            *self.not_hosted.borrow_mut() = Some(error.to_string());
+            tracing::error!(%error, "a topic of the cluster could not be deleted on this node; it tries again");
+            self.has_surplus.set(true);
         }
     }
 
     /// Tries again to create and delete topics. An error is only a matter of time, such as a full disk.
     async fn host_again(&self) {
-        self.not_hosted.take();
         // A creation may need the space that a deletion frees.
-        self.remove_surplus(&self.parts.controller.hosted_topics()).await;
-        self.take_roles().await;
+        if self.has_surplus.take() {
+            self.remove_surplus(&self.parts.controller.hosted_topics()).await;
+        }
+        let missing: BTreeSet<TopicId> = self.not_created.borrow().keys().copied().collect();
+        self.create_missing(&missing).await;
+        for topic in missing {
+            if !self.not_created.borrow().contains_key(&topic) {
+                self.inform_shards(ClusterChange::Created(topic)).await;
+            }
+        }
     }
 
     /// Removes the entries before the last snapshot, as far as they are in segments.

@@ -2,6 +2,7 @@
 //!
 //! A node that the leader of the metadata quorum does not hear is fenced after [`FENCED_AFTER`], and other
 //! nodes lead its partitions. So a node that hears no leader for that long must send its clients away.
+//! A node that steps aside does that too: it may not be able to store the entries that name the next leaders.
 //!
 //! Invariant: the shards hear of a contact only when this node has applied everything that was committed
 //! before it. So they know already who leads.
@@ -38,9 +39,12 @@ impl Quorum {
         }
         let (mut has_contact, mut was_heard, mut heard_at) = (true, true, now());
         loop {
+            let slept_at = now();
             sleep(QUORUM_TICK).await;
+            // The clock of the state machine stands still with this core, but that of the leader does not.
+            let was_paused = now() - slept_at > FENCED_AFTER && !self.leads();
             // A leader counts as heard for the election time-out after its last message.
-            let is_heard = MetadataLog::leader(self).is_some();
+            let is_heard = MetadataLog::leader(self).is_some() && !was_paused && !self.steps_aside();
             // A new leader that this node hears, and that does not hear it, answers nothing.
             let is_answered = self.committed_before.get().is_some();
             if is_heard && (is_answered || !was_heard) {
@@ -59,7 +63,8 @@ impl Quorum {
             let is_now = match has_contact {
                 true => now() - heard_at < patience,
                 false => is_heard && self.has_caught_up(),
-            } && self.lost_track.get().is_none();
+            } && self.lost_track.get().is_none()
+                && !self.steps_aside();
             if is_now != has_contact {
                 has_contact = is_now;
                 self.inform_of_contact(has_contact).await;
@@ -68,8 +73,11 @@ impl Quorum {
     }
 
     /// Waits until this node has applied everything that was committed before the call. Returns false if that
-    /// is not possible now, because it hears no leader of the quorum.
+    /// is not possible now, because it hears no leader of the quorum, or is sick.
     pub async fn catch_up(&self) -> bool {
+        if self.steps_aside() {
+            return false;
+        }
         let until = now() + ELECTION_TIMEOUT;
         // A round that is under way may have begun before the call.
         let wanted = self.rounds.get().0 + 1;
@@ -108,12 +116,12 @@ impl Quorum {
     /// knows.
     pub fn hears(&self, node: NodeId) -> bool {
         let data = self.cluster().nodes.get(&node).map(|known| known.info.data);
-        let is_heard = |data| now() - self.parts.replicas.heard_at(Voter { node, data }) < FENCED_AFTER;
+        let is_heard = |data| self.parts.replicas.silence_of(Voter { node, data }) < FENCED_AFTER;
         node == self.me().node || data.is_some_and(is_heard)
     }
 
     fn hears_majority(&self) -> bool {
-        let is_heard = |voter| now() - self.parts.replicas.heard_at(voter) < ELECTION_TIMEOUT;
+        let is_heard = |voter| self.parts.replicas.silence_of(voter) < ELECTION_TIMEOUT;
         let machine = self.machine.borrow();
         machine.voters().has_majority(|voter| voter == self.me() || is_heard(voter))
     }
@@ -127,6 +135,7 @@ impl Quorum {
         assert!(!has_contact || self.has_caught_up(), "the shards know who leads before they serve again");
         match has_contact {
             true => tracing::info!("this node hears the metadata quorum again"),
+            false if self.steps_aside() => {}
             false => {
                 reached("node without contact to the quorum");
                 tracing::warn!(

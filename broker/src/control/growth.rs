@@ -5,7 +5,7 @@
 
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_reactor::marks::mutant;
-use ringlog_reactor::{now, sleep};
+use ringlog_reactor::sleep;
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::placement::{self, Move, can_move_to};
 use ringlog_replication::cluster::state::{Cluster, Node, Partition, TopicId};
@@ -53,7 +53,7 @@ impl Quorum {
         let is_free = |node: &NodeId, known: &Node| can_move_to(known) && !voters.contains_node(*node);
         let free = cluster.nodes.iter().filter(|(node, known)| is_free(node, known));
         let free = free.map(|(node, known)| Voter { node: *node, data: known.info.data });
-        let now = now() - self.started_at;
+        let now = self.clock();
         let mut ready = free.filter(|voter| machine.change_voters(now, VoterChange::Add(*voter)).is_ok());
         let first = ready.next()?;
         // Two voters are worse than one, and four than three, so both of the new ones must be ready.

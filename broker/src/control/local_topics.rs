@@ -25,6 +25,11 @@ impl WantedTopic {
         Some(WantedTopic { topic, partitions: here.map(|(id, _)| id.index).collect() })
     }
 
+    /// The id of the topic.
+    pub fn id(&self) -> TopicId {
+        self.topic.id
+    }
+
     /// Creates those of these topics that this node does not know at all.
     ///
     /// # Errors

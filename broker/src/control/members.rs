@@ -5,6 +5,7 @@ use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{now, sleep, timeout};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::{Cluster, Node, Partition, PartitionId};
+use ringlog_replication::notice::Severity;
 use ringlog_replication::packet::Decision;
 use ringlog_replication::quorum::message::Event;
 use ringlog_replication::quorum::voter::{NodeId, Voter};
@@ -68,7 +69,7 @@ impl Quorum {
         };
     }
 
-    fn own_fence(&self) -> Command {
+    pub(super) fn own_fence(&self) -> Command {
         Command::Fence { node: self.me().node, generation: self.parts.info.generation }
     }
 
@@ -98,11 +99,11 @@ impl Quorum {
         hear_leader.retain(|voter, _| !is_fenced(&voter.node));
         let is_deaf = |voter| {
             let heard_at = hear_leader.get(&voter).map(|at| (*at).max(self.leads_since.get().1));
-            heard_at.is_some_and(|at| now() - at > LEADER_HEARD_WITHIN)
+            heard_at.is_some_and(|at| self.parts.replicas.health.attention.since(at) > LEADER_HEARD_WITHIN)
         };
         let is_silent = |node: NodeId, known: &Node| {
             let voter = Voter { node, data: known.info.data };
-            now() - self.parts.replicas.heard_at(voter) > FENCED_AFTER || is_deaf(voter)
+            self.parts.replicas.silence_of(voter) > FENCED_AFTER || is_deaf(voter)
         };
         let silent: Vec<_> = self
             .cluster()
@@ -130,7 +131,7 @@ impl Quorum {
         loop {
             sleep(MOVES_CHECKED_EVERY).await;
             let partitions = match now() - balanced_at >= BALANCE_EVERY {
-                true => self.led_by_others(),
+                true => self.led_by_others().await,
                 false => self.moved(),
             };
             let elections = partitions.into_iter().map(|partition| Command::ElectPreferred { partition });
@@ -157,14 +158,27 @@ impl Quorum {
         ended.into_iter().filter(is_due).collect()
     }
 
-    fn led_by_others(&self) -> Vec<PartitionId> {
-        let cluster = self.cluster();
-        if !self.leads() {
-            return Vec::new();
+    async fn led_by_others(&self) -> Vec<PartitionId> {
+        let mut due = Vec::new();
+        let look = |cluster: &Cluster, id, partition: &Partition| {
+            if is_led_by_other(cluster, partition) && !self.waits_for_health(cluster, partition) {
+                due.push(id);
+            }
+        };
+        if self.leads() {
+            self.walk(look).await;
         }
-        let led_by_others =
-            cluster.partitions.iter().filter(|(_, partition)| is_led_by_other(&cluster, partition));
-        led_by_others.map(|(id, _)| *id).collect()
+        due
+    }
+
+    /// Whether the partition stays with its leader, because the preferred one is not well, or has not been
+    /// for long. Otherwise it could go back and forth.
+    fn waits_for_health(&self, cluster: &Cluster, partition: &Partition) -> bool {
+        let is_weak = |node| self.parts.replicas.health.severity_of(node) >= Some(Severity::Weak);
+        let is_kept = partition.leader.is_some_and(|leader| !cluster.nodes[&leader].is_avoided());
+        is_kept
+            && cluster.preferred_leader(partition).is_some_and(is_weak)
+            && !mutant("weak-node-leads-again")
     }
 }
 

@@ -33,6 +33,7 @@ mod proposals;
 pub mod quorum;
 pub mod quorum_error;
 mod registration;
+mod survival;
 mod taking_part;
 pub mod topic_checks;
 mod topic_error;

@@ -339,7 +339,7 @@ impl Quorum {
             (None, Some(voter)) => VoterChange::Remove(voter),
             _ => return Err(VoterChangeError::Busy),
         };
-        machine.change_voters(now() - self.started_at, change).map(drop)
+        machine.change_voters(self.clock(), change).map(drop)
     }
 
     /// As the leader, appends a snapshot when the log is much longer than one. A node that starts then reads

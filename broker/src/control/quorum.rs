@@ -14,19 +14,20 @@ use std::cell::{Cell, OnceCell, Ref, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::rc::{Rc, Weak};
+use std::time::Duration;
 
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Instant, Notify, now, random_u64, sleep, spawn};
 use ringlog_replication::cluster::codec::DecodeError;
 use ringlog_replication::cluster::command::Command;
-use ringlog_replication::cluster::state::{Cluster, NODES, NodeInfo, PartitionId};
+use ringlog_replication::cluster::state::{Cluster, NODES, NodeInfo, Partition, PartitionId, TopicId};
 use ringlog_replication::introduction::Start;
 use ringlog_replication::packet::{Decision, Packet};
 use ringlog_replication::quorum::election::Quorum as Machine;
 use ringlog_replication::quorum::message::{Action, Event, Message, Role};
 use ringlog_replication::quorum::voter::{Ballot, DataId, Epoch, LogEnd, NodeId, Offset, Voter, VotersEntry};
 use ringlog_replication::readiness::Readiness;
-use ringlog_storage::{Partition as Log, Store};
+use ringlog_storage::{Health, Partition as Log, Store};
 
 use super::controller::Controller;
 use super::decisions::Proposal;
@@ -43,6 +44,7 @@ use crate::replica::metadata_log::{METADATA_PARTITION, MetadataLog};
 use crate::replica::proposals::Answer;
 use crate::replica::replicas::Replicas;
 use crate::replica::session::Session;
+use crate::replica::steps;
 
 /// What the quorum needs of this node.
 pub struct Parts {
@@ -97,8 +99,10 @@ pub struct Quorum {
     pub(super) rounds: Cell<(u64, u64)>,
     /// The partitions that move to other nodes.
     pub(super) moving: RefCell<BTreeSet<PartitionId>>,
-    /// Why a topic could not be created or deleted on this node.
-    pub(super) not_hosted: RefCell<Option<String>>,
+    /// The topics whose replicas could not be created on this node, and why.
+    pub(super) not_created: RefCell<BTreeMap<TopicId, String>>,
+    /// A replica could not be deleted on this node.
+    pub(super) has_surplus: Cell<bool>,
 
     // Proposals.
     /// Those that this leader has to append.
@@ -120,6 +124,8 @@ pub struct Quorum {
     pub(super) is_registered: Cell<bool>,
     /// This node leads nothing any more until its next start.
     pub(super) is_retired: Cell<bool>,
+    /// This node is to be fenced once, so that others lead its partitions.
+    pub(super) hands_over: Cell<bool>,
     /// See [`Quorum::cannot_apply`].
     pub(super) lost_track: OnceCell<String>,
     pub(super) next_level: NextLevel,
@@ -185,7 +191,8 @@ impl Quorum {
             committed_before: Cell::default(),
             rounds: Cell::default(),
             moving: RefCell::default(),
-            not_hosted: RefCell::default(),
+            not_created: RefCell::default(),
+            has_surplus: Cell::new(false),
             log,
             proposals: RefCell::default(),
             has_proposals: Notify::new(),
@@ -194,6 +201,7 @@ impl Quorum {
             last_number: Cell::new(0),
             is_registered: Cell::new(false),
             is_retired: Cell::new(false),
+            hands_over: Cell::new(false),
             lost_track: OnceCell::new(),
             next_level: NextLevel::default(),
             full_shards: RefCell::default(),
@@ -237,6 +245,11 @@ impl Quorum {
         self.cluster.borrow()
     }
 
+    /// Visits all partitions of the cluster, and lets other tasks run in between.
+    pub async fn walk(&self, visit: impl FnMut(&Cluster, PartitionId, &Partition)) {
+        steps::walk(&self.cluster, visit).await;
+    }
+
     /// The epoch and the leader of the quorum, if this node knows it.
     pub fn leader(&self) -> (Epoch, Option<NodeId>) {
         let (epoch, leader) = self.machine.borrow().leader();
@@ -253,10 +266,17 @@ impl Quorum {
         self.parts.file.me()
     }
 
+    /// The time for the state machine, without the pauses of this core.
+    pub(super) fn clock(&self) -> Duration {
+        self.parts.replicas.health.attention.elapsed()
+    }
+
     async fn tick_regularly(&self) {
         loop {
-            // A retired node must not be elected, because it could commit nothing.
-            if !self.is_retired.get() {
+            // A sick or retired node must not be elected, because it could commit nothing.
+            if self.steps_aside() {
+                self.step(Event::Resign);
+            } else if !self.is_retired.get() {
                 self.step(Event::Tick);
             }
             self.parts.replicas.report_metadata();
@@ -275,8 +295,7 @@ impl Quorum {
             return;
         }
         while let Some(event) = self.next_event() {
-            let now = now() - self.started_at;
-            let actions = self.machine.borrow_mut().step(now, random_u64(), event);
+            let actions = self.machine.borrow_mut().step(self.clock(), random_u64(), event);
             actions.into_iter().for_each(|action| self.execute(action));
             let high_watermark = self.machine.borrow().high_watermark();
             if high_watermark > self.log.high_watermark() {
@@ -304,6 +323,11 @@ impl Quorum {
 
     /// Writes the ballot. Until that has worked, this node does not vote.
     async fn persist(&self, ballot: Ballot) {
+        // Without its storage it can confirm no entry. And a vote would be the only file in a data directory
+        // that was emptied.
+        if matches!(self.parts.store.health(), Health::Failed(_)) {
+            return;
+        }
         let mut file = self.file.borrow().clone();
         file.set_ballot(&ballot);
         while let Err(error) = file.store(&self.parts.data_dir).await {
@@ -392,7 +416,7 @@ impl MetadataLog for Quorum {
     }
 
     fn leader(&self) -> Option<(Epoch, Voter)> {
-        self.machine.borrow().heard_leader(now() - self.started_at)
+        self.machine.borrow().heard_leader(self.clock())
     }
 
     fn voters(&self) -> Vec<NodeId> {

@@ -4,6 +4,8 @@
 //! - Only an accepted start acts: before that, a node fences nothing and leads nothing.
 //! - What a node proposes about itself concerns its own data folder. Another process with the same number
 //!   cannot fence it.
+//!
+//! Tested by `a_start_with_the_number_of_a_running_node_is_refused_and_changes_nothing`.
 
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{now, sleep};

@@ -1,43 +1,115 @@
-//! Whether this node asks the cluster for partitions to lead.
+//! Whether this node asks the cluster for partitions to lead, or leaves them to others because it is sick.
+//!
+//! A sick node fences itself, and unfences itself when it is well. Meanwhile it does not stand for
+//! the lead of the quorum, and sends its clients away (`contact.rs`).
+//!
+//! Invariant: one task proposes the fences and unfences of this node, one after the other. So a sick node
+//! never ends up unfenced.
 
+use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{now, sleep};
 use ringlog_replication::cluster::command::Command;
+use ringlog_replication::notice::Symptom;
+use ringlog_replication::packet::Decision;
+use ringlog_replication::quorum::election::ELECTION_TIMEOUT;
+use ringlog_replication::quorum::message::Event;
+use ringlog_replication::quorum::voter::{Offset, Voter};
 
 use super::quorum::Quorum;
+use crate::health::Cause;
 use crate::limits::{DISK_KNOWN_WITHIN, PEER_BEAT_EVERY};
 
 impl Quorum {
-    /// Registers this node, and lets it lead when it has applied that.
+    /// Registers this node, and lets it lead whenever it can.
     pub(super) async fn stay_registered(&self) {
         if !self.register().await {
             return;
         }
-        let (node, generation) = (self.me().node, self.parts.info.generation);
         assert!(self.is_registered.get(), "only an accepted start asks to lead");
-        let mut was_active = false;
+        // A node whose disk hangs cannot apply its own fence.
+        let (mut has_fenced_itself, mut was_active) = (false, false);
         while !self.is_retired.get() {
             if !self.is_current() {
                 return self.replaced("it was removed, or another process has its number");
             }
-            let known = self.cluster().nodes.get(&node).map(|node| (node.is_fenced, node.is_disk_full));
-            let is_full = !self.full_shards.borrow().is_empty();
-            match known {
-                Some((true, _)) => {
-                    if was_active {
-                        tracing::warn!(
-                            "the other nodes did not hear this one for a while; it takes part again"
-                        );
-                    }
-                    self.propose(Command::Unfence { node, generation }).await;
-                }
-                // After a start, the disk may still be full, and the storage learns that later.
-                Some((_, true)) if !is_full && now() - self.started_at < DISK_KNOWN_WITHIN => {}
-                Some((_, was_full)) if was_full != is_full => {
-                    self.propose(Command::DiskFull { node, generation, is_full }).await;
-                }
-                _ => was_active = true,
+            if self.hands_over.get() || self.steps_aside() && !has_fenced_itself {
+                reached("sick node steps aside");
+                has_fenced_itself = matches!(self.propose(self.own_fence()).await, Decision::Applied(_));
+                self.hands_over.set(self.hands_over.get() && !has_fenced_itself);
+                was_active = false;
+            } else if !self.parts.replicas.health.is_down(self.me().node) {
+                has_fenced_itself = false;
+                was_active = self.report_state(was_active).await;
             }
             sleep(PEER_BEAT_EVERY).await;
         }
+    }
+
+    /// Proposes what the cluster does not know about this node. Returns whether it takes part.
+    async fn report_state(&self, was_active: bool) -> bool {
+        let (node, generation) = (self.me().node, self.parts.info.generation);
+        let known = self.cluster().nodes.get(&node).map(|node| (node.is_fenced, node.is_disk_full));
+        // A node that cannot create a replica has no room for its records either.
+        let lacks_replica = !self.not_created.borrow().is_empty() && !mutant("missing-replica-leads");
+        let is_full = !self.full_shards.borrow().is_empty() || lacks_replica;
+        match known {
+            Some((true, _)) => {
+                if was_active {
+                    tracing::warn!("the other nodes did not hear this one for a while; it takes part again");
+                }
+                self.propose(Command::Unfence { node, generation }).await;
+                return false;
+            }
+            // After a start, the disk may still be full, and the storage learns that later.
+            Some((_, true)) if !is_full && now() - self.started_at < DISK_KNOWN_WITHIN => {}
+            Some((_, was_full)) if was_full != is_full => {
+                self.propose(Command::DiskFull { node, generation, is_full }).await;
+            }
+            _ => {}
+        }
+        true
+    }
+
+    /// Whether this node is sick, and leaves its work to the others.
+    pub(super) fn steps_aside(&self) -> bool {
+        self.parts.replicas.health.is_down(self.me().node)
+            && self.has_majority_without_me()
+            && !mutant("hung-disk-keeps-leading")
+    }
+
+    /// Whether the quorum works without this node. If it does not, no other node can be elected for anything.
+    /// Then this one serves what it can, as when the disks of all nodes are slow.
+    pub fn has_majority_without_me(&self) -> bool {
+        let replicas = &self.parts.replicas;
+        let is_well = |voter: Voter| {
+            voter != self.me()
+                && replicas.silence_of(voter) < ELECTION_TIMEOUT
+                && !replicas.health.is_down(voter.node)
+        };
+        self.machine.borrow().voters().has_majority(is_well)
+    }
+
+    /// Lets other nodes lead all that this one leads. It follows them at once.
+    pub fn hand_over(&self) {
+        self.hands_over.set(true);
+        if self.has_majority_without_me() {
+            self.step(Event::Resign);
+        }
+    }
+
+    /// The symptom of the replicas that this node could not create.
+    pub fn missing_replicas(&self) -> Option<Symptom> {
+        let not_created = self.not_created.borrow();
+        let (topic, why) = not_created.first_key_value()?;
+        let name = self.cluster().topics.get(topic)?.name.clone();
+        Some(
+            Cause::ReplicaMissing
+                .symptom(format!("it cannot create its replicas of topic `{name}`, and tries again: {why}")),
+        )
+    }
+
+    /// How far this node has applied the metadata log, and how far it knows it to be committed.
+    pub fn metadata_progress(&self) -> (Offset, Offset) {
+        (self.applied.get(), self.log.high_watermark())
     }
 }

@@ -119,9 +119,9 @@ impl Core {
     /// Refuses new records, commits and acknowledges the accepted ones, writes a checkpoint, and disconnects
     /// the clients.
     async fn stop(&self) -> Result<(), PeerError> {
-        self.shard.begin_to_stop();
         // It would begin to follow the next leaders of all partitions.
         drop(self.replicating.take());
+        self.shard.begin_to_stop().await;
         let stored = self.shard.store().shutdown().await.map_err(PeerError::from);
         self.clients.disconnect().await;
         stored
@@ -178,6 +178,8 @@ pub async fn run(
     // Readers wait for the end of transactions whose producers do not come back.
     let coordinators = spawn(async move { transactions.start_all().await });
     let _auditing = spawn(audit::write(core.shard.clone()));
+    let store = core.shard.store().clone();
+    let _present = spawn(async move { store.directory_gone().await });
     let freed = spawn(async move {
         give_back_when_quiet(freeing.reassembly_budget(), freeing.reply_budget()).await;
     });

@@ -117,6 +117,10 @@ pub enum StopError {
     /// Another broker uses the data folder now.
     #[error("another broker has taken over the data folder {}; run only one broker on a folder", .0.display())]
     TakenOver(PathBuf),
+    /// The data directory of a node in a cluster was removed or moved away. It is back, or the other nodes
+    /// have everything, so the node may start again with the same settings.
+    #[error("the data directory {} was removed or moved away; start the broker again", .0.display())]
+    DirectoryGone(PathBuf),
 }
 
 /// Why a node failed to start or to stop.

@@ -7,12 +7,14 @@
 pub mod descriptors;
 
 mod acceptor;
+mod checkup;
 mod claim;
 mod core_loop;
 mod errors;
 mod folder;
 mod listen;
 mod listeners;
+mod lost_directory;
 mod membership;
 mod mount;
 mod peer_acceptor;
@@ -41,8 +43,8 @@ use start::{core_config, run};
 /// A running node.
 pub struct Node {
     summary: StartSummary,
-    /// Other machines may have mounted the data folder.
-    is_shared: bool,
+    /// It may end without a signal: it belongs to a cluster, or other machines may have mounted its folder.
+    may_end: bool,
     stop: mailbox::Sender<()>,
     thread: JoinHandle<Result<(), NodeError>>,
 }
@@ -96,7 +98,7 @@ impl Node {
             }
         };
         match summary {
-            Ok(summary) => Ok(Node { summary, is_shared, stop, thread }),
+            Ok(summary) => Ok(Node { summary, may_end: is_shared || has_cluster, stop, thread }),
             Err(_) => match join(thread) {
                 Err(NodeError::Start(error)) => Err(error),
                 Err(NodeError::Stop(StopError::TakenOver(path))) => Err(StartError::InUse { path }),
@@ -123,8 +125,7 @@ impl Node {
     ///
     /// # Errors If the node did not stop cleanly.
     pub fn wait(self) -> Result<(), StopError> {
-        // The node ends by itself if another broker takes over its folder.
-        while self.is_shared && !signal::is_termination_pending() {
+        while self.may_end && !signal::is_termination_pending() {
             if self.thread.is_finished() {
                 return self.stop();
             }

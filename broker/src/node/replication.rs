@@ -24,11 +24,16 @@ pub(super) fn handle(shard: &Rc<Shard>, data_dir: &Path, message: ClusterMessage
             spawn(dialer::accept(replicas.clone(), Stream::from_parts(parts), *other)).detach();
         }
         ClusterMessage::Changed { change, done } => {
-            match change {
-                ClusterChange::Install(cluster) => replicas.install((*cluster).clone()),
-                ClusterChange::Apply(commands) => replicas.apply(&commands),
-            }
-            reply_later(done, async { Ok(()) });
+            // The next change comes only after the reply.
+            let replicas = Rc::clone(replicas);
+            reply_later(done, async move {
+                match change {
+                    ClusterChange::Install(cluster) => replicas.install((*cluster).clone()).await,
+                    ClusterChange::Apply(commands) => replicas.apply(&commands).await,
+                    ClusterChange::Created(topic) => replicas.topic_changed(topic).await,
+                }
+                Ok(())
+            });
         }
         ClusterMessage::Join { join, done } => {
             let (shard, data_dir) = (Rc::clone(shard), data_dir.to_path_buf());
@@ -36,7 +41,13 @@ pub(super) fn handle(shard: &Rc<Shard>, data_dir: &Path, message: ClusterMessage
                 shard.join(data_dir, *join).await.registered().await.map_err(PeerError::Failed)
             });
         }
-        ClusterMessage::Contact { has_contact } => shard.set_contact(has_contact),
+        ClusterMessage::Contact { has_contact } => {
+            replicas.set_contact(has_contact);
+            if !has_contact {
+                let shard = Rc::clone(shard);
+                spawn(async move { shard.send_clients_away().await }).detach();
+            }
+        }
         ClusterMessage::Propose { commands, done } => {
             let quorum = shard.quorum().expect("proposals go to the controller's shard").clone();
             reply_later(done, async move { quorum.change_all(&commands).await });

@@ -18,7 +18,6 @@ use ringlog_storage::{
 
 use super::acceptor::Acceptor;
 use super::claim::Claim;
-use super::core_loop;
 use super::descriptors::Share;
 use super::errors::{NodeError, StartError, StopError};
 use super::folder::{end_accepted_loss, find_folders, lock_folder};
@@ -27,6 +26,7 @@ use super::listeners::Listeners;
 use super::membership::{Member, find_cluster, make_metadata_log};
 use super::refusing::Ports;
 use super::summary::StartSummary;
+use super::{checkup, core_loop, lost_directory};
 use crate::admin::{Phase, Stage};
 use crate::config::{BrokerConfig, ClusterConfig, KAFKA};
 use crate::control::controller::HOME_SHARD;
@@ -121,6 +121,7 @@ async fn run_in_folder(
     let kafka_addresses = Vec::from_iter(kafka);
     let summary = StartSummary { address, kafka_addresses, shards, topics, partitions, took, recovery };
 
+    drop(peers.start(HOME_SHARD, checkup::run).await);
     stage.enter(Phase::Joining);
     let mut accepting = None;
     let serving = async {
@@ -133,10 +134,10 @@ async fn run_in_folder(
         let acceptor = Acceptor::new(metadata.node.node, &peers, share, security);
         let (native, of_others) = (listener.clone(), others.accept(&acceptor));
         accepting = Some((membership, of_others, spawn(async move { acceptor.accept(&native).await })));
-        Err::<(), _>(StartError::Cluster { why: unreadable_entry(&peers).await })
+        Err::<(), _>(reason_to_end(&peers, &config.data_dir).await)
     };
     let refused = until(stop, serving).await.transpose();
-    stage.enter(Phase::Stopping);
+    stage.enter(last_phase(refused.as_ref().err()));
     leave_cluster(&peers).await;
     drop((accepting, listener, others));
     let stopped = peers.ask_all(|_, done| PeerMessage::Stop { done }).await;
@@ -145,11 +146,27 @@ async fn run_in_folder(
     stopped.map(drop).map_err(|error| NodeError::Stop(StopError::Failed(error.to_string())))
 }
 
+/// A service manager that hears of a stop would not let the same process start again.
+fn last_phase(reason: Option<&NodeError>) -> Phase {
+    match reason {
+        Some(NodeError::Stop(StopError::DirectoryGone(_))) => Phase::Starting,
+        _ => Phase::Stopping,
+    }
+}
+
 /// Waits until this node cannot follow its cluster any more, and returns why.
-async fn unreadable_entry(peers: &Peers) -> String {
-    let wait = async |home: Rc<Shard>| Some(home.quorum()?.unreadable_entry().await);
+async fn reason_to_end(peers: &Peers, data_dir: &Path) -> NodeError {
+    let data_dir = data_dir.to_path_buf();
+    let wait = async move |home: Rc<Shard>| {
+        let quorum = home.quorum()?;
+        let gone = pin!(lost_directory::needs_start(&home, quorum, &data_dir));
+        Some(match until(gone, quorum.unreadable_entry()).await {
+            Some(why) => StartError::Cluster { why }.into(),
+            None => NodeError::Stop(StopError::DirectoryGone(data_dir.clone())),
+        })
+    };
     match peers.call(HOME_SHARD, wait).await.flatten() {
-        Some(why) => why,
+        Some(reason) => reason,
         None => pending().await,
     }
 }

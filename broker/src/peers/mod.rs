@@ -195,6 +195,8 @@ pub enum ClusterChange {
     Install(Arc<Cluster>),
     /// The next commands.
     Apply(Arc<[Command]>),
+    /// This node has created its replicas of the topic with this id, after that had failed.
+    Created(u64),
 }
 
 /// What the metadata quorum needs to start.

@@ -26,6 +26,7 @@ pub async fn dial(replicas: Rc<Replicas>) {
     let mut dialers: BTreeMap<(NodeId, u32), Task<()>> = BTreeMap::new();
     loop {
         let needed = replicas.session_needed.notified();
+        dialers.retain(|_, dialer| !dialer.is_finished());
         for to in replicas.wanted_sessions() {
             dialers.entry(to).or_insert_with(|| spawn(keep_connected(Rc::clone(&replicas), to)));
         }
@@ -33,11 +34,11 @@ pub async fn dial(replicas: Rc<Replicas>) {
     }
 }
 
-/// Connects to a node, and again after each failure. The node may have moved, so all its addresses are
-/// tried in turn. The first one is that at which it was reached last.
+/// Connects to a node, and again after each failure, as long as the session is wanted. The node may have
+/// moved, so all its addresses are tried in turn. The first one is that at which it was reached last.
 async fn keep_connected(replicas: Rc<Replicas>, to: (NodeId, u32)) {
     let (mut last, mut turn, mut complaint) = (None, 0, Complaint::default());
-    loop {
+    while replicas.wanted_sessions().contains(&to) {
         let mut known = replicas.addresses().find(to.0);
         known.sort_by_key(|address| Some(address) != last.as_ref());
         if let Some(address) = known.get(turn % known.len().max(1)) {
@@ -48,6 +49,8 @@ async fn keep_connected(replicas: Rc<Replicas>, to: (NodeId, u32)) {
                     (last, turn, complaint) = (Some(address.clone()), 0, Complaint::default());
                     replicas.addresses().reached(to.0);
                     replicas.connected(to, &session);
+                    let follower = Rc::clone(&replicas);
+                    let _attaching = spawn(async move { follower.attach_to(to).await });
                     serve(&replicas, &session, stream).await;
                 }
                 Err(failure) => {
@@ -192,7 +195,10 @@ async fn serve(replicas: &Rc<Replicas>, session: &Rc<Session>, stream: Stream) {
     };
     let beating = {
         let (session, replicas) = (Rc::clone(session), Rc::clone(replicas));
-        spawn(async move { session.beat(|| replicas.quorum_leader(), || replicas.readiness()).await })
+        spawn(async move {
+            let symptoms = || replicas.symptoms_for(session.peer.node);
+            session.beat(|| replicas.quorum_leader(), || replicas.readiness(), symptoms).await;
+        })
     };
     let feeding = spawn(feed(Rc::clone(replicas), Rc::clone(session)));
     while let Ok(Ok(Some(received))) = timeout(PEER_SILENT_AFTER, reader.next()).await {
@@ -206,9 +212,9 @@ async fn serve(replicas: &Rc<Replicas>, session: &Rc<Session>, stream: Stream) {
         }
     }
     session.end();
-    replicas.disconnected(session);
     stream.shutdown();
     drop((sending, beating, feeding));
+    replicas.disconnected(session).await;
 }
 
 /// Checks the `Hello` of another node.

@@ -10,7 +10,7 @@ use ringlog_replication::cluster::command::Command;
 use ringlog_replication::follower::{Follower, Next, Refusal};
 use ringlog_replication::messages::{Answer, Attachment, Level};
 use ringlog_replication::packet::{Decision, Packet};
-use ringlog_replication::quorum::voter::Offset;
+use ringlog_replication::quorum::voter::{Epoch, Offset};
 use ringlog_storage::{AppendError, CutError, Health, Partition, PartitionId};
 
 use super::metadata_log::METADATA_PARTITION;
@@ -28,13 +28,8 @@ impl Replicas {
             return;
         }
         let Role::Follows(follows) = &mut *replica.role.borrow_mut() else { return };
-        let Some(session) = self.session_to(follows.leader, id) else {
-            // Producers wait until the followers of a new leader are attached.
-            if !mutant("session-awaits-its-turn") {
-                self.session_needed.notify_all();
-            }
-            return;
-        };
+        self.need_session(follows.leader, id);
+        let Some(session) = self.session_to(follows.leader, id) else { return };
         if !matches!(&follows.asking, Asking::Queued(known) if Rc::ptr_eq(known, &session)) {
             session.enqueue_request(id);
             follows.asking = Asking::Queued(session);
@@ -100,36 +95,45 @@ impl Replicas {
     /// The leader has answered an attachment.
     pub(super) fn answered(self: &Rc<Self>, id: PartitionId, attachment: Attachment, answer: Answer) {
         let Some(replica) = self.replica(id) else { return };
-        let next = {
+        let (next, vouched) = {
             let Role::Follows(follows) = &mut *replica.role.borrow_mut() else { return };
             let next = follows.follower.answered(attachment, answer, replica.partition.log_end());
             match next {
                 Next::Ignore => {}
                 Next::Follow => self.report(&replica, follows),
+                Next::Diverged => follows.asking = Asking::After(now() + DISK_RETRY_AFTER),
                 _ => follows.asking = Asking::After(now() + PEER_RETRY_AFTER),
             }
-            next
+            let vouched = follows.leader_in_sync_since.filter(|(number, _)| *number == attachment.number);
+            (next, vouched.map(|(_, epoch)| epoch))
         };
         self.watch(&replica);
         match next {
             // The regular review attaches again after a pause.
             Next::Ignore | Next::Follow | Next::Wait => {}
-            Next::Cut(_) | Next::Reset(_) => self.shorten(&replica, next),
+            Next::Cut(from) | Next::Reset(from) => self.shorten(&replica, next, from, vouched),
             Next::Stop => {
                 tracing::warn!(partition = %id, "the leader does not accept this replica now");
             }
             Next::Diverged => {
-                tracing::error!(partition = %id, "the leader lacks records that were acknowledged here; this replica keeps them, and follows nobody");
+                if let Answer::CutTo(from) | Answer::ResetAt(from) = answer {
+                    self.diverge(&replica, from);
+                }
             }
         }
     }
 
-    /// Cuts or resets the log as the leader has asked for, and attaches again.
-    fn shorten(self: &Rc<Self>, replica: &Rc<Replica>, next: Next) {
+    /// Cuts or resets the log as the leader has asked for, and attaches again. The leader lacks the records
+    /// from `from` on, and has been in sync since the epoch `vouched`.
+    fn shorten(self: &Rc<Self>, replica: &Rc<Replica>, next: Next, from: Offset, vouched: Option<Epoch>) {
         replica.is_shortening.set(true);
         let is_replaced = matches!(&*replica.role.borrow(), Role::Follows(follows) if follows.is_replaced);
         let (this, replica) = (Rc::clone(self), Rc::clone(replica));
         spawn(async move {
+            if let Err(error) = this.before_cut(&replica, from, vouched).await {
+                replica.detach(now() + DISK_RETRY_AFTER);
+                return this.shortened(&replica, Err(error));
+            }
             if let Next::Cut(to) = next {
                 let boundary = replica.partition.check_boundary(to).await;
                 let is_inside = matches!(boundary, Err(CutError::InsideBatch { .. }));

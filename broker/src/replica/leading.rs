@@ -8,6 +8,7 @@ use ringlog_reactor::now;
 use ringlog_replication::cluster::state;
 use ringlog_replication::leader::NotEnoughReplicas;
 use ringlog_replication::messages::{Answer, Attach, Attachment, Ends};
+use ringlog_replication::notice::Notice;
 use ringlog_replication::packet::Packet;
 use ringlog_replication::quorum::voter::{Epoch, NodeId, Voter};
 use ringlog_storage::{Partition, PartitionId, TopicAck};
@@ -86,14 +87,21 @@ impl Replicas {
         partition.quarantined().is_some() && self.has_other_leader(partition.id())
     }
 
-    /// Notes whether this node hears the metadata quorum. Returns the partitions that it does not serve any
-    /// more.
-    pub fn set_contact(&self, has_contact: bool) -> Vec<Rc<Partition>> {
+    /// Notes whether this node hears the metadata quorum.
+    pub fn set_contact(&self, has_contact: bool) {
         self.has_contact.set(has_contact);
-        let replicas = self.replicas.borrow();
-        let led = replicas.iter().filter(|(id, replica)| **id != METADATA_PARTITION && replica.is_leader());
-        let led = led.map(|(_, replica)| Rc::clone(&replica.partition));
-        led.filter(|partition| self.may_be_replaced(partition)).collect()
+        self.contacts_lost.set(self.contacts_lost.get() + u32::from(!has_contact));
+    }
+
+    /// Visits the partitions that this node leads and does not serve, because it has no contact.
+    pub async fn visit_unserved(&self, mut visit: impl FnMut(&Partition)) {
+        self.visit_all(|replica| {
+            let is_led = replica.partition.id() != METADATA_PARTITION && replica.is_leader();
+            if is_led && self.may_be_replaced(&replica.partition) {
+                visit(&replica.partition);
+            }
+        })
+        .await;
     }
 
     /// Whether a batch may be appended now. Ask this before the storage: another node may lead the partition
@@ -197,6 +205,11 @@ impl Replicas {
             return;
         }
         let AttachRequest { session, attachment, .. } = request;
+        if matches!(answer, Answer::CutTo(_) | Answer::ResetAt(_))
+            && let Some(epoch) = replica.and_then(|replica| self.in_sync_since(&replica))
+        {
+            session.notify(&Notice::InSyncSince { partition: cluster_id(id), attachment, epoch });
+        }
         session.send(&Packet::Attached { partition: cluster_id(id), attachment, answer });
         session.enqueue(id);
     }

@@ -18,6 +18,7 @@ impl Replicas {
     /// This node leads the metadata quorum: sends the log to all nodes that attach.
     pub fn lead_metadata(&self, epoch: Epoch) {
         let node = self.identity.me.node;
+        self.note_in_sync(&self.metadata_replica(), Some(epoch));
         let me = Member { node, incarnation: self.identity.generation };
         self.lead(
             &self.metadata_replica(),
@@ -34,6 +35,7 @@ impl Replicas {
 
     /// Another node leads the metadata quorum.
     pub fn follow_metadata(self: &Rc<Self>, leader: NodeId, epoch: Epoch) {
+        self.note_in_sync(&self.metadata_replica(), Some(epoch));
         self.follow(&self.metadata_replica(), leader, (epoch, 0), Level::Disk);
     }
 

@@ -32,8 +32,9 @@ impl Replicas {
     pub(super) async fn session_to_leader(&self, partition: PartitionId) -> Option<Rc<Session>> {
         let until = now() + DECIDED_WITHIN;
         loop {
-            let leader = self.leader_of(partition)?;
-            self.questions.need((leader, self.shard_of(leader, partition)?));
+            // This node may be elected while it waits.
+            let leader = self.leader_of(partition).filter(|leader| *leader != self.identity.me.node)?;
+            self.need_session(leader, partition);
             match self.session_to(leader, partition) {
                 None if now() <= until => sleep(PEER_RETRY_AFTER).await,
                 session => return session,

@@ -1,10 +1,9 @@
 //! The questions to other nodes that have no answer yet. `node_requests.rs` and `backlogs.rs` send them.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use ringlog_reactor::mailbox;
-use ringlog_replication::quorum::voter::NodeId;
 
 /// The questions of one shard whose answers are a `T`.
 #[derive(Default)]
@@ -12,27 +11,15 @@ pub struct Questions<T> {
     last_number: Cell<u64>,
     /// Those without an answer.
     open: RefCell<BTreeMap<u64, mailbox::Sender<T>>>,
-    /// The shards of other nodes that were asked. The sessions with them stay.
-    asked: RefCell<BTreeSet<(NodeId, u32)>>,
 }
 
 impl<T> Questions<T> {
-    /// The shards of other nodes that were asked.
-    pub fn asked(&self) -> Vec<(NodeId, u32)> {
-        self.asked.borrow().iter().copied().collect()
-    }
-
     /// Numbers a question, from 1.
     pub fn begin(&self, answer: mailbox::Sender<T>) -> Open<'_, T> {
         let number = self.last_number.get() + 1;
         self.last_number.set(number);
         self.open.borrow_mut().insert(number, answer);
         Open { questions: self, number }
-    }
-
-    /// A session with this shard is needed.
-    pub fn need(&self, shard: (NodeId, u32)) {
-        self.asked.borrow_mut().insert(shard);
     }
 
     /// An answer has come.

@@ -1,14 +1,16 @@
 //! What this shard proposes to the metadata quorum.
 //!
-//! Everything that waits goes to shard 0 in one message, and the next message follows when that one is
-//! answered. So a change of all partitions costs a few messages, and under load there are fewer of them.
+//! Up to [`PROPOSED_TOGETHER`] proposals go to shard 0 in one message, and the next message follows when that
+//! one is answered. So a change of all partitions costs few commits, and a fence does not wait for them all.
 
 use std::cell::RefCell;
+use std::collections::VecDeque;
 
 use ringlog_reactor::{Notify, mailbox};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::packet::Decision;
 
+use crate::limits::PROPOSED_TOGETHER;
 use crate::peers::Peers;
 
 /// Takes the decision about one proposal.
@@ -17,14 +19,14 @@ pub type Answer = Box<dyn FnOnce(Decision)>;
 /// See the head of this file.
 #[derive(Default)]
 pub struct Proposals {
-    waiting: RefCell<Vec<(Command, Answer)>>,
+    waiting: RefCell<VecDeque<(Command, Answer)>>,
     arrived: Notify,
 }
 
 impl Proposals {
     /// Proposes a command soon. If the node stops, there is no answer.
     pub fn add(&self, command: Command, answer: Answer) {
-        self.waiting.borrow_mut().push((command, answer));
+        self.waiting.borrow_mut().push_back((command, answer));
         self.arrived.notify_all();
     }
 
@@ -42,7 +44,8 @@ impl Proposals {
     pub async fn send(&self, peers: &Peers) {
         loop {
             let arrived = self.arrived.notified();
-            let (commands, answers): (Vec<_>, Vec<_>) = self.waiting.take().into_iter().unzip();
+            let count = self.waiting.borrow().len().min(PROPOSED_TOGETHER);
+            let (commands, answers): (Vec<_>, Vec<_>) = self.waiting.borrow_mut().drain(..count).unzip();
             if commands.is_empty() {
                 arrived.await;
                 continue;

@@ -8,11 +8,13 @@
 
 use std::cell::{Cell, OnceCell, Ref, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use ringlog_reactor::marks::reached;
+use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Instant, Notify, now};
 use ringlog_replication::backlog::{Backlog, ENVELOPE};
 use ringlog_replication::cluster::state::{self, Cluster};
@@ -29,7 +31,9 @@ use super::open_requests::Questions;
 use super::proposals::Proposals;
 use super::role::{AttachRequest, Replica, Role, stored_id};
 use super::session::Session;
-use crate::limits::{PEER_BEAT_EVERY, PEER_RETRY_AFTER};
+use super::turn::Turn;
+use crate::health::NodeHealth;
+use crate::limits::{PEER_BEAT_EVERY, PEER_RETRY_AFTER, checkup_every};
 use crate::metadata::identity::Identity;
 use crate::metadata::topic::owner;
 use crate::peers::{Membership, Peers};
@@ -58,14 +62,16 @@ pub struct Replicas {
     pub(super) has_due_roles: Notify,
     /// Followers that know a later leadership than this node.
     pub(super) early: RefCell<BTreeMap<(PartitionId, NodeId), AttachRequest>>,
-    /// Notified when a replica has no session to its leader.
+    /// The shards of other nodes that this one has followed or asked. The sessions with them stay.
+    needed: RefCell<BTreeSet<(NodeId, u32)>>,
+    /// Notified when there is one more of them.
     pub(super) session_needed: Notify,
     /// Partitions that this node does not lead any more. Their pending requests were not refused yet.
     pub(super) deposed: RefCell<BTreeSet<PartitionId>>,
-    /// The shards that this one follows; `None` if a role has changed since they were found.
-    pub(super) followed: RefCell<Option<Vec<(NodeId, u32)>>>,
     /// The replicas that the next review looks at.
     pub(super) watched: RefCell<Vec<Rc<Replica>>>,
+    /// The next review looks at all replicas.
+    pub(super) watches_all: Cell<bool>,
     /// The last replica that a review has looked at without any event.
     pub(super) reviewed: Cell<Option<PartitionId>>,
     /// Since when this shard has noticed that a node is silent.
@@ -77,18 +83,31 @@ pub struct Replicas {
     pub(super) metadata_log: OnceCell<Rc<dyn MetadataLog>>,
     /// Whether this node hears the metadata quorum. If not, other nodes may lead its partitions.
     pub(super) has_contact: Cell<bool>,
+    /// How often it has lost that contact.
+    pub(super) contacts_lost: Cell<u32>,
     /// The node is about to stop.
     pub(super) hands_over: Cell<bool>,
     /// When this shard has applied the last fence of each node.
     pub(super) fenced_at: RefCell<BTreeMap<NodeId, Instant>>,
+    /// When this shard has applied the last unfence of each node.
+    pub(super) unfenced_at: RefCell<BTreeMap<NodeId, Instant>>,
+    /// When each node has last asked for a log of this shard, or has stored a part of one.
+    pub(super) worked_at: RefCell<BTreeMap<NodeId, Instant>>,
+    /// The followers that the last review has found unreached.
+    pub(super) unreached: RefCell<BTreeSet<NodeId>>,
+    /// Replicas that have refused to cut acknowledged records.
+    pub(super) diverged: RefCell<BTreeSet<PartitionId>>,
+    pub(super) probes: Questions<()>,
     pub(super) questions: Questions<i16>,
     pub(super) backlog_questions: Questions<Vec<Option<Backlog>>>,
     pub(super) changes: RefCell<Changes>,
     pub(super) peers: Peers,
-    pub(super) started_at: Instant,
+    /// What is wrong with this node and the others, and the clock by which they are judged.
+    pub health: Rc<NodeHealth>,
+    started_at: Instant,
 }
 
-/// What has happened to the partitions that a shard leads.
+/// What has happened to the partitions of a shard.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Changes {
     /// It has begun to lead a partition.
@@ -97,6 +116,8 @@ pub struct Changes {
     pub unclean_elections: u64,
     /// An in-sync set has got another size.
     pub in_sync_changes: u64,
+    /// As a follower, it has kept records in a side file that its leader lacks.
+    pub doubtful_cuts: u64,
 }
 
 impl Replicas {
@@ -120,7 +141,8 @@ impl Replicas {
             early: RefCell::default(),
             session_needed: Notify::new(),
             deposed: RefCell::default(),
-            followed: RefCell::default(),
+            needed: RefCell::default(),
+            watches_all: Cell::new(false),
             watched: RefCell::default(),
             reviewed: Cell::new(None),
             silent_since: RefCell::default(),
@@ -128,12 +150,19 @@ impl Replicas {
             proposals: Proposals::default(),
             metadata_log: OnceCell::new(),
             has_contact: Cell::new(true),
+            contacts_lost: Cell::new(0),
             hands_over: Cell::new(false),
             fenced_at: RefCell::default(),
+            unfenced_at: RefCell::default(),
+            worked_at: RefCell::default(),
+            unreached: RefCell::default(),
+            diverged: RefCell::default(),
+            probes: Questions::default(),
             questions: Questions::default(),
             backlog_questions: Questions::default(),
             changes: RefCell::default(),
             peers,
+            health: Rc::new(NodeHealth::new(identity.me.node, checkup_every(true))),
             started_at: now(),
         })
     }
@@ -157,6 +186,24 @@ impl Replicas {
     /// meant: it has another data folder.
     pub fn heard_at(&self, node: Voter) -> Instant {
         self.heard.borrow().get(&node).copied().unwrap_or(self.started_at)
+    }
+
+    /// For how long a node has sent nothing, while this shard could have read it.
+    pub fn silence_of(&self, node: Voter) -> Duration {
+        self.health.attention.since(self.heard_at(node))
+    }
+
+    /// Visits all replicas, and lets other tasks run in between.
+    pub(super) async fn visit_all(&self, mut visit: impl FnMut(&Rc<Replica>)) {
+        let (mut from, mut turn) = (Bound::Unbounded, Turn::default());
+        let next = |from| {
+            self.replicas.borrow().range((from, Bound::Unbounded)).next().map(|(_, next)| Rc::clone(next))
+        };
+        while let Some(replica) = next(from) {
+            from = Bound::Excluded(replica.partition.id());
+            visit(&replica);
+            turn.step().await;
+        }
     }
 
     pub(super) fn replica(&self, id: PartitionId) -> Option<Rc<Replica>> {
@@ -188,7 +235,13 @@ impl Replicas {
     /// Handles a packet of another node.
     pub async fn received(self: &Rc<Self>, session: &Rc<Session>, packet: Packet, payload: Bytes) {
         session.heard();
-        self.heard.borrow_mut().insert(session.peer, now());
+        let at = now();
+        self.heard.borrow_mut().insert(session.peer, at);
+        if let Packet::Attach { partition, .. } | Packet::Progress { partition, .. } = &packet
+            && stored_id(*partition) != METADATA_PARTITION
+        {
+            self.worked_at.borrow_mut().insert(session.peer.node, at);
+        }
         match packet {
             Packet::Attach { partition, attachment, leader_epoch, log } => {
                 // The follower reads the answers without waiting for anything, so this ends.
@@ -217,7 +270,10 @@ impl Replicas {
                 self.append(&replica, attachment, (high_watermark, start), is_awaited, &payload).await;
             }
             Packet::Ask { number, question } => self.answer(session, number, question),
-            packet if packet == ENVELOPE => self.received_backlogs(session, &payload),
+            packet if packet == ENVELOPE => {
+                self.received_backlogs(session, &payload);
+                self.received_notice(session, &payload);
+            }
             Packet::Answered { number, error } => self.questions.answered(number, error),
             Packet::Beat { .. } | Packet::Quorum { .. } | Packet::Propose { .. } | Packet::Decided { .. } => {
                 if let Some(log) = self.metadata_log.get() {
@@ -260,27 +316,31 @@ impl Replicas {
         Some((epoch, leader, self.addresses.of_leader(leader.node)?.to_string()))
     }
 
-    /// The shards of other nodes that this shard needs a session with: those with a leader that it follows or
-    /// has asked, and for shard 0 those of the voters.
-    pub fn wanted_sessions(&self) -> Vec<(NodeId, u32)> {
-        let voters = self.metadata_log.get().map(|log| log.voters()).unwrap_or_default();
-        let voters = self.addresses.first_nodes().chain(voters).map(|node| (node, METADATA_LANE));
-        let voters = voters.filter(|(node, _)| self.peers.own() == 0 && *node != self.identity.me.node);
-        self.followed().into_iter().chain(voters).chain(self.questions.asked()).collect()
+    /// This shard needs a session with the shard that owns a partition on another node.
+    pub(super) fn need_session(&self, node: NodeId, id: PartitionId) {
+        let is_new =
+            self.shard_of(node, id).is_some_and(|shard| self.needed.borrow_mut().insert((node, shard)));
+        // Producers wait until the followers of a new leader are attached.
+        if is_new && !mutant("session-awaits-its-turn") {
+            self.session_needed.notify_all();
+        }
     }
 
-    /// The shards with a leader that this shard follows.
-    fn followed(&self) -> Vec<(NodeId, u32)> {
-        if let Some(followed) = &*self.followed.borrow() {
-            return followed.clone();
-        }
-        let replicas = self.replicas.borrow();
-        let of_leader = replicas.iter().filter_map(|(id, replica)| match &*replica.role.borrow() {
-            Role::Follows(follows) => Some((follows.leader, self.shard_of(follows.leader, *id)?)),
-            Role::Idle | Role::Leads(_) => None,
-        });
-        let followed: BTreeSet<(NodeId, u32)> = of_leader.collect();
-        self.followed.borrow_mut().insert(followed.into_iter().collect()).clone()
+    /// The shards of other nodes that this shard needs a session with: those that it has followed or asked,
+    /// as long as they exist, and for shard 0 those of the voters.
+    pub fn wanted_sessions(&self) -> Vec<(NodeId, u32)> {
+        let cluster = self.cluster();
+        let exists = |(node, shard): &(NodeId, u32)| match cluster.nodes.get(node) {
+            Some(known) => *shard < known.info.shards || *shard == METADATA_LANE,
+            // Before its registration, this shard knows no node.
+            None => cluster.nodes.is_empty(),
+        };
+        let mut needed = self.needed.borrow_mut();
+        needed.retain(exists);
+        let voters = self.metadata_log.get().map(|log| log.voters()).unwrap_or_default();
+        let voters = self.addresses.first_nodes().chain(voters).map(|node| (node, METADATA_LANE));
+        let all = needed.iter().copied().chain(voters.filter(|_| self.peers.own() == 0));
+        all.filter(|(node, _)| *node != self.identity.me.node).collect()
     }
 
     /// The session with shard 0 of another node.
@@ -289,21 +349,29 @@ impl Replicas {
     }
 
     /// A session to another node begins.
-    pub fn connected(self: &Rc<Self>, to: (NodeId, u32), session: &Rc<Session>) {
+    pub fn connected(&self, to: (NodeId, u32), session: &Rc<Session>) {
         self.sessions.borrow_mut().insert(to, Rc::clone(session));
         self.heard.borrow_mut().insert(session.peer, now());
-        for replica in self.replicas.borrow().values() {
-            let follows = matches!(&*replica.role.borrow(), Role::Follows(follows) if follows.leader == to.0);
-            if follows && self.shard_of(to.0, replica.partition.id()) == Some(to.1) {
+    }
+
+    /// Attaches the replicas that have waited for a session with this shard of another node.
+    pub async fn attach_to(&self, (node, shard): (NodeId, u32)) {
+        let attach = |replica: &Rc<Replica>| {
+            let waits = matches!(&*replica.role.borrow(), Role::Follows(follows) if follows.waits_for(node));
+            if waits && self.shard_of(node, replica.partition.id()) == Some(shard) {
                 self.attach(replica);
             }
+        };
+        match shard {
+            METADATA_LANE => self.replica(METADATA_PARTITION).iter().for_each(attach),
+            _ => self.visit_all(attach).await,
         }
     }
 
     /// Nothing accepts connections at the address of a node. If it sends nothing either, its process has
     /// ended, and other nodes need not wait until it has been silent for long.
     pub fn refused_connection(&self, node: NodeId) {
-        let is_silent = |at: Instant| now() - at > PEER_BEAT_EVERY + PEER_RETRY_AFTER;
+        let is_silent = |at: Instant| self.health.attention.since(at) > PEER_BEAT_EVERY + PEER_RETRY_AFTER;
         let mut heard = self.heard.borrow_mut();
         let ended: Vec<_> = heard.extract_if(.., |peer, at| peer.node == node && is_silent(*at)).collect();
         drop(heard);
@@ -316,11 +384,13 @@ impl Replicas {
     }
 
     /// A session has ended: so have all its attachments, of both sides.
-    pub fn disconnected(&self, session: &Rc<Session>) {
-        self.sessions.borrow_mut().retain(|_, known| !Rc::ptr_eq(known, session));
+    pub async fn disconnected(&self, session: &Rc<Session>) {
+        let opened = self.sessions.borrow_mut().extract_if(.., |_, known| Rc::ptr_eq(known, session)).next();
         self.inbound.borrow_mut().retain(|known| !Rc::ptr_eq(known, session));
         self.early.borrow_mut().retain(|_, request| !Rc::ptr_eq(&request.session, session));
+        let mut turn = Turn::default();
         for (id, cursor) in session.cursors.take() {
+            turn.step().await;
             let Some(replica) = self.replica(id) else { continue };
             if let Role::Leads(leads) = &mut *replica.role.borrow_mut() {
                 leads.sessions.retain(|known| !Rc::ptr_eq(known, session));
@@ -328,22 +398,30 @@ impl Replicas {
             }
             self.watch(&replica);
         }
-        for replica in self.replicas.borrow().values() {
+        let detach = |replica: &Rc<Replica>| {
             if let Role::Follows(follows) = &mut *replica.role.borrow_mut()
                 && follows.leader == session.peer.node
                 && self.session_to(follows.leader, replica.partition.id()).is_none()
             {
                 follows.detach(now());
             }
+        };
+        // A follower attaches only in sessions that it has opened.
+        match opened {
+            Some(((_, METADATA_LANE), _)) => self.replica(METADATA_PARTITION).iter().for_each(detach),
+            Some(_) => self.visit_all(detach).await,
+            None => {}
         }
     }
 
+    /// The time for the state machines, without the pauses of this core. A node last heard at 0 is silent,
+    /// also directly after a start.
     pub(super) fn now_ms(&self) -> u64 {
-        self.ms_of(now())
+        self.health.attention.elapsed().as_millis() as u64 + MAX_SILENCE_MS + 1
     }
 
-    /// The time for the state machines. A node last heard at 0 is silent, also directly after a start.
+    /// An earlier moment on that clock.
     pub(super) fn ms_of(&self, at: Instant) -> u64 {
-        at.saturating_since(self.started_at).as_millis() as u64 + MAX_SILENCE_MS + 1
+        self.now_ms().saturating_sub(self.health.attention.since(at).as_millis() as u64)
     }
 }

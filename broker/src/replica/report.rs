@@ -55,7 +55,9 @@ impl Replicas {
         let Some(replica) = self.replica(partition.id()) else { return };
         let Role::Leads(leads) = &*replica.role.borrow() else { return };
         let records = partition.log_end() - partition.start_offset();
-        for (node, lacks, ms) in leads.leader.lags(self.now_ms()) {
+        // The leader of the metadata log remembers each node that has ever attached.
+        let is_member = |(node, ..): &(NodeId, Option<i64>, u64)| self.cluster().nodes.contains_key(node);
+        for (node, lacks, ms) in leads.leader.lags(self.now_ms()).filter(is_member) {
             let share = lacks.unwrap_or(records).clamp(0, records) as f64 / records.max(1) as f64;
             let bytes = if share > 0.0 { (partition.stored_bytes() as f64 * share) as u64 } else { 0 };
             *all.entry(node).or_default() += FollowerLag { bytes, ms };

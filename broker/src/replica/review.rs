@@ -40,22 +40,26 @@ impl Replicas {
 
     /// The next review looks at all replicas: the state of a node has changed.
     pub(super) fn watch_all(&self) {
-        self.replicas.borrow().values().for_each(|replica| self.watch(replica));
+        self.watches_all.set(true);
     }
 
     /// Call this regularly. Attaches replicas that are not attached, and proposes changes of in-sync sets.
     pub async fn review(self: &Rc<Self>) {
         self.note_silent_nodes();
         self.watch_some();
-        let mut turn = Turn::default();
+        if self.watches_all.take() {
+            self.visit_all(|replica| self.watch(replica)).await;
+        }
+        let (mut turn, mut unreached) = (Turn::default(), BTreeSet::new());
         for replica in self.watched.take() {
             let was_watched = replica.is_watched.replace(false);
             assert!(was_watched, "a replica waits for a review only once");
-            if self.must_stay_watched(&replica) {
+            if self.must_stay_watched(&replica, &mut unreached) {
                 self.watch(&replica);
             }
             turn.step().await;
         }
+        self.unreached.replace(unreached);
     }
 
     fn watch_some(&self) {
@@ -69,7 +73,7 @@ impl Replicas {
     /// Finds the nodes that were silent for so long that leaders remove them from their in-sync sets.
     fn note_silent_nodes(&self) {
         let silent = |(&node, known): (&NodeId, &Node)| {
-            let silence = now() - self.heard_at(Voter { node, data: known.info.data });
+            let silence = self.silence_of(Voter { node, data: known.info.data });
             let is_silent = silence.as_millis() > u128::from(MAX_SILENCE_MS);
             (is_silent && node != self.identity.me.node).then_some(node)
         };
@@ -79,7 +83,8 @@ impl Replicas {
         for node in silent {
             since.entry(node).or_insert_with(now);
         }
-        let for_long = since.iter().filter(|(_, since)| now() - **since > FENCED_FIRST_WITHIN);
+        let for_long =
+            since.iter().filter(|(_, since)| self.health.attention.since(**since) > FENCED_FIRST_WITHIN);
         let lost: BTreeSet<NodeId> = for_long.map(|(node, _)| *node).collect();
         if *self.lost.borrow() != lost {
             *self.lost.borrow_mut() = lost;
@@ -88,7 +93,7 @@ impl Replicas {
     }
 
     /// Looks at a replica. Returns whether the next review must do that too.
-    fn must_stay_watched(self: &Rc<Self>, replica: &Rc<Replica>) -> bool {
+    fn must_stay_watched(self: &Rc<Self>, replica: &Rc<Replica>, unreached: &mut BTreeSet<NodeId>) -> bool {
         let id = replica.partition.id();
         if id != METADATA_PARTITION && self.has_due_role(id) {
             return true;
@@ -97,7 +102,10 @@ impl Replicas {
             self.give_up_damaged(replica);
         }
         let is_due = match &mut *replica.role.borrow_mut() {
-            Role::Leads(leads) if id != METADATA_PARTITION => return self.review_leader(replica, leads),
+            Role::Leads(leads) if id != METADATA_PARTITION => {
+                let is_unsettled = self.review_leader(replica, leads);
+                return self.find_unreached(id, leads, unreached) || is_unsettled;
+            }
             Role::Follows(follows) if follows.follower.attachment().is_none() => {
                 follows.asking.is_due() && !mutant("never-attached-again")
             }

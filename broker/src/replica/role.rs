@@ -32,6 +32,8 @@ pub struct Replica {
     pub refused_at: Cell<Option<Instant>>,
     /// The size of the in-sync set when this node last led, for metrics.
     pub in_sync: Cell<usize>,
+    /// The leader epoch since which this process is in sync, and how often it had lost its contact by then.
+    pub in_sync_since: Cell<Option<(Epoch, u32)>>,
 }
 
 /// See the head of this file.
@@ -56,6 +58,8 @@ pub struct Leads {
     pub owes_watermark: bool,
     /// When this node began to lead. The followers need some time to attach after that.
     pub since: Instant,
+    /// Since when it commits nothing for lack of followers, although an eligible one runs.
+    pub alone_since: Option<Instant>,
 }
 
 /// The state of a follower.
@@ -70,9 +74,16 @@ pub struct Follows {
     pub reported: Option<Ends>,
     /// What it does to be attached, if it is not.
     pub asking: Asking,
+    /// The number of an attachment, and the epoch since which the leader had been in sync when it answered.
+    pub leader_in_sync_since: Option<(u64, Epoch)>,
 }
 
 impl Follows {
+    /// Whether it follows this node, and has not asked it in a session that lasts.
+    pub fn waits_for(&self, node: NodeId) -> bool {
+        self.leader == node && (matches!(self.asking, Asking::After(_)) || self.asking.is_due())
+    }
+
     /// The attachment has ended. The follower asks again from `after` on.
     pub fn detach(&mut self, after: Instant) {
         self.follower.detach();
@@ -123,6 +134,7 @@ impl Replica {
             is_watched: Cell::new(false),
             refused_at: Cell::new(None),
             in_sync: Cell::new(0),
+            in_sync_since: Cell::new(None),
         })
     }
 

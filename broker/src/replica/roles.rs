@@ -18,33 +18,37 @@ use super::metadata_log::METADATA_PARTITION;
 use super::replicas::Replicas;
 use super::role::{Asking, Follows, Leads, Replica, Role, cluster_id, stored_id};
 use super::session::Session;
+use super::steps;
 use super::turn::Turn;
 use crate::metadata::topic::owner;
 
 impl Replicas {
     /// This node has applied its registration: takes over the state of the cluster, and every role in it.
-    pub fn install(self: &Rc<Self>, cluster: Cluster) {
+    pub async fn install(self: &Rc<Self>, cluster: Cluster) {
         self.addresses.learn(&cluster);
         let ids: Vec<_> = cluster.partitions.keys().copied().collect();
         let is_known =
             |id: &PartitionId| *id == METADATA_PARTITION || cluster.partitions.contains_key(&cluster_id(*id));
         self.replicas.borrow_mut().retain(|id, _| is_known(id));
         *self.cluster.borrow_mut() = cluster;
-        ids.into_iter().for_each(|id| self.role_changed(id));
         self.node_changed();
         self.end_earlier_sessions();
+        self.roles_changed(ids).await;
     }
 
     /// Applies the next entries of the metadata log.
-    pub fn apply(self: &Rc<Self>, commands: &[Command]) {
+    pub async fn apply(self: &Rc<Self>, commands: &[Command]) {
+        let mut turn = Turn::default();
         for command in commands {
-            let Ok(changes) = self.cluster.borrow_mut().apply(command) else { continue };
+            let Ok(changes) = steps::apply(&self.cluster, command).await else { continue };
             for change in changes {
                 match change {
                     Change::Node(node) => {
-                        if matches!(command, Command::Fence { .. }) {
-                            self.fenced_at.borrow_mut().insert(node, now());
-                        }
+                        match command {
+                            Command::Fence { .. } => self.fenced_at.borrow_mut().insert(node, now()),
+                            Command::Unfence { .. } => self.unfenced_at.borrow_mut().insert(node, now()),
+                            _ => None,
+                        };
                         self.node_changed();
                     }
                     Change::Partition(id) => self.role_changed(id),
@@ -52,25 +56,33 @@ impl Replicas {
                     Change::ReplicaDamaged { partition, node } => {
                         self.forget_progress(stored_id(partition), node)
                     }
-                    Change::Topic(topic) => self.settings_changed(topic),
+                    Change::Topic(topic) => self.topic_changed(topic).await,
                     Change::Level => self.end_earlier_sessions(),
                     Change::UncleanLeader(_) | Change::ProducerIds { .. } | Change::Voters => {}
                 }
+                turn.step().await;
             }
         }
     }
 
-    /// The leaders of the topic's partitions may need another number of in-sync replicas.
-    fn settings_changed(self: &Rc<Self>, topic: TopicId) {
+    /// A topic has other settings, or this node has created more of its replicas.
+    pub async fn topic_changed(self: &Rc<Self>, topic: TopicId) {
         let ids: Vec<_> = self.cluster().partitions_of(topic).map(|(id, _)| id).collect();
-        ids.into_iter().for_each(|id| self.role_changed(id));
+        self.roles_changed(ids).await;
+    }
+
+    async fn roles_changed(self: &Rc<Self>, ids: Vec<state::PartitionId>) {
+        let mut turn = Turn::default();
+        for id in ids {
+            self.role_changed(id);
+            turn.step().await;
+        }
     }
 
     fn node_changed(&self) {
         self.addresses.learn(&self.cluster.borrow());
         self.end_replaced_sessions();
         self.end_roles_if_replaced();
-        self.followed.take();
         self.watch_all();
     }
 
@@ -139,6 +151,7 @@ impl Replicas {
         let Some(replica) = self.replica_of(stored_id(id), is_here) else { return };
         let is_one_behind = known.isr.len() < known.replicas.len();
         replica.partition.keep_deletes(is_one_behind && !mutant("compaction-forgets-replica"));
+        self.note_in_sync(&replica, known.isr.contains(&me).then_some(known.leader_epoch));
         match known.leader {
             Some(leader) if leader == me => {
                 let incarnation = |node: &NodeId| cluster.nodes[node].info.generation;
@@ -215,6 +228,7 @@ impl Replicas {
             folders: BTreeMap::new(),
             owes_watermark: false,
             since: now(),
+            alone_since: None,
         };
         self.advance(replica, &mut leads, Ends { log_end: 0, durable_end: 0 });
         *replica.role.borrow_mut() = Role::Leads(leads);
@@ -240,9 +254,9 @@ impl Replicas {
         let own = if is_replaced { 0 } else { replica.partition.high_watermark() };
         let follower = Follower::new(self.identity.me.node, epoch, level, own);
         let asking = Asking::After(now());
-        let follows = Follows { follower, leader, is_replaced, reported: None, asking };
+        let follows =
+            Follows { follower, leader, is_replaced, reported: None, asking, leader_in_sync_since: None };
         *replica.role.borrow_mut() = Role::Follows(follows);
-        self.followed.take();
         self.attach(replica);
         self.watch(replica);
     }

@@ -10,9 +10,11 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use ringlog_reactor::{Instant, Notified, Notify, now, sleep, timeout};
+use ringlog_replication::backlog::ENVELOPE;
 use ringlog_replication::introduction::{History, Opening};
 use ringlog_replication::levels::{self, Level};
 use ringlog_replication::messages::Attachment;
+use ringlog_replication::notice::Notice;
 use ringlog_replication::packet::Packet;
 use ringlog_replication::quorum::voter::{Epoch, Voter};
 use ringlog_replication::readiness::Readiness;
@@ -106,6 +108,11 @@ impl Session {
         self.outbox.push_small(|to| to.extend_from_slice(&packet.encode(0)));
     }
 
+    /// Sends a notice, which a node of an earlier release ignores.
+    pub fn notify(&self, notice: &Notice) {
+        self.send_batches(&ENVELOPE, vec![notice.encode().into()]);
+    }
+
     /// Sends a packet with record batches.
     pub fn send_batches(&self, packet: &Packet, batches: Vec<Bytes>) {
         let bytes = batches.iter().map(Bytes::len).sum();
@@ -182,6 +189,7 @@ impl Session {
         &self,
         leader: impl Fn() -> Option<(Epoch, Voter, String)>,
         readiness: impl Fn() -> Option<Readiness>,
+        symptoms: impl Fn() -> Vec<Notice>,
     ) {
         while !self.has_ended() {
             self.send(&Packet::Beat { leader: leader() });
@@ -189,6 +197,7 @@ impl Session {
             {
                 self.outbox.push_small(|to| to.extend_from_slice(&readiness.encode()));
             }
+            symptoms().iter().for_each(|notice| self.notify(notice));
             sleep(PEER_BEAT_EVERY).await;
         }
     }

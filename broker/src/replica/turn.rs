@@ -3,9 +3,6 @@
 
 use ringlog_reactor::yield_now;
 
-/// The steps of one turn: about a tenth of a millisecond.
-const STEPS: u32 = 100;
-
 /// See the head of this file.
 #[derive(Default)]
 pub struct Turn {
@@ -13,10 +10,13 @@ pub struct Turn {
 }
 
 impl Turn {
+    /// The steps of one turn: about a tenth of a millisecond.
+    pub const STEPS: u32 = 100;
+
     /// Call this after each step of a long loop. It sometimes lets other tasks run.
     pub async fn step(&mut self) {
         self.steps += 1;
-        if self.steps == STEPS {
+        if self.steps == Turn::STEPS {
             self.steps = 0;
             yield_now().await;
         }

@@ -65,7 +65,6 @@ impl RefusedNodes {
     }
 
     /// What is wrong and what to do, while a member of another cluster keeps calling this node.
-    #[cfg_attr(not(test), expect(dead_code, reason = "for the health of the node"))]
     pub fn other_cluster(&self) -> Option<String> {
         let all = self.0.lock().expect("no holder panics");
         let lasts = |calls: &Calls| calls.show_other_cluster() && now() - calls.last < GONE_AFTER;

@@ -13,7 +13,8 @@ use ringlog_storage::{Appended, Partition, PartitionSpec, Store, StoreError};
 
 use crate::control::controller::Controller;
 use crate::control::quorum::{Parts, Quorum};
-use crate::limits::END_KNOWN_WITHIN;
+use crate::health::NodeHealth;
+use crate::limits::{END_KNOWN_WITHIN, checkup_every};
 use crate::metadata::hosted_topic::HostedTopic;
 use crate::metadata::this_node::ThisNode;
 use crate::metadata::topic_table::TopicTable;
@@ -39,6 +40,7 @@ pub struct Shard {
     /// Produce requests that wait for the memory of other nodes.
     memory_acks: PendingAcks,
     joining: Joining,
+    health: Rc<NodeHealth>,
     meters: Rc<Meters>,
     reassembly: Rc<ReassemblyBudget>,
     replies: Rc<ReplyBudget>,
@@ -65,6 +67,8 @@ impl Shard {
     ) -> Shard {
         security.node().cluster_id.get_or_init(|| node.cluster.clone());
         let meters = Rc::default();
+        let alone = || Rc::new(NodeHealth::new(node.number, checkup_every(false)));
+        let health = replicas.as_ref().map_or_else(alone, |replicas| Rc::clone(&replicas.health));
         Shard {
             node,
             security,
@@ -75,6 +79,7 @@ impl Shard {
             memory_acks: PendingAcks::new(Ack::Memory, &meters),
             meters,
             joining: Joining::default(),
+            health,
             reassembly: Rc::default(),
             replies: Rc::default(),
             stopping: Cell::new(false),
@@ -93,6 +98,11 @@ impl Shard {
     /// Who clients are, and what they may do.
     pub fn security(&self) -> &Rc<Security> {
         &self.security
+    }
+
+    /// What is wrong with this node and the others.
+    pub fn health(&self) -> &NodeHealth {
+        &self.health
     }
 
     /// What it counts for metrics.
@@ -251,25 +261,27 @@ impl Shard {
         }
     }
 
-    /// This node hears the metadata quorum again, or not any more. Then other nodes may lead its partitions,
-    /// and its clients must look for them.
-    pub fn set_contact(&self, has_contact: bool) {
+    /// Ends the requests for the partitions that other nodes may lead, because this one has no contact with
+    /// the metadata quorum. Their clients must look for the new leaders.
+    pub async fn send_clients_away(&self) {
         let Some(replicas) = &self.replicas else { return };
-        for partition in replicas.set_contact(has_contact) {
+        let send_away = |partition: &Partition| {
             // The next leader may have these batches.
-            self.disk_acks.leadership_lost(&partition);
-            self.memory_acks.leadership_lost(&partition);
+            self.disk_acks.leadership_lost(partition);
+            self.memory_acks.leadership_lost(partition);
             partition.wake_readers();
-        }
+        };
+        replicas.visit_unserved(send_away).await;
     }
 
     /// Refuses new records from now on. Other nodes of the cluster lead the partitions, and may have the
     /// batches that still wait here.
-    pub fn begin_to_stop(&self) {
+    pub async fn begin_to_stop(&self) {
         self.stopping.set(true);
-        self.set_contact(false);
+        self.replicas.iter().for_each(|replicas| replicas.set_contact(false));
         // Batches that were held back for the hand-over are refused now.
         self.store.end_waits_for_room();
+        self.send_clients_away().await;
     }
 
     /// Whether new records are refused because the node is stopping.

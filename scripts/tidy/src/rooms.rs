@@ -10,7 +10,7 @@ const COMMAND_LINE: &str = "broker/src/main.rs";
 const FLOORS: &[&[&str]] = &[
     &["limits"],
     &["config"],
-    &["meters"],
+    &["meters", "health"],
     &["metadata"],
     &["security"],
     &["net"],

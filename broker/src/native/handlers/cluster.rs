@@ -1,5 +1,7 @@
 //! DescribeCluster and ChangeCluster. They run on the controller's shard.
 
+use std::collections::BTreeMap;
+
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{
     ChangeCluster, ChangeClusterReply, ClusterNode, DescribeCluster, DescribeClusterReply, PartitionReplicas,
@@ -54,18 +56,37 @@ pub fn handle_describe(request: Request<'_>) -> Outcome {
         }
         let topic = found.topics.first().map(|topic| (topic.id, topic.partitions));
         let reply = match shard.quorum() {
-            Some(quorum) => describe_cluster(quorum, is_current, topic.map(|(id, _)| id)),
+            Some(quorum) => describe_cluster(quorum, is_current, topic.map(|(id, _)| id)).await,
             None => alone(&shard, topic.map_or(0, |(_, partitions)| partitions)),
         };
         session.reply_long(Kind::DescribeClusterReply, number, &reply);
     })
 }
 
-fn describe_cluster(quorum: &Quorum, is_current: bool, topic: Option<u64>) -> DescribeClusterReply {
+/// What a node has of the partitions.
+#[derive(Clone, Copy, Default)]
+struct Share {
+    leads: u32,
+    replicas: u32,
+    out_of_sync: u32,
+}
+
+async fn describe_cluster(quorum: &Quorum, is_current: bool, topic: Option<u64>) -> DescribeClusterReply {
+    let mut shares: BTreeMap<u32, Share> = BTreeMap::new();
+    quorum
+        .walk(|_, _, partition| {
+            for node in &partition.replicas {
+                let share = shares.entry(*node).or_default();
+                share.leads += u32::from(partition.leader == Some(*node));
+                share.replicas += 1;
+                share.out_of_sync += u32::from(!partition.isr.contains(node));
+            }
+        })
+        .await;
     let cluster = quorum.cluster();
     let nodes = cluster.nodes.iter().map(|(&node, known)| {
         let is_running = if is_current { !known.is_fenced } else { quorum.hears(node) };
-        ClusterNode { is_running, ..describe(&cluster, node, known) }
+        ClusterNode { is_running, ..describe(node, known, shares.get(&node).copied().unwrap_or_default()) }
     });
     DescribeClusterReply {
         controller: quorum.leader().1.filter(|_| is_current).unwrap_or(0),
@@ -75,9 +96,7 @@ fn describe_cluster(quorum: &Quorum, is_current: bool, topic: Option<u64>) -> De
     }
 }
 
-fn describe(cluster: &Cluster, node: u32, known: &Node) -> ClusterNode {
-    let here = || cluster.partitions.values().filter(|partition| partition.replicas.contains(&node));
-    let count = |partitions: usize| u32::try_from(partitions).unwrap_or(u32::MAX);
+fn describe(node: u32, known: &Node, Share { leads, replicas, out_of_sync }: Share) -> ClusterNode {
     ClusterNode {
         node,
         is_running: !known.is_fenced,
@@ -86,9 +105,9 @@ fn describe(cluster: &Cluster, node: u32, known: &Node) -> ClusterNode {
         address: known.info.address(NATIVE).to_owned(),
         shards: known.info.shards,
         generation: known.info.generation,
-        leads: count(here().filter(|partition| partition.leader == Some(node)).count()),
-        replicas: count(here().count()),
-        out_of_sync: count(here().filter(|partition| !partition.isr.contains(&node)).count()),
+        leads,
+        replicas,
+        out_of_sync,
     }
 }
 

@@ -1,0 +1,64 @@
+//! How many more nodes the cluster can lose, whichever they are, and what limits that.
+
+use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId};
+
+use super::quorum::Quorum;
+
+/// A number of nodes, and for people the part of the cluster that has no more to spare.
+pub type Survival = (u32, String);
+
+impl Quorum {
+    /// How many more nodes may fail while the quorum has a majority and all partitions take records.
+    pub async fn survival(&self) -> Survival {
+        let mut least = of_voters(&self.cluster());
+        self.walk(|cluster, id, partition| {
+            let spare = partition.isr.len().saturating_sub(cluster.settings(id).min_insync as usize) as u32;
+            if spare < least.0 {
+                least = (spare, about(cluster, id, partition));
+            }
+        })
+        .await;
+        least
+    }
+
+    /// Whether the other nodes have a quorum and all records of this one, as far as it knows.
+    pub async fn is_replaceable(&self) -> bool {
+        let (me, mut is_needed) = (self.me().node, false);
+        self.walk(|_, _, partition| {
+            is_needed |= partition.replicas.contains(&me) && partition.isr.iter().all(|node| *node == me);
+        })
+        .await;
+        !is_needed && self.has_majority_without_me()
+    }
+}
+
+fn of_voters(cluster: &Cluster) -> Survival {
+    let (all, running) =
+        (cluster.voters.len(), cluster.voters.iter().filter(|voter| cluster.is_active(voter.node)).count());
+    let limit = match all {
+        _ if running < all => format!("{running} of {all} voters run"),
+        1 => "there is one voter; three nodes get three".to_owned(),
+        ..5 => format!("there are {all} voters; five nodes get five"),
+        _ => format!("there are {all} voters"),
+    };
+    (running.saturating_sub(cluster.voters.majority()) as u32, limit)
+}
+
+fn about(cluster: &Cluster, id: PartitionId, partition: &Partition) -> String {
+    let (name, needed) = (&cluster.topics[&id.topic].name, cluster.settings(id).min_insync);
+    let (all, in_sync) = (partition.replicas.len(), partition.isr.len());
+    if in_sync < all {
+        return format!(
+            "partition {} of topic `{name}` has {in_sync} of {all} replicas in sync, and needs {needed}",
+            id.index
+        );
+    }
+    let advice = match all < cluster.nodes.len() {
+        true => format!("`ringlog cluster reassign {name} --to NODES` adds replicas"),
+        false => "that is its min.insync.replicas".to_owned(),
+    };
+    format!(
+        "topic `{name}` has {all} replica{}, and needs {needed} in sync; {advice}",
+        if all == 1 { "" } else { "s" }
+    )
+}

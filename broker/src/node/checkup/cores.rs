@@ -1,0 +1,114 @@
+//! Asks each core for its symptoms. A core that does not answer is one too: only the first core sends the
+//! heartbeats that count.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use ringlog_reactor::{Instant, Task, fs, now, sleep, spawn};
+use ringlog_replication::notice::Symptom;
+use ringlog_replication::quorum::voter::NodeId;
+use ringlog_storage::Health;
+
+use super::disk::{DiskProgress, DiskWatch};
+use crate::health::Cause;
+use crate::limits::{CORE_SICK_AFTER, SIDE_FILES_COUNTED_EVERY, checkup_every};
+use crate::shard::state::Shard;
+
+/// What the cores have answered.
+pub struct Cores {
+    all: Vec<Rc<Examined>>,
+    _asking: Vec<Task<()>>,
+}
+
+/// The last answer of a core.
+#[derive(Default)]
+struct Examined {
+    /// Since when the next answer is awaited.
+    asked_at: Cell<Option<Instant>>,
+    symptoms: RefCell<Vec<Symptom>>,
+    unreached: RefCell<BTreeSet<NodeId>>,
+}
+
+impl Cores {
+    /// Asks all cores regularly, until the result is dropped.
+    pub fn examine(home: &Rc<Shard>) -> Cores {
+        let all: Vec<Rc<Examined>> = (0..home.peers().count()).map(|_| Rc::default()).collect();
+        let ask =
+            |(core, examined): (u32, &Rc<Examined>)| spawn(ask(Rc::clone(home), core, Rc::clone(examined)));
+        let counting = home.replicas().map(|_| spawn(count_side_files(Rc::clone(home))));
+        Cores { _asking: (0..).zip(&all).map(ask).chain(counting).collect(), all }
+    }
+
+    /// The symptoms of all cores.
+    pub fn symptoms(&self, home: &Shard) -> Vec<Symptom> {
+        let mut symptoms = Vec::new();
+        for (core, examined) in self.all.iter().enumerate() {
+            symptoms.extend(examined.symptoms.borrow().iter().cloned());
+            let silence = examined.asked_at.get().map(|at| home.health().attention.since(at));
+            if let Some(silence) = silence.filter(|silence| *silence >= CORE_SICK_AFTER) {
+                let words = format!("core {core} has not answered for {} s", silence.as_secs());
+                symptoms.push(Cause::CoreHangs.symptom(words));
+            }
+        }
+        if let Some(count @ 1..) = home.health().side_files.get() {
+            symptoms.push(Cause::SideFiles.symptom(format!(
+                "it has {count} side file{} with records that may have been acknowledged; see `ringlog side-file list --help`",
+                if count == 1 { "" } else { "s" }
+            )));
+        }
+        symptoms
+    }
+
+    /// The followers that leaders of this node do not reach, each with a core of such a leader.
+    pub fn unreached(&self) -> BTreeMap<NodeId, u32> {
+        let mut all = BTreeMap::new();
+        for (core, examined) in (0..).zip(&self.all) {
+            all.extend(examined.unreached.borrow().iter().map(|node| (*node, core)));
+        }
+        all
+    }
+}
+
+async fn ask(home: Rc<Shard>, core: u32, examined: Rc<Examined>) {
+    let mut disk = DiskWatch::default();
+    loop {
+        examined.asked_at.set(Some(now()));
+        let Some((progress, mut symptoms, unreached)) = home.peers().call(core, answer).await else { return };
+        examined.asked_at.set(None);
+        symptoms.extend(disk.judge(progress));
+        examined.symptoms.replace(symptoms);
+        examined.unreached.replace(unreached);
+        sleep(checkup_every(home.replicas().is_some())).await;
+    }
+}
+
+/// Runs on the core that is examined.
+async fn answer(shard: Rc<Shard>) -> (DiskProgress, Vec<Symptom>, BTreeSet<NodeId>) {
+    let (attention, oldest, stats) =
+        (&shard.health().attention, fs::oldest_in_flight(), shard.store().stats());
+    let age = |began: Option<Instant>| began.map(|at| attention.since(at)).unwrap_or_default();
+    let progress = DiskProgress {
+        at: attention.elapsed(),
+        synced_write: age(oldest.synced_write),
+        operation: age(oldest.operation),
+        commits: stats.commits,
+        delayed_appends: stats.refused_full,
+    };
+    let mut symptoms = Vec::from_iter(shard.replicas().and_then(|replicas| replicas.divergence()));
+    if let Health::Failed(reason) = shard.store().health() {
+        symptoms.push(
+            Cause::StorageFailed
+                .symptom(format!("the storage of core {} has failed: {reason}", shard.index())),
+        );
+    }
+    (progress, symptoms, shard.replicas().map(|replicas| replicas.unreached()).unwrap_or_default())
+}
+
+/// An operator removes side files without the broker.
+async fn count_side_files(home: Rc<Shard>) {
+    loop {
+        home.health().side_files.set(home.store().side_files().await.ok());
+        sleep(SIDE_FILES_COUNTED_EVERY).await;
+    }
+}

@@ -1,0 +1,39 @@
+//! Decides when a node of a cluster starts again after its data directory was removed or moved away.
+//!
+//! Invariant: it starts with an empty directory only if other nodes have all its partitions. The cluster
+//! refuses the earlier directory after that, and it may only have been moved. Tested by
+//! `a_node_with_the_only_replica_waits_for_its_directory`.
+
+use std::path::Path;
+
+use ringlog_reactor::{fs, sleep};
+
+use crate::control::quorum::Quorum;
+use crate::limits::{DIRECTORY_AWAITED_FOR, DISK_RETRY_AFTER};
+use crate::shard::state::Shard;
+
+/// Waits until the directory has gone, and a start is safe: it is back, or the node can get everything from
+/// the others.
+pub(super) async fn needs_start(home: &Shard, quorum: &Quorum, data_dir: &Path) {
+    home.store().directory_gone().await;
+    tracing::warn!(
+        "this node starts again when its data directory is back, or after {} s with an empty one if other nodes have all its partitions",
+        DIRECTORY_AWAITED_FOR.as_secs()
+    );
+    for tries in 0.. {
+        let is_late = DISK_RETRY_AFTER * tries >= DIRECTORY_AWAITED_FOR;
+        if home.store().has_directory().await
+            || is_late && is_empty(data_dir).await && quorum.is_replaceable().await
+        {
+            return tracing::warn!("this node starts again");
+        }
+        sleep(DISK_RETRY_AFTER).await;
+    }
+}
+
+async fn is_empty(data_dir: &Path) -> bool {
+    match fs::read_dir(data_dir).await {
+        Ok(entries) => entries.iter().all(|entry| entry.name == "lost+found"),
+        Err(error) => error.kind() == std::io::ErrorKind::NotFound,
+    }
+}

@@ -1,0 +1,116 @@
+//! Protects the records that a follower has and its leader lacks.
+//!
+//! By the rules of replication, such records were never acknowledged. But a node may have been started with a
+//! snapshot of its disk, and then it has forgotten what it has acknowledged. A follower learns the high
+//! watermark only after the producer, so that does not show all such records.
+//!
+//! Invariant: a log is shortened only if its leader has been in sync, without a restart, since before the
+//! removed records were written, or after those are in a side file. Tested by
+//! `a_snapshot_of_a_running_node_costs_no_acknowledged_record` and
+//! `an_ordinary_failover_leaves_no_side_file`.
+
+use std::rc::Rc;
+
+use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::spawn;
+use ringlog_replication::notice::Symptom;
+use ringlog_replication::quorum::voter::{Epoch, Offset};
+use ringlog_storage::{CutError, PartitionId};
+
+use super::metadata_log::METADATA_PARTITION;
+use super::replicas::Replicas;
+use super::role::{Replica, Role};
+use crate::health::Cause;
+
+impl Replicas {
+    /// This node is in sync in a leader epoch of the replica, or it is not.
+    pub(super) fn note_in_sync(&self, replica: &Replica, epoch: Option<Epoch>) {
+        let since = epoch.map(|epoch| self.in_sync_since(replica).unwrap_or(epoch));
+        replica.in_sync_since.set(since.map(|epoch| (epoch, self.contacts_lost.get())));
+    }
+
+    /// The leader epoch since which this process has been in sync. Without contact to the metadata quorum, it
+    /// may have left the in-sync set without learning of it.
+    pub(super) fn in_sync_since(&self, replica: &Replica) -> Option<Epoch> {
+        let (epoch, contacts_lost) = replica.in_sync_since.get()?;
+        (contacts_lost == self.contacts_lost.get() || mutant("cut-off-leader-vouches")).then_some(epoch)
+    }
+
+    /// Call this before the records from `from` on are removed. `vouched` is what the leader has said.
+    ///
+    /// # Errors
+    /// If they must be kept, and cannot be now.
+    pub(super) async fn before_cut(
+        &self,
+        replica: &Replica,
+        from: Offset,
+        vouched: Option<Epoch>,
+    ) -> Result<(), CutError> {
+        let first = replica
+            .partition
+            .epochs()
+            .iter()
+            .rfind(|epoch| epoch.first_offset <= from)
+            .map(|at| at.leader_epoch);
+        if vouched.zip(first).is_some_and(|(since, first)| since <= first) {
+            return Ok(());
+        }
+        self.keep_aside(replica, from).await
+    }
+
+    async fn keep_aside(&self, replica: &Replica, from: Offset) -> Result<(), CutError> {
+        let Some(kept) = self.store.keep_aside(&replica.partition, from).await? else { return Ok(()) };
+        reached("doubtful records kept aside");
+        self.changes.borrow_mut().doubtful_cuts += 1;
+        tracing::error!(
+            "the leader of {} lacks {} records from offset {} on that may have been acknowledged; they are kept: `ringlog side-file print {}`",
+            self.name_of(replica.partition.id()),
+            kept.records,
+            kept.first_offset,
+            kept.path.display()
+        );
+        Ok(())
+    }
+
+    /// The leader wants the log cut at `from`, below its high watermark. The replica refuses that. It also
+    /// makes a side file, because a move or retention may remove its log later.
+    pub(super) fn diverge(self: &Rc<Self>, replica: &Rc<Replica>, from: Offset) {
+        let id = replica.partition.id();
+        if !self.diverged.borrow_mut().insert(id) {
+            return;
+        }
+        reached("follower keeps acknowledged records");
+        tracing::error!(partition = %id, "the leader lacks records that were acknowledged here; this replica keeps them, and does not follow it");
+        replica.is_shortening.set(true);
+        let (this, replica) = (Rc::clone(self), Rc::clone(replica));
+        spawn(async move {
+            if let Err(error) = this.keep_aside(&replica, from).await {
+                tracing::warn!(partition = %id, %error, "the records could not be copied into a side file; they are still in the log");
+            }
+            replica.is_shortening.set(false);
+            this.watch(&replica);
+        })
+        .detach();
+    }
+
+    /// The symptom of the replicas that refuse to follow.
+    pub fn divergence(&self) -> Option<Symptom> {
+        let mut diverged = self.diverged.borrow_mut();
+        let follows = |replica: Rc<Replica>| matches!(&*replica.role.borrow(), Role::Follows(follows) if follows.follower.attachment().is_some());
+        while diverged.first().is_some_and(|id| self.replica(*id).is_none_or(follows)) {
+            diverged.pop_first();
+        }
+        Some(Cause::Diverged.symptom(format!(
+            "it has acknowledged records of {} that the leader lacks, and does not follow; save them with `ringlog side-file`, then start it with an empty data directory",
+            self.name_of(*diverged.first()?)
+        )))
+    }
+
+    fn name_of(&self, id: PartitionId) -> String {
+        match self.cluster().topics.get(&id.topic) {
+            _ if id == METADATA_PARTITION => "the metadata log".to_owned(),
+            Some(topic) => format!("partition {} of topic `{}`", id.partition, topic.name),
+            None => format!("partition {id}"),
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! Sends and receives what nodes say about their health.
+
+use std::rc::Rc;
+
+use ringlog_reactor::{mailbox, timeout};
+use ringlog_replication::notice::Notice;
+use ringlog_replication::quorum::voter::NodeId;
+
+use super::metadata_log::METADATA_PARTITION;
+use super::replicas::Replicas;
+use super::role::{Role, stored_id};
+use super::session::Session;
+use crate::limits::{PROBE_BYTES, PROBED_WITHIN};
+
+impl Replicas {
+    /// The notices that go to a node with each heartbeat. All nodes have sessions with the voters, so only
+    /// those without a vote need the leader of the quorum to learn about each other.
+    pub(super) fn symptoms_for(&self, to: NodeId) -> Vec<Notice> {
+        let (me, Some(log)) = (self.identity.me.node, self.metadata_log.get()) else { return Vec::new() };
+        let leads = log.leader().is_some_and(|(_, leader)| leader.node == me);
+        let is_for_it = |node: &NodeId| {
+            *node == me || leads && !log.voters().iter().any(|voter| [*node, to].contains(voter))
+        };
+        let all = self.health.all().into_iter().filter(|(node, _)| is_for_it(node));
+        all.map(|(node, symptoms)| Notice::Symptoms { node, symptoms }).collect()
+    }
+
+    /// Handles the payload of an envelope, if it is a notice.
+    pub(super) fn received_notice(&self, session: &Session, payload: &[u8]) {
+        match Notice::decode(payload) {
+            // Another process may have been started with the number of a running node.
+            Ok(Some(Notice::Symptoms { node, symptoms })) if !self.is_taken(session.peer) => {
+                self.health.hear(node, symptoms);
+            }
+            Ok(Some(Notice::InSyncSince { partition, attachment, epoch })) => {
+                if let Some(replica) = self.replica(stored_id(partition))
+                    && let Role::Follows(follows) = &mut *replica.role.borrow_mut()
+                {
+                    follows.leader_in_sync_since = Some((attachment.number, epoch));
+                }
+            }
+            Ok(Some(Notice::Probe { number, .. })) => session.notify(&Notice::Probed(number)),
+            Ok(Some(Notice::Probed(number))) => self.probes.answered(number, ()),
+            Ok(Some(Notice::Symptoms { .. }) | None) | Err(_) => {}
+        }
+    }
+
+    /// Whether a large packet reaches a node in time, on the way that its batches take. If it is lost, that
+    /// session stands still until it is opened again.
+    pub async fn reaches(&self, node: NodeId) -> bool {
+        let is_for_batches = |session: &&Rc<Session>| {
+            session.peer.node == node && !session.cursors.borrow().contains_key(&METADATA_PARTITION)
+        };
+        let Some(session) = self.inbound.borrow().iter().rfind(is_for_batches).cloned() else { return false };
+        let (done, answer) = mailbox::channel(1);
+        let open = self.probes.begin(done);
+        session.notify(&Notice::Probe { number: open.number, padding: vec![0; PROBE_BYTES] });
+        timeout(PROBED_WITHIN, answer.recv()).await.is_ok()
+    }
+}

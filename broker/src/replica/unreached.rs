@@ -1,0 +1,56 @@
+//! Notices a leader whose records reach no follower, while its heartbeats do: large packets are lost, the
+//! link is too slow, or its port is closed to the others.
+//!
+//! Such a leader removes all followers from the in-sync set, and then acknowledges nothing. But the followers
+//! are eligible, and one of them could lead. `node/checkup/` decides whether this node hands over.
+
+use std::collections::BTreeSet;
+
+use ringlog_reactor::now;
+use ringlog_replication::quorum::voter::NodeId;
+use ringlog_storage::PartitionId;
+
+use super::replicas::Replicas;
+use super::role::{Leads, cluster_id};
+use crate::limits::{ALONE_FOR, BACK_WITHIN, LONG_ALONE_FOR, STUCK_AFTER};
+
+impl Replicas {
+    /// The nodes that could lead a partition of this shard instead, and that this leader does not reach.
+    pub fn unreached(&self) -> BTreeSet<NodeId> {
+        self.unreached.borrow().clone()
+    }
+
+    /// Adds such nodes of one partition to `found`. Returns whether there may be some later.
+    pub(super) fn find_unreached(
+        &self,
+        id: PartitionId,
+        leads: &mut Leads,
+        found: &mut BTreeSet<NodeId>,
+    ) -> bool {
+        let cluster = self.cluster();
+        let known = leads.leader.is_left_alone().then(|| cluster.partitions.get(&cluster_id(id))).flatten();
+        let eligible =
+            known.into_iter().flat_map(|known| &known.elr).map(|node| (*node, &cluster.nodes[node]));
+        let mut running = eligible.filter(|(_, known)| !known.is_fenced && !known.is_disk_full).peekable();
+        if running.peek().is_none() {
+            leads.alone_since = None;
+            return false;
+        }
+        let since = |at| self.health.attention.since(at);
+        let alone_for = since(*leads.alone_since.get_or_insert_with(now));
+        for (node, known) in running {
+            let has_come_back =
+                self.unfenced_at.borrow().get(&node).is_some_and(|at| since(*at) < BACK_WITHIN);
+            let idle_for = since(self.worked_at.borrow().get(&node).copied().unwrap_or(leads.since));
+            let is_unreached = match leads.leader.lacks_records(node, known.info.generation) {
+                true => alone_for > ALONE_FOR && idle_for > STUCK_AFTER || alone_for > LONG_ALONE_FOR,
+                // A node with many partitions may be busy with the others.
+                false => alone_for.min(idle_for) > LONG_ALONE_FOR,
+            };
+            if is_unreached && !has_come_back {
+                found.insert(node);
+            }
+        }
+        true
+    }
+}
