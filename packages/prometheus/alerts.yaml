@@ -37,6 +37,17 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A write of core {{ $labels.core }} on {{ $labels.instance }} has failed"
+      - alert: RinglogSickNode
+        expr: max by (job, node, cause) (ringlog_node_sick) > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.node }} cannot do its work: {{ $labels.cause }}"
+      - alert: RinglogRecordsSetAside
+        expr: ringlog_side_files > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} keeps records that their leader lacks, and that may have been acknowledged"
       - alert: RinglogQuarantine
         expr: ringlog_partitions_quarantined > 0
         for: 1m
@@ -61,7 +72,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is nearly full, or will be in four hours"
       - alert: RinglogSlowDisk
-        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(ringlog_journal_commit_seconds_bucket[5m]))) > 0.05
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(ringlog_journal_commit_seconds_bucket[5m]))) > 0.05 or max by (job, instance) (ringlog_disk_oldest_operation_seconds) > 1
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -5,8 +5,10 @@ use std::net::SocketAddr;
 use std::ops::Bound;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
-use ringlog_reactor::{Activity, Instant, Latencies, activity, now};
+use ringlog_reactor::{Activity, Instant, Latencies, activity, fs, now};
+use ringlog_replication::notice::{Severity, Symptom};
 use ringlog_replication::quorum::voter::NodeId;
 use ringlog_storage::{Health, PartitionId, Role, StoreStats};
 
@@ -27,6 +29,8 @@ pub struct CoreReport {
     pub store: StoreStats,
     pub health: Health,
     pub commits: Latencies,
+    /// The age of the oldest file operation that has not ended.
+    pub oldest_operation: Duration,
     pub journal_used: f64,
     pub log_memory_limit: u64,
     /// In memory, and on disk.
@@ -80,16 +84,31 @@ pub struct ClusterReport {
     /// By node: the replicas that move there.
     pub arriving: BTreeMap<NodeId, u64>,
     pub active_nodes: u64,
-    /// The nodes that do not run.
+    /// The nodes that do not run. Without a leader of the quorum, those that this one does not hear.
     pub fenced: Vec<NodeId>,
+    /// What the nodes report about themselves.
+    pub symptoms: BTreeMap<NodeId, Vec<Symptom>>,
+    pub side_files: Option<usize>,
+    /// Without a leader of the quorum, the counts of partitions are old.
     pub has_leader: bool,
     pub is_leader: bool,
+}
+
+impl ClusterReport {
+    /// The symptoms that keep a node from a part of its work.
+    pub fn faults(&self) -> impl Iterator<Item = (NodeId, &Symptom)> {
+        let all = self.symptoms.iter().flat_map(|(node, all)| all.iter().map(|symptom| (*node, symptom)));
+        all.filter(|(_, symptom)| symptom.severity >= Severity::Fault)
+    }
 }
 
 /// Why this core cannot serve clients, if it cannot.
 pub async fn trouble(shard: Rc<Shard>) -> Option<String> {
     if let Health::Failed(reason) = shard.store().health() {
         return Some(format!("the storage of core {} has failed: {reason}", shard.index()));
+    }
+    if let Some(worst) = shard.health().own().first().filter(|worst| worst.severity == Severity::Down) {
+        return Some(format!("node {}: {}", shard.node().number, worst.words));
     }
     if shard.replicas().is_some_and(|replicas| !replicas.has_contact()) {
         return Some("this node hears no leader of the metadata quorum".to_owned());
@@ -118,6 +137,7 @@ pub async fn of_core(clients: Rc<Clients>) -> CoreReport {
         store: store.stats(),
         health: store.health(),
         commits: store.commit_latencies(),
+        oldest_operation: fs::oldest_in_flight().operation.map(|began| now() - began).unwrap_or_default(),
         journal_used: store.journal_used(),
         log_memory_limit: store.log_memory_limit(),
         acks: meters.acks(),
@@ -164,7 +184,12 @@ pub async fn of_partitions(shard: Rc<Shard>) -> Vec<PartitionReport> {
 pub async fn of_cluster(home: Rc<Shard>) -> ClusterReport {
     let (node, mut pace) = (home.node().number, Pace::new());
     let topics: Vec<_> = home.topics().borrow().iter().cloned().collect();
-    let mut report = ClusterReport { node, ..ClusterReport::default() };
+    let mut report = ClusterReport {
+        node,
+        symptoms: home.health().all(),
+        side_files: home.health().side_files.get(),
+        ..ClusterReport::default()
+    };
     for topic in topics {
         report.topics.insert(topic.id, topic);
         pace.step().await;
@@ -192,9 +217,10 @@ pub async fn of_cluster(home: Rc<Shard>) -> ClusterReport {
         pace.step().await;
     }
     let cluster = quorum.cluster();
-    report.fenced = cluster.nodes.keys().copied().filter(|node| !cluster.is_active(*node)).collect();
-    report.active_nodes = (cluster.nodes.len() - report.fenced.len()) as u64;
     let leader = quorum.leader().1.filter(|_| replicas.has_contact());
+    let runs = |node: NodeId| if leader.is_some() { cluster.is_active(node) } else { quorum.hears(node) };
+    report.fenced = cluster.nodes.keys().copied().filter(|node| !runs(*node)).collect();
+    report.active_nodes = (cluster.nodes.len() - report.fenced.len()) as u64;
     ClusterReport { has_leader: leader.is_some(), is_leader: leader == Some(node), ..report }
 }
 

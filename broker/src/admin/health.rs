@@ -44,7 +44,11 @@ pub fn faults(report: &ClusterReport) -> Vec<String> {
         partitions(report.without_leader, "without a leader"),
         partitions(report.under_replicated, "with a replica out of sync"),
     ];
-    all.into_iter().flatten().chain(report.fenced.iter().map(|node| format!("node {node} is down"))).collect()
+    let sick: Vec<_> =
+        report.faults().map(|(node, fault)| (node, format!("node {node}: {}", fault.words))).collect();
+    let unexplained = report.fenced.iter().filter(|fenced| sick.iter().all(|(node, _)| node != *fenced));
+    let down: Vec<_> = unexplained.map(|node| format!("node {node} is down")).collect();
+    all.into_iter().flatten().chain(down).chain(sick.into_iter().map(|(_, words)| words)).collect()
 }
 
 fn silent_core(pulses: &[Pulse], limit: std::time::Duration) -> Result<(), String> {

@@ -9,7 +9,7 @@ use ringlog_storage::Health;
 
 use self::sums::{
     cluster, each_core, each_follower, each_group, each_lag, each_listener, each_login, each_partition,
-    each_request, each_topic, total,
+    each_request, each_topic, of_quorum, total,
 };
 use super::exposition::{Metric, Series};
 use super::observer::Snapshot;
@@ -30,11 +30,11 @@ macro_rules! table {
 /// Those of `/metrics`.
 pub const OF_NODE: &[Metric<Snapshot>] = table! {
     gauge partitions_without_leader [] "Partitions of the cluster that no node leads."
-        |all, to| cluster(all, to, |cluster| cluster.without_leader);
+        |all, to| of_quorum(all, to, |cluster| cluster.without_leader);
     gauge partitions_under_replicated [] "Partitions of the cluster with a replica that is out of sync."
-        |all, to| cluster(all, to, |cluster| cluster.under_replicated);
+        |all, to| of_quorum(all, to, |cluster| cluster.under_replicated);
     gauge partitions_under_min_insync [] "Partitions of the cluster that refuse records, because too few replicas are in sync."
-        |all, to| cluster(all, to, |cluster| cluster.under_min_insync);
+        |all, to| of_quorum(all, to, |cluster| cluster.under_min_insync);
     gauge partitions_quarantined [] "Partitions on this node that refuse records because of damage."
         |all, to| total(all, to, |core| core.logs.quarantined);
     gauge core_up [core] "1 if the core has answered within two seconds."
@@ -49,12 +49,18 @@ pub const OF_NODE: &[Metric<Snapshot>] = table! {
         |all, to| cluster(all, to, |cluster| cluster.is_leader.into());
     gauge nodes_active [] "Nodes of the cluster that run."
         |all, to| cluster(all, to, |cluster| cluster.active_nodes);
-    gauge nodes_down [] "Nodes of the cluster that do not run."
+    gauge nodes_down [] "Nodes of the cluster that do not run. Without a leader of the quorum: those that this node does not hear."
         |all, to| cluster(all, to, |cluster| cluster.fenced.len() as u64);
+    gauge node_sick [node cause] "1 while a node reports that it cannot do a part of its work."
+        sums::faults;
     counter leader_elections_total [] "Partitions that this node has taken over."
         |all, to| total(all, to, |core| core.changes.elections);
     counter unclean_elections_total [] "Those of them for which it was not in sync, so that records may be lost."
         |all, to| total(all, to, |core| core.changes.unclean_elections);
+    counter doubtful_cuts_total [] "How often a leader has lacked records of this node that may have been acknowledged."
+        |all, to| total(all, to, |core| core.changes.doubtful_cuts);
+    gauge side_files [] "Files on this node that keep such records."
+        |all, to| optional(to, all.cluster.as_ref().and_then(|cluster| cluster.side_files));
     counter in_sync_changes_total [] "How often an in-sync set has grown or shrunk while this node led."
         |all, to| total(all, to, |core| core.changes.in_sync_changes);
 
@@ -110,6 +116,8 @@ pub const OF_NODE: &[Metric<Snapshot>] = table! {
         |all, to| each_topic(all, to, |sum| sum.bytes);
     histogram journal_commit_seconds [core] "The time of one synced write to the journal."
         |all, to| all.cores().for_each(|(number, core)| to.add_histogram(&[&number], &core.commits));
+    gauge disk_oldest_operation_seconds [core] "The age of the oldest write, fsync or other file operation that has not ended."
+        |all, to| each_core(all, to, |core| core.oldest_operation.as_secs_f64());
     counter journal_commits_total [core] "Synced writes to the journal."
         |all, to| each_core(all, to, |core| core.store.commits);
     counter journal_bytes_total [core] "Their bytes, with padding."

@@ -38,6 +38,16 @@ pub fn cluster(all: &Snapshot, to: &mut Series<'_>, value: fn(&ClusterReport) ->
     all.cluster.iter().for_each(|cluster| to.add(&[], value(cluster)));
 }
 
+/// A count that only the metadata quorum knows. Without its leader there is no series.
+pub fn of_quorum(all: &Snapshot, to: &mut Series<'_>, value: fn(&ClusterReport) -> u64) {
+    all.cluster.iter().filter(|cluster| cluster.has_leader).for_each(|cluster| to.add(&[], value(cluster)));
+}
+
+pub fn faults(all: &Snapshot, to: &mut Series<'_>) {
+    let faults = all.cluster.iter().flat_map(|cluster| cluster.faults());
+    faults.for_each(|(node, fault)| to.add(&[&node, &fault.cause], 1));
+}
+
 pub fn total(all: &Snapshot, to: &mut Series<'_>, value: fn(&CoreReport) -> u64) {
     whole(all).map(value).reduce(|sum, one| sum + one).into_iter().for_each(|sum| to.add(&[], sum));
 }
