@@ -14,9 +14,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ringlog_protocol::messages::{
-    AccessReply, AccessRequest, AlterTopic, ChangeCluster, DescribeClusterReply, GroupReply, GroupRequest,
-    ListOffsetsReply, Opened, Position, ReplicaState, TopicMetadata, TransactionReply, TransactionRequest,
-    UpgradeAction, UpgradeReply,
+    AccessReply, AccessRequest, AlterTopic, ChangeCluster, DescribeClusterReply, DescribeHealthReply,
+    GroupReply, GroupRequest, ListOffsetsReply, Opened, Position, ReplicaState, TopicMetadata,
+    TransactionReply, TransactionRequest, UpgradeAction, UpgradeReply,
 };
 use ringlog_reactor::mailbox;
 
@@ -122,6 +122,9 @@ pub(crate) enum Command {
     Access {
         ask: AccessRequest,
         reply: ReplyTo<AccessReply, AdminError>,
+    },
+    Health {
+        reply: ReplyTo<DescribeHealthReply, AdminError>,
     },
     Upgrade {
         action: UpgradeAction,

@@ -53,6 +53,7 @@ mod driver;
 pub mod error;
 mod error_code;
 mod group;
+mod health;
 mod identity;
 mod in_order;
 mod inbox;
@@ -87,6 +88,7 @@ pub use error::{
     Refusal, SendError, TransactionError, TrySendError,
 };
 pub use group::{GroupBuilder, GroupConsumer};
+pub use health::{ClusterHealth, Symptom};
 pub use plan::OffsetReset;
 pub use position::Position;
 pub use producer::{Producer, ProducerBuilder};

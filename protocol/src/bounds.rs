@@ -21,6 +21,7 @@ impl Kind {
             | Kind::CreateTopicReply
             | Kind::DescribeClusterReply
             | Kind::DescribeReplicasReply
+            | Kind::DescribeHealthReply
             | Kind::UpgradeReply
             | Kind::AccessReply
             | Kind::GroupReply => MAX_LONG_BODY_BYTES,
@@ -53,6 +54,7 @@ impl Kind {
             Kind::Resumed => fixed_body_bytes::<Resumed>(),
             Kind::Ping
             | Kind::PingReply
+            | Kind::DescribeHealth
             | Kind::Close
             | Kind::CloseReply
             | Kind::DeleteTopicReply

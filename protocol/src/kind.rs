@@ -51,6 +51,8 @@ kinds! {
     Authenticate = 0x0D,
     /// Asks about users, access rules and quotas, or changes them.
     Access = 0x0E,
+    /// Asks what is wrong with the nodes, and how many the cluster can lose; no body.
+    DescribeHealth = 0x0F,
     /// Opens a partition and returns a handle for it.
     Open = 0x10,
     /// Closes a handle.
@@ -99,6 +101,8 @@ kinds! {
     Authenticated = 0x8D,
     /// The reply to `Access`.
     AccessReply = 0x8E,
+    /// The reply to `DescribeHealth`.
+    DescribeHealthReply = 0x8F,
     /// The reply to `Open`; the header has the new handle.
     Opened = 0x90,
     /// The reply to `Close`; no body.

@@ -45,7 +45,9 @@ pub use kind::Kind;
 pub use names::{NameError, TopicName};
 
 /// The protocol version this crate speaks.
-pub const PROTOCOL_VERSION: u16 = 3;
+pub const PROTOCOL_VERSION: u16 = 4;
+/// The first version with `DescribeHealth`. It has changed no earlier message.
+pub const HEALTH_VERSION: u16 = 4;
 /// The first version with logins, users, access rules and quotas. It has changed no earlier message.
 pub const SECURITY_VERSION: u16 = 3;
 /// The oldest protocol version that this broker supports. The messages of that version have not changed.

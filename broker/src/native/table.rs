@@ -6,8 +6,8 @@ use ringlog_security::access::Rate;
 use crate::control::controller::HOME_SHARD;
 use crate::metadata::topic::owner;
 use crate::native::handlers::{
-    access, cluster, fetch, groups, metadata, offsets, open, produce, replicas, resume, subscribe, topics,
-    transactions, upgrade,
+    access, cluster, fetch, groups, health, metadata, offsets, open, produce, replicas, resume, subscribe,
+    topics, transactions, upgrade,
 };
 use crate::native::request::{Handled, Outcome, Request};
 use crate::native::session::shard_of;
@@ -56,6 +56,7 @@ pub const fn row(kind: Kind) -> Option<Row> {
         Kind::DescribeReplicas => (Scope::Any, replicas::FILE, replicas::handle),
         Kind::Group => (Scope::Any, groups::FILE, groups::handle),
         Kind::Transaction => (Scope::Any, transactions::FILE, transactions::handle),
+        Kind::DescribeHealth => (Scope::Controller, health::FILE, health::handle),
         Kind::Upgrade => (Scope::Controller, upgrade::FILE, upgrade::handle),
         Kind::Authenticate => (Scope::Any, login::FILE, login::handle),
         Kind::Access => (Scope::Controller, access::FILE, access::handle),
@@ -79,6 +80,7 @@ pub const fn row(kind: Kind) -> Option<Row> {
         | Kind::ChangeClusterReply
         | Kind::DescribeReplicasReply
         | Kind::GroupReply
+        | Kind::DescribeHealthReply
         | Kind::UpgradeReply
         | Kind::AccessReply
         | Kind::Authenticated

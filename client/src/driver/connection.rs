@@ -219,6 +219,11 @@ impl Connection {
         self.welcome().version >= ringlog_protocol::SECURITY_VERSION
     }
 
+    /// Whether the broker knows `DescribeHealth`.
+    pub fn has_health(&self) -> bool {
+        self.welcome().version >= ringlog_protocol::HEALTH_VERSION
+    }
+
     /// Whether the broker is older than version 0.2. All those builds have the same version.
     pub fn is_before_levels(&self) -> bool {
         self.welcome().broker == "0.1.0"

@@ -10,8 +10,8 @@ use ringlog_protocol::internal_topics::GROUPS_TOPIC;
 use ringlog_protocol::limits::MAX_DECOMPRESSED_BYTES;
 use ringlog_protocol::messages::{
     AccessReply, AccessRequest, AlterTopic, ChangeCluster, CreateTopic, DeleteTopic, DescribeClusterReply,
-    DescribeReplicas, Fetch, GroupAction, GroupReply, GroupRequest, ListOffsets, ListOffsetsReply, Opened,
-    Position, ReplicaState, TopicMetadata, Upgrade, UpgradeAction, UpgradeReply,
+    DescribeHealthReply, DescribeReplicas, Fetch, GroupAction, GroupReply, GroupRequest, ListOffsets,
+    ListOffsetsReply, Opened, Position, ReplicaState, TopicMetadata, Upgrade, UpgradeAction, UpgradeReply,
 };
 
 use super::connection::{Connection, RequestError, unexpected_reply};
@@ -115,6 +115,19 @@ pub(crate) async fn access(pool: &Arc<Pool>, ask: &AccessRequest) -> Result<Acce
     }
     match connection.ask(Kind::Access, 0, ask).await? {
         Reply::Access(found) => Ok(found),
+        other => Err(unexpected_reply(&other).into()),
+    }
+}
+
+/// What is wrong with the nodes.
+pub(crate) async fn health(pool: &Arc<Pool>) -> Result<DescribeHealthReply, AdminError> {
+    let connection = pool.current().await?;
+    if !connection.has_health() {
+        let message = "the broker is of an earlier release, which does not examine itself".into();
+        return Err(Refusal { code: ErrorCode::UnsupportedVersion, retryable: false, message }.into());
+    }
+    match connection.ask(Kind::DescribeHealth, 0, &()).await? {
+        Reply::Health(found) => Ok(found),
         other => Err(unexpected_reply(&other).into()),
     }
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ringlog_protocol::messages::{
     AccessReply, Authenticated, ChangeClusterReply, CreateTopicReply, DescribeClusterReply,
-    DescribeReplicasReply, Fetched, GroupReply, ListOffsetsReply, MetadataReply, Opened, Produced,
-    ReplicaState, Resumed, Subscribed, TopicMetadata, TransactionReply, UpgradeReply, Welcome,
+    DescribeHealthReply, DescribeReplicasReply, Fetched, GroupReply, ListOffsetsReply, MetadataReply, Opened,
+    Produced, ReplicaState, Resumed, Subscribed, TopicMetadata, TransactionReply, UpgradeReply, Welcome,
 };
 use ringlog_protocol::{Frame, FrameError, Kind};
 use thiserror::Error;
@@ -49,6 +49,7 @@ pub(crate) enum Reply {
     Cluster(DescribeClusterReply),
     ClusterChanged(ChangeClusterReply),
     Replicas(Vec<ReplicaState>),
+    Health(DescribeHealthReply),
     Upgrade(UpgradeReply),
     Group(GroupReply),
     Transaction(TransactionReply),
@@ -84,6 +85,7 @@ impl Reply {
             Kind::DescribeClusterReply => Self::Cluster(frame.message()?),
             Kind::ChangeClusterReply => Self::ClusterChanged(frame.message()?),
             Kind::DescribeReplicasReply => Self::Replicas(frame.message::<DescribeReplicasReply>()?.replicas),
+            Kind::DescribeHealthReply => Self::Health(frame.message()?),
             Kind::UpgradeReply => Self::Upgrade(frame.message()?),
             Kind::GroupReply => Self::Group(frame.message()?),
             Kind::TransactionReply => Self::Transaction(frame.message()?),

@@ -7,6 +7,7 @@
 mod cluster;
 mod groups;
 mod handshake;
+mod health;
 mod partition;
 mod security;
 mod subscription;
@@ -27,6 +28,7 @@ pub use groups::{
     GroupReply, GroupRequest,
 };
 pub use handshake::{ArchivedHello, ArchivedWelcome, HELLO_MAGIC, Hello, Welcome};
+pub use health::{ArchivedDescribeHealthReply, ArchivedNodeSymptom, DescribeHealthReply, NodeSymptom};
 pub use partition::{
     ArchivedFetch, ArchivedFetched, ArchivedListOffsets, ArchivedListOffsetsReply, ArchivedOpen,
     ArchivedOpened, ArchivedPosition, ArchivedProduced, Fetch, Fetched, FirstOpened, ListOffsets,
@@ -92,6 +94,7 @@ bodies! {
     Open: Open;
     Join: Join;
     Resume: Resume;
+    DescribeHealthReply: DescribeHealthReply;
     UpgradeReply: UpgradeReply;
     Authenticate: Authenticate;
     Authenticated: Authenticated;
@@ -101,7 +104,7 @@ bodies! {
 }
 
 fixed_bodies! {
-    (): Ping PingReply Close CloseReply DeleteTopicReply AlterTopicReply UnsubscribeReply JoinReply Produce;
+    (): Ping PingReply DescribeHealth Close CloseReply DeleteTopicReply AlterTopicReply UnsubscribeReply JoinReply Produce;
     ChangeClusterReply: ChangeClusterReply;
     DescribeReplicas: DescribeReplicas;
     Upgrade: Upgrade;

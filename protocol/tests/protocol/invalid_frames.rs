@@ -165,6 +165,13 @@ fn of_a_cluster() -> [Vec<u8>; 12] {
         is_quarantined: false,
     };
     let node = NodeUpgrade { node: 1, software: "0.2.0".into(), newest: 2, stored: 1 };
+    let symptom =
+        NodeSymptom { node: 1, is_fault: true, cause: "disk_hangs".into(), words: "it hangs".into() };
+    let health = DescribeHealthReply {
+        survives: Some(1),
+        limit: "there are 3 voters".into(),
+        symptoms: vec![symptom],
+    };
     let obstacle = "node 2 is away".to_owned();
     let upgrade = UpgradeReply { level: 1, is_held: false, rises_in_s: Some(4), obstacle, nodes: vec![node] };
     [
@@ -176,6 +183,8 @@ fn of_a_cluster() -> [Vec<u8>; 12] {
         variable(Kind::DescribeReplicasReply, &DescribeReplicasReply { replicas: vec![replica; 2] }),
         variable(Kind::Upgrade, &Upgrade { action: UpgradeAction::Now }),
         variable(Kind::UpgradeReply, &upgrade),
+        variable(Kind::DescribeHealth, &()),
+        variable(Kind::DescribeHealthReply, &health),
         variable(
             Kind::Access,
             &AccessRequest::Change { changes: vec![("key".into(), None)], old_valid_ms: 1 },
@@ -231,6 +240,8 @@ fn accepts(frame: Frame<'_>) -> bool {
         Kind::Access => comes_back::<AccessRequest>(frame),
         Kind::AccessReply => comes_back::<AccessReply>(frame),
         Kind::Upgrade => comes_back::<Upgrade>(frame),
+        Kind::DescribeHealth => comes_back::<()>(frame),
+        Kind::DescribeHealthReply => comes_back::<DescribeHealthReply>(frame),
         Kind::UpgradeReply => comes_back::<UpgradeReply>(frame),
         Kind::Group => comes_back::<GroupRequest>(frame),
         Kind::GroupReply => comes_back::<GroupReply>(frame),

@@ -385,6 +385,23 @@ fn replicas_are_laid_out_as_the_page_says() {
 }
 
 #[test]
+fn health_is_laid_out_as_the_page_says() {
+    let (cause, words) = ("disk_hangs".to_owned(), "a write has not ended".to_owned());
+    let symptoms = vec![NodeSymptom { node: 3, is_fault: true, cause: cause.clone(), words: words.clone() }];
+    let reply = DescribeHealthReply { survives: Some(2), limit: "there are 5 voters".to_owned(), symptoms };
+    let page = by_the_page(Kind::DescribeHealthReply, &reply, 21);
+    assert_eq!(
+        (page.u8(page.root), page.u32(page.root + 1), page.string(page.root + 5)),
+        (1, 2, reply.limit)
+    );
+    let at = page.elements(page.root + 13, 21)[0];
+    assert_eq!(
+        (page.u32(at), page.u8(at + 4), page.string(at + 5), page.string(at + 13)),
+        (3, 1, cause, words)
+    );
+}
+
+#[test]
 fn upgrades_are_laid_out_as_the_page_says() {
     let page = by_the_page(Kind::Upgrade, &Upgrade { action: UpgradeAction::Hold }, 1);
     assert_eq!(page.u8(page.root), 2);

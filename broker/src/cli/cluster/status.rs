@@ -2,18 +2,19 @@
 
 use std::io::Write;
 
-use ringlog_client::{Admin, ClusterInfo, ClusterNode, block_on};
+use ringlog_client::{Admin, ClusterHealth, ClusterInfo, ClusterNode, block_on};
 use serde::Serialize;
 
 use super::super::failure::Failure;
-use super::super::output::{Output, column_width};
+use super::super::output::{Output, column_width, plain};
 use super::moving::names;
 
 /// Shows the state of the cluster. Fails if it is not healthy.
 pub fn show(admin: &Admin, json: bool) -> Result<(), Failure> {
     let cluster = block_on(admin.cluster(None))?;
     let mut output = Output::open()?;
-    let status = Status::of(&cluster);
+    let health = block_on(admin.health()).map_err(|error| error.to_string());
+    let status = Status::of(&cluster).with(health.map(Health::from));
     match json {
         true => output.write_json(&status)?,
         false => output.print(|out| status.write(out))?,
@@ -40,6 +41,57 @@ struct Status {
     controller: Option<u32>,
     voters: Vec<u32>,
     nodes: Vec<NodeStatus>,
+    #[serde(flatten)]
+    health: Health,
+}
+
+/// What the nodes report about themselves, and how many the cluster can lose.
+#[derive(Default, Serialize)]
+struct Health {
+    survives: Option<u32>,
+    /// What limits that number, or why it is not known.
+    survives_because: String,
+    /// `None`: not known.
+    symptoms: Option<Vec<Symptom>>,
+}
+
+#[derive(Serialize)]
+struct Symptom {
+    node: u32,
+    cause: String,
+    fault: bool,
+    message: String,
+}
+
+impl From<ClusterHealth> for Health {
+    fn from(health: ClusterHealth) -> Health {
+        let symptom = |one: ringlog_client::Symptom| Symptom {
+            node: one.node,
+            cause: one.cause,
+            fault: one.is_fault,
+            message: one.message,
+        };
+        let symptoms = Some(health.symptoms.into_iter().map(symptom).collect());
+        Health { survives: health.survives, survives_because: health.limit, symptoms }
+    }
+}
+
+impl Health {
+    fn write(&self, out: &mut impl Write) -> std::io::Result<()> {
+        for Symptom { node, message, .. } in self.symptoms.iter().flatten() {
+            writeln!(out, "node {node}: {}", plain(message.clone()))?;
+        }
+        let because = plain(self.survives_because.clone());
+        match self.survives {
+            Some(0) => writeln!(out, "survives the loss of no node: {because}"),
+            Some(1) => writeln!(out, "survives the loss of 1 node: {because}"),
+            Some(count) => writeln!(out, "survives the loss of {count} nodes: {because}"),
+            None if self.symptoms.is_none() => {
+                writeln!(out, "symptoms of the nodes: unknown, because {because}")
+            }
+            None => Ok(()),
+        }
+    }
 }
 
 /// The state of one node.
@@ -51,6 +103,8 @@ enum NodeState {
     Drained,
     /// Its disk has no space.
     Full,
+    /// It runs, and cannot do a part of its work.
+    Sick,
     Away,
     /// The broker that answered does not hear it, and there is no quorum that knows more.
     Unknown,
@@ -62,6 +116,7 @@ impl NodeState {
             NodeState::Running => "running",
             NodeState::Drained => "drained",
             NodeState::Full => "full",
+            NodeState::Sick => "sick",
             NodeState::Away => "away",
             NodeState::Unknown => "unknown",
         }
@@ -116,7 +171,26 @@ impl Status {
             out_of_sync: node.out_of_sync,
         });
         let controller = (cluster.controller > 0).then_some(cluster.controller);
-        Status { state, controller, voters: cluster.voters.clone(), nodes: nodes.collect() }
+        Status {
+            state,
+            controller,
+            voters: cluster.voters.clone(),
+            nodes: nodes.collect(),
+            health: Health::default(),
+        }
+    }
+
+    /// Adds the health, or why it is not known.
+    fn with(mut self, health: Result<Health, String>) -> Status {
+        self.health = health.unwrap_or_else(|why| Health { survives_because: why, ..Health::default() });
+        for fault in self.health.symptoms.iter().flatten().filter(|symptom| symptom.fault) {
+            let nodes = self.nodes.iter_mut().filter(|known| known.node == fault.node);
+            nodes.for_each(|known| known.state = NodeState::Sick);
+            if self.state == State::Healthy {
+                self.state = State::Degraded;
+            }
+        }
+        self
     }
 
     fn write(&self, out: &mut impl Write) -> std::io::Result<()> {
@@ -136,6 +210,7 @@ impl Status {
                 "{node:4}  {state:7}  {address:width$}  {shards:6}  {generation:6}  {leads:>6}  {replicas:8}  {out_of_sync:>11}"
             )?;
         }
+        self.health.write(out)?;
         let voters = names(&self.voters);
         match self.controller {
             Some(node) => writeln!(out, "metadata quorum: led by node {node}, voters {voters}"),
@@ -176,6 +251,21 @@ mod tests {
         assert_eq!(Status::of(&cluster(1, 0)).state, State::Healthy);
         assert_eq!(Status::of(&cluster(1, 1)).state, State::Degraded);
         assert_eq!(Status::of(&cluster(0, 1)).state, State::NoQuorum);
+    }
+
+    #[test]
+    fn a_fault_degrades_the_cluster_and_a_hint_does_not() {
+        for (fault, state, word) in [(true, State::Degraded, "sick"), (false, State::Healthy, "running")] {
+            let symptom = Symptom { node: 1, cause: "disk".into(), fault, message: "its\x1b disk".into() };
+            let health =
+                Health { survives: Some(1), survives_because: "so".into(), symptoms: Some(vec![symptom]) };
+            let (status, mut shown) = (Status::of(&cluster(1, 0)).with(Ok(health)), Vec::new());
+            status.write(&mut shown).unwrap();
+            let shown = String::from_utf8(shown).unwrap();
+            assert_eq!((status.state, status.nodes[0].state.word()), (state, word));
+            assert!(shown.contains("\nnode 1: its") && !shown.contains('\x1b'), "{shown}");
+            assert!(shown.contains("\nsurvives the loss of 1 node: so\n"), "{shown}");
+        }
     }
 
     #[test]

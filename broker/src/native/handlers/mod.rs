@@ -5,6 +5,7 @@ pub mod access;
 pub mod cluster;
 pub mod fetch;
 pub mod groups;
+pub mod health;
 pub mod metadata;
 pub mod offsets;
 pub mod open;

@@ -96,6 +96,7 @@ fn of_the_cluster() -> Vec<Row> {
         row(Kind::Ping, &[], ()),
         row(Kind::DescribeCluster, &[], DescribeCluster { topic: None }),
         row(Kind::ChangeCluster, ALTER, ChangeCluster::Balance),
+        row(Kind::DescribeHealth, DESCRIBE, ()),
         row(Kind::Upgrade, DESCRIBE, Upgrade { action: UpgradeAction::Describe }),
         row(Kind::Upgrade, ALTER, Upgrade { action: UpgradeAction::Hold }),
         row(Kind::Access, DESCRIBE, AccessRequest::Users),

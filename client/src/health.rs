@@ -1,0 +1,48 @@
+//! What is wrong with the nodes of a cluster, and how many of them it can lose.
+
+use ringlog_protocol::messages::{DescribeHealthReply, NodeSymptom};
+
+use crate::admin::Admin;
+use crate::command::Command;
+use crate::error::AdminError;
+
+/// The health of a cluster, or of a broker that is alone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ClusterHealth {
+    /// How many more nodes may fail, whichever they are, while all partitions take records. `None` if the
+    /// metadata quorum has no leader.
+    pub survives: Option<u32>,
+    /// What limits that number, for people.
+    pub limit: String,
+    /// What running nodes report about themselves: by node, the worst first.
+    pub symptoms: Vec<Symptom>,
+}
+
+/// Something that is wrong with a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Symptom {
+    /// The node.
+    pub node: u32,
+    /// Whether the node cannot do all of its work. Otherwise this is only a hint.
+    pub is_fault: bool,
+    /// A word for programs, such as `disk_hangs`. Later versions may add more.
+    pub cause: String,
+    /// For people: what is wrong, and what to do.
+    pub message: String,
+}
+
+impl Admin {
+    /// What is wrong with which node, and how many nodes the cluster can lose.
+    ///
+    /// # Errors
+    /// A refusal if the user may not describe the cluster, or the broker is too old to know this.
+    pub async fn health(&self) -> Result<ClusterHealth, AdminError> {
+        let reply = self.commands.request(|reply| Command::Health { reply }).await?;
+        let DescribeHealthReply { survives, limit, symptoms } = reply;
+        let symptom =
+            |NodeSymptom { node, is_fault, cause, words }| Symptom { node, is_fault, cause, message: words };
+        Ok(ClusterHealth { survives, limit, symptoms: symptoms.into_iter().map(symptom).collect() })
+    }
+}

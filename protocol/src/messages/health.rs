@@ -1,0 +1,28 @@
+//! What is wrong with the nodes of a cluster, and how many of them it can lose.
+
+use rkyv::{Archive, Deserialize, Serialize};
+
+/// The reply to `DescribeHealth`.
+#[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct DescribeHealthReply {
+    /// How many more nodes may fail, whichever they are, while all partitions take records. `None` if the
+    /// broker does not know the newest state of its cluster.
+    pub survives: Option<u32>,
+    /// What limits that number, for people.
+    pub limit: String,
+    /// By node, the worst first.
+    pub symptoms: Vec<NodeSymptom>,
+}
+
+/// Something that is wrong with a node.
+#[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct NodeSymptom {
+    /// The node.
+    pub node: u32,
+    /// Whether the node cannot do all of its work.
+    pub is_fault: bool,
+    /// A word for programs.
+    pub cause: String,
+    /// For people: what is wrong, and what to do.
+    pub words: String,
+}
