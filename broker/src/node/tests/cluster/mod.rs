@@ -3,6 +3,7 @@
 mod addresses;
 mod compaction;
 mod damaged_log;
+mod doubtful_cuts;
 mod emptied;
 mod folders;
 mod followed;
@@ -19,6 +20,7 @@ mod own_clients;
 mod planned;
 mod proposals;
 mod security;
+mod sickness;
 mod sizes;
 mod starts;
 mod status;
