@@ -16,7 +16,7 @@ use std::rc::Rc;
 
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::net::Listener;
-use ringlog_reactor::{mailbox, now, sleep, spawn, timeout};
+use ringlog_reactor::{Task, mailbox, now, sleep, spawn, timeout};
 use ringlog_replication::introduction::Opening;
 use ringlog_replication::packet::{Hello, Packet};
 use ringlog_replication::quorum::bootstrap::{
@@ -35,6 +35,9 @@ use crate::net::ports::secure_node;
 use crate::net::stream::Stream;
 use crate::replica::packets::{read_first, read_opening};
 use crate::security::state::Security;
+
+/// The only node that founds a cluster.
+const FOUNDER: NodeId = 1;
 
 /// The nodes that a cluster began with, and what this one knows of the cluster.
 pub struct Founder {
@@ -135,6 +138,27 @@ impl Founder {
             }
         }
         None
+    }
+
+    /// Names the cluster to its first node, until the tasks are dropped. A node calls others only after its
+    /// recovery, which may take longer than an emptied first node listens. `members` are those of `--join`.
+    pub fn remind_first_node(self: &Rc<Self>, file: &QuorumFile, members: &[NodeAddress]) -> Vec<Task<()>> {
+        // A node without them is in the list of the first node, which waits for it.
+        if members.is_empty() || file.node == FOUNDER || mutant("silent-during-recovery") {
+            return Vec::new();
+        }
+        let greeting = self.packet(&Greeting { from: file.me(), list: [].into(), founding: file.founding() });
+        let is_known = |first: &&NodeAddress| first.port() != 0 && !members.contains(first);
+        let remind = |address: &NodeAddress| {
+            let (this, address, greeting) = (Rc::clone(self), address.clone(), greeting.clone());
+            spawn(async move {
+                loop {
+                    let _ = timeout(PEER_CONNECT_WITHIN, exchange(&address, &greeting, &this.security)).await;
+                    sleep(PEER_BEAT_EVERY).await;
+                }
+            })
+        };
+        self.nodes.first().filter(is_known).into_iter().chain(members).map(remind).collect()
     }
 
     /// The addresses of the first nodes, in the order of their numbers.
@@ -386,6 +410,8 @@ async fn accept(
                         calls.borrow_mut().insert(hello.from.node, call);
                     }
                 }
+                // A reminder is for the first node only.
+                Ok(Ok(Packet::Greeting { founding: Some(_), .. })) if me != FOUNDER => {}
                 Ok(Ok(greeting @ Packet::Greeting { .. })) => drop(heard.try_send(greeting)),
                 _ => {}
             }

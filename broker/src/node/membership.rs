@@ -51,6 +51,8 @@ pub(super) struct Member {
     peer_address: String,
     /// The addresses of some members, if this node was started with `--join`.
     members: Vec<NodeAddress>,
+    /// They call the first node until this one has joined.
+    reminders: Vec<Task<()>>,
     /// The addresses for clients.
     addresses: Addresses,
     starts: StartsFile,
@@ -116,6 +118,7 @@ pub(super) async fn find_cluster(
     let peer_address = reachable(cluster, &own_address).await;
     let peer_address = peer_address.map_or_else(|| own_address.to_string(), |address| address.to_string());
     Ok(Some(Member {
+        reminders: founder.remind_first_node(&file, &members),
         file,
         founding,
         founder,
@@ -280,6 +283,7 @@ impl Member {
         let accepting = spawn(peer_acceptor::accept(self.listener, host));
         let join = JoinCluster { file: self.file, starts: self.starts, info, damaged };
         let joined = peers.join_cluster(join).await;
+        drop(self.reminders);
         joined.map_err(|error| StartError::Cluster { why: error.to_string() })?;
         tracing::info!(node = identity.me.node, "joined the cluster");
         Ok(accepting)

@@ -43,6 +43,12 @@ pub const MUTANTS: &[Mutant] = &[
         .found_by(Finder::Broker),
     mutant("only-first-certificate-counts", "an intermediate expires without a warning", "7 liveness")
         .found_by(Finder::Broker),
+    mutant(
+        "silent-during-recovery",
+        "an emptied first node founds a cluster while its members recover",
+        "1 acked",
+    )
+    .found_by(Finder::Broker),
     mutant("served-before-login", "a client is served without the required login", LOGIN)
         .found_by(Finder::Broker),
     mutant("renewal-changes-user", "a client becomes another user when it renews its login", LOGIN)

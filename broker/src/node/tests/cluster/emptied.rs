@@ -17,7 +17,9 @@ impl Machines {
             config.security = SecurityConfig { peer_cert, peer_ca, ..SecurityConfig::default() };
         }
         self.hosts[&node].start(move || async move {
-            write_secrets(&ip_of(node).to_string()).await;
+            if has_tls {
+                write_secrets(&ip_of(node).to_string()).await;
+            }
             serve(config, 1, |_| {}, std::future::pending()).await.unwrap();
         });
         self.running.borrow_mut().push(node);
@@ -66,6 +68,7 @@ fn an_emptied_first_node_joins_the_nodes_that_came_later() {
 #[test]
 fn a_second_cluster_is_found() {
     assert!(finds("founds-without-listening", async |machines| return_emptied(machines, false).await));
+    assert!(finds("silent-during-recovery", return_with_slow_members));
 }
 
 #[test]
@@ -82,6 +85,26 @@ fn an_emptied_first_node_joins_wherever_its_start_is_killed_or_stands_still() {
         machines.hosts[&1].pause(Duration::from_secs(5));
         machines.assert_first_node_is_back().await;
     });
+}
+
+/// All nodes start again, as after a power failure, and the recovery of the members takes long.
+async fn return_with_slow_members(machines: &Machines) {
+    machines.grow_and_lose_first_disk(false).await;
+    machines.kill_all();
+    for node in 2..=NODES {
+        machines.hosts[&node].slow_disk(Duration::from_secs(1));
+        machines.start_grown(node, false);
+    }
+    sleep(Duration::from_secs(1)).await;
+    machines.start_grown(1, false);
+    sleep(Duration::from_secs(4)).await;
+    (2..=NODES).for_each(|node| machines.hosts[&node].slow_disk(Duration::ZERO));
+    machines.assert_first_node_is_back().await;
+}
+
+#[test]
+fn an_emptied_first_node_joins_members_that_still_recover() {
+    run(2, &["joined without a vote"], return_with_slow_members);
 }
 
 #[test]
