@@ -121,14 +121,12 @@ impl Trusted {
 }
 
 impl Certificates {
-    /// Takes the files of the clients' port.
-    pub fn set_clients(&mut self, own: Own, trusted: Option<Trusted>) {
-        if let Some(Trusted(_, new)) = &trusted
-            && !self.ever_of_clients.iter().any(|known| known.certificates().eq(new.certificates()))
-        {
-            self.ever_of_clients.push(new.clone());
+    /// Takes the contents of `--tls-ca`.
+    pub fn trust_for_clients(&mut self, trusted: Trusted) {
+        if !self.ever_of_clients.iter().any(|known| known.certificates().eq(trusted.1.certificates())) {
+            self.ever_of_clients.push(trusted.1.clone());
         }
-        (self.for_clients, self.of_clients) = (Some(own), trusted);
+        self.of_clients = Some(trusted);
     }
 
     /// TLS for clients. `mode` says whether they show a certificate.

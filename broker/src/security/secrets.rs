@@ -83,7 +83,7 @@ impl Files {
     }
 }
 
-/// Reads the files of one port.
+/// Reads files that must fit together.
 type ReadPort<'a> = &'a dyn Fn(&mut Certificates) -> Result<(), String>;
 
 impl Secrets {
@@ -100,9 +100,10 @@ impl Secrets {
     /// Takes what can be used of the files, and returns what is wrong with the others. For those, the earlier
     /// contents stay. `hosts` are those that the node names to its clients.
     pub fn update(&mut self, config: &SecurityConfig, files: &Files, hosts: &[String]) -> Vec<String> {
-        let clients: ReadPort<'_> = &|new| read_for_clients(new, config, files, hosts);
+        let own: ReadPort<'_> = &|new| read_for_clients(new, config, files, hosts);
+        let clients: ReadPort<'_> = &|new| read_of_clients(new, config, files);
         let nodes: ReadPort<'_> = &|new| read_for_nodes(new, config, files);
-        let mut errors = Vec::new();
+        let mut errors = Vec::from_iter(self.update_ports(config, &[own]).err());
         // The new CAs of one port may fit only those that the other port gets at the same time.
         if self.update_ports(config, &[clients, nodes]).is_err() {
             errors.extend(
@@ -152,11 +153,16 @@ fn read_for_clients(
     if let Some(earlier) = &new.for_clients {
         own.check_renewal(earlier, hosts)?;
     }
-    let trusted = match config.tls_ca.as_deref().map(|path| files.trusted(path)) {
-        Some(Err(_)) if config.tls_client_cert() == Mode::Off => None,
-        trusted => trusted.transpose()?,
-    };
-    new.set_clients(own, trusted);
+    new.for_clients = Some(own);
+    Ok(())
+}
+
+fn read_of_clients(new: &mut Certificates, config: &SecurityConfig, files: &Files) -> Result<(), String> {
+    match config.tls_ca.as_deref().map(|path| files.trusted(path)) {
+        Some(Ok(trusted)) => new.trust_for_clients(trusted),
+        Some(Err(error)) if config.tls_client_cert() != Mode::Off => return Err(error),
+        _ => {}
+    }
     Ok(())
 }
 

@@ -90,8 +90,8 @@ fn a_certificate_of_a_client_is_no_node_after_any_reload() {
         let node = Node::start([&broker, &apps_ca, &own, &root.pem()]).await.unwrap();
         assert_eq!([&shop, &own].map(|pem| node.accepts(&root, pem)), [CLIENT, NODE]);
         assert!(node.warnings().contains("`CN=root` in --peer-ca has signed"), "{}", node.warnings());
-        // Only the files of the clients' port can be used.
-        node.replace(&[("/clients", &next_ca), ("/node", "")]).await;
+        // Only the CAs for clients can be used.
+        node.replace(&[("/clients", &next_ca), ("/node", ""), ("/broker", "")]).await;
         assert_eq!([&shop, &other, &own].map(|pem| node.accepts(&root, pem)), [[false; 3], CLIENT, NODE]);
         // The files do not overlap, but one of them does with the CAs that stay in use.
         node.replace(&[("/clients", &root.pem()), ("/nodes", &nodes_ca)]).await;
