@@ -185,7 +185,7 @@ impl Subscription {
         connection.close_partition(handle);
         let stop = match stop {
             Stop::Failed(ConsumeError::Refused { refusal, .. })
-                if pool.is_cluster() && self.awaits_next_leader(&refusal, &opened) =>
+                if pool.is_cluster() && self.awaits_next_leader(&refusal) =>
             {
                 Stop::Retry(Retry::AfterBackoff)
             }
@@ -198,12 +198,10 @@ impl Subscription {
         stop
     }
 
-    /// Whether another node may soon serve what this leader cannot read. A leader that was damaged when the
-    /// partition was opened has no successor.
-    fn awaits_next_leader(&self, refusal: &Refusal, opened: &Opened) -> bool {
-        let has_found_damage = refusal.code == ErrorCode::Quarantined && !opened.quarantined;
+    /// Whether another node may soon serve what this leader cannot read.
+    fn awaits_next_leader(&self, refusal: &Refusal) -> bool {
         let since = *self.state.lock().unreadable_since.get_or_insert_with(now);
-        (has_found_damage || refusal.is_for_next_leader())
+        refusal.is_for_next_leader()
             && now() - since < NEXT_LEADER_WITHIN
             && !mutant("failed-read-ends-consumer")
     }

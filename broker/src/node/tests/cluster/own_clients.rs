@@ -1,6 +1,7 @@
 //! The client library goes on wherever Kafka's clients do.
 
 use ringlog_client::{Position, Producer, Record};
+use ringlog_reactor::sim::{DiskFaults, DiskHang};
 
 use super::*;
 
@@ -54,8 +55,11 @@ async fn fail_a_read(machines: &Machines) {
     open.produce_each(0..60, &"y".repeat(100_000)).await;
     sleep(Duration::from_secs(2)).await;
     let client = machines.client().await;
-    machines.hosts[&open.leader].disk().fail_next_read(EIO);
+    let disk = machines.hosts[&open.leader].disk();
+    disk.set_faults(DiskFaults { read_error: 1, ..DiskFaults::default() });
     let mut consumer = client.consumer("orders").from(Position::Begin).build().await.unwrap();
+    sleep(Duration::from_secs(2)).await;
+    machines.drain(open.leader, true).await;
     for offset in 0..60 {
         assert_eq!(consumer.next().await.unwrap().map(|record| record.offset), Ok(offset));
     }
@@ -132,6 +136,18 @@ async fn begin_at_a_node_that_is_cut_off(machines: &Machines) {
 #[test]
 fn clients_leave_a_first_node_that_is_cut_off() {
     run(6, &["node with an old state passed over"], begin_at_a_node_that_is_cut_off);
+}
+
+#[test]
+fn clients_leave_a_first_node_whose_disk_hangs() {
+    run(4, &["node with an old state passed over"], async |machines| {
+        let stale = begin_with_a_group(machines).await;
+        machines.hosts[&stale].hang_disk(DiskHang::All);
+        // A write begins, and does not end.
+        client_at(other_than(stale)).await.admin().create_topic("between").send().await.ok();
+        sleep(Duration::from_secs(8)).await;
+        begin_at(stale).await;
+    });
 }
 
 async fn restart_all_under_clients(machines: &Machines) {
