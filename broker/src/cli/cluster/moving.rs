@@ -12,7 +12,7 @@ use ringlog_reactor::say;
 
 use super::super::failure::Failure;
 use super::super::misspelled;
-use super::super::output::{counted, joined};
+use super::super::output::{counted, joined, plain};
 
 /// How often the state of a move is looked up.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -145,8 +145,8 @@ struct Waiting {
     most: u32,
     /// How many partitions were left at the last look, and since when.
     left: (u32, Instant),
-    /// The causes that were printed last.
-    said: Vec<String>,
+    /// The words that were printed last, and which nodes ran then.
+    said: (String, Vec<bool>),
 }
 
 impl Waiting {
@@ -157,7 +157,7 @@ impl Waiting {
             bar: ProgressBar::new(0).with_style(style),
             most: 0,
             left: (0, Instant::now()),
-            said: Vec::new(),
+            said: Default::default(),
         }
     }
 
@@ -182,11 +182,18 @@ impl Waiting {
     fn explain(&mut self, admin: &Admin) {
         self.left.1 = Instant::now();
         let Ok(cluster) = block_on(admin.cluster(None)) else { return };
-        let causes = causes(&cluster);
-        if !causes.is_empty() && causes != self.said {
+        let mut causes = causes(&cluster);
+        // An earlier release, or a user without the permission, gets no symptoms.
+        let symptoms = block_on(admin.health()).map(|health| health.symptoms).unwrap_or_default();
+        let faults = symptoms.into_iter().filter(|symptom| symptom.is_fault);
+        causes.extend(faults.map(|fault| format!("node {}: {}", fault.node, plain(fault.message))));
+        // The numbers in a symptom, such as its age, change at each look.
+        let words = causes.concat().replace(|letter: char| letter.is_ascii_digit(), "");
+        let said = (words, cluster.nodes.iter().map(|node| node.is_running).collect());
+        if !causes.is_empty() && said != self.said {
             let left = counted(self.left.0 as usize, "partition");
             self.bar.suspend(|| say!("ringlog: waiting for {left}: {}", causes.join("; ")));
-            self.said = causes;
+            self.said = said;
         }
     }
 }
