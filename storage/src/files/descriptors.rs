@@ -11,7 +11,7 @@
 //!   (docs/decisions/0023-descriptors-are-a-bounded-cache.md).
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Deref;
 use std::path::Path;
@@ -35,6 +35,8 @@ pub(crate) struct Descriptors {
     taken: Cell<usize>,
     /// The files that are kept open, sorted by their last use.
     kept: RefCell<BTreeMap<u64, Rc<OpenFile>>>,
+    /// The keys in `kept` of the files that are not in use and need no sync.
+    closable: RefCell<BTreeSet<u64>>,
     /// The number of uses so far.
     uses: Cell<u64>,
     /// A descriptor was given back, a file is not in use any more, or a sync has ended.
@@ -60,6 +62,8 @@ pub(crate) struct OpenFile {
 
 impl OpenFile {
     fn is_unsynced(&self) -> bool {
+        #[cfg(test)]
+        tests::LOOKS.set(tests::LOOKS.get() + 1);
         self.synced_writes.get() < self.writes.get()
     }
 
@@ -164,6 +168,7 @@ impl Descriptors {
             limit,
             taken: Cell::new(0),
             kept: RefCell::default(),
+            closable: RefCell::default(),
             uses: Cell::new(0),
             freed: Notify::new(),
             warned: Cell::new(None),
@@ -200,6 +205,7 @@ impl Descriptors {
         let file = open.file.borrow().clone()?;
         let mut kept = self.kept.borrow_mut();
         kept.remove(&open.last_use.get());
+        self.closable.borrow_mut().remove(&open.last_use.get());
         open.last_use.set(self.next_use());
         kept.insert(open.last_use.get(), Rc::clone(open));
         open.users.set(open.users.get() + 1);
@@ -256,6 +262,8 @@ impl Descriptors {
     fn release(&self, open: &OpenFile) {
         if open.dropped.get() && open.users.get() == 0 {
             self.close(open);
+        } else if open.users.get() == 0 && !open.is_unsynced() && open.file.borrow().is_some() {
+            self.closable.borrow_mut().insert(open.last_use.get());
         }
         self.freed.notify_all();
     }
@@ -263,6 +271,7 @@ impl Descriptors {
     fn close(&self, open: &OpenFile) {
         if open.file.take().is_some() {
             self.kept.borrow_mut().remove(&open.last_use.get());
+            self.closable.borrow_mut().remove(&open.last_use.get());
             self.give_back();
         }
     }
@@ -318,10 +327,9 @@ impl Descriptors {
     /// The file to close next. Files that need no sync come first.
     fn idle(&self) -> Option<Rc<OpenFile>> {
         let kept = self.kept.borrow();
-        let mut idle = kept.values().filter(|open| open.users.get() == 0 && !open.syncing.get());
-        let first = idle.next()?;
-        let clean = std::iter::once(first).chain(idle).find(|open| !open.is_unsynced());
-        Some(Rc::clone(clean.unwrap_or(first)))
+        let closable = self.closable.borrow().first().map(|last_use| &kept[last_use]);
+        // The search passes only files that are in use or being synced, and these are few.
+        closable.or_else(|| kept.values().find(|open| open.users.get() == 0)).cloned()
     }
 
     /// Runs an operation that needs a descriptor. If the system has none, it closes an unused file and tries
@@ -380,6 +388,11 @@ mod tests {
     use super::*;
 
     const LIMIT: usize = 3;
+
+    thread_local! {
+        /// How often a file was asked whether it needs a sync.
+        pub(super) static LOOKS: Cell<usize> = const { Cell::new(0) };
+    }
 
     fn path(number: u32) -> PathBuf {
         PathBuf::from(format!("/data/{number}"))
@@ -460,6 +473,18 @@ mod tests {
                 let bytes = fs::read(path(number)).await.expect("its entry was synced");
                 assert!(bytes.len() == 4096 && bytes.iter().all(|byte| *byte == 7), "{number} was lost");
             }
+        });
+    }
+
+    #[test]
+    fn the_work_to_close_a_file_does_not_grow_with_the_open_files() {
+        const FILES: u32 = 600;
+        on_host(&SimDisk::new(5), usize::MAX, |_| async {
+            let all = Descriptors::new(FILES as usize / 2);
+            for number in 0..FILES {
+                write(&all.open(&path(number), &options()).await.expect("it waits for one"), 7).await;
+            }
+            assert!(LOOKS.get() < 10 * FILES as usize, "{} looks", LOOKS.get());
         });
     }
 
