@@ -85,7 +85,7 @@ pub struct PartitionConfig {
     /// Of each key, only the newest record is kept; `None`: all records are.
     pub compaction: Option<CompactionRules>,
     /// Other nodes have replicas of the partitions. Each partition then begins in the role
-    /// [`Follows`](crate::Role::Follows), with the high watermark of the last checkpoint.
+    /// [`Follows`](crate::Role::Follows), with the last high watermark that was stored.
     pub is_replicated: bool,
 }
 

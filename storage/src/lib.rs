@@ -13,6 +13,7 @@
 //! - [`Partition::read`] → `partition::tail` or `segment::read` through `segment::cache`.
 //! - `flush::checkpoint` writes tails into segments (`partition::flush`, `segment::write`), syncs them and
 //!   frees `journal::files`.
+//! - [`Store::advance_high_watermark`] → `flush::watermarks` stores it a moment later.
 //! - `compaction` writes sealed segments again without replaced records.
 //! - [`Store::cut`] and [`Store::reset`] → `store::cut`: a record in the journal, then the files.
 //! - [`Store::keep_aside`] copies what a cut will remove into a side file.

@@ -27,6 +27,11 @@ pub const DEFERRED_COMMIT_BYTES: usize = 64 << 10;
 /// The number of sealed frames that may wait to be written. With more, appends are refused.
 pub const MAX_QUEUED_FRAMES: usize = 16;
 
+/// A high watermark is written this long after it has changed, together with all others.
+pub const WATERMARK_DELAY: Duration = Duration::from_millis(200);
+/// High watermarks that are encoded before other tasks of the core get their turn.
+pub const WATERMARKS_AT_ONCE: usize = 512;
+
 /// The pause before the next try on a full disk.
 pub const DISK_FULL_PAUSE: Duration = Duration::from_secs(1);
 /// Batches of this size are written directly into their segment, because the journal would write them twice.

@@ -11,7 +11,7 @@ use common::lives::{Faults, Run};
 use common::lost_end::{Size, lives_with_a_lost_end};
 use common::rot::Rot;
 use common::scenarios::{Scenario, longest_journaled_batches, times_after_a_restart, what_a_replica_keeps};
-use common::{aging, full, not_now, replicas, side_files};
+use common::{aging, full, not_now, replicas, side_files, watermarks};
 
 /// Runs one seed, with a mutant or without one.
 type Life = fn(u64, Option<&'static str>);
@@ -262,4 +262,14 @@ fn a_cut_without_a_side_file_is_found() {
     every_one_is_found(["cut-keeps-nothing"].into_iter(), |seed, mutant| {
         side_files::cut_and_crash(seed, |simulation| simulation.set_mutant(Some(mutant)));
     });
+}
+
+#[test]
+fn a_forgotten_or_stale_high_watermark_is_found() {
+    every_one_is_found(
+        ["watermark-forgotten-in-crash", "stale-watermark-restored"].into_iter(),
+        |seed, mutant| {
+            watermarks::lives(seed, |simulation| simulation.set_mutant(Some(mutant)));
+        },
+    );
 }

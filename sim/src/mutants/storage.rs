@@ -249,6 +249,18 @@ pub const MUTANTS: &[Mutant] = &[
         .found_by(Finder::Storage),
     mutant("cut-keeps-nothing", "records that a cut removes are not copied into a side file", "1 acked")
         .found_by(Finder::Storage),
+    mutant(
+        "watermark-forgotten-in-crash",
+        "a replica starts with the high watermark of its checkpoint",
+        "1 acked",
+    )
+    .found_by(Finder::Storage),
+    mutant(
+        "stale-watermark-restored",
+        "a high watermark from before a cut is used after a crash",
+        "4 no loss",
+    )
+    .found_by(Finder::Storage),
     mutant("cut-before-durable", "files are set aside before the cut record is durable", "1 acked")
         .found_by(Finder::Storage),
     mutant(

@@ -57,6 +57,11 @@ pub(crate) fn checkpoint_files(shard_dir: &Path) -> [PathBuf; 2] {
     [shard_dir.join("checkpoint"), shard_dir.join("checkpoint.copy")]
 }
 
+/// The high watermarks of a shard's replicas.
+pub(crate) fn watermarks_file(shard_dir: &Path) -> PathBuf {
+    shard_dir.join("watermarks")
+}
+
 pub(crate) fn journal_file(shard_dir: &Path, number: u32) -> PathBuf {
     shard_dir.join(format!("journal-{number}"))
 }

@@ -7,3 +7,5 @@ pub(crate) mod direct_writer;
 pub(crate) mod flusher;
 pub(crate) mod partition_folders;
 pub(crate) mod reserve;
+pub(crate) mod watermark_table;
+pub(crate) mod watermarks;

@@ -24,6 +24,7 @@ use super::journal_file;
 use super::segment::SegmentHeader;
 use super::segment_commit::{SEGMENT_COMMIT_BYTES, SegmentCommit};
 use super::side_file::{SideFileHeader, SideFileReader, SideItem};
+use super::watermark::Watermark;
 use crate::limits::BLOCK_BYTES;
 use crate::partition::epochs::{EpochStart, Epochs};
 use crate::partition::producers::{ProducedBatch, ProducerState};
@@ -445,4 +446,17 @@ fn fuzz_side_file() {
         }
     };
     Target::new("side_file").seeds([sound]).mending(mend).run(take_side_file);
+}
+
+#[test]
+fn fuzz_watermark() {
+    let salt = JOURNAL.salt;
+    let sound = Watermark { id: ID, offset: 1005, leader_epoch: 4, last_cut: 8 }.encode(salt).to_vec();
+    let take =
+        move |bytes: &[u8]| again(bytes, &Watermark::decode(bytes, salt).ok_or("not valid")?.encode(salt));
+    refuses_all_changes("watermark", sound.clone(), take);
+    let mend = move |bytes: &mut Vec<u8>| {
+        mend_crc(bytes, 28, |bytes| crc32c_append(crc32c(&salt.to_le_bytes()), &bytes[..28]));
+    };
+    Target::new("watermark").seeds([sound]).mending(mend).run(take);
 }

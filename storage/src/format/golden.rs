@@ -10,6 +10,7 @@ use super::index::{Index, IndexEntry};
 use super::segment::SegmentHeader;
 use super::segment_commit::SegmentCommit;
 use super::side_file::SideFileHeader;
+use super::watermark::Watermark;
 use super::{index, journal_file};
 use crate::partition::epochs::{EpochStart, Epochs};
 use crate::partition::producers::{ProducedBatch, ProducerState};
@@ -221,4 +222,13 @@ fn a_side_file_header_is_encoded_as_documented() {
     let bytes = golden("side file");
     assert_eq!(header.encode(), bytes);
     assert_eq!(SideFileHeader::decode(&bytes), Ok(header));
+}
+
+#[test]
+fn a_watermark_is_encoded_as_documented() {
+    let watermark = Watermark { id: ID, offset: 1005, leader_epoch: 4, last_cut: 8 };
+    let bytes = golden("watermark");
+    assert_eq!(watermark.encode(JOURNAL.salt)[..], bytes);
+    assert_eq!(Watermark::decode(&bytes, JOURNAL.salt), Some(watermark));
+    assert_eq!(Watermark::decode(&bytes, 0), None);
 }

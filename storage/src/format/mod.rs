@@ -17,6 +17,7 @@ pub mod segment;
 pub mod segment_commit;
 pub mod side_file;
 pub mod transactions;
+pub mod watermark;
 
 #[cfg(test)]
 mod fuzz;

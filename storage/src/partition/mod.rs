@@ -226,6 +226,8 @@ pub struct Partition {
     pub(crate) flush_queued: Cell<bool>,
     /// Is in the next result of [`Store::advanced`](crate::Store::advanced).
     pub(crate) advance_noted: Cell<bool>,
+    /// Is in the next write of the high watermarks.
+    pub(crate) watermark_noted: Cell<bool>,
     /// Its index among the partitions of the shard.
     index: Index,
 }
@@ -290,6 +292,7 @@ impl Partition {
             frame_slot: Cell::new((0, 0)),
             flush_queued: Cell::new(false),
             advance_noted: Cell::new(false),
+            watermark_noted: Cell::new(false),
         };
         *partition.files.segments.borrow_mut() = partition.known_segments(point, sealed);
         partition.check();

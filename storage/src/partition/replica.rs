@@ -12,6 +12,7 @@ use ringlog_protocol::batch::BatchHeader;
 
 use super::{Partition, Role};
 use crate::error::{AppendError, StaleEpoch};
+use crate::format::watermark::Watermark;
 use crate::partition::epochs::EpochStart;
 
 impl Partition {
@@ -22,6 +23,37 @@ impl Partition {
         self.ends.replicated_end.set(self.ends.replicated_end.get().max(end));
         self.advance_high_watermark();
         self.ends.high_watermark.get() > before
+    }
+
+    /// Whether the replicas have reported more of the log than `offset`.
+    pub(crate) fn is_replicated_beyond(&self, offset: i64) -> bool {
+        (offset + 1..i64::MAX).contains(&self.ends.replicated_end.get())
+    }
+
+    /// The high watermark as it is stored: as far as the log is on stable storage.
+    pub(crate) fn watermark(&self) -> Watermark {
+        let (id, offset) = (self.id(), self.high_watermark().min(self.durable_end()));
+        Watermark {
+            id,
+            offset,
+            leader_epoch: self.epoch_before(offset),
+            last_cut: self.last_cut.get() as u32,
+        }
+    }
+
+    /// Whether the log has the last record below a stored high watermark.
+    pub(crate) fn has_record_before(&self, watermark: &Watermark) -> bool {
+        watermark.offset <= self.log_end() && self.epoch_before(watermark.offset) == watermark.leader_epoch
+    }
+
+    /// The leader epoch of the record before `offset`; -1 if it is not known.
+    fn epoch_before(&self, offset: i64) -> i32 {
+        let epochs = self.epochs.borrow();
+        epochs
+            .starts()
+            .iter()
+            .rfind(|start| start.first_offset < offset)
+            .map_or(-1, |start| start.leader_epoch)
     }
 
     /// The role of this node for the partition.

@@ -21,6 +21,7 @@ mod proof;
 mod quarantine;
 mod summary;
 mod verify;
+mod watermarks;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -143,6 +144,7 @@ async fn recover_once(
     let partitions = partition_state::open(states, &shared);
     let applied = apply::apply(&journals, &plan, &partitions, &mut summary).await;
     applied.map_err(|error| error.on_full_disk(needed))?;
+    watermarks::restore(&journals, &plan, &partitions).await;
     let identity = write_checkpoint(&config, &partitions).await?;
     summary.quarantined = quarantined(&partitions);
     log_damage(&config, &partitions, &summary);

@@ -20,6 +20,16 @@ pub(crate) struct Plan {
     pub(crate) ends: BTreeMap<PartitionId, i64>,
     /// The frame with the last cut record of each partition. Earlier entries are not replayed.
     pub(crate) cuts: BTreeMap<PartitionId, u64>,
+    /// The cuts of each partition since its checkpoint, in order.
+    pub(crate) followed_cuts: BTreeMap<PartitionId, Vec<FollowedCut>>,
+}
+
+/// A cut record after the checkpoint.
+pub(crate) struct FollowedCut {
+    /// The frame with the partition's cut before this one; 0: none.
+    pub(crate) previous: u64,
+    /// The end of the log after the cut.
+    pub(crate) end: i64,
 }
 
 /// The incomplete end of a journal. Nothing in it was acknowledged.

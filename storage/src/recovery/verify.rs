@@ -3,7 +3,7 @@
 
 use super::journals::{FrameAt, Journals, OldJournal};
 use super::partition_state::{PartitionState, PartitionStates};
-use super::plan::{FrameEntry, FrameItem, Plan, TornTail, read_frame};
+use super::plan::{FollowedCut, FrameEntry, FrameItem, Plan, TornTail, read_frame};
 use super::summary::{Damage, RecoverySummary};
 use crate::error::RecoveryError;
 use crate::format::checkpoint::PartitionPoint;
@@ -49,6 +49,7 @@ struct Verifier<'a> {
     /// The first damage of each partition in the current journal. A later cut removes it, because everything
     /// that was kept is in segments.
     wrong: BTreeMap<PartitionId, Wrong>,
+    followed_cuts: BTreeMap<PartitionId, Vec<FollowedCut>>,
     summary: &'a mut RecoverySummary,
 }
 
@@ -71,14 +72,15 @@ pub(super) async fn verify(
     for state in states.values().filter(|state| state.spec.config.is_replicated) {
         tracked.entry(state.spec.id).and_modify(|tracked| tracked.may_be_cut = true);
     }
-    let mut verifier = Verifier { states, tracked, wrong: BTreeMap::new(), summary };
+    let mut verifier =
+        Verifier { states, tracked, wrong: BTreeMap::new(), followed_cuts: BTreeMap::new(), summary };
     let (mut frames, mut torn) = (Vec::new(), Vec::new());
     for (number, journal) in journals.journals.iter().enumerate() {
         frames.push(verifier.journal(number, journal, &mut torn).await?);
     }
     let ends = verifier.tracked.iter().map(|(id, tracked)| (*id, tracked.end)).collect();
     let cuts = verifier.tracked.iter().map(|(id, tracked)| (*id, tracked.last_cut)).collect();
-    Ok(Plan { frames, torn, ends, cuts })
+    Ok(Plan { frames, torn, ends, cuts, followed_cuts: verifier.followed_cuts })
 }
 
 impl Verifier<'_> {
@@ -220,6 +222,8 @@ impl Verifier<'_> {
         let Some(tracked) = tracked.filter(|tracked| frame.sequence > tracked.last_cut) else { return };
         reached("cut followed");
         self.wrong.remove(&cut.id);
+        let followed = FollowedCut { previous: tracked.last_cut, end: cut.end };
+        self.followed_cuts.entry(cut.id).or_default().push(followed);
         (tracked.end, tracked.last_cut, tracked.suspect) = (cut.end, frame.sequence, false);
         if let Some(state) = self.states.get_mut(&cut.id) {
             state.cut(cut);

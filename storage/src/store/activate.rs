@@ -13,7 +13,7 @@ use ringlog_reactor::{fs, spawn};
 use crate::error::{SYNCING, StoreError};
 use crate::files::layout;
 use crate::flush::checkpoint;
-use crate::flush::partition_folders;
+use crate::flush::{partition_folders, watermarks};
 use crate::journal::commit;
 use crate::journal::files::{self, JournalFile};
 use crate::journal::frames::Journal;
@@ -51,6 +51,7 @@ impl Recovered {
         spawn(checkpoint::run(Rc::clone(&inner))).detach();
         inner.partitions.borrow().values().for_each(|partition| partition.note_recovered());
         spawn(retention::run(Rc::clone(&inner))).detach();
+        spawn(watermarks::run(Rc::clone(&inner))).detach();
         spawn(compaction::run(Rc::clone(&inner))).detach();
         spawn(checkpoint::make_files(Rc::clone(&inner), files)).detach();
         Ok(Store { inner })

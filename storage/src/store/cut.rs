@@ -108,6 +108,7 @@ impl Store {
             match inner.put_cut(partition, &record) {
                 Ok(sequence) => {
                     let segments = partition.cut(&record, sequence.0);
+                    inner.watermarks.note(partition);
                     let cut = Cut { partition: Rc::clone(partition), record, sequence, segments, prepared };
                     spawn(finish(Rc::clone(inner), cut, working, lock)).detach();
                     return Ok(());

@@ -16,6 +16,7 @@ use crate::error::AppendError;
 use crate::files::layout;
 use crate::flush::direct_writer::DirectWriter;
 use crate::flush::flusher::Flusher;
+use crate::flush::watermark_table::WatermarkTable;
 use crate::journal::committer::Committer;
 use crate::journal::frames::{Journal, NoRoom};
 use crate::partition::{Partition, Shared};
@@ -32,6 +33,7 @@ pub(crate) struct Inner {
     pub(crate) committer: Committer,
     pub(crate) flusher: Flusher,
     pub(crate) direct: DirectWriter,
+    pub(crate) watermarks: WatermarkTable,
     pub(crate) health: HealthState,
     /// Appends are refused.
     pub(crate) closing: Cell<bool>,
@@ -60,6 +62,7 @@ impl Inner {
             committer,
             flusher,
             direct: DirectWriter::default(),
+            watermarks: WatermarkTable::new(),
             closing: Cell::new(false),
             closed: Cell::new(false),
         }
@@ -70,6 +73,7 @@ impl Inner {
         self.closed.set(true);
         self.committer.wake.notify_all();
         self.flusher.wake.notify_all();
+        self.watermarks.wake.notify_all();
     }
 
     /// Requests a checkpoint if the disk was full, to find out whether there is space again.

@@ -198,9 +198,10 @@ impl Store {
 
     /// Records that all in-sync replicas have a partition's log up to `end`, in memory or on stable storage,
     /// as the topic requires. The high watermark moves as far as this node has the log, now and later, and
-    /// never decreases. [`Store::advanced`] then reports the partition. It has no effect if there are no
-    /// replicas.
+    /// never decreases. [`Store::advanced`] then reports the partition, and it is on stable storage a
+    /// moment later. It has no effect if there are no replicas.
     pub fn advance_high_watermark(&self, partition: &Rc<Partition>, end: i64) {
+        self.inner.watermarks.note(partition);
         if partition.replicated(end) {
             self.inner.committer.note_advanced(partition);
             self.inner.committer.committed.notify_all();

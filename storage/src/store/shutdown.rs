@@ -7,6 +7,7 @@ use ringlog_reactor::marks::mutant;
 use crate::error::StoreError;
 use crate::files::parallel::in_parallel;
 use crate::flush::checkpoint::checkpoint;
+use crate::flush::watermarks;
 use crate::limits::{FLUSHED_AT_STOP, SYNCS_IN_FLIGHT};
 use crate::partition::Partition;
 use crate::store::Store;
@@ -26,6 +27,8 @@ impl Store {
         if !mutant("stopped-before-committed") {
             self.wait_until_idle().await?;
         }
+        // The checkpoint may be left out, or find no space.
+        watermarks::save(inner).await;
         let _lock = inner.flusher.lock.acquire().await;
         inner.health.check()?;
         if inner.flusher.dirty.borrow().len() > FLUSHED_AT_STOP {

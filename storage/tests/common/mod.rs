@@ -13,6 +13,7 @@ pub mod replicas;
 pub mod rot;
 pub mod scenarios;
 pub mod side_files;
+pub mod watermarks;
 
 use std::collections::BTreeMap;
 use std::future::Future;

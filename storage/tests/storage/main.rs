@@ -13,6 +13,7 @@ mod retention;
 mod rot;
 mod scenarios;
 mod side_files;
+mod watermarks;
 
 #[path = "../common/mod.rs"]
 mod common;
