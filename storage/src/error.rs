@@ -193,7 +193,7 @@ pub enum RecoveryError {
     Store(#[from] StoreError),
     /// There is no space to write the entries of the journals into segments.
     #[error(
-        "the disk is full: a start moves up to {needed} bytes from the journals into segments ({error}); nothing is lost: free that much, or delete a topic with `ringlog topic delete NAME --data FOLDER`, and start again"
+        "the disk is full: a start moves up to {needed} bytes from the journals into segments ({error}); nothing is lost: free that much, and start again; a broker without a cluster can also delete a topic with `ringlog topic delete NAME --data FOLDER`"
     )]
     DiskFull {
         /// The largest number of bytes that may be needed.
@@ -218,7 +218,8 @@ pub enum RecoveryError {
 }
 
 impl RecoveryError {
-    pub(crate) fn is_disk_full(&self) -> bool {
+    /// Whether the disk was full, so that another [`Way`](crate::Way) may succeed.
+    pub fn is_disk_full(&self) -> bool {
         match self {
             RecoveryError::DiskFull { .. } => true,
             RecoveryError::Store(error) => error.is_disk_full(),

@@ -57,9 +57,9 @@ pub use config::{
 pub use error::{AppendError, CutError, ReadError, RecoveryError, StaleEpoch, StoreError, StoreFailure};
 pub use files::folder_turn::FolderTurn;
 pub use files::folders::{
-    ACCEPT_LOSS, check_folders, keep_damaged_generation, last_topic_id, make_topic, partition_has_files,
-    prepare_generation, remove_generation, remove_leftover_topics, remove_partitions, remove_topic,
-    topic_has_files,
+    ACCEPT_LOSS, abandon_generations, check_folders, keep_damaged_generation, last_topic_id, make_generation,
+    make_topic, partition_has_files, prepare_generation, remove_generation, remove_leftover_topics,
+    remove_partitions, remove_topic, topic_has_files,
 };
 pub use files::layout::{SIDE_FILES, is_side_file};
 pub use files::side_files::count_side_files;
@@ -69,7 +69,7 @@ pub use partition::epochs::EpochStart;
 pub use partition::producers::{ActiveProducer, ProducedBatch, SequenceError};
 pub use partition::transactions::AbortedTransaction;
 pub use partition::{Partition, Role};
-pub use recovery::{Damage, Recovered, RecoverySummary, recover};
+pub use recovery::{Damage, Recovered, RecoverySummary, Way, recover, recover_in};
 pub use stats::StoreStats;
 pub use store::Store;
 pub use store::health::Health;

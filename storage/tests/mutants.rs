@@ -11,7 +11,7 @@ use common::lives::{Faults, Run};
 use common::lost_end::{Size, lives_with_a_lost_end};
 use common::rot::Rot;
 use common::scenarios::{Scenario, longest_journaled_batches, times_after_a_restart, what_a_replica_keeps};
-use common::{aging, full, not_now, replicas, side_files, watermarks};
+use common::{aging, full, not_now, replicas, resumed, side_files, watermarks};
 
 /// Runs one seed, with a mutant or without one.
 type Life = fn(u64, Option<&'static str>);
@@ -272,4 +272,11 @@ fn a_forgotten_or_stale_high_watermark_is_found() {
             watermarks::lives(seed, |simulation| simulation.set_mutant(Some(mutant)));
         },
     );
+}
+
+#[test]
+fn a_torn_frame_in_a_resumed_journal_is_found() {
+    every_one_is_found(["torn-frames-resumed"].into_iter(), |seed, mutant| {
+        resumed::after_a_torn_tail(seed, |simulation| simulation.set_mutant(Some(mutant)));
+    });
 }

@@ -83,7 +83,7 @@ async fn append_first(store: &Store, log: &Rc<Log>, batch: &[u8]) {
 pub fn snapshot(file: &QuorumFile, metadata: &Metadata) -> Bytes {
     let node = file.node;
     // The node was the leader in each of its starts, with the number of the start as the leader epoch.
-    let leader_epoch = Epoch::try_from(metadata.node.generation).expect("the storage has checked it");
+    let leader_epoch = Epoch::try_from(metadata.node.last_start()).expect("the storage has checked it");
     let partition =
         Partition { replicas: vec![node], elr: [node].into(), leader_epoch, ..Partition::default() };
     let founding = file.founding().expect("a node starts when its cluster is founded");

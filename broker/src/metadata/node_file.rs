@@ -1,7 +1,8 @@
 //! The node's file: its identity, the live journal generation, and the partitions on its disk.
 //!
 //! Invariants:
-//! - `generation` grows at every start. Journals of any other generation are not read.
+//! - [`NodeFile::last_start`] grows at every start, and `generation` with it, unless the disk is full.
+//!   Journals of any other generation are not read.
 //! - Every partition with records on this disk is in `hosted` or in `deleting`. It is added before it gets
 //!   its first record, and removed when its last file is durably gone. So recovery does not depend on later
 //!   decisions of the cluster.
@@ -29,11 +30,13 @@ use ringlog_storage::check::Known;
 use ringlog_storage::limits::MAX_GENERATION;
 
 /// `metadata` and its copy. Format 4 names the level of the cluster, and is written from level 2 on. Before
-/// that, the earlier release can still start the folder.
-pub const NODE_FILE: CopiedFile = CopiedFile { names: ["metadata", "metadata.copy"], format: 4 };
+/// that, the earlier release can still start the folder. Format 5 is written only with `resumed_by`.
+pub const NODE_FILE: CopiedFile = CopiedFile { names: ["metadata", "metadata.copy"], format: 5 };
 
 /// The format without a level.
 const WITHOUT_LEVEL: u32 = 3;
+/// The format with a level.
+const WITH_LEVEL: u32 = 4;
 
 /// The number of the first node of a cluster.
 const FIRST_NODE: u32 = 1;
@@ -56,6 +59,9 @@ pub struct NodeFile {
     pub level: Level,
     /// The live journal generation; 0 before the first start.
     pub generation: u64,
+    /// The number of the last start, if it went on with the live generation because the disk was full.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resumed_by: Option<u64>,
     /// How many shards wrote that generation.
     pub shards: u32,
     /// The topics with partitions on this node.
@@ -102,6 +108,7 @@ impl NodeFile {
             data_id: RandomId::draw(),
             level: levels::FIRST,
             generation: 0,
+            resumed_by: None,
             shards: 0,
             hosted: Vec::new(),
             deleting: Vec::new(),
@@ -123,7 +130,7 @@ impl NodeFile {
             ReadNode::Today(node) if node.level > levels::newest() => {
                 return Err(MetadataError::NewerLevel { found: node.level, known: levels::newest() });
             }
-            ReadNode::Today(node) => node.generation,
+            ReadNode::Today(node) => node.last_start(),
             ReadNode::Old(old) => old.epoch,
         };
         if generation >= MAX_GENERATION {
@@ -154,15 +161,37 @@ impl NodeFile {
     ///
     /// # Errors If one cannot be written. Each copy then has its old or its new contents.
     pub async fn store_in(&self, space: Space, data_dir: &Path) -> Result<(), MetadataError> {
-        let format = if is_first_level(&self.level) { WITHOUT_LEVEL } else { NODE_FILE.format };
+        let format = match self.resumed_by {
+            Some(_) => NODE_FILE.format,
+            None if is_first_level(&self.level) => WITHOUT_LEVEL,
+            None => WITH_LEVEL,
+        };
         CopiedFile { format, ..NODE_FILE }.store_in(space, data_dir, self).await
+    }
+
+    /// The number of the last start; 0 before the first one.
+    pub fn last_start(&self) -> u64 {
+        self.generation.max(self.resumed_by.unwrap_or(0))
+    }
+
+    /// Notes the start with this number. Unless it `is_resumed`, its generation is the live one.
+    pub fn note_start(&mut self, number: u64, shards: u32, is_resumed: bool) {
+        self.resumed_by = is_resumed.then_some(number);
+        if !is_resumed {
+            (self.generation, self.shards) = (number, shards);
+        }
+    }
+
+    /// The live generation; `None` before the first start.
+    pub fn previous(&self) -> Option<PreviousGeneration> {
+        (self.generation > 0)
+            .then_some(PreviousGeneration { generation: self.generation, shards: self.shards })
     }
 
     /// What the storage must know to read this folder while no broker runs.
     pub fn known(&self) -> Known {
-        let previous = PreviousGeneration { generation: self.generation, shards: self.shards };
         Known {
-            previous: (self.generation > 0).then_some(previous),
+            previous: self.previous(),
             partitions: self.hosted.iter().flat_map(|topic| topic.owned_by(0, 1)).collect(),
             deleted: self.deleting.iter().map(|topic| (topic.name.clone(), topic.id)).collect(),
         }

@@ -51,23 +51,15 @@ impl StartsFile {
         }
     }
 
-    /// Begins a start. `last` is the number of the folder's last start.
-    ///
-    /// # Errors
-    /// If the file cannot be written.
-    pub async fn begin(
-        &mut self,
-        data_dir: &Path,
-        last: Generation,
-        present: Start,
-    ) -> Result<History, MetadataError> {
+    /// Begins a start. `last` is the number of the folder's last start. Call [`StartsFile::store`] before the
+    /// node's file names the new one.
+    pub fn begin(&mut self, last: Generation, present: Start) -> History {
         if self.generation < last {
             *self = StartsFile { revision: self.revision, ..StartsFile::default() };
         }
         self.generation = present.generation;
-        self.store(data_dir).await?;
         let earlier = self.starts.iter().map(|&(generation, id)| Start { generation, id });
-        Ok(History { was_accepted: self.was_accepted, starts: earlier.chain([present]).collect() })
+        History { was_accepted: self.was_accepted, starts: earlier.chain([present]).collect() }
     }
 
     /// The present start is about to ask the cluster to accept it.
@@ -107,7 +99,11 @@ impl StartsFile {
         self.store(data_dir).await
     }
 
-    async fn store(&mut self, data_dir: &Path) -> Result<(), MetadataError> {
+    /// Writes both copies durably.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
+    pub async fn store(&mut self, data_dir: &Path) -> Result<(), MetadataError> {
         self.revision += 1;
         STARTS_FILE.store(data_dir, self).await
     }
@@ -131,7 +127,8 @@ mod tests {
             fs::create_dir_all(folder).await.unwrap();
             let begin = async |last| {
                 let mut file = StartsFile::load(folder).await.unwrap();
-                let history = file.begin(folder, last, start(last + 1)).await.unwrap();
+                let history = file.begin(last, start(last + 1));
+                file.store(folder).await.unwrap();
                 let starts: Vec<_> = history.starts.iter().map(|start| start.generation).collect();
                 (file, history.was_accepted, starts)
             };

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ringlog_reactor::{Task, mailbox, spawn};
-use ringlog_storage::{Recovered, StoreConfig, recover};
+use ringlog_storage::{Recovered, StoreConfig, recover_in};
 
 use super::{listeners, replication};
 use crate::config::BrokerConfig;
@@ -210,7 +210,7 @@ async fn await_recovery(
         folder_turn: plan.folder_turn.clone(),
         ..StoreConfig::new(&config.data_dir, peers.own(), plan.generation)
     };
-    let (answer, recovered) = match recover(store, partitions).await {
+    let (answer, recovered) = match recover_in(plan.way, store, partitions).await {
         Ok((recovered, summary)) => (Ok(summary), Some((recovered, plan))),
         Err(error) => (Err(error.into()), None),
     };

@@ -227,18 +227,10 @@ async fn enter_cluster(
 
 impl Member {
     /// Begins a start of the data folder, whose last one was `last`. Returns what the shards need to know.
-    ///
-    /// # Errors
-    /// If it cannot be written into the folder.
-    pub(super) async fn begin(
-        &mut self,
-        data_dir: &Path,
-        last: Generation,
-        generation: Generation,
-    ) -> Result<Membership, MetadataError> {
+    pub(super) fn begin(&mut self, last: Generation, generation: Generation) -> Membership {
         let (cluster, me) = (self.founding.cluster, self.file.me());
         let identity = Identity { cluster, me, generation, start_id: random_u64() };
-        let history = self.starts.begin(data_dir, last, identity.start()).await?;
+        let history = self.starts.begin(last, identity.start());
         let introduction = Introduction {
             newest: levels::newest(),
             software: env!("CARGO_PKG_VERSION").to_owned(),
@@ -248,7 +240,16 @@ impl Member {
         let (first_nodes, members) = (self.founder.nodes().to_vec(), self.members.clone());
         let security = self.security.node().clone();
         let membership = Membership { identity, first_nodes, members, introduction, security };
-        Ok(self.membership.insert(membership).clone())
+        self.membership.insert(membership).clone()
+    }
+
+    /// Writes the start that was [begun](Member::begin) into the data folder. On a full disk, recovery may
+    /// have to free space for that first.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub(super) async fn store_start(&mut self, data_dir: &Path) -> Result<(), MetadataError> {
+        self.starts.store(data_dir).await
     }
 
     /// Joins the cluster, which needs a majority of its nodes. Other nodes are served until the returned task

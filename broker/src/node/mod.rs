@@ -7,6 +7,7 @@
 pub mod descriptors;
 
 mod acceptor;
+mod bring_up;
 mod checkup;
 mod claim;
 mod core_loop;
@@ -20,6 +21,7 @@ mod mount;
 mod peer_acceptor;
 mod refusing;
 mod replication;
+mod resumed;
 mod start;
 mod summary;
 #[cfg(test)]
@@ -82,8 +84,14 @@ impl Node {
             .spawn(move || {
                 let ready = move |summary| drop(ready.send(summary));
                 let stopped = async move { stopped.recv().await.unwrap_or_default() };
-                let main = run(config, cpus, is_shared, stage, ready, stopped);
-                ringlog_reactor::run(core, main).map_err(StartError::Core)?
+                let main = run(config.clone(), cpus, is_shared, stage, ready, stopped);
+                ringlog_reactor::run(core.clone(), main).map_err(StartError::Core)??;
+                // A broker on another machine may be starting on a shared folder already.
+                if !is_shared {
+                    let begun = ringlog_reactor::run(core, resumed::begin_generation(&config));
+                    begun.map_err(StartError::Core)?;
+                }
+                Ok(())
             })
             .map_err(StartError::Core)?;
         // A node waits for a majority of its cluster. A signal must end that.

@@ -9,21 +9,18 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use ringlog_reactor::marks::mutant;
-use ringlog_reactor::{CoreConfig, CoreThread, fs, launch, mailbox, memory, now, spawn};
-use ringlog_security::access::Access;
-use ringlog_storage::{
-    Damage, FolderTurn, PreviousGeneration, RecoverySummary, StoreError, keep_damaged_generation,
-    last_topic_id, prepare_generation, remove_generation,
-};
+use ringlog_reactor::{CoreConfig, CoreThread, launch, mailbox, now, spawn};
+use ringlog_storage::{PreviousGeneration, RecoverySummary, Way};
 
 use super::acceptor::Acceptor;
+use super::bring_up::{NotUp, bring_up};
 use super::claim::Claim;
 use super::descriptors::Share;
 use super::errors::{NodeError, StartError, StopError};
-use super::folder::{end_accepted_loss, find_folders, lock_folder};
+use super::folder::lock_folder;
 use super::listen::listen;
 use super::listeners::Listeners;
-use super::membership::{Member, find_cluster, make_metadata_log};
+use super::membership::{Member, find_cluster};
 use super::refusing::Ports;
 use super::summary::StartSummary;
 use super::{checkup, core_loop, lost_directory};
@@ -31,12 +28,9 @@ use crate::admin::{Phase, Stage};
 use crate::config::{BrokerConfig, ClusterConfig, KAFKA};
 use crate::control::controller::HOME_SHARD;
 use crate::limits::{MAILBOX_MESSAGES, MAX_SHARDS};
-use crate::metadata::error::MetadataError;
-use crate::metadata::hosted_topic::HostedTopic;
-use crate::metadata::load::{Metadata, ReadMetadata};
-use crate::metadata::node_file::NodeFile;
-use crate::metadata::this_node::{Addresses, ThisNode, address_for_clients};
-use crate::peers::{PeerMessage, Peers, RecoveryPlan};
+use crate::metadata::load::Metadata;
+use crate::metadata::this_node::{Addresses, address_for_clients};
+use crate::peers::{PeerMessage, Peers};
 use crate::security::node::NodeSecurity;
 use crate::security::secrets::Files;
 use crate::security::state::Security;
@@ -52,13 +46,12 @@ pub(super) async fn run(
     ready: impl FnOnce(StartSummary),
     stop: impl Future<Output = ()>,
 ) -> Result<(), NodeError> {
-    let share = Share::of(config.open_files, cpus.len(), config.storage.journal_files as usize);
-    let share = share.map_err(StartError::from)?;
+    share_of(&config, cpus.len())?;
     let security = NodeSecurity::load(&config.security).await.map_err(StartError::from)?;
     stage.set_security(&security.0);
     let data_dir = config.data_dir.clone();
     let _lock = lock_folder(&data_dir).await?;
-    let running = Box::pin(run_in_folder(config, cpus, share, security, &stage, ready, stop));
+    let running = Box::pin(run_in_folder(config, cpus, security, &stage, ready, stop));
     if !is_shared {
         return running.await;
     }
@@ -78,7 +71,6 @@ pub(super) async fn run(
 async fn run_in_folder(
     config: BrokerConfig,
     cpus: Vec<Option<usize>>,
-    share: Share,
     (security, files): (Arc<NodeSecurity>, Files),
     stage: &Stage,
     ready: impl FnOnce(StartSummary),
@@ -104,16 +96,8 @@ async fn run_in_folder(
         Some(_) => until(stop.as_mut(), finding).await.ok_or(StartError::Interrupted)?,
     }?;
 
-    let (peers, cores) = start_cores(&config, &cpus, security)?;
-    stage.recover(&peers);
-    let starting = bring_up(&config, addresses, share.storage, &peers, member.as_mut());
-    let (metadata, recovery) = match ports.refuse_during(starting).await {
-        Ok(up) => up,
-        Err(error) => {
-            end_cores(&peers, cores).await;
-            return Err(error.into());
-        }
-    };
+    let recovering = recover(&config, cpus, addresses, security, stage, member.as_mut());
+    let Up { peers, cores, share, metadata, recovery } = ports.refuse_during(recovering).await?;
     let damaged: Vec<_> = recovery.iter().flat_map(|shard| shard.quarantined.clone()).collect();
     let topics = metadata.visible_topics().count();
     let partitions = metadata.visible_topics().map(|topic| topic.partitions as usize).sum();
@@ -262,128 +246,55 @@ async fn end_cores(peers: &Peers, cores: RunningCores) {
     }
 }
 
-/// Reads the metadata files, and writes those that must exist before the start can continue. Also returns the
-/// damaged copies.
-async fn load_metadata(
-    data_dir: &Path,
-    member: Option<&Member>,
-) -> Result<(Metadata, Vec<Damage>), MetadataError> {
-    let ReadMetadata { mut metadata, damaged, lacks_cluster_file } = Metadata::load(data_dir).await?;
-    if let Some(member) = member {
-        member.complete(&mut metadata);
-    }
-    let mut damaged_copies = Vec::new();
-    for (path, reason) in damaged {
-        let copy = Damage { path, offset: 0, partition: None, reason };
-        tracing::warn!(%copy, "one copy is damaged; the other one is used, and both are written again");
-        // An interrupted first start may have written only one copy.
-        if fs::exists(&copy.path).await? {
-            damaged_copies.push(copy);
-        }
-    }
-    if lacks_cluster_file {
-        // The cluster's file must exist before the node's file has the current format.
-        metadata.cluster.store(data_dir).await?;
-    }
-    if metadata.node.generation == 0 {
-        // From now on the folder belongs to Ringlog. If this first start is interrupted, the next one accepts
-        // the files that it left.
-        metadata.node.store(data_dir).await?;
-    }
-    Ok((metadata, damaged_copies))
+fn share_of(config: &BrokerConfig, shards: usize) -> Result<Share, StartError> {
+    Ok(Share::of(config.open_files, shards, config.storage.journal_files as usize)?)
 }
 
-/// Recovers all shards, writes the new generation into the node's file, and activates the shards.
-async fn bring_up(
+/// A node whose shards are active.
+struct Up {
+    peers: Peers,
+    cores: RunningCores,
+    share: Share,
+    metadata: Metadata,
+    recovery: Vec<RecoverySummary>,
+}
+
+/// Starts the cores and recovers the data folder. If the disk is full, it ends them and tries the next way.
+async fn recover(
     config: &BrokerConfig,
+    cpus: Vec<Option<usize>>,
     addresses: Addresses,
-    open_files: usize,
-    peers: &Peers,
+    security: &Rc<Security>,
+    stage: &Stage,
     mut member: Option<&mut Member>,
-) -> Result<(Metadata, Vec<RecoverySummary>), StartError> {
-    let data_dir = config.data_dir.as_path();
-    let in_folder = |source| StartError::Metadata { path: data_dir.to_path_buf(), source };
-
-    let (mut metadata, damaged_copies) =
-        load_metadata(data_dir, member.as_deref()).await.map_err(in_folder)?;
-    let NodeFile { generation: live, shards, .. } = metadata.node;
-    let previous = (live > 0).then_some(PreviousGeneration { generation: live, shards });
-    find_folders(data_dir, previous, &metadata.node.hosted).await.map_err(failed(data_dir))?;
-    if member.is_some() {
-        make_metadata_log(data_dir).await.map_err(failed(data_dir))?;
-    }
-    let generation = live + 1;
-    prepare_generation(data_dir, generation).await.map_err(failed(data_dir))?;
-    // A topic whose creation failed may have left a folder. Its id must not be given to another topic.
-    let last_topic_id = last_topic_id(data_dir).await.map_err(failed(data_dir))?;
-    let next_topic_id = metadata.cluster.next_topic_id.max(last_topic_id.saturating_add(1));
-    metadata.cluster.next_topic_id = next_topic_id;
-    let membership = match &mut member {
-        Some(member) => Some(member.begin(data_dir, live, generation).await.map_err(in_folder)?),
-        None => None,
-    };
-    let founded = membership.as_ref().map(|membership| membership.identity.cluster);
-    let plan = Arc::new(RecoveryPlan {
-        generation,
-        previous,
-        this_node: ThisNode::new(&metadata, founded, addresses),
-        access: Access::read(&metadata.cluster.access).ok().filter(|_| membership.is_none()).map(Arc::new),
-        membership,
-        hosted: metadata.node.hosted.clone(),
-        topics: metadata.visible_topics().cloned().map(Arc::new).collect(),
-        open_files,
-        folder_turn: FolderTurn::default(),
-    });
-    let mut recovery = peers
-        .ask_all(|_, done| PeerMessage::Recover { plan: plan.clone(), done })
-        .await
-        .map_err(failed(data_dir))?;
-    recovery[HOME_SHARD as usize].spare_copies.extend(damaged_copies);
-
-    if previous.is_some() && mutant("old-generation-removed-early") {
-        remove_generation(data_dir, live).await.map_err(failed(data_dir))?;
-    }
-    (metadata.node.generation, metadata.node.shards) = (plan.generation, peers.count());
-    // The new generation begins with the write of the node's file. Both files are written, because an earlier
-    // run may not have synced them.
-    metadata.node.store(data_dir).await.map_err(in_folder)?;
-    metadata.cluster.store(data_dir).await.map_err(in_folder)?;
-    let keeps_journals = must_keep_journals(&recovery);
-    let for_shard = |shard| (shard == HOME_SHARD).then(|| metadata.clone());
-    peers
-        .ask_all(|shard, done| PeerMessage::Activate { metadata: for_shard(shard), keeps_journals, done })
-        .await
-        .map_err(failed(data_dir))?;
-
-    end_recovery(data_dir, previous, keeps_journals, &metadata.node.hosted)
-        .await
-        .map_err(failed(data_dir))?;
-    Ok((metadata, recovery))
-}
-
-fn failed<E: ToString>(data_dir: &Path) -> impl FnOnce(E) -> StartError {
-    move |error| StartError::Recovery { path: data_dir.to_path_buf(), why: error.to_string() }
-}
-
-fn must_keep_journals(recovery: &[RecoverySummary]) -> bool {
-    recovery.iter().any(|shard| shard.journal_damaged) && !mutant("damaged-journals-removed")
-}
-
-/// Removes what only the recovery needed: memory, the journals of the previous generation, and an operator's
-/// consent.
-async fn end_recovery(
-    data_dir: &Path,
-    previous: Option<PreviousGeneration>,
-    keeps_journals: bool,
-    hosted: &[HostedTopic],
-) -> Result<(), StoreError> {
-    if let Some(PreviousGeneration { generation, .. }) = previous {
-        match keeps_journals {
-            true => keep_damaged_generation(data_dir, generation).await?,
-            false => remove_generation(data_dir, generation).await?,
+) -> Result<Up, StartError> {
+    let (mut way, mut shards) = (Way::InFreeSpace, cpus.len());
+    loop {
+        let share = share_of(config, shards)?;
+        let used: Vec<_> = cpus.iter().copied().cycle().take(shards).collect();
+        let (peers, cores) = start_cores(config, &used, security)?;
+        stage.recover(&peers);
+        let starting = bring_up(config, way, addresses.clone(), share.storage, &peers, member.as_deref_mut());
+        let NotUp { error, is_disk_full } = match starting.await {
+            Ok((metadata, recovery)) => return Ok(Up { peers, cores, share, metadata, recovery }),
+            Err(failed) => failed,
+        };
+        end_cores(&peers, cores).await;
+        if !is_disk_full || way == Way::AtAnyCost {
+            return Err(error);
         }
+        tracing::debug!(?way, %error, "a try to recover has found no space");
+        let previous =
+            Metadata::load(&config.data_dir).await.ok().and_then(|read| read.metadata.node.previous());
+        (way, shards) = match previous.filter(|_| way == Way::InFreeSpace && !mutant("start-needs-space")) {
+            Some(PreviousGeneration { shards, .. }) => {
+                tracing::warn!(
+                    shards,
+                    "the disk is full: the records stay in the journals, and the broker runs with as many shards as before"
+                );
+                (Way::InOldJournals, shards as usize)
+            }
+            None => (Way::AtAnyCost, cpus.len()),
+        };
     }
-    // Recovery needs more memory for each partition than normal operation.
-    memory::give_back_freed();
-    end_accepted_loss(data_dir, hosted).await
 }

@@ -87,7 +87,8 @@ impl From<StoreError> for PeerError {
 
 impl From<RecoveryError> for PeerError {
     fn from(error: RecoveryError) -> PeerError {
-        PeerError::Failed(error.to_string())
+        let why = error.to_string();
+        if error.is_disk_full() { PeerError::DiskFull(why) } else { PeerError::Failed(why) }
     }
 }
 
@@ -230,8 +231,10 @@ pub struct Membership {
 /// What all shards need for recovery.
 #[derive(Debug)]
 pub struct RecoveryPlan {
-    /// The generation that this start creates.
+    /// The number of this start, and of the generation that it creates.
     pub generation: u64,
+    /// Where the shards find space for the entries of the journals.
+    pub way: ringlog_storage::Way,
     /// The generation to recover from, if there was one.
     pub previous: Option<PreviousGeneration>,
     /// The number and the address of this node.

@@ -8,6 +8,7 @@ mod file;
 mod folder;
 mod in_flight;
 mod lock;
+mod turn;
 
 pub use crate::op::{FileTimes, Kind};
 pub use file::{File, OpenOptions, Sync};
@@ -17,3 +18,4 @@ pub use folder::{
 };
 pub use in_flight::{Oldest, oldest_in_flight};
 pub use lock::{LockedFile, Space, lock, overwrite_in_place, space};
+pub use turn::{Turn, take_turn};

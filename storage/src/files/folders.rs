@@ -41,12 +41,26 @@ pub async fn prepare_generation(data_dir: &Path, generation: u64) -> Result<(), 
     }
 }
 
-async fn make_generation(data_dir: &Path, generation: u64) -> Result<(), RecoveryError> {
+/// Removes what interrupted starts have left: the folders of `generation` and later ones, and incomplete side
+/// files. Call it instead of [`prepare_generation`] if the previous generation goes on.
+///
+/// # Errors
+/// As [`prepare_generation`].
+pub async fn abandon_generations(data_dir: &Path, generation: u64) -> Result<(), RecoveryError> {
     refuse_later_journals(data_dir, generation).await?;
     side_files::remove_incomplete(data_dir).await;
     for begun in later_generations(data_dir, generation).await? {
         remove_folder(&begun).await?;
     }
+    Ok(())
+}
+
+/// As [`prepare_generation`], but it leaves the reserve alone.
+///
+/// # Errors
+/// As [`prepare_generation`].
+pub async fn make_generation(data_dir: &Path, generation: u64) -> Result<(), RecoveryError> {
+    abandon_generations(data_dir, generation).await?;
     let (journals, topics) = (layout::journals_dir(data_dir), layout::topics_dir(data_dir));
     for folder in [&journals, &topics] {
         remove_if_empty(folder).await?;

@@ -19,7 +19,7 @@ use crate::flush::checkpoint_file;
 use crate::flush::partition_folders;
 use crate::format::checkpoint::Checkpoint;
 use crate::format::identity::JournalIdentity;
-use crate::journal::files::{self, JournalFile};
+use crate::journal::files;
 use crate::limits::{DISK_FULL_PAUSE, FLUSHES_IN_FLIGHT, SYNCS_IN_FLIGHT};
 use crate::partition::Partition;
 use crate::stats::count;
@@ -243,16 +243,14 @@ pub(crate) async fn write_first(
 
 /// Creates the missing journal files. If the disk is full, it waits and tries again; meanwhile the journal
 /// works with fewer files.
-pub(crate) async fn make_files(inner: Rc<Inner>, from: u32) {
-    let (mut number, mut is_logged) = (from, false);
-    while number < inner.config.journal_files && !inner.closing.get() && inner.health.failure().is_none() {
-        match make_file(&inner, number).await {
-            Ok(file) => {
-                count(&inner.shared.counters.journal_files_made);
-                inner.committer.files.add(file);
-                inner.committer.room.notify_all();
-                number += 1;
-            }
+pub(crate) async fn make_files(inner: Rc<Inner>, numbers: Vec<u32>) {
+    let (mut left, mut is_logged) = (&numbers[..], false);
+    while let [number, later @ ..] = left
+        && !inner.closing.get()
+        && inner.health.failure().is_none()
+    {
+        match make_file(&inner, *number).await {
+            Ok(()) => left = later,
             Err(error) if error.can_be_waited_out() => {
                 if !std::mem::replace(&mut is_logged, true) {
                     tracing::warn!(shard = inner.config.shard, %error, "a journal file could not be made yet");
@@ -264,9 +262,13 @@ pub(crate) async fn make_files(inner: Rc<Inner>, from: u32) {
     }
 }
 
-async fn make_file(inner: &Inner, number: u32) -> Result<JournalFile, StoreError> {
+/// Creates a journal file, and adds it to the journal.
+pub(crate) async fn make_file(inner: &Inner, number: u32) -> Result<(), StoreError> {
     let file = files::make(&inner.dir, number, inner.config.journal_file_bytes).await?;
     let _lock = inner.flusher.lock.acquire().await;
     files::name(&inner.dir, number).await?;
-    Ok(file)
+    count(&inner.shared.counters.journal_files_made);
+    inner.committer.files.add(file);
+    inner.committer.room.notify_all();
+    Ok(())
 }

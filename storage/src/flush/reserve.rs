@@ -6,6 +6,7 @@
 //! - It is used only after an operation has failed because the disk is full.
 //! - A file that is replaced with the reserve is written into the blocks of the reserve. So no other writer
 //!   can take these blocks first.
+//! - Several files share the reserves of their folder. Only one task at a time uses or fills them.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -14,7 +15,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use ringlog_reactor::fs::{self, File, OpenOptions, Sync};
 use ringlog_reactor::marks::reached;
 
-use crate::limits::{RESERVE_BYTES, RESERVE_STEP_BYTES};
+use crate::limits::{BLOCK_BYTES, RESERVE_BYTES, RESERVE_STEP_BYTES, round_up};
 
 /// The reserve of one file.
 #[derive(Debug, Clone)]
@@ -44,17 +45,22 @@ impl Reserve {
     /// Makes the reserve large enough to replace a file of `file_bytes` bytes with one of twice the size, and
     /// to create a few small files. It does nothing on a full disk. Existing space is kept.
     pub async fn fill(&self, file_bytes: usize) -> io::Result<()> {
-        let wanted = 2 * file_bytes as u64 + RESERVE_BYTES;
+        self.grow(file_bytes, u64::MAX).await.map(drop)
+    }
+
+    /// Fills the reserve by at most `step` bytes. Returns whether it has grown.
+    async fn grow(&self, file_bytes: usize, step: u64) -> io::Result<bool> {
         let file = File::open(&self.path, &OpenOptions::new().write(true).create(true)).await?;
         let there = file.len().await?;
-        if there >= wanted {
-            return Ok(());
+        let more = (round_up(2 * file_bytes) as u64 + RESERVE_BYTES).saturating_sub(there).min(step);
+        if more == 0 {
+            return Ok(false);
         }
-        let filled = match file.allocate(there, wanted - there).await {
+        let filled = match file.allocate(there, more).await {
             // Some file systems do not support this. Then zeros are written.
             Err(error) if error.kind() == ErrorKind::Unsupported => {
                 let mut zeros = BytesMut::new();
-                zeros.put_bytes(0, (wanted - there) as usize);
+                zeros.put_bytes(0, more as usize);
                 file.write_at(vec![zeros.freeze()], there, Sync::None).await
             }
             filled => filled,
@@ -63,16 +69,19 @@ impl Reserve {
             // Some of the space may be allocated, and other files need it more.
             file.truncate(there).await?;
         }
-        filled
+        filled.map(|()| true)
     }
 
     /// Replaces the file at `path` atomically, like [`fs::replace`]. On a full disk it uses the reserve. The
     /// reserve may be gone afterwards: call [`fill`](Reserve::fill).
     pub async fn replace(&self, path: &Path, contents: &[u8]) -> io::Result<()> {
         match fs::replace(path, contents).await {
-            Err(error) if is_full(&error) => {}
-            replaced => return replaced,
+            Err(error) if is_full(&error) => self.replace_on_full_disk(path, contents).await,
+            replaced => replaced,
         }
+    }
+
+    async fn replace_on_full_disk(&self, path: &Path, contents: &[u8]) -> io::Result<()> {
         reached("file replaced from the reserve");
         match self.turn_into(path, contents).await {
             Err(error) if is_full(&error) || error.kind() == ErrorKind::NotFound => {
@@ -120,22 +129,60 @@ impl Reserve {
 }
 
 /// Replaces both copies of a file in `folder` durably. The second copy is replaced only when the first is on
-/// stable storage, so a crash leaves at least one complete copy. On a full disk, each uses its own reserve.
+/// stable storage, so a crash leaves at least one complete copy. On a full disk, each uses a reserve.
 ///
 /// # Errors
 /// The first error. Each copy has either the old or the new content.
 pub async fn replace_copies(folder: &Path, copies: &[PathBuf], contents: &[u8]) -> io::Result<()> {
     let reserves = Reserve::both_of(folder);
     assert!(copies.len() <= reserves.len(), "each copy has a reserve of its own");
+    let mut turn = None;
     for (path, reserve) in copies.iter().zip(&reserves) {
-        reserve.replace(path, contents).await?;
-    }
-    for reserve in &reserves {
-        if let Err(error) = reserve.fill(contents.len()).await {
-            tracing::debug!(path = %reserve.path().display(), %error, "no space could be reserved");
+        match fs::replace(path, contents).await {
+            Err(error) if is_full(&error) => {
+                if turn.is_none() {
+                    turn = Some(fs::take_turn(folder).await);
+                }
+                match reserve.replace_on_full_disk(path, contents).await {
+                    // What the second reserve has left is enough for the second copy too.
+                    Err(error) if is_full(&error) => reserves[1].replace_on_full_disk(path, contents).await?,
+                    replaced => replaced?,
+                }
+            }
+            replaced => replaced?,
         }
     }
-    Ok(())
+    let _turn = match turn {
+        Some(turn) => turn,
+        None => fs::take_turn(folder).await,
+    };
+    refill(folder, &reserves, contents.len()).await
+}
+
+/// Fills the reserves. On a full disk they share what is free, because flushes would take it otherwise, and
+/// the next replacement would find nothing. Only a failed sync is an error.
+async fn refill(folder: &Path, reserves: &[Reserve; 2], file_bytes: usize) -> io::Result<()> {
+    let (mut step, mut has_grown) = ((2 * file_bytes as u64 + RESERVE_BYTES).next_power_of_two(), false);
+    let mut is_short = false;
+    while step >= BLOCK_BYTES as u64 {
+        for reserve in reserves {
+            match reserve.grow(file_bytes, step).await {
+                Ok(grown) => has_grown |= grown,
+                Err(error) => is_short |= is_full(&error),
+            }
+        }
+        step = if is_short { step / 2 } else { 0 };
+    }
+    if !has_grown {
+        return Ok(());
+    }
+    // A start after a power failure needs them too.
+    for reserve in reserves {
+        if let Ok(file) = File::open(&reserve.path, &OpenOptions::new().write(true)).await {
+            file.sync_all().await?;
+        }
+    }
+    fs::sync_dir(folder).await
 }
 
 /// Like [`replace_copies`], for changes that need more space and free none: it leaves the reserves to the
@@ -148,9 +195,11 @@ pub async fn replace_copies_in_free_space(
     copies: &[PathBuf],
     contents: &[u8],
 ) -> io::Result<()> {
+    let turn = fs::take_turn(folder).await;
     for reserve in Reserve::both_of(folder) {
         reserve.fill(contents.len()).await?;
     }
+    drop(turn);
     // Both new files exist before the first copy is replaced.
     let new: Vec<PathBuf> = copies.iter().map(|path| path.with_added_extension("tmp")).collect();
     for path in &new {
@@ -240,6 +289,34 @@ mod tests {
             disk.set_faults(DiskFaults::default());
             replace_copies_in_free_space(folder, &copies, b"more").await.unwrap();
         });
+    }
+
+    #[test]
+    fn files_that_share_the_reserves_are_replaced_at_the_same_time_on_a_full_disk() {
+        for seed in 0..20 {
+            let simulation = Simulation::new(seed);
+            let disk = simulation.disk();
+            let replace = async |name: &str, bytes: usize| {
+                let copies = ["", ".copy"].map(|end| PathBuf::from(format!("/data/{name}{end}")));
+                let contents = name.repeat(bytes).into_bytes();
+                replace_copies(Path::new("/data"), &copies, &contents).await.unwrap();
+                for copy in copies {
+                    assert!(fs::read(copy).await.unwrap() == contents, "{name} has other contents");
+                }
+            };
+            simulation.run(async {
+                fs::create_dir_all("/data").await.unwrap();
+                replace("a", 10).await;
+                replace("b", 10).await;
+                for round in 1..6 {
+                    // Other writers take all space that is free.
+                    disk.set_faults(DiskFaults { full_after_bytes: Some(0), ..DiskFaults::default() });
+                    let other = ringlog_reactor::spawn(async move { replace("a", 10).await });
+                    replace("b", 5000 * round).await;
+                    other.await;
+                }
+            });
+        }
     }
 
     #[test]

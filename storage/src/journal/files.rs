@@ -74,6 +74,14 @@ impl JournalFiles {
         self.state.borrow_mut().free.push_back(file);
     }
 
+    /// Adds the files with the frames of an earlier start, in order, each with its last frame. The next frame
+    /// begins at `position` of the last file.
+    pub(crate) fn resume(&self, mut used: Vec<(JournalFile, CommitSeq)>, position: u64) {
+        let mut state = self.state.borrow_mut();
+        state.active = used.pop().map(|(file, _)| Active { file, position });
+        state.full = used.into_iter().map(|(file, last)| Full { file, last }).collect();
+    }
+
     /// The longest frame that fits, if frames with the lengths `waiting` are written first.
     pub(crate) fn room_after(&self, waiting: impl Iterator<Item = usize>) -> usize {
         let state = self.state.borrow();
@@ -170,7 +178,7 @@ pub(crate) async fn name(dir: &Path, number: u32) -> Result<(), StoreError> {
     fs::sync_dir(dir).await.map_err(StoreError::io(SYNCING, dir))
 }
 
-/// Opens a journal file of an earlier generation after it was renamed.
+/// Opens a journal file of an earlier start.
 pub(crate) async fn open_recycled(path: &Path) -> Result<JournalFile, StoreError> {
     let options = OpenOptions::new().write(true).direct(true);
     let file = File::open(path, &options).await.map_err(StoreError::io("opening", path))?;

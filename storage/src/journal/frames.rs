@@ -132,6 +132,12 @@ impl Journal {
         }
     }
 
+    /// Goes on after the frames of an earlier start, which are on stable storage.
+    pub(crate) fn resume_after(&mut self, last: CommitSeq) {
+        assert_eq!(self.next, 1, "no frame was opened yet");
+        (self.durable, self.next) = (last.0, last.0 + 1);
+    }
+
     /// Keeps the last `bytes` bytes of the journal for one partition. A frame must fit into a file beside
     /// them.
     pub(crate) fn keep_room(&mut self, partition: PartitionId, bytes: usize, file_bytes: usize) {

@@ -17,7 +17,7 @@ use bytes::{Bytes, BytesMut};
 use ringlog_reactor::marks::reached;
 
 use crate::limits::CHUNK_BYTES;
-use crate::partition::{ChunkId, Partition};
+use crate::partition::{ChunkId, Partition, RECOVERED_CHUNK};
 
 struct Chunk {
     id: ChunkId,
@@ -91,6 +91,13 @@ impl LogMemory {
         self.spare = ringlog_reactor::aligned(need);
         self.open = Some(self.new_chunk(need as u64));
         self.excess = self.excess.max(self.bytes.saturating_sub(self.limit));
+    }
+
+    /// Counts the entries that recovery has left in memory. Call it before any chunk is opened.
+    pub(crate) fn add_recovered(&mut self, partitions: Vec<Rc<Partition>>) {
+        let bytes = partitions.iter().map(|partition| partition.unflushed_bytes() as u64).sum();
+        self.chunks.push_back(Chunk { id: RECOVERED_CHUNK, bytes, partitions });
+        (self.bytes, self.excess) = (bytes, bytes.saturating_sub(self.limit));
     }
 
     /// Only a single chunk may be larger than the limit, next to the open one.

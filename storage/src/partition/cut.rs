@@ -137,6 +137,11 @@ impl Partition {
         self.note_rolled();
     }
 
+    /// Sets the frame with the record of the last cut, for a start that goes on with its old journal.
+    pub(crate) fn set_last_cut(&self, sequence: u64) {
+        self.last_cut.set(sequence);
+    }
+
     /// Whether recovery found that the log was cut, and that there is no segment after the cut.
     pub(crate) fn lacks_active_segment(&self) -> bool {
         self.active_segment().is_some_and(|last| last.is_sealed())

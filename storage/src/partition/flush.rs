@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 use ringlog_reactor::marks::reached;
 
-use super::Partition;
+use super::{Partition, RECOVERED_CHUNK};
 use crate::error::StoreError;
 use crate::flush::partition_folders;
 use crate::limits::FLUSH_WRITE_BYTES;
@@ -60,6 +60,9 @@ impl Partition {
             return Ok(());
         }
         self.tail.borrow_mut().flushed(entries.len());
+        if self.is_replayed.get() && self.has_flushed_chunk(RECOVERED_CHUNK) {
+            self.is_replayed.set(false);
+        }
         self.ends.flushed_end.set(next_offset);
         self.files.unsynced.set(true);
         self.grown.set(true);
@@ -174,7 +177,6 @@ impl Partition {
 
     /// Removes from memory the entries that recovery has flushed.
     pub(crate) fn drop_flushed_tail(&self) {
-        self.tail.borrow_mut().evict_chunk(0);
-        self.is_replayed.set(false);
+        self.tail.borrow_mut().evict_chunk(RECOVERED_CHUNK);
     }
 }

@@ -47,7 +47,7 @@ use ringlog_reactor::{Notified, Notify};
 
 pub(crate) use cut::CutSegments;
 pub use role::Role;
-pub(crate) use tail::{ChunkId, TailEntry};
+pub(crate) use tail::{ChunkId, RECOVERED_CHUNK, TailEntry};
 
 use crate::config::{PartitionConfig, PartitionSpec, StoreConfig, TopicAck};
 use crate::error::AppendError;
@@ -541,7 +541,7 @@ impl Partition {
             base_offset: header.base_offset,
             last_offset: header.last_offset(),
             max_timestamp: header.max_timestamp,
-            chunk: 0,
+            chunk: RECOVERED_CHUNK,
             bytes,
         };
         let is_forgotten = mutant("epochs-from-checkpoint-only");

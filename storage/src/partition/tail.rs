@@ -15,6 +15,8 @@ use crate::types::ReadBatches;
 
 /// The number of a chunk of log memory. Later chunks have larger numbers.
 pub(crate) type ChunkId = u64;
+/// The chunk of the entries that recovery has read from a journal. It is before all others.
+pub(crate) const RECOVERED_CHUNK: ChunkId = 0;
 
 pub(crate) struct TailEntry {
     pub(crate) base_offset: i64,

@@ -34,15 +34,26 @@ pub(super) async fn apply(
             apply_file(journal, plan, frames, partitions, summary).await?;
         }
     }
+    begin_missing_segments(partitions).await?;
+    if mutant("replayed-unsynced") {
+        return Ok(());
+    }
+    sync_all(partitions.values().filter(|partition| partition.is_unsynced())).await?;
+    Ok(())
+}
+
+/// Gives each log that was cut a synced segment at its end, because a checkpoint must name one.
+pub(super) async fn begin_cut_segments(partitions: &Partitions) -> Result<(), StoreError> {
+    begin_missing_segments(partitions).await?;
+    sync_all(partitions.values().filter(|partition| partition.is_unsynced())).await
+}
+
+async fn begin_missing_segments(partitions: &Partitions) -> Result<(), StoreError> {
     for partition in partitions.values().filter(|partition| partition.lacks_active_segment()) {
         if partition.quarantined().is_none() {
             partition.begin_active_segment().await?;
         }
     }
-    if mutant("replayed-unsynced") {
-        return Ok(());
-    }
-    sync_all(partitions.values().filter(|partition| partition.is_unsynced())).await?;
     Ok(())
 }
 
@@ -164,7 +175,7 @@ fn apply_entry(
     Ok(())
 }
 
-fn changed(journal: &OldJournal, frame: &FrameAt, what: String) -> RecoveryError {
+pub(super) fn changed(journal: &OldJournal, frame: &FrameAt, what: String) -> RecoveryError {
     let error =
         io::Error::new(io::ErrorKind::InvalidData, format!("read differently the second time: {what}"));
     StoreError::io("reading", &journal.files[frame.file])(error).into()

@@ -41,7 +41,7 @@ pub(crate) struct OldJournal {
     /// file.
     newest: (u64, usize),
     /// Both copies of the checkpoint name the same first frame that is needed.
-    is_agreed: bool,
+    pub(super) is_agreed: bool,
     /// The frame headers that the checkpoint has not freed, sorted by sequence.
     pub(crate) frames: Vec<FrameAt>,
 }
@@ -57,14 +57,15 @@ pub(crate) struct FrameAt {
     pub(crate) offset: u64,
 }
 
-/// Finds the journals of the previous generation.
+/// Finds the journals of the previous generation: all of them, or `only` that of one shard.
 pub(super) async fn find(
     config: &StoreConfig,
+    only: Option<u32>,
     summary: &mut RecoverySummary,
 ) -> Result<Journals, RecoveryError> {
     let mut found = Journals { journals: Vec::new(), checkpoint_lost: false, last_written_ms: None };
     let Some(previous) = config.previous else { return Ok(found) };
-    for shard in 0..previous.shards {
+    for shard in (0..previous.shards).filter(|shard| only.is_none_or(|only| only == *shard)) {
         if shard != config.shard && mutant("other-journals-unread") {
             continue;
         }

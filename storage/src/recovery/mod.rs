@@ -12,6 +12,7 @@
 //!   moved or deleted.
 //! - Recovering twice has the same result as recovering once. The needed files of the old generation are only
 //!   read, and the new checkpoint is written last.
+//! - On a full disk, `resume` leaves the entries in the old journals.
 
 mod apply;
 mod journals;
@@ -19,12 +20,14 @@ mod partition_state;
 mod plan;
 mod proof;
 mod quarantine;
+mod recovered;
+mod resume;
 mod summary;
+mod survey;
 mod verify;
 mod watermarks;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::rc::Rc;
 
 use ringlog_reactor::marks::reached;
@@ -43,32 +46,35 @@ use crate::types::PartitionId;
 pub(crate) use apply::read as read_journals;
 use journals::Journals;
 pub(crate) use partition_state::PartitionState;
-use partition_state::PartitionStates;
-use plan::Plan;
+pub use recovered::Recovered;
+pub(crate) use recovered::ResumedJournal;
 pub use summary::{Damage, RecoverySummary};
+pub(crate) use survey::{Survey, survey};
 
-/// The log of a shard after recovery. All entries are in segments, and no appends are possible yet.
-pub struct Recovered {
-    pub(crate) config: StoreConfig,
-    pub(crate) identity: JournalIdentity,
-    pub(crate) partitions: BTreeMap<PartitionId, Rc<Partition>>,
-    pub(crate) shared: Shared,
-    pub(crate) journal_damaged: bool,
-    /// Segment files that were put aside, of partitions without damage.
-    pub(crate) unsynced: Vec<PathBuf>,
+/// Where a recovery finds space for the entries of the journals. A node tries the ways in this order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Way {
+    /// They are moved into segments, and a new generation begins.
+    InFreeSpace,
+    /// They stay where they are, and the previous generation goes on. The node must have as many shards as it
+    /// had. [`StoreConfig::generation`] is only the leader epoch, and its folder is not needed.
+    InOldJournals,
+    /// A new generation begins, with the space of reserves and of journal files: see [`recover`].
+    AtAnyCost,
 }
 
-impl Recovered {
-    /// Leaves the old journals as they are, because they must be kept ([`RecoverySummary::journal_damaged`]).
-    /// Call it if any shard has reported that.
-    pub fn keep_journals(&mut self) {
-        self.journal_damaged = true;
-    }
-}
-
-impl std::fmt::Debug for Recovered {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Recovered").field("config", &self.config).finish_non_exhaustive()
+/// Recovers this shard's partitions in one way: see [`recover`]. If the disk is full, the next way can be
+/// tried.
+pub async fn recover_in(
+    way: Way,
+    config: StoreConfig,
+    partitions: Vec<PartitionSpec>,
+) -> Result<(Recovered, RecoverySummary), RecoveryError> {
+    match way {
+        Way::InFreeSpace => recover_once(config, partitions, false).await,
+        Way::InOldJournals => resume::resume(config, partitions).await,
+        Way::AtAnyCost => recover(config, partitions).await,
     }
 }
 
@@ -146,69 +152,9 @@ async fn recover_once(
     applied.map_err(|error| error.on_full_disk(needed))?;
     watermarks::restore(&journals, &plan, &partitions).await;
     let identity = write_checkpoint(&config, &partitions).await?;
-    summary.quarantined = quarantined(&partitions);
-    log_damage(&config, &partitions, &summary);
-    let journal_damaged = summary.journal_damaged;
-    Ok((Recovered { config, identity, partitions, shared, journal_damaged, unsynced }, summary))
-}
-
-/// The state of the data folder, with all damage.
-pub(crate) struct Survey {
-    pub(crate) journals: Journals,
-    pub(crate) states: PartitionStates,
-    pub(crate) plan: Plan,
-}
-
-/// The first half of a recovery, which changes nothing. Damage is added to `summary`. With `thorough`, it
-/// also reads folders that are empty according to the checkpoint.
-pub(crate) async fn survey(
-    config: &StoreConfig,
-    partitions: Vec<PartitionSpec>,
-    shared: &Shared,
-    summary: &mut RecoverySummary,
-    thorough: bool,
-) -> Result<Survey, RecoveryError> {
-    let journals = journals::find(config, summary).await?;
-    let mut states = partition_state::known(config, partitions, &journals, summary)?;
-    let plan = verify::verify(&journals, &mut states, summary).await?;
-    quarantine::examine(config, &journals, &mut states).await?;
-    partition_state::inspect(config, &mut states, &plan, shared, summary, thorough).await?;
-    Ok(Survey { journals, states, plan })
-}
-
-/// Logs all damage, at every start.
-fn log_damage(
-    config: &StoreConfig,
-    partitions: &BTreeMap<PartitionId, Rc<Partition>>,
-    summary: &RecoverySummary,
-) {
-    summary.damage.iter().for_each(|damage| tracing::error!(shard = config.shard, %damage, "damage found"));
-    for copy in &summary.spare_copies {
-        tracing::warn!(
-            shard = config.shard,
-            %copy,
-            "a damaged copy: the other one is used, and both are written again at the first checkpoint"
-        );
-    }
-    for partition in partitions.values() {
-        let Some(reason) = partition.quarantined() else { continue };
-        let (topic, number, end) =
-            (partition.spec().topic_name, partition.id().partition, partition.log_end());
-        tracing::error!(
-            %topic,
-            partition = number,
-            reason,
-            "quarantined: no appends, served up to offset {end}"
-        );
-    }
-}
-
-fn quarantined(partitions: &BTreeMap<PartitionId, Rc<Partition>>) -> Vec<PartitionId> {
-    partitions
-        .values()
-        .filter(|partition| partition.quarantined().is_some())
-        .map(|partition| partition.id())
-        .collect()
+    let recovered = Recovered::new(config, identity, partitions, shared);
+    recovered.report_damage(&mut summary);
+    Ok((Recovered { journal_damaged: summary.journal_damaged, unsynced, ..recovered }, summary))
 }
 
 /// Writes the first checkpoint of the new generation, with the salt of its journal.

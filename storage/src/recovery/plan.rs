@@ -1,6 +1,6 @@
 //! What must be replayed, and the contents of a frame.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use super::journals::FrameAt;
@@ -22,6 +22,8 @@ pub(crate) struct Plan {
     pub(crate) cuts: BTreeMap<PartitionId, u64>,
     /// The cuts of each partition since its checkpoint, in order.
     pub(crate) followed_cuts: BTreeMap<PartitionId, Vec<FollowedCut>>,
+    /// The partitions in the frames that no checkpoint names, and that this shard does not have.
+    pub(crate) foreign: BTreeSet<PartitionId>,
 }
 
 /// A cut record after the checkpoint.
@@ -61,6 +63,15 @@ impl FrameItem {
         match self {
             FrameItem::Entry(entry) => entry.sound,
             FrameItem::SegmentCommit(_) | FrameItem::Cut(_) => true,
+        }
+    }
+
+    /// The partition.
+    pub(super) fn id(&self) -> PartitionId {
+        match self {
+            FrameItem::Entry(entry) => entry.entry.id(),
+            FrameItem::SegmentCommit(commit) => commit.id,
+            FrameItem::Cut(cut) => cut.id,
         }
     }
 

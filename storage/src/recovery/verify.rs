@@ -15,7 +15,7 @@ use crate::types::PartitionId;
 
 use bytes::Bytes;
 use ringlog_reactor::marks::{mutant, reached};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 /// What is known about the end of a partition's log.
@@ -50,6 +50,7 @@ struct Verifier<'a> {
     /// that was kept is in segments.
     wrong: BTreeMap<PartitionId, Wrong>,
     followed_cuts: BTreeMap<PartitionId, Vec<FollowedCut>>,
+    foreign: BTreeSet<PartitionId>,
     summary: &'a mut RecoverySummary,
 }
 
@@ -72,15 +73,15 @@ pub(super) async fn verify(
     for state in states.values().filter(|state| state.spec.config.is_replicated) {
         tracked.entry(state.spec.id).and_modify(|tracked| tracked.may_be_cut = true);
     }
-    let mut verifier =
-        Verifier { states, tracked, wrong: BTreeMap::new(), followed_cuts: BTreeMap::new(), summary };
+    let (wrong, followed_cuts, foreign) = Default::default();
+    let mut verifier = Verifier { states, tracked, wrong, followed_cuts, foreign, summary };
     let (mut frames, mut torn) = (Vec::new(), Vec::new());
     for (number, journal) in journals.journals.iter().enumerate() {
         frames.push(verifier.journal(number, journal, &mut torn).await?);
     }
     let ends = verifier.tracked.iter().map(|(id, tracked)| (*id, tracked.end)).collect();
     let cuts = verifier.tracked.iter().map(|(id, tracked)| (*id, tracked.last_cut)).collect();
-    Ok(Plan { frames, torn, ends, cuts, followed_cuts: verifier.followed_cuts })
+    Ok(Plan { frames, torn, ends, cuts, followed_cuts: verifier.followed_cuts, foreign: verifier.foreign })
 }
 
 impl Verifier<'_> {
@@ -140,6 +141,9 @@ impl Verifier<'_> {
     /// Updates the end of each partition's log with the entries of a complete frame.
     fn accept(&mut self, journal: &OldJournal, frame: &FrameAt, items: &[FrameItem]) {
         for item in items {
+            if !self.tracked.contains_key(&item.id()) {
+                self.foreign.insert(item.id());
+            }
             let FrameEntry { at, entry, sound } = match item {
                 FrameItem::Entry(entry) => entry,
                 FrameItem::SegmentCommit(commit) => {

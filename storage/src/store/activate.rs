@@ -1,7 +1,7 @@
 //! Starts a store after its log was recovered.
 //!
 //! Invariant: this runs only after the metadata names the new generation durably. So nothing in the old
-//! journals is needed any more.
+//! journals is needed any more, unless the shard goes on with its old journal.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -19,33 +19,38 @@ use crate::journal::files::{self, JournalFile};
 use crate::journal::frames::Journal;
 use crate::limits::BLOCK_BYTES;
 use crate::limits::MAX_FRAME_BYTES;
-use crate::recovery::Recovered;
-use crate::stats::count;
+use crate::recovery::{Recovered, ResumedJournal};
 use crate::store::Store;
 use crate::store::inner::Inner;
 use crate::{compaction, retention};
 
 impl Recovered {
-    /// Opens the journal of the new generation and starts the store's tasks on this core. Call it after every
+    /// Opens the journal and starts the store's tasks on this core. Call it after every
     /// shard has recovered and the metadata names the new generation durably.
-    pub async fn activate(self) -> Result<Store, StoreError> {
+    pub async fn activate(mut self) -> Result<Store, StoreError> {
         let is_new = self.config.previous.is_none_or(|previous| previous.generation < self.config.generation);
         assert!(is_new, "only the journals of an earlier generation are reused");
         // All their acknowledged entries were in the journal, and are in other segments now.
         partition_folders::remove_aside(&self.shared.descriptors, &self.unsynced).await;
-        let recycled = self.recycle().await?;
+        let resumed = self.resumed.take();
+        let recycled = if resumed.is_none() { self.recycle().await? } else { Vec::new() };
         let Recovered { config, identity, partitions, shared, .. } = self;
         let max_frame_bytes = MAX_FRAME_BYTES.min(config.journal_file_bytes as usize - BLOCK_BYTES);
         let journal = Journal::new(identity, config.tail_bytes, max_frame_bytes);
         let inner = Rc::new(Inner::new(config, journal, partitions, shared));
-        let mut files = recycled.len() as u32;
+        let mut missing = Vec::from_iter(recycled.len() as u32..inner.config.journal_files);
         recycled.into_iter().for_each(|file| inner.committer.files.add(file));
-        if files == 0 {
-            let file = files::make(&inner.dir, 0, inner.config.journal_file_bytes).await?;
-            files::name(&inner.dir, 0).await?;
-            inner.committer.files.add(file);
-            count(&inner.shared.counters.journal_files_made);
-            files = 1;
+        if let Some(resumed) = resumed {
+            missing = resume(&inner, resumed).await?;
+        }
+        // The first free file gets its space before any flush does.
+        if let Some(number) = missing.first().filter(|_| inner.committer.files.are_short()) {
+            match checkpoint::make_file(&inner, *number).await {
+                Ok(()) => drop(missing.remove(0)),
+                // Space may be freed later, for example by the removal of the old generation.
+                Err(error) if error.is_disk_full() && inner.config.previous.is_some() => {}
+                Err(error) => return Err(error),
+            }
         }
         spawn(commit::run(Rc::clone(&inner))).detach();
         spawn(checkpoint::run(Rc::clone(&inner))).detach();
@@ -53,7 +58,7 @@ impl Recovered {
         spawn(retention::run(Rc::clone(&inner))).detach();
         spawn(watermarks::run(Rc::clone(&inner))).detach();
         spawn(compaction::run(Rc::clone(&inner))).detach();
-        spawn(checkpoint::make_files(Rc::clone(&inner), files)).detach();
+        spawn(checkpoint::make_files(Rc::clone(&inner), missing)).detach();
         Ok(Store { inner })
     }
 
@@ -95,6 +100,36 @@ impl Recovered {
         let fits = entries.into_iter().filter(|entry| is_journal_file(&entry.name) && entry.len == wanted);
         Ok(fits.map(|entry| entry.name).collect())
     }
+}
+
+/// Goes on with the journal of the previous generation. Returns the numbers of its missing files.
+async fn resume(inner: &Inner, resumed: ResumedJournal) -> Result<Vec<u32>, StoreError> {
+    let ResumedJournal { used, position, free, missing, journal_from, departed } = resumed;
+    let last = used.last().map(|(_, last)| *last).unwrap_or_default();
+    let mut opened = Vec::new();
+    for (path, last) in used {
+        opened.push((files::open_recycled(&path).await?, last));
+    }
+    inner.committer.files.resume(opened, position);
+    for path in free {
+        inner.committer.files.add(files::open_recycled(&path).await?);
+    }
+    inner.flusher.journal_from.set(journal_from);
+    inner.flusher.departed.replace(departed.into_iter().map(|id| (id, last)).collect());
+    let partitions = inner.partitions.borrow();
+    let unflushed: Vec<_> =
+        partitions.values().filter(|partition| partition.has_unflushed()).cloned().collect();
+    unflushed.iter().for_each(|partition| inner.flusher.note_dirty(partition));
+    let mut journal = inner.committer.journal.borrow_mut();
+    journal.resume_after(last);
+    journal.memory().add_recovered(unflushed);
+    // The file of the high watermarks is written again from its beginning.
+    let replicas = partitions.values().filter(|partition| partition.config().is_replicated);
+    replicas.for_each(|partition| inner.watermarks.note(partition));
+    // The first checkpoint that succeeds shows that there is space again.
+    inner.health.set_disk_full(true);
+    inner.flusher.request_checkpoint();
+    Ok(missing)
 }
 
 fn is_journal_file(name: &str) -> bool {

@@ -48,7 +48,7 @@ impl Inner {
         partitions: BTreeMap<PartitionId, Rc<Partition>>,
         shared: Shared,
     ) -> Inner {
-        let dir = layout::shard_dir(&config.data_dir, config.generation, config.shard);
+        let dir = layout::shard_dir(&config.data_dir, journal.identity().generation, config.shard);
         let committer = Committer::new(journal, config.journal_file_bytes);
         let flusher = Flusher::new(&dir);
         let held_up = vec![shared.agenda.wake().clone(), committer.committed.clone(), committer.room.clone()];

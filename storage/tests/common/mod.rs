@@ -10,6 +10,7 @@ pub mod lost_end;
 pub mod not_now;
 pub mod random_damage;
 pub mod replicas;
+pub mod resumed;
 pub mod rot;
 pub mod scenarios;
 pub mod side_files;

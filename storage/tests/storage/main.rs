@@ -9,6 +9,7 @@ mod misplaced;
 mod not_now;
 mod replica;
 mod restart;
+mod resumed;
 mod retention;
 mod rot;
 mod scenarios;

@@ -1,7 +1,12 @@
 //! A node on a full disk. Operations that free space work, and refused operations succeed when there is space
 //! again.
 
+use ringlog_reactor::fs;
+
 use super::*;
+use crate::metadata::load::Metadata;
+use crate::metadata::node_file::NODE_FILE;
+use crate::node::resumed::begin_generation;
 use crate::offline::{self, OfflineError};
 
 const VALUE_BYTES: usize = 200 << 10;
@@ -136,16 +141,63 @@ fn a_start_on_a_full_disk_takes_the_space_of_what_the_journal_needs_no_more() {
     }
 }
 
+/// There is only one journal file, and it is in use.
+fn one_journal_file() -> BrokerConfig {
+    let storage = StorageSizes { journal_file_bytes: 4 << 20, journal_files: 1, ..StorageSizes::default() };
+    BrokerConfig { storage, ..config() }
+}
+
+#[test]
+fn a_node_starts_on_a_full_disk_with_its_old_shards_and_frees_the_space() {
+    let simulation = Simulation::new(13);
+    let disk = simulation.disk();
+    let end = simulation.run(fill_and_be_killed(disk.clone(), one_journal_file()));
+    for shards in [1, 3, 1] {
+        let again = Simulation::with_disk(14, disk.clone());
+        leave(&disk, 0);
+        again.run(async {
+            let node = SimNode::start_as(one_journal_file(), shards).await;
+            assert_eq!(ends_of(node.address).await.unwrap()[0], end);
+        });
+        again.crash();
+    }
+    Simulation::with_disk(15, disk).run(async {
+        let node = SimNode::start_as(one_journal_file(), 1).await;
+        delete_topic(&mut node.connect().await, "orders").await;
+        sleep(Duration::from_secs(3)).await;
+        let (mut client, handle) = node.create_and_open(1).await;
+        let appended =
+            timeout(Duration::from_secs(20), append(&mut client, handle, batch_of(&["new"]))).await;
+        assert_eq!(appended.ok(), Some(0));
+        drop(client);
+        node.stop().await;
+        // Earlier versions refuse format 5.
+        let folder = config().data_dir;
+        let format = async || NODE_FILE.open(&fs::read(folder.join("metadata")).await.unwrap()).unwrap().0;
+        let last_start = async || Metadata::load(&folder).await.unwrap().metadata.node.last_start();
+        assert_eq!((format().await, last_start().await), (5, 6));
+        begin_generation(&one_journal_file()).await;
+        assert_eq!((format().await, last_start().await), (3, 6));
+        assert!(!fs::exists(folder.join("journal/0000000002")).await.unwrap());
+        let node = SimNode::start_as(one_journal_file(), 1).await;
+        let (mut client, handle) = node.open().await;
+        assert_eq!(high_watermark(&mut client, handle, 0).await, 1);
+    });
+}
+
 #[test]
 fn a_folder_on_a_full_disk_says_what_a_start_needs_and_a_topic_of_it_can_be_deleted() {
-    // There is only one journal file, and it is in use.
-    let storage = StorageSizes { journal_file_bytes: 4 << 20, journal_files: 1, ..StorageSizes::default() };
-    let config = || BrokerConfig { storage, ..config() };
+    let config = one_journal_file;
     let simulation = Simulation::new(13);
     simulation.run(fill_and_be_killed(simulation.disk(), config()));
     let again = Simulation::with_disk(14, simulation.disk());
-    leave(&again.disk(), 0);
+    // A corrupt journal cannot go on.
+    let journal = again.disk().files().into_iter().find(|(path, _)| path.ends_with("journal-0"));
+    let without_header = journal.unwrap().0.with_file_name("journal-1");
     again.run(async {
+        leave(&again.disk(), 5 << 20);
+        fs::replace(without_header, &vec![0; 4 << 20]).await.unwrap();
+        leave(&again.disk(), 0);
         for _ in 0..3 {
             let refused = serve(config(), 1, |_| (), std::future::ready(())).await.unwrap_err().to_string();
             assert!(refused.contains("bytes from the journals"), "{refused}");
@@ -153,9 +205,8 @@ fn a_folder_on_a_full_disk_says_what_a_start_needs_and_a_topic_of_it_can_be_dele
         let folder = config().data_dir;
         assert!(matches!(offline::delete(&folder, "other").await, Err(OfflineError::Unknown(_))));
         offline::delete(&folder, "orders").await.unwrap();
-        let (node, mut client, handle) = start_and_open(1).await;
-        assert_eq!(produce_at_last(&mut client, handle).await, 0);
-        drop(client);
+        let node = SimNode::start(1).await;
+        assert_eq!(topic_count(&mut node.connect().await).await, 0);
         node.stop().await;
     });
 }

@@ -8,6 +8,7 @@ mod emptied;
 mod folders;
 mod followed;
 mod full_disks;
+mod full_starts;
 mod growing;
 mod kafka;
 mod levels;

@@ -1,0 +1,182 @@
+//! One try to recover the data folder: the metadata files, all shards, and the change to the new generation.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use ringlog_reactor::marks::mutant;
+use ringlog_reactor::{fs, memory};
+use ringlog_security::access::Access;
+use ringlog_storage::{
+    Damage, FolderTurn, PreviousGeneration, RecoveryError, RecoverySummary, StoreError, Way,
+    abandon_generations, is_full, keep_damaged_generation, last_topic_id, make_generation,
+    prepare_generation, remove_generation,
+};
+
+use super::errors::StartError;
+use super::folder::{end_accepted_loss, find_folders};
+use super::membership::{Member, make_metadata_log};
+use crate::config::BrokerConfig;
+use crate::control::controller::HOME_SHARD;
+use crate::metadata::error::MetadataError;
+use crate::metadata::hosted_topic::HostedTopic;
+use crate::metadata::load::{Metadata, ReadMetadata};
+use crate::metadata::this_node::{Addresses, ThisNode};
+use crate::peers::{PeerError, PeerMessage, Peers, RecoveryPlan};
+
+/// Why a try has failed.
+pub(super) struct NotUp {
+    pub(super) error: StartError,
+    /// Another [`Way`] may succeed.
+    pub(super) is_disk_full: bool,
+}
+
+/// Reads the metadata files, and writes those that must exist before the start can continue. Also returns the
+/// damaged copies.
+async fn load_metadata(
+    data_dir: &Path,
+    member: Option<&Member>,
+) -> Result<(Metadata, Vec<Damage>), MetadataError> {
+    let ReadMetadata { mut metadata, damaged, lacks_cluster_file } = Metadata::load(data_dir).await?;
+    if let Some(member) = member {
+        member.complete(&mut metadata);
+    }
+    let mut damaged_copies = Vec::new();
+    for (path, reason) in damaged {
+        let copy = Damage { path, offset: 0, partition: None, reason };
+        tracing::warn!(%copy, "one copy is damaged; the other one is used, and both are written again");
+        // An interrupted first start may have written only one copy.
+        if fs::exists(&copy.path).await? {
+            damaged_copies.push(copy);
+        }
+    }
+    if lacks_cluster_file {
+        // The cluster's file must exist before the node's file has the current format.
+        metadata.cluster.store(data_dir).await?;
+    }
+    if metadata.node.generation == 0 {
+        // From now on the folder belongs to Ringlog. If this first start is interrupted, the next one accepts
+        // the files that it left.
+        metadata.node.store(data_dir).await?;
+    }
+    Ok((metadata, damaged_copies))
+}
+
+/// Recovers all shards, writes the new generation into the node's file, and activates the shards.
+pub(super) async fn bring_up(
+    config: &BrokerConfig,
+    way: Way,
+    addresses: Addresses,
+    open_files: usize,
+    peers: &Peers,
+    mut member: Option<&mut Member>,
+) -> Result<(Metadata, Vec<RecoverySummary>), NotUp> {
+    let data_dir = config.data_dir.as_path();
+    let in_folder = |source| metadata_failed(data_dir, source);
+    let (mut metadata, damaged_copies) =
+        load_metadata(data_dir, member.as_deref()).await.map_err(in_folder)?;
+    let (previous, last) = (metadata.node.previous(), metadata.node.last_start());
+    find_folders(data_dir, previous, &metadata.node.hosted).await.map_err(failed(data_dir))?;
+    if member.is_some() {
+        make_metadata_log(data_dir).await.map_err(failed(data_dir))?;
+    }
+    let (generation, is_resumed) = (last + 1, way == Way::InOldJournals);
+    prepare_folders(way, data_dir, metadata.node.generation, generation).await.map_err(failed(data_dir))?;
+    // A topic whose creation failed may have left a folder. Its id must not be given to another topic.
+    let last_topic_id = last_topic_id(data_dir).await.map_err(failed(data_dir))?;
+    let next_topic_id = metadata.cluster.next_topic_id.max(last_topic_id.saturating_add(1));
+    metadata.cluster.next_topic_id = next_topic_id;
+    let membership = member.as_mut().map(|member| member.begin(last, generation));
+    let founded = membership.as_ref().map(|membership| membership.identity.cluster);
+    let plan = Arc::new(RecoveryPlan {
+        generation,
+        way,
+        previous,
+        this_node: ThisNode::new(&metadata, founded, addresses),
+        access: Access::read(&metadata.cluster.access).ok().filter(|_| membership.is_none()).map(Arc::new),
+        membership,
+        hosted: metadata.node.hosted.clone(),
+        topics: metadata.visible_topics().cloned().map(Arc::new).collect(),
+        open_files,
+        folder_turn: FolderTurn::default(),
+    });
+    let mut recovery = peers
+        .ask_all(|_, done| PeerMessage::Recover { plan: plan.clone(), done })
+        .await
+        .map_err(failed(data_dir))?;
+    recovery[HOME_SHARD as usize].spare_copies.extend(damaged_copies);
+
+    let replaced = previous.filter(|_| !is_resumed);
+    if let Some(old) = replaced.filter(|_| mutant("old-generation-removed-early")) {
+        remove_generation(data_dir, old.generation).await.map_err(failed(data_dir))?;
+    }
+    if let Some(member) = member {
+        member.store_start(data_dir).await.map_err(in_folder)?;
+    }
+    metadata.node.note_start(generation, peers.count(), is_resumed);
+    // The new generation begins with the write of the node's file. Both files are written, because an earlier
+    // run may not have synced them.
+    metadata.node.store(data_dir).await.map_err(in_folder)?;
+    metadata.cluster.store(data_dir).await.map_err(in_folder)?;
+    let keeps_journals = must_keep_journals(&recovery);
+    let for_shard = |shard| (shard == HOME_SHARD).then(|| metadata.clone());
+    peers
+        .ask_all(|shard, done| PeerMessage::Activate { metadata: for_shard(shard), keeps_journals, done })
+        .await
+        .map_err(failed(data_dir))?;
+
+    end_recovery(data_dir, replaced, keeps_journals, &metadata.node.hosted)
+        .await
+        .map_err(failed(data_dir))?;
+    Ok((metadata, recovery))
+}
+
+/// Removes the folders of interrupted starts after the `live` generation, and creates that of `next` if this
+/// way needs it.
+async fn prepare_folders(way: Way, data_dir: &Path, live: u64, next: u64) -> Result<(), RecoveryError> {
+    abandon_generations(data_dir, live + 1).await?;
+    match way {
+        Way::InOldJournals => Ok(()),
+        // The next way needs the reserve for the metadata files.
+        Way::InFreeSpace => make_generation(data_dir, next).await,
+        _ => prepare_generation(data_dir, next).await,
+    }
+}
+
+fn metadata_failed(data_dir: &Path, source: MetadataError) -> NotUp {
+    let is_disk_full = matches!(&source, MetadataError::Io(error) if is_full(error));
+    NotUp { error: StartError::Metadata { path: data_dir.to_path_buf(), source }, is_disk_full }
+}
+
+fn failed<E: Into<PeerError>>(data_dir: &Path) -> impl FnOnce(E) -> NotUp {
+    move |error| {
+        let error = error.into();
+        let is_disk_full = matches!(error, PeerError::DiskFull(_));
+        NotUp {
+            error: StartError::Recovery { path: data_dir.to_path_buf(), why: error.to_string() },
+            is_disk_full,
+        }
+    }
+}
+
+fn must_keep_journals(recovery: &[RecoverySummary]) -> bool {
+    recovery.iter().any(|shard| shard.journal_damaged) && !mutant("damaged-journals-removed")
+}
+
+/// Removes what only the recovery needed: memory, the journals of the previous generation, and an operator's
+/// consent.
+async fn end_recovery(
+    data_dir: &Path,
+    previous: Option<PreviousGeneration>,
+    keeps_journals: bool,
+    hosted: &[HostedTopic],
+) -> Result<(), StoreError> {
+    if let Some(PreviousGeneration { generation, .. }) = previous {
+        match keeps_journals {
+            true => keep_damaged_generation(data_dir, generation).await?,
+            false => remove_generation(data_dir, generation).await?,
+        }
+    }
+    // Recovery needs more memory for each partition than normal operation.
+    memory::give_back_freed();
+    end_accepted_loss(data_dir, hosted).await
+}

@@ -1,0 +1,46 @@
+//! The first half of a recovery, which changes nothing.
+
+use super::journals::{self, Journals};
+use super::partition_state::{self, PartitionStates};
+use super::plan::Plan;
+use super::summary::RecoverySummary;
+use super::{quarantine, verify};
+use crate::config::{PartitionSpec, StoreConfig};
+use crate::error::RecoveryError;
+use crate::partition::Shared;
+
+/// The state of the data folder, with all damage.
+pub(crate) struct Survey {
+    pub(crate) journals: Journals,
+    pub(crate) states: PartitionStates,
+    pub(crate) plan: Plan,
+}
+
+/// Reads all journals, and looks at the partitions. Damage is added to `summary`. With `thorough`, it also
+/// reads folders that are empty according to the checkpoint.
+pub(crate) async fn survey(
+    config: &StoreConfig,
+    partitions: Vec<PartitionSpec>,
+    shared: &Shared,
+    summary: &mut RecoverySummary,
+    thorough: bool,
+) -> Result<Survey, RecoveryError> {
+    let journals = journals::find(config, None, summary).await?;
+    survey_of(journals, config, partitions, shared, summary, thorough).await
+}
+
+/// A [`survey`] with only these journals.
+pub(super) async fn survey_of(
+    journals: Journals,
+    config: &StoreConfig,
+    partitions: Vec<PartitionSpec>,
+    shared: &Shared,
+    summary: &mut RecoverySummary,
+    thorough: bool,
+) -> Result<Survey, RecoveryError> {
+    let mut states = partition_state::known(config, partitions, &journals, summary)?;
+    let plan = verify::verify(&journals, &mut states, summary).await?;
+    quarantine::examine(config, &journals, &mut states).await?;
+    partition_state::inspect(config, &mut states, &plan, shared, summary, thorough).await?;
+    Ok(Survey { journals, states, plan })
+}
