@@ -12,20 +12,24 @@ pub use ringlog_storage::check::{CheckProgress, CheckReport, Finding, Weight};
 
 use crate::metadata::cluster_file::CLUSTER_FILE;
 use crate::metadata::error::MetadataError;
+use crate::metadata::hold_file::HOLD_FILE;
 use crate::metadata::load::{Metadata, ReadMetadata};
 use crate::metadata::node_file::NODE_FILE;
 use crate::metadata::quorum_file::{QUORUM_FILE, QuorumFile};
 use crate::metadata::starts_file::STARTS_FILE;
+use crate::metadata::stopped_file::STOPPED_FILE;
 use crate::metadata::topic::METADATA_TOPIC_ID;
 use crate::node::{LOCK_NAME, find_folders};
 
 /// The files and folders that belong in a data folder.
-const NAMES: [&[&str]; 7] = [
+const NAMES: [&[&str]; 9] = [
     &[LOCK_NAME],
     &NODE_FILE.names,
     &CLUSTER_FILE.names,
     &QUORUM_FILE.names,
     &STARTS_FILE.names,
+    &STOPPED_FILE.names,
+    &HOLD_FILE.names,
     &Reserve::NAMES,
     &["journal", "topics", SIDE_FILES, ACCEPT_LOSS],
 ];

@@ -18,6 +18,7 @@ use ringlog_replication::quorum::voter::{NodeId, Voter};
 
 use super::quorum::Quorum;
 use crate::limits::{DISK_RETRY_AFTER, NUMBER_FREE_WITHIN, PEER_RETRY_AFTER, SAY_WAITING_EVERY};
+use crate::metadata::stopped_file::follows_orderly_stop;
 use crate::replica::session::Session;
 
 impl Quorum {
@@ -42,6 +43,7 @@ impl Quorum {
     pub(super) async fn register(&self) -> bool {
         let node = self.me().node;
         self.leader_known().await;
+        let stopped_in_order = follows_orderly_stop(&self.parts.data_dir, self.parts.info.generation).await;
         let mut taken_since = None;
         while !self.is_registered.get() {
             if self.refused.get().is_some() {
@@ -49,7 +51,7 @@ impl Quorum {
             }
             self.remember(None).await;
             let (info, damaged) = (self.parts.info.clone(), self.parts.damaged.clone());
-            let register = Command::Register { node, info, stopped_in_order: false, damaged };
+            let register = Command::Register { node, info, stopped_in_order, damaged };
             let decision = match self.is_number_of_leader() {
                 true => Decision::Refused(Refusal::NodeIdTaken),
                 false => self.propose(register).await,

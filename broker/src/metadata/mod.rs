@@ -13,6 +13,7 @@ pub mod old_formats;
 pub mod quorum_file;
 pub mod random_id;
 pub mod starts_file;
+pub mod stopped_file;
 pub mod this_node;
 pub mod topic;
 pub mod topic_config;

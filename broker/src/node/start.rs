@@ -29,6 +29,7 @@ use crate::config::{BrokerConfig, ClusterConfig, KAFKA};
 use crate::control::controller::HOME_SHARD;
 use crate::limits::{MAILBOX_MESSAGES, MAX_SHARDS};
 use crate::metadata::load::Metadata;
+use crate::metadata::stopped_file::note_orderly_stop;
 use crate::metadata::this_node::{Addresses, address_for_clients};
 use crate::peers::{PeerMessage, Peers};
 use crate::security::node::NodeSecurity;
@@ -123,8 +124,12 @@ async fn run_in_folder(
     let refused = until(stop, serving).await.transpose();
     stage.enter(last_phase(refused.as_ref().err()));
     leave_cluster(&peers).await;
+    let has_joined = accepting.is_some();
     drop((accepting, listener, others));
     let stopped = peers.ask_all(|_, done| PeerMessage::Stop { done }).await;
+    if has_cluster && stopped.is_ok() {
+        note_orderly_stop(&config.data_dir, metadata.node.last_start(), has_joined).await;
+    }
     end_cores(&peers, cores).await;
     refused?;
     stopped.map(drop).map_err(|error| NodeError::Stop(StopError::Failed(error.to_string())))

@@ -269,6 +269,20 @@ pub const MUTANTS: &[Mutant] = &[
         "6 recovery",
     )
     .found_by(Finder::Storage),
+    mutant(
+        "orderly-stop-forgotten",
+        "a start after an orderly stop counts as one after a crash",
+        "6 recovery",
+    )
+    .found_by(Finder::Broker),
+    mutant("old-stop-believed", "an orderly stop counts although a later start has crashed", "4 no loss")
+        .found_by(Finder::Broker),
+    mutant(
+        "stop-hides-crash",
+        "an orderly stop counts although the cluster missed the crash before it",
+        "4 no loss",
+    )
+    .found_by(Finder::Broker),
     mutant("cut-before-durable", "files are set aside before the cut record is durable", "1 acked")
         .found_by(Finder::Storage),
     mutant(

@@ -17,6 +17,7 @@ mod many_partitions;
 mod new_topics;
 mod old_folders;
 mod operations;
+mod orderly_stops;
 mod own_clients;
 mod planned;
 mod proposals;
