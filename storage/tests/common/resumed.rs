@@ -163,6 +163,8 @@ pub fn after_a_torn_tail(seed: u64, prepare: impl Fn(&Simulation)) {
     life().run(async {
         let (partition, store) = open(Way::InOldJournals).await;
         assert_eq!(partition.log_end(), 3);
+        // Appends are refused until the first checkpoint has found space.
+        sleep(Duration::from_secs(1)).await;
         follow(&store, &partition, 1, &[200]).await;
     });
     life().run(async { assert_eq!(open(Way::InFreeSpace).await.0.log_end(), 6) });
