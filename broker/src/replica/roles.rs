@@ -151,7 +151,10 @@ impl Replicas {
         let Some(replica) = self.replica_of(stored_id(id), is_here) else { return };
         let is_one_behind = known.isr.len() < known.replicas.len();
         replica.partition.keep_deletes(is_one_behind && !mutant("compaction-forgets-replica"));
-        self.note_in_sync(&replica, known.isr.contains(&me).then_some(known.leader_epoch));
+        // Nothing is committed without an eligible replica. But it may be one from before its restart.
+        if !known.elr.contains(&me) {
+            self.note_in_sync(&replica, known.isr.contains(&me).then_some(known.leader_epoch));
+        }
         match known.leader {
             Some(leader) if leader == me => {
                 let incarnation = |node: &NodeId| cluster.nodes[node].info.generation;

@@ -51,7 +51,8 @@ async fn be_sick(machines: &Machines, leads_quorum: bool, cause: &str, set_sick:
     machines.wait_until_sound("orders").await;
     machines.wait_for_leader(node).await;
     machines.running.borrow_mut().push(node);
-    assert_eq!(machines.faults().await, []);
+    let health = machines.client().await.admin().health().await.unwrap();
+    assert!(health.symptoms.iter().all(|one| !one.is_fault && one.cause != "side_files"), "{health:?}");
     let (count, gap) = writer.end().await;
     println!("{cause}, leads the quorum: {leads_quorum}: {gap:?} without an acknowledgement");
     assert!(gap <= LONGEST_GAP, "{gap:?}");
