@@ -394,7 +394,7 @@ pub const STUCK_AFTER: Duration = Duration::from_secs(2);
 /// A leader that is left alone hands over after this time, if that follower is too slow or does not attach.
 pub const LONG_ALONE_FOR: Duration = Duration::from_secs(10);
 /// A node that was fenced has all its sessions again within this time.
-pub const BACK_WITHIN: Duration = Duration::from_secs(5);
+pub const BACK_WITHIN: Duration = PEER_SILENT_AFTER;
 /// The size of the packet that tests the way to a follower.
 pub const PROBE_BYTES: usize = FEED_BYTES;
 /// The time limit for that packet and its answer.
@@ -409,7 +409,7 @@ pub const MAX_SYMPTOMS: usize = 16;
 pub const MAX_SYMPTOM_BYTES: usize = 500;
 /// A node waits so long for a data directory that has gone, before it starts again with an empty one.
 pub const DIRECTORY_AWAITED_FOR: Duration = Duration::from_secs(30);
-/// How often a node counts its side files.
+/// How often a node counts its side files, while it has some.
 pub const SIDE_FILES_COUNTED_EVERY: Duration = Duration::from_secs(2);
 
 // The admin port.

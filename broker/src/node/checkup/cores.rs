@@ -28,6 +28,15 @@ struct Examined {
     asked_at: Cell<Option<Instant>>,
     symptoms: RefCell<Vec<Symptom>>,
     unreached: RefCell<BTreeSet<NodeId>>,
+    doubtful_cuts: Cell<u64>,
+}
+
+/// What a core says about itself.
+struct Answer {
+    disk: DiskProgress,
+    symptoms: Vec<Symptom>,
+    unreached: BTreeSet<NodeId>,
+    doubtful_cuts: u64,
 }
 
 impl Cores {
@@ -36,7 +45,7 @@ impl Cores {
         let all: Vec<Rc<Examined>> = (0..home.peers().count()).map(|_| Rc::default()).collect();
         let ask =
             |(core, examined): (u32, &Rc<Examined>)| spawn(ask(Rc::clone(home), core, Rc::clone(examined)));
-        let counting = home.replicas().map(|_| spawn(count_side_files(Rc::clone(home))));
+        let counting = home.replicas().map(|_| spawn(count_side_files(Rc::clone(home), all.clone())));
         Cores { _asking: (0..).zip(&all).map(ask).chain(counting).collect(), all }
     }
 
@@ -74,21 +83,22 @@ async fn ask(home: Rc<Shard>, core: u32, examined: Rc<Examined>) {
     let mut disk = DiskWatch::default();
     loop {
         examined.asked_at.set(Some(now()));
-        let Some((progress, mut symptoms, unreached)) = home.peers().call(core, answer).await else { return };
+        let Some(mut answer) = home.peers().call(core, answer).await else { return };
         examined.asked_at.set(None);
-        symptoms.extend(disk.judge(progress));
-        examined.symptoms.replace(symptoms);
-        examined.unreached.replace(unreached);
+        answer.symptoms.extend(disk.judge(answer.disk));
+        examined.symptoms.replace(answer.symptoms);
+        examined.unreached.replace(answer.unreached);
+        examined.doubtful_cuts.set(answer.doubtful_cuts);
         sleep(checkup_every(home.replicas().is_some())).await;
     }
 }
 
 /// Runs on the core that is examined.
-async fn answer(shard: Rc<Shard>) -> (DiskProgress, Vec<Symptom>, BTreeSet<NodeId>) {
+async fn answer(shard: Rc<Shard>) -> Answer {
     let (attention, oldest, stats) =
         (&shard.health().attention, fs::oldest_in_flight(), shard.store().stats());
     let age = |began: Option<Instant>| began.map(|at| attention.since(at)).unwrap_or_default();
-    let progress = DiskProgress {
+    let disk = DiskProgress {
         at: attention.elapsed(),
         synced_write: age(oldest.synced_write),
         operation: age(oldest.operation),
@@ -102,13 +112,22 @@ async fn answer(shard: Rc<Shard>) -> (DiskProgress, Vec<Symptom>, BTreeSet<NodeI
                 .symptom(format!("the storage of core {} has failed: {reason}", shard.index())),
         );
     }
-    (progress, symptoms, shard.replicas().map(|replicas| replicas.unreached()).unwrap_or_default())
+    let of_replicas =
+        shard.replicas().map(|replicas| (replicas.unreached(), replicas.changes().doubtful_cuts));
+    let (unreached, doubtful_cuts) = of_replicas.unwrap_or_default();
+    Answer { disk, symptoms, unreached, doubtful_cuts }
 }
 
-/// An operator removes side files without the broker.
-async fn count_side_files(home: Rc<Shard>) {
+/// Counts after each new side file, and regularly while there are some: an operator removes them without the
+/// broker.
+async fn count_side_files(home: Rc<Shard>, cores: Vec<Rc<Examined>>) {
+    let cuts = || cores.iter().map(|core| core.doubtful_cuts.get()).sum::<u64>();
     loop {
-        home.health().side_files.set(home.store().side_files().await.ok());
-        sleep(SIDE_FILES_COUNTED_EVERY).await;
+        let (known_cuts, counted_at) = (cuts(), now());
+        let count = home.store().side_files().await.ok();
+        home.health().side_files.set(count);
+        while cuts() == known_cuts && (count == Some(0) || now() - counted_at < SIDE_FILES_COUNTED_EVERY) {
+            sleep(checkup_every(true)).await;
+        }
     }
 }

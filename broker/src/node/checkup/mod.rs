@@ -35,8 +35,11 @@ pub(super) async fn run(home: Rc<Shard>) {
             symptoms.extend(other_cluster.map(|words| Cause::OtherCluster.symptom(words)));
             symptoms.extend(late_metadata(&home, quorum, &mut applying));
             let is_down = symptoms.iter().any(|symptom| symptom.severity == Severity::Down);
-            symptoms.extend(link.check(&home, quorum, cores.unreached(), &mut probation));
-            symptoms.extend(probation.check(is_down, quorum.has_majority_without_me()));
+            let unreached = link.check(&home, quorum, cores.unreached(), &mut probation);
+            let waiting = probation.check(is_down, quorum.has_majority_without_me());
+            // A node that is still sick is not recovering.
+            symptoms.extend(waiting.filter(|wait| unreached.is_none() || wait.severity == Severity::Down));
+            symptoms.extend(unreached);
         }
         // Several cores have the same disk.
         symptoms.sort_by(|one, other| {
