@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ringlog_reactor::marks::mutant;
-use ringlog_reactor::{sleep, timeout, yield_now};
+use ringlog_reactor::{now, sleep, timeout, yield_now};
 use ringlog_replication::cluster::command::{Change, Command};
 use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId, TopicId};
 use ringlog_replication::packet::Decision;
@@ -67,7 +67,7 @@ impl Quorum {
     }
 
     pub(super) async fn apply_entries(&self) {
-        let mut has_failed = false;
+        let (mut has_failed, mut tried_at) = (false, now());
         loop {
             let changed = self.log.changed();
             while self.applied.get() < self.log.high_watermark() {
@@ -92,8 +92,10 @@ impl Quorum {
             if self.not_created.borrow().is_empty() && !self.has_surplus.get() {
                 changed.await;
             } else {
-                let _ = timeout(DISK_RETRY_AFTER, changed).await;
-                self.host_again().await;
+                if timeout((tried_at + DISK_RETRY_AFTER).saturating_since(now()), changed).await.is_err() {
+                    self.host_again().await;
+                    tried_at = now();
+                }
             }
         }
     }
