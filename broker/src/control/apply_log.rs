@@ -270,10 +270,11 @@ impl Quorum {
         let _ = WantedTopic::create_new(&wanted, &self.parts.controller).await;
         self.not_created.borrow_mut().retain(|topic, _| self.cluster().topics.contains_key(topic));
         for wanted in wanted {
-            match wanted.create_missing(&self.parts.controller).await {
-                Ok(()) => self.not_created.borrow_mut().remove(&wanted.id()),
-                Err(error) => self.not_created.borrow_mut().insert(wanted.id(), error.to_string()),
-            };
+            if let Err(error) = wanted.create_missing(&self.parts.controller).await {
+                self.not_created.borrow_mut().insert(wanted.id(), error.to_string());
+            } else if self.not_created.borrow_mut().remove(&wanted.id()).is_some() {
+                self.inform_shards(ClusterChange::Created(wanted.id())).await;
+            }
         }
     }
 
@@ -310,11 +311,6 @@ impl Quorum {
         }
         let missing: BTreeSet<TopicId> = self.not_created.borrow().keys().copied().collect();
         self.create_missing(&missing).await;
-        for topic in missing {
-            if !self.not_created.borrow().contains_key(&topic) {
-                self.inform_shards(ClusterChange::Created(topic)).await;
-            }
-        }
     }
 
     /// Removes the entries before the last snapshot, as far as they are in segments.
