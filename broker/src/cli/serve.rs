@@ -182,7 +182,8 @@ pub fn run(args: &ServeArgs) -> Result<(), Failure> {
 fn start_again() -> Failure {
     let mut args = std::env::args_os();
     let name = args.next().unwrap_or_default();
-    Failure::cannot("start again")(Command::new("/proc/self/exe").arg0(name).args(args).exec())
+    let exec = |program| Command::new(program).arg0(name).args(args).exec();
+    Failure::cannot("start again")(std::env::current_exe().map_or_else(|error| error, exec))
 }
 
 /// A broker needs a descriptor for each client and segment. The soft limit is low only for programs that use
