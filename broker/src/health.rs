@@ -50,6 +50,11 @@ impl Cause {
         }
     }
 
+    /// The word for programs.
+    pub fn word(self) -> &'static str {
+        self.row().0
+    }
+
     /// A symptom with this cause. Its words are cut so that it fits into a small packet: large ones may be
     /// lost.
     pub fn symptom(self, mut words: String) -> Symptom {

@@ -218,7 +218,13 @@ pub async fn of_cluster(home: Rc<Shard>) -> ClusterReport {
     }
     let cluster = quorum.cluster();
     let leader = quorum.leader().1.filter(|_| replicas.has_contact());
-    let runs = |node: NodeId| if leader.is_some() { cluster.is_active(node) } else { quorum.hears(node) };
+    let runs = |node: NodeId| {
+        if leader.is_some() {
+            cluster.is_active(node)
+        } else {
+            quorum.hears(node) && !home.health().is_down(node)
+        }
+    };
     report.fenced = cluster.nodes.keys().copied().filter(|node| !runs(*node)).collect();
     report.active_nodes = (cluster.nodes.len() - report.fenced.len()) as u64;
     ClusterReport { has_leader: leader.is_some(), is_leader: leader == Some(node), ..report }

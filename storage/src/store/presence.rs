@@ -30,10 +30,10 @@ impl Store {
                 match fs::exists(&path).await {
                     Ok(false) if *was_there && !mutant("removed-directory-serves") => {
                         reached("data directory gone");
-                        return self
-                            .inner
-                            .health
-                            .fail(format!("{} was removed or moved away", path.display()));
+                        return self.inner.health.fail(format!(
+                            "the data directory was removed or moved away: {} is missing",
+                            path.display()
+                        ));
                     }
                     Ok(is_there) => *was_there = is_there,
                     Err(_) => {}

@@ -65,9 +65,9 @@ fn late_metadata(home: &Shard, quorum: &Quorum, applying: &mut Option<(Offset, I
 fn log_changes(node: u32, before: &[Symptom], now: &[Symptom]) {
     let lacks = |all: &[Symptom], one: &Symptom| all.iter().all(|other| other.cause != one.cause);
     for Symptom { severity, cause, words } in now.iter().filter(|symptom| lacks(before, symptom)) {
-        match severity {
-            Severity::Down | Severity::Fault => tracing::error!(node, cause, "this node is sick: {words}"),
-            Severity::Weak | Severity::Note => tracing::info!(node, cause, "about this node: {words}"),
+        match *severity >= Severity::Fault && cause != Cause::OnProbation.word() {
+            true => tracing::error!(node, cause, "this node is sick: {words}"),
+            false => tracing::info!(node, cause, "about this node: {words}"),
         }
     }
     for Symptom { cause, .. } in before.iter().filter(|symptom| lacks(now, symptom)) {
