@@ -75,6 +75,10 @@ pub enum WaitPolicy {
 
 /// The most polls before the next system call. This limits how long a completion waits while tasks are ready.
 const POLLS_PER_TURN: usize = 256;
+/// A turn also ends after this time. Work in steps has long polls, and a heartbeat needs several turns.
+const LONGEST_TURN: Duration = Duration::from_millis(1);
+/// The clock is read after so many polls, so that short turns do not read it at all.
+const POLLS_PER_READING: usize = 16;
 
 /// How often a busy core yields its CPU. A core that polls without work yields in every round. The kernel's
 /// workers, which complete synced writes, may be bound to the same CPU. The scheduler would interrupt a busy
@@ -180,9 +184,13 @@ fn check_pool(config: &CoreConfig) -> io::Result<()> {
 }
 
 fn poll_ready(core: &Core) {
-    for _ in 0..POLLS_PER_TURN {
+    let is_late = || core.turn_began().get().is_some_and(|began| now() - began > LONGEST_TURN);
+    for polls in 1..=POLLS_PER_TURN {
         let Some(runnable) = core.executor().pop() else { return };
         runnable.run();
+        if polls.is_multiple_of(POLLS_PER_READING) && is_late() {
+            return;
+        }
     }
 }
 
