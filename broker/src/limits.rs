@@ -302,6 +302,9 @@ pub const METADATA_READ_BYTES: usize = 1 << 20;
 /// The metadata log gets all proposals that have arrived as one batch, until it has so many bytes.
 pub const METADATA_BATCH_BYTES: usize = 64 << 10;
 
+/// A longer batch of the metadata log is decoded on another thread.
+pub const LONG_METADATA_BATCH_BYTES: usize = 4 * METADATA_BATCH_BYTES;
+
 /// A shard has at most so many proposals that wait for their decisions.
 pub const PROPOSED_TOGETHER: usize = 1_000;
 

@@ -24,7 +24,7 @@ use ringlog_replication::quorum::voter::Offset;
 use super::access::publish_access;
 use super::controller::TopicError;
 use super::local_topics::{self, WantedTopic};
-use super::log_entries::{Entry, entries};
+use super::log_entries::{Entry, entries_aside};
 use super::quorum::Quorum;
 use crate::limits::{APPLIED_TOGETHER, DISK_RETRY_AFTER, METADATA_READ_BYTES};
 use crate::peers::{ClusterChange, ClusterMessage, PeerMessage};
@@ -101,8 +101,12 @@ impl Quorum {
     }
 
     async fn apply_batches(&self, batches: &[Bytes]) {
-        let mut effects = Effects::default();
-        for Entry { offset, bytes, command } in batches.iter().flat_map(|batch| entries(batch)) {
+        let (mut effects, mut entries) = (Effects::default(), Vec::new());
+        for batch in batches {
+            entries.extend(entries_aside(batch).await);
+            yield_now().await;
+        }
+        for Entry { offset, bytes, command } in entries {
             if offset < self.applied.get() {
                 continue;
             }
@@ -137,8 +141,8 @@ impl Quorum {
     /// first entry of the log.
     async fn take_over(&self, state: Cluster) {
         let had_all = !self.skips.replace(false) && self.applied.get() > 0;
-        if had_all && *self.cluster() == state {
-            return;
+        if had_all && self.has_state(&state).await {
+            return steps::free(state.partitions);
         }
         if had_all {
             tracing::error!("the state of the cluster was not the same on all nodes; this one takes it over");
@@ -150,6 +154,13 @@ impl Quorum {
         if self.is_registered.get() || self.is_current() {
             self.take_roles().await;
         }
+    }
+
+    /// Compares the cluster with a snapshot, in steps.
+    async fn has_state(&self, state: &Cluster) -> bool {
+        let mut is_same = self.cluster().is_same_but_for_partitions(state);
+        self.walk(|_, id, known| is_same &= state.partitions.get(&id) == Some(known)).await;
+        is_same
     }
 
     async fn apply(&self, offset: Offset, command: Command, effects: &mut Effects) {

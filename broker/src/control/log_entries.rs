@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use ringlog_protocol::batch::{BatchBuilder, BatchHeader, Record, RecordError, RecordIter, records_section};
-use ringlog_reactor::wall_clock_ms;
-use ringlog_replication::cluster::codec::{DecodeError, decode};
+use ringlog_reactor::{Workers, wall_clock_ms};
+use ringlog_replication::cluster::codec::{DecodeError, decode, is_snapshot};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::{Cluster, NodeInfo};
 use ringlog_replication::quorum::voter::{NodeId, Offset, VotersEntry};
 use ringlog_storage::{Partition, ReadError};
 
-use crate::limits::METADATA_READ_BYTES;
+use crate::limits::{LONG_METADATA_BATCH_BYTES, METADATA_READ_BYTES};
 
 /// One entry of the log.
 pub struct Entry {
@@ -46,6 +46,23 @@ pub fn entries(batch: &[u8]) -> Vec<Entry> {
         Entry { offset: record.offset(&header), bytes: value.len(), command: decode(value) }
     };
     RecordIter::new(&header, records_section(batch)).map(entry).collect()
+}
+
+/// The entries of a batch. A long one is decoded on another thread: a snapshot of 100,000 partitions would
+/// stop the heartbeats.
+pub async fn entries_aside(batch: &Bytes) -> Vec<Entry> {
+    static DECODER: Workers = Workers::new("metadata", 1);
+    let (is_long, copy) = (batch.len() > LONG_METADATA_BATCH_BYTES, batch.clone());
+    let decoded = if is_long { DECODER.run(move || entries(&copy)).await.ok() } else { None };
+    decoded.unwrap_or_else(|| entries(batch))
+}
+
+/// Whether a batch has a snapshot. That is a batch of its own.
+pub fn has_snapshot(batch: &[u8]) -> bool {
+    let header = BatchHeader::parse(batch).expect("the storage takes whole batches");
+    let first = RecordIter::new(&header, records_section(batch)).next().and_then(Result::ok);
+    header.next_offset() == header.base_offset + 1
+        && first.and_then(|record| record.value).is_some_and(is_snapshot)
 }
 
 /// What a node must know of its log before it has a leader. The last entries may not be committed.

@@ -31,7 +31,7 @@ use ringlog_storage::{Health, Partition as Log, Store};
 
 use super::controller::Controller;
 use super::decisions::Proposal;
-use super::log_entries::{LogSummary, entries};
+use super::log_entries::{LogSummary, entries, has_snapshot};
 use super::next_level::NextLevel;
 use super::topics_of_single_node;
 use crate::limits::DISK_RETRY_AFTER;
@@ -374,7 +374,9 @@ impl MetadataLog for Quorum {
 
     fn appended(&self, batch: &[u8]) {
         let epoch = end_of(&self.log).epoch;
-        for entry in entries(batch) {
+        // A later snapshot says nothing new about the voters, and takes long to decode.
+        let is_needed = self.lacks_snapshot.get() || !has_snapshot(batch);
+        for entry in if is_needed { entries(batch) } else { Vec::new() } {
             match entry.command {
                 Ok(Command::Snapshot(state)) if self.lacks_snapshot.replace(false) => {
                     reached("metadata taken over from a snapshot");

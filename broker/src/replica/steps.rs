@@ -2,6 +2,7 @@
 //! core sends its heartbeats and serves its clients.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use ringlog_reactor::marks::{mutant, reached};
@@ -28,15 +29,20 @@ pub async fn apply(cluster: &RefCell<Cluster>, command: &Command) -> Result<Vec<
         };
         break swept;
     };
+    free(replaced);
+    Ok(changes)
+}
+
+/// Frees partitions in the background.
+pub fn free(partitions: BTreeMap<PartitionId, Partition>) {
     spawn(async move {
         let mut turn = Turn::default();
-        for partition in replaced {
+        for partition in partitions {
             drop(partition);
             turn.step().await;
         }
     })
     .detach();
-    Ok(changes)
 }
 
 /// Visits all partitions. The cluster may change meanwhile.

@@ -122,6 +122,11 @@ pub fn decode(bytes: &[u8]) -> Result<Command, DecodeError> {
     })
 }
 
+/// Whether an entry is a snapshot of a level that this release knows. It may take long to decode.
+pub fn is_snapshot(bytes: &[u8]) -> bool {
+    matches!(open_entry(bytes), Ok((_, 0, _)))
+}
+
 /// Decodes the kinds that are new at a later level, or have another layout there.
 fn decode_later(bytes: &[u8], level: Level, kind: u8, archive: &[u8]) -> Result<Command, DecodeError> {
     match (level, kind) {

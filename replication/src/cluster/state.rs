@@ -183,6 +183,16 @@ impl Cluster {
         self.nodes.get(&node).is_some_and(|node| !node.is_fenced)
     }
 
+    /// Whether another state is equal to this one, if its partitions are. Only their number is compared.
+    pub fn is_same_but_for_partitions(&self, other: &Cluster) -> bool {
+        let Cluster { level, nodes, topics, partitions, voters, last_topic_id, next_producer_id, access } =
+            other;
+        (&self.level, &self.nodes, &self.topics, self.partitions.len())
+            == (level, nodes, topics, partitions.len())
+            && (&self.voters, &self.last_topic_id, &self.next_producer_id, &self.access)
+                == (voters, last_topic_id, next_producer_id, access)
+    }
+
     /// The settings of a partition's topic.
     ///
     /// # Panics
