@@ -46,7 +46,8 @@ impl Quorum {
             // A leader counts as heard for the election time-out after its last message.
             let is_heard = MetadataLog::leader(self).is_some() && !was_paused && !self.steps_aside();
             // A new leader that this node hears, and that does not hear it, answers nothing.
-            let is_answered = self.committed_before.get().is_some();
+            let has_committed = self.leads() && self.log.high_watermark() > self.leads_from.get();
+            let is_answered = self.committed_before.get().is_some() || has_committed;
             if is_heard && (is_answered || !was_heard) {
                 heard_at = now();
             }
