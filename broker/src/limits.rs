@@ -317,6 +317,9 @@ pub const FEED_BYTES: usize = 256 << 10;
 /// How long a request for the end of a log waits for a new leader.
 pub const END_KNOWN_WITHIN: Duration = Duration::from_secs(3);
 
+/// The followers of a new leader of an idle partition get this time to attach for each replica of its shard.
+pub const ATTACHED_EACH_WITHIN: Duration = Duration::from_micros(300);
+
 /// How often a leader checks which replicas are in sync.
 pub const IN_SYNC_CHECK_EVERY: Duration = Duration::from_millis(100);
 

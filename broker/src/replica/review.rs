@@ -25,7 +25,7 @@ use super::metadata_log::METADATA_PARTITION;
 use super::replicas::Replicas;
 use super::role::{Leads, Replica, Role, cluster_id};
 use super::turn::Turn;
-use crate::limits::FENCED_FIRST_WITHIN;
+use crate::limits::{ATTACHED_EACH_WITHIN, FENCED_FIRST_WITHIN};
 
 /// Damage that a read has found is no event. So each review also looks at one of so many replicas.
 const REVIEWS_FOR_ALL: usize = 20;
@@ -121,7 +121,7 @@ impl Replicas {
     fn review_leader(self: &Rc<Self>, replica: &Rc<Replica>, leads: &mut Leads) -> bool {
         let id = replica.partition.id();
         let before = leads.leader.watermarks();
-        if !replica.is_proposing.get() {
+        if !replica.is_proposing.get() && !self.awaits_followers(replica, leads) {
             // The quorum refuses a fenced node as a member, even if this leader hears it. A replica on a full
             // disk does not catch up, so producers must not wait for it.
             let must_stay_out = |(node, known): (&NodeId, &Node)| {
@@ -146,6 +146,15 @@ impl Replicas {
             leads.sessions.iter().for_each(|session| session.enqueue(id));
         }
         !leads.leader.is_settled()
+    }
+
+    /// Whether the followers of a new leader get more time to attach. With many partitions they need it. As
+    /// long as no record waits for them, two entries that remove and add each of them would only delay them.
+    fn awaits_followers(&self, replica: &Replica, leads: &Leads) -> bool {
+        let time = ATTACHED_EACH_WITHIN * self.replicas.borrow().len() as u32;
+        !leads.leader.has_compared_logs()
+            && replica.partition.high_watermark() == replica.partition.log_end()
+            && self.health.attention.since(leads.since) < time
     }
 
     fn propose_in_sync(self: &Rc<Self>, id: PartitionId, proposal: Proposal) {
