@@ -41,6 +41,8 @@ pub(crate) async fn make(
         return Ok(());
     }
     let _turn = shared.folder_turn.take().await;
+    // A data directory that was removed must not come back with only these folders: no start accepts that.
+    fs::kind(&shared.data_dir).await.map_err(StoreError::io("looking for", &*shared.data_dir))?;
     make_entries(shared, &lacking).await?;
     let topics: BTreeSet<_> =
         lacking.iter().filter_map(|partition| partition.dir().parent().map(Path::to_path_buf)).collect();
