@@ -104,6 +104,8 @@ async fn answer(shard: Rc<Shard>) -> Answer {
         operation: age(oldest.operation),
         commits: stats.commits,
         delayed_appends: stats.refused_full,
+        direct_writes: stats.direct_writes,
+        ended_direct_writes: stats.segment_commits + stats.put_back,
     };
     let mut symptoms = Vec::from_iter(shard.replicas().and_then(|replicas| replicas.divergence()));
     if let Health::Failed(reason) = shard.store().health() {

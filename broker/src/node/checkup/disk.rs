@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use ringlog_reactor::marks::mutant;
 use ringlog_replication::notice::Symptom;
 
 use crate::health::Cause;
@@ -23,13 +24,17 @@ pub struct DiskProgress {
     pub commits: u64,
     /// How often an append has found no room since the start.
     pub delayed_appends: u64,
+    /// The batches that were appended for a direct write since the start.
+    pub direct_writes: u64,
+    /// How often the journal has taken over from direct writes since the start.
+    pub ended_direct_writes: u64,
 }
 
 /// What is remembered about the disk of a core.
 #[derive(Default)]
 pub struct DiskWatch {
     last: DiskProgress,
-    /// Since when appends wait for room, without any commit.
+    /// Since when appends wait for room or for a direct write, without any commit.
     blocked_since: Option<Duration>,
     slow_at: Option<Duration>,
 }
@@ -39,7 +44,10 @@ impl DiskWatch {
     pub fn judge(&mut self, now: DiskProgress) -> Option<Symptom> {
         let last = std::mem::replace(&mut self.last, now);
         self.blocked_since.take_if(|_| now.commits != last.commits);
-        if now.delayed_appends != last.delayed_appends {
+        // Before its synced write, a direct write may have to create, flush or sync its segment.
+        let is_direct_write_open =
+            now.direct_writes != last.direct_writes && now.ended_direct_writes == last.ended_direct_writes;
+        if now.delayed_appends != last.delayed_appends || is_direct_write_open {
             self.blocked_since.get_or_insert(now.at);
         }
         if now.synced_write >= DISK_SLOW_AFTER {
@@ -50,7 +58,9 @@ impl DiskWatch {
             let words = format!("its disk hangs: {what} has not ended for {} s", age.as_secs());
             Some(Cause::DiskHangs.symptom(words))
         };
-        if now.synced_write >= DISK_HANGS_AFTER {
+        if now.synced_write >= DISK_HANGS_AFTER
+            || now.synced_write >= DISK_SLOW_AFTER && mutant("slow-disk-counts-as-hung")
+        {
             return hangs("a synced write", now.synced_write);
         }
         if blocked >= DISK_HANGS_AFTER || now.operation >= OPERATION_HANGS_AFTER {
@@ -71,7 +81,14 @@ mod tests {
         let mut watch = DiskWatch::default();
         let judge = |(at, &(synced_write, operation, commits, delayed_appends))| {
             let [at, synced_write, operation] = [at, synced_write, operation].map(Duration::from_secs);
-            let symptom = watch.judge(DiskProgress { at, synced_write, operation, commits, delayed_appends });
+            let symptom = watch.judge(DiskProgress {
+                at,
+                synced_write,
+                operation,
+                commits,
+                delayed_appends,
+                ..DiskProgress::default()
+            });
             symptom.map(|symptom| symptom.cause).unwrap_or_default()
         };
         (0..).zip(samples).map(judge).collect()
@@ -89,5 +106,17 @@ mod tests {
         assert_eq!(causes(&with_commits).iter().position(|cause| cause == "disk_hangs"), Some(30));
         let blocked = [(0, 4, 1, 0), (0, 5, 2, 1), (0, 6, 2, 1), (0, 7, 2, 1), (0, 8, 2, 1), (0, 0, 3, 1)];
         assert_eq!(causes(&blocked), ["", "", "", "", "disk_hangs", ""]);
+    }
+
+    #[test]
+    fn a_long_fsync_counts_while_a_direct_write_waits_for_it() {
+        let hangs_after = |ended_direct_writes| {
+            let mut watch = DiskWatch::default();
+            (0..31).map(Duration::from_secs).position(|at| {
+                let idle = DiskProgress { at, operation: at, ..DiskProgress::default() };
+                watch.judge(DiskProgress { direct_writes: 1, ended_direct_writes, ..idle }).is_some()
+            })
+        };
+        assert_eq!((hangs_after(0), hangs_after(1)), (Some(3), Some(30)));
     }
 }
