@@ -20,7 +20,7 @@ use crate::evidence::Evidence;
 use crate::plan::{Death, KilledStart, Sizes};
 
 /// The data folder of every broker.
-const DATA_DIR: &str = "/data";
+pub const DATA_DIR: &str = "/data";
 /// The port of every broker.
 pub const PORT: u16 = 7171;
 /// The port of every broker for clients of Kafka's protocol.
@@ -41,6 +41,7 @@ pub struct Broker {
     /// How many files the process may have open when no fault limits them.
     open_files: Cell<usize>,
     cluster: RefCell<Option<ClusterConfig>>,
+    shards: Cell<usize>,
 }
 
 /// State that the broker's process shares with the scenario.
@@ -80,7 +81,16 @@ impl Broker {
     pub fn new(host: Host, context: Rc<Context>, sizes: Sizes, cluster: Option<ClusterConfig>) -> Broker {
         let address = SocketAddr::new(host.ip(), PORT);
         let (life, open_files) = (RefCell::default(), Cell::new(usize::MAX));
-        Broker { host, context, sizes, address, life, open_files, cluster: RefCell::new(cluster) }
+        Broker {
+            host,
+            context,
+            sizes,
+            address,
+            life,
+            open_files,
+            cluster: RefCell::new(cluster),
+            shards: Cell::new(0),
+        }
     }
 
     /// The machine.
@@ -106,8 +116,14 @@ impl Broker {
         self.cluster.replace(Some(cluster));
     }
 
+    /// The number of shards at its last start.
+    pub fn shards(&self) -> usize {
+        self.shards.get()
+    }
+
     /// Starts a process with this many shards, without waiting for it.
     fn boot(&self, shards: usize) {
+        self.shards.set(shards);
         let journal_files = self.sizes.journal_files as usize;
         let open_files = match self.sizes.open_files {
             Some(more) => descriptors::needed(shards, journal_files) + more,

@@ -72,6 +72,9 @@ struct RunArgs {
     /// Run only the seeds whose cluster has this incident
     #[arg(long, value_name = "NAME")]
     incident: Option<Incident>,
+    /// Give every seed that incident, and leave out the faults before it: much faster
+    #[arg(long, requires = "incident")]
+    bare: bool,
     /// Switch a known bug on (needs --features mutants)
     #[arg(long, value_name = "NAME", value_parser = parse_mutant)]
     mutant: Option<&'static Mutant>,
@@ -164,10 +167,11 @@ fn run_seeds(args: &RunArgs, jobs: usize) -> bool {
         log::add_to_events(filter);
     }
     let (twice, mutant) = (args.twice, args.mutant.map(|mutant| mutant.name));
-    let order = move |seed| Order { twice, mutant, ..Order::of(seed) };
+    let bare = args.incident.filter(|_| args.bare);
+    let order = move |seed| Order { twice, mutant, bare, ..Order::of(seed) };
     let (clusters, incident) = (args.clusters, args.incident);
     let is_wanted = move |seed: &u64| match incident {
-        Some(incident) => draw(*seed).incidents.contains(&incident),
+        Some(incident) => bare.is_some() || draw(*seed).incidents.contains(&incident),
         None => !clusters || draw(*seed).nodes.len() > 1,
     };
     if let Some(seed) = args.seed {

@@ -53,7 +53,11 @@ pub async fn run(nodes: &[Rc<Scenario>]) -> bool {
     if let Err(why) = ended.await {
         return first.refused("after the lives of the brokers, the cluster", &why);
     }
-    final_checks(&members, &mut rng).await
+    if !final_checks(&members, &mut rng).await {
+        return false;
+    }
+    let last = incidents::run_last(&members, &mut rng).await;
+    last.map_or_else(|why| first.refused("after the final checks, the cluster", &why), |()| true)
 }
 
 /// Lets the clients begin a part of their work again and again, so that something is always on its way when a

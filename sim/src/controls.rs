@@ -633,7 +633,7 @@ fn begin_in_segment(history: &mut History) -> bool {
 
 fn follow_late(history: &mut History) -> bool {
     let place = Place { topic: 1, partition: 0 };
-    add_last(history, Event::Exchanged { place, took: 100_000_000_000 })
+    add_last(history, Event::Exchanged { place, took: 5_000_000_001, limit: 5_000_000_000 })
 }
 
 fn push_too_much(history: &mut History) -> bool {

@@ -84,6 +84,10 @@ const NOW_AND_THEN: &[&str] = &[
     "cluster upgraded",
     "disk lost",
     "node retired because its storage failed",
+    "disk hung",
+    "disk slow",
+    "link with a bottleneck",
+    "broker starved",
 ];
 
 /// Incidents of clusters. One run in three hundred has each of them, and some of these states are reached in
@@ -102,6 +106,22 @@ const SELDOM: &[&str] = &[
     "all brokers with new addresses",
     "broker with a new address",
     "machine replaced",
+    "disk hung for long",
+    "disk slow for long",
+    "link with a bottleneck for long",
+    "broker starved for long",
+    "data directory removed",
+    "founder of a cluster with an empty disk",
+    "start on a full disk of a cluster",
+    "copy of a running broker's disk restored",
+    "log without acknowledged records after a restored copy",
+    "topic made without inodes",
+    "sick node steps aside",
+    "unreached leader hands over",
+    "own pause not counted",
+    "data directory gone",
+    "emptied node called back a member",
+    "records kept in a side file",
 ];
 
 /// The marks that were not reached although there were enough runs.

@@ -11,6 +11,7 @@ use ringlog_reactor::{Task, marks, sleep, spawn};
 use crate::machines::{FAULT_WITHIN, Scenario};
 use crate::plan::{Damage, DiskPlan, Plan};
 use crate::random::Rng;
+use crate::sickness;
 
 /// The running faults. They stop when this is dropped.
 pub struct Faults {
@@ -47,6 +48,7 @@ pub fn begin(scenario: &Rc<Scenario>, mut rng: Rng) -> Faults {
     if disk.no_descriptors {
         tasks.push(spawn(take_descriptors(Rc::clone(scenario), rng.split(7))));
     }
+    tasks.extend(sickness::begin(scenario, rng.split(8)));
     Faults { _tasks: tasks }
 }
 
@@ -63,6 +65,7 @@ pub fn stop(scenario: &Scenario) {
     scenario.broker.allow_files();
     // A broker whose clock is hours behind refuses records, because their timestamps are in its future.
     scenario.broker.host().set_clock_skew(0);
+    sickness::stop(scenario);
     heal(scenario);
     set_network(scenario, Duration::ZERO, Duration::ZERO, 0);
 }

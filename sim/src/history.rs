@@ -165,6 +165,8 @@ pub enum Event {
         place: Place,
         /// The time since it was sent.
         took: Nanos,
+        /// The longest time that the incident allows.
+        limit: Nanos,
     },
     /// The deletion of a topic was requested.
     Deleting(u64),

@@ -9,7 +9,7 @@
 //! - `scenario`: the run itself, with `machines`, `broker`, `faults`, `evidence` and `segments`. `workloads`:
 //!   producers, consumers, the administrator, malformed clients, the census and the dump. `context`: what the
 //!   workloads of one broker share.
-//! - `cluster`: the same for several brokers, with `members` and `incidents`.
+//! - `cluster`: the same for several brokers, with `members`, `sickness` and `incidents`.
 //! - `history`, `record`: what clients saw. `check`: one checker for each invariant. `invariant`: their
 //!   names.
 //! - `controls`: show that every checker can fail. `mutants`: known bugs that the tests must find.
@@ -46,6 +46,7 @@ pub mod run;
 mod scenario;
 mod seeds;
 mod segments;
+mod sickness;
 pub mod swarm;
 mod tally;
 mod workloads;

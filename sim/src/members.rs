@@ -43,9 +43,22 @@ impl Members {
 
     /// One of the brokers, and all others.
     pub fn choose(&self, rng: &mut Rng) -> (Rc<Scenario>, Vec<Rc<Scenario>>) {
+        self.one_and_others(rng.within(0..self.nodes.len() as u64) as usize)
+    }
+
+    /// One of the brokers, and all others. In half of all cases, it is the leader of the metadata quorum.
+    pub async fn choose_often_controller(&self, rng: &mut Rng) -> (Rc<Scenario>, Vec<Rc<Scenario>>) {
+        let cluster = connect(&self.nodes[0].context.addresses()).await.admin().cluster(None).await;
+        let controller = cluster.map_or(0, |cluster| cluster.controller);
+        match self.nodes.iter().position(|node| node.node + 1 == controller) {
+            Some(place) if rng.once_in(2) => self.one_and_others(place),
+            _ => self.choose(rng),
+        }
+    }
+
+    fn one_and_others(&self, place: usize) -> (Rc<Scenario>, Vec<Rc<Scenario>>) {
         let mut others = self.nodes.clone();
-        let one = others.remove(rng.within(0..others.len() as u64) as usize);
-        (one, others)
+        (others.remove(place), others)
     }
 
     /// A machine with an empty disk that is started as the broker `node`, although there is one.

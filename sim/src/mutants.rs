@@ -4,6 +4,7 @@ mod health;
 mod machine;
 mod operation;
 mod security;
+mod sickness;
 mod storage;
 
 use crate::mutant::{Finder, Mutant, mutant};
@@ -17,6 +18,7 @@ pub fn all() -> impl Iterator<Item = &'static Mutant> {
         .chain(machine::MUTANTS)
         .chain(operation::MUTANTS)
         .chain(security::MUTANTS)
+        .chain(sickness::MUTANTS)
         .chain(storage::MUTANTS)
 }
 

@@ -51,6 +51,8 @@ pub struct Plan {
     pub network: NetworkPlan,
     /// The faults of the disk.
     pub disk: DiskPlan,
+    /// The faults of brokers in a cluster that are still heard.
+    pub sickness: SicknessPlan,
     /// Damage that no log can prevent. Runs with damage have no other disk faults.
     pub damage: Option<Damage>,
     /// Whether the broker's process is paused sometimes (SIGSTOP).
@@ -133,6 +135,28 @@ pub enum Incident {
     NewMachines,
     /// All brokers end.
     Blackout,
+    /// The operations of a disk neither end nor fail, for up to minutes.
+    HungDisk,
+    /// Commits take a second.
+    SlowDisk,
+    /// Links between brokers lose large packets, or are slow.
+    Bottleneck,
+    /// Brokers get little CPU time.
+    Starved,
+    /// The data directory of a running broker is removed.
+    RemovedDirectory,
+    /// The broker that has founded a cluster alone gets an empty disk.
+    EmptiedFounder,
+    /// A broker starts on a full disk.
+    FullStart,
+    /// Brokers start on disks that were full before their end. Only `--bare` has it.
+    FullJournals,
+    /// A broker gets a copy of its disk that was taken while it ran.
+    RunningCopy,
+    /// A broker with such a copy leads, while the replica with the newest records is offline.
+    RestoredLeader,
+    /// A broker cannot create the replicas of a new topic.
+    NoInodes,
 }
 
 /// One life of a broker.
@@ -259,6 +283,19 @@ pub struct DiskPlan {
     pub capacity_bytes: Option<u64>,
 }
 
+/// Faults that come and go on every broker of a cluster, beside all others.
+#[derive(Clone, Debug, Default)]
+pub struct SicknessPlan {
+    /// Whether the disk hangs.
+    pub hung_disk: bool,
+    /// Whether the disk is slow.
+    pub slow_disk: bool,
+    /// Whether links from the broker lose large packets, or are slow.
+    pub bottlenecks: bool,
+    /// Whether the process runs only in short slices.
+    pub starved: bool,
+}
+
 /// Damage that a broker cannot prevent, only detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Damage {
@@ -346,6 +383,7 @@ impl fmt::Display for Plan {
         self.consumers.iter().try_for_each(|consumer| writeln!(f, "  consumer   {consumer:?}"))?;
         writeln!(f, "  network    {:?}", self.network)?;
         writeln!(f, "  disk       {:?}, damage {:?}", self.disk, self.damage)?;
+        writeln!(f, "  sickness   {:?}", self.sickness)?;
         write!(
             f,
             "  and        clients {}, killed {}; topics deleted {} ({} in a life); operator {}; malformed clients {}; without the library {}, of Kafka {}; compaction {}; pauses {}; clock jumps {}",

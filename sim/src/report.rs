@@ -2,8 +2,9 @@
 
 use std::fmt::Write;
 
+use clap::ValueEnum;
+
 use crate::coverage;
-use crate::plans::draw::draw;
 use crate::run::RunOutcome;
 use crate::tally::Tally;
 
@@ -14,7 +15,7 @@ pub fn failure(outcome: &RunOutcome) -> String {
     for violation in &outcome.violations {
         let _ = writeln!(text, "  broken     {violation}");
     }
-    let _ = writeln!(text, "{}", draw(order.seed));
+    let _ = writeln!(text, "{}", order.plan());
     if !outcome.events.is_empty() {
         let _ = writeln!(text, "the last {} events:", outcome.events.len());
         for event in &outcome.events {
@@ -23,9 +24,11 @@ pub fn failure(outcome: &RunOutcome) -> String {
     }
     let features = if order.mutant.is_some() { "--features mutants " } else { "" };
     let mutant = order.mutant.map(|name| format!(" --mutant {name}")).unwrap_or_default();
+    let bare = order.bare.and_then(|incident| incident.to_possible_value());
+    let bare = bare.map(|name| format!(" --incident {} --bare", name.get_name())).unwrap_or_default();
     let _ = write!(
         text,
-        "to repeat it: cargo run --release -p ringlog-sim {features}-- --seed {}{mutant}",
+        "to repeat it: cargo run --release -p ringlog-sim {features}-- --seed {}{mutant}{bare}",
         order.seed
     );
     text

@@ -13,8 +13,8 @@ use crate::history::{Event, History, Outcome};
 use crate::invariant::{Invariant, Violation};
 use crate::machines::Scenario;
 use crate::panics;
-use crate::plan::Plan;
-use crate::plans::draw::draw;
+use crate::plan::{Incident, Plan};
+use crate::plans::draw::{draw, draw_bare};
 
 /// Marks that no run may reach, because they show a violation by the broker.
 const NEVER: &[&str] = &["broker broke the protocol"];
@@ -30,12 +30,19 @@ pub struct Order {
     pub twice: bool,
     /// How many of the last events are kept. Each run becomes slower with them.
     pub events: usize,
+    /// The run has only this incident, on a cluster with little other work.
+    pub bare: Option<Incident>,
 }
 
 impl Order {
     /// One run of a seed.
     pub fn of(seed: u64) -> Order {
-        Order { seed, mutant: None, twice: false, events: 0 }
+        Order { seed, mutant: None, twice: false, events: 0, bare: None }
+    }
+
+    /// The plan of the run.
+    pub fn plan(&self) -> Plan {
+        self.bare.map_or_else(|| draw(self.seed), |incident| draw_bare(self.seed, incident))
     }
 }
 
@@ -85,7 +92,7 @@ pub fn same(one: u64, other: u64) -> Result<(), Violation> {
 
 /// Runs a seed once, and also returns the history.
 pub fn run_with_history(order: Order) -> (RunOutcome, History) {
-    run_plan(order, draw(order.seed))
+    run_plan(order, order.plan())
 }
 
 /// Runs a plan.

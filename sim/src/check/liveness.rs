@@ -39,12 +39,9 @@ pub fn check(history: &History, facts: &Facts<'_>) -> Result<(), Violation> {
 
 /// If one broker of a cluster fails, clients go on with the others soon.
 fn followed_in_time(history: &History) -> Result<(), Violation> {
-    // Most follow within 2.5 s. If the failed broker also leads the metadata quorum, and the first election
-    // fails, it takes longer: 3.6 s were seen.
-    const SOON: Nanos = 4_500_000_000;
     for (at, event) in history.events() {
-        if let Event::Exchanged { place, took } = event
-            && *took > SOON
+        if let Event::Exchanged { place, took, limit } = event
+            && took > limit
         {
             let (at, took) = (seconds(*at), seconds(*took));
             let seen = format!(

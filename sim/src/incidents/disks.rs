@@ -1,9 +1,11 @@
 //! Brokers start with the number or the disk of another one, or with an old copy of their own disk. The
-//! cluster must refuse these starts, each time, and they must not disturb the others.
+//! cluster must refuse these starts, each time, and they must not disturb the others. A broker with an empty
+//! disk, or with a copy that cannot be recognized, gets what it lacks from the others.
 
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlog_broker::config::{Begin, ClusterConfig};
 use ringlog_reactor::sim::SimDisk;
 use ringlog_reactor::{marks, sleep, spawn};
 
@@ -12,6 +14,7 @@ use crate::machines::Scenario;
 use crate::members::{Members, all_started, end, start, start_all};
 use crate::plan::Death;
 use crate::random::Rng;
+use crate::workloads::connect;
 use crate::workloads::pulse::Pulse;
 
 /// How long a start may take that is not ended before.
@@ -144,6 +147,51 @@ pub async fn late(members: &mut Members, rng: &mut Rng) -> Result<(), String> {
         refuse(&late.broker, "", REFUSED_WITHIN, rng).await?;
     }
     marks::reached("replaced disk refused");
+    pulse.end().await
+}
+
+/// A broker gets a copy of its disk that was taken while it ran, so no start is missing in it. The others
+/// have all records meanwhile.
+pub async fn running_copy(members: &Members, rng: &mut Rng) -> Result<(), String> {
+    let (node, _) = members.choose_often_controller(rng).await;
+    let pulse = Pulse::begin(&node.context).await?;
+    let copy = copy_while_running(&node, rng).await;
+    sleep(Duration::from_millis(rng.any_magnitude(1..10_000))).await;
+    end(&node, rng).await?;
+    node.broker.host().replace_disk(copy);
+    marks::reached("copy of a running broker's disk restored");
+    start(&node, rng).await?;
+    members.healed().await?;
+    pulse.end().await
+}
+
+/// A copy of the files of a running broker, or a snapshot of its block device.
+pub async fn copy_while_running(node: &Scenario, rng: &mut Rng) -> SimDisk {
+    sleep(Duration::from_micros(rng.any_magnitude(1..2_000_000))).await;
+    let copy = node.broker.host().disk().copy();
+    if rng.once_in(2) {
+        copy.crash();
+    }
+    copy
+}
+
+/// The first broker gets an empty disk, and the command line with which a cluster begins that grows later: it
+/// names only this broker. The others call it, so it must join them, and not found a second cluster.
+pub async fn emptied_founder(members: &Members, rng: &mut Rng) -> Result<(), String> {
+    let node = &members.all()[0];
+    let pulse = Pulse::begin(&node.context).await?;
+    end(node, rng).await?;
+    sleep(Duration::from_millis(rng.any_magnitude(1..30_000))).await;
+    node.broker.host().replace_disk(SimDisk::new(rng.next()));
+    let listen = node.broker.peer_address();
+    node.broker.set_cluster(ClusterConfig { node: 1, begin: Begin::With(vec![listen.clone()]), listen });
+    start(node, rng).await?;
+    marks::reached("founder of a cluster with an empty disk");
+    let cluster = connect(&[node.broker.address()]).await.admin().cluster(None).await;
+    if cluster.is_ok_and(|cluster| cluster.nodes.len() == 1) {
+        return Err("a broker with an empty disk has founded a second cluster".to_owned());
+    }
+    members.healed().await?;
     pulse.end().await
 }
 

@@ -6,17 +6,7 @@ const LIVENESS: &str = "7 liveness";
 
 /// Those that the tests of simulated clusters in the broker find.
 pub const MUTANTS: &[Mutant] = &[
-    mutant("hung-disk-keeps-leading", "a node whose disk hangs stays the leader", LIVENESS)
-        .found_by(Finder::Broker),
-    mutant("removed-directory-serves", "a node acknowledges records in a removed directory", "1 acked")
-        .found_by(Finder::Broker),
-    mutant("unreached-leader-stays", "a leader whose records reach no follower stays", LIVENESS)
-        .found_by(Finder::Broker),
     mutant("weak-node-leads-again", "partitions go back to a node that is not well", LIVENESS)
-        .found_by(Finder::Broker),
-    mutant("missing-replica-leads", "a node leads a partition that it could not create", LIVENESS)
-        .found_by(Finder::Broker),
-    mutant("own-pause-counts-as-silence", "a node that stood still blames the others", LIVENESS)
         .found_by(Finder::Broker),
     mutant("fence-in-one-step", "a fence changes all partitions between two heartbeats", LIVENESS)
         .found_by(Finder::Broker),

@@ -28,12 +28,6 @@ pub const MUTANTS: &[Mutant] = &[
     )
     .found_by(Finder::Broker),
     mutant(
-        "founds-without-listening",
-        "a node with an empty data directory founds a cluster while members of the first one call it",
-        "1 acked",
-    )
-    .found_by(Finder::Broker),
-    mutant(
         "certificate-for-both-ports",
         "a client is accepted as a node if one root is above both CAs",
         "only nodes get copies",

@@ -247,8 +247,6 @@ pub const MUTANTS: &[Mutant] = &[
     // What replicas need.
     mutant("cut-unjournaled", "a log is cut in memory and in its files, but not in the journal", "12 epochs")
         .found_by(Finder::Storage),
-    mutant("cut-keeps-nothing", "records that a cut removes are not copied into a side file", "1 acked")
-        .found_by(Finder::Storage),
     mutant(
         "watermark-forgotten-in-crash",
         "a replica starts with the high watermark of its checkpoint",

@@ -2,29 +2,16 @@
 
 use std::time::Duration;
 
+use clap::ValueEnum;
 use ringlog_client::{Ack, Compression};
 
 use crate::plan::{
     ConsumerPlan, Death, DiskPlan, Incident, KilledStart, LARGEST_VALUE, LifePlan, NetworkPlan, NodePlan,
-    Plan, ProducerPlan, Sizes, TopicPlan,
+    Plan, ProducerPlan, SicknessPlan, Sizes, TopicPlan,
 };
 use crate::plans::small;
 use crate::plans::themes;
 use crate::random::Rng;
-
-/// The incidents that plans have.
-const INCIDENTS: &[Incident] = &[
-    Incident::NumberTwice,
-    Incident::SwappedDisks,
-    Incident::OldDisk,
-    Incident::LateDisk,
-    Incident::Blackout,
-    Incident::Hang,
-    Incident::LostPower,
-    Incident::CutOff,
-    Incident::NewAddresses,
-    Incident::NewMachines,
-];
 
 /// Draws the plan of a seed.
 pub fn draw(seed: u64) -> Plan {
@@ -68,6 +55,22 @@ pub fn draw(seed: u64) -> Plan {
     let mut rng = Rng::new(seed ^ 0x6_4AF6A);
     plan.kafka_clients = !plan.admin && plan.damage.is_none() && rng.once_in(2);
     plan.compaction = plan.damage.is_none() && rng.once_in(3);
+    // They never pause for long, and this incident takes up to ten minutes.
+    plan.kafka_clients &= !plan.incidents.contains(&Incident::SlowDisk);
+    plan
+}
+
+/// Draws a plan whose only fault is this incident, on a cluster with one topic.
+pub fn draw_bare(seed: u64, incident: Incident) -> Plan {
+    let (mut plan, mut rng) = (draw_sound(seed), Rng::new(seed ^ 0xBA_4E));
+    add_nodes(&mut plan, if rng.once_in(4) { 5 } else { 3 }, &mut rng);
+    for node in &mut plan.nodes {
+        (node.lives, node.loses_disk) = (Vec::new(), false);
+    }
+    plan.topics.truncate(1);
+    plan.producers.truncate(1);
+    (plan.operator, plan.malformed_clients, plan.clock_jumps) = (false, false, false);
+    (plan.disk, plan.incidents) = (DiskPlan::default(), vec![incident]);
     plan
 }
 
@@ -100,7 +103,19 @@ fn add_nodes(plan: &mut Plan, nodes: usize, rng: &mut Rng) {
     }
     plan.names = rng.once_in(2);
     // An incident takes as long as all lives.
-    plan.incidents = if rng.once_in(2) { vec![*rng.pick(INCIDENTS)] } else { Vec::new() };
+    if !rng.once_in(4) {
+        plan.incidents = vec![*rng.pick(Incident::value_variants())];
+    }
+    // A broker that has used up its reserves cannot store metadata, so some of these runs fail.
+    plan.incidents.retain(|incident| *incident != Incident::FullJournals);
+    if rng.once_in(2) {
+        plan.sickness = SicknessPlan {
+            hung_disk: rng.once_in(2),
+            slow_disk: rng.once_in(3),
+            bottlenecks: rng.once_in(2),
+            starved: rng.once_in(3),
+        };
+    }
 }
 
 fn node_of_cluster(rng: &mut Rng) -> NodePlan {
@@ -142,6 +157,7 @@ fn draw_sound(seed: u64) -> Plan {
         kill_clients: rng.once_in(6),
         network: if faults_of_network { network(&mut rng) } else { NetworkPlan::default() },
         disk: if faults_of_disk { disk(&mut rng) } else { DiskPlan::default() },
+        sickness: SicknessPlan::default(),
         damage: None,
         pauses: rng.once_in(6),
         clock_jumps: rng.once_in(6),

@@ -8,6 +8,7 @@ pub mod consumer;
 pub mod dump;
 mod frames;
 pub mod kafka;
+pub mod leaders;
 pub mod malformed_client;
 pub mod operator;
 pub mod producer;

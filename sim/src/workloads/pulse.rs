@@ -21,6 +21,19 @@ const ASKED_EVERY: Duration = Duration::from_millis(50);
 /// At the beginning, a record is sent again if it was not read after this time.
 const READ_WITHIN: Duration = Duration::from_millis(100);
 
+/// What a pulse sends, and how long it may wait.
+#[derive(Clone, Copy)]
+pub struct Demand {
+    /// Each record is acknowledged and read within this time.
+    pub within: Duration,
+    /// The least size of a value.
+    pub value_bytes: usize,
+}
+
+/// While a broker is silent. Most clients follow within 2.5 s. If that broker also leads the metadata quorum,
+/// and the first election fails, it takes longer: 3.6 s were seen.
+const SILENT: Demand = Demand { within: Duration::from_millis(4_500), value_bytes: 0 };
+
 /// See the head of this file.
 pub struct Pulse {
     client: Client,
@@ -37,6 +50,14 @@ impl Pulse {
     /// # Errors
     /// If one does not.
     pub async fn begin(context: &Rc<Context>) -> Result<Pulse, String> {
+        Pulse::demanding(context, SILENT).await
+    }
+
+    /// Begins a pulse with other records, or another time limit.
+    ///
+    /// # Errors
+    /// If a partition does not answer.
+    pub async fn demanding(context: &Rc<Context>, demand: Demand) -> Result<Pulse, String> {
         let addresses: Vec<String> = context.addresses().iter().map(ToString::to_string).collect();
         let client = Client::builder().connect(&addresses).await.map_err(|error| error.to_string())?;
         let is_ending = Rc::new(Cell::new(false));
@@ -53,6 +74,7 @@ impl Pulse {
                 context: Rc::clone(context),
                 topic: Rc::clone(&topic),
                 producer,
+                demand,
                 id: context.next_producer(usize::MAX),
                 sent: Cell::new(0),
                 read: RefCell::default(),
@@ -106,6 +128,7 @@ struct Line {
     context: Rc<Context>,
     topic: Rc<LiveTopic>,
     producer: Producer,
+    demand: Demand,
     /// The producer's number.
     id: u32,
     sent: Cell<u32>,
@@ -134,7 +157,7 @@ impl Line {
                 Err(why) => return self.context.saw(Event::Refused(format!("a record failed: {why}"))),
             }
             let (place, took) = (self.place(partition), (now() - begun).as_nanos() as u64);
-            self.context.saw(Event::Exchanged { place, took });
+            self.context.saw(Event::Exchanged { place, took, limit: self.demand.within.as_nanos() as u64 });
             sleep(SENT_EVERY).await;
         }
     }
@@ -145,7 +168,9 @@ impl Line {
         let stamp = Stamp { topic: self.topic.made.id, record };
         let time_ms = wall_clock_ms();
         self.context.saw(Event::Sent { stamp, ack: Ack::Disk, time_ms });
-        let next = Record::new(record::encode(stamp, 0)).partition(partition).timestamp_ms(time_ms);
+        let next = Record::new(record::encode(stamp, self.demand.value_bytes))
+            .partition(partition)
+            .timestamp_ms(time_ms);
         let delivery = self.producer.send(next).await.map_err(|error| error.to_string())?;
         match delivery.await {
             Ok(acked) => {
