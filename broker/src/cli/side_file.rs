@@ -34,7 +34,8 @@ use super::output::Output;
 Examples:
   ringlog side-file list --data /var/lib/ringlog
   ringlog side-file print FILE --format '%o %k %v\\n'
-  ringlog side-file print FILE --committed --format json | ringlog produce orders --format json")]
+  ringlog side-file print FILE --committed --format json > saved.jsonl
+  ringlog produce orders --format json --compression zstd --name saved-1 --resume saved.jsonl")]
 pub struct SideFileArgs {
     #[command(subcommand)]
     command: Command,
@@ -70,9 +71,12 @@ Examples:
 #[command(after_help = "\
 Examples:
   ringlog side-file print FILE --format '%o %T %k %v\\n'
-  ringlog side-file print FILE --committed --format json | ringlog produce orders --format json
+  ringlog side-file print FILE --committed --format json > saved.jsonl
+  ringlog produce orders --format json --compression zstd --name saved-1 --resume saved.jsonl
 
-The second example appends the records again, to the same partition, with new offsets.
+The last two commands append the records again, to the same partition, with new offsets. A record that was
+written compressed may fit only with --compression. If `produce` is interrupted, run it again: with --name and
+--resume it appends no record twice. Choose another name for each side file.
 `ringlog consume --help` describes the formats.")]
 struct PrintArgs {
     /// The side file, as `ringlog side-file list` names it

@@ -106,3 +106,25 @@ fn a_corrupt_or_truncated_side_file_prints_what_can_be_read_and_says_so() {
     list(data.path(), &[]).code(1);
     print(&data.path().join("absent"), &[]).code(2);
 }
+
+#[test]
+fn the_documented_command_appends_a_large_record_and_can_be_repeated() {
+    let (data, saved) = (folder(), folder());
+    let broker = Broker::start(data.path());
+    broker.create_topic("orders", 2);
+    let page = include_str!("../../../docs/operating.md");
+    let row = page.lines().find(|line| line.starts_with("| append them again")).unwrap();
+    let command = row.rsplit_once("ringlog ").unwrap().1.trim_end_matches(['`', ' ', '|']);
+    let produce = |values: &[&str]| {
+        let line = |value| format!("{{\"partition\":1,\"value\":\"{value}\"}}\n");
+        fs::write(saved.path().join("saved.jsonl"), values.iter().map(line).collect::<String>()).unwrap();
+        run(broker.ringlog(&Vec::from_iter(command.split(' '))).current_dir(saved.path()))
+    };
+    let (large, too_large) = ("x".repeat(3 << 20), "y".repeat(9 << 20));
+    assert!(produce(&["first", &large, &too_large, "last"]).code(1).stderr.contains("line 3 failed"));
+    for _ in 0..2 {
+        produce(&["first", &large, "last"]).ok();
+    }
+    let read = broker.run(&["consume", "orders", "--until-end"]);
+    assert_eq!(Vec::from_iter(read.text().lines().map(str::len)), [5, large.len(), 4]);
+}
