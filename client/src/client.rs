@@ -247,6 +247,7 @@ impl ClientBuilder {
     }
 
     /// Starts the driver and connects to the first address that answers. Each address is tried once.
+    /// While a broker waits for its cluster, all are tried again, until the connect time-out.
     ///
     /// The system's resolver looks up host names, on a thread of its own.
     pub async fn connect<A>(self, addresses: impl IntoIterator<Item = A>) -> Result<Client, ConnectError>

@@ -256,7 +256,7 @@ impl Pool {
                 Err(errors) if errors.iter().any(is_starting) && now() < until => {
                     self.runtime.sleep(BACKOFF_MAX).await;
                 }
-                Err(errors) => return Err(joined(errors)),
+                Err(errors) => return Err(of_cluster(errors)),
             }
         }
     }
@@ -419,6 +419,14 @@ fn unique<'a>(addresses: impl Iterator<Item = &'a Arc<str>>) -> Vec<Arc<str>> {
 /// Whether a broker waits for its cluster.
 fn is_starting(error: &ConnectError) -> bool {
     matches!(error, ConnectError::Refused { refusal, .. } if refusal.code == ErrorCode::NoQuorum)
+}
+
+/// The error when no broker of a cluster accepts the client. A broker that waits for its cluster explains
+/// more than an address without an answer, in any order of the addresses.
+fn of_cluster(errors: Vec<ConnectError>) -> ConnectError {
+    let starting = errors.iter().rfind(|error| is_starting(error)).cloned();
+    let error = joined(errors);
+    starting.filter(|_| error.is_retryable()).unwrap_or(error)
 }
 
 /// Merges the errors of several addresses: if there was no broker, the message names all of them.
