@@ -4,10 +4,12 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use ringlog_client::{Client, ClientBuilder, ConnectError, ConnectionEvent, block_on, block_on_timeout};
+use ringlog_client::{
+    Client, ClientBuilder, ConnectError, ConnectionEvent, ErrorCode, block_on, block_on_timeout,
+};
 use ringlog_reactor::say;
 use ringlog_reactor::stdio::log_line;
-use ringlog_reactor::units::parse_duration;
+use ringlog_reactor::units::{parse_duration, span};
 
 use super::credentials::Credentials;
 use super::failure::Failure;
@@ -20,6 +22,8 @@ const AGAIN_AFTER: Duration = Duration::from_millis(200);
 const SILENT_FOR: Duration = Duration::from_secs(2);
 /// A cluster needs more time to start than a broker alone.
 const CLUSTER_FACTOR: u32 = 3;
+/// Follows the refusal of a broker that starts.
+const STARTING_ADVICE: &str = "; if this lasts, start the other nodes; `ringlog health` on its machine and its log say what it waits for";
 
 /// The addresses of a broker.
 #[derive(Args, Clone)]
@@ -34,7 +38,8 @@ pub struct BrokerAddress {
         global = true
     )]
     broker: Vec<Addresses>,
-    /// How long to wait for a broker that has just been started; 0: not at all
+    /// How long to wait for a broker that has just been started, and three times as long for one that waits
+    /// for its cluster; 0: one attempt
     #[arg(
         long,
         env = "RINGLOG_CONNECT_TIMEOUT",
@@ -85,7 +90,7 @@ impl BrokerAddress {
 
     fn connect_or(&self, pause: impl Fn() -> Result<(), Failure>) -> Result<Client, Failure> {
         let (builder, begin) = (self.builder()?, Instant::now());
-        let mut has_said = false;
+        let (mut has_said, mut has_explained) = (false, false);
         loop {
             let error = match block_on(builder.clone().connect(self.addresses())) {
                 Ok(client) => return Ok(client),
@@ -98,11 +103,21 @@ impl BrokerAddress {
                 }
                 _ => return Err(Failure::said(error)),
             };
+            let starting = starting_broker(&error);
             if begin.elapsed() >= limit {
-                return Err(Failure::said(error));
+                let advice = if starting.is_some() { STARTING_ADVICE } else { "" };
+                return Err(Failure::said(format!("{error}{advice}")));
             }
             if begin.elapsed() >= SILENT_FOR && !std::mem::replace(&mut has_said, true) {
                 say!("ringlog: waiting for a broker at {}", joined(self.addresses(), ", "));
+            }
+            if let Some(address) = starting
+                && !std::mem::replace(&mut has_explained, true)
+            {
+                say!(
+                    "ringlog: the broker at {address} starts, or waits for its cluster; this command waits about {} for it",
+                    span(limit)
+                );
             }
             pause()?;
         }
@@ -118,6 +133,14 @@ impl BrokerAddress {
 
     fn addresses(&self) -> impl Iterator<Item = &str> {
         self.broker.iter().flat_map(|list| &list.0).map(String::as_str)
+    }
+}
+
+/// The address of the broker, if it has refused because it starts or waits for its cluster.
+fn starting_broker(error: &ConnectError) -> Option<&str> {
+    match error {
+        ConnectError::Refused { address, refusal } if refusal.code == ErrorCode::NoQuorum => Some(address),
+        _ => None,
     }
 }
 

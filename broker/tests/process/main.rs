@@ -32,4 +32,5 @@ mod startup;
 mod stopping;
 mod streams;
 mod topic;
+mod waiting;
 mod wire;
