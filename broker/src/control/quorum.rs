@@ -273,10 +273,11 @@ impl Quorum {
 
     async fn tick_regularly(&self) {
         loop {
-            // A sick or retired node must not be elected, because it could commit nothing.
+            // A sick or retired node must not be elected, because it could commit nothing. But a leader that
+            // stops must be heard until its fence is applied.
             if self.steps_aside() {
                 self.step(Event::Resign);
-            } else if !self.is_retired.get() {
+            } else if !self.is_retired.get() || self.leads() {
                 self.step(Event::Tick);
             }
             self.parts.replicas.report_metadata();
