@@ -38,6 +38,8 @@ impl Quorum {
             sleep(QUORUM_TICK).await;
         }
         let (mut has_contact, mut was_heard, mut heard_at) = (true, true, now());
+        // The role in which the leader has answered. A status asks it again, and may have to wait.
+        let mut answered_as = None;
         loop {
             let slept_at = now();
             sleep(QUORUM_TICK).await;
@@ -47,12 +49,16 @@ impl Quorum {
             let is_heard = MetadataLog::leader(self).is_some() && !was_paused && !self.steps_aside();
             // A new leader that this node hears, and that does not hear it, answers nothing.
             let has_committed = self.leads() && self.log.high_watermark() > self.leads_from.get();
-            let is_answered = self.committed_before.get().is_some() || has_committed;
+            if self.committed_before.get().is_some() || has_committed {
+                answered_as = Some(self.role.get());
+            }
+            let is_answered = answered_as == Some(self.role.get());
             if is_heard && (is_answered || !was_heard) {
                 heard_at = now();
             }
             if is_heard && !was_heard && matches!(self.role.get(), Role::Follow { .. }) {
                 self.committed_before.set(None);
+                answered_as = None;
                 self.parts.replicas.attach_metadata_again();
             }
             was_heard = is_heard;
