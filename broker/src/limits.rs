@@ -399,6 +399,8 @@ pub const ALONE_FOR: Duration = Duration::from_millis(300);
 pub const STUCK_AFTER: Duration = Duration::from_secs(2);
 /// A leader that is left alone hands over after this time, if that follower is too slow or does not attach.
 pub const LONG_ALONE_FOR: Duration = Duration::from_secs(10);
+/// Both times grow by this for each replica of the shard, because all of them share one session.
+pub const FED_EACH_WITHIN: Duration = Duration::from_micros(100);
 /// A node that was fenced has all its sessions again within this time.
 pub const BACK_WITHIN: Duration = PEER_SILENT_AFTER;
 /// The size of the packet that tests the way to a follower.

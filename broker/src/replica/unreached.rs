@@ -12,7 +12,7 @@ use ringlog_storage::PartitionId;
 
 use super::replicas::Replicas;
 use super::role::{Leads, cluster_id};
-use crate::limits::{ALONE_FOR, BACK_WITHIN, LONG_ALONE_FOR, STUCK_AFTER};
+use crate::limits::{ALONE_FOR, BACK_WITHIN, FED_EACH_WITHIN, LONG_ALONE_FOR, STUCK_AFTER};
 
 impl Replicas {
     /// The nodes that could lead a partition of this shard instead, and that this leader does not reach.
@@ -38,14 +38,18 @@ impl Replicas {
         }
         let since = |at| self.health.attention.since(at);
         let alone_for = since(*leads.alone_since.get_or_insert_with(now));
+        let queued_for = FED_EACH_WITHIN * self.replicas.borrow().len() as u32;
         for (node, known) in running {
             let has_come_back =
                 self.unfenced_at.borrow().get(&node).is_some_and(|at| since(*at) < BACK_WITHIN);
             let idle_for = since(self.worked_at.borrow().get(&node).copied().unwrap_or(leads.since));
             let is_unreached = match leads.leader.lacks_records(node, known.info.generation) {
-                true => alone_for > ALONE_FOR && idle_for > STUCK_AFTER || alone_for > LONG_ALONE_FOR,
-                // A node with many partitions may be busy with the others.
-                false => alone_for.min(idle_for) > LONG_ALONE_FOR,
+                true => {
+                    alone_for > ALONE_FOR && idle_for > STUCK_AFTER + queued_for
+                        || alone_for > LONG_ALONE_FOR + queued_for
+                }
+                // A follower may be busy with other partitions.
+                false => alone_for.min(idle_for) > LONG_ALONE_FOR + queued_for,
             };
             if is_unreached && !has_come_back {
                 found.insert(node);
