@@ -22,6 +22,7 @@ pub enum Cause {
     CoreHangs,
     /// It was down a moment ago, and waits whether it stays well.
     OnProbation,
+    DiskFull,
     ReplicaMissing,
     FollowersUnreached,
     Diverged,
@@ -39,6 +40,7 @@ impl Cause {
             Cause::StorageFailed => ("storage_failed", Severity::Down),
             Cause::CoreHangs => ("core_hangs", Severity::Down),
             Cause::OnProbation => ("on_probation", Severity::Down),
+            Cause::DiskFull => ("disk_full", Severity::Fault),
             Cause::ReplicaMissing => ("replica_missing", Severity::Fault),
             Cause::FollowersUnreached => ("followers_unreached", Severity::Fault),
             Cause::Diverged => ("diverged", Severity::Fault),

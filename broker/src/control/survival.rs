@@ -12,9 +12,10 @@ impl Quorum {
     pub async fn survival(&self) -> Survival {
         let mut least = of_voters(&self.cluster());
         self.walk(|cluster, id, partition| {
-            let spare = partition.isr.len().saturating_sub(cluster.settings(id).min_insync as usize) as u32;
+            let storing = partition.isr.iter().filter(|node| !cluster.nodes[node].is_disk_full).count();
+            let spare = storing.saturating_sub(cluster.settings(id).min_insync as usize) as u32;
             if spare < least.0 {
-                least = (spare, about(cluster, id, partition));
+                least = (spare, about(cluster, id, partition, storing));
             }
         })
         .await;
@@ -44,12 +45,14 @@ fn of_voters(cluster: &Cluster) -> Survival {
     (running.saturating_sub(cluster.voters.majority()) as u32, limit)
 }
 
-fn about(cluster: &Cluster, id: PartitionId, partition: &Partition) -> String {
+/// `storing` counts the in-sync replicas that have space.
+fn about(cluster: &Cluster, id: PartitionId, partition: &Partition, storing: usize) -> String {
     let (name, needed) = (&cluster.topics[&id.topic].name, cluster.settings(id).min_insync);
-    let (all, in_sync) = (partition.replicas.len(), partition.isr.len());
-    if in_sync < all {
+    let all = partition.replicas.len();
+    if storing < all {
+        let space = if storing < partition.isr.len() { " and with space" } else { "" };
         return format!(
-            "partition {} of topic `{name}` has {in_sync} of {all} replicas in sync, and needs {needed}",
+            "partition {} of topic `{name}` has {storing} of {all} replicas in sync{space}, and needs {needed}",
             id.index
         );
     }

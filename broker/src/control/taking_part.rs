@@ -97,6 +97,13 @@ impl Quorum {
         }
     }
 
+    /// The symptom of a disk that has had no space for a while.
+    pub fn full_disk(&self) -> Option<Symptom> {
+        let words =
+            || "its disk is full; add space, delete a topic, or lower the retention of one".to_owned();
+        (!self.full_shards.borrow().is_empty()).then(|| Cause::DiskFull.symptom(words()))
+    }
+
     /// The symptom of the replicas that this node could not create.
     pub fn missing_replicas(&self) -> Option<Symptom> {
         let not_created = self.not_created.borrow();

@@ -184,7 +184,8 @@ impl Status {
     fn with(mut self, health: Result<Health, String>) -> Status {
         self.health = health.unwrap_or_else(|why| Health { survives_because: why, ..Health::default() });
         for fault in self.health.symptoms.iter().flatten().filter(|symptom| symptom.fault) {
-            let nodes = self.nodes.iter_mut().filter(|known| known.node == fault.node);
+            let nodes =
+                self.nodes.iter_mut().filter(|known| known.node == fault.node && fault.cause != "disk_full");
             nodes.for_each(|known| known.state = NodeState::Sick);
             if self.state == State::Healthy {
                 self.state = State::Degraded;
@@ -214,6 +215,10 @@ impl Status {
         let voters = names(&self.voters);
         match self.controller {
             Some(node) => writeln!(out, "metadata quorum: led by node {node}, voters {voters}"),
+            None if self.nodes.iter().any(|node| node.state == NodeState::Sick) => writeln!(
+                out,
+                "metadata quorum: no leader, so topics and leaders cannot change; a majority of the nodes {voters} must run and be well"
+            ),
             None => writeln!(
                 out,
                 "metadata quorum: no leader, so topics and leaders cannot change; start a majority of the nodes {voters}"

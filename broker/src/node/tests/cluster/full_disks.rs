@@ -12,7 +12,7 @@ impl Machines {
 
 impl Opening {
     /// Produces until the disk of the leader is full. Returns the offset after the last acknowledged record.
-    async fn fill(&mut self) -> i64 {
+    pub(super) async fn fill(&mut self) -> i64 {
         let value = "y".repeat(50_000);
         let mut acked = 0;
         loop {

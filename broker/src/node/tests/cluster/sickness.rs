@@ -224,6 +224,21 @@ fn the_health_says_how_many_nodes_may_fail() {
     });
 }
 
+#[test]
+fn a_cluster_with_full_disks_is_not_healthy_and_survives_no_loss() {
+    run(1, &[], async |machines| {
+        machines.begin_in_sync().await;
+        let mut open = machines.open().await;
+        let leader = open.leader;
+        machines.leave(leader, 5 << 20);
+        open.fill().await;
+        sleep(Duration::from_secs(2)).await;
+        let health = machines.client().await.admin().health().await.unwrap();
+        assert_eq!(machines.faults().await, [(leader, "disk_full".to_owned())]);
+        assert_eq!(health.survives, Some(0), "{health:?}");
+    });
+}
+
 #[cfg(feature = "mutants")]
 #[test]
 fn a_sick_node_that_stays_is_found() {
