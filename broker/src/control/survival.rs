@@ -57,8 +57,8 @@ fn about(cluster: &Cluster, id: PartitionId, partition: &Partition, storing: usi
         );
     }
     let advice = match all < cluster.nodes.len() {
-        true => format!("`ringlog cluster reassign {name} --to NODES` adds replicas"),
-        false => "that is its min.insync.replicas".to_owned(),
+        true => "`ringlog cluster reassign` adds replicas",
+        false => "that is its min.insync.replicas",
     };
     format!(
         "topic `{name}` has {all} replica{}, and needs {needed} in sync; {advice}",

@@ -6,6 +6,7 @@ use ringlog_replication::notice::{Severity, Symptom};
 use ringlog_security::access::{Operation, Resource};
 
 use crate::native::request::{Outcome, Request};
+use crate::ops::access::allows;
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();
@@ -19,18 +20,43 @@ pub fn handle(request: Request<'_>) -> Outcome {
             Some(quorum) if quorum.catch_up().await => Some(quorum.survival().await),
             Some(_) => None,
         };
+        let may_see =
+            |name: &str| allows(&shard, session.caller(), Operation::Describe, Resource::topic(name));
         let mut symptoms = Vec::new();
         for (node, all) in shard.health().all() {
             let of_node = |Symptom { severity, cause, words }| NodeSymptom {
                 node,
                 is_fault: severity >= Severity::Fault,
                 cause,
-                words,
+                words: without_hidden_topics(&words, may_see),
             };
             symptoms.extend(all.into_iter().map(of_node));
         }
         let (survives, limit) = survival.unzip();
-        let reply = DescribeHealthReply { survives, limit: limit.unwrap_or_default(), symptoms };
+        let reply = DescribeHealthReply {
+            survives,
+            limit: without_hidden_topics(&limit.unwrap_or_default(), may_see),
+            symptoms,
+        };
         session.reply_long(Kind::DescribeHealthReply, number, &reply);
     })
+}
+
+/// Leaves out the names of topics that a client may not describe. Symptoms are texts of other nodes.
+fn without_hidden_topics(text: &str, may_see: impl Fn(&str) -> bool) -> String {
+    let names = text.split("topic `").skip(1).filter_map(|rest| Some(rest.split_once('`')?.0));
+    let hide = |shown: String, name| shown.replace(&format!("`{name}`"), "(hidden)");
+    names.filter(|name| !may_see(name)).fold(text.to_owned(), hide)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_names_of_hidden_topics_are_left_out() {
+        let text = "topic `a` and topic `ab`: topic `a` was not created; see `ringlog`";
+        let shown = "topic (hidden) and topic `ab`: topic (hidden) was not created; see `ringlog`";
+        assert_eq!(without_hidden_topics(text, |name| name == "ab"), shown);
+    }
 }

@@ -214,7 +214,7 @@ fn the_health_says_how_many_nodes_may_fail() {
         assert_eq!(survival().await, (Some(1), "there are 3 voters; five nodes get five".to_owned()));
         machines.create_on("single", 1, ("1", "1")).await;
         let (survives, limit) = survival().await;
-        assert!(survives == Some(0) && limit.contains("`ringlog cluster reassign single"), "{limit}");
+        assert!(survives == Some(0) && limit.starts_with("topic `single` has 1 replica"), "{limit}");
         machines.kill(3);
         sleep(Duration::from_secs(5)).await;
         assert_eq!(survival().await, (Some(0), "2 of 3 voters run".to_owned()));
