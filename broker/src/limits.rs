@@ -417,6 +417,8 @@ pub const MAX_SYMPTOMS: usize = 16;
 pub const MAX_SYMPTOM_BYTES: usize = 500;
 /// A node waits so long for a data directory that has gone, before it starts again with an empty one.
 pub const DIRECTORY_AWAITED_FOR: Duration = Duration::from_secs(30);
+/// A node waits so long for the checksum of an entry. A leader of an earlier release does not answer.
+pub const CHECKSUM_WITHIN: Duration = Duration::from_millis(500);
 /// How often a node counts its side files, while it has some.
 pub const SIDE_FILES_COUNTED_EVERY: Duration = Duration::from_secs(2);
 

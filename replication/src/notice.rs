@@ -10,7 +10,7 @@ use rkyv::{Archive, Deserialize, Serialize};
 use crate::cluster::codec::{DecodeError, open, read, write};
 use crate::cluster::state::PartitionId;
 use crate::messages::Attachment;
-use crate::quorum::voter::{Epoch, NodeId};
+use crate::quorum::voter::{Epoch, NodeId, Offset};
 
 /// The kind of the archive.
 const NOTICE: u8 = 5;
@@ -68,6 +68,20 @@ pub enum Notice {
     },
     /// The probe with this number has arrived.
     Probed(u64),
+    /// Asks for the CRC of a batch of the metadata log.
+    AskChecksum {
+        /// The answer has the same number.
+        number: u64,
+        /// An offset in the batch.
+        offset: Offset,
+    },
+    /// The answer to [`Notice::AskChecksum`].
+    Checksum {
+        /// The number of the question.
+        number: u64,
+        /// `None` if the log does not have the offset.
+        crc: Option<u32>,
+    },
 }
 
 impl Notice {
@@ -92,7 +106,7 @@ impl Notice {
 mod tests {
     use super::*;
 
-    fn one_of_each() -> [Notice; 4] {
+    fn one_of_each() -> [Notice; 6] {
         let (cause, words) = ("disk_hangs".to_owned(), "a write has not ended".to_owned());
         let (partition, attachment) =
             (PartitionId { topic: 5, index: 6 }, Attachment { incarnation: 2, number: 3 });
@@ -101,6 +115,8 @@ mod tests {
             Notice::InSyncSince { partition, attachment, epoch: 4 },
             Notice::Probe { number: 7, padding: vec![0; 9] },
             Notice::Probed(7),
+            Notice::AskChecksum { number: 8, offset: 9 },
+            Notice::Checksum { number: 8, crc: Some(10) },
         ]
     }
 
@@ -108,7 +124,7 @@ mod tests {
     #[test]
     fn the_layout_of_notices_never_changes() {
         let bytes: Vec<u8> = one_of_each().iter().flat_map(Notice::encode).collect();
-        assert_eq!((bytes.len(), crc32c::crc32c(&bytes)), (197, 1_883_990_557));
+        assert_eq!((bytes.len(), crc32c::crc32c(&bytes)), (267, 2_792_872_505));
     }
 
     /// Any bytes are refused, are of another kind, or can be sent again.

@@ -19,7 +19,7 @@ use ringlog_storage::{CutError, PartitionId};
 
 use super::metadata_log::METADATA_PARTITION;
 use super::replicas::Replicas;
-use super::role::{Replica, Role};
+use super::role::Replica;
 use crate::health::Cause;
 
 impl Replicas {
@@ -72,21 +72,24 @@ impl Replicas {
         Ok(())
     }
 
-    /// The leader wants the log cut at `from`, below its high watermark. The replica refuses that. It also
-    /// makes a side file, because a move or retention may remove its log later.
+    /// The leader lacks acknowledged records from `from` on, so the replica does not follow. It also makes a
+    /// side file, because a move or retention may remove its log later. Each call tries that until it works.
     pub(super) fn diverge(self: &Rc<Self>, replica: &Rc<Replica>, from: Offset) {
         let id = replica.partition.id();
-        if !self.diverged.borrow_mut().insert(id) {
+        self.watch(replica);
+        let is_kept = *self.diverged.borrow_mut().entry(id).or_insert_with(|| {
+            reached("follower keeps acknowledged records");
+            tracing::error!(partition = %id, "the leader lacks records that were acknowledged here; this replica keeps them, and does not follow it");
+            false
+        });
+        if is_kept {
             return;
         }
-        reached("follower keeps acknowledged records");
-        tracing::error!(partition = %id, "the leader lacks records that were acknowledged here; this replica keeps them, and does not follow it");
         replica.is_shortening.set(true);
         let (this, replica) = (Rc::clone(self), Rc::clone(replica));
         spawn(async move {
-            if let Err(error) = this.keep_aside(&replica, from).await {
-                tracing::warn!(partition = %id, %error, "the records could not be copied into a side file; they are still in the log");
-            }
+            let is_kept = this.keep_aside(&replica, from).await.is_ok();
+            this.diverged.borrow_mut().insert(id, is_kept);
             replica.is_shortening.set(false);
             this.watch(&replica);
         })
@@ -96,13 +99,22 @@ impl Replicas {
     /// The symptom of the replicas that refuse to follow.
     pub fn divergence(&self) -> Option<Symptom> {
         let mut diverged = self.diverged.borrow_mut();
-        let follows = |replica: Rc<Replica>| matches!(&*replica.role.borrow(), Role::Follows(follows) if follows.follower.attachment().is_some());
-        while diverged.first().is_some_and(|id| self.replica(*id).is_none_or(follows)) {
-            diverged.pop_first();
-        }
+        diverged.retain(|id, _| self.replica(*id).is_some_and(|replica| !replica.is_leader()));
+        let (id, _) = diverged.first_key_value()?;
+        let advice = match *id {
+            METADATA_PARTITION => {
+                "it does not join, and may have records of all topics that the cluster lacks: keep its data directory"
+            }
+            _ if diverged.values().all(|is_kept| *is_kept) => {
+                "it does not follow, and has copied them into a side file"
+            }
+            _ => {
+                "it does not follow, and has no side file with them yet: keep its data directory, and check its space"
+            }
+        };
         Some(Cause::Diverged.symptom(format!(
-            "it has acknowledged records of {} that the leader lacks, and does not follow; save them with `ringlog side-file`, then start it with an empty data directory",
-            self.name_of(*diverged.first()?)
+            "it has acknowledged records of {} that the leader lacks; {advice}; see \"Restored disks\" in docs/cluster.md",
+            self.name_of(*id)
         )))
     }
 

@@ -54,6 +54,10 @@ impl Replicas {
             }
             return;
         }
+        if id == METADATA_PARTITION && !self.has_checked_history.get() {
+            follows.asking = Asking::After(now() + PEER_RETRY_AFTER);
+            return self.check_history(&replica, session);
+        }
         let number = self.attachments.get() + 1;
         self.attachments.set(number);
         let attachment = Attachment { incarnation: self.identity.generation, number };
@@ -318,6 +322,15 @@ impl Replicas {
             match checked {
                 Ok(()) => {}
                 Err(Refusal::OldAttachment) => return false,
+                // The leader has compared the epochs, and yet its batch begins inside of this log.
+                Err(Refusal::Gap)
+                    if header.base_offset < partition.log_end()
+                        && partition.config().compaction.is_none() =>
+                {
+                    replica.detach(now() + DISK_RETRY_AFTER);
+                    self.diverge(replica, partition.epochs().last().map_or(0, |last| last.first_offset));
+                    return false;
+                }
                 Err(refusal) => {
                     self.detach_from_leader(replica, &format!("its batch does not fit: {refusal:?}"));
                     return false;
@@ -325,6 +338,7 @@ impl Replicas {
             }
             match self.store.append_replica(partition, bytes) {
                 Ok(_) => {
+                    self.diverged.borrow_mut().remove(&partition.id());
                     if let Some(log) = self.quorum_for(partition.id()) {
                         log.appended(bytes);
                     }
@@ -338,8 +352,8 @@ impl Replicas {
                     return false;
                 }
                 Err(AppendError::Full | AppendError::DiskFull) => room.await,
-                // This node is stopping.
-                Err(AppendError::ShuttingDown) => {
+                // This node is stopping, or has logged the failure of its storage.
+                Err(AppendError::ShuttingDown | AppendError::Failed(_)) => {
                     replica.detach(now() + DISK_RETRY_AFTER);
                     return false;
                 }

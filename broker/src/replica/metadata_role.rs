@@ -19,6 +19,7 @@ impl Replicas {
     pub fn lead_metadata(&self, epoch: Epoch) {
         let node = self.identity.me.node;
         self.note_in_sync(&self.metadata_replica(), Some(epoch));
+        self.has_checked_history.set(true);
         let me = Member { node, incarnation: self.identity.generation };
         self.lead(
             &self.metadata_replica(),

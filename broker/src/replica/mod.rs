@@ -15,6 +15,7 @@ mod doubtful_cuts;
 pub mod feed;
 mod following;
 mod hand_over;
+mod history_check;
 pub mod leading;
 pub mod metadata_log;
 mod metadata_role;

@@ -26,7 +26,7 @@ impl Replicas {
     }
 
     /// Handles the payload of an envelope, if it is a notice.
-    pub(super) fn received_notice(&self, session: &Session, payload: &[u8]) {
+    pub(super) fn received_notice(&self, session: &Rc<Session>, payload: &[u8]) {
         match Notice::decode(payload) {
             // Another process may have been started with the number of a running node.
             Ok(Some(Notice::Symptoms { node, symptoms })) if !self.is_taken(session.peer) => {
@@ -41,6 +41,8 @@ impl Replicas {
             }
             Ok(Some(Notice::Probe { number, .. })) => session.notify(&Notice::Probed(number)),
             Ok(Some(Notice::Probed(number))) => self.probes.answered(number, ()),
+            Ok(Some(Notice::AskChecksum { number, offset })) => self.send_checksum(session, number, offset),
+            Ok(Some(Notice::Checksum { number, crc })) => self.checksums.answered(number, crc),
             Ok(Some(Notice::Symptoms { .. }) | None) | Err(_) => {}
         }
     }

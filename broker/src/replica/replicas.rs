@@ -95,8 +95,11 @@ pub struct Replicas {
     pub(super) worked_at: RefCell<BTreeMap<NodeId, Instant>>,
     /// The followers that the last review has found unreached.
     pub(super) unreached: RefCell<BTreeSet<NodeId>>,
-    /// Replicas that have refused to cut acknowledged records.
-    pub(super) diverged: RefCell<BTreeSet<PartitionId>>,
+    /// Replicas with acknowledged records that their leader lacks, and whether those are in a side file.
+    pub(super) diverged: RefCell<BTreeMap<PartitionId, bool>>,
+    /// The metadata log was compared with a leader's by content, or this node has led it.
+    pub(super) has_checked_history: Cell<bool>,
+    pub(super) checksums: Questions<Option<u32>>,
     pub(super) probes: Questions<()>,
     pub(super) questions: Questions<i16>,
     pub(super) backlog_questions: Questions<Vec<Option<Backlog>>>,
@@ -157,6 +160,8 @@ impl Replicas {
             worked_at: RefCell::default(),
             unreached: RefCell::default(),
             diverged: RefCell::default(),
+            has_checked_history: Cell::new(false),
+            checksums: Questions::default(),
             probes: Questions::default(),
             questions: Questions::default(),
             backlog_questions: Questions::default(),

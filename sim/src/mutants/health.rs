@@ -12,4 +12,6 @@ pub const MUTANTS: &[Mutant] = &[
         .found_by(Finder::Broker),
     mutant("cut-off-leader-vouches", "a node that was cut off says that it has been in sync", "1 acked")
         .found_by(Finder::Broker),
+    mutant("history-not-compared", "a node takes a metadata log with the same epochs for its own", "1 acked")
+        .found_by(Finder::Broker),
 ];

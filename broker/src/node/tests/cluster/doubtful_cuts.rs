@@ -114,3 +114,41 @@ fn a_leader_that_vouches_after_it_was_cut_off_is_found() {
         assert_eq!(machines.kept_aside(2).await.len(), 6);
     }));
 }
+
+/// Two nodes forget an election and a topic, and then use the same epoch of the quorum for other topics.
+async fn restore_majority(machines: &Machines) {
+    machines.begin_in_sync().await;
+    sleep(Duration::from_secs(6)).await;
+    let [first, ..] = machines.voters().await;
+    let snapshots: Vec<_> = all_but(first).map(|node| (node, machines.hosts[&node].disk().copy())).collect();
+    machines.cut_off(first, true);
+    sleep(Duration::from_secs(4)).await;
+    machines.cut_off(first, false);
+    sleep(Duration::from_secs(4)).await;
+    machines.create("forgotten", 1, "2").await;
+    sleep(Duration::from_secs(1)).await;
+    machines.kill_all();
+    for (node, snapshot) in snapshots {
+        machines.hosts[&node].replace_disk(snapshot);
+        machines.start(node);
+    }
+    for number in 0..6 {
+        machines.create(&format!("later-{number}"), 1, "2").await;
+    }
+    machines.start(first);
+    machines.avoid(first);
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(machines.faults().await, [(first, "diverged".to_owned())]);
+    assert!(!runs(&described_to(&mut machines.connect().await, None).await, first));
+}
+
+#[test]
+fn a_node_does_not_join_a_majority_that_has_given_its_epochs_again() {
+    run(3, &["follower keeps acknowledged records"], restore_majority);
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn a_history_that_is_not_compared_is_found() {
+    assert!(finds("history-not-compared", restore_majority));
+}
