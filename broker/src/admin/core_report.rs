@@ -217,7 +217,7 @@ pub async fn of_cluster(home: Rc<Shard>) -> ClusterReport {
         pace.step().await;
     }
     let cluster = quorum.cluster();
-    let leader = quorum.leader().1.filter(|_| replicas.has_contact());
+    let leader = quorum.leader().1.filter(|_| replicas.has_contact() && quorum.has_joined());
     let runs = |node: NodeId| {
         if leader.is_some() {
             cluster.is_active(node)

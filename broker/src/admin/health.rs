@@ -18,6 +18,12 @@ pub async fn live(observer: &Observer) -> Result<(), String> {
 
 /// Whether clients should come to this node. With a full disk they should, because reads work.
 pub async fn ready(observer: &Observer) -> Result<(), String> {
+    if observer.stage.phase() == Phase::Joining
+        && let Some(report) = observer.current_cluster().await
+        && let Some((node, fault)) = report.faults().find(|(node, _)| *node == report.node)
+    {
+        return Err(format!("node {node}: {}", fault.words));
+    }
     if observer.stage.phase() != Phase::Serving {
         return Err(observer.stage.describe());
     }

@@ -39,6 +39,11 @@ impl Quorum {
         }
     }
 
+    /// Whether the cluster has accepted this start. Before that, this node may know an old state.
+    pub fn has_joined(&self) -> bool {
+        self.is_registered.get()
+    }
+
     /// Returns false if the cluster does not accept this start.
     pub(super) async fn register(&self) -> bool {
         let node = self.me().node;

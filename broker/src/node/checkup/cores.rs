@@ -108,7 +108,11 @@ async fn answer(shard: Rc<Shard>) -> Answer {
         ended_direct_writes: stats.segment_commits + stats.put_back,
     };
     let mut symptoms = Vec::from_iter(shard.replicas().and_then(|replicas| replicas.divergence()));
-    if let Health::Failed(reason) = shard.store().health() {
+    if let Health::Failed(mut reason) = shard.store().health() {
+        // A write may have failed before the storage has looked for its directory.
+        if shard.replicas().is_some() && !shard.store().has_directory().await {
+            "the data directory was removed or moved away".clone_into(&mut reason);
+        }
         symptoms.push(
             Cause::StorageFailed
                 .symptom(format!("the storage of core {} has failed: {reason}", shard.index())),
