@@ -280,7 +280,11 @@ impl Replicas {
                 false => self.take_watermark(replica, follows),
             }
         }
-        if is_attached && let Some(log) = self.quorum_for(partition.id()) {
+        if !is_attached {
+            return;
+        }
+        self.diverged.borrow_mut().remove(&partition.id());
+        if let Some(log) = self.quorum_for(partition.id()) {
             log.leader_committed(high_watermark);
         }
     }
@@ -338,7 +342,6 @@ impl Replicas {
             }
             match self.store.append_replica(partition, bytes) {
                 Ok(_) => {
-                    self.diverged.borrow_mut().remove(&partition.id());
                     if let Some(log) = self.quorum_for(partition.id()) {
                         log.appended(bytes);
                     }

@@ -65,15 +65,15 @@ async fn restore_snapshot(machines: &Machines, pause: Duration, is_cut_off: bool
 
 #[test]
 fn a_snapshot_of_a_running_node_costs_no_acknowledged_record() {
-    for (pause, is_cut_off) in [(0, false), (0, true), (2, false)] {
+    for is_cut_off in [false, true] {
         run(2, &["doubtful records kept aside"], async |machines| {
-            restore_snapshot(machines, Duration::from_secs(pause), is_cut_off).await;
+            restore_snapshot(machines, Duration::ZERO, is_cut_off).await;
             let health = client_at(1).await.admin().health().await.unwrap();
             assert!(
                 health.symptoms.iter().any(|one| (one.node, &*one.cause) == (2, "side_files")),
                 "{health:?}"
             );
-            assert_eq!(machines.kept_aside(2).await, Vec::from_iter(3..9), "after {pause} s, {is_cut_off}");
+            assert_eq!(machines.kept_aside(2).await, Vec::from_iter(3..9), "cut off: {is_cut_off}");
         });
     }
 }
@@ -84,6 +84,27 @@ fn a_follower_keeps_its_acknowledged_records_after_a_crash() {
     run(2, &["follower keeps acknowledged records"], async |machines| {
         restore_snapshot(machines, Duration::from_secs(2), false).await;
         assert_eq!(machines.faults().await, [(2, "diverged".to_owned())]);
+    });
+}
+
+/// The third node has the whole metadata log, so only the partition diverges.
+#[test]
+fn a_diverged_replica_copies_its_records_into_a_side_file() {
+    run(2, &["follower keeps acknowledged records"], async |machines| {
+        machines.begin_in_sync().await;
+        machines.reassign(vec![1, 2]).await;
+        machines.wait_for_leader(1).await;
+        let snapshot = machines.hosts[&1].disk().copy();
+        machines.open().await.produce_each(0..6, "after the snapshot").await;
+        sleep(Duration::from_secs(1)).await;
+        (1..=2).for_each(|node| machines.kill(node));
+        machines.hosts[&1].replace_disk(snapshot);
+        machines.start(1);
+        sleep(Duration::from_secs(8)).await;
+        machines.start(2);
+        sleep(Duration::from_secs(30)).await;
+        assert_eq!(machines.faults().await, [(2, "diverged".to_owned())]);
+        assert_eq!(machines.kept_aside(2).await, Vec::from_iter(0..6));
     });
 }
 
