@@ -259,7 +259,7 @@ impl Leader {
         }
         follower.attachment = attach.attachment;
         follower.is_attached = false;
-        let answer = answer(self.level, log, &attach.log);
+        let answer = answer((self.level, self.leader_epoch), log, &attach.log);
         if let Answer::From(from) = answer {
             let durable_end = attach.log.ends.durable_end;
             follower.is_attached = true;
@@ -474,12 +474,16 @@ impl Leader {
 }
 
 /// Compares both logs, and decides where the follower continues.
-fn answer(level: Level, ours: &Log<'_>, theirs: &Log<'_>) -> Answer {
+fn answer((level, epoch): (Level, i32), ours: &Log<'_>, theirs: &Log<'_>) -> Answer {
     let their_end = theirs.ends.log_end;
     let common = common_end(ours.epochs, ours.ends.log_end, theirs.epochs, their_end);
+    let has_all_epochs = ours.epochs.first().is_some_and(|first| epoch - first.epoch < MAX_EPOCHS as i32 - 1);
     let equal_until = match (common, level) {
         _ if mutant("cut-to-hw") => theirs.high_watermark,
         (Some(end), _) => end,
+        // No epoch can have been merged, so the logs differ wherever both have records. If some of those are
+        // committed, this leader has lost them, and the follower refuses the cut.
+        (None, Level::Disk) if has_all_epochs => theirs.high_watermark.min(ours.start.max(theirs.start)),
         // All logs have the same committed records on disk. A replica without a common epoch was away for
         // very long. It has no committed records above its own high watermark.
         (None, Level::Disk) => theirs.high_watermark,

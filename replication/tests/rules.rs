@@ -213,3 +213,14 @@ fn a_new_leader_does_not_know_what_others_have_until_they_attach() {
     attach(&mut leader, 3, 10);
     assert!(leader.has_compared_logs(), "node 4 is not in sync, so it cannot be the next leader");
 }
+
+/// The leader was restored from a snapshot in which the partition was empty, and has taken other records.
+#[test]
+fn committed_records_of_an_epoch_that_the_leader_never_had_are_not_taken_for_its_own() {
+    let epochs = &[EpochStart { epoch: 2, first_offset: 0 }];
+    let theirs = Log { start: 0, high_watermark: 5, ends: ends(5, 5), epochs };
+    let mut follower = Follower::new(2, EPOCH, Level::Disk, 5);
+    let answer = leader(1, &[2], &[1]).attach(&follower.attach(ATTACHMENT, theirs), &log(10), 0);
+    assert_eq!(answer, Answer::CutTo(0));
+    assert_eq!(follower.answered(ATTACHMENT, answer, 5), Next::Diverged);
+}
