@@ -152,7 +152,8 @@ impl Quorum {
         }
         let peers = &self.parts.peers;
         for shard in 0..peers.count() {
-            let message = ClusterMessage::Contact { has_contact };
+            let message =
+                ClusterMessage::Contact { has_contact, unseen_starts: self.parts.replicas.unseen_starts() };
             peers.send(shard, PeerMessage::OfCluster(message)).await;
         }
     }

@@ -41,7 +41,8 @@ pub(super) fn handle(shard: &Rc<Shard>, data_dir: &Path, message: ClusterMessage
                 shard.join(data_dir, *join).await.registered().await.map_err(PeerError::Failed)
             });
         }
-        ClusterMessage::Contact { has_contact } => {
+        ClusterMessage::Contact { has_contact, unseen_starts } => {
+            replicas.set_unseen_starts(unseen_starts);
             replicas.set_contact(has_contact);
             if !has_contact {
                 let shard = Rc::clone(shard);

@@ -185,8 +185,9 @@ pub enum ClusterMessage {
         /// Takes the decisions, in the same order.
         done: mailbox::Sender<Vec<Decision>>,
     },
-    /// This node hears no leader of the metadata quorum, or hears one again.
-    Contact { has_contact: bool },
+    /// This node hears no leader of the metadata quorum, or hears one again. `unseen_starts` counts the
+    /// starts of other nodes that it has met without contact.
+    Contact { has_contact: bool, unseen_starts: u32 },
 }
 
 /// A change of the cluster, for every shard.

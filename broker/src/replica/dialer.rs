@@ -188,6 +188,7 @@ pub fn answer_to(other: &OtherNode, me: Voter, history: &History, denial: Option
 }
 
 async fn serve(replicas: &Rc<Replicas>, session: &Rc<Session>, stream: Stream) {
+    replicas.note_start(session);
     let mut reader = PacketReader::new(stream.clone());
     let sending = {
         let (session, stream) = (Rc::clone(session), stream.clone());

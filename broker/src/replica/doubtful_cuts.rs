@@ -20,20 +20,40 @@ use ringlog_storage::{CutError, PartitionId};
 use super::metadata_log::METADATA_PARTITION;
 use super::replicas::Replicas;
 use super::role::Replica;
+use super::session::Session;
 use crate::health::Cause;
 
 impl Replicas {
     /// This node is in sync in a leader epoch of the replica, or it is not.
     pub(super) fn note_in_sync(&self, replica: &Replica, epoch: Option<Epoch>) {
         let since = epoch.map(|epoch| self.in_sync_since(replica).unwrap_or(epoch));
-        replica.in_sync_since.set(since.map(|epoch| (epoch, self.contacts_lost.get())));
+        replica.in_sync_since.set(since.map(|epoch| (epoch, self.unseen_starts.get())));
     }
 
     /// The leader epoch since which this process has been in sync. Without contact to the metadata quorum, it
-    /// may have left the in-sync set without learning of it.
+    /// may have been removed from the in-sync set. It learns that, unless a restored node has forgotten it.
     pub(super) fn in_sync_since(&self, replica: &Replica) -> Option<Epoch> {
-        let (epoch, contacts_lost) = replica.in_sync_since.get()?;
-        (contacts_lost == self.contacts_lost.get() || mutant("cut-off-leader-vouches")).then_some(epoch)
+        let (epoch, unseen_starts) = replica.in_sync_since.get()?;
+        (unseen_starts == self.unseen_starts.get() || mutant("cut-off-leader-vouches")).then_some(epoch)
+    }
+
+    /// A session begins. Notes if the other node has started again while this one had no contact.
+    pub(super) fn note_start(&self, session: &Session) {
+        let is_known =
+            self.registered_start(session.peer).is_none_or(|start| start.is(session.history.present()));
+        if !is_known && !self.has_contact() && self.peers.own() == 0 {
+            self.unseen_starts.set(self.unseen_starts.get() + 1);
+        }
+    }
+
+    /// How often shard 0 has noted such a start.
+    pub fn unseen_starts(&self) -> u32 {
+        self.unseen_starts.get()
+    }
+
+    /// Takes that count over: only shard 0 meets all voters.
+    pub fn set_unseen_starts(&self, count: u32) {
+        self.unseen_starts.set(self.unseen_starts.get().max(count));
     }
 
     /// Call this before the records from `from` on are removed. `vouched` is what the leader has said.

@@ -90,7 +90,6 @@ impl Replicas {
     /// Notes whether this node hears the metadata quorum.
     pub fn set_contact(&self, has_contact: bool) {
         self.has_contact.set(has_contact);
-        self.contacts_lost.set(self.contacts_lost.get() + u32::from(!has_contact));
     }
 
     /// Visits the partitions that this node leads and does not serve, because it has no contact.
@@ -206,6 +205,8 @@ impl Replicas {
         }
         let AttachRequest { session, attachment, .. } = request;
         if matches!(answer, Answer::CutTo(_) | Answer::ResetAt(_))
+            // Without contact, only shard 0 knows the count of unseen starts.
+            && (self.has_contact() || self.peers.own() == 0)
             && let Some(epoch) = replica.and_then(|replica| self.in_sync_since(&replica))
         {
             session.notify(&Notice::InSyncSince { partition: cluster_id(id), attachment, epoch });

@@ -83,8 +83,8 @@ pub struct Replicas {
     pub(super) metadata_log: OnceCell<Rc<dyn MetadataLog>>,
     /// Whether this node hears the metadata quorum. If not, other nodes may lead its partitions.
     pub(super) has_contact: Cell<bool>,
-    /// How often it has lost that contact.
-    pub(super) contacts_lost: Cell<u32>,
+    /// How often it has met a new start of another node while it had no such contact.
+    pub(super) unseen_starts: Cell<u32>,
     /// The node is about to stop.
     pub(super) hands_over: Cell<bool>,
     /// When this shard has applied the last fence of each node.
@@ -153,7 +153,7 @@ impl Replicas {
             proposals: Proposals::default(),
             metadata_log: OnceCell::new(),
             has_contact: Cell::new(true),
-            contacts_lost: Cell::new(0),
+            unseen_starts: Cell::new(0),
             hands_over: Cell::new(false),
             fenced_at: RefCell::default(),
             unfenced_at: RefCell::default(),

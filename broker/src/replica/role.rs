@@ -32,7 +32,7 @@ pub struct Replica {
     pub refused_at: Cell<Option<Instant>>,
     /// The size of the in-sync set when this node last led, for metrics.
     pub in_sync: Cell<usize>,
-    /// The leader epoch since which this process is in sync, and how often it had lost its contact by then.
+    /// The leader epoch since which this process is in sync, and the count of unseen starts by then.
     pub in_sync_since: Cell<Option<(Epoch, u32)>>,
 }
 
