@@ -264,6 +264,8 @@ impl Shard {
     /// Ends the requests for the partitions that other nodes may lead, because this one has no contact with
     /// the metadata quorum. Their clients must look for the new leaders.
     pub async fn send_clients_away(&self) {
+        // A batch that waits for room holds up its whole connection. It is refused now.
+        self.store.end_waits_for_room();
         let Some(replicas) = &self.replicas else { return };
         let send_away = |partition: &Partition| {
             // The next leader may have these batches.
@@ -279,8 +281,6 @@ impl Shard {
     pub async fn begin_to_stop(&self) {
         self.stopping.set(true);
         self.replicas.iter().for_each(|replicas| replicas.set_contact(false));
-        // Batches that were held back for the hand-over are refused now.
-        self.store.end_waits_for_room();
         self.send_clients_away().await;
     }
 
