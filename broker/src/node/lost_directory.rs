@@ -15,6 +15,7 @@ use crate::shard::state::Shard;
 /// Waits until the directory has gone, and a start is safe: it is back, or the node can get everything from
 /// the others.
 pub(super) async fn needs_start(home: &Shard, quorum: &Quorum, data_dir: &Path) {
+    let size = size_of_disk(data_dir);
     home.store().directory_gone().await;
     tracing::warn!(
         "this node starts again when its data directory is back, or after {} s with an empty one if other nodes have all its partitions",
@@ -23,12 +24,22 @@ pub(super) async fn needs_start(home: &Shard, quorum: &Quorum, data_dir: &Path) 
     for tries in 0.. {
         let is_late = DISK_RETRY_AFTER * tries >= DIRECTORY_AWAITED_FOR;
         if home.store().has_directory().await
-            || is_late && is_empty(data_dir).await && quorum.is_replaceable().await
+            || is_late
+                && is_empty(data_dir).await
+                && size_of_disk(data_dir) == size
+                && quorum.is_replaceable().await
         {
             return tracing::warn!("this node starts again");
         }
         sleep(DISK_RETRY_AFTER).await;
     }
+}
+
+/// The size of the file system on which the directory is, or would be made. It changes with an unmount, after
+/// which the node must not fill the disk below.
+fn size_of_disk(data_dir: &Path) -> Option<u64> {
+    let places = data_dir.ancestors().chain([Path::new(".")]);
+    places.filter_map(|place| fs::space(place).ok()).map(|space| space.total_bytes).next()
 }
 
 async fn is_empty(data_dir: &Path) -> bool {
