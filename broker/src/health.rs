@@ -31,6 +31,8 @@ pub enum Cause {
     MetadataLate,
     Recovering,
     SideFiles,
+    /// It runs, and says nothing about itself.
+    Unknown,
 }
 
 impl Cause {
@@ -48,6 +50,7 @@ impl Cause {
             Cause::DiskSlow => ("disk_slow", Severity::Weak),
             Cause::MetadataLate => ("metadata_late", Severity::Weak),
             Cause::Recovering => ("recovering", Severity::Weak),
+            Cause::Unknown => ("unknown", Severity::Note),
             Cause::SideFiles => ("side_files", Severity::Note),
         }
     }
@@ -111,13 +114,13 @@ impl NodeHealth {
         }
     }
 
-    /// The nodes that have symptoms, in their order. This node is one of them.
+    /// This node and those that it has heard, in their order, each with its symptoms.
     pub fn all(&self) -> BTreeMap<NodeId, Vec<Symptom>> {
         let others = self.others.borrow();
         let others = others.iter().filter(|(_, (at, _))| self.is_fresh(*at));
         let all =
             others.map(|(node, (_, symptoms))| (*node, symptoms.clone())).chain([(self.node, self.own())]);
-        all.filter(|(_, symptoms)| !symptoms.is_empty()).collect()
+        all.collect()
     }
 
     /// The severity of a node's worst symptom.

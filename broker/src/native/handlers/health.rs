@@ -5,6 +5,7 @@ use ringlog_protocol::messages::{DescribeHealthReply, NodeSymptom};
 use ringlog_replication::notice::{Severity, Symptom};
 use ringlog_security::access::{Operation, Resource};
 
+use crate::health::Cause;
 use crate::native::request::{Outcome, Request};
 use crate::ops::access::allows;
 
@@ -23,7 +24,14 @@ pub fn handle(request: Request<'_>) -> Outcome {
         let may_see =
             |name: &str| allows(&shard, session.caller(), Operation::Describe, Resource::topic(name));
         let mut symptoms = Vec::new();
-        for (node, all) in shard.health().all() {
+        let mut heard = shard.health().all();
+        if let Some(cluster) = shard.quorum().filter(|_| survival.is_some()).map(|quorum| quorum.cluster()) {
+            let words = "its health is unknown: it reports nothing, as a release without symptoms";
+            for node in cluster.nodes.keys().filter(|node| cluster.is_active(**node)) {
+                heard.entry(*node).or_insert_with(|| vec![Cause::Unknown.symptom(words.to_owned())]);
+            }
+        }
+        for (node, all) in heard {
             let of_node = |Symptom { severity, cause, words }| NodeSymptom {
                 node,
                 is_fault: severity >= Severity::Fault,
