@@ -92,6 +92,8 @@ pub struct ClusterReport {
     /// Without a leader of the quorum, the counts of partitions are old.
     pub has_leader: bool,
     pub is_leader: bool,
+    /// While this node waits to join: which voters are missing, and why.
+    pub missing_voters: Option<String>,
 }
 
 impl ClusterReport {
@@ -218,6 +220,7 @@ pub async fn of_cluster(home: Rc<Shard>) -> ClusterReport {
     }
     let cluster = quorum.cluster();
     let leader = quorum.leader().1.filter(|_| replicas.has_contact() && quorum.has_joined());
+    report.missing_voters = (!quorum.has_joined()).then(|| quorum.missing_voters());
     let runs = |node: NodeId| {
         if leader.is_some() {
             cluster.is_active(node)

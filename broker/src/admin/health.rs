@@ -20,9 +20,12 @@ pub async fn live(observer: &Observer) -> Result<(), String> {
 pub async fn ready(observer: &Observer) -> Result<(), String> {
     if observer.stage.phase() == Phase::Joining
         && let Some(report) = observer.current_cluster().await
-        && let Some((node, fault)) = report.faults().find(|(node, _)| *node == report.node)
     {
-        return Err(format!("node {node}: {}", fault.words));
+        return Err(match (report.faults().find(|(node, _)| *node == report.node), &report.missing_voters) {
+            (Some((node, fault)), _) => format!("node {node}: {}", fault.words),
+            (None, Some(missing)) => format!("{}: {missing}", observer.stage.describe()),
+            (None, None) => observer.stage.describe(),
+        });
     }
     if observer.stage.phase() != Phase::Serving {
         return Err(observer.stage.describe());

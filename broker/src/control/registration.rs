@@ -122,7 +122,7 @@ impl Quorum {
     }
 
     /// The voters that are missing, each with the reason.
-    fn missing_voters(&self) -> String {
+    pub fn missing_voters(&self) -> String {
         let voters = self.machine.borrow().voters().clone();
         let replicas = &self.parts.replicas;
         let lacks_log = self.machine.borrow().lacks_log();

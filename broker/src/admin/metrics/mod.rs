@@ -9,7 +9,7 @@ use ringlog_storage::Health;
 
 use self::sums::{
     cluster, each_core, each_follower, each_group, each_lag, each_listener, each_login, each_partition,
-    each_request, each_topic, of_quorum, total,
+    each_request, each_topic, of_nodes, of_quorum, total,
 };
 use super::exposition::{Metric, Series};
 use super::observer::Snapshot;
@@ -48,9 +48,9 @@ pub const OF_NODE: &[Metric<Snapshot>] = table! {
     gauge quorum_is_leader [] "1 if this node is that leader."
         |all, to| cluster(all, to, |cluster| cluster.is_leader.into());
     gauge nodes_active [] "Nodes of the cluster that run."
-        |all, to| cluster(all, to, |cluster| cluster.active_nodes);
+        |all, to| of_nodes(all, to, |cluster| cluster.active_nodes);
     gauge nodes_down [] "Nodes of the cluster that do not run. Without a leader of the quorum: those that this node does not hear."
-        |all, to| cluster(all, to, |cluster| cluster.fenced.len() as u64);
+        |all, to| of_nodes(all, to, |cluster| cluster.fenced.len() as u64);
     gauge node_sick [node cause] "1 while a node reports that it cannot do a part of its work."
         sums::faults;
     counter leader_elections_total [] "Partitions that this node has taken over."

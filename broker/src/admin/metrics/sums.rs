@@ -43,6 +43,12 @@ pub fn of_quorum(all: &Snapshot, to: &mut Series<'_>, value: fn(&ClusterReport) 
     all.cluster.iter().filter(|cluster| cluster.has_leader).for_each(|cluster| to.add(&[], value(cluster)));
 }
 
+/// A count of nodes. A new node knows none before it has joined, so it has no series.
+pub fn of_nodes(all: &Snapshot, to: &mut Series<'_>, value: fn(&ClusterReport) -> u64) {
+    let known = all.cluster.iter().filter(|cluster| cluster.active_nodes > 0 || !cluster.fenced.is_empty());
+    known.for_each(|cluster| to.add(&[], value(cluster)));
+}
+
 pub fn faults(all: &Snapshot, to: &mut Series<'_>) {
     let faults = all.cluster.iter().flat_map(|cluster| cluster.faults());
     faults.for_each(|(node, fault)| to.add(&[&node, &fault.cause], 1));
