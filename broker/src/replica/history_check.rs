@@ -1,8 +1,8 @@
 //! Compares this node's metadata log with its leader's by content, once after the start.
 //!
 //! Logs are otherwise compared by epochs. But a majority that was started with snapshots of its disks has
-//! forgotten elections, and gives the same epochs again: those of the quorum, and through its entries those of
-//! the partitions. A node that remembers the first ones would take different records for equal.
+//! forgotten elections, and gives the same epochs again: those of the quorum, and through its entries those
+//! of the partitions. A node that remembers the first ones would take different records for equal.
 //!
 //! Invariant: a node appends nothing to its metadata log before this check. Otherwise its next start would
 //! compare the new entries. Tested by `a_node_does_not_join_a_majority_that_has_given_its_epochs_again`.
