@@ -21,9 +21,6 @@ use crate::workloads::pulse::{Demand, Pulse};
 
 /// What clients demand while one broker is sick. Each record needs large packets.
 const SICK: Demand = Demand { within: Duration::from_secs(5), value_bytes: 2 * LARGEST_PACKET };
-/// A broker may answer once when it steps aside, and then be silent on the same connection. That client waits
-/// two more seconds: 5.3 s were seen in all.
-const HUNG: Demand = Demand { within: Duration::from_secs(6), ..SICK };
 /// A leader whose followers still make progress stays for longer.
 const SLOW_LINK: Demand = Demand { within: Duration::from_secs(15), ..SICK };
 /// What clients demand while brokers are slow, and no other one could do better.
@@ -38,7 +35,7 @@ const NOTICED_WITHIN: Duration = Duration::from_secs(10);
 /// meanwhile.
 pub async fn hung_disk(members: &Members, rng: &mut Rng) -> Result<(), String> {
     let (node, _) = members.choose_often_controller(rng).await;
-    let pulse = begin(&node, HUNG, rng).await?;
+    let pulse = begin(&node, SICK, rng).await?;
     let host = node.broker.host();
     host.hang_disk(*rng.pick(&[DiskHang::All, DiskHang::Writes]));
     marks::reached("disk hung for long");
