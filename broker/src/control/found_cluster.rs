@@ -180,7 +180,7 @@ impl Founder {
         let (mut complaint, calls) = (String::new(), Calls::default());
         let security = Rc::clone(&self.security);
         let _accepting = spawn(accept(listener, (file.node, heard.clone(), Rc::clone(&calls)), security));
-        let (mut said_at, mut warned_at) = (None, None);
+        let (mut said_at, mut explained_at) = (None, None);
         // Rounds are counted instead of time, because a process that stands still hears no calls.
         let (mut next_round, mut quiet_rounds) = (now(), 0);
         while self.machine.borrow().founding().is_none() {
@@ -192,8 +192,9 @@ impl Founder {
                 next_round = now() + PEER_BEAT_EVERY;
                 for (node, call) in calls.take() {
                     quiet_rounds = 0;
-                    if is_due(&mut warned_at) {
-                        call.explain(node);
+                    let is_repeated = explained_at.is_some() || mutant("first-call-warned-of");
+                    if is_due(&mut explained_at) {
+                        call.explain(node, is_repeated);
                     }
                     self.call_back(call, file, &heard);
                 }
@@ -349,12 +350,17 @@ impl Call {
         Call { cluster: hello.cluster, address }
     }
 
-    /// Logs why this node founds no cluster.
-    fn explain(&self, node: NodeId) {
+    /// Logs why this node founds no cluster. A first call is normal: the founder of a new cluster may call
+    /// before its greeting has arrived.
+    fn explain(&self, node: NodeId, is_repeated: bool) {
         let at = self.address.as_ref().map(|address| format!(" at {address}")).unwrap_or_default();
+        let call = format!("node {node}{at} calls this node as a member of cluster {:032x}", self.cluster);
+        if !is_repeated {
+            return tracing::info!("{call}, so this node joins that cluster");
+        }
+        reached("called node warns that it cannot join");
         tracing::warn!(
-            "node {node}{at} calls this node as a member of cluster {:032x}, so this node joins that cluster and founds none; if this message repeats, node {node} cannot be reached: start this node with --join and the address of a member",
-            self.cluster
+            "{call}, so this node founds none, but it gets no answer from node {node}: start this node with --join and the address of a member"
         );
     }
 }

@@ -6,6 +6,7 @@ use crate::metadata::quorum_file::QuorumFile;
 use crate::node::tests::security::write_secrets;
 
 const CALLED_BACK: &str = "emptied node called back a member";
+const WARNED: &str = "called node warns that it cannot join";
 
 impl Machines {
     /// Node 1 has only itself in its list, and the others join it.
@@ -109,12 +110,12 @@ fn an_emptied_first_node_joins_members_that_still_recover() {
 
 #[test]
 fn a_node_that_is_called_and_cannot_call_back_founds_nothing() {
-    run(1, &[], async |machines| {
+    run(1, &[WARNED], async |machines| {
         machines.start_grown(1, false);
         let from = Voter { node: 2, data: 2 };
         let hello =
             Packet::Hello(Hello { version: VERSION, cluster: 7, from, generation: 1, to: 1, shard: 0 });
-        for _ in 0..20 {
+        for _ in 0..30 {
             if let Ok(socket) = TcpStream::connect(peer_address(1)).await {
                 socket.send(vec![hello.encode(0).into()]).await.unwrap();
             }
@@ -164,4 +165,19 @@ fn new_nodes_are_a_cluster_within_four_seconds() {
         machines.begin().await;
         assert!(now() - begun < Duration::from_secs(4), "{:?}", now() - begun);
     });
+}
+
+#[test]
+fn a_warning_about_a_call_at_a_normal_start_is_found() {
+    let start = |prepare: Prepare<'_>| {
+        for seed in 0..8 {
+            let simulation = Simulation::new(seed);
+            prepare(&simulation);
+            simulation.run(Machines::new(&simulation, seed).begin());
+            assert!(!simulation.reached().contains_key(WARNED), "seed {seed}");
+        }
+    };
+    start(&|_| ());
+    #[cfg(feature = "mutants")]
+    crate::node::tests::assert_found("first-call-warned-of", |plant| start(plant));
 }
