@@ -5,11 +5,24 @@ use std::ops::Range;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
 use rcgen::{
-    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, PKCS_ED25519, SigningKey,
+    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, GeneralSubtree,
+    IsCa, KeyPair, NameConstraints, PKCS_ED25519, SigningKey,
 };
 
 /// Signs certificates and tokens.
 pub struct Authority(CertifiedIssuer<'static, KeyPair>, String);
+
+/// Why an intermediate must not sign the certificate of a server.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum Flaw {
+    /// It has `CA:FALSE`.
+    NoCa,
+    /// Its name constraints allow only `example.com`.
+    OtherNames,
+    /// Its extended key usage is only `clientAuth`.
+    OnlyClients,
+}
 
 fn unsigned(name: &str, hosts: &[&str]) -> (CertificateParams, KeyPair) {
     let hosts: Vec<String> = hosts.iter().map(|host| host.to_string()).collect();
@@ -40,6 +53,22 @@ impl Authority {
         let (mut certificate, _) = unsigned(&self.1, &[]);
         certificate.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         limit(&mut certificate, years);
+        certificate.signed_by(self.0.key(), &issuer.0).expect("a certificate").pem()
+    }
+
+    /// An intermediate with the name and the key of this authority, and a flaw.
+    pub fn with_flaw(&self, issuer: &Authority, flaw: Flaw) -> String {
+        let (mut certificate, _) = unsigned(&self.1, &[]);
+        certificate.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        match flaw {
+            Flaw::NoCa => certificate.is_ca = IsCa::ExplicitNoCa,
+            Flaw::OtherNames => {
+                let permitted_subtrees = vec![GeneralSubtree::DnsName("example.com".into())];
+                certificate.name_constraints =
+                    Some(NameConstraints { permitted_subtrees, excluded_subtrees: Vec::new() });
+            }
+            Flaw::OnlyClients => certificate.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth],
+        }
         certificate.signed_by(self.0.key(), &issuer.0).expect("a certificate").pem()
     }
 

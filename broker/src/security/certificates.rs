@@ -1,7 +1,7 @@
 //! The certificates and the CAs that a node uses on its ports, and what is wrong with them.
 //!
 //! Invariants:
-//! - Both ports are set up together, from the CAs that are in use. So no certificate is valid on both, also
+//! - Both ports are set up together, from the CAs that are in use. So no chain is valid on both, also
 //!   if only the files of one port can be used.
 //! - A renewal with a new fault does not replace a certificate that clients still accept.
 //!
@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::wall_clock_ms;
 use ringlog_security::tls::chain::{self, Link};
-use ringlog_security::tls::{Acceptor, Authorities, Connector, Identity};
+use ringlog_security::tls::{Acceptor, Authorities, Connector, Identity, as_client};
 
 use crate::config::Mode;
 use crate::limits::CERTIFICATE_WARNING_DAYS;
@@ -24,7 +24,12 @@ const EXPIRED: &str = "has expired; replace the file";
 
 /// The certificate of this node for one port, and its file.
 #[derive(Clone, Debug)]
-pub struct Own(pub PathBuf, pub Identity);
+pub struct Own {
+    path: PathBuf,
+    identity: Identity,
+    /// What [`Own::verify`] has found when the file was read. Signatures take too long for each check.
+    refusal: Option<String>,
+}
 
 /// The CAs of one port, and their file.
 #[derive(Clone, Debug)]
@@ -44,8 +49,14 @@ pub struct Certificates {
 }
 
 impl Own {
+    /// The contents of this file.
+    pub fn new(path: &Path, identity: Identity) -> Own {
+        let own = Own { path: path.to_owned(), identity, refusal: None };
+        Own { refusal: own.verify(&own.chain()), ..own }
+    }
+
     fn chain(&self) -> Vec<Link> {
-        let mut chain = chain::chain(self.1.certificates(), wall_clock_ms());
+        let mut chain = chain::chain(self.identity.certificates(), wall_clock_ms());
         if mutant("only-first-certificate-counts") {
             chain.truncate(1);
         }
@@ -57,10 +68,9 @@ impl Own {
         self.chain().first().is_some_and(|leaf| *leaf.validity_ms.end() < wall_clock_ms())
     }
 
-    /// Why clients would refuse it now. `hosts` are those that the node names to them.
-    fn faults(&self, hosts: &[String]) -> Vec<String> {
-        let (chain, now_ms) = (self.chain(), wall_clock_ms());
-        let mut faults = Vec::new();
+    /// Why clients would refuse this part of its chain now. `hosts` are those that the node names to them.
+    fn faults(&self, chain: &[Link], hosts: &[String]) -> Vec<String> {
+        let (mut faults, now_ms) = (Vec::new(), wall_clock_ms());
         // Clients have their own copy of a root.
         for (at, link) in chain.iter().enumerate().filter(|(at, link)| *at == 0 || !link.is_root) {
             if now_ms < *link.validity_ms.start() {
@@ -72,12 +82,21 @@ impl Own {
         if chain.first().is_some_and(|leaf| !leaf.is_for_servers) {
             faults.push("is not for servers; add serverAuth to its extended key usage".to_owned());
         }
-        faults.extend(hosts.iter().filter(|host| !self.1.has_name(host)).map(|host| {
+        faults.extend(hosts.iter().filter(|host| !self.identity.has_name(host)).map(|host| {
             format!(
                 "is not for {host}, where clients are sent; add that name, or set --advertise and --kafka-advertise"
             )
         }));
         faults
+    }
+
+    /// What else the TLS library finds in this part of its chain. It names only one fault, and not the link.
+    fn verify(&self, chain: &[Link]) -> Option<String> {
+        if !self.faults(chain, &[]).is_empty() || mutant("chain-not-verified") {
+            return None;
+        }
+        let error = as_client::verify(&self.identity, chain.last()?, wall_clock_ms()).err()?;
+        Some(format!("is refused by clients: {error}"))
     }
 
     /// Checks a renewal for the clients' port. A fault that both have is no reason to keep the earlier one:
@@ -86,15 +105,32 @@ impl Own {
         if earlier.has_expired() || mutant("refused-renewal-taken") {
             return Ok(());
         }
-        let (known, chain) = (earlier.faults(hosts), self.chain());
-        let is_left_out = |ca: &Link| !ca.is_root && chain.last().is_some_and(|last| last.is_issued_by(ca));
-        let left_out = earlier.chain().into_iter().skip(1).find(is_left_out);
-        let left_out =
-            left_out.map(|ca| format!("lacks its intermediate `{}`; add it to the file", ca.subject));
-        match self.faults(hosts).into_iter().find(|fault| !known.contains(fault)).or(left_out) {
-            Some(fault) => Err(format!("the certificate in {} {fault}", self.0.display())),
-            None => Ok(()),
-        }
+        let (before, mut chain) = (earlier.chain(), self.chain());
+        // Clients trust the CA at which the earlier chain ends, so they ignore the links above it.
+        let is_trusted = |link: &Link| before.last().is_some_and(|last| link.has_issuer_of(last));
+        let trusted = chain.iter().position(is_trusted);
+        chain.truncate(trusted.map_or(chain.len(), |at| at + 1));
+        let known = earlier.faults(&before, hosts);
+        let fault = self.faults(&chain, hosts).into_iter().find(|fault| !known.contains(fault));
+        let fault = fault
+            .or_else(|| missing_issuer(&chain, &before).filter(|_| trusted.is_none()))
+            .or_else(|| self.verify(&chain).filter(|fault| Some(fault) != earlier.refusal.as_ref()));
+        fault.map_or(Ok(()), |fault| Err(format!("the certificate in {} {fault}", self.path.display())))
+    }
+}
+
+/// Whether a chain that ends at another CA than the one `before` it seems incomplete. Only clients know their
+/// roots, so the earlier chain is the only evidence.
+fn missing_issuer(chain: &[Link], before: &[Link]) -> Option<String> {
+    let last = chain.last().filter(|last| !last.is_root)?;
+    let mut intermediates = before.iter().skip(1).filter(|ca| !ca.is_root).peekable();
+    let is_shortened = intermediates.peek().is_some() && chain.len() == 1;
+    match intermediates.find(|ca| last.is_issued_by(ca)) {
+        Some(ca) => Some(format!("lacks its intermediate `{}`; add it to the file", ca.subject)),
+        None => is_shortened.then(|| {
+            "has a new issuer and no intermediate; add its issuer to the file, also if that is a root"
+                .to_owned()
+        }),
     }
 }
 
@@ -135,13 +171,15 @@ impl Certificates {
         let trusted = self.of_clients.as_ref().filter(|_| mode != Mode::Off);
         let trusted = trusted.map(|trusted| trusted.1.apart_from(of_nodes));
         let own = self.for_clients.as_ref()?;
-        Some(Acceptor::new(&own.1, trusted.as_ref().map(|trusted| (trusted, mode == Mode::Required))))
+        Some(Acceptor::new(&own.identity, trusted.as_ref().map(|trusted| (trusted, mode == Mode::Required))))
     }
 
     /// TLS for the other nodes. Fails if the two ports cannot be kept apart, or nodes would refuse this one.
     /// An expired certificate in use is no error, so that the clients' port can still get a renewal.
     pub fn nodes_port(&self, earlier: &Certificates) -> Result<Option<(Acceptor, Connector)>, String> {
-        let Some((Own(path, own), Trusted(authority, trusted))) = &self.of_nodes else { return Ok(None) };
+        let Some((Own { path, identity: own, .. }, Trusted(authority, trusted))) = &self.of_nodes else {
+            return Ok(None);
+        };
         if self.of_clients.as_ref().is_some_and(|of_clients| of_clients.1.overlaps(trusted)) {
             return Err("--tls-ca and --peer-ca have the same authority, so each client could act as a node; give the nodes their own".to_owned());
         }
@@ -149,7 +187,7 @@ impl Certificates {
         let acceptor = Acceptor::new(own, Some((&trusted, true)));
         let connector = Connector::for_nodes(&trusted, own);
         let is_refused_already = || {
-            earlier.of_nodes.as_ref().is_some_and(|(Own(_, known), Trusted(_, cas))| {
+            earlier.of_nodes.as_ref().is_some_and(|(Own { identity: known, .. }, Trusted(_, cas))| {
                 known.certificates().eq(own.certificates())
                     && Connector::for_nodes(cas, known).try_with(&Acceptor::new(known, None)).is_err()
             })
@@ -173,7 +211,7 @@ impl Certificates {
 
     /// The earliest end in each file, in Unix milliseconds.
     pub fn expirations(&self) -> BTreeMap<&Path, i64> {
-        let own = self.own().map(|own| (own.0.as_path(), own.chain()));
+        let own = self.own().map(|own| (own.path.as_path(), own.chain()));
         let mut ends: BTreeMap<&Path, i64> = BTreeMap::new();
         for (path, links) in own.chain(self.trusted().map(|trusted| (trusted.0.as_path(), trusted.links()))) {
             for end in links.iter().map(|link| *link.validity_ms.end()) {
@@ -191,10 +229,11 @@ impl Certificates {
             of_own.extend(chain.filter_map(|(at, link)| Some((own, which(at, &link) + &expiry(&link)?))));
         }
         if let Some(own) = &self.for_clients {
-            of_own.extend(own.faults(hosts).into_iter().map(|fault| (own, fault)));
+            let faults = own.faults(&own.chain(), hosts).into_iter().chain(own.refusal.clone());
+            of_own.extend(faults.map(|fault| (own, fault)));
         }
         let mut warnings = Vec::new();
-        for (Own(path, _), words) in of_own {
+        for (Own { path, .. }, words) in of_own {
             let warning = format!("the certificate in {} {words}", path.display());
             if !warnings.contains(&warning) {
                 warnings.push(warning);
@@ -206,7 +245,7 @@ impl Certificates {
                 Some(format!("the CA `{}` in {} {}", ca.subject, trusted.0.display(), expiry(&ca)?))
             }));
         }
-        warnings.extend(self.shared_root());
+        warnings.extend(self.shared_root().or_else(|| self.root_for_nodes()));
         warnings
     }
 
@@ -220,5 +259,21 @@ impl Certificates {
             root.subject,
             of_nodes.0.display()
         ))
+    }
+
+    /// A CA above the one that signs the nodes may have cross-signed a CA of clients. No file shows that, and
+    /// a client chooses which of the two chains it sends.
+    fn root_for_nodes(&self) -> Option<String> {
+        let (own, of_nodes) = self.of_clients.as_ref().and(self.of_nodes.as_ref())?;
+        let (chain, trusted) = (own.chain(), of_nodes.links());
+        let is_direct = |leaf: &Link| trusted.iter().any(|ca| leaf.is_issued_by(ca));
+        let [leaf, issuer, ..] = &chain[..] else { return None };
+        (!is_direct(leaf)).then(|| {
+            format!(
+                "--peer-ca has a CA above `{}`, which signs this node. Each certificate under that CA makes a node, also a client's if its CA is cross-signed; put only the CA that signs the nodes into {}",
+                issuer.subject,
+                of_nodes.0.display()
+            )
+        })
     }
 }

@@ -71,7 +71,7 @@ impl Files {
         let own = own.map_err(|error| {
             format!("{} with the key in {}: {error}", certificate.display(), key.display())
         })?;
-        let own = Own(certificate.to_owned(), own);
+        let own = Own::new(certificate, own);
         match own.has_expired() {
             false => Ok(own),
             true => Err(format!("the certificate in {} has expired", certificate.display())),

@@ -3,6 +3,9 @@
 //! Invariant: a certificate counts only for the port whose CA is the first one above it. The other side
 //! chooses which intermediates it sends, so a certificate must be valid without those of the other port.
 //! Tested by `no_certificate_is_valid_on_both_ports`.
+//!
+//! An intermediate that the CAs of both ports have signed is not found if the other side sends only one of
+//! its two certificates. It counts for one port only when it is in the file of that port.
 
 use std::sync::Arc;
 

@@ -4,6 +4,7 @@
 
 use std::ops::RangeInclusive;
 
+use x509_parser::asn1_rs::{Any, FromDer};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::ParsedExtension;
 use x509_parser::parse_x509_certificate;
@@ -55,6 +56,16 @@ impl Link {
     /// Whether this certificate names `ca` as its issuer. The signature is not checked.
     pub fn is_issued_by(&self, ca: &Link) -> bool {
         !self.is_root && self.issuer.fits(&ca.name)
+    }
+
+    /// Whether both name the same issuer.
+    pub fn has_issuer_of(&self, other: &Link) -> bool {
+        self.issuer.fits(&other.issuer)
+    }
+
+    /// The name of the issuer in DER, without its tag and its length.
+    pub(super) fn issuer_contents(&self) -> &[u8] {
+        Any::from_der(&self.issuer.0).map_or(&[], |(_, name)| name.data)
     }
 }
 

@@ -2,6 +2,8 @@
 
 mod apart;
 #[cfg(feature = "server")]
+pub mod as_client;
+#[cfg(feature = "server")]
 pub mod certificate;
 #[cfg(feature = "server")]
 pub mod chain;

@@ -39,6 +39,16 @@ impl From<Error> for TlsError {
             {
                 "its certificate is not X.509 version 3; sign it with an extension"
             }
+            Error::InvalidCertificate(CertificateError::Other(why))
+                if format!("{why:?}").contains("EndEntityUsedAsCa") =>
+            {
+                "its certificate is signed by one that is no authority (CA:FALSE)"
+            }
+            Error::InvalidCertificate(CertificateError::Other(why))
+                if format!("{why:?}").contains("NameConstraintViolation") =>
+            {
+                "its certificate has a name that the name constraints of its authority do not allow"
+            }
             Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure) => {
                 "its certificate comes from the CA of the other port: nodes need one of --peer-ca, and clients one of --tls-ca"
             }

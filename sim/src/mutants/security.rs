@@ -35,6 +35,8 @@ pub const MUTANTS: &[Mutant] = &[
     .found_by(Finder::Broker),
     mutant("refused-renewal-taken", "a certificate that clients refuse replaces a good one", "7 liveness")
         .found_by(Finder::Broker),
+    mutant("chain-not-verified", "a chain with an unfit intermediate replaces a good one", "7 liveness")
+        .found_by(Finder::Broker),
     mutant("first-call-warned-of", "the first start of a cluster logs a warning", "a normal start is quiet")
         .found_by(Finder::Broker),
     mutant("only-first-certificate-counts", "an intermediate expires without a warning", "7 liveness")

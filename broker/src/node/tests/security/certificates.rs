@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ringlog_reactor::sim::Simulation;
 use ringlog_reactor::{fs, sleep, spawn, wall_clock_ms};
-use ringlog_security::testing::Authority;
+use ringlog_security::testing::{Authority, Flaw};
 use ringlog_security::tls::{Acceptor, Authorities, Connector, Identity};
 
 use super::Prepare;
@@ -148,5 +148,47 @@ fn the_end_of_an_intermediate_or_a_ca_is_found() {
         {
             assert!(warnings.contains(&format!("{words} expires within")), "{warnings}");
         }
+    });
+}
+
+#[test]
+fn a_chain_that_clients_refuse_is_found() {
+    run(&["chain-not-verified"], async |_| {
+        let [root, middle, next, nodes] = ["root", "middle", "next", "nodes"].map(Authority::new);
+        let (good, own) = (middle.issue("broker", HOST), nodes.issue("node", HOST));
+        let good = good + &middle.signed_by(&root, 1970..3000);
+        let node = Node::start([&good, &root.pem(), &own, &nodes.pem()]).await.unwrap();
+        let leaf = next.issue_until("broker", HOST, 2900);
+        let flawed =
+            [Flaw::NoCa, Flaw::OtherNames, Flaw::OnlyClients].map(|flaw| next.with_flaw(&root, flaw));
+        let other_key = Authority::new("next").signed_by(&root, ALWAYS);
+        for issuer in flawed.iter().chain([&other_key, &String::new()]) {
+            node.replace(&[("/broker", &(leaf.clone() + issuer))]).await;
+            assert_eq!(node.end_of("/broker"), 3000, "{issuer}");
+        }
+        // Clients trust `root` itself, so they do not need its expired cross-signature.
+        let crossed = next.signed_by(&root, ALWAYS) + &root.signed_by(&Authority::new("old"), 1970..1971);
+        node.replace(&[("/broker", &(leaf.clone() + &crossed))]).await;
+        assert_eq!(node.end_of("/broker"), 1971);
+        // The issuer is a new root, and the file shows it.
+        node.replace(&[("/broker", &(leaf.clone() + &next.pem()))]).await;
+        assert_eq!((node.end_of("/broker"), node.warnings()), (2900, String::new()));
+        let node = Node::start([&(leaf + &flawed[0]), &root.pem(), &own, &nodes.pem()]).await.unwrap();
+        assert!(node.warnings().contains("no authority (CA:FALSE)"), "{}", node.warnings());
+    });
+}
+
+#[test]
+fn a_root_that_may_have_cross_signed_clients_gets_a_warning_whose_advice_works() {
+    run(&[], async |_| {
+        let [root, second, apps, nodes] = ["root", "second", "apps", "nodes"].map(Authority::new);
+        let (nodes_ca, shop) = (nodes.signed_by(&root, ALWAYS), apps.issue("shop", HOST));
+        let (broker, own) = (root.issue("broker", HOST), nodes.issue("node", HOST) + &nodes_ca);
+        let chains = [&second, &root].map(|ca| shop.clone() + &apps.signed_by(ca, ALWAYS));
+        let node = Node::start([&broker, &second.pem(), &own, &root.pem()]).await.unwrap();
+        assert!(node.warnings().contains("--peer-ca has a CA above `CN=nodes`"), "{}", node.warnings());
+        node.replace(&[("/nodes", &nodes_ca)]).await;
+        assert_eq!(node.warnings(), "");
+        assert_eq!(chains.map(|pem| node.accepts(&root, &pem)), [[true, false, false], [false; 3]]);
     });
 }
