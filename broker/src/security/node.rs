@@ -3,6 +3,7 @@
 
 use std::sync::{Arc, Mutex, OnceLock};
 
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::sleep;
 use ringlog_security::tls::Connector;
 
@@ -62,10 +63,9 @@ impl NodeSecurity {
     /// Uses changed files for new connections, for as long as the node runs. `hosts` are those that the node
     /// names to its clients.
     pub async fn reload(self: Arc<Self>, mut known: Files, hosts: Vec<String>) {
-        let (mut errors, mut logged) = (Vec::new(), Vec::new());
+        let (mut errors, mut logged) = (Vec::<String>::new(), Vec::new());
         loop {
-            let mut warnings = self.secrets().warnings(&hosts);
-            warnings.extend(errors.iter().map(|error| format!("{error}; the earlier contents stay in use")));
+            let warnings = self.secrets().warnings(&hosts);
             warnings.iter().filter(|one| !logged.contains(*one)).for_each(|one| tracing::warn!("{one}"));
             logged = warnings;
             sleep(SECRETS_READ_EVERY).await;
@@ -80,6 +80,12 @@ impl NodeSecurity {
             else {
                 continue;
             };
+            // Each change of the files gets its answer in the log, also if that is the same as before.
+            let is_changed = updated.1 != known;
+            for error in updated.0.iter().filter(|error| is_changed || !errors.contains(*error)) {
+                reached("changed secrets refused");
+                tracing::warn!("{error}; the earlier contents stay in use");
+            }
             (errors, known, secrets) = updated;
             *self.secrets.lock().expect("no holder panics") = Arc::new(secrets);
             if errors.is_empty() {

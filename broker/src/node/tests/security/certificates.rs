@@ -192,3 +192,17 @@ fn a_root_that_may_have_cross_signed_clients_gets_a_warning_whose_advice_works()
         assert_eq!(chains.map(|pem| node.accepts(&root, &pem)), [[true, false, false], [false; 3]]);
     });
 }
+
+#[test]
+fn each_refused_change_is_logged_once() {
+    run(&[], async |simulation| {
+        let [root, nodes] = ["root", "nodes"].map(Authority::new);
+        let (broker, own) = (root.issue("broker", HOST), nodes.issue("node", HOST));
+        let node = Node::start([&broker, &root.pem(), &own, &nodes.pem()]).await.unwrap();
+        for (count, wrong) in [(1, "wrong"), (2, "still wrong")] {
+            node.replace(&[("/nodes", wrong)]).await;
+            node.replace(&[]).await;
+            assert_eq!(simulation.reached()["changed secrets refused"], count);
+        }
+    });
+}
