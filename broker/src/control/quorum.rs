@@ -314,12 +314,19 @@ impl Quorum {
         match action {
             Action::Persist(ballot) => self.run(async move |quorum| quorum.persist(ballot).await),
             Action::Send { to, message } => {
-                if let Some(session) = self.parts.replicas.session_with(to.node) {
+                if let Some(session) = self.session_with(to) {
                     session.send(&Packet::Quorum { to, message });
                 }
             }
             Action::Become(role) => self.become_role(role),
         }
+    }
+
+    /// The session for a message of the quorum. A voter that cannot be called may still call this node.
+    /// Without the messages it would never learn who leads, nor hand its partitions over.
+    fn session_with(&self, voter: Voter) -> Option<Rc<Session>> {
+        let last_heard_in = || self.next_level.others.borrow().get(&voter)?.0.upgrade();
+        self.parts.replicas.session_with(voter.node).or_else(last_heard_in)
     }
 
     /// Writes the ballot. Until that has worked, this node does not vote.

@@ -92,6 +92,27 @@ fn a_leader_whose_large_packets_are_lost_hands_over_until_they_arrive() {
     }
 }
 
+/// Node 1 calls the others, but its own port is closed to them.
+#[test]
+fn a_leader_that_cannot_be_called_hands_over() {
+    run(2, &["unreached leader hands over"], async |machines| {
+        machines.begin_in_sync().await;
+        machines.reassign(vec![1, 2, 3]).await;
+        machines.kill(1);
+        let mut config = config_of(1, begin_of(1));
+        config.cluster.as_mut().unwrap().listen = SocketAddr::new(ip_of(1), 7999).into();
+        machines.start_as(1, config);
+        machines.wait_for_second_start(1).await;
+        machines.wait_for_leader(1).await;
+        let begun = now();
+        let producer = machines.client().await.producer("orders").build().await.unwrap();
+        producer.send(Record::new("x")).await.unwrap().await.unwrap();
+        assert!(now() - begun < Duration::from_secs(15), "{:?}", now() - begun);
+        sleep(Duration::from_secs(1)).await;
+        assert_eq!(machines.faults().await, [(1, "followers_unreached".to_owned())]);
+    });
+}
+
 #[test]
 fn a_slow_disk_is_a_hint_and_changes_the_leader_at_most_once() {
     run(1, &[], async |machines| {
