@@ -45,7 +45,10 @@ impl Brokers {
             None => entry(own, &shard.node().addresses.kafka).into_iter().collect(),
             Some(replicas) => {
                 let cluster = replicas.cluster();
-                down.extend(cluster.nodes.keys().filter(|node| **node != own && !cluster.is_active(**node)));
+                // Without contact, this node does not know who runs, and its clients need the others.
+                let is_down =
+                    |node: &&u32| **node != own && !cluster.is_active(**node) && replicas.has_contact();
+                down.extend(cluster.nodes.keys().filter(is_down));
                 let nodes = cluster.nodes.iter();
                 nodes.filter_map(|(node, known)| entry(*node, known.info.address(KAFKA))).collect()
             }

@@ -71,7 +71,7 @@ impl Replicas {
 
     /// The leader to name to clients. This node does not name itself if another one may lead now.
     pub fn leader_for_clients(&self, known: &state::Partition) -> Option<NodeId> {
-        let may_be_replaced = !self.has_contact() && known.isr.len() > 1;
+        let may_be_replaced = !self.has_contact() && known.isr.len() + known.elr.len() > 1;
         known.leader.filter(|leader| !may_be_replaced || *leader != self.identity.me.node)
     }
 
