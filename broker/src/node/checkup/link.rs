@@ -44,7 +44,7 @@ impl Link {
         let nodes: Vec<String> = self.probing.keys().map(NodeId::to_string).collect();
         (!nodes.is_empty()).then(|| {
             Cause::FollowersUnreached.symptom(format!(
-                "its records do not reach node {}, so others lead its partitions; check the MTU and the speed of its network",
+                "its records do not reach node {}, so it leaves its partitions to others; check the MTU and the speed of its network",
                 nodes.join(" and ")
             ))
         })
