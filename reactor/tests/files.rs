@@ -322,3 +322,19 @@ fn a_ring_that_is_far_too_small_still_completes_everything() {
     })
     .expect("the core runs");
 }
+
+#[test]
+fn a_folder_is_listed_on_a_worker_thread() {
+    on_core(|folder| async move {
+        for name in ["b", "a"] {
+            fs::replace(folder.path().join(name), b"x").await.expect("written");
+        }
+        let entries = fs::read_dir_on_worker(folder.path().to_path_buf()).await.expect("listed");
+        assert_eq!(Vec::from_iter(entries.iter().map(|entry| &*entry.name)), ["a", "b"]);
+        let missing = fs::read_dir_on_worker(folder.path().join("c")).await.expect_err("it is missing");
+        assert_eq!(missing.kind(), ErrorKind::NotFound);
+    });
+    let threads = std::fs::read_dir("/proc/self/task").expect("listed").flatten();
+    let mut names = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("comm")).ok());
+    assert!(names.any(|name| name == "ringlog-listing\n"));
+}

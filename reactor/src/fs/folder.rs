@@ -197,7 +197,7 @@ pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<Vec<DirEntry>> {
     Ok(entries)
 }
 
-fn list(path: &Path) -> io::Result<Vec<DirEntry>> {
+pub(super) fn list(path: &Path) -> io::Result<Vec<DirEntry>> {
     let mut entries = Vec::new();
     for entry in fs::read_dir(path)? {
         let entry = entry?;

@@ -7,6 +7,7 @@
 mod file;
 mod folder;
 mod in_flight;
+mod listing;
 mod lock;
 mod turn;
 
@@ -17,5 +18,6 @@ pub use folder::{
     replace, replace_cache, sync_dir, times, unmake,
 };
 pub use in_flight::{Oldest, oldest_in_flight};
+pub use listing::read_dir_on_worker;
 pub use lock::{LockedFile, Space, lock, overwrite_in_place, space};
 pub use turn::{Turn, take_turn};

@@ -26,11 +26,11 @@ pub(crate) async fn remove_incomplete(data_dir: &Path) {
 
 async fn entries(data_dir: &Path) -> io::Result<Vec<DirEntry>> {
     let dir = layout::side_dir(data_dir);
-    // A listing blocks the thread, and most nodes never have this directory.
+    // A listing needs a worker thread, and most nodes never have this directory.
     if !fs::exists(&dir).await? {
         return Ok(Vec::new());
     }
-    match fs::read_dir(&dir).await {
+    match fs::read_dir_on_worker(dir).await {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
         listed => listed,
     }
