@@ -1,7 +1,7 @@
 //! Begins a new generation after the stop of a node that has gone on with its old journals. Earlier versions
 //! can start the data directory only after that.
 
-use ringlog_storage::{StoreConfig, prepare_generation, recover, remove_generation};
+use ringlog_storage::{StoreConfig, Way, make_generation, recover_in, remove_generation};
 
 use super::folder::lock_folder;
 use crate::config::BrokerConfig;
@@ -21,7 +21,8 @@ async fn try_to_begin(config: &BrokerConfig) -> Result<(), Box<dyn std::error::E
     let _lock = lock_folder(data_dir).await?;
     let mut node = Metadata::load(data_dir).await?.metadata.node;
     let (Some(generation), Some(previous)) = (node.resumed_by, node.previous()) else { return Ok(()) };
-    prepare_generation(data_dir, generation).await?;
+    // If the disk is still full, the next start needs the reserves and the free journal files.
+    make_generation(data_dir, generation).await?;
     let mut shards = Vec::new();
     for shard in 0..node.shards {
         let store = StoreConfig {
@@ -32,7 +33,7 @@ async fn try_to_begin(config: &BrokerConfig) -> Result<(), Box<dyn std::error::E
             ..StoreConfig::new(data_dir, shard, generation)
         };
         let partitions = node.hosted.iter().flat_map(|topic| topic.owned_by(shard, node.shards)).collect();
-        let (recovered, summary) = recover(store, partitions).await?;
+        let (recovered, summary) = recover_in(Way::InFreeSpace, store, partitions).await?;
         if summary.journal_damaged {
             return Err("a journal is corrupt; see `ringlog check`".into());
         }

@@ -186,6 +186,23 @@ fn a_node_starts_on_a_full_disk_with_its_old_shards_and_frees_the_space() {
 }
 
 #[test]
+fn a_stop_on_a_disk_that_is_still_full_leaves_the_reserves_and_the_journal_files() {
+    let simulation = Simulation::new(13);
+    let disk = simulation.disk();
+    simulation.run(fill_and_be_killed(disk.clone(), one_journal_file()));
+    leave(&disk, 0);
+    Simulation::with_disk(14, disk.clone()).run(async {
+        drop(SimNode::start_as(one_journal_file(), 1).await);
+    });
+    leave(&disk, 0);
+    let spare =
+        || Vec::from_iter(disk.files().into_iter().filter(|(path, _)| !path.starts_with("/data/topics")));
+    let before = spare();
+    Simulation::with_disk(15, disk.clone()).run(begin_generation(&one_journal_file()));
+    assert_eq!(spare(), before);
+}
+
+#[test]
 fn a_folder_on_a_full_disk_says_what_a_start_needs_and_a_topic_of_it_can_be_deleted() {
     let config = one_journal_file;
     let simulation = Simulation::new(13);
