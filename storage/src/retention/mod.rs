@@ -133,7 +133,7 @@ async fn retain(inner: &Inner, partition: &Rc<Partition>, now_ms: i64) -> Result
 }
 
 /// Frees a part of the reserve for a new segment. Then the segment before it can be removed.
-async fn give_up_some(inner: &Inner) -> bool {
+pub(crate) async fn give_up_some(inner: &Inner) -> bool {
     reached("reserve given up for a segment");
     let given_up = inner.shared.descriptors.with_one(|| inner.flusher.reserve.give_up_some()).await;
     given_up.unwrap_or(false)

@@ -32,6 +32,7 @@ use crate::flush::partition_folders;
 use crate::format::cut::{CUT_BYTES, CutRecord};
 use crate::limits::DISK_FULL_PAUSE;
 use crate::partition::{CutSegments, Partition};
+use crate::retention::give_up_some;
 use crate::segment::Segment;
 use crate::store::Store;
 use crate::store::inner::Inner;
@@ -94,7 +95,7 @@ impl Store {
                 return Ok(());
             }
             let working = partition.activity().enter().ok_or(CutError::Deleted)?;
-            let prepared = match prepare(partition, &record).await {
+            let prepared = match inner.prepare_cut(partition, &record).await {
                 Err(error) if !error.can_be_waited_out() => {
                     inner.health.fail(error.to_string());
                     return Err(error.into());
@@ -141,6 +142,22 @@ impl Store {
 }
 
 impl Inner {
+    /// Calls [`prepare`]. On a full disk, the metadata log gets the space for its next segment from the
+    /// reserve: until it follows its leader again, the node cannot learn which topics it may remove.
+    async fn prepare_cut(
+        &self,
+        partition: &Rc<Partition>,
+        record: &CutRecord,
+    ) -> Result<PathBuf, StoreError> {
+        let prepared = prepare(partition, record).await;
+        let may_use_reserve = prepared.as_ref().is_err_and(StoreError::is_disk_full)
+            && self.committer.journal.borrow().keeps_room_for(partition.id());
+        if may_use_reserve && give_up_some(self).await {
+            return prepare(partition, record).await;
+        }
+        prepared
+    }
+
     fn put_cut(&self, partition: &Rc<Partition>, record: &CutRecord) -> Result<CommitSeq, AppendError> {
         if mutant("cut-unjournaled") || record.is_reset && mutant("reset-forgotten") {
             return Ok(self.committer.journal.borrow().durable());

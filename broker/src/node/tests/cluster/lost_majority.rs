@@ -166,3 +166,19 @@ fn what_the_folder_lacks_is_named_and_begins_empty() {
         machines.wait_until("spread", is_led).await;
     });
 }
+
+#[test]
+fn a_recovered_folder_starts_on_a_full_disk() {
+    run(2, &["start goes on in the old journals"], async |machines| {
+        machines.begin_in_sync().await;
+        assert_eq!(machines.open().await.produce("kept").await, 0);
+        sleep(Duration::from_secs(1)).await;
+        machines.kill_all();
+        machines.leave(3, 0);
+        machines.recover(3, true).await;
+        machines.leave(3, 0);
+        machines.start(3);
+        let read = async { machines.open().await.read(1).await.len() };
+        assert_eq!(timeout(Duration::from_secs(60), read).await.ok(), Some(1));
+    });
+}
