@@ -75,7 +75,8 @@ impl OfflineStore {
         let partition = Rc::new(Partition::read_only(spec, &state.point, &state.sealed, shared));
         if !state.is_quarantined() {
             let only = BTreeMap::from([(id, Rc::clone(&partition))]);
-            read_journals(&self.survey.journals, &self.survey.plan, &only).await?;
+            read_journals(&self.survey.journals, &self.survey.plan, &only, &mut RecoverySummary::default())
+                .await?;
         }
         let mut next = partition.start_offset();
         while next < partition.log_end() {

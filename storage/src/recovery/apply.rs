@@ -86,11 +86,11 @@ pub(crate) async fn read(
     journals: &Journals,
     plan: &Plan,
     partitions: &Partitions,
+    summary: &mut RecoverySummary,
 ) -> Result<(), RecoveryError> {
-    let mut summary = RecoverySummary::default();
     for (journal, frames) in journals.journals.iter().zip(&plan.frames) {
         for frames in frames.chunk_by(|one, next| one.file == next.file) {
-            read_file(journal, plan, frames, partitions, &mut summary).await?;
+            read_file(journal, plan, frames, partitions, summary).await?;
         }
     }
     Ok(())

@@ -68,7 +68,7 @@ pub(super) async fn resume(
     let has_news = states.values().any(|state| state.is_whole_again);
     let partitions = partition_state::open(states, &shared);
     apply::begin_cut_segments(&partitions).await?;
-    let files = number_files(&journal.dir, journal.checkpoint.clean).await?;
+    let files = number_files(&journal.dir).await?;
     let longest = files.iter().map(|(_, bytes)| *bytes).max().filter(|bytes| *bytes > BLOCK_BYTES as u64);
     config.journal_file_bytes = longest.unwrap_or(config.journal_file_bytes);
     let config = config.bounded();
@@ -76,7 +76,7 @@ pub(super) async fn resume(
     let identity = match plan.frames[0].last() {
         Some(last) => {
             resumed = keep_frames(journal, &plan, last, &partitions).await?;
-            apply::read(&journals, &plan, &partitions).await?;
+            apply::read(&journals, &plan, &partitions, &mut summary).await?;
             journal.checkpoint.journal
         }
         None => JournalIdentity { salt: random_u64(), ..journal.checkpoint.journal },
@@ -91,9 +91,9 @@ pub(super) async fn resume(
     Ok((recovered, summary))
 }
 
-/// The journal files with their lengths, by their numbers. After an orderly stop an operator may have removed
-/// some, and the next recovery would take such a gap for damage.
-async fn number_files(dir: &Path, is_clean: bool) -> Result<Vec<(PathBuf, u64)>, RecoveryError> {
+/// The journal files with their lengths, by their numbers. While a journal has no needed frames, an
+/// operator or a crash may have removed some, and the next recovery would take such a gap for damage.
+async fn number_files(dir: &Path) -> Result<Vec<(PathBuf, u64)>, RecoveryError> {
     let entries = list(dir).await?.into_iter();
     let numbered =
         entries.filter_map(|(path, file)| Some((layout::journal_file_number(&file.name)?, (path, file.len))));
@@ -101,7 +101,6 @@ async fn number_files(dir: &Path, is_clean: bool) -> Result<Vec<(PathBuf, u64)>,
     for (number, (path, bytes)) in (0..).zip(numbered.collect::<BTreeMap<_, _>>().into_values()) {
         let wanted = layout::journal_file(dir, number);
         if path != wanted {
-            debug_assert!(is_clean, "a missing file is damage");
             fs::rename(&path, &wanted).await.map_err(StoreError::io("renaming", path))?;
         }
         files.push((wanted, bytes));

@@ -29,7 +29,7 @@ impl std::fmt::Display for Damage {
 pub struct RecoverySummary {
     /// Journal frames with replayed entries.
     pub replayed_frames: u64,
-    /// Batches that were written to segments.
+    /// Batches that were written to segments, or on a full disk to log memory.
     pub replayed_batches: u64,
     /// The records of these batches.
     pub replayed_records: u64,

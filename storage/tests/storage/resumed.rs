@@ -1,6 +1,7 @@
 //! A start on a full disk goes on with the old journals.
 
-use ringlog_reactor::sim::Simulation;
+use ringlog_reactor::fs;
+use ringlog_reactor::sim::{DiskFaults, Simulation};
 use ringlog_storage::{StoreConfig, Way, recover_in};
 
 use crate::common::resumed::{after_a_torn_tail, lives};
@@ -34,4 +35,55 @@ fn a_partition_that_the_old_journal_still_names_is_reset_before_it_comes_back() 
 #[test]
 fn a_frame_of_a_torn_tail_does_not_follow_a_new_one() {
     after_a_torn_tail(1, |_| ());
+}
+
+#[test]
+fn the_records_that_stay_in_the_journal_are_counted() {
+    let (simulation, mut broker) = (Simulation::new(1), replicated(1));
+    simulation.run(async {
+        make_topic().await;
+        let (store, partition) = broker.start(1).await.partition(0);
+        follow(&store, &partition, 1, &[10, 10]).await;
+    });
+    Simulation::with_disk(2, simulation.disk()).run(async {
+        let config = StoreConfig { previous: broker.previous, ..StoreConfig::new("/data", 0, 2) };
+        let (_, summary) = recover_in(Way::InOldJournals, config, broker.specs.clone()).await.unwrap();
+        assert_eq!((summary.replayed_frames, summary.replayed_records), (2, 6));
+    });
+}
+
+#[test]
+fn a_journal_without_frames_goes_on_although_its_first_file_is_missing() {
+    let (simulation, mut broker) = (Simulation::new(1), replicated(1));
+    simulation.run(async {
+        make_topic().await;
+        let _running = broker.start(1).await;
+        // A crash can keep only a later one of the renames that take over the old journal files.
+        let dir = "/data/journal/0000000001/shard-0";
+        fs::rename(format!("{dir}/journal-0"), format!("{dir}/journal-9")).await.unwrap();
+    });
+    Simulation::with_disk(2, simulation.disk()).run(async {
+        let config = StoreConfig { previous: broker.previous, ..StoreConfig::new("/data", 0, 2) };
+        recover_in(Way::InOldJournals, config, broker.specs.clone()).await.unwrap();
+        assert!(fs::exists("/data/journal/0000000001/shard-0/journal-0").await.unwrap());
+    });
+}
+
+#[test]
+fn only_the_metadata_log_is_reset_with_the_reserve_of_a_full_disk() {
+    let (simulation, mut broker) = (Simulation::new(1), replicated(2));
+    let disk = simulation.disk();
+    simulation.run(async {
+        make_topic().await;
+        let running = broker.start(1).await;
+        let ((store, metadata), (_, other)) = (running.partition(0), running.partition(1));
+        store.keep_room_for(&metadata);
+        follow(&store, &metadata, 1, &[10]).await;
+        ringlog_reactor::sleep(std::time::Duration::from_secs(1)).await;
+        disk.set_faults(DiskFaults { full_after_bytes: Some(0), ..DiskFaults::default() });
+        store.reset(&other, 60).await.unwrap_err();
+        store.reset(&metadata, 60).await.unwrap();
+        follow(&store, &metadata, 2, &[10]).await;
+        assert_eq!(metadata.log_end(), 63);
+    });
 }

@@ -86,6 +86,24 @@ fn a_node_starts_on_a_full_disk_and_removes_a_topic_that_was_deleted_meanwhile()
     });
 }
 
+#[test]
+fn starts_on_full_disks_lose_nothing_whenever_the_power_fails() {
+    run(2, &[RESUMED], async |machines| {
+        let acked = fill(machines, &[1, 2, 3]).await;
+        for _ in 0..8 {
+            for node in 1..=NODES {
+                machines.hosts[&node].power_off();
+                machines.avoid(node);
+                machines.leave(node, 0);
+            }
+            machines.start_all();
+            sleep(Duration::from_micros(random_u64() % (200_000 >> (random_u64() % 7)))).await;
+        }
+        let read = async { machines.open().await.read(acked).await.len() as i64 };
+        assert!(timeout(Duration::from_secs(60), read).await.is_ok_and(|read| read >= acked));
+    });
+}
+
 #[cfg(feature = "mutants")]
 #[test]
 fn a_start_that_needs_space_is_found() {
