@@ -3,6 +3,7 @@
 
 #[path = "../../../../tests/process/compat/archive.rs"]
 mod archive;
+mod faults;
 mod folder;
 mod promises;
 
@@ -76,7 +77,7 @@ fn steps(old: &SimDisk) -> Vec<u64> {
 #[test]
 fn folders_of_earlier_versions_stay_whole_wherever_their_first_start_is_killed() {
     let all = std::env::var_os("RINGLOG_ALL_STEPS").is_some();
-    for folder in OldFolder::all(false).iter().filter(|folder| all || folder.name.ends_with("-killed")) {
+    for folder in OldFolder::all(false).iter().filter(|folder| all || !folder.name.ends_with("-stopped")) {
         let old = folder.disk("");
         let steps = steps(&old);
         let stride = if all { 1 } else { steps.len().div_ceil(SOME_STEPS) };

@@ -1,0 +1,67 @@
+//! The files that earlier versions have written after a fault are understood. A start ignores some of them if
+//! it cannot read them, so the acknowledged records do not show that.
+
+use ringlog_reactor::fs;
+use ringlog_storage::format::side_file::{SideFileReader, SideItem};
+use ringlog_storage::{SIDE_FILES, StoreConfig, prepare_generation, recover};
+
+use super::*;
+use crate::metadata::stopped_file::follows_orderly_stop;
+
+fn disks_of(suffix: &str, part: &str) -> Vec<SimDisk> {
+    let folders = OldFolder::all(!part.is_empty());
+    let named = folders.iter().filter(|folder| folder.name.ends_with(suffix));
+    let disks = Vec::from_iter(named.map(|folder| folder.disk(part)));
+    assert!(!disks.is_empty());
+    disks
+}
+
+#[test]
+fn the_number_of_a_start_on_a_full_disk_is_not_used_again() {
+    for disk in disks_of("-full", "") {
+        Simulation::with_disk(1, disk).run(async {
+            let numbers = async || {
+                let node = Metadata::load(Path::new(DATA)).await.unwrap().metadata.node;
+                (node.generation, node.resumed_by)
+            };
+            assert_eq!(numbers().await, (2, Some(3)));
+            drop(SimNode::start(1).await);
+            assert_eq!(numbers().await, (4, None));
+        });
+    }
+}
+
+#[test]
+fn the_side_file_and_the_orderly_stop_of_an_earlier_version_are_read() {
+    for disk in disks_of("-side-file-cluster", "1") {
+        Simulation::with_disk(1, disk).run(async {
+            assert!(follows_orderly_stop(Path::new(DATA), 2).await);
+            let dir = Path::new(DATA).join(SIDE_FILES);
+            let bytes = fs::read(dir.join(&fs::read_dir(&dir).await.unwrap()[0].name)).await.unwrap();
+            let mut reader = SideFileReader::new(&bytes[..]).unwrap();
+            let header = reader.header().unwrap();
+            assert_eq!((&*header.topic_name, header.offsets.clone()), ("elected", 5..8));
+            let records = std::iter::from_fn(|| reader.read().unwrap()).map(|item| match item {
+                SideItem::Batch(_, header, _) => header.record_count,
+                SideItem::Lost(offsets) => panic!("{offsets:?} are lost"),
+            });
+            assert_eq!(records.sum::<i32>(), 3);
+        });
+    }
+}
+
+#[test]
+fn the_high_watermarks_of_an_earlier_version_are_restored() {
+    for disk in disks_of("-side-file-cluster", "3") {
+        Simulation::with_disk(1, disk).run(async {
+            let node = Metadata::load(Path::new(DATA)).await.unwrap().metadata.node;
+            let generation = node.last_start() + 1;
+            prepare_generation(Path::new(DATA), generation).await.unwrap();
+            let config = StoreConfig { previous: node.previous(), ..StoreConfig::new(DATA, 0, generation) };
+            let (recovered, _) = recover(config, node.known().partitions).await.unwrap();
+            let partitions = recovered.activate().await.unwrap().partitions();
+            let orders = partitions.iter().filter(|partition| &**partition.topic_name() == "orders");
+            assert_eq!(Vec::from_iter(orders.map(|partition| partition.high_watermark())), [10, 10]);
+        });
+    }
+}
