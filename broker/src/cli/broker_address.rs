@@ -9,7 +9,7 @@ use ringlog_client::{
 };
 use ringlog_reactor::say;
 use ringlog_reactor::stdio::log_line;
-use ringlog_reactor::units::{parse_duration, span};
+use ringlog_reactor::units::parse_duration;
 
 use super::credentials::Credentials;
 use super::failure::Failure;
@@ -115,8 +115,7 @@ impl BrokerAddress {
                 && !std::mem::replace(&mut has_explained, true)
             {
                 say!(
-                    "ringlog: the broker at {address} starts, or waits for its cluster; this command waits about {} for it",
-                    span(limit)
+                    "ringlog: the broker at {address} starts, or waits for its cluster; this command waits about {limit:?} for it"
                 );
             }
             pause()?;
