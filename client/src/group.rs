@@ -51,7 +51,8 @@ impl GroupBuilder {
     }
 
     /// Where the group starts in partitions for which it has no committed offset; default
-    /// [`Position::Begin`].
+    /// [`Position::Begin`]. If an offset of the group is not in the log, the member logs a warning and goes
+    /// on at the oldest record, or at the end if this is [`Position::End`].
     pub fn from(mut self, position: Position) -> Self {
         self.from = position;
         self

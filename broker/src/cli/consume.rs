@@ -48,7 +48,8 @@ pub struct ConsumeArgs {
     /// The topic
     pub topic: String,
     /// Share the partitions with all other members of this consumer group. The group goes on where it has
-    /// stopped; --from is for partitions that it has never read
+    /// stopped; --from is for partitions that it has never read. If its offset is not in the log, it warns
+    /// and goes on at the oldest record, or at the end with --from end
     #[arg(long, value_name = "NAME", conflicts_with_all = ["partition", "until_end", "reset", "skip_unreadable"])]
     pub group: Option<String>,
     /// Read only this partition, or several, such as 0,3; may be given more than once [default: all]
@@ -68,7 +69,8 @@ pub struct ConsumeArgs {
     /// never]
     #[arg(long, value_name = "DUR", value_parser = parse_duration)]
     pub timeout: Option<Duration>,
-    /// Where to continue if the next offset is not in the log, for example because retention removed it
+    /// Where to continue if the next offset is not in the log, for example because retention removed it; not
+    /// for --group
     #[arg(long, value_name = "earliest|latest|error", default_value = "error", value_parser = parse_reset)]
     reset: OffsetReset,
     /// Only records of committed transactions, and those without a transaction
