@@ -1,5 +1,8 @@
 //! The quotas of one client. A request is counted when it is served, and the next one of its kind waits until
 //! the rate is kept (KIP-219).
+//!
+//! The connections of one quota take turns. Each waits for the debt that there was after its own last
+//! request, and not for what others have used since. So no request waits longer than a reply has stated.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -7,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ringlog_reactor::marks::mutant;
-use ringlog_reactor::sleep;
+use ringlog_reactor::{Instant, now, sleep};
 use ringlog_security::access::Rate;
 
 use super::buckets::{Bucket, Buckets};
@@ -22,12 +25,15 @@ pub struct Throttle {
     /// By the number of the rate, for this version of the quotas.
     buckets: RefCell<Vec<Option<Arc<Bucket>>>>,
     version: Cell<u64>,
+    /// By the number of the rate: when the next request may be served.
+    turns: Cell<[Option<Instant>; Rate::ALL.len()]>,
 }
 
 impl Throttle {
     /// For a client on this core.
     pub fn new(security: &Rc<Security>, caller: Arc<Caller>) -> Throttle {
-        Throttle { security: Rc::clone(security), caller, buckets: RefCell::default(), version: Cell::new(0) }
+        let (buckets, version, turns) = Default::default();
+        Throttle { security: Rc::clone(security), caller, buckets, version, turns }
     }
 
     fn with<T>(&self, rate: Rate, work: impl FnOnce(&Bucket) -> T) -> Option<T> {
@@ -36,6 +42,7 @@ impl Throttle {
         }
         if self.version.replace(self.security.version()) != self.security.version() {
             self.buckets.replace(Rate::ALL.iter().map(|rate| self.find(*rate)).collect());
+            self.turns.take();
         }
         self.buckets.borrow()[rate as usize].as_deref().map(work)
     }
@@ -55,7 +62,20 @@ impl Throttle {
 
     /// Counts bytes, requests or partitions.
     pub fn charge(&self, rate: Rate, amount: usize) {
-        self.with(rate, |bucket| bucket.charge(amount));
+        self.with(rate, |bucket| {
+            bucket.charge(amount);
+            if amount > 0 {
+                self.take_turn(rate, bucket);
+            }
+        });
+    }
+
+    /// The next request comes after all that the quota's clients have used until now.
+    fn take_turn(&self, rate: Rate, bucket: &Bucket) -> Instant {
+        let (mut turns, at) = (self.turns.get(), now() + bucket.debt());
+        turns[rate as usize] = Some(at);
+        self.turns.set(turns);
+        at
     }
 
     /// Takes back what was counted for a request that is not served.
@@ -65,7 +85,13 @@ impl Throttle {
 
     /// How long the client's next request has to wait.
     pub fn pause(&self, rate: Rate) -> Duration {
-        self.with(rate, Bucket::debt).unwrap_or_default()
+        let pause = |bucket: &Bucket| {
+            let turn = self.turns.get()[rate as usize].filter(|_| !mutant("quota-without-turns"));
+            // The first request of a connection waits too. Otherwise a client could connect for each one.
+            let turn = turn.unwrap_or_else(|| self.take_turn(rate, bucket));
+            bucket.debt().min(turn.saturating_since(now()))
+        };
+        self.with(rate, pause).unwrap_or_default()
     }
 
     /// The whole pause for a reply, in milliseconds: that of this rate, or that of the requests.

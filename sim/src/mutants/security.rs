@@ -89,6 +89,12 @@ pub const MUTANTS: &[Mutant] = &[
         "7 liveness",
     )
     .found_by(Finder::Broker),
+    mutant(
+        "quota-without-turns",
+        "a connection also waits for what others use after its reply",
+        "replies state the whole pause",
+    )
+    .found_by(Finder::Broker),
     mutant("pause-understated", "a reply states a shorter pause than the next request gets", "2 offset")
         .found_by(Finder::Broker),
     mutant(

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use ringlog_kafka::messages::create_topics_request::CreatableTopic;
 use ringlog_kafka::messages::{CreateTopicsRequest, MetadataRequest, TopicName};
-use ringlog_reactor::{now, sleep, timeout};
+use ringlog_reactor::{now, sleep, spawn, timeout};
 use ringlog_security::access::Operation::{Create, Read, Write};
 use ringlog_security::access::{Entity, Name, Rate};
 
@@ -49,6 +49,33 @@ fn the_whole_pause_is_found_in_each_reply() {
         assert!(client.ask(12, &fetch(1, &[0])).await.throttle_time_ms > 3_000);
         assert!(client.ask(12, &MetadataRequest::default()).await.throttle_time_ms > 3_000);
         assert_eq!(client.ask(1, &MetadataRequest::default()).await.throttle_time_ms, 0);
+    });
+}
+
+/// Three producers of one user obey their pauses, as Java's do.
+#[test]
+fn a_request_that_waits_after_its_stated_pause_is_found() {
+    run(&["quota-without-turns"], async |secured| {
+        secured.limit(Rate::Produce, 1000.0).await;
+        let begun = now();
+        let producers = [0; 3].map(|_| {
+            spawn(async {
+                let (mut client, request) =
+                    (kafka("alice").await, produce(-1, &[(0, large_batch(0, 5_000))]));
+                let mut stated_ms = client.ask(9, &request).await.throttle_time_ms;
+                for _ in 0..3 {
+                    sleep(Duration::from_millis(stated_ms as u64)).await;
+                    let sent_at = now();
+                    stated_ms = client.ask(9, &request).await.throttle_time_ms;
+                    assert_eq!((now() - sent_at).as_secs(), 0, "held after the stated pause");
+                }
+            })
+        });
+        for producer in producers {
+            producer.await;
+        }
+        // The first request of each producer and one second are ahead of the rate.
+        assert!((now() - begun).as_secs() >= 12 * 5 - 3 * 5 - 1, "the quota is kept");
     });
 }
 
