@@ -129,7 +129,7 @@ fn of_producers() -> [Vec<u8>; 6] {
     ]
 }
 
-fn of_a_cluster() -> [Vec<u8>; 12] {
+fn of_a_cluster() -> [Vec<u8>; 14] {
     let node = ClusterNode {
         node: 1,
         is_running: true,
