@@ -35,6 +35,8 @@ pub const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 pub const ELECTION_SPREAD: Duration = Duration::from_secs(1);
 /// How often a leader sends [`Message::Leading`].
 pub const BEAT_INTERVAL: Duration = Duration::from_millis(250);
+/// After a slow write of its ballot, a voter gives the others as much more time for theirs, up to this.
+const LONGEST_PERSIST: Duration = Duration::from_secs(6);
 /// The most messages that wait until the file `quorum` is written. Further ones are dropped, as a network may
 /// do.
 const MAX_HELD: usize = 64;
@@ -44,8 +46,9 @@ const MAX_HELD: usize = 64;
 enum State {
     /// Knows no leader.
     Unattached,
-    /// Asks whether the others would vote for it.
-    Prospective { would: Voters },
+    /// Asks whether the others would vote for it. If it has been a candidate in this epoch, it still counts
+    /// the votes for that: a voter with a slow disk answers late.
+    Prospective { would: Voters, votes: Option<Voters> },
     /// Has asked for votes in a new epoch.
     Candidate { votes: Voters },
     /// Leads in this epoch.
@@ -80,7 +83,8 @@ pub struct Quorum {
     durable_end: Offset,
     /// The ballot on stable storage.
     stored: Ballot,
-    persisting: Option<Ballot>,
+    /// The ballot that is being written, and since when.
+    persisting: Option<(Ballot, Duration)>,
     /// Messages that wait until the ballot is on stable storage.
     held: Vec<Action>,
     role: Role,
@@ -122,7 +126,7 @@ impl Quorum {
         match event {
             Event::Tick => self.tick(now, draw),
             Event::Received { from, message } => self.receive(now, draw, from, message),
-            Event::Persisted => self.persisted(now),
+            Event::Persisted => self.persisted(now, draw),
             Event::LogChanged { end, durable_end } => self.log_changed(now, end, durable_end),
             Event::SnapshotInstalled { end, voters } => self.snapshot_installed(end, voters),
             Event::VotersAppended { offset, voters } => {
@@ -145,7 +149,7 @@ impl Quorum {
             Event::LogLost => self.log_lost(now, draw),
         }
         self.commit(now, draw);
-        self.actions()
+        self.actions(now)
     }
 
     /// The epoch, and its leader if this node knows it.
@@ -236,7 +240,9 @@ impl Quorum {
         }
         let is_alone = self.membership.current().len() == 1 && self.membership.current().contains(me);
         let stands_already = matches!(self.state, State::Candidate { .. });
-        if now >= self.stands_at || (is_alone && !stands_already) {
+        // Its requests would wait for the disk, and each new epoch would begin another write.
+        let is_due = now >= self.stands_at && self.persisting.is_none();
+        if is_due || (is_alone && !stands_already) {
             self.ask_first(now, draw);
         }
     }
@@ -256,23 +262,35 @@ impl Quorum {
         if !self.membership.current().contains(self.me) {
             reached("removed voter stands");
         }
-        self.state = State::Prospective { would: [self.me].into_iter().collect() };
+        let votes = self.votes().cloned();
+        self.state = State::Prospective { would: [self.me].into_iter().collect(), votes };
         self.send_to_voters(Message::AskPreVote { epoch: self.epoch, log: self.log });
         self.count(now);
+    }
+
+    /// The votes for this node in its epoch, if it has asked for them and may still win.
+    fn votes(&mut self) -> Option<&mut Voters> {
+        match &mut self.state {
+            State::Candidate { votes } => Some(votes),
+            State::Prospective { votes, .. } => votes.as_mut(),
+            _ => None,
+        }
     }
 
     /// Goes to the next state if a majority has agreed.
     fn count(&mut self, now: Duration) {
         let voters = self.membership.current();
         match &self.state {
-            State::Prospective { would } if voters.has_majority(|voter| would.contains(voter)) => {
+            State::Prospective { would, .. } if voters.has_majority(|voter| would.contains(voter)) => {
                 self.epoch += 1;
                 self.voted_for = Some(self.me);
                 // The node's own vote counts only when it is on stable storage.
                 self.state = State::Candidate { votes: Voters::default() };
                 self.send_to_voters(Message::AskVote { epoch: self.epoch, log: self.log });
             }
-            State::Candidate { votes } if voters.has_majority(|voter| votes.contains(voter)) => {
+            State::Candidate { votes } | State::Prospective { votes: Some(votes), .. }
+                if voters.has_majority(|voter| votes.contains(voter)) =>
+            {
                 let leadership = Leadership::new(now, self.log.offset, self.high_watermark, voters);
                 self.state = State::Leader { leadership, next_beat: now + BEAT_INTERVAL };
                 self.send_to_voters(Message::Leading { epoch: self.epoch });
@@ -281,8 +299,12 @@ impl Quorum {
         }
     }
 
-    fn persisted(&mut self, now: Duration) {
-        self.stored = self.persisting.take().expect("a file is persisted when that was asked for");
+    fn persisted(&mut self, now: Duration, draw: u64) {
+        let (stored, since) = self.persisting.take().expect("a file is persisted when that was asked for");
+        self.stored = stored;
+        if now - since > BEAT_INTERVAL {
+            self.stands_at = now + LONGEST_PERSIST.min(now - since) + time_out(draw);
+        }
         let is_own_vote = self.stored.epoch == self.epoch && self.stored.voted_for == Some(self.me);
         if let State::Candidate { votes } = &mut self.state
             && is_own_vote
@@ -315,7 +337,7 @@ impl Quorum {
                 self.answer(from, epoch, Message::Vote { epoch, granted });
             }
             Message::PreVote { epoch, granted } => {
-                if let State::Prospective { would } = &mut self.state
+                if let State::Prospective { would, .. } = &mut self.state
                     && granted
                     && epoch == self.epoch
                 {
@@ -324,9 +346,9 @@ impl Quorum {
                 }
             }
             Message::Vote { epoch, granted } => {
-                if let State::Candidate { votes } = &mut self.state
-                    && granted
+                if granted
                     && epoch == self.epoch
+                    && let Some(votes) = self.votes()
                 {
                     *votes = votes.with(from);
                     self.count(now);
@@ -517,7 +539,7 @@ impl Quorum {
 
     /// Returns the actions for the caller. Messages and new roles wait until the ballot that they depend on
     /// is on stable storage. The end of a role does not wait.
-    fn actions(&mut self) -> Vec<Action> {
+    fn actions(&mut self, now: Duration) -> Vec<Action> {
         let mut actions = Vec::new();
         let ballot = Ballot {
             epoch: self.epoch,
@@ -530,7 +552,7 @@ impl Quorum {
         let is_stored = ballot == self.stored;
         let is_epoch_stored = self.epoch == self.stored.epoch;
         if !is_stored && self.persisting.is_none() {
-            self.persisting = Some(ballot.clone());
+            self.persisting = Some((ballot.clone(), now));
             actions.push(Action::Persist(ballot));
         }
         let role = match &self.state {
@@ -618,6 +640,20 @@ mod tests {
             |action: &Action| matches!(action, Action::Send { message: Message::AskPreVote { .. }, .. });
         let actions = quorum.step(at(260), 0, Event::Tick);
         assert!(actions.len() == 2 && actions.iter().all(asks), "{actions:?}");
+    }
+
+    #[test]
+    fn a_candidate_waits_for_slow_disks_and_counts_a_late_vote() {
+        let mut quorum = started(ONE, &[ONE, TWO, THREE]);
+        quorum.step(at(0), 0, Event::Tick);
+        quorum.step(at(1_000), 0, Event::Tick);
+        quorum.step(at(1_000), 0, received(TWO, Message::PreVote { epoch: 0, granted: true }));
+        assert_eq!(quorum.step(at(4_000), 0, Event::Tick), []);
+        assert_eq!(quorum.step(at(5_000), 0, Event::Persisted).len(), 2, "only the requests for votes");
+        assert_eq!(quorum.step(at(9_900), 0, Event::Tick), []);
+        assert_eq!(quorum.step(at(10_000), 0, Event::Tick).len(), 2, "it asks for the next epoch");
+        quorum.step(at(11_000), 0, received(TWO, Message::Vote { epoch: 1, granted: true }));
+        assert_eq!(quorum.leader(), (1, Some(ONE)));
     }
 
     #[test]
