@@ -65,7 +65,7 @@ Examples:
   ringlog produce orders --file orders.txt --key-sep : --header source=import
   seq 1000 | ringlog produce orders --partition 3 --ack memory
   printf 'ada:NULL\\n' | ringlog produce orders --key-sep : --null NULL
-  ringlog consume orders --format json --until-end | ringlog produce orders-2 --format json --compression zstd
+  ringlog consume orders --format json --until-end | ringlog produce orders-2 --format json
   tail -f app.log | ringlog produce logs --linger 5ms --compression zstd
   ringlog produce orders --name import-7 --resume orders.txt   # run it again if it was interrupted
   echo \"$HOSTNAME\" | ringlog produce leader --partition 0 --expect-offset 41   # one succeeds
