@@ -9,6 +9,7 @@ use ringlog_replication::packet::Decision;
 use super::*;
 use crate::metadata::quorum_file::QuorumFile;
 use crate::net::stream::Stream;
+use crate::replica::packets::{PacketReader, Received};
 
 /// A node of the first release, which these tests imitate.
 const PROPOSER: Voter = Voter { node: LATER, data: 4 };
@@ -29,8 +30,10 @@ async fn propose(cluster: u128, to: u32, command: &[u8]) -> Option<Decision> {
     let send = async |packet: Packet| stream.send(vec![packet.encode(0).into()]).await.ok();
     send(Packet::Hello(Hello { version: VERSION, cluster, from: PROPOSER, generation: 1, to, shard: 0 }))
         .await?;
+    let mut reader = PacketReader::new(stream.clone());
     loop {
-        match read_first(&stream).await.ok()? {
+        let Received::Packet(packet, _) = reader.next().await.ok()?? else { continue };
+        match packet {
             Packet::Welcome { .. } | Packet::Decided { decision: Decision::NotLeader, .. } => {
                 sleep(Duration::from_millis(2)).await;
                 send(Packet::Propose { number: 1, command: command.to_vec() }).await?;
