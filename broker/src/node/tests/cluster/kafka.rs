@@ -130,6 +130,20 @@ fn clients_learn_the_leader_and_the_replicas_and_old_epochs_are_fenced() {
     });
 }
 
+/// The broker that it saw stop may run again, and be the only one that its clients can reach.
+#[test]
+fn a_broker_that_is_cut_off_names_all_brokers() {
+    run(1, &[], async |machines| {
+        machines.begin_in_sync().await;
+        machines.kill(2);
+        sleep(Duration::from_secs(5) + crate::limits::CLIENTS_MOVE_WITHIN).await;
+        assert_eq!(connect_to(1).await.metadata().await.brokers.len(), 2);
+        machines.cut_off(1, true);
+        sleep(Duration::from_secs(5)).await;
+        assert_eq!(connect_to(1).await.metadata().await.brokers.len(), 3);
+    });
+}
+
 #[test]
 fn a_leader_that_is_cut_off_sends_clients_away_and_lets_them_read_at_last() {
     run(3, &["reader finds no newer leader"], async |machines| {
