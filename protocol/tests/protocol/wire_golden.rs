@@ -191,7 +191,7 @@ fn a_hello_is_this_to_the_byte() {
     let mut expected = vec![40, 0, 0, 0, 0x01, 0, 5, 0, 1, 0, 0, 0, 0, 0, 0, 0];
     expected.extend([0; 6]); // padding in front of 34 bytes
     expected.extend(b"RINGLOG\0");
-    expected.extend([2, 0, 3, 0]);
+    expected.extend([2, 0, 4, 0]);
     expected.extend(b"cli\xff\xff\xff\xff\xff");
     expected.extend([0; 5]); // no shard
     expected.extend([0; 9]); // no credentials
