@@ -13,6 +13,7 @@ use crate::messages::{
 
 impl Kind {
     /// The largest body of this kind, in bytes, with padding.
+    #[inline]
     pub const fn max_body_bytes(self) -> usize {
         match self {
             Kind::Hello | Kind::Welcome => MAX_HANDSHAKE_BYTES - HEADER_BYTES,

@@ -15,6 +15,7 @@ macro_rules! kinds {
             pub const ALL: &[Kind] = &[$(Kind::$name,)*];
 
             /// The kind with this number, if there is one.
+            #[inline]
             pub const fn from_u8(number: u8) -> Option<Kind> {
                 match number { $($number => Some(Kind::$name),)* _ => None }
             }

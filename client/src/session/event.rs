@@ -62,6 +62,7 @@ pub(crate) enum Reply {
 
 impl Reply {
     /// Decodes a reply frame.
+    #[inline]
     pub fn read(frame: &Frame<'_>) -> Result<Self, SessionError> {
         Ok(match frame.header.kind {
             Kind::Produced => Self::Produced(frame.message()?),
