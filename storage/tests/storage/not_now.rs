@@ -63,10 +63,12 @@ fn an_operator_accepts_that_a_folder_is_lost() {
 #[test]
 fn records_of_a_journal_without_a_place_are_kept_and_the_quarantine_stays() {
     let mut stopped = Stopped::new(11, None, true);
-    let active = stopped.active();
     let old = stopped.broker.shard_dir(0);
     let kept = old.parent().unwrap().with_extension("damaged");
     stopped.machine().run(async {
+        // A segment that was begun after the checkpoint would be made again from the journal.
+        let checkpoint = Checkpoint::decode(&fs::read(old.join("checkpoint")).await.unwrap()).unwrap();
+        let active = format!("{PARTITION}/{:020}.log", checkpoint.partitions[0].active.unwrap().base_offset);
         fs::rename(&active, "/data/saved").await.unwrap();
         stopped.starts_without_one().await.shutdown().await;
         assert!(
