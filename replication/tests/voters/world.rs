@@ -392,7 +392,7 @@ impl World {
     fn fault(&mut self) {
         let count = self.nodes.len();
         let node = below(count as u64) as usize;
-        match below(12) {
+        match below(14) {
             0..=2 => self.crash(node),
             3 => (0..count).for_each(|node| self.crash(node)),
             4 if self.may_lose(node) => {
@@ -401,7 +401,7 @@ impl World {
                 self.nodes[node].me.data = self.next_data;
                 self.nodes[node].disk = Disk::default();
             }
-            11 if self.may_lose(node) && !self.nodes[node].lacks_log() => {
+            11..=13 if self.may_lose(node) && !self.nodes[node].lacks_log() => {
                 self.nodes[node].is_log_damaged = true;
                 if chance(500) {
                     self.crash(node);
