@@ -264,6 +264,10 @@ pub const ELECTED_TOGETHER: usize = 1_000;
 /// wait for that.
 pub const DISK_FULL_FOR: Duration = Duration::from_secs(1);
 
+/// How long the leader of the quorum waits for room in its journal before it resigns. On a slow disk, the
+/// checkpoint that makes room takes several seconds, and so would an election.
+pub const JOURNAL_FULL_FOR: Duration = Duration::from_secs(15);
+
 /// After a start, how long it can take until the storage learns that the disk is still full.
 pub const DISK_KNOWN_WITHIN: Duration = Duration::from_secs(10);
 

@@ -26,7 +26,8 @@ use super::log_entries::{self, batch_of};
 use super::quorum::Quorum;
 use super::quorum_error::QuorumError;
 use crate::limits::{
-    DECIDED_WITHIN, DISK_FULL_FOR, METADATA_BATCH_BYTES, PEER_RETRY_AFTER, SNAPSHOT_AFTER_BYTES,
+    DECIDED_WITHIN, DISK_FULL_FOR, JOURNAL_FULL_FOR, METADATA_BATCH_BYTES, PEER_RETRY_AFTER,
+    SNAPSHOT_AFTER_BYTES,
 };
 use crate::replica::proposals::Answer;
 use crate::replica::session::Session;
@@ -216,8 +217,10 @@ impl Quorum {
             match self.append_next() {
                 Ok(()) if self.proposals.borrow().is_empty() => arrived.await,
                 Ok(()) => yield_now().await,
-                Err(AppendError::Full | AppendError::DiskFull) => {
-                    if timeout(DISK_FULL_FOR, room).await.is_err() {
+                Err(error @ (AppendError::Full | AppendError::DiskFull)) => {
+                    let limit =
+                        if matches!(error, AppendError::Full) { JOURNAL_FULL_FOR } else { DISK_FULL_FOR };
+                    if timeout(limit, room).await.is_err() {
                         self.step(Event::Resign);
                     }
                 }
