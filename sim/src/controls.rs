@@ -343,8 +343,7 @@ fn stay_after_leaving(history: &mut History) -> bool {
         Event::Generation { group, members, .. } => Some((*group, members.clone())),
         _ => None,
     });
-    let is_cluster = history.events().iter().any(|(_, event)| matches!(event, Event::Up { node: 1.., .. }));
-    let Some((group, members)) = formed.filter(|_| !is_cluster) else { return false };
+    let Some((group, members)) = formed.filter(|_| !history.is_of_cluster()) else { return false };
     history.push(end + 1, Event::Left { group, member: members[0].clone(), begun: end + 1 });
     history.push(end + 3, Event::Generation { group, number: i32::MAX, members, begun: end + 2 });
     true

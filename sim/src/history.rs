@@ -426,12 +426,13 @@ pub struct History {
     trust: Trust,
     calm: bool,
     small_disk: bool,
+    cluster: bool,
 }
 
 impl History {
     /// An empty history. `calm`: the only faults are the ends of the broker's lives.
     pub fn over(trust: Trust, calm: bool) -> History {
-        History { events: Vec::new(), trust, calm, small_disk: false }
+        History { events: Vec::new(), trust, calm, small_disk: false, cluster: false }
     }
 
     /// Whether the only faults are the ends of the broker's lives.
@@ -442,6 +443,16 @@ impl History {
     /// Notes that the disk becomes full and has no other faults, and that retention can free its space.
     pub fn has_small_disk(&mut self) {
         self.small_disk = true;
+    }
+
+    /// Notes that the brokers form a cluster. Its events do not show that: they all name node 0.
+    pub fn has_cluster(&mut self) {
+        self.cluster = true;
+    }
+
+    /// Whether the brokers form a cluster.
+    pub fn is_of_cluster(&self) -> bool {
+        self.cluster
     }
 
     /// Whether the disk becomes full and retention can free its space.

@@ -106,6 +106,9 @@ pub fn run_plan(order: Order, plan: Plan) -> (RunOutcome, History) {
     if plan.disk.capacity_bytes.is_some() {
         shared.history().borrow_mut().has_small_disk();
     }
+    if plan.nodes.len() > 1 {
+        shared.history().borrow_mut().has_cluster();
+    }
     let watch = panics::watch();
     let plan = Rc::new(plan);
     let scenarios = Scenario::all(&world, Rc::clone(&shared), &plan);

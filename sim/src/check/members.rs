@@ -50,7 +50,6 @@ fn one_reader(history: &History) -> Result<(), String> {
 /// As in Kafka, a leave is not stored before the next generation is. So the next coordinator does not know of
 /// it until the member's session ends. In a cluster, the coordinator may change at any time.
 fn places_are_lost(history: &History) -> Result<(), String> {
-    let is_cluster = history.events().iter().any(|(_, event)| matches!(event, Event::Up { node: 1.., .. }));
     let mut generations: BTreeMap<(&str, i32), &[String]> = BTreeMap::new();
     // How often each member has asked for a place and got one, and when it has left.
     let mut members: BTreeMap<(&str, &str), (u32, u32, Nanos)> = BTreeMap::new();
@@ -59,7 +58,7 @@ fn places_are_lost(history: &History) -> Result<(), String> {
         match event {
             Event::Joining { group, member } => members.entry((*group, member)).or_default().0 += 1,
             // The reply of a broker may arrive after its end.
-            Event::Left { group, member, begun } if !is_cluster && *begun > last_end => {
+            Event::Left { group, member, begun } if !history.is_of_cluster() && *begun > last_end => {
                 members.entry((*group, member)).or_default().2 = *at;
             }
             Event::Down { .. } => {
@@ -101,19 +100,22 @@ mod tests {
     use super::*;
 
     /// The broker ends at 20. A member asks to leave at `begun`, gets the reply at 30, and joins again.
-    fn joins_after_leaving(begun: Nanos) -> Result<(), String> {
+    fn joins_after_leaving(begun: Nanos) -> History {
         let (group, member) = ("group", "one".to_owned());
         let mut history = History::over(Trust::Sound, true);
         history.push(20, Event::Down { node: 0, in_order: false });
         history.push(30, Event::Left { group, member: member.clone(), begun });
         history.push(40, Event::Joining { group, member: member.clone() });
         history.push(50, Event::Generation { group, number: 3, members: vec![member], begun: 40 });
-        places_are_lost(&history)
+        history
     }
 
     #[test]
     fn only_the_broker_that_has_answered_a_leave_must_know_of_it() {
-        assert_eq!(joins_after_leaving(10), Ok(()));
-        assert!(joins_after_leaving(25).is_err_and(|seen| seen.contains("had not joined again")));
+        assert_eq!(places_are_lost(&joins_after_leaving(10)), Ok(()));
+        let mut history = joins_after_leaving(25);
+        assert!(places_are_lost(&history).is_err_and(|seen| seen.contains("had not joined again")));
+        history.has_cluster();
+        assert_eq!(places_are_lost(&history), Ok(()), "another broker may be the coordinator by now");
     }
 }
