@@ -222,7 +222,7 @@ impl Scenario {
         if let Err(why) = self.broker.end(rng.any_magnitude(1..2_000), death).await {
             return self.refused("stopping the broker", &why);
         }
-        self.check(&self.broker).await && self.recover_copies(rng).await
+        self.check(&self.broker).await && self.recover_copies(death, rng).await
     }
 
     /// Sends one record to every partition, which must succeed. Also reads all topics with their own checks.
@@ -294,8 +294,8 @@ impl Scenario {
     }
 
     /// Recovers two copies of the disk. The recovery of the second copy is killed at some await, and then
-    /// repeated.
-    async fn recover_copies(&self, rng: &mut Rng) -> bool {
+    /// repeated. `ended` is how the broker has ended.
+    async fn recover_copies(&self, ended: Death, rng: &mut Rng) -> bool {
         marks::note("recovering copies of the disk");
         for copy in [1, 2] {
             let disk = self.broker.host().disk().copy();
@@ -305,6 +305,8 @@ impl Scenario {
             if copy == 2 {
                 let (shards, polls) = (rng.within(1..5) as usize, rng.any_magnitude(50..5_000));
                 let death = *rng.pick(&[Death::Kill, Death::PowerOff]);
+                // A power failure would take back what a killed broker has not synced, on this copy only.
+                let death = if ended == Death::Kill { Death::Kill } else { death };
                 let killed = KilledStart { changes: None, polls, death, faults: false };
                 if let Started::Refused(why) = broker.start_and_kill(shards, &killed).await {
                     return self.refused("recovering a copy", &why);
