@@ -149,7 +149,7 @@ pub enum Incident {
     EmptiedFounder,
     /// A broker starts on a full disk.
     FullStart,
-    /// Brokers start on disks that were full before their end. Only `--bare` has it.
+    /// Brokers start on disks that were full before their end.
     FullJournals,
     /// A broker gets a copy of its disk that was taken while it ran.
     RunningCopy,

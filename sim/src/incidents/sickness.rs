@@ -104,8 +104,9 @@ pub async fn starved(members: &Members, rng: &mut Rng) -> Result<(), String> {
     marks::reached("broker starved for long");
     for _ in 0..rng.within(2..8) {
         let slice = Duration::from_millis(rng.any_magnitude(50..1_000));
-        // Most pauses are near the time after which a broker is fenced.
-        let pause = if rng.once_in(3) { rng.within(200..4_000) } else { rng.within(1_000..2_000) };
+        // Most pauses are near the time after which a broker is fenced, or the quorum elects.
+        let usual = if is_alone { 1_000..2_000 } else { 2_000..4_000 };
+        let pause = if rng.once_in(3) { rng.within(200..4_000) } else { rng.within(usual) };
         let pause = Duration::from_millis(pause);
         starved.iter().for_each(|node| node.broker.host().starve(slice, pause));
         sleep((slice + pause) * rng.within(1..4) as u32).await;

@@ -98,5 +98,7 @@ async fn start_as_before(node: Rc<Scenario>) -> Result<(), String> {
 }
 
 fn has_ballast(node: &Scenario) -> bool {
-    node.broker.host().disk().files().iter().any(|(path, _)| path.to_string_lossy().contains(BALLAST))
+    // A side file has the name of its topic too, and only an operator removes it.
+    let folder = format!("/topics/{BALLAST}@");
+    node.broker.host().disk().files().iter().any(|(path, _)| path.to_string_lossy().contains(&folder))
 }

@@ -21,6 +21,8 @@ pub const MUTANTS: &[Mutant] = &[
         "1 acked",
     )
     .found_by(Finder::Incident(Incident::EmptiedFounder)),
+    mutant("start-needs-space", "a start on a full disk does not go on with the old journals", "7 liveness")
+        .found_by(Finder::Incident(Incident::FullJournals)),
     mutant("cut-keeps-nothing", "records that a cut removes are not copied into a side file", "1 acked")
         .found_by(Finder::Incident(Incident::RestoredLeader)),
     mutant("slow-disk-counts-as-hung", "a node steps aside at each commit of a second", "7 liveness")

@@ -259,8 +259,6 @@ pub const MUTANTS: &[Mutant] = &[
         "4 no loss",
     )
     .found_by(Finder::Storage),
-    mutant("start-needs-space", "a start on a full disk does not go on with the old journals", "6 recovery")
-        .found_by(Finder::Broker),
     mutant(
         "torn-frames-resumed",
         "a start that goes on with the old journal leaves its torn tail",

@@ -57,6 +57,7 @@ pub fn draw(seed: u64) -> Plan {
     plan.compaction = plan.damage.is_none() && rng.once_in(3);
     // They never pause for long, and this incident takes up to ten minutes.
     plan.kafka_clients &= !plan.incidents.contains(&Incident::SlowDisk);
+    fit_journals(&mut plan);
     plan
 }
 
@@ -71,7 +72,16 @@ pub fn draw_bare(seed: u64, incident: Incident) -> Plan {
     plan.producers.truncate(1);
     (plan.operator, plan.malformed_clients, plan.clock_jumps) = (false, false, false);
     (plan.disk, plan.incidents) = (DiskPlan::default(), vec![incident]);
+    fit_journals(&mut plan);
     plan
+}
+
+/// On a full disk, the metadata log has an eighth of a journal file. In the smallest files, that is less than
+/// the commits of one start.
+fn fit_journals(plan: &mut Plan) {
+    if plan.incidents.contains(&Incident::FullJournals) {
+        (plan.sizes.journal_file_bytes, plan.sizes.journal_files) = (1 << 20, 2);
+    }
 }
 
 /// Makes the broker a cluster, whose brokers begin and end their lives independently of each other. The run
@@ -106,8 +116,6 @@ fn add_nodes(plan: &mut Plan, nodes: usize, rng: &mut Rng) {
     if !rng.once_in(4) {
         plan.incidents = vec![*rng.pick(Incident::value_variants())];
     }
-    // A broker that has used up its reserves cannot store metadata, so some of these runs fail.
-    plan.incidents.retain(|incident| *incident != Incident::FullJournals);
     if rng.once_in(2) {
         plan.sickness = SicknessPlan {
             hung_disk: rng.once_in(2),
