@@ -137,7 +137,7 @@ impl Members {
         self.nodes.iter().map(|node| node.broker.peer_address()).collect()
     }
 
-    /// Waits until every broker runs, and every replica is in sync.
+    /// Waits until every broker runs and has space, and every replica is in sync.
     ///
     /// # Errors
     /// If that takes too long.
@@ -157,7 +157,7 @@ impl Members {
 }
 
 fn is_whole(cluster: &ClusterInfo, nodes: usize) -> bool {
-    let is_sound = |node: &ClusterNode| node.is_running && node.out_of_sync == 0;
+    let is_sound = |node: &ClusterNode| node.is_running && !node.is_disk_full && node.out_of_sync == 0;
     cluster.controller > 0 && cluster.nodes.len() == nodes && cluster.nodes.iter().all(is_sound)
 }
 

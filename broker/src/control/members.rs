@@ -127,22 +127,27 @@ impl Quorum {
     /// The leader gives partitions back to their preferred leaders when those are in sync again. Otherwise a
     /// node that was away would lead nothing. Avoided nodes lose the partitions that another can lead.
     pub(super) async fn balance_regularly(&self) {
-        let mut balanced_at = now();
+        let (mut balanced_at, mut full) = (now(), Vec::new());
         loop {
             sleep(MOVES_CHECKED_EVERY).await;
-            let partitions = match now() - balanced_at >= BALANCE_EVERY {
-                true => self.led_by_others().await,
-                false => self.moved(),
-            };
+            let were_full = std::mem::replace(&mut full, self.full_nodes());
+            // A full node has kept its partitions if no other node had space. Now one has.
+            let has_relief = !full.is_empty() && were_full.iter().any(|node| !full.contains(node));
+            let is_due = has_relief || now() - balanced_at >= BALANCE_EVERY;
+            let partitions = if is_due { self.led_by_others().await } else { self.moved() };
             let elections = partitions.into_iter().map(|partition| Command::ElectPreferred { partition });
             let elections: Vec<Command> = elections.collect();
             for some in elections.chunks(ELECTED_TOGETHER) {
                 let _decisions = self.decide_all(some.iter()).await;
             }
-            if now() - balanced_at >= BALANCE_EVERY {
+            if is_due {
                 balanced_at = now();
             }
         }
+    }
+
+    fn full_nodes(&self) -> Vec<NodeId> {
+        self.cluster().nodes.iter().filter(|(_, node)| node.is_disk_full).map(|(id, _)| *id).collect()
     }
 
     /// The partitions whose move has ended, and that their first node does not lead yet.

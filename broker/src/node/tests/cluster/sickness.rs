@@ -170,6 +170,21 @@ fn a_node_that_cannot_create_its_replicas_leads_nothing_until_it_can() {
     run(2, &[], without_inodes);
 }
 
+#[test]
+fn a_node_without_space_leads_nothing_as_soon_as_another_has_some() {
+    run(2, &[], async |machines| {
+        machines.begin_in_sync().await;
+        let client = machines.client().await;
+        (1..=NODES).for_each(|node| machines.hosts[&node].disk().set_no_inodes(true));
+        client.admin().create_topic("more").partitions(3).send().await.unwrap();
+        sleep(Duration::from_secs(11)).await;
+        all_but(3).for_each(|node| machines.hosts[&node].disk().set_no_inodes(false));
+        sleep(Duration::from_secs(4)).await;
+        let described = client.admin().cluster(Some("more")).await.unwrap();
+        assert!(described.partitions.iter().all(|known| known.leader != 3), "{described:?}");
+    });
+}
+
 /// Removes the data directory of node 1. Returns the error with which the node may end.
 async fn remove_directory(machines: &Machines, replicas: Vec<u32>) -> Rc<RefCell<String>> {
     let reason = machines.start_to_fail(1, config_of(1, begin_of(1)), 2);
