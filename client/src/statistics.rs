@@ -27,6 +27,8 @@ pub struct Statistics {
     /// From sending a batch until its acknowledgement has arrived. What the broker's `request_seconds` does
     /// not have of this is the time of the network.
     pub produce_ack: Histogram,
+    /// How long brokers have held requests because of a quota, summed over all connections.
+    pub throttled: Duration,
     /// Requests and batches that brokers have refused, by the name of the error. The client repeats many of
     /// them by itself.
     pub request_errors: BTreeMap<String, u64>,

@@ -44,8 +44,11 @@ pub use frame_reader::{FrameReader, OwnedFrame};
 pub use kind::Kind;
 pub use names::{NameError, TopicName};
 
-/// The protocol version this crate speaks.
+/// The protocol version that [`Hello::new`](messages::Hello::new) offers.
 pub const PROTOCOL_VERSION: u16 = 4;
+/// The newest version. In it, a broker states the pauses of a quota, with a `PingReply` for request 0. A
+/// client that expects these frames must offer it by itself.
+pub const PAUSES_VERSION: u16 = 5;
 /// The first version with `DescribeHealth`. It has changed no earlier message.
 pub const HEALTH_VERSION: u16 = 4;
 /// The first version with logins, users, access rules and quotas. It has changed no earlier message.

@@ -130,7 +130,7 @@ impl ForwardedClient {
             let room = shard.store().room();
             match handle(Request::new(shard, &self.session, &frame, &mut verdict)) {
                 Handled::Done => return,
-                Handled::Throttled(rate) => self.session.throttle.take(rate, 0).await,
+                Handled::Throttled(rate) => self.session.wait_for_quota(rate).await,
                 Handled::NoRoom => room.await,
                 Handled::Unchecked { limit } => {
                     let batch = request.slice_ref(frame.payload);

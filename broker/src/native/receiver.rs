@@ -328,7 +328,7 @@ impl<'a> Receiver<'a> {
         match reason {
             WaitReason::Busy => self.parts.session.wait_until_free().await,
             WaitReason::Quota(rate) => {
-                self.parts.session.throttle.wait(rate).await;
+                self.parts.session.wait_for_quota(rate).await;
                 self.check_client_is_there()?;
             }
             WaitReason::NoRoom => self.parts.shard.store().room().await,

@@ -10,7 +10,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ringlog_protocol::messages::{GroupReply, Produced};
-use ringlog_protocol::{Body, ErrorCode, FixedBody, Kind, encode_error, encode_into, try_encode};
+use ringlog_protocol::{
+    Body, ErrorCode, FixedBody, Kind, PAUSES_VERSION, encode_error, encode_into, try_encode,
+};
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Notify, Task};
 use ringlog_security::access::Rate;
@@ -143,6 +145,17 @@ impl Session {
     /// Who the client is.
     pub fn caller(&self) -> &Arc<Caller> {
         &self.throttle.caller
+    }
+
+    /// Waits for the first part of the pause of a quota, and states the whole pause before that. The frame is
+    /// also a probe: the end of the stream cannot arrive while the kernel of a client that has gone has more
+    /// requests to send, but that kernel answers any byte with a reset.
+    pub async fn wait_for_quota(&self, rate: Rate) {
+        let pause_ms = self.throttle.stated_ms(rate).unsigned_abs();
+        if self.version >= PAUSES_VERSION && pause_ms > 0 && !mutant("native-pause-unstated") {
+            self.outbox.push_small(|to| encode_into(to, Kind::PingReply, 0, pause_ms, 0, &(), 0));
+        }
+        self.throttle.wait(rate).await;
     }
 
     /// The queue of its replies.

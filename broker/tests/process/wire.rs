@@ -2,6 +2,7 @@
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::time::Duration;
 
 use bytes::Bytes;
 use ringlog_protocol::batch::BatchBuilder;
@@ -64,8 +65,13 @@ impl Wire {
 
     /// Connects and does the handshake.
     pub fn greeted(address: SocketAddr) -> Wire {
+        Wire::greeted_with(address, &Hello::new("test", None))
+    }
+
+    /// The same with this `Hello`.
+    pub fn greeted_with(address: SocketAddr, hello: &Hello) -> Wire {
         let mut wire = Wire::connect(address);
-        wire.send(&try_encode(Kind::Hello, 0, 0, 0, &Hello::new("test", None)).expect("a hello fits"));
+        wire.send(&try_encode(Kind::Hello, 0, 0, 0, hello).expect("a hello fits"));
         match wire.receive() {
             Answer::Frame { header, .. } if header.kind == Kind::Welcome => wire,
             other => panic!("no welcome: {other:?}"),
@@ -96,6 +102,14 @@ impl Wire {
     /// reply can still be received.
     pub fn send(&mut self, bytes: &[u8]) {
         let _ = self.stream.write_all(bytes);
+    }
+
+    /// Sends these bytes again and again until the socket is full, and closes it. Nothing is left unread, so
+    /// the kernel goes on to send, and no reset.
+    pub fn fill_and_leave(mut self, bytes: &[u8]) {
+        self.stream.set_write_timeout(Some(Duration::from_millis(300))).expect("a time-out can be set");
+        while self.stream.write_all(bytes).is_ok() {}
+        assert!(!self.has_ended(), "the broker waits");
     }
 
     /// Closes the sending side.

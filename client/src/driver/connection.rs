@@ -15,7 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_protocol::messages::{Hello, Opened, Position, Welcome};
-use ringlog_protocol::{Ack, Body, Kind, messages};
+use ringlog_protocol::{Ack, Body, Kind, PAUSES_VERSION, messages};
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Instant, now};
 
@@ -138,8 +138,9 @@ impl Connection {
         address: SocketAddr,
         shard: Option<u32>,
     ) -> Result<Arc<Self>, ConnectError> {
+        let credentials = config.has_login().then(Vec::new);
         let hello =
-            Hello { credentials: config.has_login().then(Vec::new), ..Hello::new(&config.client_id, shard) };
+            Hello { version_max: PAUSES_VERSION, credentials, ..Hello::new(&config.client_id, shard) };
         let session = Session::new(&hello, config.request_timeout, now()).map_err(|error| {
             ConnectError::NotABroker { address: Arc::clone(name), reason: error.to_string().into() }
         })?;
@@ -424,6 +425,7 @@ impl Connection {
             | Event::Complaint(refusal) => {
                 *counted.request_errors.entry(format!("{:?}", refusal.code)).or_default() += 1;
             }
+            Event::Paused(pause) => counted.throttled += *pause,
             Event::Welcome(_) => counted.connections += u64::from(!self.has_ended()),
         }
     }
@@ -433,6 +435,7 @@ impl Connection {
             let event = self.session.lock().next_event().inspect(|event| self.count(event, received_at));
             match event {
                 None => return,
+                Some(Event::Paused(_)) => {}
                 Some(Event::Reply { token, reply }) => token.answer(Ok(reply), senders),
                 Some(Event::Refused { token, refusal }) => {
                     token.answer(Err(RequestError::Refused(refusal)), senders);

@@ -1,6 +1,7 @@
 //! The events of a session.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use ringlog_protocol::messages::{
@@ -26,6 +27,8 @@ pub(crate) enum Event<T> {
     Delivery { subscription: u32, high_watermark: i64, payload: Bytes },
     /// The broker ended a subscription.
     SubscriptionEnded { subscription: u32, refusal: Refusal },
+    /// The broker holds the requests for this much longer, because of a quota.
+    Paused(Duration),
     /// An error for a request without a reply, such as a batch sent without an ack.
     Complaint(Refusal),
 }

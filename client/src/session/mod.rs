@@ -39,6 +39,9 @@ pub(crate) use event::{Event, Lost, Reply, SessionError};
 
 use crate::error::Refusal;
 
+/// While a request waits for a quota, the broker says so at least this often.
+const PAUSE_REPEATED_EVERY: Duration = Duration::from_secs(1);
+
 /// Enough for one typical receive.
 const INPUT_BYTES: usize = 64 << 10;
 
@@ -62,6 +65,8 @@ pub(crate) struct Session<T> {
     handed_out: u64,
     request_timeout: Duration,
     last_received: Instant,
+    /// The end of the last pause that the broker has stated. The time-outs of requests begin there.
+    paused_until: Instant,
     pinging: bool,
 }
 
@@ -101,6 +106,7 @@ impl<T> Session<T> {
             handed_out: 0,
             request_timeout,
             last_received: now,
+            paused_until: now,
             pinging: false,
         })
     }
@@ -223,7 +229,9 @@ impl<T> Session<T> {
     /// Fails if a request has waited too long for its reply. Sends a ping if there is a subscription and
     /// nothing was received for `keepalive`.
     pub fn tick(&mut self, now: Instant, keepalive: Duration) -> Result<(), SessionError> {
-        let is_late = |pending: &&Pending<T>| now - pending.sent_at >= self.request_timeout;
+        let is_late = |pending: &&Pending<T>| {
+            now.saturating_since(pending.sent_at.max(self.paused_until)) >= self.request_timeout
+        };
         if let Some(late) = self.pending.values().find(is_late) {
             return Err(SessionError::TimedOut { expected: late.expects });
         }
@@ -279,8 +287,20 @@ impl<T> Session<T> {
             }
             kind if !self.welcomed => Err(unexpected(kind, "before Welcome")),
             Kind::Delivery => self.take_delivery(&frame, bytes),
+            Kind::PingReply if frame.header.request == 0 => {
+                self.take_pause(Duration::from_millis(frame.header.handle.into()));
+                Ok(())
+            }
             _ => self.take_reply(&frame),
         }
+    }
+
+    /// Believes a pause only until it is due to be stated again: the broker may end meanwhile, or the quota
+    /// may change.
+    fn take_pause(&mut self, left: Duration) {
+        let now = self.last_received;
+        self.paused_until = now + left.min(PAUSE_REPEATED_EVERY);
+        self.events.push_back(Event::Paused(self.paused_until - now));
     }
 
     fn take_delivery(&mut self, frame: &Frame<'_>, bytes: &Bytes) -> Result<(), SessionError> {

@@ -2,7 +2,7 @@
 
 use rkyv::{Archive, Deserialize, Serialize};
 
-use crate::{PROTOCOL_VERSION, PROTOCOL_VERSION_MIN};
+use crate::{PAUSES_VERSION, PROTOCOL_VERSION, PROTOCOL_VERSION_MIN};
 
 /// The start of every `Hello`. It shows that the peer is a Ringlog client.
 pub const HELLO_MAGIC: [u8; 8] = *b"RINGLOG\0";
@@ -26,7 +26,7 @@ pub struct Hello {
 }
 
 impl Hello {
-    /// A `Hello` with the versions of this crate and without credentials.
+    /// A `Hello` with the versions up to [`PROTOCOL_VERSION`], and without credentials.
     pub fn new(client: impl Into<String>, shard: Option<u32>) -> Hello {
         Hello {
             magic: HELLO_MAGIC,
@@ -40,7 +40,7 @@ impl Hello {
 
     /// The protocol version for this client: the newest one that both support, if there is one.
     pub fn agree_version(&self) -> Option<u16> {
-        let version = self.version_max.min(PROTOCOL_VERSION);
+        let version = self.version_max.min(PAUSES_VERSION);
         (version >= self.version_min.max(PROTOCOL_VERSION_MIN)).then_some(version)
     }
 }

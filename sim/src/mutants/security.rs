@@ -104,6 +104,12 @@ pub const MUTANTS: &[Mutant] = &[
     )
     .found_by(Finder::Broker),
     mutant(
+        "native-pause-unstated",
+        "the bundled client times out while it waits for its quota",
+        "7 liveness",
+    )
+    .found_by(Finder::Broker),
+    mutant(
         "gone-native-client-served",
         "a batch that waits for a quota is stored after its client has gone",
         "2 offset",

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use ringlog_client::Record;
 use ringlog_kafka::messages::create_topics_request::CreatableTopic;
 use ringlog_kafka::messages::{CreateTopicsRequest, MetadataRequest, TopicName};
 use ringlog_reactor::{now, sleep, spawn, timeout};
 use ringlog_security::access::Operation::{Create, Read, Write};
 use ringlog_security::access::{Entity, Name, Rate};
 
-use super::{CLUSTER, ORDERS, Secured, kafka, run};
+use super::{CLUSTER, ORDERS, Secured, client_of, kafka, run};
 use crate::limits::FORWARD_BYTES;
 use crate::node::tests::kafka::{fetch, produce};
 use crate::node::tests::{batch_of, large_batch, open};
@@ -114,5 +115,22 @@ fn a_native_client_that_has_gone_is_found_on_any_core() {
             drop(client);
             assert_eq!(next_offset(partition as i32).await, 1);
         }
+    });
+}
+
+#[test]
+fn a_pause_that_the_bundled_client_takes_for_a_time_out_is_found() {
+    run(&["native-pause-unstated"], async |secured| {
+        secured.limit(Rate::Produce, 1000.0).await;
+        let client = client_of("alice").request_timeout(Duration::from_secs(3));
+        let client = client.connect([secured.node.address.to_string()]).await.unwrap();
+        let (producer, begun) = (client.producer("orders").build().await.unwrap(), now());
+        for offset in 0..3 {
+            let delivery = producer.send(Record::new(vec![0; 10_000]).partition(0)).await.unwrap();
+            assert_eq!(delivery.await.unwrap().offset, offset);
+        }
+        let counted = client.statistics();
+        assert_eq!((counted.connections_lost, counted.sent_records), (0, 3));
+        assert_eq!((counted.throttled.as_secs(), (now() - begun).as_secs()), (19, 19));
     });
 }
