@@ -335,10 +335,15 @@ impl Replicas {
     /// as long as they exist, and for shard 0 those of the voters.
     pub fn wanted_sessions(&self) -> Vec<(NodeId, u32)> {
         let cluster = self.cluster();
+        let metadata_leader = self.replica(METADATA_PARTITION).and_then(|log| match &*log.role.borrow() {
+            Role::Follows(follows) => Some(follows.leader),
+            _ => None,
+        });
         let exists = |(node, shard): &(NodeId, u32)| match cluster.nodes.get(node) {
             Some(known) => *shard < known.info.shards || *shard == METADATA_LANE,
-            // Before its registration, this shard knows no node.
-            None => cluster.nodes.is_empty(),
+            // Before its registration, this shard knows no node. And the leader of the quorum may have joined
+            // while this node was away: only that leader's log says so.
+            None => cluster.nodes.is_empty() || metadata_leader == Some(*node),
         };
         let mut needed = self.needed.borrow_mut();
         needed.retain(exists);

@@ -227,3 +227,25 @@ fn clusters_that_do_not_follow_their_size_are_found() {
     assert_found("remove-does-not-wait", |prepare| run_large(prepare, &remove_two_at_once));
     assert_found("placed-on-full-nodes", |prepare| run_large(prepare, &fill_the_target));
 }
+
+#[test]
+fn a_node_that_was_away_follows_a_leader_of_the_quorum_that_has_joined_meanwhile() {
+    run_large(&|_| (), &async |machines: &Machines| {
+        machines.begin_in_sync().await;
+        machines.join(4);
+        machines.wait_for_nodes(4).await;
+        machines.avoid(4);
+        machines.cut_off(4, true);
+        [5, 6].into_iter().for_each(|node| machines.join(node));
+        machines.wait_until("orders", |found| found.voters.len() == 5 && !runs(found, 4)).await;
+        // Only nodes 5 and 6 have the newest entry then.
+        machines.kill(3);
+        machines.create_on("newest", 1, ("1", "1")).await;
+        [1, 2].into_iter().for_each(|node| machines.kill(node));
+        machines.start(3);
+        machines.wait_until("orders", |found| found.controller > 4).await;
+        [1, 2].into_iter().for_each(|node| machines.start(node));
+        machines.cut_off(4, false);
+        machines.wait_for_nodes(6).await;
+    });
+}
