@@ -57,12 +57,11 @@ pub use config::{
 pub use error::{AppendError, CutError, ReadError, RecoveryError, StaleEpoch, StoreError, StoreFailure};
 pub use files::folder_turn::FolderTurn;
 pub use files::folders::{
-    ACCEPT_LOSS, abandon_generations, check_folders, keep_damaged_generation, last_topic_id, make_generation,
-    make_topic, partition_has_files, prepare_generation, remove_generation, remove_leftover_topics,
-    remove_partitions, remove_topic, topic_has_files,
+    ACCEPT_LOSS, abandon_generations, check_folders, earlier_generations, keep_damaged_generation,
+    last_topic_id, make_generation, make_topic, partition_has_files, prepare_generation, remove_generation,
+    remove_leftover_topics, remove_partitions, remove_topic, topic_has_files,
 };
 pub use files::layout::{SIDE_FILES, is_side_file};
-pub use files::side_files::count_side_files;
 pub use flush::reserve::{Reserve, is_full, replace_copies, replace_copies_in_free_space};
 pub use offline::{OfflineError, OfflineLog, OfflineStore};
 pub use partition::epochs::EpochStart;

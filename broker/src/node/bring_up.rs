@@ -7,8 +7,8 @@ use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{fs, memory};
 use ringlog_security::access::Access;
 use ringlog_storage::{
-    Damage, FolderTurn, PreviousGeneration, RecoveryError, RecoverySummary, StoreError, Way,
-    abandon_generations, is_full, keep_damaged_generation, last_topic_id, make_generation,
+    Damage, FolderTurn, PreviousGeneration, RecoveryError, RecoverySummary, Way, abandon_generations,
+    earlier_generations, is_full, keep_damaged_generation, last_topic_id, make_generation,
     prepare_generation, remove_generation,
 };
 
@@ -18,8 +18,8 @@ use super::membership::{Member, make_metadata_log};
 use crate::config::BrokerConfig;
 use crate::control::controller::HOME_SHARD;
 use crate::metadata::error::MetadataError;
-use crate::metadata::hosted_topic::HostedTopic;
 use crate::metadata::load::{Metadata, ReadMetadata};
+use crate::metadata::node_file::NodeFile;
 use crate::metadata::this_node::{Addresses, ThisNode};
 use crate::peers::{PeerError, PeerMessage, Peers, RecoveryPlan};
 
@@ -124,9 +124,7 @@ pub(super) async fn bring_up(
         .await
         .map_err(failed(data_dir))?;
 
-    end_recovery(data_dir, replaced, keeps_journals, &metadata.node.hosted)
-        .await
-        .map_err(failed(data_dir))?;
+    end_recovery(data_dir, replaced, &recovery, &metadata.node).await.map_err(failed(data_dir))?;
     Ok((metadata, recovery))
 }
 
@@ -162,21 +160,27 @@ fn must_keep_journals(recovery: &[RecoverySummary]) -> bool {
     recovery.iter().any(|shard| shard.journal_damaged) && !mutant("damaged-journals-removed")
 }
 
-/// Removes what only the recovery needed: memory, the journals of the previous generation, and an operator's
+/// Removes what only the recovery needed: memory, the journals of earlier generations, and an operator's
 /// consent.
 async fn end_recovery(
     data_dir: &Path,
     previous: Option<PreviousGeneration>,
-    keeps_journals: bool,
-    hosted: &[HostedTopic],
-) -> Result<(), StoreError> {
-    if let Some(PreviousGeneration { generation, .. }) = previous {
-        match keeps_journals {
+    recovery: &[RecoverySummary],
+    node: &NodeFile,
+) -> Result<(), RecoveryError> {
+    for generation in earlier_generations(data_dir, node.generation).await? {
+        let is_kept = match previous.is_some_and(|previous| previous.generation == generation) {
+            true => must_keep_journals(recovery),
+            // This start has not read it. If it has records that are nowhere else, their partitions are
+            // quarantined.
+            false => recovery.iter().any(|shard| !shard.quarantined.is_empty()),
+        };
+        match is_kept {
             true => keep_damaged_generation(data_dir, generation).await?,
             false => remove_generation(data_dir, generation).await?,
         }
     }
     // Recovery needs more memory for each partition than normal operation.
     memory::give_back_freed();
-    end_accepted_loss(data_dir, hosted).await
+    Ok(end_accepted_loss(data_dir, &node.hosted).await?)
 }

@@ -172,12 +172,26 @@ pub async fn remove_generation(data_dir: &Path, generation: u64) -> Result<(), S
     remove_folder(&layout::generation_dir(data_dir, generation)).await
 }
 
+/// The generations before `live` that still have a folder. A start that ends just after it has begun a
+/// generation leaves the one before.
+///
+/// # Errors
+/// When the folder of the journals cannot be read.
+pub async fn earlier_generations(data_dir: &Path, live: u64) -> Result<Vec<u64>, RecoveryError> {
+    let folders = list(&layout::journals_dir(data_dir)).await?.into_iter();
+    let numbers = folders.filter_map(|(_, entry)| layout::generation_number(&entry.name));
+    Ok(numbers.filter(|number| *number < live).collect())
+}
+
 /// Keeps the journals of a generation, with a name that marks them as damaged.
 pub async fn keep_damaged_generation(data_dir: &Path, generation: u64) -> Result<(), StoreError> {
     let from = layout::generation_dir(data_dir, generation);
     let to = layout::damaged_generation_dir(data_dir, generation);
     reached("damaged generation kept");
-    absent_is_fine(fs::rename(&from, &to).await).map_err(StoreError::io("renaming", from))
+    absent_is_fine(fs::rename(&from, &to).await).map_err(StoreError::io("renaming", from))?;
+    // With its old name, a later start could remove it.
+    let journals = layout::journals_dir(data_dir);
+    fs::sync_dir(&journals).await.map_err(StoreError::io(SYNCING, journals))
 }
 
 /// Creates the folder of a new topic durably. The folders of its partitions are created with their first

@@ -11,7 +11,7 @@ use crate::files::layout::{self, is_side_file};
 ///
 /// # Errors
 /// When their directory cannot be read.
-pub async fn count_side_files(data_dir: &Path) -> io::Result<usize> {
+pub(crate) async fn count_side_files(data_dir: &Path) -> io::Result<usize> {
     Ok(entries(data_dir).await?.iter().filter(|entry| is_side_file(&entry.name)).count())
 }
 

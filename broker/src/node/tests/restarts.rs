@@ -1,5 +1,7 @@
 //! Crashes, failed writes and damaged files: what the next start finds.
 
+use std::collections::BTreeSet;
+
 use super::*;
 
 /// Produces to two partitions without end. `acked` counts the acknowledged records of each.
@@ -81,6 +83,24 @@ fn a_folder_that_a_killed_start_has_made_is_durable_once_something_in_it_is_ackn
         simulation.crash();
         let again = Simulation::with_disk(seed + 200, simulation.disk());
         assert_eq!(again.run(log_ends(1)), Some([0, 0]), "killed after {polls} polls");
+    }
+}
+
+#[test]
+fn a_start_removes_the_old_journals_that_a_killed_one_has_left() {
+    let generations = |disk: &SimDisk| -> BTreeSet<_> {
+        let files = disk.files().into_iter();
+        files
+            .filter_map(|(path, _)| Some(path.strip_prefix("/data/journal").ok()?.iter().next()?.to_owned()))
+            .collect()
+    };
+    let first = Simulation::new(1);
+    first.run(start_and_stop(1));
+    for polls in (0..400).step_by(5) {
+        let killed = Simulation::with_disk(polls, first.disk().copy());
+        killed.run_for(polls, start_and_stop(1));
+        Simulation::with_disk(polls, killed.disk()).run(start_and_stop(1));
+        assert_eq!(generations(&killed.disk()).len(), 1, "killed after {polls} polls");
     }
 }
 
