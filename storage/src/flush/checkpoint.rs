@@ -48,6 +48,13 @@ pub(crate) async fn run(inner: Rc<Inner>) {
 /// false if it must not be tried again.
 pub(crate) async fn handle_result(inner: &Inner, result: Result<(), StoreError>) -> bool {
     match result {
+        // Until `make_files` finds space, there is nothing that a checkpoint could free.
+        Ok(()) if inner.committer.files.are_none() => {
+            inner.health.set_disk_full(true);
+            inner.flusher.request_checkpoint();
+            pause(inner).await;
+            true
+        }
         Ok(()) => {
             inner.health.set_disk_full(false);
             inner.committer.room.notify_all();

@@ -138,6 +138,12 @@ impl JournalFiles {
         self.state.borrow().free.is_empty()
     }
 
+    /// Whether the journal has no file at all, because the start has found no space for one.
+    pub(crate) fn are_none(&self) -> bool {
+        let state = self.state.borrow();
+        state.active.is_none() && state.free.is_empty() && state.full.is_empty()
+    }
+
     /// The bytes of frames that a checkpoint has not freed yet.
     pub(crate) fn used_bytes(&self) -> u64 {
         let state = self.state.borrow();

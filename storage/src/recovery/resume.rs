@@ -83,6 +83,8 @@ pub(super) async fn resume(
     };
     watermarks::restore(&journals, &plan, &partitions).await;
     write_checkpoint(journal, identity, &resumed, &partitions, has_news).await?;
+    // The frames that stay, and perhaps the old checkpoint, name earlier segments than the active ones.
+    partitions.values().for_each(|partition| partition.checkpointed(0));
     resumed.add_other_files(files, &config);
     reached("start goes on in the old journals");
     let recovered =

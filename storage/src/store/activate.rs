@@ -48,7 +48,9 @@ impl Recovered {
             match checkpoint::make_file(&inner, *number).await {
                 Ok(()) => drop(missing.remove(0)),
                 // Space may be freed later, for example by the removal of the old generation.
-                Err(error) if error.is_disk_full() && inner.config.previous.is_some() => {}
+                Err(error) if error.is_disk_full() && inner.config.previous.is_some() => {
+                    inner.flusher.request_checkpoint();
+                }
                 Err(error) => return Err(error),
             }
         }

@@ -142,20 +142,23 @@ impl Store {
 }
 
 impl Inner {
-    /// Calls [`prepare`]. On a full disk, the metadata log gets the space for its next segment from the
-    /// reserve: until it follows its leader again, the node cannot learn which topics it may remove.
+    /// Frees a part of the reserve after this error, if the partition is the metadata log and the disk is
+    /// full: until that log follows its leader again, the node cannot learn which topics it may remove.
+    pub(super) async fn frees_reserve(&self, partition: &Partition, error: &StoreError) -> bool {
+        let may_use_reserve = self.committer.journal.borrow().keeps_room_for(partition.id());
+        error.is_disk_full() && may_use_reserve && give_up_some(self).await
+    }
+
+    /// Calls [`prepare`], with the reserve if necessary.
     async fn prepare_cut(
         &self,
         partition: &Rc<Partition>,
         record: &CutRecord,
     ) -> Result<PathBuf, StoreError> {
-        let prepared = prepare(partition, record).await;
-        let may_use_reserve = prepared.as_ref().is_err_and(StoreError::is_disk_full)
-            && self.committer.journal.borrow().keeps_room_for(partition.id());
-        if may_use_reserve && give_up_some(self).await {
-            return prepare(partition, record).await;
+        match prepare(partition, record).await {
+            Err(error) if self.frees_reserve(partition, &error).await => prepare(partition, record).await,
+            prepared => prepared,
         }
-        prepared
     }
 
     fn put_cut(&self, partition: &Rc<Partition>, record: &CutRecord) -> Result<CommitSeq, AppendError> {

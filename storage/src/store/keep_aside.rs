@@ -98,7 +98,13 @@ impl Store {
         match fs::rename(&path, &incomplete).await {
             Ok(()) => {}
             Err(error) if error.kind() == ErrorKind::NotFound => {
-                let written = self.write_side_file(partition, &offsets, &header, &contents).await;
+                let write = async || self.write_side_file(partition, &offsets, &header, &contents).await;
+                let written = match write().await {
+                    Err(CutError::Store(error)) if self.inner.frees_reserve(partition, &error).await => {
+                        write().await
+                    }
+                    written => written,
+                };
                 if written.is_err() {
                     // The disk may be full, and other files need the space.
                     let _may_not_be_there = fs::remove_file(&incomplete).await;

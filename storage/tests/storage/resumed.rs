@@ -2,7 +2,7 @@
 
 use ringlog_reactor::fs;
 use ringlog_reactor::sim::{DiskFaults, Simulation};
-use ringlog_storage::{StoreConfig, Way, recover_in};
+use ringlog_storage::{Health, StoreConfig, Way, recover_in};
 
 use crate::common::resumed::{after_a_torn_tail, lives};
 use crate::common::side_files::{follow, make_topic, replicated};
@@ -82,8 +82,38 @@ fn only_the_metadata_log_is_reset_with_the_reserve_of_a_full_disk() {
         ringlog_reactor::sleep(std::time::Duration::from_secs(1)).await;
         disk.set_faults(DiskFaults { full_after_bytes: Some(0), ..DiskFaults::default() });
         store.reset(&other, 60).await.unwrap_err();
+        assert!(store.keep_aside(&metadata, 0).await.unwrap().is_some());
+        // Other programs take what is left.
+        disk.set_faults(DiskFaults { full_after_bytes: Some(0), ..DiskFaults::default() });
         store.reset(&metadata, 60).await.unwrap();
         follow(&store, &metadata, 2, &[10]).await;
         assert_eq!(metadata.log_end(), 63);
+    });
+}
+
+#[test]
+fn a_store_without_space_for_a_journal_file_says_that_its_disk_is_full() {
+    let (simulation, mut broker) = (Simulation::new(1), replicated(1));
+    simulation.run(async {
+        make_topic().await;
+        let _running = broker.start(1).await;
+    });
+    let (disk, second) = (simulation.disk(), std::time::Duration::from_secs(1));
+    Simulation::with_disk(2, simulation.disk()).run(async {
+        // No old file is long enough to be used again.
+        let config = StoreConfig {
+            previous: broker.previous,
+            journal_file_bytes: 8 << 20,
+            ..StoreConfig::new("/data", 0, 2)
+        };
+        disk.set_faults(DiskFaults { full_after_bytes: Some(1 << 20), ..DiskFaults::default() });
+        ringlog_storage::prepare_generation("/data".as_ref(), 2).await.unwrap();
+        let (recovered, _) = recover_in(Way::InFreeSpace, config, broker.specs.clone()).await.unwrap();
+        let store = recovered.activate().await.unwrap();
+        ringlog_reactor::sleep(2 * second).await;
+        assert_eq!(store.health(), Health::DiskFull);
+        disk.set_faults(DiskFaults::default());
+        ringlog_reactor::sleep(3 * second).await;
+        assert_eq!(store.health(), Health::Ok);
     });
 }
