@@ -123,6 +123,11 @@ impl NodeHealth {
         all.collect()
     }
 
+    /// Whether another node says how it is. One of an earlier release does not.
+    pub fn is_reporting(&self, node: NodeId) -> bool {
+        self.others.borrow().get(&node).is_some_and(|(at, _)| self.is_fresh(*at))
+    }
+
     /// The severity of a node's worst symptom.
     pub fn severity_of(&self, node: NodeId) -> Option<Severity> {
         let worst = |symptoms: &[Symptom]| symptoms.iter().map(|symptom| symptom.severity).max();

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{mailbox, timeout};
 use ringlog_replication::notice::Notice;
 use ringlog_replication::quorum::voter::NodeId;
@@ -17,6 +18,9 @@ impl Replicas {
     /// those without a vote need the leader of the quorum to learn about each other.
     pub(super) fn symptoms_for(&self, to: NodeId) -> Vec<Notice> {
         let (me, Some(log)) = (self.identity.me.node, self.metadata_log.get()) else { return Vec::new() };
+        if mutant("notices-unknown") {
+            return Vec::new();
+        }
         let leads = log.leader().is_some_and(|(_, leader)| leader.node == me);
         let is_for_it = |node: &NodeId| {
             *node == me || leads && !log.voters().iter().any(|voter| [*node, to].contains(voter))
@@ -28,6 +32,7 @@ impl Replicas {
     /// Handles the payload of an envelope, if it is a notice.
     pub(super) fn received_notice(&self, session: &Rc<Session>, payload: &[u8]) {
         match Notice::decode(payload) {
+            _ if mutant("notices-unknown") => {}
             // Another process may have been started with the number of a running node.
             Ok(Some(Notice::Symptoms { node, symptoms })) if !self.is_taken(session.peer) => {
                 self.health.hear(node, symptoms);

@@ -52,7 +52,7 @@ impl Link {
 }
 
 /// Ends when a core reaches a node, or that node is fenced or has started again: then it has no session to
-/// test.
+/// test. A node of an earlier release answers no probe, so it is tried again with records.
 async fn probe(home: Rc<Shard>, core: u32, node: NodeId) {
     let start = || {
         let cluster = home.replicas()?.cluster();
@@ -62,7 +62,10 @@ async fn probe(home: Rc<Shard>, core: u32, node: NodeId) {
     let first = start();
     loop {
         sleep(PROBE_EVERY).await;
-        if start() != first || home.peers().call(core, reaches).await.flatten() != Some(false) {
+        if start() != first
+            || !home.health().is_reporting(node)
+            || home.peers().call(core, reaches).await.flatten() != Some(false)
+        {
             return;
         }
     }
