@@ -268,6 +268,9 @@ pub const DISK_FULL_FOR: Duration = Duration::from_secs(1);
 /// checkpoint that makes room takes several seconds, and so would an election.
 pub const JOURNAL_FULL_FOR: Duration = Duration::from_secs(15);
 
+/// How often a node notes the size of its file system, by which it would recognise an unmount.
+pub const DISK_MEASURED_EVERY: Duration = Duration::from_secs(10);
+
 /// After a start, how long it can take until the storage learns that the disk is still full.
 pub const DISK_KNOWN_WITHIN: Duration = Duration::from_secs(10);
 

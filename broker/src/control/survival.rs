@@ -1,6 +1,7 @@
 //! How many more nodes the cluster can lose, whichever they are, and what limits that.
 
 use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId};
+use ringlog_replication::quorum::voter::NodeId;
 
 use super::quorum::Quorum;
 
@@ -22,11 +23,16 @@ impl Quorum {
         least
     }
 
-    /// Whether the other nodes have a quorum and all records of this one, as far as it knows.
+    /// Whether the other nodes have a quorum and all records of this one. Its metadata may be old, so only
+    /// those count that it knows to run.
     pub async fn is_replaceable(&self) -> bool {
         let (me, mut is_needed) = (self.me().node, false);
+        let health = &self.parts.replicas.health;
+        let runs = |node: &NodeId| {
+            *node != me && (self.hears(*node) || health.is_reporting(*node)) && !health.is_down(*node)
+        };
         self.walk(|_, _, partition| {
-            is_needed |= partition.replicas.contains(&me) && partition.isr.iter().all(|node| *node == me);
+            is_needed |= partition.replicas.contains(&me) && !partition.isr.iter().any(runs);
         })
         .await;
         !is_needed && self.has_majority_without_me()

@@ -5,18 +5,25 @@
 //! `a_node_with_the_only_replica_waits_for_its_directory`.
 
 use std::path::Path;
+use std::pin::pin;
 
-use ringlog_reactor::{fs, sleep};
+use ringlog_reactor::{fs, sleep, timeout};
 
 use crate::control::quorum::Quorum;
-use crate::limits::{DIRECTORY_AWAITED_FOR, DISK_RETRY_AFTER};
+use crate::limits::{DIRECTORY_AWAITED_FOR, DISK_MEASURED_EVERY, DISK_RETRY_AFTER};
 use crate::shard::state::Shard;
 
 /// Waits until the directory has gone, and a start is safe: it is back, or the node can get everything from
 /// the others.
 pub(super) async fn needs_start(home: &Shard, quorum: &Quorum, data_dir: &Path) {
-    let size = size_of_disk(data_dir);
-    home.store().directory_gone().await;
+    let (mut size, mut gone) = (size_of_disk(data_dir), pin!(home.store().directory_gone()));
+    while timeout(DISK_MEASURED_EVERY, &mut gone).await.is_err() {
+        // An operator may add space.
+        let measured = size_of_disk(data_dir);
+        if home.store().has_directory().await {
+            size = measured;
+        }
+    }
     tracing::warn!(
         "this node starts again when its data directory is back, or after {} s with an empty one if other nodes have all its partitions",
         DIRECTORY_AWAITED_FOR.as_secs()
