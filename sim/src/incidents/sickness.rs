@@ -122,7 +122,9 @@ pub async fn starved(members: &Members, rng: &mut Rng) -> Result<(), String> {
 pub async fn removed_directory(members: &Members, rng: &mut Rng) -> Result<(), String> {
     let (node, others) = members.choose_often_controller(rng).await;
     let admin = connect(&[others[0].broker.address()]).await.admin();
-    let pulse = begin(&node, SICK, rng).await?;
+    // With records, the next checkpoint fails soon. An idle broker must look for its directory.
+    let pulse = if rng.once_in(2) { Some(begin(&node, SICK, rng).await?) } else { None };
+    sleep(SETTLED_AFTER).await;
     assert!(node.broker.host().disk().remove_all(DATA_DIR), "a running broker has a data directory");
     marks::reached("data directory removed");
     let is_fenced = |known: &ClusterNode| known.node == node.node + 1 && !known.is_running;
@@ -137,7 +139,10 @@ pub async fn removed_directory(members: &Members, rng: &mut Rng) -> Result<(), S
     sleep(Duration::from_millis(rng.any_magnitude(1..30_000))).await;
     node.broker.end(rng.any_magnitude(1..2_000), *rng.pick(&[Death::Kill, Death::PowerOff])).await?;
     start(&node, rng).await?;
-    pulse.end().await
+    match pulse {
+        Some(pulse) => pulse.end().await,
+        None => Ok(()),
+    }
 }
 
 /// A broker cannot create files, while a topic is created that has a partition for each broker. The others

@@ -11,7 +11,7 @@ pub const MUTANTS: &[Mutant] = &[
         .found_by(Finder::Incident(Incident::Bottleneck)),
     mutant("own-pause-counts-as-silence", "a node that stood still blames the others", "7 liveness")
         .found_by(Finder::Incident(Incident::Starved)),
-    mutant("removed-directory-serves", "a node acknowledges records in a removed directory", "1 acked")
+    mutant("removed-directory-serves", "a node does not notice that its directory is gone", "7 liveness")
         .found_by(Finder::Incident(Incident::RemovedDirectory)),
     mutant("missing-replica-leads", "a node leads a partition that it could not create", "7 liveness")
         .found_by(Finder::Incident(Incident::NoInodes)),
