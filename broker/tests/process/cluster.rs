@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use super::helpers::{Broker, PATIENCE, Ran, Running, folder, many_lines, ringlog, run, run_with_input};
+use super::helpers::{
+    Broker, PATIENCE, Ran, Running, folder, many_lines, patiently, ringlog, run, run_with_input,
+};
 
 pub fn free_addresses(count: usize) -> Vec<String> {
     (0..count).map(|_| super::helpers::free_address()).collect()
@@ -167,6 +169,22 @@ fn an_operator_is_told_what_can_be_done() {
     let refused = run(&mut cluster.ringlog(&["cluster", "empty", "1"])).code(1);
     assert!(refused.last_words().contains("start one more node"), "{}", refused.stderr);
     assert_eq!(cluster.run(&["consume", "t", "--until-end"]).text().len(), 4);
+}
+
+#[test]
+fn the_health_check_names_the_lost_disks_of_a_majority() {
+    let mut cluster = Cluster::start();
+    cluster.brokers.clear();
+    for node in ["2", "3"] {
+        std::fs::remove_dir_all(cluster.data.path().join(node)).expect("it can be removed");
+    }
+    let _brokers = [1, 2, 3].map(|node| Running::spawn(&mut cluster.serve(node)));
+    let said = patiently(|pause| {
+        thread::sleep(pause);
+        let health = run(ringlog().args(["health", "--admin", &cluster.admins[0]]));
+        health.stderr.contains("ringlog cluster recover").then_some(health.stderr)
+    });
+    assert!(said.is_some_and(|said| said.contains("node 2 runs, and the disk with its vote is lost")));
 }
 
 /// An administrator restores the data folder from a backup.

@@ -56,6 +56,7 @@ pub(super) struct Faults {
     pub(super) next_read: Option<Errno>,
     pub(super) full: bool,
     pub(super) no_inodes: bool,
+    pub(super) total_bytes: u64,
     /// The last silent fault, in words.
     lie: Option<String>,
 }
@@ -70,6 +71,7 @@ impl Faults {
             next_read: None,
             full: false,
             no_inodes: false,
+            total_bytes: 1 << 40,
             lie: None,
         }
     }

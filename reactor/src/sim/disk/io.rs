@@ -6,9 +6,9 @@
 //! `syncs_fail_now_and_then_and_save_nothing`.
 
 use super::super::machine::OpenFile;
+use super::Errno;
 use super::content::{Content, PAGE, SECTOR};
 use super::tree::{Disk, Inode, Node};
-use super::{Errno, TOTAL_BYTES};
 use crate::fs::Space;
 
 /// A write and its target.
@@ -23,8 +23,8 @@ struct Write<'a> {
 impl Disk {
     pub(in super::super) fn space(&self) -> Space {
         let full = if self.faults.full { Some(0) } else { None };
-        let free_bytes = full.or_else(|| self.room()).unwrap_or(TOTAL_BYTES / 2);
-        Space { free_bytes, total_bytes: TOTAL_BYTES }
+        let total_bytes = self.faults.total_bytes;
+        Space { free_bytes: full.or_else(|| self.room()).unwrap_or(total_bytes / 2), total_bytes }
     }
 
     /// By how many bytes files may still grow; `None` is no limit.

@@ -21,9 +21,6 @@ pub(super) use self::tree::{Disk, Inode};
 /// An error number of Linux.
 pub(super) type Errno = i32;
 
-/// The size of every disk.
-const TOTAL_BYTES: u64 = 1 << 40;
-
 /// A disk. It remains when the machines that use it end. Clones are handles to the same disk.
 #[derive(Clone)]
 pub struct SimDisk {
@@ -77,6 +74,11 @@ impl SimDisk {
     /// Without free inodes, new files and folders fail with `ENOSPC`. Files that exist can still grow.
     pub fn set_no_inodes(&self, no_inodes: bool) {
         self.state.borrow_mut().faults.no_inodes = no_inodes;
+    }
+
+    /// The size that the disk reports from now on, as after an unmount. It limits nothing.
+    pub fn set_total_bytes(&self, bytes: u64) {
+        self.state.borrow_mut().faults.total_bytes = bytes;
     }
 
     /// Flips one bit of the byte at `offset` of the file at `path`, in memory and on the disk. Returns false

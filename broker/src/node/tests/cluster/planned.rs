@@ -2,6 +2,8 @@
 
 use ringlog_client::Record;
 
+use ringlog_replication::quorum::election::ELECTION_TIMEOUT;
+
 use super::followed::Writer;
 use super::*;
 
@@ -179,4 +181,19 @@ fn a_leader_that_waits_for_a_node_that_stops_is_found() {
 #[test]
 fn a_stopping_leader_that_keeps_its_clients_is_found() {
     assert!(finds("stopping-leader-keeps-clients", stop_a_leader_that_has_much_to_flush));
+}
+
+/// The leader of the quorum waits for its own fence, and the others must hear it meanwhile.
+#[test]
+fn a_leader_of_the_quorum_is_heard_until_its_slow_stop_is_committed() {
+    run(2, &[], async |machines| {
+        let stops = machines.begin_until().await;
+        let [stopping, other, _] = machines.voters().await;
+        machines.hosts.values().for_each(|host| host.slow_disk(Duration::from_secs(2)));
+        let mut client = connect(other).await;
+        stops[stopping as usize].set(true);
+        sleep(ELECTION_TIMEOUT + Duration::from_millis(250)).await;
+        let (begun, described) = (now(), described_to(&mut client, None).await);
+        assert_eq!(described.controller, stopping, "after {:?}", now() - begun);
+    });
 }

@@ -67,13 +67,14 @@ async fn with_a_hung_disk(machines: &Machines, leads_quorum: bool) {
     .await;
 }
 
+fn set_wrong_mtu(machines: &Machines, node: u32, is_wrong: bool) {
+    let bottleneck = is_wrong.then_some(Bottleneck::LargestPacket(1400));
+    all_but(node).for_each(|other| machines.network.set_bottleneck(ip_of(node), ip_of(other), bottleneck));
+}
+
 async fn with_a_wrong_mtu(machines: &Machines, leads_quorum: bool) {
-    be_sick(machines, leads_quorum, "followers_unreached", |node, is_sick| {
-        let bottleneck = is_sick.then_some(Bottleneck::LargestPacket(1400));
-        all_but(node)
-            .for_each(|other| machines.network.set_bottleneck(ip_of(node), ip_of(other), bottleneck));
-    })
-    .await;
+    let set_sick = |node, is_sick| set_wrong_mtu(machines, node, is_sick);
+    be_sick(machines, leads_quorum, "followers_unreached", set_sick).await;
 }
 
 #[test]
@@ -192,7 +193,9 @@ async fn remove_directory(machines: &Machines, replicas: Vec<u32>) -> Rc<RefCell
     machines.create("orders", 1, "1").await;
     machines.reassign(replicas).await;
     machines.wait_for_leader(1).await;
-    sleep(Duration::from_secs(2)).await;
+    // An operator has added space since the start.
+    machines.hosts[&1].disk().set_total_bytes(2 << 40);
+    sleep(Duration::from_secs(12)).await;
     machines.hosts[&1].disk().remove_all(&config().data_dir);
     sleep(Duration::from_secs(3)).await;
     assert_eq!(machines.faults().await, [(1, "storage_failed".to_owned())]);
@@ -220,6 +223,60 @@ fn a_node_with_the_only_replica_waits_for_its_directory() {
         remove_directory(machines, vec![1]).await;
         sleep(Duration::from_secs(100)).await;
         assert!(machines.hosts[&1].is_running());
+    });
+}
+
+#[test]
+fn a_node_whose_disk_was_unmounted_does_not_start_on_the_disk_below() {
+    run(1, &[], async |machines| {
+        remove_directory(machines, vec![1, 2, 3]).await;
+        machines.hosts[&1].disk().set_total_bytes(20 << 30);
+        sleep(Duration::from_secs(100)).await;
+        assert!(machines.hosts[&1].is_running());
+    });
+}
+
+/// The node learns of no change of the cluster after its directory has gone.
+#[test]
+fn a_node_waits_for_its_directory_if_the_other_replica_fails_meanwhile() {
+    run(1, &[], async |machines| {
+        machines.start(LATER);
+        remove_directory(machines, vec![1, LATER]).await;
+        machines.kill(LATER);
+        sleep(Duration::from_secs(100)).await;
+        assert!(machines.hosts[&1].is_running());
+    });
+}
+
+/// A node of an earlier release sends no symptoms.
+#[cfg(feature = "mutants")]
+#[test]
+fn the_health_of_a_node_that_reports_nothing_is_unknown() {
+    run(1, &[], async |machines| {
+        machines.hosts[&3].set_mutant(Some("notices-unknown"));
+        machines.begin_in_sync().await;
+        sleep(Duration::from_secs(2)).await;
+        let health = client_at(1).await.admin().health().await.unwrap();
+        let symptoms: Vec<_> = health.symptoms.iter().map(|one| (one.node, &*one.cause)).collect();
+        assert_eq!(symptoms, [(3, "unknown")]);
+    });
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn a_leader_is_well_again_although_its_followers_answer_no_probe() {
+    run(1, &["unreached leader hands over"], async |machines| {
+        let node = machines.begin_led_by(false).await;
+        all_but(node).for_each(|other| machines.hosts[&other].set_mutant(Some("notices-unknown")));
+        let writer = machines.writer().await;
+        sleep(Duration::from_secs(6)).await;
+        set_wrong_mtu(machines, node, true);
+        sleep(Duration::from_secs(10)).await;
+        set_wrong_mtu(machines, node, false);
+        sleep(Duration::from_secs(60)).await;
+        let health = client_at(node).await.admin().health().await.unwrap();
+        assert!(health.symptoms.iter().all(|one| !one.is_fault), "{health:?}");
+        writer.end().await;
     });
 }
 

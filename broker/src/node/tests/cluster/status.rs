@@ -92,3 +92,31 @@ fn the_first_node_leads_soon_after_a_move() {
         }
     });
 }
+
+/// For a status, a node asks the leader of the quorum how far the log is committed.
+#[test]
+fn a_status_that_waits_for_a_distant_leader_sends_no_client_away() {
+    run(2, &[], async |machines| {
+        machines.begin_in_sync().await;
+        let [distant, node, near] = machines.voters().await;
+        machines.reassign(vec![node, near]).await;
+        machines.wait_for_leader(node).await;
+        sleep(Duration::from_secs(1)).await;
+        machines.network.set_delay_between(
+            ip_of(distant),
+            ip_of(node),
+            Duration::from_millis(700),
+            Duration::ZERO,
+        );
+        let mut open = machines.open().await;
+        let _asking = ringlog_reactor::spawn(async move {
+            loop {
+                described_to(&mut connect(node).await, None).await;
+            }
+        });
+        for offset in 0..100 {
+            assert_eq!(open.produce("x").await, offset);
+            sleep(Duration::from_millis(50)).await;
+        }
+    });
+}
