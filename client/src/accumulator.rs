@@ -21,13 +21,13 @@ use ringlog_protocol::Ack;
 use ringlog_protocol::batch::{BatchBuilder, Compression, Header};
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use ringlog_protocol::partitioner::partition_for_key;
-use ringlog_reactor::Instant;
 
 use crate::delivery::{Delivery, Outcome};
 use crate::doorbell::Shared;
 use crate::error::{DeliveryError, SendError};
 use crate::identity::Identity;
 use crate::in_order::InOrder;
+use crate::platform::Instant;
 use crate::record::Record;
 
 /// The settings of a producer.
@@ -271,7 +271,7 @@ impl Accumulator {
             Ok(partition) => partition,
             Err(error) => return Admission::Refused(error),
         };
-        let timestamp_ms = record.timestamp_ms.unwrap_or_else(ringlog_reactor::wall_clock_ms);
+        let timestamp_ms = record.timestamp_ms.unwrap_or_else(crate::platform::wall_clock_ms);
         let open = state.partitions[partition as usize].open.as_ref();
         let growth = open.filter(|open| open.takes(record.wanted_offset())).and_then(|open| {
             let joined_bytes = measure(&open.builder, timestamp_ms, &record);
@@ -495,7 +495,7 @@ impl State {
             sequence: self.progress.begin(),
             builder,
             outcome: Outcome::new(partition, first_sequence),
-            opened_at: ringlog_reactor::now(),
+            opened_at: crate::platform::now(),
             bound: false,
             at_offset,
             first_admitted: self.admitted,

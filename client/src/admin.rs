@@ -8,12 +8,12 @@ use ringlog_protocol::internal_topics::AUDIT_TOPIC;
 use ringlog_protocol::messages::{
     AlterTopic, GroupAction, GroupOffset, GroupReply, GroupRequest, ListOffsetsReply, Opened, TopicMetadata,
 };
-use ringlog_reactor::marks::mutant;
 
 use crate::cluster::{ChangeCluster, ClusterInfo, GroupMember, ReplicaState};
 use crate::command::{Command, CommandSender};
 use crate::error::{AdminError, ErrorCode};
 use crate::limits::NEXT_LEADER_WITHIN;
+use crate::platform::marks::mutant;
 use crate::position::Position;
 use crate::restart::{NodeRestart, Unseen};
 use crate::upgrade::{UpgradeAction, UpgradeInfo};

@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
-use ringlog_reactor::{Instant, now};
+use crate::platform::{Instant, now};
 
 /// Wakes the waiting thread. The flag separates this wake-up from others that unpark the thread.
 struct Unparker {

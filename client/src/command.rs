@@ -18,7 +18,6 @@ use ringlog_protocol::messages::{
     GroupReply, GroupRequest, ListOffsetsReply, Opened, Position, ReplicaState, TopicMetadata,
     TransactionReply, TransactionRequest, UpgradeAction, UpgradeReply,
 };
-use ringlog_reactor::mailbox;
 
 use crate::accumulator::{Accumulator, ProducerSettings};
 use crate::doorbell::{Doorbell, EndpointId, Shared};
@@ -28,6 +27,7 @@ use crate::inbox::Inbox;
 use crate::limits;
 use crate::membership::Membership;
 use crate::plan::ConsumerPlan;
+use crate::platform::mailbox;
 use crate::record::ConsumedRecord;
 use crate::ticket::{Fate, RecordNumber, Source};
 

@@ -11,8 +11,6 @@ use std::time::Duration;
 use ringlog_protocol::messages::{
     GroupAction, GroupOffset, GroupPartition, GroupReply, GroupRequest, TopicMetadata, TransactionReply,
 };
-use ringlog_reactor::marks::mutant;
-use ringlog_reactor::{Instant, now};
 
 use crate::command::{Command, CommandSender};
 use crate::consumer::{Consumer, ConsumerBuilder};
@@ -20,6 +18,8 @@ use crate::error::{AdminError, ConnectError, ErrorCode, GroupError, OpenError, T
 use crate::limits::{AUTO_COMMIT_WITHIN, COORDINATOR_WITHIN, NEXT_LEADER_WITHIN, TOPIC_KNOWN_WITHIN};
 use crate::membership::Membership;
 use crate::plan::OffsetReset;
+use crate::platform::marks::mutant;
+use crate::platform::{Instant, now};
 use crate::position::Position;
 use crate::record::ConsumedRecord;
 

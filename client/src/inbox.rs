@@ -14,10 +14,10 @@ use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
 use ringlog_protocol::batch::BatchHeader;
-use ringlog_reactor::marks::mutant;
 
 use crate::doorbell::Shared;
 use crate::error::ConsumeError;
+use crate::platform::marks::mutant;
 
 /// One batch as it was received.
 #[derive(Clone, Debug)]
@@ -360,7 +360,7 @@ mod tests {
     #[test]
     fn a_failure_that_drops_what_was_queued_is_found() {
         let found = std::panic::catch_unwind(|| {
-            let simulation = ringlog_reactor::sim::Simulation::new(1);
+            let simulation = crate::platform::sim::Simulation::new(1);
             simulation.set_mutant(Some("failure-drops-queued"));
             simulation.run(async { push_twice_and_fail() });
         });

@@ -60,6 +60,7 @@ mod inbox;
 mod limits;
 mod membership;
 mod plan;
+mod platform;
 mod position;
 #[doc(hidden)]
 pub mod probe;

@@ -10,11 +10,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ringlog_protocol::messages::{GroupAction, GroupPartition, GroupReply, GroupRequest};
-use ringlog_reactor::random_u64;
 
 use crate::driver::lock::Lock;
 use crate::driver::notify::{Notified, Notify};
 use crate::error::{AdminError, ErrorCode};
+use crate::platform::random_u64;
 
 /// The epoch of a heartbeat with which a member joins, or leaves.
 const JOINS: i32 = 0;

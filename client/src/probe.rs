@@ -5,8 +5,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use ringlog_protocol::messages::{Hello, Position, Welcome};
 use ringlog_protocol::{Ack, Kind, try_encode};
-use ringlog_reactor::Instant;
 
+use crate::platform::Instant;
 use crate::session::Session;
 
 /// A session after its handshake, at a fixed time.
@@ -23,7 +23,7 @@ impl SessionProbe {
     /// # Panics If the session refuses a valid `Welcome`.
     #[allow(clippy::new_without_default, reason = "there is nothing that a default would mean")]
     pub fn new() -> SessionProbe {
-        let now = ringlog_reactor::now();
+        let now = crate::platform::now();
         let session = Session::new(&Hello::new("probe", None), Duration::from_secs(60), now)
             .expect("a short name fits");
         let mut probe = SessionProbe { session, output: Vec::new(), now };

@@ -6,7 +6,7 @@ use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use ringlog_reactor::Latencies;
+use crate::platform::Latencies;
 
 /// The counters of a client since it has connected; see [`Client::statistics`](crate::Client::statistics).
 #[derive(Clone, Debug, Default)]

@@ -39,7 +39,7 @@ fn admit(accumulator: &Accumulator, bytes: usize) -> bool {
 }
 
 fn take(accumulator: &Arc<Accumulator>) -> Batch {
-    match accumulator.take(0, ringlog_reactor::now()) {
+    match accumulator.take(0, crate::platform::now()) {
         Take::Batch(batch) => *batch,
         other => panic!("{other:?}"),
     }
@@ -124,7 +124,7 @@ fn the_driver_is_told_once_until_it_has_looked() {
 fn a_linger_ends_with_its_time_or_a_full_batch() {
     let accumulator = accumulator(10_000, Duration::from_secs(60));
     assert!(admit(&accumulator, 400));
-    let now = ringlog_reactor::now();
+    let now = crate::platform::now();
     assert!(matches!(accumulator.take(0, now), Take::NotBefore(at) if at > now));
     assert!(admit(&accumulator, 400) && admit(&accumulator, 400));
     assert_eq!(take(&accumulator).records, 2, "the third began a new batch");

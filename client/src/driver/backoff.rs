@@ -22,7 +22,7 @@ impl Backoff {
     pub fn next_pause(&mut self) -> Duration {
         let whole = BACKOFF_MIN.saturating_mul(1 << self.failures.min(16)).min(BACKOFF_MAX);
         self.failures = self.failures.saturating_add(1);
-        let jitter_ms = ringlog_reactor::random_u64() % (whole.as_millis() as u64 / 2);
+        let jitter_ms = crate::platform::random_u64() % (whole.as_millis() as u64 / 2);
         whole - Duration::from_millis(jitter_ms)
     }
 

@@ -16,8 +16,6 @@ use bytes::Bytes;
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_protocol::messages::{Hello, Opened, Position, Welcome};
 use ringlog_protocol::{Ack, Body, Kind, PAUSES_VERSION, messages};
-use ringlog_reactor::marks::reached;
-use ringlog_reactor::{Instant, now};
 
 use super::config::DriverConfig;
 use super::lock::Lock;
@@ -30,6 +28,8 @@ use crate::connection::Connections;
 use crate::error::{AdminError, ConnectError, Refusal, TLS_FAILED};
 use crate::identity::OpenTransaction;
 use crate::limits;
+use crate::platform::marks::reached;
+use crate::platform::{Instant, now};
 use crate::session::{Event, Reply, Session, SessionError};
 use crate::statistics::Counters;
 

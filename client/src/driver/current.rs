@@ -9,8 +9,6 @@ use std::sync::Arc;
 
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{DescribeCluster, DescribeClusterReply};
-use ringlog_reactor::marks::{mutant, reached};
-use ringlog_reactor::now;
 
 use super::connection::{Connection, RequestError, unexpected_reply};
 use super::lock::Lock;
@@ -19,6 +17,8 @@ use super::pool::Pool;
 use super::race::first_success;
 use crate::error::{AdminError, ErrorCode};
 use crate::limits::{CURRENT_FOR, CURRENT_FOUND_WITHIN, NEXT_BROKER_AFTER};
+use crate::platform::marks::{mutant, reached};
+use crate::platform::now;
 use crate::session::Reply;
 
 /// What a node says about its cluster.

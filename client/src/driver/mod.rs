@@ -244,7 +244,7 @@ impl Engine {
         // The topic may have got more partitions since the identity was made.
         let most = settings.identity.most_partitions().unwrap_or(u32::MAX);
         let partitions = most.min(known.partitions.len() as u32);
-        let sticky = (ringlog_reactor::random_u64() % u64::from(partitions.max(1))) as u32;
+        let sticky = (crate::platform::random_u64() % u64::from(partitions.max(1))) as u32;
         let shared = Accumulator::new(topic, known.id, partitions, settings, max_batch_bytes, sticky);
         let senders = (0..partitions).map(|_| None).collect();
         let producer = |id| ProducerEntry {

@@ -3,11 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ringlog_reactor::{Instant, now};
-
 use super::backoff::Backoff;
 use super::pool::Pool;
 use crate::error::AdminError;
+use crate::platform::{Instant, now};
 
 /// The time in which a partition gets its next leader.
 pub(crate) struct NextLeader {

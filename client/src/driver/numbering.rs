@@ -3,7 +3,8 @@
 
 use ringlog_protocol::batch::ProducerStamp;
 use ringlog_protocol::producer_ids::random_producer_id;
-use ringlog_reactor::random_u64;
+
+use crate::platform::random_u64;
 
 /// What the next batch is stamped with.
 #[derive(Debug)]

@@ -21,8 +21,6 @@ use bytes::Bytes;
 use ringlog_protocol::batch::restamp;
 use ringlog_protocol::messages::TopicMetadata;
 use ringlog_protocol::{Ack, codec};
-use ringlog_reactor::marks::{mutant, reached};
-use ringlog_reactor::{Instant, now};
 
 use super::backoff::{Backoff, Retry};
 use super::connection::{BatchSender, Connection, RequestError};
@@ -35,6 +33,8 @@ use crate::accumulator::{Accumulator, Batch, Take};
 use crate::doorbell::Bell;
 use crate::error::{AdminError, DeliveryError, ErrorCode, Refusal};
 use crate::identity::Identity;
+use crate::platform::marks::{mutant, reached};
+use crate::platform::{Instant, now};
 use crate::session::Reply;
 
 /// The offset of a batch that was sent without an ack.

@@ -16,8 +16,6 @@ use std::thread;
 use std::time::Duration;
 
 use ringlog_protocol::messages::{PartitionMetadata, TopicMetadata};
-use ringlog_reactor::marks::reached;
-use ringlog_reactor::{Instant, now};
 
 use super::backoff::Backoff;
 use super::config::DriverConfig;
@@ -30,6 +28,8 @@ use super::runtime::Runtime;
 use super::shared::Shared;
 use crate::error::{AdminError, ConnectError, ErrorCode};
 use crate::limits::{BACKOFF_MAX, NEXT_BROKER_AFTER, SILENT_AFTER};
+use crate::platform::marks::reached;
+use crate::platform::{Instant, now};
 
 pub(crate) struct Pool {
     pub runtime: Arc<Runtime>,

@@ -7,12 +7,11 @@
 
 use std::sync::Arc;
 
-use ringlog_reactor::marks::{mutant, reached};
-use ringlog_reactor::now;
-
 use super::connection::{Connection, End};
 use super::pool::Pool;
 use crate::limits::{NEXT_BROKER_AFTER, SILENCE_CHECKED_EVERY};
+use crate::platform::marks::{mutant, reached};
+use crate::platform::now;
 
 impl Pool {
     /// Watches a connection until it ends.

@@ -18,8 +18,6 @@ use bytes::Bytes;
 use ringlog_protocol::batch::{BatchError, BatchHeader, split_batches};
 use ringlog_protocol::messages::{Fetch, ListOffsets, Opened, Position, Subscribed};
 use ringlog_protocol::{Ack, Kind};
-use ringlog_reactor::marks::{mutant, reached};
-use ringlog_reactor::{Instant, now};
 
 use super::backoff::{Backoff, Retry};
 use super::connection::{BatchReceiver, Connection, RequestError, unexpected_reply};
@@ -30,6 +28,8 @@ use crate::error::{AdminError, ConsumeError, ErrorCode, Refusal};
 use crate::inbox::{Inbox, Received};
 use crate::limits::NEXT_LEADER_WITHIN;
 use crate::plan::OffsetReset;
+use crate::platform::marks::{mutant, reached};
+use crate::platform::{Instant, now};
 use crate::session::Reply;
 
 pub(crate) struct Subscription {

@@ -14,7 +14,6 @@ use ringlog_protocol::internal_topics::is_internal;
 use ringlog_protocol::messages::{
     MetadataReply, MetadataRequest, NodeMetadata, PartitionMetadata, TopicMetadata,
 };
-use ringlog_reactor::now;
 
 use super::backoff::Backoff;
 use super::connection::{RequestError, unexpected_reply};
@@ -24,6 +23,7 @@ use super::pool::Pool;
 use super::race::first_success;
 use crate::error::{AdminError, ErrorCode, Refusal};
 use crate::limits::{DISTRUSTED_FOR, NEXT_BROKER_AFTER, NODES_ASKED_EVERY, TOPIC_KNOWN_WITHIN};
+use crate::platform::now;
 use crate::session::Reply;
 
 impl Pool {

@@ -18,9 +18,8 @@
 
 use std::collections::VecDeque;
 
-use ringlog_reactor::marks::{mutant, reached};
-
 use crate::error::{DeliveryError, Refusal};
+use crate::platform::marks::{mutant, reached};
 
 /// The result of sending a batch.
 #[derive(Clone, Debug)]

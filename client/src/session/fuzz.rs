@@ -16,7 +16,7 @@ const TOKENS: usize = 7;
 
 /// A session with one request of every kind that has a reply, and the id of its subscription.
 fn busy_session() -> (Session<usize>, u32, Instant) {
-    let now = ringlog_reactor::now();
+    let now = crate::platform::now();
     let mut session = Session::new(&Hello::new("fuzz", Some(2)), TIMEOUT, now).expect("it fits");
     let create = CreateTopic { name: "orders".into(), partitions: 3, config: Vec::new() };
     let open = Open { topic: "orders".into(), partition: 0 };

@@ -33,11 +33,11 @@ use ringlog_protocol::messages::{
 use ringlog_protocol::{
     Ack, Body, EncodeError, FixedBody, Frame, Kind, encode_into, frame_len, split_frame, try_encode,
 };
-use ringlog_reactor::Instant;
 
 pub(crate) use event::{Event, Lost, Reply, SessionError};
 
 use crate::error::Refusal;
+use crate::platform::Instant;
 
 /// While a request waits for a quota, the broker says so at least this often.
 const PAUSE_REPEATED_EVERY: Duration = Duration::from_secs(1);

@@ -8,9 +8,9 @@ use ringlog_protocol::{
     Ack, ErrorCode, FrameError, FrameHeader, Kind, encode, encode_error, encode_with_payload, split_frame,
     try_encode,
 };
-use ringlog_reactor::Instant;
 
 use super::{Event, Lost, Reply, Session, SessionError};
+use crate::platform::Instant;
 
 pub(super) const TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -40,7 +40,7 @@ fn delivery(subscription: u32, payload: usize) -> Bytes {
 
 /// A session after its handshake, and the time.
 fn ready() -> (Session<&'static str>, Instant) {
-    let now = ringlog_reactor::now();
+    let now = crate::platform::now();
     let mut session = Session::new(&Hello::new("test", Some(2)), TIMEOUT, now).expect("fits");
     output(&mut session);
     session.receive(now, &welcome()).expect("a good frame");
@@ -74,7 +74,7 @@ fn sent(session: &mut Session<&'static str>) -> Vec<(Kind, u32)> {
 #[test]
 fn a_session_begins_with_hello_for_its_shard() {
     let mut session: Session<()> =
-        Session::new(&Hello::new("me", Some(5)), TIMEOUT, ringlog_reactor::now()).expect("fits");
+        Session::new(&Hello::new("me", Some(5)), TIMEOUT, crate::platform::now()).expect("fits");
     let bytes = output(&mut session).concat();
     let (frame, _) = split_frame(&bytes).expect("a good frame").expect("a whole frame");
     let hello = frame.message::<Hello>().expect("a hello");
@@ -83,7 +83,7 @@ fn a_session_begins_with_hello_for_its_shard() {
 
 #[test]
 fn nothing_but_welcome_is_taken_before_it() {
-    let now = ringlog_reactor::now();
+    let now = crate::platform::now();
     let mut session: Session<()> = Session::new(&Hello::new("me", None), TIMEOUT, now).expect("fits");
     assert!(matches!(session.receive(now, &produced(1, 0)), Err(SessionError::Unexpected { .. })));
 }

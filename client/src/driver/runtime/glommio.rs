@@ -16,13 +16,13 @@ use futures_util::future::select;
 use glommio_ng::net::TcpStream;
 use glommio_ng::spawn_local;
 use glommio_ng::timer::Timer;
-use ringlog_reactor::now;
 use socket2::{Domain, Protocol, Socket, Type};
 
 use super::timers::{NextCheck, Timers};
 use super::transport::{Ended, RECEIVE_BYTES, Transport, gather, keepalive, while_alive};
 use crate::driver::lock::Lock;
 use crate::error::ConnectError;
+use crate::platform::now;
 
 pub(crate) fn start(
     timers: Arc<Timers>,

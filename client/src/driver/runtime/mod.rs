@@ -23,9 +23,8 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use ringlog_reactor::{Instant, now};
-
 use crate::error::ConnectError;
+use crate::platform::{Instant, now};
 pub(crate) use tasks::Task;
 use tasks::Tasks;
 use timers::{Sleep, Timers};

@@ -9,10 +9,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-use ringlog_reactor::{Instant, now};
-
 use crate::driver::lock::Lock;
 use crate::driver::notify::Notify;
+use crate::platform::{Instant, now};
 
 #[derive(Default)]
 pub(crate) struct Timers {
@@ -116,7 +115,7 @@ impl Drop for Sleep {
 mod tests {
     use std::time::Duration;
 
-    use ringlog_reactor::sim::Simulation;
+    use crate::platform::sim::Simulation;
 
     use super::*;
 

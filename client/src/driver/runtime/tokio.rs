@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use ringlog_reactor::now;
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
@@ -17,6 +16,7 @@ use super::tasks::Tasks;
 use super::timers::{NextCheck, Timers};
 use super::transport::{Ended, RECEIVE_BYTES, Transport, gather, keepalive, while_alive};
 use crate::error::ConnectError;
+use crate::platform::now;
 
 pub(crate) fn start(
     tasks: &Arc<Tasks>,
