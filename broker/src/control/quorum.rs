@@ -212,7 +212,7 @@ impl Quorum {
             is_changing_voters: Cell::new(false),
             reassigned: RefCell::default(),
         });
-        quorum.parts.replicas.set_metadata_log(quorum.clone());
+        quorum.parts.replicas.set_metadata_log(quorum.this.clone());
         quorum.begin(unreadable);
         quorum
     }

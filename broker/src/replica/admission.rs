@@ -32,7 +32,7 @@ impl Replicas {
     pub(super) fn check_node(&self, other: &OtherNode) -> Result<(), NotAdmitted> {
         let OtherNode { voter, history, .. } = other;
         let denied = |reason: String| Err(NotAdmitted::Denied(Denial { is_final: true, reason }));
-        let accepted = match self.metadata_log.get() {
+        let accepted = match self.metadata_log() {
             Some(log) => log.accepted_start(voter.data),
             None if self.peers.own() == 0 || self.cluster().nodes.is_empty() => {
                 return Err(NotAdmitted::NotReady);
@@ -86,7 +86,7 @@ impl Replicas {
 
     /// Another node says that the cluster can never accept this data folder.
     pub(super) fn denied(&self, reason: String) {
-        if let Some(log) = self.metadata_log.get() {
+        if let Some(log) = self.metadata_log() {
             log.denied(reason);
         }
     }

@@ -73,8 +73,8 @@ impl Replicas {
     }
 
     /// The metadata quorum, if this partition is its log.
-    pub(super) fn quorum_for(&self, id: PartitionId) -> Option<&Rc<dyn MetadataLog>> {
-        self.metadata_log.get().filter(|_| id == METADATA_PARTITION)
+    pub(super) fn quorum_for(&self, id: PartitionId) -> Option<Rc<dyn MetadataLog>> {
+        if id == METADATA_PARTITION { self.metadata_log() } else { None }
     }
 
     pub(super) fn metadata_changed(&self, id: PartitionId) {

@@ -17,7 +17,7 @@ impl Replicas {
     /// The notices that go to a node with each heartbeat. All nodes have sessions with the voters, so only
     /// those without a vote need the leader of the quorum to learn about each other.
     pub(super) fn symptoms_for(&self, to: NodeId) -> Vec<Notice> {
-        let (me, Some(log)) = (self.identity.me.node, self.metadata_log.get()) else { return Vec::new() };
+        let (me, Some(log)) = (self.identity.me.node, self.metadata_log()) else { return Vec::new() };
         if mutant("notices-unknown") {
             return Vec::new();
         }

@@ -9,7 +9,7 @@
 use std::cell::{Cell, OnceCell, Ref, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -80,7 +80,8 @@ pub struct Replicas {
     pub(super) lost: RefCell<BTreeSet<NodeId>>,
     /// What this shard proposes to the metadata quorum.
     pub proposals: Proposals,
-    pub(super) metadata_log: OnceCell<Rc<dyn MetadataLog>>,
+    /// Weak, because the quorum owns these replicas. A circle would keep the files of an ended node open.
+    metadata_log: OnceCell<Weak<dyn MetadataLog>>,
     /// Whether this node hears the metadata quorum. If not, other nodes may lead its partitions.
     pub(super) has_contact: Cell<bool>,
     /// How often it has met a new start of another node while it had no such contact.
@@ -173,8 +174,13 @@ impl Replicas {
     }
 
     /// Connects the metadata quorum. Only on shard 0.
-    pub fn set_metadata_log(&self, log: Rc<dyn MetadataLog>) {
+    pub fn set_metadata_log(&self, log: Weak<dyn MetadataLog>) {
         assert!(self.metadata_log.set(log).is_ok(), "there is one quorum");
+    }
+
+    /// The metadata quorum, on shard 0.
+    pub(super) fn metadata_log(&self) -> Option<Rc<dyn MetadataLog>> {
+        self.metadata_log.get()?.upgrade()
     }
 
     /// The addresses of the nodes.
@@ -281,7 +287,7 @@ impl Replicas {
             }
             Packet::Answered { number, error } => self.questions.answered(number, error),
             Packet::Beat { .. } | Packet::Quorum { .. } | Packet::Propose { .. } | Packet::Decided { .. } => {
-                if let Some(log) = self.metadata_log.get() {
+                if let Some(log) = self.metadata_log() {
                     log.received(session, packet);
                 }
             }
@@ -291,11 +297,11 @@ impl Replicas {
 
     /// What this node says about itself and the next level of the cluster. Only on shard 0.
     pub(super) fn readiness(&self) -> Option<Readiness> {
-        self.metadata_log.get().map(|log| log.readiness())
+        self.metadata_log().map(|log| log.readiness())
     }
 
     pub(super) fn heard_readiness(&self, session: &Rc<Session>, readiness: Readiness) {
-        if let Some(log) = self.metadata_log.get() {
+        if let Some(log) = self.metadata_log() {
             log.heard_readiness(session, readiness);
         }
     }
@@ -317,7 +323,7 @@ impl Replicas {
     /// The epoch and the leader of the metadata quorum with its address, if this node hears it. Only shard 0
     /// knows that.
     pub(super) fn quorum_leader(&self) -> Option<(Epoch, Voter, String)> {
-        let (epoch, leader) = self.metadata_log.get()?.leader()?;
+        let (epoch, leader) = self.metadata_log()?.leader()?;
         Some((epoch, leader, self.addresses.of_leader(leader.node)?.to_string()))
     }
 
@@ -347,7 +353,7 @@ impl Replicas {
         };
         let mut needed = self.needed.borrow_mut();
         needed.retain(exists);
-        let voters = self.metadata_log.get().map(|log| log.voters()).unwrap_or_default();
+        let voters = self.metadata_log().map(|log| log.voters()).unwrap_or_default();
         let voters = self.addresses.first_nodes().chain(voters).map(|node| (node, METADATA_LANE));
         let all = needed.iter().copied().chain(voters.filter(|_| self.peers.own() == 0));
         all.filter(|(node, _)| *node != self.identity.me.node).collect()
@@ -387,7 +393,7 @@ impl Replicas {
         drop(heard);
         for (peer, _) in ended {
             reached("process of another node has ended");
-            if let Some(log) = self.metadata_log.get() {
+            if let Some(log) = self.metadata_log() {
                 log.ended(peer);
             }
         }
