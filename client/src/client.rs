@@ -209,7 +209,7 @@ impl ClientBuilder {
 
     /// How long the client's own thread polls for work before it sleeps; default zero. Polling avoids a
     /// thread wake-up, which is some microseconds a record, but keeps a CPU busy during that time. It has no
-    /// effect with other drivers.
+    /// effect with other drivers, or on other systems than Linux.
     pub fn spin(mut self, time: Duration) -> Self {
         self.spin = time;
         self

@@ -35,6 +35,7 @@
 //! - `session`: the protocol of one connection, without I/O and without a clock.
 //! - `driver`: connections, partition senders, subscriptions, reconnects. `driver::runtime` is the thread or
 //!   runtime that it runs on.
+//! - `platform`: clock, random numbers and mailbox, with the reactor on Linux and without it elsewhere.
 #![forbid(unsafe_code)]
 
 #[cfg(feature = "tls")]

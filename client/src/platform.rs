@@ -1,6 +1,13 @@
 //! What the client takes from the machine: clock, random numbers, a mailbox between threads, and marks for
-//! the simulator. All of it is the reactor's, so that a client also runs in a simulation.
+//! the simulator. On Linux all of it is the reactor's, so that a client also runs in a simulation. Other
+//! systems have no reactor, and `--cfg ringlog_portable` selects their code on Linux.
 
+#[cfg(any(not(target_os = "linux"), ringlog_portable))]
+pub(crate) use ringlog_base::{
+    Latencies, mailbox,
+    portable::{Instant, marks, now, random_u64, wall_clock_ms},
+};
 #[cfg(test)]
 pub(crate) use ringlog_reactor::sim;
+#[cfg(all(target_os = "linux", not(ringlog_portable)))]
 pub(crate) use ringlog_reactor::{Instant, Latencies, mailbox, marks, now, random_u64, wall_clock_ms};

@@ -29,7 +29,7 @@
 //! - `fs`, `net`, `timer`, `mailbox`, `notify` and `buffer` are for the other crates, and `marks` is for
 //!   their tests. `signal`, `stdio`, `units` and `command_line` (feature `clap`) are for the whole process.
 //!   `workers` runs long computations on other threads, and `names` looks up the addresses of hosts there.
-//!   `activity` and `latencies` are for metrics, and `attention` measures the time in which a core has run.
+//!   `activity` and [`Latencies`] are for metrics, and `attention` measures the time in which a core has run.
 //!
 //! # Architecture invariants
 //! - This is the only crate of the workspace with `unsafe`, and it knows no logs and no protocols.
@@ -49,9 +49,7 @@ mod descriptor;
 mod driver;
 mod executor;
 pub mod fs;
-mod latencies;
 mod lines;
-pub mod mailbox;
 pub mod marks;
 pub mod memory;
 mod names;
@@ -75,11 +73,11 @@ pub use activity::Activity;
 pub use attention::Attention;
 pub use backend::Backend;
 pub use buffer::{DIRECT_ALIGN, aligned};
-pub use clock::{Instant, Random, now, random_u64, turn_began, wall_clock_ms};
+pub use clock::{CoreClock, Instant, Random, now, random_u64, turn_began, wall_clock_ms};
 pub use executor::{Task, spawn, yield_now};
-pub use latencies::Latencies;
 pub use names::look_up;
 pub use notify::{Notified, Notify};
+pub use ringlog_base::{Latencies, mailbox};
 pub use runtime::{CoreConfig, CorePanic, CoreThread, WaitPolicy, activity, launch, run};
 pub use timer::{Elapsed, Sleep, Watchdog, sleep, sleep_until, timeout};
 pub use workers::Workers;

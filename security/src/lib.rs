@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 
 pub mod access;
+mod platform;
 pub mod sasl;
 #[cfg(feature = "testing")]
 pub mod testing;

@@ -9,13 +9,18 @@ const FUZZ: &str = "ringlog-fuzz";
 /// The folder of the crate, its package, and the packages that it may use.
 const LAYERS: &[(&str, &str, &[&str])] = &[
     ("scripts/fuzzer", FUZZ, &[]),
-    ("reactor", "ringlog-reactor", &[]),
+    ("base", "ringlog-base", &[]),
+    ("reactor", "ringlog-reactor", &["ringlog-base"]),
     ("protocol", "ringlog-protocol", &[]),
-    ("security", "ringlog-security", &["ringlog-reactor"]),
+    ("security", "ringlog-security", &["ringlog-base", "ringlog-reactor"]),
     ("kafka", "ringlog-kafka", &[]),
     ("replication", "ringlog-replication", &["ringlog-reactor", "ringlog-protocol"]),
     ("storage", "ringlog-storage", &["ringlog-reactor", "ringlog-protocol"]),
-    ("client", "ringlog-client", &["ringlog-reactor", "ringlog-protocol", "ringlog-security"]),
+    (
+        "client",
+        "ringlog-client",
+        &["ringlog-base", "ringlog-reactor", "ringlog-protocol", "ringlog-security"],
+    ),
     (
         "broker",
         "ringlog",
@@ -29,6 +34,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
             "ringlog-client",
         ],
     ),
+    ("testing", "ringlog-testing", &["ringlog-reactor", "ringlog-client", "ringlog"]),
     (
         "sim",
         "ringlog-sim",

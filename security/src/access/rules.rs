@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ringlog_reactor::marks::mutant;
-
 use super::rule::{Principal, Resource, Rule};
 use super::words::{Operation, Pattern, Permission};
+use crate::platform::marks::mutant;
 
 /// All rules.
 #[derive(Debug, Default)]

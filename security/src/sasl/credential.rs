@@ -121,7 +121,7 @@ impl Credential {
 
     /// For a user that does not exist. It has the same salt at each try, like one that does.
     pub fn of_unknown(hash: Hash, user: &str, secret: &[u8]) -> Credential {
-        let is_random = ringlog_reactor::marks::mutant("random-salt-for-unknown");
+        let is_random = crate::platform::marks::mutant("random-salt-for-unknown");
         Credential::without_keys(if is_random { random_text() } else { letters(&hash.hmac(secret, user)) })
     }
 

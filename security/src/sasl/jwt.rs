@@ -5,11 +5,11 @@
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use ring::signature::{self as algorithms, RsaPublicKeyComponents, UnparsedPublicKey};
-use ringlog_reactor::marks::mutant;
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::mechanism::SaslError;
+use crate::platform::marks::mutant;
 
 /// The clocks of the issuer and of the broker may differ by so much.
 const TOLERANCE_MS: i64 = 30_000;

@@ -9,7 +9,7 @@
 
 use std::sync::Arc;
 
-use ringlog_reactor::marks::mutant;
+use crate::platform::marks::mutant;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};

@@ -24,7 +24,7 @@ struct Clock;
 
 impl TimeProvider for Clock {
     fn current_time(&self) -> Option<UnixTime> {
-        let ms = u64::try_from(ringlog_reactor::wall_clock_ms()).ok()?;
+        let ms = u64::try_from(crate::platform::wall_clock_ms()).ok()?;
         Some(UnixTime::since_unix_epoch(Duration::from_millis(ms)))
     }
 }

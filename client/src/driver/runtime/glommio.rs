@@ -18,8 +18,9 @@ use glommio_ng::spawn_local;
 use glommio_ng::timer::Timer;
 use socket2::{Domain, Protocol, Socket, Type};
 
+use super::sockets::{RECEIVE_BYTES, gather, keepalive};
 use super::timers::{NextCheck, Timers};
-use super::transport::{Ended, RECEIVE_BYTES, Transport, gather, keepalive, while_alive};
+use super::transport::{Ended, Transport, while_alive};
 use crate::driver::lock::Lock;
 use crate::error::ConnectError;
 use crate::platform::now;

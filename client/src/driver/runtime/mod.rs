@@ -7,13 +7,18 @@
 
 #[cfg(feature = "glommio")]
 mod glommio;
+#[cfg(all(target_os = "linux", not(ringlog_portable)))]
 mod reactor;
+#[cfg(any(feature = "tokio", feature = "glommio", not(target_os = "linux"), ringlog_portable))]
+mod sockets;
 mod tasks;
 mod timers;
 #[cfg(feature = "tls")]
 pub(crate) mod tls;
-#[cfg(feature = "tokio")]
+#[cfg(any(feature = "tokio", not(target_os = "linux"), ringlog_portable))]
 mod tokio;
+#[cfg(any(not(target_os = "linux"), ringlog_portable))]
+mod tokio_thread;
 mod transport;
 
 use std::future::{Future, poll_fn};
@@ -25,9 +30,13 @@ use std::time::Duration;
 
 use crate::error::ConnectError;
 use crate::platform::{Instant, now};
+#[cfg(all(target_os = "linux", not(ringlog_portable)))]
+use reactor as own_thread;
 pub(crate) use tasks::Task;
 use tasks::Tasks;
 use timers::{Sleep, Timers};
+#[cfg(any(not(target_os = "linux"), ringlog_portable))]
+use tokio_thread as own_thread;
 pub(crate) use transport::{Ended, Transport};
 
 /// Where a client's connections run.
@@ -35,8 +44,8 @@ pub(crate) use transport::{Ended, Transport};
 #[non_exhaustive]
 pub enum Driver {
     /// On a background thread of the client. This works under every runtime and without one. It costs two
-    /// thread wake-ups for each record whose ack is awaited. The thread uses io_uring, or epoll where that
-    /// is forbidden, as in most containers.
+    /// thread wake-ups for each record whose ack is awaited. On Linux the thread uses io_uring, or epoll
+    /// where that is forbidden, as in most containers. On macOS and Windows it runs a tokio runtime.
     #[default]
     Thread,
     /// As a task of the tokio runtime in which `connect` is called, without another thread.
@@ -68,7 +77,7 @@ where
     F: Future<Output = ()> + Send + 'static,
 {
     let kind = match driver {
-        Driver::Thread => RuntimeKind::Reactor,
+        Driver::Thread => RuntimeKind::OwnThread,
         #[cfg(feature = "tokio")]
         Driver::Tokio => RuntimeKind::Tokio,
         #[cfg(feature = "glommio")]
@@ -76,11 +85,10 @@ where
     };
     let runtime = Arc::new(Runtime { kind, tasks: Arc::default(), timers: Arc::default() });
     let timers = Arc::clone(&runtime.timers);
-    #[cfg(feature = "tokio")]
     let tasks = Arc::clone(&runtime.tasks);
     let main = Arc::clone(&runtime).run(serve(runtime));
     match driver {
-        Driver::Thread => reactor::start(spin, timers, main),
+        Driver::Thread => own_thread::start(spin, &tasks, timers, main),
         #[cfg(feature = "tokio")]
         Driver::Tokio => tokio::start(&tasks, timers, main),
         #[cfg(feature = "glommio")]
@@ -89,7 +97,7 @@ where
 }
 
 enum RuntimeKind {
-    Reactor,
+    OwnThread,
     #[cfg(feature = "tokio")]
     Tokio,
     #[cfg(feature = "glommio")]
@@ -154,7 +162,7 @@ impl Runtime {
     /// Connects, and moves bytes between the socket and `transport` until one of them ends.
     pub fn start_io(&self, address: SocketAddr, transport: Arc<impl Transport>) {
         match self.kind {
-            RuntimeKind::Reactor => reactor::start_io(address, transport),
+            RuntimeKind::OwnThread => own_thread::start_io(&self.tasks, address, transport),
             #[cfg(feature = "tokio")]
             RuntimeKind::Tokio => tokio::start_io(&self.tasks, address, transport),
             #[cfg(feature = "glommio")]

@@ -8,6 +8,7 @@ use std::time::Duration;
 use ringlog_reactor::net::TcpStream;
 use ringlog_reactor::{CoreConfig, WaitPolicy, launch, now, spawn, timeout};
 
+use super::tasks::Tasks;
 use super::timers::{NextCheck, Timers};
 use super::transport::{Ended, Transport, while_alive};
 use crate::error::ConnectError;
@@ -22,6 +23,7 @@ const COMPLETIONS: u32 = 512;
 /// Starts the client's thread. In a simulation it is a task of the simulated machine.
 pub(crate) fn start(
     spin: Duration,
+    _tasks: &Arc<Tasks>,
     timers: Arc<Timers>,
     driver: impl Future<Output = ()> + Send + 'static,
 ) -> Result<(), ConnectError> {
@@ -54,7 +56,7 @@ async fn run_timers(timers: Arc<Timers>) {
     }
 }
 
-pub(crate) fn start_io(address: SocketAddr, transport: Arc<impl Transport>) {
+pub(crate) fn start_io(_tasks: &Arc<Tasks>, address: SocketAddr, transport: Arc<impl Transport>) {
     spawn(async move {
         match while_alive(&*transport, TcpStream::connect(address)).await {
             Some(Ok(stream)) => {

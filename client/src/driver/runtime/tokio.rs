@@ -1,4 +1,4 @@
-//! Runs the driver as a task of the application's tokio runtime.
+//! Runs the driver as a task of a tokio runtime: the application's, or that of `tokio_thread`.
 
 use std::future::{Future, poll_fn};
 use std::net::SocketAddr;
@@ -9,28 +9,29 @@ use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::runtime::Handle;
 use tokio::time::timeout;
 
+use super::sockets::{RECEIVE_BYTES, gather, keepalive};
 use super::tasks::Tasks;
 use super::timers::{NextCheck, Timers};
-use super::transport::{Ended, RECEIVE_BYTES, Transport, gather, keepalive, while_alive};
-use crate::error::ConnectError;
+use super::transport::{Ended, Transport, while_alive};
 use crate::platform::now;
 
+#[cfg(feature = "tokio")]
 pub(crate) fn start(
     tasks: &Arc<Tasks>,
     timers: Arc<Timers>,
     driver: impl Future<Output = ()> + Send + 'static,
-) -> Result<(), ConnectError> {
-    let handle = Handle::try_current().map_err(|_| ConnectError::NoRuntime { runtime: "tokio" })?;
+) -> Result<(), crate::error::ConnectError> {
+    let no_runtime = crate::error::ConnectError::NoRuntime { runtime: "tokio" };
+    let handle = tokio::runtime::Handle::try_current().map_err(|_| no_runtime)?;
     tasks.spawn(run_timers(timers));
     // The task ends by itself. After a panic the producers and consumers report that the client is closed.
     drop(handle.spawn(driver));
     Ok(())
 }
 
-async fn run_timers(timers: Arc<Timers>) {
+pub(super) async fn run_timers(timers: Arc<Timers>) {
     loop {
         let changed = timers.changed.notified();
         match timers.fire() {

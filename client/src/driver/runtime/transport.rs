@@ -3,14 +3,8 @@
 
 use std::future::{Future, poll_fn};
 use std::io;
-#[cfg(any(feature = "tokio", feature = "glommio"))]
-use std::io::IoSlice;
 use std::pin::pin;
-#[cfg(any(feature = "tokio", feature = "glommio"))]
-use std::task::Context;
 use std::task::Poll;
-#[cfg(any(feature = "tokio", feature = "glommio"))]
-use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -40,13 +34,6 @@ pub(crate) trait Transport: Send + Sync + 'static {
     fn end(&self, why: Ended);
 }
 
-/// The most slices in one vectored write.
-#[cfg(any(feature = "tokio", feature = "glommio"))]
-const SLICES: usize = 64;
-/// Size of the buffer for received bytes.
-#[cfg(any(feature = "tokio", feature = "glommio"))]
-pub(super) const RECEIVE_BYTES: usize = 64 << 10;
-
 /// Runs `future` unless the transport ends first. So neither a connection attempt nor a peer that reads
 /// nothing can keep a socket open longer than its connection.
 pub(super) async fn while_alive<F: Future>(transport: &impl Transport, future: F) -> Option<F::Output> {
@@ -57,39 +44,4 @@ pub(super) async fn while_alive<F: Future>(transport: &impl Transport, future: F
         Poll::Pending => future.as_mut().poll(context).map(Some),
     })
     .await
-}
-
-/// The keep-alive of the reactor's sockets: the connection fails if a peer does not respond for 90 seconds.
-#[cfg(any(feature = "tokio", feature = "glommio"))]
-pub(super) fn keepalive() -> socket2::TcpKeepalive {
-    let second = Duration::from_secs(1);
-    socket2::TcpKeepalive::new().with_time(60 * second).with_interval(10 * second).with_retries(3)
-}
-
-/// Sends all of `output` with vectored writes, and leaves it empty.
-#[cfg(any(feature = "tokio", feature = "glommio"))]
-pub(super) async fn gather(
-    output: &mut Vec<Bytes>,
-    mut poll_write: impl FnMut(&mut Context<'_>, &[IoSlice<'_>]) -> Poll<io::Result<usize>>,
-) -> io::Result<()> {
-    let (mut first, mut skip) = (0, 0);
-    while first < output.len() {
-        let mut slices = [IoSlice::new(&[]); SLICES];
-        let count = SLICES.min(output.len() - first);
-        for (slice, bytes) in slices.iter_mut().zip(&output[first..]) {
-            *slice = IoSlice::new(bytes);
-        }
-        slices[0] = IoSlice::new(&output[first][skip..]);
-        let sent = poll_fn(|context| poll_write(context, &slices[..count])).await?;
-        if sent == 0 {
-            return Err(io::ErrorKind::WriteZero.into());
-        }
-        skip += sent;
-        while first < output.len() && skip >= output[first].len() {
-            skip -= output[first].len();
-            first += 1;
-        }
-    }
-    output.clear();
-    Ok(())
 }

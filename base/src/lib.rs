@@ -1,0 +1,16 @@
+//! Internal to Ringlog, with no stable interface: what the reactor and the client need on every operating
+//! system. It uses only the standard library's system calls.
+//!
+//! Other crates take these items from `ringlog-reactor`, which adds the clock and the random numbers of a
+//! simulation. Where there is no reactor, the client takes them from [`portable`].
+#![forbid(unsafe_code)]
+
+mod instant;
+mod latencies;
+pub mod mailbox;
+pub mod portable;
+mod random;
+
+pub use instant::{Clock, Instant};
+pub use latencies::Latencies;
+pub use random::Random;
