@@ -217,9 +217,10 @@ impl Quorum {
             match self.append_next() {
                 Ok(()) if self.proposals.borrow().is_empty() => arrived.await,
                 Ok(()) => yield_now().await,
-                Err(error @ (AppendError::Full | AppendError::DiskFull)) => {
-                    let limit =
-                        if matches!(error, AppendError::Full) { JOURNAL_FULL_FOR } else { DISK_FULL_FOR };
+                Err(AppendError::Full | AppendError::DiskFull) => {
+                    // On a full disk, no checkpoint makes room in the journal.
+                    let is_disk_full = self.parts.store.health() == Health::DiskFull;
+                    let limit = if is_disk_full { DISK_FULL_FOR } else { JOURNAL_FULL_FOR };
                     if timeout(limit, room).await.is_err() {
                         self.step(Event::Resign);
                     }

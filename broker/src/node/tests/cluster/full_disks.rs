@@ -128,3 +128,24 @@ fn delete_after_creations(mutant: Option<&'static str>) {
         machines.wait_until_sound("fourth").await;
     });
 }
+
+#[test]
+fn a_leader_of_the_quorum_resigns_soon_when_its_journal_and_its_disk_are_full() {
+    run(2, &[], async |machines| {
+        for node in 1..=NODES {
+            let mut config = config_of(node, begin_of(node));
+            (config.storage.journal_file_bytes, config.storage.journal_files) = (16 << 10, 2);
+            machines.start_as(node, config);
+        }
+        machines.create("orders", 1, "2").await;
+        machines.wait_until_sound("orders").await;
+        let [full, other, _] = machines.voters().await;
+        machines.avoid(full);
+        machines.hosts[&full].disk().set_full(true);
+        let begun = now();
+        for change in 0..20 {
+            machines.change(&ChangeCluster::Drain { node: other, on: change % 2 == 0 }).await;
+        }
+        assert!(now() - begun < Duration::from_secs(8), "{:?}", now() - begun);
+    });
+}
