@@ -46,7 +46,9 @@ pub use names::{NameError, TopicName};
 
 /// The protocol version that [`Hello::new`](messages::Hello::new) offers.
 pub const PROTOCOL_VERSION: u16 = 4;
-/// The newest version. In it, a broker states the pauses of a quota, with a `PingReply` for request 0. A
+/// The newest version. In it, the body of `Group` is a [`MemberRequest`](messages::MemberRequest).
+pub const MEMBERS_VERSION: u16 = 6;
+/// The first version in which a broker states the pauses of a quota, with a `PingReply` for request 0. A
 /// client that expects these frames must offer it by itself.
 pub const PAUSES_VERSION: u16 = 5;
 /// The first version with `DescribeHealth`. It has changed no earlier message.

@@ -42,15 +42,13 @@ impl From<ErrorKind> for ErrorCode {
             | InvalidGroupId
             | RebalanceInProgress
             | MemberIdRequired
-            | FencedInstance
-            | UnreleasedInstance
             | InvalidSessionTimeout
             | UnsupportedAssignor
             | InvalidPattern
             | LongMetadata
             | FencedCoordinator => ErrorCode::Internal,
             UnknownGroup => ErrorCode::UnknownGroup,
-            GroupInUse | OtherGroupProtocol => ErrorCode::GroupInUse,
+            GroupInUse | OtherGroupProtocol | FencedInstance | UnreleasedInstance => ErrorCode::GroupInUse,
             UnknownMember | FencedMember | StaleMember | EarlierGeneration => ErrorCode::UnknownMember,
             UnstableOffsets => ErrorCode::UnstableOffsets,
             InvalidTransaction | InvalidTransactionTimeout => ErrorCode::InvalidTransaction,

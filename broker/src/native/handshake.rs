@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use ringlog_protocol::limits::{MAX_BATCH_BYTES, MAX_FRAME_BYTES, MAX_HANDSHAKE_BYTES};
 use ringlog_protocol::messages::{HELLO_MAGIC, Hello, Welcome};
 use ringlog_protocol::{
-    ErrorCode, FrameError, Kind, PAUSES_VERSION, PROTOCOL_VERSION_MIN, SECURITY_VERSION, encode_error,
+    ErrorCode, FrameError, Kind, MEMBERS_VERSION, PROTOCOL_VERSION_MIN, SECURITY_VERSION, encode_error,
     split_frame, try_encode,
 };
 use ringlog_reactor::timeout;
@@ -115,7 +115,7 @@ fn agree(hello: &Hello, shards: u32) -> Result<(u16, u32), HelloError> {
     }
     let Some(version) = hello.agree_version() else {
         let message = format!(
-            "this broker speaks protocol versions {PROTOCOL_VERSION_MIN} to {PAUSES_VERSION}, the client {} to {}",
+            "this broker speaks protocol versions {PROTOCOL_VERSION_MIN} to {MEMBERS_VERSION}, the client {} to {}",
             hello.version_min, hello.version_max
         );
         return Err((ErrorCode::UnsupportedVersion, message));

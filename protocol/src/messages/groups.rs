@@ -12,6 +12,29 @@ pub struct GroupRequest {
     pub action: GroupAction,
 }
 
+/// A [`GroupRequest`] from version 6 on, with what a member can add to it.
+#[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct MemberRequest {
+    /// The request.
+    pub request: GroupRequest,
+    /// For a heartbeat: the name that the member keeps over restarts (Kafka's `group.instance.id`).
+    pub instance: Option<String>,
+    /// For a heartbeat: how long the member may take to give partitions back. 0: as before.
+    pub rebalance_ms: u32,
+    /// For a heartbeat: the member replaces one with the same instance. For a `Commit`: it stores only the
+    /// offsets of partitions that have none.
+    pub is_first: bool,
+    /// For a commit: the id of the topic of each offset, or none. Offsets of an earlier topic with the same
+    /// name are not stored.
+    pub topic_ids: Vec<u64>,
+}
+
+impl From<GroupRequest> for MemberRequest {
+    fn from(request: GroupRequest) -> MemberRequest {
+        MemberRequest { request, instance: None, rebalance_ms: 0, is_first: false, topic_ids: Vec::new() }
+    }
+}
+
 /// What a client wants of a group.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 #[repr(u8)]

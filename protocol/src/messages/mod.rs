@@ -24,8 +24,8 @@ pub use cluster::{
 };
 pub use groups::{
     ArchivedGroupAction, ArchivedGroupMember, ArchivedGroupOffset, ArchivedGroupPartition,
-    ArchivedGroupReply, ArchivedGroupRequest, GroupAction, GroupMember, GroupOffset, GroupPartition,
-    GroupReply, GroupRequest,
+    ArchivedGroupReply, ArchivedGroupRequest, ArchivedMemberRequest, GroupAction, GroupMember, GroupOffset,
+    GroupPartition, GroupReply, GroupRequest, MemberRequest,
 };
 pub use handshake::{ArchivedHello, ArchivedWelcome, HELLO_MAGIC, Hello, Welcome};
 pub use health::{ArchivedDescribeHealthReply, ArchivedNodeSymptom, DescribeHealthReply, NodeSymptom};
@@ -89,6 +89,7 @@ bodies! {
     DescribeClusterReply: DescribeClusterReply;
     DescribeReplicasReply: DescribeReplicasReply;
     GroupRequest: Group;
+    MemberRequest: Group;
     GroupReply: GroupReply;
     TransactionRequest: Transaction;
     Open: Open;

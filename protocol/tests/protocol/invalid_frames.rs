@@ -243,7 +243,7 @@ fn accepts(frame: Frame<'_>) -> bool {
         Kind::DescribeHealth => comes_back::<()>(frame),
         Kind::DescribeHealthReply => comes_back::<DescribeHealthReply>(frame),
         Kind::UpgradeReply => comes_back::<UpgradeReply>(frame),
-        Kind::Group => comes_back::<GroupRequest>(frame),
+        Kind::Group => comes_back::<GroupRequest>(frame) | comes_back::<MemberRequest>(frame),
         Kind::GroupReply => comes_back::<GroupReply>(frame),
         Kind::Transaction => comes_back::<TransactionRequest>(frame),
         Kind::TransactionReply => comes_back::<TransactionReply>(frame),

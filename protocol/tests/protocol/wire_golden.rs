@@ -315,6 +315,20 @@ fn changes_of_a_cluster_are_laid_out_as_the_page_says() {
 }
 
 #[test]
+fn what_a_member_adds_is_laid_out_as_the_page_says() {
+    let request = GroupRequest { group: "readers".into(), action: GroupAction::Describe };
+    let instance = Some("pod-1".to_owned());
+    let ask = MemberRequest { request, instance, rebalance_ms: 7, is_first: true, topic_ids: vec![8] };
+    let page = by_the_page(Kind::Group, &ask, 69);
+    let at = page.root;
+    assert_eq!(
+        (page.string(at), page.u8(at + 47), page.string(at + 48)),
+        ("readers".into(), 1, "pod-1".into())
+    );
+    assert_eq!((page.u32(at + 56), page.u8(at + 60), page.i64(page.elements(at + 61, 8)[0])), (7, 1, 8));
+}
+
+#[test]
 fn groups_are_laid_out_as_the_page_says() {
     let ask = |action| by_the_page(Kind::Group, &GroupRequest { group: "readers".into(), action }, 47);
     let partition = GroupPartition { topic_id: 5, partition: 6 };

@@ -175,8 +175,8 @@ impl ConsumerGroup {
         may_see: impl Fn(&str) -> bool,
     ) -> Result<Heard, ErrorKind> {
         let Heartbeat { member: ref id, epoch, .. } = heartbeat;
-        // The id is in the keys of the member's records, which cannot have a longer string.
-        if id.len() > MAX_STRING_BYTES {
+        // The member's records cannot have a longer string.
+        if id.len().max(heartbeat.instance.as_ref().map_or(0, String::len)) > MAX_STRING_BYTES {
             return Err(ErrorKind::InvalidRequest);
         }
         if epoch < 0 {
@@ -249,6 +249,7 @@ impl ConsumerGroup {
                 match member.epoch {
                     _ if *epoch > 0 => return Err(ErrorKind::FencedInstance),
                     PAUSES => {}
+                    _ if heartbeat.takes_over => {}
                     _ => return Err(ErrorKind::UnreleasedInstance),
                 }
                 // It gets the partitions that it had before its restart.

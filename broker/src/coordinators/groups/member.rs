@@ -87,6 +87,8 @@ pub struct Heartbeat {
     pub epoch: i32,
     /// The name that it keeps over restarts, if it has one.
     pub instance: Option<String>,
+    /// It replaces a member with that name, which may still run, as in a classic group.
+    pub takes_over: bool,
     /// Where it runs, if it says so.
     pub rack: Option<String>,
     /// The client's name for itself.

@@ -44,6 +44,7 @@ pub async fn heartbeat(call: &Call, asked: ConsumerGroupHeartbeatRequest) -> Con
         member: member.clone(),
         epoch: asked.member_epoch,
         instance: asked.instance_id.as_ref().map(string),
+        takes_over: false,
         rack: asked.rack_id.as_ref().map(string),
         client: call.caller.client.clone(),
         host: call.caller.host(),

@@ -4,13 +4,14 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ringlog_kafka::group_log::Committed;
-use ringlog_protocol::Kind;
 use ringlog_protocol::internal_topics::GROUPS_TOPIC;
 use ringlog_protocol::messages::{
-    GroupAction, GroupMember, GroupOffset, GroupPartition, GroupReply, GroupRequest,
+    GroupAction, GroupMember, GroupOffset, GroupPartition, GroupReply, GroupRequest, MemberRequest,
 };
+use ringlog_protocol::{Kind, MEMBERS_VERSION};
 use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::PartitionId;
 
@@ -33,14 +34,28 @@ pub const FILE: &str = file!();
 
 /// Passes the request to the core that has the group.
 pub fn handle(request: Request<'_>) -> Outcome {
-    let asked: GroupRequest = request.message()?;
-    require_rights(&request, &asked)?;
-    if commit_in_place(&request, &asked).is_some() {
+    let mut asked: MemberRequest = match request.session.version() >= MEMBERS_VERSION {
+        true => request.message()?,
+        false => request.message::<GroupRequest>()?.into(),
+    };
+    require_rights(&request, &asked.request)?;
+    leave_out_earlier_topics(request.shard, &mut asked);
+    if !asked.is_first && commit_in_place(&request, &asked.request).is_some() {
         return Ok(Handled::Done);
     }
     request.park(async move |shard, session, number| {
         session.answer_long(Kind::GroupReply, number, answer(&shard, session.caller(), asked).await);
     })
+}
+
+/// An offset of a deleted topic would skip the first records of a new one with its name. Ids only grow.
+fn leave_out_earlier_topics(shard: &Shard, MemberRequest { request, topic_ids, .. }: &mut MemberRequest) {
+    if let GroupAction::Commit { offsets, .. } | GroupAction::CommitInTransaction { offsets, .. } =
+        &mut request.action
+    {
+        let (table, mut ids) = (shard.topics().borrow(), topic_ids.iter());
+        offsets.retain(|one| ids.next().zip(table.get(&one.topic)).is_none_or(|(id, topic)| topic.id <= *id));
+    }
 }
 
 /// Takes a commit without a task, if this core has the group and no earlier request waits.
@@ -93,8 +108,9 @@ fn require_rights(request: &Request<'_>, asked: &GroupRequest) -> Result<(), Ref
 async fn answer(
     shard: &Rc<Shard>,
     caller: &Caller,
-    GroupRequest { group, action }: GroupRequest,
+    MemberRequest { request, instance, rebalance_ms, is_first, .. }: MemberRequest,
 ) -> Result<GroupReply, ErrorKind> {
+    let GroupRequest { group, action } = request;
     if action == GroupAction::List {
         return list(shard, caller).await;
     }
@@ -116,16 +132,21 @@ async fn answer(
             let owned = owned.map(|owned| owned.into_iter().map(id).collect());
             let host = caller.host();
             let heartbeat = Heartbeat { member, epoch, client, host, topics, owned, ..Heartbeat::default() };
+            // The log has the time as an i32.
+            let rebalance = Some(rebalance_ms.min(i32::MAX as u32)).filter(|ms| *ms > 0);
+            let rebalance = rebalance.map(|ms| Duration::from_millis(ms.into()));
+            let heartbeat = Heartbeat { instance, rebalance, takes_over: is_first, ..heartbeat };
             let work = async |groups: Rc<GroupCoordinator>, name: String| {
                 groups.heartbeat(&name, heartbeat, |_| false).await
             };
             return ask(shard, &group, work).await.map(heard);
         }
-        GroupAction::Commit { member, epoch, offsets } => {
+        GroupAction::Commit { member, epoch, mut offsets } => {
             let is_outside = member.is_empty();
             let work = async move |groups: Rc<GroupCoordinator>, name: String| {
                 let client = CommitAs { member: &member, instance: None, generation: epoch };
                 let shard = groups.log().shard();
+                offsets.retain(|one| !is_first || has_no_offset(&groups, &name, one));
                 let new = offsets.into_iter().map(|one| new_offset(shard, one)).collect::<Result<_, _>>()?;
                 offsets::commit(&groups, &name, client, new).await
             };
@@ -159,6 +180,13 @@ async fn answer(
         }
     }
     Ok(GroupReply::Done)
+}
+
+/// Whether the group has no offset of this partition, and none is about to be stored.
+fn has_no_offset(groups: &GroupCoordinator, name: &str, one: &GroupOffset) -> bool {
+    let wanted = vec![(one.topic.clone(), vec![one.partition as i32])];
+    offsets::read(groups, name, Some(wanted), None, true)
+        .is_ok_and(|found| matches!(found[0].1[0].1, Ok(None)))
 }
 
 fn heard(Heard { epoch, next, partitions }: Heard) -> GroupReply {
