@@ -25,8 +25,8 @@ use crate::error::{AdminError, ConnectError, OpenError};
 use crate::identity::NamedStart;
 use crate::inbox::Inbox;
 use crate::limits;
-use crate::membership::Membership;
-use crate::plan::ConsumerPlan;
+use crate::membership::{Commit, Joined, Membership};
+use crate::plan::{ConsumerPlan, MemberPlan};
 use crate::platform::mailbox;
 use crate::record::ConsumedRecord;
 use crate::ticket::{Fate, RecordNumber, Source};
@@ -88,9 +88,21 @@ pub(crate) enum Command {
         reply: ReplyTo<Vec<(String, String)>, AdminError>,
     },
     JoinGroup {
-        group: String,
-        topics: Vec<String>,
-        reply: ReplyTo<Arc<Membership>, AdminError>,
+        plan: MemberPlan,
+        commands: CommandSender,
+        reply: ReplyTo<(Endpoint<Inbox>, Joined), AdminError>,
+    },
+    /// Stores offsets of a member. The reply says whether it still had all their partitions.
+    Commit {
+        member: Arc<Membership>,
+        commit: Commit,
+        reply: ReplyTo<bool, AdminError>,
+    },
+    LeaveGroup {
+        member: Arc<Membership>,
+        deadline: Duration,
+        awaits_marks: bool,
+        reply: ReplyTo<(), AdminError>,
     },
     /// Asks the broker that has a transactional id.
     Transact {
@@ -147,7 +159,8 @@ pub(crate) enum Command {
         topic: Arc<str>,
         plan: ConsumerPlan,
         commands: CommandSender,
-        reply: ReplyTo<Endpoint<Inbox>, OpenError>,
+        /// Also the id of the topic.
+        reply: ReplyTo<(Endpoint<Inbox>, u64), OpenError>,
     },
 }
 

@@ -4,21 +4,23 @@
 //! Records of one partition come in order; the partitions take turns, one batch each. After a lost connection
 //! the consumer reconnects by itself and continues at the next offset it needs.
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
 use futures_core::Stream;
 
-use crate::command::{Command, CommandSender, Endpoint};
-use crate::error::{ConsumeError, OpenError};
-use crate::inbox::{Inbox, Reading, Taken};
-use crate::limits;
+use crate::command::{Command, CommandSender};
+use crate::error::{AdminError, ConsumeError, OpenError, PartitionError};
+use crate::event::ConsumerEvent;
+use crate::inbox::Reading;
+use crate::partition_stream::PartitionStream;
 use crate::plan::{ConsumerPlan, OffsetReset};
 use crate::position::Position;
+use crate::reader::{Reader, poll_item};
 use crate::record::{ConsumedBatch, ConsumedRecord};
-use crate::unpack::unpack;
 
 /// Settings for a new consumer; from [`Client::consumer`](crate::Client::consumer).
 #[derive(Clone, Debug)]
@@ -37,7 +39,6 @@ impl ConsumerBuilder {
             topic_id: None,
             reset: OffsetReset::Error,
             offsets: Vec::new(),
-            prefetch_bytes: limits::DEFAULT_PREFETCH_BYTES,
             reading: Reading::default(),
         };
         Self { commands, topic: Arc::from(topic), plan }
@@ -50,7 +51,8 @@ impl ConsumerBuilder {
         self
     }
 
-    /// Where to start; default [`Position::End`]: only records produced from now on.
+    /// Where to start; default [`Position::End`]: the records that are acknowledged after
+    /// [`build`](ConsumerBuilder::build) has returned.
     pub fn from(mut self, position: Position) -> Self {
         self.plan.from = position.into();
         self
@@ -80,9 +82,10 @@ impl ConsumerBuilder {
     }
 
     /// The most bytes to receive before the application takes them, over all partitions; default 1 MiB. Each
-    /// partition gets an equal share, at least 16 KiB, and may exceed it by one push.
+    /// partition gets an equal share, at least 16 KiB, and may exceed it by one batch. However many
+    /// partitions there are, together they exceed the limit by at most 8 MiB and one batch.
     pub fn prefetch_bytes(mut self, bytes: usize) -> Self {
-        self.plan.prefetch_bytes = bytes;
+        self.plan.reading.prefetch_bytes = bytes;
         self
     }
 
@@ -107,94 +110,112 @@ impl ConsumerBuilder {
         self
     }
 
-    /// Looks up the topic and starts to receive.
+    /// Lets [`Consumer::next_event`] say when it has reached the [end](ConsumerEvent::End) of a partition.
+    pub fn end_events(mut self) -> Self {
+        self.plan.reading.end_events = true;
+        self
+    }
+
+    /// Looks up the topic and starts to receive. When this returns, the start of each partition is fixed.
+    ///
+    /// If a partition has no leader for ten seconds, its end cannot be looked up. With [`Position::End`] it
+    /// then starts at the records of the last five minutes, and the log has a warning.
+    ///
+    /// Cancel safe: nothing is left of the consumer.
     pub async fn build(self) -> Result<Consumer, OpenError> {
         let Self { commands, topic, mut plan } = self;
         if let Some(partitions) = &mut plan.partitions {
             partitions.sort_unstable();
             partitions.dedup();
         }
-        let own = commands.clone();
-        let endpoint =
-            commands.request(|reply| Command::OpenConsumer { topic, plan, commands: own, reply }).await?;
-        Ok(Consumer { endpoint, records: VecDeque::new() })
+        let (own, name) = (commands.clone(), Arc::clone(&topic));
+        let open = |reply| Command::OpenConsumer { topic: name, plan, commands: own, reply };
+        let (endpoint, topic_id) = commands.request(open).await?;
+        Ok(Consumer { reader: Reader::new(Arc::new(endpoint), None), topic, topic_id })
     }
 }
 
-/// Reads records, as a [`Stream`] or in [`batches`](Consumer::batches). Dropping it ends its subscriptions.
+/// Reads records, as a [`Stream`] or in [`batches`](Consumer::batches). Dropping it ends its subscriptions,
+/// except those of its [streams](Consumer::split).
 #[derive(Debug)]
 pub struct Consumer {
-    endpoint: Endpoint<Inbox>,
-    /// The remaining records of the last batch.
-    records: VecDeque<ConsumedRecord>,
+    reader: Reader,
+    topic: Arc<str>,
+    topic_id: u64,
 }
 
 impl Consumer {
     /// The topic.
     pub fn topic(&self) -> &str {
-        &self.endpoint.shared.topic
+        &self.topic
     }
 
     /// The topic's id, which is never used for another topic.
     pub fn topic_id(&self) -> u64 {
-        self.endpoint.shared.topic_id
+        self.topic_id
     }
 
     /// The partitions that this consumer reads.
     pub fn partitions(&self) -> Vec<u32> {
-        self.endpoint.shared.partitions()
+        self.reader.with(|queues| queues.positions()).into_iter().map(|(name, _)| name.partition).collect()
     }
 
     /// The next record. `None` when every partition has ended with an error; a partition without errors never
-    /// ends. If the future is dropped before it is ready, no record is lost.
+    /// ends.
+    ///
+    /// Cancel safe: no record is lost.
     #[allow(clippy::should_implement_trait, reason = "an async next, as of every stream")]
     pub async fn next(&mut self) -> Option<Result<ConsumedRecord, ConsumeError>> {
-        std::future::poll_fn(|context| self.poll_record(context)).await
+        poll_fn(|context| poll_item(|| self.reader.poll_record(context))).await
+    }
+
+    /// The next record, or the end of a partition if the consumer has
+    /// [`end_events`](ConsumerBuilder::end_events).
+    ///
+    /// Cancel safe: no event is lost.
+    pub async fn next_event(&mut self) -> Option<Result<ConsumerEvent, ConsumeError>> {
+        poll_fn(|context| poll_item(|| self.reader.poll_event(false, context))).await
     }
 
     /// Returns whole batches, which costs less per record.
     pub fn batches(&mut self) -> Batches<'_> {
-        Batches { consumer: self }
+        Batches { reader: &mut self.reader }
     }
 
-    pub(crate) fn poll_record(
-        &mut self,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<ConsumedRecord, ConsumeError>>> {
-        loop {
-            if let Some(record) = self.records.pop_front() {
-                return Poll::Ready(Some(Ok(record)));
-            }
-            match ready!(self.poll_batch(context)) {
-                Some(Ok(batch)) => self.records = batch.records.into(),
-                Some(Err(error)) => return Poll::Ready(Some(Err(error))),
-                None => return Poll::Ready(None),
-            }
-        }
+    /// Returns no record of a partition until it is resumed. A paused partition takes no memory.
+    pub fn pause(&mut self, partition: u32) -> Result<(), PartitionError> {
+        self.reader.change(&self.topic, partition, |queues, id| queues.set_paused(id, true))
     }
 
-    fn poll_batch(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<ConsumedBatch, ConsumeError>>> {
-        let taken = ready!(self.endpoint.shared.poll_take(context));
-        Poll::Ready(taken.map(|taken| self.endpoint.opened(&taken?)))
+    /// Goes on where a partition was paused.
+    pub fn resume(&mut self, partition: u32) -> Result<(), PartitionError> {
+        self.reader.change(&self.topic, partition, |queues, id| queues.set_paused(id, false))
     }
-}
 
-impl Endpoint<Inbox> {
-    fn opened(&self, taken: &Taken) -> Result<ConsumedBatch, ConsumeError> {
-        // If the driver has ended, the inbox reports that.
-        if taken.ring {
-            self.commands.ring(self.id);
-        }
-        let result = unpack(&self.shared, taken);
-        match &result {
-            Ok(batch) if taken.not_before_ms.is_some() && !batch.records.is_empty() => {
-                self.shared.time_reached(taken.place);
-            }
-            Ok(_) => {}
-            Err(_) if self.shared.reading.skip_unreadable => {}
-            Err(_) => self.shared.stop(taken.place),
-        }
-        result
+    /// Goes on at another position of a partition, also if that has ended with an error. A paused partition
+    /// stays paused. Only [`Position::End`] waits for a broker.
+    ///
+    /// Cancel safe: the position is unchanged.
+    pub async fn seek(&mut self, partition: u32, to: Position) -> Result<(), PartitionError> {
+        self.reader.seek(&self.topic, partition, to).await
+    }
+
+    /// The offset at which the consumer goes on in a partition. `None` if it does not read the partition, or
+    /// no broker has said yet which offset its start means.
+    pub fn position(&self, partition: u32) -> Option<i64> {
+        self.reader.position(&self.topic, partition)
+    }
+
+    /// Asks the brokers how many offsets each partition has after its [position](Consumer::position).
+    ///
+    /// Cancel safe: it changes nothing.
+    pub async fn lag(&self) -> Result<BTreeMap<u32, i64>, AdminError> {
+        Ok(self.reader.lag().await?.into_iter().map(|(name, lag)| (name.partition, lag)).collect())
+    }
+
+    /// From now on, the records of a partition come from a stream of its own, which another task can read.
+    pub fn split(&mut self, partition: u32) -> Result<PartitionStream, PartitionError> {
+        PartitionStream::split(&mut self.reader, &self.topic, partition)
     }
 }
 
@@ -202,36 +223,30 @@ impl Stream for Consumer {
     type Item = Result<ConsumedRecord, ConsumeError>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.poll_record(context)
+        poll_item(|| self.reader.poll_record(context))
     }
 }
 
 /// The batches of a consumer; from [`Consumer::batches`].
 #[derive(Debug)]
 pub struct Batches<'a> {
-    consumer: &'a mut Consumer,
+    reader: &'a mut Reader,
 }
 
 impl Batches<'_> {
-    /// The next batch. `None` when every partition has ended with an error. If the future is dropped before
-    /// it is ready, no record is lost.
+    /// The next batch. `None` when every partition has ended with an error.
+    ///
+    /// Cancel safe: no record is lost.
     #[allow(clippy::should_implement_trait, reason = "an async next, as of every stream")]
     pub async fn next(&mut self) -> Option<Result<ConsumedBatch, ConsumeError>> {
-        std::future::poll_fn(|context| self.poll_batch(context)).await
+        poll_fn(|context| poll_item(|| self.reader.poll_batch(context))).await
     }
 
-    fn poll_batch(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<ConsumedBatch, ConsumeError>>> {
-        // Records that `Consumer::next` did not return yet come first.
-        let left = &mut self.consumer.records;
-        match left.front() {
-            Some(first) => {
-                let (partition, base_offset) = (first.partition, first.offset);
-                let records: Vec<_> = left.drain(..).collect();
-                let next_offset = records.last().map_or(base_offset, |last| last.offset + 1);
-                Poll::Ready(Some(Ok(ConsumedBatch { partition, base_offset, next_offset, records })))
-            }
-            None => self.consumer.poll_batch(context),
-        }
+    /// The next batch, or the end of a partition: see [`Consumer::next_event`].
+    ///
+    /// Cancel safe: no event is lost.
+    pub async fn next_event(&mut self) -> Option<Result<ConsumerEvent, ConsumeError>> {
+        poll_fn(|context| poll_item(|| self.reader.poll_event(true, context))).await
     }
 }
 
@@ -239,6 +254,6 @@ impl Stream for Batches<'_> {
     type Item = Result<ConsumedBatch, ConsumeError>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.poll_batch(context)
+        poll_item(|| self.reader.poll_batch(context))
     }
 }

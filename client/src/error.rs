@@ -8,6 +8,7 @@ use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use thiserror::Error;
 
 pub use crate::error_code::ErrorCode;
+use crate::event::TopicPartition;
 
 /// An error that the broker returned.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -505,6 +506,28 @@ pub enum GroupError {
     /// The group could not be asked about its partitions.
     #[error(transparent)]
     Admin(#[from] AdminError),
+}
+
+/// A partition of a consumer could not be paused, resumed, moved or split.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum PartitionError {
+    /// The consumer does not read the partition. In a group, another member may have it by now.
+    #[error("this consumer does not read {0}")]
+    NotAssigned(TopicPartition),
+    /// The partition has a stream of its own already.
+    #[error("{0} has a stream already; drop that one first")]
+    AlreadySplit(TopicPartition),
+    /// The end of the partition could not be looked up.
+    #[error(transparent)]
+    Admin(#[from] AdminError),
+}
+
+impl PartitionError {
+    /// True if the same call may succeed later.
+    pub fn is_retryable(&self) -> bool {
+        matches!(self, Self::Admin(error) if error.is_retryable() || *error == AdminError::OutcomeUnknown)
+    }
 }
 
 /// A consumer cannot continue with one of its partitions. A lost connection is no such error, because the

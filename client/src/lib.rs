@@ -30,7 +30,7 @@
 //! - `cluster`, `position`, `error_code`: public types of their own, so that messages can change.
 //! - `identity`, `ticket`: what the broker knows a producer and its records by.
 //! - `accumulator`, `delivery`: a producer's batches, byte budget and acks.
-//! - `inbox`, `unpack`: the batches that a consumer has received.
+//! - `inbox`: the batches that a consumer has received. `reader`, `unpack` and `pace` make records of them.
 //! - `membership`: a member of a consumer group.
 //! - `session`: the protocol of one connection, without I/O and without a clock.
 //! - `driver`: connections, partition senders, subscriptions, reconnects. `driver::runtime` is the thread or
@@ -53,6 +53,7 @@ mod doorbell;
 mod driver;
 pub mod error;
 mod error_code;
+mod event;
 mod group;
 mod health;
 mod identity;
@@ -60,12 +61,15 @@ mod in_order;
 mod inbox;
 mod limits;
 mod membership;
+mod pace;
+mod partition_stream;
 mod plan;
 mod platform;
 mod position;
 #[doc(hidden)]
 pub mod probe;
 mod producer;
+mod reader;
 mod record;
 mod restart;
 #[cfg(feature = "tls")]
@@ -87,10 +91,12 @@ pub use delivery::{Acked, Delivery};
 pub use driver::runtime::Driver;
 pub use error::{
     AdminError, CloseError, ConnectError, ConsumeError, DeliveryError, ErrorCode, GroupError, OpenError,
-    Refusal, SendError, TransactionError, TrySendError,
+    PartitionError, Refusal, SendError, TransactionError, TrySendError,
 };
-pub use group::{GroupBuilder, GroupConsumer};
+pub use event::{ConsumerEvent, TopicPartition};
+pub use group::{Committer, GroupBatches, GroupBuilder, GroupConsumer};
 pub use health::{ClusterHealth, Symptom};
+pub use partition_stream::PartitionStream;
 pub use plan::OffsetReset;
 pub use position::Position;
 pub use producer::{Producer, ProducerBuilder};

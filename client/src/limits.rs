@@ -40,6 +40,31 @@ pub(crate) const MIN_PARTITION_CREDIT: usize = 16 << 10;
 /// The largest share. A credit is a `u32` on the wire, and sums of credits must not overflow it.
 pub(crate) const MAX_PARTITION_CREDIT: usize = 1 << 30;
 
+/// By how much all partitions of a consumer together may exceed its prefetch limit. Beyond that they take
+/// turns, which costs a round trip for each turn.
+pub(crate) const SPARE_PREFETCH_BYTES: usize = 8 << 20;
+/// The credit of one such turn, and how long the others wait for its first push.
+pub(crate) const TURN_BYTES: usize = 256 << 10;
+pub(crate) const TURN_WITHIN: Duration = Duration::from_millis(200);
+/// How long a task may take records before it lets other tasks run, and how many it takes at most without a
+/// look at the clock.
+pub(crate) const YIELD_AFTER: Duration = Duration::from_micros(500);
+pub(crate) const MAX_RECORDS_UNTIMED: u32 = 128;
+/// How many offsets of partitions are looked up at the same time.
+pub(crate) const OFFSETS_ASKED_AT_ONCE: usize = 64;
+/// If the end of a partition cannot be looked up, a consumer starts at the records of this time. It is longer
+/// than the default delivery time-out, so that it covers what producers have kept during the outage.
+pub(crate) const UNKNOWN_END_COVERS: Duration = Duration::from_secs(300);
+
+/// How often a member of a group commits what is processed.
+pub(crate) const DEFAULT_COMMIT_INTERVAL: Duration = Duration::from_secs(5);
+/// How long a revoked partition waits for the marks of its records.
+pub(crate) const MARKS_AWAITED_FOR: Duration = Duration::from_secs(10);
+/// How long a member waits before it reads a partition again that has failed.
+pub(crate) const FAILED_PARTITION_PAUSE: Duration = Duration::from_secs(2);
+/// How long a member takes at most to commit and leave in `close`.
+pub(crate) const MEMBER_CLOSED_WITHIN: Duration = Duration::from_secs(10);
+
 /// How long connecting and the handshake may take, per address.
 pub(crate) const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a request may wait for its reply before the connection is closed.
@@ -63,9 +88,6 @@ pub(crate) const NODES_ASKED_EVERY: Duration = Duration::from_secs(60);
 pub(crate) const NEXT_LEADER_WITHIN: Duration = Duration::from_secs(10);
 /// How long a commit, a transaction or a named producer waits for its broker (Kafka's `max.block.ms`).
 pub(crate) const COORDINATOR_WITHIN: Duration = Duration::from_secs(60);
-/// How long a commit that the application has not asked for waits for its broker. No record is returned
-/// meanwhile.
-pub(crate) const AUTO_COMMIT_WITHIN: Duration = Duration::from_millis(500);
 /// How long the client looks for a node with the newest state of the cluster, if another one has answered.
 pub(crate) const CURRENT_FOUND_WITHIN: Duration = Duration::from_millis(2_500);
 /// How long such a node gets admin requests before the client checks its state again.

@@ -1,31 +1,38 @@
-//! A member of a consumer group: what its consumer and the task that sends its heartbeats share.
+//! A member of a consumer group: what its consumer and the driver's tasks share.
 //!
 //! Invariant: the broker gives a partition to another member only when a heartbeat has shown that this one
-//! does not have it any more. So the consumer stops reading first ([`Membership::reads`]), and a heartbeat
-//! also names the partitions that the consumer may begin to read before the reply comes. Tested by
+//! does not have it any more. So a heartbeat names the partitions in the inbox, and also those that may be
+//! added to it before the reply comes. Tested by
 //! `a_member_names_what_it_may_begin_to_read`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ringlog_protocol::messages::{GroupAction, GroupPartition, GroupReply, GroupRequest};
+use ringlog_protocol::messages::{
+    GroupAction, GroupPartition, GroupReply, GroupRequest, MemberRequest, TransactionReply,
+};
 
 use crate::driver::lock::Lock;
 use crate::driver::notify::{Notified, Notify};
 use crate::error::{AdminError, ErrorCode};
-use crate::platform::random_u64;
+use crate::inbox::{Inbox, Queues, Snapshot};
+use crate::plan::MemberPlan;
+use crate::platform::{now, random_u64};
 
-/// The epoch of a heartbeat with which a member joins, or leaves.
+/// The epoch of a heartbeat with which a member joins, leaves, or leaves until its restart.
 const JOINS: i32 = 0;
 const LEAVES: i32 = -1;
+const RESTARTS: i32 = -2;
 
-/// What the consumer and the task that sends heartbeats share.
 #[derive(Debug)]
 pub(crate) struct Membership {
-    group: String,
+    pub plan: MemberPlan,
+    pub inbox: Arc<Inbox>,
+    /// One commit runs at a time, so that an earlier one does not replace a later one.
+    pub is_committing: Lock<bool>,
+    pub commit_ended: Notify,
     id: String,
-    topics: Vec<String>,
     state: Lock<State>,
     /// Notified after each heartbeat.
     heard: Notify,
@@ -36,37 +43,45 @@ pub(crate) struct Membership {
 #[derive(Debug, Default)]
 struct State {
     epoch: i32,
+    /// The topics that the member wants, in their order.
+    topics: Vec<String>,
     /// The partitions that the member may read.
-    partitions: Vec<GroupPartition>,
-    /// Grows with every change of the partitions.
-    version: u64,
-    /// The partitions that the consumer reads.
-    owned: Vec<GroupPartition>,
-    /// The broker does not know `owned` yet.
+    partitions: BTreeSet<GroupPartition>,
+    /// The broker does not know yet which partitions the member reads, or which topics it wants.
     has_changed: bool,
-    /// How often the group has given its partitions to others without asking.
-    losses: u64,
-    /// The group has refused the member for good.
-    failure: Option<AdminError>,
+    /// The broker has accepted the member once. From then on, it replaces no other one with its instance.
+    has_joined: bool,
     is_leaving: bool,
     has_left: bool,
 }
 
-impl State {
-    /// The partitions that the consumer reads, or may begin to read at any time.
-    fn claimed(&self) -> BTreeSet<GroupPartition> {
-        self.partitions.iter().chain(&self.owned).copied().collect()
+/// Offsets to store, and the transaction that they belong to, if any.
+#[derive(Debug)]
+pub(crate) struct Commit {
+    pub snapshot: Snapshot,
+    pub transaction: Option<(Arc<str>, TransactionReply)>,
+}
+
+/// A member that leaves its group when this is dropped. Without a consumer, it would keep its partitions.
+#[derive(Debug)]
+pub(crate) struct Joined(pub Arc<Membership>);
+
+impl Drop for Joined {
+    fn drop(&mut self) {
+        self.0.leave();
     }
 }
 
 impl Membership {
     /// A member that has not joined yet.
-    pub fn new(group: String, topics: Vec<String>) -> Arc<Membership> {
+    pub fn new(plan: MemberPlan, topics: Vec<String>) -> Arc<Membership> {
         Arc::new(Membership {
-            group,
+            inbox: Inbox::new(plan.reading),
+            plan,
+            is_committing: Lock::default(),
+            commit_ended: Notify::new(),
             id: format!("{:016x}{:016x}", random_u64(), random_u64()),
-            topics,
-            state: Lock::default(),
+            state: Lock::new(State { topics, ..State::default() }),
             heard: Notify::new(),
             is_urgent: Notify::new(),
         })
@@ -99,113 +114,113 @@ impl Membership {
     /// Takes the reply to a heartbeat. Returns when the next one is due.
     pub fn take(&self, answer: Result<GroupReply, AdminError>) -> Result<Duration, AdminError> {
         let mut state = self.state.lock();
-        let answer = match answer {
+        let error = match answer {
             Ok(GroupReply::Heard { epoch, heartbeat_ms, partitions }) => {
-                state.epoch = epoch;
-                if let Some(partitions) = partitions.filter(|partitions| *partitions != state.partitions) {
+                (state.epoch, state.has_joined) = (epoch, true);
+                if let Some(partitions) =
+                    partitions.map(BTreeSet::from_iter).filter(|new| *new != state.partitions)
+                {
+                    self.inbox.with(|queues| queues.revoke_all_but(&partitions, now()));
+                    self.inbox.changed.notify_all();
                     state.partitions = partitions;
-                    state.version += 1;
                 }
                 return Ok(Duration::from_millis(heartbeat_ms.into()));
             }
-            Ok(_) => Err(AdminError::BadAnswer { reason: "it is none to a heartbeat".into() }),
-            Err(error) => Err(error),
+            Ok(_) => AdminError::BadAnswer { reason: "it is none to a heartbeat".into() },
+            Err(error) => error,
         };
-        match &answer {
-            // Others may have its partitions already.
-            Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::UnknownMember => {
-                state.epoch = JOINS;
-                state.partitions.clear();
-                state.version += 1;
-                state.losses += 1;
+        let code = if let AdminError::Refused(refusal) = &error { Some(refusal.code) } else { None };
+        // Others may have its partitions already. With `GroupInUse`, another process has its instance.
+        if matches!(code, Some(ErrorCode::UnknownMember | ErrorCode::GroupInUse)) && !state.is_leaving {
+            if !std::mem::take(&mut state.partitions).is_empty() {
+                tracing::warn!(group = self.plan.group, %error, "the member has lost its partitions");
             }
-            Err(error @ AdminError::Refused(refusal))
-                if !refusal.code.is_retryable() && !refusal.is_for_next_leader() =>
-            {
-                state.failure = Some(error.clone());
-            }
+            self.inbox.with(Queues::lose_all);
+        }
+        match code {
+            Some(ErrorCode::UnknownMember) => state.epoch = JOINS,
+            _ if is_lasting(&error) => self.inbox.with(|queues| queues.refused(error.clone())),
             // The broker may not know what the consumer reads.
             _ => state.has_changed = !state.is_leaving,
         }
-        answer
+        Err(error)
     }
 
     /// The next heartbeat.
-    pub fn heartbeat(&self, client: &str) -> GroupRequest {
-        let mut state = self.state.lock();
-        let epoch = if state.is_leaving { LEAVES } else { state.epoch };
+    pub fn heartbeat(&self, client: &str) -> MemberRequest {
+        let (mut state, plan) = (self.state.lock(), &self.plan);
+        let epoch = match (state.is_leaving, &plan.instance) {
+            (false, _) => state.epoch,
+            (true, None) => LEAVES,
+            (true, Some(_)) => RESTARTS,
+        };
         state.has_changed = false;
+        let owned = self.inbox.with(|queues| queues.owned());
         let action = GroupAction::Heartbeat {
             member: self.id.clone(),
             epoch,
             client: client.to_owned(),
-            topics: (epoch == JOINS).then(|| self.topics.clone()),
+            topics: (epoch == JOINS || plan.pattern.is_some()).then(|| state.topics.clone()),
             // In each heartbeat: the reply with new partitions may have been lost.
-            owned: Some(state.claimed().into_iter().collect()),
+            owned: Some(owned.union(&state.partitions).copied().collect()),
         };
-        GroupRequest { group: self.group.clone(), action }
+        let rebalance = plan.rebalance_timeout.filter(|_| epoch == JOINS);
+        MemberRequest {
+            instance: plan.instance.clone(),
+            rebalance_ms: rebalance
+                .map_or(0, |time| u32::try_from(time.as_millis()).unwrap_or(u32::MAX).max(1)),
+            is_first: !state.has_joined,
+            ..self.request(action)
+        }
     }
 
-    // For the consumer.
+    // For the other tasks, and the consumer.
 
-    /// The group.
-    pub fn group(&self) -> &str {
-        &self.group
+    /// A request about its group.
+    pub fn request(&self, action: GroupAction) -> MemberRequest {
+        GroupRequest { group: self.plan.group.clone(), action }.into()
     }
 
-    /// The id and the epoch, for commits, and how often the partitions were lost.
-    pub fn id(&self) -> (String, i32, u64) {
-        let state = self.state.lock();
-        (self.id.clone(), state.epoch, state.losses)
+    /// The id and the epoch, for commits.
+    pub fn id(&self) -> (String, i32) {
+        (self.id.clone(), self.state.lock().epoch)
     }
 
-    /// Why the group does not take the member any more.
-    pub fn take_failure(&self) -> Option<AdminError> {
-        self.state.lock().failure.take()
+    /// The topics that it wants.
+    pub fn topics(&self) -> Vec<String> {
+        self.state.lock().topics.clone()
+    }
+
+    /// It wants these topics from now on.
+    pub fn set_topics(&self, topics: Vec<String>) {
+        if self.topics() != topics {
+            self.state.lock().topics = topics;
+            self.changed();
+        }
+    }
+
+    /// The partitions that it may read, and that are not in the inbox.
+    pub fn missing(&self) -> Vec<GroupPartition> {
+        let owned = self.inbox.with(|queues| queues.owned());
+        self.state.lock().partitions.difference(&owned).copied().collect()
+    }
+
+    /// The broker must get a heartbeat at once.
+    pub fn changed(&self) {
+        self.state.lock().has_changed = true;
+        self.is_urgent.notify_all();
     }
 
     /// Sends the next heartbeat at once, and waits for it.
     pub async fn beat_now(&self) {
-        let heard = self.heard();
+        let heard = self.heard.notified();
         self.is_urgent.notify_all();
         heard.await;
     }
 
-    /// The partitions that the consumer may read, and their version.
-    pub fn partitions(&self) -> (u64, Vec<GroupPartition>) {
-        let state = self.state.lock();
-        (state.version, state.partitions.clone())
-    }
-
-    /// The version of the partitions.
-    pub fn version(&self) -> u64 {
-        self.state.lock().version
-    }
-
-    /// The consumer reads the partitions of this version from now on, and no others. Returns false if there
-    /// is a newer version: then the broker may have given some of them to other members.
-    pub fn reads(&self, version: u64) -> bool {
-        let mut state = self.state.lock();
-        if state.version != version {
-            return false;
-        }
-        let before = state.claimed();
-        state.owned = state.partitions.clone();
-        if state.claimed() != before {
-            state.has_changed = true;
-            drop(state);
-            self.is_urgent.notify_all();
-        }
-        true
-    }
-
-    /// Resolves after the next heartbeat.
-    pub fn heard(&self) -> Notified<'_> {
-        self.heard.notified()
-    }
-
-    /// Leaves the group. [`Membership::left`] waits until the broker knows it.
+    /// Stops reading, and leaves the group. [`Membership::left`] waits until the broker knows it.
     pub fn leave(&self) {
+        self.inbox.with(Queues::close);
         self.state.lock().is_leaving = true;
         self.is_urgent.notify_all();
     }
@@ -213,7 +228,7 @@ impl Membership {
     /// Waits until the last heartbeat was sent.
     pub async fn left(&self) {
         loop {
-            let heard = self.heard();
+            let heard = self.heard.notified();
             if self.state.lock().has_left {
                 return;
             }
@@ -222,9 +237,19 @@ impl Membership {
     }
 }
 
+/// Whether the error stays when the brokers are back, so that the application must know of it.
+pub(crate) fn is_lasting(error: &AdminError) -> bool {
+    match error {
+        AdminError::Refused(refusal) => !refusal.code.is_retryable() && !refusal.is_for_next_leader(),
+        AdminError::Connect(error) => error.is_about_identity(),
+        _ => false,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::event::TopicPartition;
 
     #[test]
     fn a_member_names_what_it_may_begin_to_read() {
@@ -235,22 +260,19 @@ mod tests {
         };
         let heard =
             |partitions| GroupReply::Heard { epoch: 1, heartbeat_ms: 1, partitions: Some(partitions) };
-        let member = Membership::new("readers".to_owned(), Vec::new());
-        let named = || match member.heartbeat("client").action {
+        let member = Membership::new(MemberPlan::of("readers"), Vec::new());
+        let named = || match member.heartbeat("client").request.action {
             GroupAction::Heartbeat { owned, .. } => owned.expect("a heartbeat names the partitions"),
             other => panic!("{other:?}"),
         };
         member.take(Ok(heard(given(&[0, 1])))).expect("it is a member");
-        let (earlier, _) = member.partitions();
         assert_eq!(named(), given(&[0, 1]), "the consumer may begin to read them at any time");
 
         member.take(Ok(heard(given(&[0])))).expect("it is a member");
-        assert_eq!(named(), given(&[0]));
-        assert!(!member.reads(earlier), "another member may have partition 1 now");
+        assert_eq!((named(), member.missing()), (given(&[0]), given(&[0])));
 
-        let (version, _) = member.partitions();
-        assert!(member.reads(version));
+        member.inbox.with(|queues| queues.add(TopicPartition::new("orders", 0), 1, None));
         member.take(Ok(heard(given(&[2])))).expect("it is a member");
-        assert_eq!(named(), given(&[0, 2]), "the consumer still reads partition 0");
+        assert_eq!(named(), given(&[0, 2]), "the consumer has not given partition 0 back");
     }
 }

@@ -1,8 +1,12 @@
-//! What a consumer reads, and where it continues if the next offset does not exist.
+//! What a consumer or a member of a group reads, and where it continues if the next offset does not exist.
 
+use std::time::Duration;
+
+use regex_lite::Regex;
 use ringlog_protocol::messages::Position;
 
-use crate::inbox::Reading;
+use crate::inbox::{Commits, Reading};
+use crate::limits::DEFAULT_COMMIT_INTERVAL;
 
 /// Where a consumer continues when its next offset is not in the log (Kafka's `auto.offset.reset`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -28,6 +32,44 @@ pub(crate) struct ConsumerPlan {
     pub reset: OffsetReset,
     /// Where individual partitions start, if not at `from`.
     pub offsets: Vec<(u32, i64)>,
-    pub prefetch_bytes: usize,
     pub reading: Reading,
+}
+
+/// What a member of a group reads.
+#[derive(Clone, Debug)]
+pub(crate) struct MemberPlan {
+    pub group: String,
+    pub topics: Vec<String>,
+    /// It also reads the topics whose whole names match.
+    pub pattern: Option<Regex>,
+    /// Where it starts in partitions without a committed offset.
+    pub from: Position,
+    pub reset: OffsetReset,
+    /// The name that it keeps over restarts.
+    pub instance: Option<String>,
+    pub rebalance_timeout: Option<Duration>,
+    pub commit_interval: Duration,
+    pub reading: Reading,
+}
+
+impl MemberPlan {
+    /// The defaults.
+    pub fn of(group: &str) -> MemberPlan {
+        MemberPlan {
+            group: group.to_owned(),
+            topics: Vec::new(),
+            pattern: None,
+            from: Position::Begin,
+            reset: OffsetReset::Earliest,
+            instance: None,
+            rebalance_timeout: None,
+            commit_interval: DEFAULT_COMMIT_INTERVAL,
+            reading: Reading { commits: Some(Commits::default()), ..Reading::default() },
+        }
+    }
+
+    /// How it commits.
+    pub fn commits(&self) -> Commits {
+        self.reading.commits.unwrap_or_default()
+    }
 }

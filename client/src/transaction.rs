@@ -10,7 +10,7 @@ use ringlog_protocol::messages::{TransactionAction, TransactionReply, Transactio
 use crate::command::{Command, CommandSender};
 use crate::delivery::Delivery;
 use crate::error::{AdminError, TransactionError};
-use crate::group::GroupConsumer;
+use crate::group::{GroupConsumer, Rewind};
 use crate::identity::{Identity, OpenTransaction};
 use crate::producer::{Producer, ProducerBuilder};
 use crate::record::Record;
@@ -45,7 +45,14 @@ impl TransactionBuilder {
         let Self { commands, id, timeout } = self;
         let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
         let stamp = transact(&commands, &id, TransactionAction::Begin { timeout_ms }).await?;
-        Ok(Transaction { commands, id, stamp, producers: BTreeMap::new(), is_open: false })
+        Ok(Transaction {
+            commands,
+            id,
+            stamp,
+            producers: BTreeMap::new(),
+            consumers: Vec::new(),
+            is_open: false,
+        })
     }
 }
 
@@ -63,6 +70,8 @@ pub struct Transaction {
     stamp: TransactionReply,
     /// By topic.
     producers: BTreeMap<Arc<str>, Producer>,
+    /// The consumers whose offsets it has.
+    consumers: Vec<Rewind>,
     /// It has records or offsets. Without them, the broker does not know of it.
     is_open: bool,
 }
@@ -93,11 +102,9 @@ impl Transaction {
     /// If the group has given partitions of this consumer to others, abort the transaction: they read the
     /// same records.
     pub async fn commit_offsets(&mut self, consumer: &mut GroupConsumer) -> Result<(), TransactionError> {
-        self.is_open |= consumer.has_new_offsets();
-        match consumer.commit_in(&self.id, self.stamp).await? {
-            true => Ok(()),
-            false => Err(TransactionError::PartitionsLost),
-        }
+        let commit = consumer.offsets_for((Arc::clone(&self.id), self.stamp), &mut self.consumers)?;
+        self.is_open |= !commit.snapshot.offsets.is_empty();
+        consumer.commit_in_transaction(commit).await
     }
 
     /// Makes all records and offsets of the transaction visible. When this returns, they are.
@@ -114,7 +121,8 @@ impl Transaction {
         if failed == 0 { Ok(()) } else { Err(TransactionError::Aborted { failed }) }
     }
 
-    /// Gives all records and offsets of the transaction up. A consumer whose offsets it has must
+    /// Gives all records and offsets of the transaction up. A consumer whose offsets it has reads again from
+    /// its last commit. One whose records were used without `commit_offsets` must
     /// [`rewind`](GroupConsumer::rewind).
     pub async fn abort(&mut self) -> Result<(), AdminError> {
         self.end(false).await
@@ -129,6 +137,7 @@ impl Transaction {
         // From now on, the broker refuses what is still on its way.
         self.stamp = transact(&self.commands, &self.id, end).await?;
         self.producers.clear();
+        self.consumers.drain(..).for_each(|consumer| consumer.ended(is_commit));
         self.is_open = false;
         Ok(())
     }

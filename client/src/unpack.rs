@@ -11,20 +11,20 @@ use ringlog_protocol::limits::{
 };
 
 use crate::error::ConsumeError;
-use crate::inbox::{Inbox, Taken};
+use crate::inbox::Taken;
 use crate::record::{ConsumedBatch, ConsumedRecord, Header};
 
 /// The wanted records of a batch.
-pub(crate) fn unpack(inbox: &Inbox, taken: &Taken) -> Result<ConsumedBatch, ConsumeError> {
+pub(crate) fn unpack(check_crc: bool, taken: &Taken) -> Result<ConsumedBatch, ConsumeError> {
     let header = &taken.received.header;
     let bad = |reason: String| ConsumeError::BadBatch {
-        partition: taken.partition,
+        partition: taken.name.partition,
         offset: header.base_offset,
         last_offset: Some(header.last_offset()),
         reason: Arc::from(reason),
     };
     let mut batch = ConsumedBatch {
-        partition: taken.partition,
+        partition: taken.name.partition,
         base_offset: header.base_offset,
         next_offset: header.next_offset(),
         records: Vec::new(),
@@ -32,7 +32,7 @@ pub(crate) fn unpack(inbox: &Inbox, taken: &Taken) -> Result<ConsumedBatch, Cons
     if header.is_control() {
         return Ok(batch);
     }
-    if inbox.reading.check_crc {
+    if check_crc {
         verify_crc(header, &taken.received.bytes).map_err(|error| bad(error.to_string()))?;
     }
     let section = section(header, &taken.received.bytes).map_err(bad)?;
@@ -48,8 +48,8 @@ pub(crate) fn unpack(inbox: &Inbox, taken: &Taken) -> Result<ConsumedBatch, Cons
             let headers = headers(&section, &record, &mut budget).map_err(bad)?;
             let slice = |bytes: &[u8]| section.slice_ref(bytes);
             batch.records.push(ConsumedRecord {
-                topic: Arc::clone(&inbox.topic),
-                partition: taken.partition,
+                topic: Arc::clone(&taken.name.topic),
+                partition: taken.name.partition,
                 offset,
                 timestamp_ms,
                 key: record.key.map(slice),

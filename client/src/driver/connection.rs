@@ -15,7 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_protocol::messages::{Hello, Opened, Position, Welcome};
-use ringlog_protocol::{Ack, Body, Kind, PAUSES_VERSION, messages};
+use ringlog_protocol::{Ack, Body, Kind, MEMBERS_VERSION, messages};
 
 use super::config::DriverConfig;
 use super::lock::Lock;
@@ -25,7 +25,7 @@ use super::notify::Notify;
 use super::runtime::tls::TlsTransport;
 use super::runtime::{Ended, Runtime, Transport};
 use crate::connection::Connections;
-use crate::error::{AdminError, ConnectError, Refusal, TLS_FAILED};
+use crate::error::{AdminError, ConnectError, ErrorCode, Refusal, TLS_FAILED};
 use crate::identity::OpenTransaction;
 use crate::limits;
 use crate::platform::marks::reached;
@@ -48,7 +48,7 @@ pub(crate) trait BatchSender: Send + Sync {
 /// Receives the batches of one subscription.
 pub(crate) trait BatchReceiver: Send + Sync {
     /// Takes the batches of one push.
-    fn deliver(&self, payload: &Bytes);
+    fn deliver(&self, payload: &Bytes, high_watermark: i64);
     /// The broker has ended the subscription.
     fn refuse(&self, refusal: Refusal);
     /// The connection has ended.
@@ -140,7 +140,7 @@ impl Connection {
     ) -> Result<Arc<Self>, ConnectError> {
         let credentials = config.has_login().then(Vec::new);
         let hello =
-            Hello { version_max: PAUSES_VERSION, credentials, ..Hello::new(&config.client_id, shard) };
+            Hello { version_max: MEMBERS_VERSION, credentials, ..Hello::new(&config.client_id, shard) };
         let session = Session::new(&hello, config.request_timeout, now()).map_err(|error| {
             ConnectError::NotABroker { address: Arc::clone(name), reason: error.to_string().into() }
         })?;
@@ -285,6 +285,19 @@ impl Connection {
             .map_err(|error| RequestError::Invalid(error.to_string().into()))?;
         self.output.notify_all();
         answer.recv_async().await.unwrap_or(Err(RequestError::Lost { sent: true }))
+    }
+
+    /// Asks about a group. An earlier broker gets the request without what a member adds to it.
+    pub async fn ask_group(&self, ask: &messages::MemberRequest) -> Result<Reply, RequestError> {
+        if self.welcome().version >= MEMBERS_VERSION {
+            return self.ask(Kind::Group, 0, ask).await;
+        }
+        if ask.instance.is_some() || ask.rebalance_ms > 0 {
+            let message = "it is too old for `instance_id` and `rebalance_timeout`; upgrade it".into();
+            let code = ErrorCode::UnsupportedVersion;
+            return Err(RequestError::Refused(Refusal { code, retryable: false, message }));
+        }
+        self.ask(Kind::Group, 0, &ask.request).await
     }
 
     /// Opens a partition and returns its handle.
@@ -440,9 +453,9 @@ impl Connection {
                 Some(Event::Refused { token, refusal }) => {
                     token.answer(Err(RequestError::Refused(refusal)), senders);
                 }
-                Some(Event::Delivery { subscription, payload, .. }) => {
+                Some(Event::Delivery { subscription, payload, high_watermark }) => {
                     let receiver = self.subscriptions.lock().get(&subscription).cloned();
-                    receiver.inspect(|receiver| receiver.deliver(&payload));
+                    receiver.inspect(|receiver| receiver.deliver(&payload, high_watermark));
                 }
                 Some(Event::SubscriptionEnded { subscription, refusal }) => {
                     let receiver = self.subscriptions.lock().remove(&subscription);

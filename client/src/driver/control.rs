@@ -97,7 +97,7 @@ async fn groups_now(pool: &Arc<Pool>) -> Result<Vec<(String, String)>, AdminErro
     pool.refresh(Vec::new()).await?;
     for node in cluster(pool, None).await?.nodes.into_iter().filter(|node| node.is_running) {
         let connection = pool.connection(Some(NodeShard { node: node.node, shard: 0 })).await?;
-        match connection.ask(Kind::Group, 0, &request).await? {
+        match connection.ask_group(&request.clone().into()).await? {
             Reply::Group(GroupReply::Listed { groups: found }) => groups.extend(found),
             other => return Err(unexpected_reply(&other).into()),
         }

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ringlog_protocol::Kind;
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, partition_of};
-use ringlog_protocol::messages::{GroupReply, GroupRequest, TransactionReply, TransactionRequest};
-use ringlog_protocol::{Body, Kind};
+use ringlog_protocol::messages::{GroupReply, MemberRequest, TransactionReply, TransactionRequest};
 
-use super::connection::{Connection, unexpected_reply};
+use super::connection::{Connection, RequestError, unexpected_reply};
 use super::next_leader::{NextLeader, is_temporary};
 use super::pool::Pool;
 use crate::error::AdminError;
@@ -18,11 +18,12 @@ use crate::session::Reply;
 /// false: a commit that the application has given up must not arrive after a later one.
 pub(crate) async fn ask_group(
     pool: &Arc<Pool>,
-    request: &GroupRequest,
+    request: &MemberRequest,
     patience: Duration,
     is_wanted: impl Fn() -> bool,
 ) -> Result<GroupReply, AdminError> {
-    match ask(pool, (GROUPS_TOPIC, &request.group), (Kind::Group, request), patience, is_wanted).await? {
+    let send = |connection: Arc<Connection>| async move { connection.ask_group(request).await };
+    match ask(pool, (GROUPS_TOPIC, &request.request.group), send, patience, is_wanted).await? {
         Reply::Group(reply) => Ok(reply),
         other => Err(unexpected_reply(&other).into()),
     }
@@ -34,7 +35,9 @@ pub(crate) async fn transact(
     request: &TransactionRequest,
 ) -> Result<TransactionReply, AdminError> {
     let log = (TRANSACTIONS_TOPIC, request.id.as_str());
-    match ask(pool, log, (Kind::Transaction, request), COORDINATOR_WITHIN, || true).await? {
+    let send =
+        |connection: Arc<Connection>| async move { connection.ask(Kind::Transaction, 0, request).await };
+    match ask(pool, log, send, COORDINATOR_WITHIN, || true).await? {
         Reply::Transaction(reply) => Ok(reply),
         other => Err(unexpected_reply(&other).into()),
     }
@@ -42,10 +45,10 @@ pub(crate) async fn transact(
 
 /// Asks the broker that has the log for a name. If it has failed, this waits for the next one. Such requests
 /// may be repeated.
-async fn ask<B: Body>(
+async fn ask<F: Future<Output = Result<Reply, RequestError>>>(
     pool: &Arc<Pool>,
     (log, name): (&str, &str),
-    (kind, request): (Kind, &B),
+    send: impl Fn(Arc<Connection>) -> F,
     patience: Duration,
     is_wanted: impl Fn() -> bool,
 ) -> Result<Reply, AdminError> {
@@ -56,7 +59,10 @@ async fn ask<B: Body>(
             return Err(AdminError::OutcomeUnknown);
         }
         let node = found.as_ref().ok().map(|connection| connection.shard().node);
-        let answer = async { Ok(found?.ask(kind, 0, request).await?) }.await;
+        let answer = match found {
+            Ok(connection) => send(connection).await.map_err(AdminError::from),
+            Err(error) => Err(error),
+        };
         if !answer.as_ref().is_err_and(|error| is_temporary(pool, error)) {
             return answer;
         }

@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ringlog_protocol::messages::{Position, TopicMetadata};
+use ringlog_protocol::messages::TopicMetadata;
 
-use super::subscription::Subscription;
-use super::{ConsumerEntry, EndpointEntry, Engine, ProducerEntry};
+use super::consumers::ConsumerEntry;
+use super::{EndpointEntry, Engine, ProducerEntry};
 use crate::limits::{TOPIC_KNOWN_WITHIN, TOPICS_CHECKED_EVERY};
 
 /// A topic with so many partitions is looked up half as often as a small one, because its metadata is larger.
@@ -44,8 +44,8 @@ impl Engine {
                 EndpointEntry::Producer(producer) if producer.can_grow() => {
                     (&producer.shared.topic, producer.senders.len())
                 }
-                EndpointEntry::Consumer(consumer) if consumer.reset.is_some() => {
-                    (&consumer.shared.topic, consumer.subscriptions.len())
+                EndpointEntry::Consumer(ConsumerEntry { next: Some(next), .. }) => {
+                    (&next.name.topic, next.name.partition as usize)
                 }
                 _ => continue,
             };
@@ -69,23 +69,9 @@ impl Engine {
                     producer.senders.resize_with(count, || None);
                     producer.shared.grow(count as u32);
                 }
-                EndpointEntry::Consumer(consumer) if consumer.shared.topic_id == topic.id => {
-                    self.read_more(consumer, count);
-                }
+                EndpointEntry::Consumer(consumer) => consumer.read_more(&self.pool, topic),
                 _ => {}
             }
-        }
-    }
-
-    /// Reads added partitions from their beginning: the consumer was there before their first record.
-    fn read_more(&self, consumer: &mut ConsumerEntry, count: usize) {
-        let ConsumerEntry { shared, subscriptions, reset: Some(reset), .. } = consumer else { return };
-        for partition in subscriptions.len()..count {
-            let Some(place) = shared.add(partition as u32) else { return };
-            let shared = Arc::clone(shared);
-            let added = Subscription::new(shared, place, partition as u32, Position::Begin, *reset);
-            subscriptions.push(Arc::clone(&added));
-            self.runtime.spawn(added.run(Arc::clone(&self.pool)));
         }
     }
 }

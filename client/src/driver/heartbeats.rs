@@ -10,15 +10,10 @@ use crate::limits::{BACKOFF_MAX, NEXT_LEADER_WITHIN};
 use crate::membership::Membership;
 
 /// Joins a group, and sends heartbeats until the member leaves.
-pub(crate) async fn join(
-    pool: &Arc<Pool>,
-    group: String,
-    topics: Vec<String>,
-) -> Result<Arc<Membership>, AdminError> {
-    let member = Membership::new(group, topics);
-    let pause = beat(pool, &member).await?;
-    pool.runtime.spawn(attend(Arc::clone(pool), Arc::clone(&member), pause));
-    Ok(member)
+pub(crate) async fn join(pool: &Arc<Pool>, member: &Arc<Membership>) -> Result<(), AdminError> {
+    let pause = beat(pool, member).await?;
+    pool.runtime.spawn(attend(Arc::clone(pool), Arc::clone(member), pause));
+    Ok(())
 }
 
 async fn attend(pool: Arc<Pool>, member: Arc<Membership>, mut pause: Duration) {

@@ -11,9 +11,12 @@
 //! task, and share one of its timers (`timers`). For each connection, an I/O task moves bytes between a
 //! socket and a `Connection`.
 
+mod assignment;
 mod backoff;
+mod commits;
 pub(crate) mod config;
 mod connection;
+mod consumers;
 mod control;
 mod coordinators;
 mod current;
@@ -23,6 +26,7 @@ mod known_topic;
 pub(crate) mod lock;
 #[cfg(feature = "tls")]
 mod login;
+mod members;
 mod named;
 mod next_leader;
 mod node_shard;
@@ -45,25 +49,25 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use ringlog_protocol::limits::DEFAULT_MAX_BATCH_BYTES;
-use ringlog_protocol::messages::{Position, TopicMetadata};
+use ringlog_protocol::messages::TopicMetadata;
 
 use crate::accumulator::{Accumulator, ProducerSettings};
 use crate::command::{Command, CommandReceiver, CommandSender, Endpoint};
 use crate::doorbell::{Bell, Doorbell, EndpointId};
-use crate::error::{ConnectError, OpenError};
+use crate::error::{AdminError, ConnectError, ErrorCode, OpenError, Refusal};
 use crate::inbox::Inbox;
 use crate::limits;
-use crate::plan::{ConsumerPlan, OffsetReset};
+use crate::membership::Joined;
+use crate::plan::{ConsumerPlan, MemberPlan};
 use crate::statistics::Counters;
 use config::DriverConfig;
-use connection::BatchReceiver;
+use consumers::ConsumerEntry;
 use lock::Lock;
 use next_leader::{NextLeader, is_temporary};
 use notify::Notify;
 use partition_sender::PartitionSender;
 use pool::Pool;
 use runtime::{Driver, Runtime, Task};
-use subscription::Subscription;
 
 /// Starts a driver. It ends when the last clone of the returned sender is dropped.
 pub(crate) fn start(
@@ -109,15 +113,6 @@ struct ProducerEntry {
     /// By partition; each is created when it is first needed.
     senders: Vec<Option<(Arc<PartitionSender>, Task)>>,
     retiring: bool,
-}
-
-struct ConsumerEntry {
-    shared: Arc<Inbox>,
-    subscriptions: Vec<Arc<Subscription>>,
-    /// For a consumer of all partitions: what a subscription does when its next offset is not in the log.
-    reset: Option<OffsetReset>,
-    /// Empty between calls; kept for its memory.
-    roomy: Vec<usize>,
 }
 
 impl Engine {
@@ -178,16 +173,20 @@ impl Engine {
                 drop(reply.send(control::change_cluster(pool, &change).await));
             }
             Command::Group { ask, patience, reply } => {
-                let answer = coordinators::ask_group(pool, &ask, patience, || !reply.is_disconnected()).await;
+                let answer =
+                    coordinators::ask_group(pool, &ask.into(), patience, || !reply.is_disconnected()).await;
                 drop(reply.send(answer));
             }
             Command::Groups { reply } => drop(reply.send(control::groups(pool).await)),
-            Command::JoinGroup { group, topics, reply } => {
-                let joined = heartbeats::join(pool, group, topics).await;
-                // The application has given up. A member without a consumer would keep its partitions.
-                if let Err(flume::SendError(Ok(member))) = reply.send(joined) {
-                    member.leave();
-                }
+            Command::JoinGroup { plan, commands, reply } => drop(reply.send(self.join(plan, commands).await)),
+            Command::Commit { member, commit, reply } => {
+                let is_wanted = || !reply.is_disconnected();
+                let stored =
+                    commits::commit(pool, &member, commit, limits::COORDINATOR_WITHIN, is_wanted).await;
+                drop(reply.send(stored));
+            }
+            Command::LeaveGroup { member, deadline, awaits_marks, reply } => {
+                drop(reply.send(members::leave(pool, &member, deadline, awaits_marks).await));
             }
             Command::Replicas { node, topic_id, reply } => {
                 drop(reply.send(control::replicas(pool, node, topic_id).await));
@@ -262,42 +261,34 @@ impl Engine {
         topic: Arc<str>,
         plan: ConsumerPlan,
         commands: CommandSender,
+    ) -> Result<(Endpoint<Inbox>, u64), OpenError> {
+        let checked = consumers::Checked::of(&self.pool, topic, plan).await?;
+        let endpoint = self.register_consumer(checked.entry(), commands)?;
+        Ok((endpoint, checked.start(&self.pool).await))
+    }
+
+    async fn join(
+        &self,
+        plan: MemberPlan,
+        commands: CommandSender,
+    ) -> Result<(Endpoint<Inbox>, Joined), AdminError> {
+        let joined = members::enter(&self.pool, plan).await?;
+        let entry = ConsumerEntry { inbox: Arc::clone(&joined.0.inbox), next: None };
+        let endpoint = self.register_consumer(entry, commands).map_err(|error| Refusal {
+            code: ErrorCode::Overloaded,
+            retryable: false,
+            message: error.to_string().into(),
+        })?;
+        Ok((endpoint, joined))
+    }
+
+    fn register_consumer(
+        &self,
+        entry: ConsumerEntry,
+        commands: CommandSender,
     ) -> Result<Endpoint<Inbox>, OpenError> {
-        let known = self.pool.fresh_topic(&topic).await?;
-        if plan.topic_id.is_some_and(|wanted| wanted != known.id) {
-            return Err(OpenError::TopicRecreated { topic });
-        }
-        let there = known.partitions.len() as u32;
-        let reset = plan.partitions.is_none().then_some(plan.reset);
-        let wanted = plan.partitions.unwrap_or_else(|| (0..there).collect());
-        let named = wanted.iter().copied().chain(plan.offsets.iter().map(|(partition, _)| *partition));
-        if let Some(partition) = named.into_iter().find(|partition| *partition >= there) {
-            return Err(OpenError::UnknownPartition { topic, partition, partitions: there });
-        }
-        let share = plan.prefetch_bytes / wanted.len().max(1);
-        let credit = share.clamp(limits::MIN_PARTITION_CREDIT, limits::MAX_PARTITION_CREDIT);
-        let shared = Inbox::new(topic, known.id, &wanted, credit, plan.reading);
-        let offsets: BTreeMap<u32, i64> = plan.offsets.into_iter().collect();
-        let subscriptions: Vec<_> = wanted
-            .iter()
-            .enumerate()
-            .map(|(place, partition)| {
-                let from = offsets.get(partition).map_or(plan.from, |offset| Position::Offset(*offset));
-                Subscription::new(Arc::clone(&shared), place, *partition, from, plan.reset)
-            })
-            .collect();
-        let consumer = ConsumerEntry {
-            shared: Arc::clone(&shared),
-            subscriptions: subscriptions.clone(),
-            reset,
-            roomy: Vec::new(),
-        };
-        let id = self.register(|_| EndpointEntry::Consumer(consumer))?;
-        for subscription in subscriptions {
-            // The task ends by itself when the consumer is dropped.
-            self.runtime.spawn(subscription.run(Arc::clone(&self.pool)));
-        }
-        Ok(Endpoint { id, commands, shared })
+        let shared = Arc::clone(&entry.inbox);
+        Ok(Endpoint { id: self.register(|_| EndpointEntry::Consumer(entry))?, commands, shared })
     }
 
     fn register(&self, endpoint: impl FnOnce(EndpointId) -> EndpointEntry) -> Result<EndpointId, OpenError> {
@@ -337,16 +328,10 @@ impl Engine {
                     self.retire_orphan(id, producer);
                 }
             }
-            Some(EndpointEntry::Consumer(consumer)) => {
-                let closed = consumer.shared.answer(&mut consumer.roomy);
-                for place in consumer.roomy.drain(..) {
-                    consumer.subscriptions[place].wake();
-                }
-                if closed {
-                    consumer.subscriptions.iter().for_each(|subscription| subscription.wake());
-                    endpoints.remove(&id);
-                    self.removed.notify_all();
-                }
+            // A consumer rings only when it is dropped.
+            Some(EndpointEntry::Consumer(_)) => {
+                endpoints.remove(&id);
+                self.removed.notify_all();
             }
             // An endpoint that was closed and is then dropped rings once more.
             None => {}
@@ -400,12 +385,6 @@ impl ProducerEntry {
 impl Drop for ProducerEntry {
     fn drop(&mut self) {
         self.senders.iter().flatten().for_each(|(sender, _)| sender.abandon());
-        self.shared.abandon();
-    }
-}
-
-impl Drop for ConsumerEntry {
-    fn drop(&mut self) {
         self.shared.abandon();
     }
 }

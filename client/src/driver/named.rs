@@ -12,8 +12,9 @@ use super::connection::{Connection, RequestError, unexpected_reply};
 use super::next_leader::{NextLeader, is_temporary};
 use super::pool::Pool;
 use crate::error::{AdminError, ErrorCode};
+use crate::event::TopicPartition;
 use crate::identity::{Identity, NamedStart};
-use crate::inbox::{Inbox, Reading, Received, Taken};
+use crate::inbox::{Received, Round, Taken};
 use crate::limits::COORDINATOR_WITHIN;
 use crate::record::ConsumedRecord;
 use crate::session::Reply;
@@ -126,6 +127,10 @@ async fn last_written_now(
 ) -> Result<Vec<ConsumedRecord>, AdminError> {
     let (_, connection) = pool.route(topic, partition).await?;
     let (handle, opened) = connection.open_partition(topic, partition).await?;
+    if opened.topic_id != topic_id {
+        connection.close_partition(handle);
+        return Err(AdminError::TopicRecreated { topic: Arc::clone(topic) });
+    }
     let found = async {
         let mut end = start.offset;
         for records in LAST_RECORDS {
@@ -141,10 +146,10 @@ async fn last_written_now(
     let found = found.await;
     connection.close_partition(handle);
     let Some(received) = found? else { return Ok(Vec::new()) };
-    let inbox = Inbox::new(Arc::clone(topic), topic_id, &[partition], 0, Reading::default());
+    let name = TopicPartition::new(Arc::clone(topic), partition);
     let (wanted, last) = (received.header.base_offset, received.header.last_offset());
-    let taken = Taken { place: 0, partition, received, wanted, not_before_ms: None, ring: false };
-    let mut records = unpack(&inbox, &taken).map(|batch| batch.records).unwrap_or_default();
+    let taken = Taken { round: Round::default(), name, received, wanted, not_before_ms: None };
+    let mut records = unpack(true, &taken).map(|batch| batch.records).unwrap_or_default();
     // Compaction leaves gaps.
     let in_a_row = records.iter().rev().zip(0..).take_while(|(one, back)| one.offset == last - back).count();
     Ok(records.split_off(records.len() - in_a_row))

@@ -6,7 +6,8 @@
 //!   and without a repeated record.
 //! - Records come only from the topic that the consumer was built for, and never from a new topic with the
 //!   same name.
-//! - Credit left plus bytes in the inbox is at most the partition's share plus one push.
+//! - Credit left plus bytes in the inbox is at most the partition's share plus one push. If the inbox has no
+//!   room for a push, it is dropped and asked for again.
 //!
 //! If a topic acknowledges in memory, a crash of its broker can lose records that this consumer has received,
 //! and other records can then get their offsets. An unclean election in a cluster can do the same. So before
@@ -24,20 +25,33 @@ use super::connection::{BatchReceiver, Connection, RequestError, unexpected_repl
 use super::lock::Lock;
 use super::notify::Notify;
 use super::pool::Pool;
-use crate::error::{AdminError, ConsumeError, ErrorCode, Refusal};
-use crate::inbox::{Inbox, Received};
-use crate::limits::NEXT_LEADER_WITHIN;
+use crate::error::{AdminError, ConnectError, ConsumeError, ErrorCode, Refusal};
+use crate::event::TopicPartition;
+use crate::inbox::{Inbox, Pushed, QueueId, Received, Round, Start};
+use crate::limits::{FAILED_PARTITION_PAUSE, NEXT_LEADER_WITHIN, TURN_BYTES, TURN_WITHIN};
 use crate::plan::OffsetReset;
 use crate::platform::marks::{mutant, reached};
 use crate::platform::{Instant, now};
 use crate::session::Reply;
 
-pub(crate) struct Subscription {
+/// A partition, and the consumer that reads it.
+#[derive(Clone)]
+pub(super) struct Source {
+    pub inbox: Arc<Inbox>,
+    pub name: TopicPartition,
+    pub topic_id: u64,
+    pub reset: OffsetReset,
+}
+
+/// One round of a queue.
+struct Subscription {
     inbox: Arc<Inbox>,
-    place: usize,
+    topic: Arc<str>,
+    topic_id: u64,
     partition: u32,
     reset: OffsetReset,
-    changed: Notify,
+    round: Round,
+    changed: Arc<Notify>,
     state: Lock<State>,
 }
 
@@ -51,23 +65,27 @@ struct State {
     bad: Option<ConsumeError>,
     /// Since when leaders have been unable to read the next batch.
     unreadable_since: Option<Instant>,
+    /// The inbox had no room for a push. Later ones are dropped too, until the next subscription.
+    has_no_room: bool,
 }
 
 /// Why a subscription ended.
 enum Stop {
     /// The connection or the leader is lost: subscribe again.
     Retry(Retry),
-    /// The consumer was dropped, or has stopped reading this partition.
+    /// The round has ended.
     Unwanted,
+    /// Other partitions need the memory: subscribe again in turn.
+    NoRoom,
     Failed(ConsumeError),
 }
 
 impl BatchReceiver for Subscription {
     /// Takes the batches of one push.
-    fn deliver(&self, payload: &Bytes) {
+    fn deliver(&self, payload: &Bytes, high_watermark: i64) {
         let mut state = self.state.lock();
-        if state.bad.is_some() {
-            // Batches after an unreadable one are not delivered.
+        if state.bad.is_some() || state.has_no_room {
+            // Batches after an unreadable or a dropped one are not delivered.
             return;
         }
         let expected = match state.next {
@@ -75,13 +93,12 @@ impl BatchReceiver for Subscription {
             _ => 0,
         };
         let mut batches = Vec::new();
-        let mut next = expected;
+        let (mut next, mut newest) = (expected, state.last);
         for batch in split_batches(payload) {
             match batch {
                 Ok((header, bytes)) => {
                     let last = header.base_offset + i64::from(header.last_offset_delta);
-                    let read_before =
-                        state.last.as_ref().filter(|_| header.base_offset < next && last >= next);
+                    let read_before = newest.as_ref().filter(|_| header.base_offset < next && last >= next);
                     if let Some(before) = read_before {
                         // A batch never changes its first and last offset, so this one replaced others after
                         // a crash.
@@ -91,7 +108,7 @@ impl BatchReceiver for Subscription {
                     }
                     if last >= next {
                         batches.push(Received { header, bytes: payload.slice_ref(bytes) });
-                        state.last = Some(header);
+                        newest = Some(header);
                         next = last + 1;
                     }
                 }
@@ -103,12 +120,21 @@ impl BatchReceiver for Subscription {
         }
         if !batches.is_empty() {
             assert!(next > expected, "the next offset only grows");
-            (state.next, state.unreadable_since) = (Position::Offset(next), None);
+            let pushed = self.inbox.with(|queues| {
+                let pushed = queues.push(self.round, batches, expected);
+                if pushed == Pushed::Taken && next >= high_watermark {
+                    queues.reached_end(self.round, next);
+                }
+                pushed
+            });
+            match pushed {
+                Pushed::Taken => {
+                    (state.next, state.last, state.unreadable_since) = (Position::Offset(next), newest, None)
+                }
+                Pushed::NoRoom => (state.has_no_room, state.bad) = (true, None),
+            }
         }
-        let failed = state.bad.is_some();
-        drop(state);
-        self.inbox.push(self.place, batches);
-        if failed {
+        if state.bad.is_some() || state.has_no_room {
             self.changed.notify_all();
         }
     }
@@ -125,64 +151,104 @@ impl BatchReceiver for Subscription {
     }
 }
 
-impl Subscription {
-    pub fn new(
-        inbox: Arc<Inbox>,
-        place: usize,
-        partition: u32,
-        from: Position,
-        reset: OffsetReset,
-    ) -> Arc<Self> {
-        match from {
-            Position::Offset(offset) => inbox.begin_at(place, offset, None),
-            Position::Time(time_ms) => inbox.begin_at(place, 0, Some(time_ms)),
-            Position::Begin | Position::End => {}
-        }
-        let state =
-            Lock::new(State { next: from, last: None, refused: None, bad: None, unreadable_since: None });
-        Arc::new(Self { inbox, place, partition, reset, changed: Notify::new(), state })
+impl Source {
+    /// Adds the partition to the inbox, and receives for it until the inbox does not have it any more.
+    /// Without `from`, it waits for the offset of its group.
+    pub fn read(self, pool: &Arc<Pool>, from: Option<Position>) -> QueueId {
+        let (id, changed) = self.inbox.with(|queues| queues.add(self.name.clone(), self.topic_id, from));
+        pool.runtime.spawn(self.run_rounds(Arc::clone(pool), id, changed));
+        id
     }
 
-    /// Runs until the consumer is dropped or the partition fails.
-    pub async fn run(self: Arc<Self>, pool: Arc<Pool>) {
+    async fn run_rounds(self, pool: Arc<Pool>, id: QueueId, changed: Arc<Notify>) {
+        let mut last = None;
+        loop {
+            let later = changed.notified();
+            match self.inbox.with(|queues| queues.start(id, last)) {
+                Start::At { round, position, is_retry } => {
+                    last = Some(round);
+                    if is_retry {
+                        let _ = pool.runtime.timeout(FAILED_PARTITION_PAUSE, later).await;
+                    }
+                    // A queue that waits has a small task.
+                    Box::pin(Subscription::new(&self, round, position, &changed).run(&pool)).await;
+                }
+                Start::Later => later.await,
+                Start::Never => return,
+            }
+        }
+    }
+}
+
+impl Subscription {
+    fn new(source: &Source, round: Round, from: Position, changed: &Arc<Notify>) -> Arc<Self> {
+        let Source { inbox, name: TopicPartition { topic, partition }, topic_id, reset } = source.clone();
+        let (refused, bad, unreadable_since) = (None, None, None);
+        let state =
+            Lock::new(State { next: from, last: None, refused, bad, unreadable_since, has_no_room: false });
+        Arc::new(Self {
+            inbox,
+            topic,
+            topic_id,
+            partition,
+            reset,
+            round,
+            changed: Arc::clone(changed),
+            state,
+        })
+    }
+
+    /// Runs until the round ends or the partition fails.
+    async fn run(self: Arc<Self>, pool: &Arc<Pool>) {
         let mut backoff = Backoff::default();
         loop {
-            match self.serve(&pool, &mut backoff).await {
-                Stop::Retry(Retry::Now) => {}
+            match self.serve(pool, &mut backoff).await {
+                Stop::Retry(Retry::Now) | Stop::NoRoom => {}
                 Stop::Retry(Retry::AfterBackoff) => pool.runtime.sleep(backoff.next_pause()).await,
                 Stop::Unwanted => return,
-                Stop::Failed(error) => return self.inbox.fail(self.place, error),
+                Stop::Failed(error) => return self.inbox.with(|queues| queues.fail(self.round, error)),
             }
         }
     }
 
+    /// Bytes that the application has not taken, and the partition's share. `None` if the round has ended.
+    fn queued_and_share(&self) -> Option<(usize, usize)> {
+        self.inbox.with(|queues| Some((queues.queued_bytes(self.round)?, queues.share())))
+    }
+
     async fn serve(self: &Arc<Self>, pool: &Arc<Pool>, backoff: &mut Backoff) -> Stop {
-        if self.inbox.queued_bytes(self.place).is_none() {
+        if self.queued_and_share().is_none() {
             return Stop::Unwanted;
         }
-        let (known, seat) = match pool.seat(&self.inbox.topic, self.partition).await {
+        let (known, seat) = match pool.seat(&self.topic, self.partition).await {
             Ok(route) => route,
             Err(error) => return self.not_opened(pool, error).await,
         };
         let connection = seat.connection();
-        let (handle, opened) = match connection.open_partition(&self.inbox.topic, self.partition).await {
+        let (handle, opened) = match connection.open_partition(&self.topic, self.partition).await {
             Ok(opened) => opened,
             Err(error) => {
                 pool.distrust(&known, self.partition);
                 return self.not_opened(pool, AdminError::from(error)).await;
             }
         };
-        if opened.topic_id != self.inbox.topic_id && !mutant("topic-id-unchecked") {
+        if opened.topic_id != self.topic_id && !mutant("topic-id-unchecked") {
             reached("subscription to a topic that was made again");
             connection.close_partition(handle);
             pool.forget(&known);
             return Stop::Failed(self.recreated());
         }
         let stop = match self.check_for_truncation(connection, handle, &opened, pool.is_cluster()).await {
-            Ok(()) => self.receive(connection, handle, backoff).await,
+            Ok(()) => loop {
+                match self.receive(pool, connection, handle, backoff).await {
+                    Stop::NoRoom => reached("partition waits for memory"),
+                    stop => break stop,
+                }
+            },
             Err(stop) => stop,
         };
         connection.close_partition(handle);
+        self.inbox.with(|queues| queues.end_turn(self.round));
         let stop = match stop {
             Stop::Failed(ConsumeError::Refused { refusal, .. })
                 if pool.is_cluster() && self.awaits_next_leader(&refusal) =>
@@ -256,13 +322,17 @@ impl Subscription {
     /// Receives until the subscription ends.
     async fn receive(
         self: &Arc<Self>,
+        pool: &Pool,
         connection: &Arc<Connection>,
         handle: u32,
         backoff: &mut Backoff,
     ) -> Stop {
         let Some(credit) = self.first_credit().await else { return Stop::Unwanted };
-        self.state.lock().refused = None;
-        let from = self.state.lock().next;
+        let (from, has_turn) = {
+            let mut state = self.state.lock();
+            state.refused = None;
+            (state.next, std::mem::take(&mut state.has_no_room))
+        };
         // The connection may have ended while this task waited.
         let committed = self.inbox.reading.committed;
         let (id, answer) = match connection.subscribe(handle, from, committed, credit, self.clone()) {
@@ -278,6 +348,14 @@ impl Subscription {
             }
         }
         backoff.reset();
+        // The first push ends a turn. None comes while an open transaction holds the records back.
+        let (inbox, round, pause) = (Arc::clone(&self.inbox), self.round, pool.runtime.sleep(TURN_WITHIN));
+        let _ends_turn = has_turn.then(|| {
+            pool.runtime.spawn_cancellable(async move {
+                pause.await;
+                inbox.with(|queues| queues.end_turn(round));
+            })
+        });
         loop {
             let changed = self.changed.notified();
             if let Some(stop) = self.grant_credit(connection, id) {
@@ -288,13 +366,21 @@ impl Subscription {
         }
     }
 
-    /// Waits until the application has taken at least a quarter of the credit.
+    /// Waits until the application has taken at least a quarter of the credit, and for its turn if the inbox
+    /// had no room.
     async fn first_credit(&self) -> Option<u32> {
         loop {
             let changed = self.changed.notified();
-            let room = self.inbox.credit_bytes.saturating_sub(self.inbox.queued_bytes(self.place)?);
-            if room >= self.inbox.credit_bytes / 4 {
-                return u32::try_from(room).ok();
+            let (queued, share) = self.queued_and_share()?;
+            let room = share.saturating_sub(queued);
+            if room >= share / 4 {
+                match self.state.lock().has_no_room {
+                    false => return u32::try_from(room).ok(),
+                    true if self.inbox.with(|queues| queues.has_turn(self.round)) => {
+                        return Some(TURN_BYTES as u32);
+                    }
+                    true => {}
+                }
             }
             changed.await;
         }
@@ -303,9 +389,17 @@ impl Subscription {
     fn set_next_offset(&self, subscribed: &Subscribed) {
         let mut state = self.state.lock();
         // A delivery that was handled before this reply has already set the next offset.
-        if !matches!(state.next, Position::Offset(_)) {
-            state.next = Position::Offset(subscribed.next_offset);
-        }
+        let next = match state.next {
+            Position::Offset(next) => next,
+            _ => subscribed.next_offset,
+        };
+        state.next = Position::Offset(next);
+        self.inbox.with(|queues| {
+            queues.located(self.round, next);
+            if next == subscribed.next_offset && next >= subscribed.high_watermark {
+                queues.reached_end(self.round, next);
+            }
+        });
     }
 
     /// Grants credit for the batches that the application took. Returns why the subscription must end, if it
@@ -322,7 +416,7 @@ impl Subscription {
         if let Some(refusal) = refused {
             return Some(self.stopped_by(AdminError::Refused(refusal)));
         }
-        let Some(queued) = self.inbox.queued_bytes(self.place) else { return Some(Stop::Unwanted) };
+        let Some((queued, share)) = self.queued_and_share() else { return Some(Stop::Unwanted) };
         if connection.has_ended() {
             reached("subscription begun again");
             if mutant("resumed-at-end") {
@@ -331,7 +425,14 @@ impl Subscription {
             return Some(Stop::Retry(Retry::Now));
         }
         let left = connection.credit_left(id)?;
-        let share = self.inbox.credit_bytes as i64;
+        let mut state = self.state.lock();
+        // A partition with a backlog would keep the memory for itself.
+        state.has_no_room |= left <= 0 && self.inbox.with(|queues| queues.is_crowded());
+        if state.has_no_room {
+            return Some(Stop::NoRoom);
+        }
+        drop(state);
+        let share = share as i64;
         let room = share - left - queued as i64;
         if room >= share / 4
             && let Ok(room) = u32::try_from(room)
@@ -358,26 +459,24 @@ impl Subscription {
             OffsetReset::Earliest => Position::Begin,
             OffsetReset::Latest => Position::End,
         };
-        let topic = &*self.inbox.topic;
+        let topic = &*self.topic;
         tracing::warn!(topic, partition, %refusal, policy = ?self.reset, "the offset was reset");
         let mut state = self.state.lock();
         (state.next, state.last) = (from, None);
-        drop(state);
-        self.inbox.begin_at(self.place, 0, None);
         Stop::Retry(Retry::AfterBackoff)
     }
 
     async fn not_opened(&self, pool: &Arc<Pool>, error: AdminError) -> Stop {
-        self.stopped_by(pool.explain_missing(error, &self.inbox.topic, self.inbox.topic_id).await)
+        self.stopped_by(pool.explain_missing(error, &self.topic, self.topic_id).await)
     }
 
     fn recreated(&self) -> ConsumeError {
-        ConsumeError::TopicRecreated { topic: Arc::clone(&self.inbox.topic), partition: self.partition }
+        ConsumeError::TopicRecreated { topic: Arc::clone(&self.topic), partition: self.partition }
     }
 
     fn stopped_by(&self, error: AdminError) -> Stop {
         let partition = self.partition;
-        let gone = || ConsumeError::Gone { topic: Arc::clone(&self.inbox.topic), partition };
+        let gone = || ConsumeError::Gone { topic: Arc::clone(&self.topic), partition };
         match error {
             AdminError::Refused(refusal) => match refusal.code {
                 _ if refusal.retryable => Stop::Retry(Retry::AfterBackoff),
@@ -390,6 +489,17 @@ impl Subscription {
             },
             AdminError::UnknownTopic { .. } | AdminError::UnknownPartition { .. } => Stop::Failed(gone()),
             AdminError::TopicRecreated { .. } => Stop::Failed(self.recreated()),
+            AdminError::Connect(error) if error.is_about_identity() => {
+                let refusal = Refusal {
+                    code: ErrorCode::AUTHENTICATION_FAILED,
+                    retryable: false,
+                    message: error.to_string().into(),
+                };
+                let refusal =
+                    if let ConnectError::Refused { refusal, .. } = error { refusal } else { refusal };
+                self.inbox.with(|queues| queues.report(ConsumeError::Refused { partition, refusal }));
+                Stop::Retry(Retry::AfterBackoff)
+            }
             // The pool waits for the back-off before it connects.
             AdminError::Connect(_) | AdminError::OutcomeUnknown => Stop::Retry(Retry::Now),
             AdminError::BadAnswer { .. } => Stop::Retry(Retry::AfterBackoff),
@@ -416,16 +526,17 @@ mod tests {
 
     #[test]
     fn a_batch_that_reaches_back_into_what_was_received_tells_of_a_lost_log() {
-        let inbox = Inbox::new(Arc::from("orders"), 1, &[0], 1 << 20, Reading::default());
-        let subscription = Subscription::new(inbox, 0, 0, Position::Offset(2), OffsetReset::Error);
-        subscription.deliver(&batch(0, 4));
+        let (inbox, name) = (Inbox::new(Reading::default()), TopicPartition::new("orders", 0));
+        let source = Source { inbox, name, topic_id: 1, reset: OffsetReset::Error };
+        let subscription = Subscription::new(&source, Round::default(), Position::Offset(2), &Arc::default());
+        subscription.deliver(&batch(0, 4), 9);
         assert_eq!(subscription.state.lock().bad, None, "the first may begin before the wanted offset");
-        subscription.deliver(&batch(0, 4));
+        subscription.deliver(&batch(0, 4), 9);
         assert_eq!(subscription.state.lock().bad, None, "what was received is passed over");
-        subscription.deliver(&batch(3, 4));
+        subscription.deliver(&batch(3, 4), 9);
         let truncated = Some(ConsumeError::Truncated { partition: 0, offset: 0 });
         assert_eq!(subscription.state.lock().bad, truncated);
-        subscription.deliver(&batch(7, 1));
+        subscription.deliver(&batch(7, 1), 9);
         assert!(matches!(subscription.state.lock().next, Position::Offset(4)), "nothing comes behind it");
     }
 }

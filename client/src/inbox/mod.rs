@@ -1,380 +1,295 @@
-//! The state that a consumer's application shares with the driver: batches that were received and not yet
-//! taken.
+//! The state that a consumer's application shares with the driver: a queue of batches for each partition.
+//!
+//! `receiving` is the side of the subscriptions, `taking` that of the application, and `assignment` what a
+//! member of a group adds.
 //!
 //! Invariants:
-//! - The bytes queued for a partition plus the credit left of its subscription are at most `credit_bytes`
-//!   plus one push.
-//! - A partition is in `ready` exactly once while it has a batch or a failure to return. So all partitions
-//!   get their turn.
+//! - The bytes queued for a partition plus the credit left of its subscription are at most its share plus one
+//!   push, and the bytes of all queues at most the prefetch limit plus `SPARE_PREFETCH_BYTES` plus one push.
+//!   Tested by `ten_thousand_partitions_fit_into_the_prefetch_limit`.
+//! - A queue is in `ready` at most once. So all partitions get their turn.
 //! - A failure of a partition is returned after all its batches.
+//! - Nothing of a [`Round`] that has ended reaches the application.
 
-use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll, Waker};
+mod assignment;
+mod progress;
+mod queue;
+mod receiving;
+mod taking;
+#[cfg(test)]
+mod tests;
 
-use bytes::Bytes;
-use ringlog_protocol::batch::BatchHeader;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::task::Waker;
+
+use ringlog_protocol::messages::Position;
 
 use crate::doorbell::Shared;
-use crate::error::ConsumeError;
-use crate::platform::marks::mutant;
+use crate::driver::lock::Lock;
+use crate::driver::notify::Notify;
+use crate::error::{ConsumeError, PartitionError};
+use crate::event::TopicPartition;
+use crate::limits;
+pub(crate) use assignment::{Offset, Snapshot};
+use queue::{Queue, Turn};
+pub(crate) use queue::{QueueId, Received, Round};
+pub(crate) use receiving::{Pushed, Start};
+pub(crate) use taking::{Interruption, Taken};
 
-/// One batch as it was received.
-#[derive(Clone, Debug)]
-pub(crate) struct Received {
-    pub header: BatchHeader,
-    pub bytes: Bytes,
-}
-
-/// A batch for the application, and which of its records are wanted.
-#[derive(Debug)]
-pub(crate) struct Taken {
-    /// The partition's index in the consumer.
-    pub place: usize,
-    pub partition: u32,
-    pub received: Received,
-    /// Records before this offset are dropped.
-    pub wanted: i64,
-    /// Records are dropped up to the first one with this timestamp or a later one.
-    pub not_before_ms: Option<i64>,
-    /// The caller must ring the driver's doorbell: there is room for more credit.
-    pub ring: bool,
-}
-
-/// How batches are checked.
+/// How a consumer reads.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reading {
+    pub prefetch_bytes: usize,
     pub check_crc: bool,
     /// Whether the partition continues after a batch that cannot be read.
     pub skip_unreadable: bool,
     /// Whether only records of committed transactions are read.
     pub committed: bool,
+    /// Whether the application wants to know when it has reached the end of a partition.
+    pub end_events: bool,
+    /// For a member of a group.
+    pub commits: Option<Commits>,
+}
+
+/// How a member of a group commits.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Commits {
+    /// Only the application commits.
+    pub is_manual: bool,
+    /// A record is processed only when it is marked.
+    pub needs_marks: bool,
 }
 
 impl Default for Reading {
     fn default() -> Self {
-        Self { check_crc: true, skip_unreadable: false, committed: false }
+        Self {
+            prefetch_bytes: limits::DEFAULT_PREFETCH_BYTES,
+            check_crc: true,
+            skip_unreadable: false,
+            committed: false,
+            end_events: false,
+            commits: None,
+        }
     }
 }
 
 /// The state of one consumer.
 #[derive(Debug)]
 pub(crate) struct Inbox {
-    pub topic: Arc<str>,
-    /// The topic's id; a topic created later with the same name has another one.
-    pub topic_id: u64,
     pub reading: Reading,
-    /// The credit of one partition, in bytes.
-    pub credit_bytes: usize,
-    state: Mutex<State>,
+    /// Notified when a queue has found its offset or needs one, and when a revoked one may be free.
+    pub changed: Arc<Notify>,
+    queues: Lock<Queues>,
 }
 
-#[derive(Debug)]
-struct State {
-    partitions: Vec<PartitionQueue>,
-    ready: VecDeque<usize>,
+/// All queues of a consumer.
+#[derive(Debug, Default)]
+pub(crate) struct Queues {
+    reading: Reading,
+    changed: Arc<Notify>,
+    all: BTreeMap<QueueId, Queue>,
+    ids: BTreeMap<Arc<str>, BTreeMap<u32, QueueId>>,
+    last_id: QueueId,
+    /// Queues that have items and no stream of their own.
+    ready: VecDeque<QueueId>,
+    /// Wakes the consumer.
     waker: Option<Waker>,
-    rung: bool,
-    /// Indexes of partitions that have room for more credit, or have stopped, since the driver last asked.
-    roomy: Vec<usize>,
-    closed: bool,
-    driver_gone: bool,
-    /// Number of partitions that can still return something.
-    live: usize,
-}
-
-/// One partition's batches.
-#[derive(Debug)]
-struct PartitionQueue {
-    number: u32,
-    batches: VecDeque<Received>,
+    /// A waker that is called when the lock is free.
+    due: Option<Waker>,
+    /// How many queues a failure has ended.
+    over: usize,
+    /// Bytes in all queues.
     queued_bytes: usize,
-    /// Bytes taken since the driver was last asked to grant credit.
-    freed_bytes: usize,
-    wanted: i64,
-    not_before_ms: Option<i64>,
-    failure: Option<ConsumeError>,
-    /// The driver puts nothing more in.
-    ended: bool,
-    /// The application takes nothing more out.
-    stopped: bool,
+    /// Queues whose subscriptions wait for memory, and how many have their turn.
+    waiting: VecDeque<QueueId>,
+    turns: usize,
+    /// An error that ends no partition, and whether the application has got one since the last subscription.
+    trouble: Option<ConsumeError>,
+    has_said_trouble: bool,
+    assignment: assignment::Assignment,
+    /// The application has dropped the consumer.
+    is_closed: bool,
+    is_driver_gone: bool,
 }
 
 impl Shared for Inbox {
     fn release(&self) -> bool {
-        let mut state = self.lock();
-        state.closed = true;
-        state.partitions.iter_mut().for_each(|partition| partition.batches.clear());
-        state.ready.clear();
-        !std::mem::replace(&mut state.rung, true)
+        self.with(Queues::close);
+        true
     }
 }
 
 impl Inbox {
-    pub fn new(
-        topic: Arc<str>,
+    pub fn new(reading: Reading) -> Arc<Self> {
+        let queues = Queues { reading, ..Queues::default() };
+        Arc::new(Self { reading, changed: Arc::clone(&queues.changed), queues: Lock::new(queues) })
+    }
+
+    /// Uses the queues. The application is woken after that, because it takes the lock at once.
+    pub fn with<T>(&self, work: impl FnOnce(&mut Queues) -> T) -> T {
+        let mut queues = self.queues.lock();
+        let done = work(&mut queues);
+        let due = queues.due.take();
+        drop(queues);
+        due.into_iter().for_each(Waker::wake);
+        done
+    }
+}
+
+impl Queues {
+    /// Adds a partition. Returns its queue, and what wakes its subscription.
+    pub fn add(
+        &mut self,
+        name: TopicPartition,
         topic_id: u64,
-        partitions: &[u32],
-        credit_bytes: usize,
-        reading: Reading,
-    ) -> Arc<Self> {
-        let state = State {
-            partitions: partitions.iter().copied().map(PartitionQueue::new).collect(),
-            ready: VecDeque::new(),
-            waker: None,
-            rung: false,
-            roomy: Vec::new(),
-            closed: false,
-            driver_gone: false,
-            live: partitions.len(),
-        };
-        Arc::new(Self { topic, topic_id, reading, credit_bytes, state: Mutex::new(state) })
+        from: Option<Position>,
+    ) -> (QueueId, Arc<Notify>) {
+        self.last_id += 1;
+        let earlier =
+            self.ids.entry(Arc::clone(&name.topic)).or_default().insert(name.partition, self.last_id);
+        assert!(earlier.is_none(), "a partition has one queue");
+        let queue = self.all.entry(self.last_id).or_insert(Queue::new(name, topic_id));
+        from.into_iter().for_each(|from| queue.move_to(from));
+        (self.last_id, Arc::clone(&queue.changed))
     }
 
-    /// Adds a partition and returns its index. `None` if the application wants nothing more.
-    pub fn add(&self, partition: u32) -> Option<usize> {
-        let mut state = self.lock();
-        if state.closed || state.live == 0 {
-            return None;
+    fn remove(&mut self, id: QueueId) -> Option<Queue> {
+        self.end_round(id);
+        let queue = self.all.remove(&id)?;
+        self.over -= usize::from(queue.is_over);
+        let of_topic = self.ids.get_mut(&queue.name.topic).expect("each queue has its name");
+        of_topic.remove(&queue.name.partition);
+        if of_topic.is_empty() {
+            self.ids.remove(&queue.name.topic);
         }
-        state.partitions.push(PartitionQueue::new(partition));
-        state.live += 1;
-        Some(state.partitions.len() - 1)
+        Some(queue)
     }
 
-    /// The numbers of the partitions, by index.
-    pub fn partitions(&self) -> Vec<u32> {
-        self.lock().partitions.iter().map(|partition| partition.number).collect()
+    /// Drops what was received for a queue. Its subscription begins again at its position, if it runs.
+    fn end_round(&mut self, id: QueueId) {
+        let Some(queue) = self.all.get_mut(&id) else { return };
+        self.turns -= usize::from(std::mem::replace(&mut queue.turn, Turn::Unneeded) == Turn::Given);
+        self.queued_bytes -= std::mem::take(&mut queue.queued_bytes);
+        (queue.round, queue.items, queue.is_retry) = (queue.round + 1, VecDeque::new(), false);
+        queue.changed.notify_all();
+        queue.waker.take().into_iter().for_each(Waker::wake);
+        self.give_turns();
     }
 
-    /// Takes the next batch. Returns `None` when no partition can return anything more.
-    pub fn poll_take(&self, context: &mut Context<'_>) -> Poll<Option<Result<Taken, ConsumeError>>> {
-        let mut state = self.lock();
-        if let Some(place) = state.ready.pop_front() {
-            return Poll::Ready(Some(self.take_from(&mut state, place)));
-        }
-        if state.live == 0 {
-            return Poll::Ready(None);
-        }
-        if state.driver_gone {
-            state.live = 0;
-            return Poll::Ready(Some(Err(ConsumeError::Closed)));
-        }
-        state.waker = Some(context.waker().clone());
-        Poll::Pending
+    /// The queue of a round that has not ended.
+    fn in_round(&mut self, round: Round) -> Option<&mut Queue> {
+        self.all.get_mut(&round.queue).filter(|queue| queue.round == round.number)
     }
 
-    fn take_from(&self, state: &mut State, place: usize) -> Result<Taken, ConsumeError> {
-        let partition = &mut state.partitions[place];
-        let Some(received) = partition.batches.pop_front() else {
-            state.live -= 1;
-            partition.stopped = true;
-            let failure = partition.failure.take();
-            return Err(failure.unwrap_or(ConsumeError::Closed));
-        };
-        partition.queued_bytes -= received.bytes.len();
-        assert!(!partition.batches.is_empty() || partition.queued_bytes == 0, "only queued bytes use credit");
-        partition.freed_bytes += received.bytes.len();
-        let due = partition.freed_bytes >= self.credit_bytes / 4;
-        if due {
-            partition.freed_bytes = 0;
-        }
-        let taken = Taken {
-            place,
-            partition: partition.number,
-            received,
-            wanted: partition.wanted,
-            not_before_ms: partition.not_before_ms,
-            ring: due && !state.rung,
-        };
-        if !partition.batches.is_empty() || partition.failure.is_some() {
-            state.ready.push_back(place);
-        }
-        if due {
-            state.rung = true;
-            state.roomy.push(place);
-        }
-        Ok(taken)
+    fn wake_consumer(&mut self) {
+        self.due = self.waker.take().or(self.due.take());
     }
 
-    /// The first record with the wanted time was found, so later batches are not filtered by time.
-    pub fn time_reached(&self, place: usize) {
-        self.lock().partitions[place].not_before_ms = None;
-    }
-
-    /// A batch could not be read; the application wants nothing more of this partition.
-    pub fn stop(&self, place: usize) {
-        let mut state = self.lock();
-        let partition = &mut state.partitions[place];
-        if !std::mem::replace(&mut partition.stopped, true) {
-            partition.ended = true;
-            partition.batches.clear();
-            partition.queued_bytes = 0;
-            partition.failure = None;
-            state.live -= 1;
-            state.roomy.push(place);
-            state.ready.retain(|other| *other != place);
-            state.check(place);
+    /// The application wants nothing more.
+    pub fn close(&mut self) {
+        self.is_closed = true;
+        while let Some(id) = self.all.keys().next().copied() {
+            self.remove(id);
         }
+        self.changed.notify_all();
     }
 
-    /// Moves the indexes of the partitions that the driver must check into `roomy`, which is empty. The next
-    /// change rings the doorbell again. True if the application has dropped the consumer.
-    pub fn answer(&self, roomy: &mut Vec<usize>) -> bool {
-        let mut state = self.lock();
-        state.rung = false;
-        std::mem::swap(&mut state.roomy, roomy);
-        state.closed
+    /// Whether the application wants nothing more, or has got the last error of all partitions.
+    pub fn has_ended(&self) -> bool {
+        self.is_closed || self.reading.commits.is_none() && self.over == self.all.len()
     }
 
     /// The driver has ended.
-    pub fn abandon(&self) {
-        let mut state = self.lock();
-        state.driver_gone = true;
-        wake(state);
+    pub fn abandon(&mut self) {
+        self.is_driver_gone = true;
+        self.all.values_mut().filter_map(|queue| queue.waker.take()).for_each(Waker::wake);
+        self.wake_consumer();
     }
 
-    /// Sets the first wanted offset, or time, of a partition.
-    pub fn begin_at(&self, place: usize, wanted: i64, not_before_ms: Option<i64>) {
-        let partition = &mut self.lock().partitions[place];
-        partition.wanted = wanted;
-        partition.not_before_ms = not_before_ms;
+    /// The queue of a partition that the consumer has.
+    pub fn find(&self, topic: &str, partition: u32) -> Result<QueueId, PartitionError> {
+        let id = self.ids.get(topic).and_then(|of_topic| of_topic.get(&partition));
+        id.copied().ok_or_else(|| PartitionError::NotAssigned(TopicPartition::new(topic, partition)))
     }
 
-    /// Bytes that the application has not taken. `None` if it wants nothing more of this partition.
-    pub fn queued_bytes(&self, place: usize) -> Option<usize> {
-        let state = self.lock();
-        let partition = &state.partitions[place];
-        (!partition.ended && !state.closed).then_some(partition.queued_bytes)
+    /// The partitions that the consumer has, in their order, each with its position if that is known.
+    pub fn positions(&self) -> Vec<(TopicPartition, Option<Position>)> {
+        let queues = self.ids.values().flat_map(BTreeMap::values).map(|id| &self.all[id]);
+        queues.map(|queue| (queue.name.clone(), queue.position)).collect()
     }
 
-    /// Adds batches, in the order of their offsets.
-    pub fn push(&self, place: usize, batches: impl IntoIterator<Item = Received>) {
-        let mut state = self.lock();
-        let closed = state.closed;
-        let partition = &mut state.partitions[place];
-        if partition.ended || closed {
-            return;
-        }
-        let was_empty = partition.batches.is_empty();
-        for received in batches {
-            partition.queued_bytes += received.bytes.len();
-            partition.batches.push_back(received);
-        }
-        if was_empty && !partition.batches.is_empty() {
-            state.ready.push_back(place);
-            wake(state);
-        }
+    /// The offset of a queue's next record, if it is known.
+    pub fn offset(&self, id: QueueId) -> Option<i64> {
+        self.all.get(&id)?.offset()
     }
 
-    /// Ends a partition with an error.
-    pub fn fail(&self, place: usize, failure: ConsumeError) {
-        let mut state = self.lock();
-        let partition = &mut state.partitions[place];
-        if std::mem::replace(&mut partition.ended, true) {
-            return;
-        }
-        let queued = !partition.batches.is_empty();
-        partition.failure = Some(failure);
-        if mutant("failure-drops-queued") {
-            partition.batches.clear();
-        }
-        if !queued {
-            state.ready.push_back(place);
-        }
-        state.check(place);
-        wake(state);
+    /// The application goes on at another position, also after a failure.
+    pub fn seek(&mut self, id: QueueId, to: Position) {
+        let Some(queue) = self.all.get_mut(&id) else { return };
+        queue.move_to(to);
+        self.over -= usize::from(std::mem::take(&mut queue.is_over));
+        self.end_round(id);
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl PartitionQueue {
-    fn new(number: u32) -> PartitionQueue {
-        PartitionQueue {
-            number,
-            batches: VecDeque::new(),
-            queued_bytes: 0,
-            freed_bytes: 0,
-            wanted: 0,
-            not_before_ms: None,
-            failure: None,
-            ended: false,
-            stopped: false,
+    /// A paused queue has no subscription, and so takes no memory.
+    pub fn set_paused(&mut self, id: QueueId, is_paused: bool) {
+        if self
+            .all
+            .get_mut(&id)
+            .is_some_and(|queue| std::mem::replace(&mut queue.is_paused, is_paused) != is_paused)
+        {
+            self.end_round(id);
         }
     }
-}
 
-impl State {
-    /// Checks a partition after it has ended.
-    fn check(&self, place: usize) {
-        let partition = &self.partitions[place];
-        let has_more = !partition.batches.is_empty() || partition.failure.is_some();
-        let turns = self.ready.iter().filter(|ready| **ready == place).count();
-        assert_eq!(turns, usize::from(has_more), "a partition is in `ready` while it can return something");
-    }
-}
-
-/// Wakes the application without the lock, because the application takes the lock at once.
-fn wake(mut state: MutexGuard<'_, State>) {
-    let waker = state.waker.take();
-    drop(state);
-    waker.into_iter().for_each(Waker::wake);
-}
-
-#[cfg(test)]
-mod tests {
-    use ringlog_protocol::batch::BatchBuilder;
-
-    use super::*;
-
-    fn received() -> Received {
-        let mut builder = BatchBuilder::new(1 << 20);
-        builder.push(0, None, Some(b"x"), []).expect("it fits");
-        let bytes = builder.finish_plain();
-        Received { header: BatchHeader::parse(&bytes).expect("a whole batch"), bytes }
+    /// Gives a queue to a stream of its own. False if it has one already.
+    pub fn split(&mut self, id: QueueId) -> bool {
+        let Some(queue) = self.all.get_mut(&id).filter(|queue| !queue.is_split) else { return false };
+        queue.is_split = true;
+        // The stream must not count what the consumer has returned as its own.
+        queue.progress.empty_hand();
+        self.end_round(id);
+        true
     }
 
-    /// Pushes two batches and a failure, and checks the order in which they are returned.
-    fn push_twice_and_fail() {
-        let inbox = Inbox::new(Arc::from("orders"), 1, &[0, 1], 1 << 20, Reading::default());
-        inbox.push(0, [received()]);
-        inbox.push(0, [received()]);
-        inbox.fail(0, ConsumeError::Closed);
-        let mut context = Context::from_waker(Waker::noop());
-        for _ in 0..2 {
-            assert!(matches!(inbox.poll_take(&mut context), Poll::Ready(Some(Ok(_)))));
+    /// The stream of a queue was dropped, so the consumer returns its records again.
+    pub fn join(&mut self, id: QueueId) {
+        let Some(queue) = self.all.get_mut(&id) else { return };
+        queue.is_split = false;
+        queue.put_back();
+        self.end_round(id);
+        self.changed.notify_all();
+    }
+
+    /// A subscription does not need its turn any more.
+    pub fn end_turn(&mut self, round: Round) {
+        let turn = self.in_round(round).map(|queue| std::mem::replace(&mut queue.turn, Turn::Unneeded));
+        self.turns -= usize::from(turn == Some(Turn::Given));
+        self.give_turns();
+    }
+
+    /// Lets subscriptions that wait for memory go on, in their order, while half of the memory is free.
+    fn give_turns(&mut self) {
+        while self.queued_bytes + self.turns * limits::TURN_BYTES < self.most_bytes() / 2
+            && let Some(id) = self.waiting.pop_front()
+        {
+            if let Some(queue) = self.all.get_mut(&id).filter(|queue| queue.turn == Turn::Awaited) {
+                queue.turn = Turn::Given;
+                queue.changed.notify_all();
+                self.turns += 1;
+            }
         }
-        assert!(matches!(inbox.poll_take(&mut context), Poll::Ready(Some(Err(ConsumeError::Closed)))));
-        assert!(matches!(inbox.poll_take(&mut context), Poll::Pending), "the other partition is live");
     }
 
-    #[test]
-    fn a_failure_comes_after_everything_that_was_received_before_it() {
-        push_twice_and_fail();
+    /// No push is taken when the queues have so many bytes.
+    fn most_bytes(&self) -> usize {
+        self.reading.prefetch_bytes.saturating_add(limits::SPARE_PREFETCH_BYTES)
     }
 
-    #[cfg(feature = "mutants")]
-    #[test]
-    fn a_failure_that_drops_what_was_queued_is_found() {
-        let found = std::panic::catch_unwind(|| {
-            let simulation = crate::platform::sim::Simulation::new(1);
-            simulation.set_mutant(Some("failure-drops-queued"));
-            simulation.run(async { push_twice_and_fail() });
-        });
-        assert!(found.is_err());
-    }
-
-    #[test]
-    fn nothing_comes_after_a_batch_that_cannot_be_read_although_the_partition_had_failed() {
-        let inbox = Inbox::new(Arc::from("orders"), 1, &[0], 1 << 20, Reading::default());
-        inbox.push(0, [received(), received()]);
-        inbox.fail(0, ConsumeError::Closed);
-        let mut context = Context::from_waker(Waker::noop());
-        assert!(matches!(inbox.poll_take(&mut context), Poll::Ready(Some(Ok(_)))));
-        inbox.stop(0);
-        assert!(matches!(inbox.poll_take(&mut context), Poll::Ready(None)));
+    /// The credit of one partition, in bytes.
+    pub fn share(&self) -> usize {
+        let share = self.reading.prefetch_bytes / self.all.len().max(1);
+        share.clamp(limits::MIN_PARTITION_CREDIT, limits::MAX_PARTITION_CREDIT)
     }
 }

@@ -6,7 +6,7 @@ use ringlog_fuzz::{Target, Verdict};
 use ringlog_protocol::batch::{BatchBuilder, HEADER_BYTES, Header, crc_of};
 
 use super::*;
-use crate::inbox::{Reading, Received};
+use crate::inbox::Received;
 
 const CODECS: [Compression; 5] =
     [Compression::None, Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd];
@@ -40,10 +40,9 @@ fn check(bytes: &[u8]) -> Verdict {
         return Err("another length".to_owned());
     }
     let received = Received { header, bytes: Bytes::copy_from_slice(bytes) };
-    let inbox = Inbox::new(Arc::from("orders"), 1, &[0], 1 << 20, Reading::default());
-    let taken =
-        Taken { place: 0, partition: 0, received, wanted: i64::MIN, not_before_ms: None, ring: false };
-    let batch = unpack(&inbox, &taken).map_err(|error| error.to_string())?;
+    let name = crate::TopicPartition::new("orders", 0);
+    let taken = Taken { round: Default::default(), name, received, wanted: i64::MIN, not_before_ms: None };
+    let batch = unpack(true, &taken).map_err(|error| error.to_string())?;
     let mut last = None;
     for record in &batch.records {
         let delta = record.offset.wrapping_sub(header.base_offset);

@@ -8,6 +8,7 @@ const fn row(name: &'static str, what: &'static str, breaks: &'static str) -> Mu
 }
 
 const LIVENESS: &str = "7 liveness";
+const PROCESSED: &str = "13 groups";
 
 /// Those of the client, and then those of the broker.
 pub const MUTANTS: &[Mutant] = &[
@@ -15,7 +16,12 @@ pub const MUTANTS: &[Mutant] = &[
     row("failed-read-ends-consumer", "a consumer ends when one leader cannot read", LIVENESS),
     row("first-node-believed", "a client stays at a node with an old state", LIVENESS),
     row("outage-ends-member", "a member returns an error while all brokers are offline", LIVENESS),
-    row("member-awaits-all-leaders", "a member reads nothing while one partition has no leader", LIVENESS),
+    row("end-looked-up-late", "a consumer skips the records between its build and its first read", PROCESSED),
+    row("unprocessed-committed", "a member commits records that its workers have not finished", PROCESSED),
+    row("failed-partition-kept", "a member keeps a partition that has failed, and never reads it", LIVENESS),
+    row("abort-unnoticed", "a member passes over the records of an aborted transaction", PROCESSED),
+    mutant("prefetch-unbounded", "the memory of a consumer grows with its partitions", "bounded memory")
+        .found_by(Finder::Client),
     row(
         "hidden-topics-ignored",
         "a node may stop although its topics are not known",

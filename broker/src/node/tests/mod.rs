@@ -4,6 +4,7 @@
 mod added_partitions;
 mod bad_clients;
 mod cluster;
+mod consumers;
 mod error_codes;
 mod failed_syncs;
 mod full_disk;

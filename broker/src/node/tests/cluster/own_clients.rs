@@ -160,6 +160,8 @@ async fn restart_all_under_clients(machines: &Machines) {
     committing.next().await.unwrap();
     sleep(Duration::from_secs(6)).await;
     machines.kill_all();
+    // It has to ask for its offsets again.
+    waiting.rewind();
     let read = spawn(async move { waiting.next().await.map(|record| record.offset) });
     let committed = spawn(async move { committing.commit().await });
     let transacted = spawn(async move {
@@ -229,12 +231,11 @@ fn a_node_that_cannot_create_a_topic_does_not_deny_it() {
 #[cfg(feature = "mutants")]
 #[test]
 fn clients_that_give_up_are_found() {
-    let tests: [(_, &dyn Test<Machines>); 6] = [
+    let tests: [(_, &dyn Test<Machines>); 5] = [
         ("failed-storage-ends-producer", &fail_the_disk_of_each_kind_of_producer),
         ("failed-read-ends-consumer", &fail_a_read),
         ("first-node-believed", &begin_at_a_node_that_is_cut_off),
         ("outage-ends-member", &restart_all_under_clients),
-        ("member-awaits-all-leaders", &join_without_a_leader),
         ("uncreated-topic-unknown", &refuse_a_new_topic_on_one_disk),
     ];
     for (mutant, test) in tests {

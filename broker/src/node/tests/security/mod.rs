@@ -5,6 +5,7 @@ mod defaults;
 mod hidden_topics;
 mod kafka_requests;
 mod logins;
+mod members;
 mod native_requests;
 mod pauses;
 mod quotas;

@@ -1,0 +1,199 @@
+//! What a group commits, and when.
+
+use ringlog_client::TransactionError;
+
+use super::*;
+
+#[test]
+fn a_new_group_gets_every_record_that_is_acknowledged_after_its_build() {
+    run(2, &["end-looked-up-late"], async |shop| {
+        shop.send([0, 1], 3).await;
+        let group = shop.group().from(Position::End).manual_commits();
+        let mut first = group.clone().build().await.unwrap();
+        shop.send([0, 1], 2).await;
+        assert_eq!(drain(&mut first).await, each([0, 1], 3..5));
+        first.rewind();
+        assert_eq!(drain(&mut first).await, each([0, 1], 3..5));
+        shop.client.admin().add_partitions(ORDERS, 3).await.unwrap();
+        shop.send([2], 2).await;
+        assert_eq!(drain(&mut first).await, each([2], 0..2));
+        first.commit().await.unwrap();
+        shop.send([0], 1).await;
+        drop(first);
+        assert_eq!(drain(&mut group.build().await.unwrap()).await, each([0], 5..6));
+    });
+}
+
+#[test]
+fn a_group_that_starts_at_a_later_time_gets_no_earlier_record() {
+    run(1, &[], async |shop| {
+        let later = ringlog_reactor::wall_clock_ms() + 60_000;
+        let group = shop.group().from(Position::Time(later));
+        for _ in 0..2 {
+            let mut member = group.clone().build().await.unwrap();
+            shop.send([0], 1).await;
+            assert_eq!(drain(&mut member).await, each([], 0..0));
+            member.close().await.unwrap();
+        }
+        sleep(Duration::from_secs(60)).await;
+        shop.send([0], 1).await;
+        assert_eq!(drain(&mut group.build().await.unwrap()).await, each([0], 2..3));
+    });
+}
+
+#[test]
+fn only_records_up_to_the_first_unmarked_one_are_committed() {
+    run(1, &["unprocessed-committed"], async |shop| {
+        shop.send([0], 8).await;
+        let mut member = shop.group().manual_marks().build().await.unwrap();
+        let (records, committer) = (take(&mut member, 8).await, member.committer());
+        [0, 1, 3, 7].into_iter().for_each(|at| committer.mark(&records[at]));
+        assert_eq!((member.commit().await, shop.committed().await), (Ok(true), vec![2]));
+        committer.mark(&records[2]);
+        sleep(Duration::from_secs(6)).await;
+        assert_eq!(shop.committed().await, [4], "in the background");
+        committer.mark_before(ORDERS, 0, 6);
+        member.close().await.unwrap();
+        assert_eq!(drain(&mut shop.group().build().await.unwrap()).await, each([0], 6..8));
+    });
+}
+
+#[test]
+fn the_record_in_hand_is_committed_only_by_a_commit_a_mark_or_a_close() {
+    run(1, &[], async |shop| {
+        shop.send([0], 9).await;
+        let join = async || shop.group().commit_interval(Duration::from_millis(100)).build().await.unwrap();
+        let mut member = join().await;
+        take(&mut member, 3).await;
+        sleep(SILENCE).await;
+        assert_eq!(shop.committed().await, [2]);
+        member.shutdown(SILENCE).await.unwrap();
+        let mut member = join().await;
+        let failed = member.next().await.unwrap();
+        member.committer().mark(&failed);
+        member.shutdown(SILENCE).await.unwrap();
+        assert_eq!((failed.offset, shop.committed().await), (2, vec![3]));
+        let mut member = join().await;
+        member.next().await.unwrap();
+        member.commit().await.unwrap();
+        sleep(SILENCE).await;
+        assert_eq!(shop.committed().await, [4]);
+        assert_eq!(member.batches().next().await.unwrap().records.len(), 5);
+        sleep(SILENCE).await;
+        assert_eq!(shop.committed().await, [4]);
+        member.close().await.unwrap();
+        assert_eq!(shop.committed().await, [9]);
+    });
+}
+
+#[test]
+fn given_offsets_are_committed_from_another_task() {
+    run(2, &[], async |shop| {
+        shop.send([0, 1], 5).await;
+        let mut member = shop.group().manual_commits().build().await.unwrap();
+        drain(&mut member).await;
+        let committer = member.committer();
+        let stored = spawn(async move {
+            let own = committer.commit_offsets(orders([0, 1]).into_iter().zip([3, 1])).await;
+            (own, committer.commit_offsets(orders([1, 2]).into_iter().zip([2, 9])).await)
+        });
+        assert_eq!((stored.await, shop.committed().await), ((Ok(true), Ok(false)), vec![3, 2]));
+        member.close().await.unwrap();
+        assert_eq!(shop.committed().await, [3, 2]);
+    });
+}
+
+#[test]
+fn a_shutdown_waits_for_marks_until_its_deadline() {
+    run(1, &[], async |shop| {
+        shop.send([0], 4).await;
+        for (marked, seconds, committed) in [(2, 7, 2), (2, 1, 4)] {
+            let mut member = shop.group().manual_marks().build().await.unwrap();
+            let (records, committer) = (take(&mut member, 6 - committed).await, member.committer());
+            let _worker = spawn(async move {
+                sleep(Duration::from_secs(1)).await;
+                records.iter().take(marked).for_each(|record| committer.mark(record));
+            });
+            let begun = now();
+            member.shutdown(Duration::from_secs(9)).await.unwrap();
+            assert_eq!(
+                ((now() - begun).as_secs(), shop.committed().await),
+                (seconds, vec![committed as i64])
+            );
+        }
+    });
+}
+
+#[test]
+fn without_its_broker_a_member_returns_what_it_has_and_ends_in_time() {
+    Simulation::new(0).run(async {
+        let node = SimNode::start(1).await;
+        let client = node.client().await;
+        client.admin().create_topic(ORDERS).send().await.unwrap();
+        let producer = client.producer(ORDERS).build().await.unwrap();
+        for _ in 0..10 {
+            producer.send(Record::new("x")).await.unwrap().await.unwrap();
+        }
+        let mut member = client.consumer_group("billing").topics([ORDERS]).build().await.unwrap();
+        take(&mut member, 2).await;
+        sleep(Duration::from_secs(1)).await;
+        node.stop().await;
+        sleep(Duration::from_secs(6)).await;
+        let begun = now();
+        take(&mut member, 8).await;
+        assert!(member.shutdown(Duration::from_secs(3)).await.is_err());
+        assert!(now() - begun < Duration::from_millis(3_100), "{:?}", now() - begun);
+    });
+}
+
+#[test]
+fn an_aborted_transaction_rewinds_its_consumer() {
+    run(1, &["abort-unnoticed"], async |shop| {
+        shop.send([0], 3).await;
+        let mut member = shop.group().manual_commits().build().await.unwrap();
+        let mut transaction = shop.client.transaction("a").build().await.unwrap();
+        for is_repeated_without_reading in [false, true] {
+            assert_eq!(member.next().await.unwrap().offset, 0);
+            transaction.commit_offsets(&mut member).await.unwrap();
+            transaction.abort().await.unwrap();
+            if is_repeated_without_reading {
+                assert_eq!(
+                    transaction.commit_offsets(&mut member).await,
+                    Err(TransactionError::PartitionsLost)
+                );
+            }
+        }
+        assert_eq!(member.next().await.unwrap().offset, 0);
+        transaction.commit_offsets(&mut member).await.unwrap();
+        transaction.commit().await.unwrap();
+        assert_eq!(member.next().await.unwrap().offset, 1);
+        transaction.commit_offsets(&mut member).await.unwrap();
+        drop(transaction);
+        shop.client.transaction("a").build().await.unwrap();
+        assert_eq!(drain(&mut member).await, each([0], 1..3));
+    });
+}
+
+#[test]
+fn a_seek_of_a_member_is_committed_and_offsets_of_a_deleted_topic_are_not() {
+    run(1, &[], async |shop| {
+        shop.send([0], 5).await;
+        let mut member = shop.group().manual_commits().build().await.unwrap();
+        drain(&mut member).await;
+        member.commit().await.unwrap();
+        member.pause(ORDERS, 0).unwrap();
+        member.seek(ORDERS, 0, Position::Offset(2)).await.unwrap();
+        assert_eq!(
+            (member.position(ORDERS, 0), member.lag().await.unwrap()),
+            (Some(2), orders([0]).into_iter().zip([3]).collect())
+        );
+        member.commit().await.unwrap();
+        assert_eq!(shop.committed().await, [2]);
+        member.seek(ORDERS, 0, Position::Offset(3)).await.unwrap();
+        shop.client.admin().delete_topic(ORDERS).await.unwrap();
+        shop.create(ORDERS, 1).await;
+        shop.send([0], 5).await;
+        member.commit().await.unwrap();
+        assert_eq!(drain(&mut member).await, each([0], 0..5));
+    });
+}

@@ -1,0 +1,128 @@
+//! Makes the partitions in a member's inbox follow those that its group gives it. All of this goes on whether
+//! or not the application waits for a record.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ringlog_protocol::messages::{GroupAction, GroupOffset, GroupReply, Position};
+
+use super::backoff::Backoff;
+use super::commits::commit_processed;
+use super::coordinators::ask_group;
+use super::pool::Pool;
+use super::subscription::Source;
+use crate::error::AdminError;
+use crate::event::TopicPartition;
+use crate::inbox::Queues;
+use crate::limits::{FAILED_PARTITION_PAUSE, NEXT_LEADER_WITHIN, TOPIC_KNOWN_WITHIN};
+use crate::membership::{Membership, is_lasting};
+use crate::platform::marks::{mutant, reached};
+use crate::platform::now;
+
+/// Gives revoked partitions back when the application is done with them, after their last commit.
+pub(super) async fn give_back(pool: &Arc<Pool>, member: &Membership) {
+    loop {
+        let changed = member.inbox.changed.notified();
+        let (free, has_others) = member.inbox.with(|queues| queues.free(now()));
+        if free.is_empty() {
+            // The wait for marks ends by the clock.
+            match has_others {
+                true => drop(pool.runtime.timeout(Duration::from_secs(1), changed).await),
+                false => changed.await,
+            }
+            continue;
+        }
+        let is_free = |id| free.binary_search(&id).is_ok();
+        if let Err(error) = commit_processed(pool, member, is_free, NEXT_LEADER_WITHIN).await {
+            let group = &member.plan.group;
+            tracing::warn!(group, %error, "partitions go to other members, which begin at the last commit");
+        }
+        reached("member gives partitions back");
+        member.inbox.with(|queues| queues.give_back(&free));
+        member.inbox.changed.notify_all();
+        member.changed();
+    }
+}
+
+/// Adds new partitions to the inbox.
+pub(super) async fn take_over(pool: &Arc<Pool>, member: &Membership) {
+    loop {
+        let changed = member.inbox.changed.notified();
+        if member.missing().is_empty() {
+            changed.await;
+            continue;
+        }
+        // The group names topics by their ids.
+        let topics = pool.current_metadata(Some(member.topics())).await.unwrap_or_default();
+        let names: BTreeMap<u64, Arc<str>> =
+            topics.into_iter().map(|topic| (topic.id, topic.name.into())).collect();
+        let mut lacks_some = false;
+        for one in member.missing() {
+            // The partition of an earlier topic with this name is given back first.
+            let is_new =
+                |topic: &&Arc<str>| member.inbox.with(|queues| queues.find(topic, one.partition).is_err());
+            let Some(topic) = names.get(&one.topic_id).filter(is_new) else {
+                lacks_some = true;
+                continue;
+            };
+            let (inbox, name) =
+                (Arc::clone(&member.inbox), TopicPartition::new(Arc::clone(topic), one.partition));
+            Source { inbox, name, topic_id: one.topic_id, reset: member.plan.reset }.read(pool, None);
+        }
+        member.inbox.with(Queues::announce);
+        if lacks_some {
+            pool.runtime.sleep(TOPIC_KNOWN_WITHIN).await;
+        }
+    }
+}
+
+/// Finds where new and rewound partitions begin.
+pub(super) async fn place(pool: &Arc<Pool>, member: &Membership) {
+    let mut backoff = Backoff::default();
+    loop {
+        let changed = member.inbox.changed.notified();
+        let unplaced = member.inbox.with(|queues| queues.unplaced());
+        if unplaced.is_empty() {
+            changed.await;
+            continue;
+        }
+        // It does not wait for an open transaction with offsets, because the partitions may change meanwhile.
+        match committed(pool, member, unplaced.iter().map(|(_, name)| name), Duration::ZERO).await {
+            Ok(offsets) => {
+                backoff.reset();
+                // The ends of the partitions were committed when the member joined, so others are new.
+                let is_new = member.plan.from == Position::End && !mutant("end-looked-up-late");
+                let first = if is_new { Position::Begin } else { member.plan.from };
+                member.inbox.with(|queues| {
+                    for (round, name) in unplaced {
+                        let offset = offsets.get(&name).copied();
+                        queues.place(round, offset.map_or(first, Position::Offset), offset.is_some());
+                    }
+                });
+            }
+            Err(error) if is_lasting(&error) || mutant("outage-ends-member") => {
+                member.inbox.with(|queues| queues.refused(error));
+                pool.runtime.sleep(FAILED_PARTITION_PAUSE).await;
+            }
+            Err(_) => pool.runtime.sleep(backoff.next_pause()).await,
+        }
+    }
+}
+
+/// The offsets that the group has committed, of those partitions that have one.
+pub(super) async fn committed(
+    pool: &Arc<Pool>,
+    member: &Membership,
+    wanted: impl Iterator<Item = &TopicPartition>,
+    patience: Duration,
+) -> Result<BTreeMap<TopicPartition, i64>, AdminError> {
+    let mut partitions: BTreeMap<String, Vec<u32>> = BTreeMap::new();
+    wanted.for_each(|name| partitions.entry(name.topic.to_string()).or_default().push(name.partition));
+    let request = member.request(GroupAction::Offsets { partitions: partitions.into_iter().collect() });
+    let GroupReply::Offsets { offsets } = ask_group(pool, &request, patience, || true).await? else {
+        return Err(AdminError::BadAnswer { reason: "it has no offsets".into() });
+    };
+    let by_name = |one: GroupOffset| (TopicPartition::new(one.topic, one.partition), one.offset);
+    Ok(offsets.into_iter().map(by_name).collect())
+}

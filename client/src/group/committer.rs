@@ -1,0 +1,86 @@
+//! Marks and commits, from any task.
+
+use std::sync::Arc;
+
+use crate::command::{Command, CommandSender};
+use crate::error::AdminError;
+use crate::event::TopicPartition;
+use crate::inbox::{Queues, Snapshot};
+use crate::membership::{Commit, Membership};
+use crate::record::ConsumedRecord;
+
+/// Says what the application has processed; from [`GroupConsumer::committer`](super::GroupConsumer::committer).
+/// Clones are cheap, and work on any thread.
+///
+/// In each partition, the member commits the offset of the first record that is not processed. So records may
+/// be marked in any order, and none is skipped after a crash. Marks for partitions that the member does not
+/// have any more are ignored: another member reads those records again.
+#[derive(Clone, Debug)]
+pub struct Committer {
+    pub(super) commands: CommandSender,
+    pub(super) member: Arc<Membership>,
+}
+
+impl Committer {
+    /// This record is processed. It does not wait: the next commit has it.
+    pub fn mark(&self, record: &ConsumedRecord) {
+        self.mark_offset(&record.topic, record.partition, record.offset);
+    }
+
+    /// The record with this offset is processed.
+    pub fn mark_offset(&self, topic: &str, partition: u32, offset: i64) {
+        let _ = self
+            .member
+            .inbox
+            .with(|queues| queues.find(topic, partition).map(|id| queues.mark_one(id, offset)));
+    }
+
+    /// All returned records of a partition before `next_offset` are processed, such as those of a batch.
+    pub fn mark_before(&self, topic: &str, partition: u32, next_offset: i64) {
+        let _ = self
+            .member
+            .inbox
+            .with(|queues| queues.find(topic, partition).map(|id| queues.mark_before(id, next_offset)));
+    }
+
+    /// Stores what is processed now, and waits until that is on stable storage. `false`: since the last such
+    /// call, others have got partitions in which returned records were not committed. They read those again.
+    ///
+    /// If the broker of the group has failed, this waits up to a minute for the next one.
+    ///
+    /// Cancel safe: the offsets may be stored or not, and the next commit has them too.
+    pub async fn commit(&self) -> Result<bool, AdminError> {
+        self.store(self.member.inbox.with(|queues| queues.snapshot(|_| true))).await
+    }
+
+    /// Stores these offsets, each that of the *next* record to read, and waits until they are on stable
+    /// storage. `false`: the member does not have all these partitions, and has stored only the others.
+    ///
+    /// Use it with [`manual_commits`](super::GroupBuilder::manual_commits): otherwise the next commit in the
+    /// background replaces them.
+    ///
+    /// Cancel safe: the offsets may be stored or not.
+    pub async fn commit_offsets(
+        &self,
+        offsets: impl IntoIterator<Item = (TopicPartition, i64)>,
+    ) -> Result<bool, AdminError> {
+        let given: Vec<_> = offsets.into_iter().collect();
+        let snapshot = self.member.inbox.with(|queues| queues.snapshot_of(&given));
+        let has_all = snapshot.offsets.len() == given.len();
+        Ok(self.send(Commit { snapshot, transaction: None }).await? && has_all)
+    }
+
+    async fn store(&self, snapshot: Snapshot) -> Result<bool, AdminError> {
+        let is_whole = self.send(Commit { snapshot, transaction: None }).await?;
+        Ok(!self.member.inbox.with(Queues::take_loss) && is_whole)
+    }
+
+    pub(super) async fn send(&self, commit: Commit) -> Result<bool, AdminError> {
+        if commit.snapshot.offsets.is_empty() {
+            return Ok(true);
+        }
+        self.commands
+            .request(|reply| Command::Commit { member: Arc::clone(&self.member), commit, reply })
+            .await
+    }
+}
