@@ -17,7 +17,7 @@ use crate::event::TopicPartition;
 use crate::inbox::Queues;
 use crate::limits::{FAILED_PARTITION_PAUSE, NEXT_LEADER_WITHIN, TOPIC_KNOWN_WITHIN};
 use crate::membership::{Membership, is_lasting};
-use crate::platform::marks::{mutant, reached};
+use crate::platform::marks::mutant;
 use crate::platform::now;
 
 /// Gives revoked partitions back when the application is done with them, after their last commit.
@@ -38,7 +38,6 @@ pub(super) async fn give_back(pool: &Arc<Pool>, member: &Membership) {
             let group = &member.plan.group;
             tracing::warn!(group, %error, "partitions go to other members, which begin at the last commit");
         }
-        reached("member gives partitions back");
         member.inbox.with(|queues| queues.give_back(&free));
         member.inbox.changed.notify_all();
         member.changed();

@@ -1,7 +1,8 @@
 //! Stores the offsets of the members of groups.
 //!
 //! Invariant: a member sends one commit at a time, and only with offsets of partitions that it still has. So
-//! a late commit never replaces a later one, of this member or of another.
+//! a late commit never replaces a later one, of this member or of another. Tested by
+//! `no_record_is_lost_or_doubled_whichever_future_of_a_member_is_dropped`.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -22,7 +22,7 @@ use crate::event::TopicPartition;
 use crate::limits::{NEXT_LEADER_WITHIN, OFFSETS_ASKED_AT_ONCE, TOPICS_CHECKED_EVERY};
 use crate::membership::{Joined, Membership};
 use crate::plan::MemberPlan;
-use crate::platform::marks::{mutant, reached};
+use crate::platform::marks::mutant;
 use crate::platform::now;
 
 /// Joins a group. The member reads from then on.
@@ -90,7 +90,6 @@ async fn commit_ends(pool: &Arc<Pool>, member: &Membership, topic: &TopicMetadat
     // Another new member may have committed earlier ends meanwhile. Only newer brokers check that themselves.
     let Some(committed) = settled_offsets(pool, member, &new).await? else { return Ok(()) };
     ends.retain(|end| !committed.contains(&TopicPartition::new(Arc::clone(&name), end.partition)));
-    reached("group commits its start");
     loop {
         let (id, epoch) = member.id();
         let action = GroupAction::Commit { member: id, epoch, offsets: ends.clone() };

@@ -241,7 +241,7 @@ impl Subscription {
         let stop = match self.check_for_truncation(connection, handle, &opened, pool.is_cluster()).await {
             Ok(()) => loop {
                 match self.receive(pool, connection, handle, backoff).await {
-                    Stop::NoRoom => reached("partition waits for memory"),
+                    Stop::NoRoom => {}
                     stop => break stop,
                 }
             },

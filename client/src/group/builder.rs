@@ -142,8 +142,8 @@ impl GroupBuilder {
     ///
     /// # Errors
     /// With the code [`InvalidTopicName`](ErrorCode::InvalidTopicName) if there is no topic and no pattern,
-    /// or one of them is not valid. With [`Position::End`], also if a partition without an offset has no leader
-    /// for ten seconds.
+    /// or one of them is not valid. With [`Position::End`], also if a partition without an offset has no
+    /// leader for ten seconds.
     pub async fn build(self) -> Result<GroupConsumer, AdminError> {
         let Self { commands, mut plan, pattern, reset } = self;
         plan.pattern = check_names(&plan.topics, pattern).map_err(|message| Refusal {

@@ -9,8 +9,8 @@ use crate::inbox::{Queues, Snapshot};
 use crate::membership::{Commit, Membership};
 use crate::record::ConsumedRecord;
 
-/// Says what the application has processed; from [`GroupConsumer::committer`](super::GroupConsumer::committer).
-/// Clones are cheap, and work on any thread.
+/// Says what the application has processed; from
+/// [`GroupConsumer::committer`](super::GroupConsumer::committer). Clones are cheap, and work on any thread.
 ///
 /// In each partition, the member commits the offset of the first record that is not processed. So records may
 /// be marked in any order, and none is skipped after a crash. Marks for partitions that the member does not

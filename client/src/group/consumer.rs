@@ -202,8 +202,8 @@ impl GroupConsumer {
         self.leave(MEMBER_CLOSED_WITHIN, false).await
     }
 
-    /// Ends the member gracefully, within `deadline`: stops all partitions, waits for the marks of the records
-    /// that were returned, commits what is processed, and leaves the group.
+    /// Ends the member gracefully, within `deadline`: stops all partitions, waits for the marks of the
+    /// returned records, commits what is processed, and leaves the group.
     ///
     /// The record in hand does not count, unless it was marked or the next one was asked for. So the next
     /// member gets a record whose handler has failed, and any that is not marked in time. With

@@ -4,38 +4,20 @@
 //! - A revoked partition is free only when the application had its chance to finish the records that it got:
 //!   see [`Queues::free`].
 //! - If records were returned and their partition goes without their commit, the next commit says so, and a
-//!   transaction refuses its offsets. Tested by `a_transaction_does_not_commit_what_other_members_read_again`.
+//!   transaction refuses its offsets. Tested by
+//!   `a_transaction_does_not_commit_what_other_members_read_again`.
 
 use std::collections::BTreeSet;
 
 use ringlog_protocol::messages::{GroupPartition, Position};
 
-use super::Queues;
 use super::progress::Progress;
 use super::queue::{Announced, Queue, QueueId, Round};
+use super::{Assignment, Queues};
 use crate::error::AdminError;
 use crate::event::{ConsumerEvent, TopicPartition};
 use crate::limits::MARKS_AWAITED_FOR;
 use crate::platform::Instant;
-
-/// What only a member of a group needs.
-#[derive(Debug, Default)]
-pub(super) struct Assignment {
-    /// The application must call [`Queues::next_news`] before it gets another record.
-    has_news: bool,
-    /// Partitions for the next `Lost` event.
-    lost: Vec<TopicPartition>,
-    /// Why the group does not take the member, or does not name its offsets.
-    failure: Option<AdminError>,
-    /// Others read records again that this member has returned, because they were not committed in time.
-    has_lost_some: bool,
-    /// An aborted transaction has rewound the member, and the application has not asked for records since.
-    is_rewound: bool,
-    /// The member is about to leave, and gives all partitions back at once then.
-    is_stopping: bool,
-    /// How often all progress was forgotten. Offsets from before that must not be committed.
-    resets: u64,
-}
 
 /// An offset to commit.
 #[derive(Clone, Debug)]

@@ -28,7 +28,7 @@ use ringlog_protocol::messages::Position;
 use crate::doorbell::Shared;
 use crate::driver::lock::Lock;
 use crate::driver::notify::Notify;
-use crate::error::{ConsumeError, PartitionError};
+use crate::error::{AdminError, ConsumeError, PartitionError};
 use crate::event::TopicPartition;
 use crate::limits;
 pub(crate) use assignment::{Offset, Snapshot};
@@ -107,10 +107,29 @@ pub(crate) struct Queues {
     /// An error that ends no partition, and whether the application has got one since the last subscription.
     trouble: Option<ConsumeError>,
     has_said_trouble: bool,
-    assignment: assignment::Assignment,
+    assignment: Assignment,
     /// The application has dropped the consumer.
     is_closed: bool,
     is_driver_gone: bool,
+}
+
+/// What only a member of a group needs.
+#[derive(Debug, Default)]
+struct Assignment {
+    /// The application must call [`Queues::next_news`] before it gets another record.
+    has_news: bool,
+    /// Partitions for the next `Lost` event.
+    lost: Vec<TopicPartition>,
+    /// Why the group does not take the member, or does not name its offsets.
+    failure: Option<AdminError>,
+    /// Others read records again that this member has returned, because they were not committed in time.
+    has_lost_some: bool,
+    /// An aborted transaction has rewound the member, and the application has not asked for records since.
+    is_rewound: bool,
+    /// The member is about to leave, and gives all partitions back at once then.
+    is_stopping: bool,
+    /// How often all progress was forgotten. Offsets from before that must not be committed.
+    resets: u64,
 }
 
 impl Shared for Inbox {

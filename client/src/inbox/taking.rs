@@ -8,7 +8,7 @@ use super::Queues;
 use super::queue::{Item, QueueId, Received, Round};
 use crate::error::ConsumeError;
 use crate::event::TopicPartition;
-use crate::platform::marks::{mutant, reached};
+use crate::platform::marks::mutant;
 
 /// A batch for the application, and which of its records are wanted.
 #[derive(Debug)]
@@ -123,7 +123,6 @@ impl Queues {
         self.over += usize::from(is_over);
         self.end_round(round.queue);
         if !is_over {
-            reached("member tries a failed partition again");
             self.all.entry(round.queue).and_modify(|queue| queue.is_retry = true);
         }
         // The failure of a stream's partition may be the last one of the consumer.

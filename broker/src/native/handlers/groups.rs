@@ -141,20 +141,8 @@ async fn answer(
             };
             return ask(shard, &group, work).await.map(heard);
         }
-        GroupAction::Commit { member, epoch, mut offsets } => {
-            let is_outside = member.is_empty();
-            let work = async move |groups: Rc<GroupCoordinator>, name: String| {
-                let client = CommitAs { member: &member, instance: None, generation: epoch };
-                let shard = groups.log().shard();
-                offsets.retain(|one| !is_first || has_no_offset(&groups, &name, one));
-                let new = offsets.into_iter().map(|one| new_offset(shard, one)).collect::<Result<_, _>>()?;
-                offsets::commit(&groups, &name, client, new).await
-            };
-            ask(shard, &group, work).await.map_err(|code| match code {
-                // The client is no member, and there are some.
-                ErrorKind::UnknownMember if is_outside => ErrorKind::GroupInUse,
-                code => code,
-            })?;
+        GroupAction::Commit { member, epoch, offsets } => {
+            commit(shard, &group, (member, epoch), offsets, is_first).await?;
         }
         GroupAction::CommitInTransaction {
             member,
@@ -180,6 +168,29 @@ async fn answer(
         }
     }
     Ok(GroupReply::Done)
+}
+
+/// `is_first`: only the offsets of partitions that have none are stored.
+async fn commit(
+    shard: &Rc<Shard>,
+    group: &str,
+    (member, epoch): (String, i32),
+    mut offsets: Vec<GroupOffset>,
+    is_first: bool,
+) -> Result<(), ErrorKind> {
+    let is_outside = member.is_empty();
+    let work = async move |groups: Rc<GroupCoordinator>, name: String| {
+        let client = CommitAs { member: &member, instance: None, generation: epoch };
+        let shard = groups.log().shard();
+        offsets.retain(|one| !is_first || has_no_offset(&groups, &name, one));
+        let new = offsets.into_iter().map(|one| new_offset(shard, one)).collect::<Result<_, _>>()?;
+        offsets::commit(&groups, &name, client, new).await
+    };
+    ask(shard, group, work).await.map_err(|code| match code {
+        // The client is no member, and there are some.
+        ErrorKind::UnknownMember if is_outside => ErrorKind::GroupInUse,
+        code => code,
+    })
 }
 
 /// Whether the group has no offset of this partition, and none is about to be stored.

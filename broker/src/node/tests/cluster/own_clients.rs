@@ -201,6 +201,28 @@ fn a_member_reads_the_partitions_that_have_a_leader() {
     run(2, &[], join_without_a_leader);
 }
 
+#[test]
+fn a_consumer_from_the_end_skips_nothing_of_a_partition_that_had_no_leader() {
+    run(1, &["end of a partition not known"], async |machines| {
+        begin_with_a_group(machines).await;
+        machines.create_on("single", 3, ("1", "1")).await;
+        machines.kill(3);
+        sleep(Duration::from_secs(6)).await;
+        let client = machines.client().await;
+        let member = client.consumer_group("billing").topics(["single"]).from(Position::End);
+        assert!(member.build().await.unwrap_err().is_retryable());
+        let producer = client.producer("single").build().await.unwrap();
+        let mut consumer = client.consumer("single").build().await.unwrap();
+        for partition in 0..3 {
+            producer.send(Record::new("x").partition(partition)).await.unwrap();
+        }
+        machines.start(3);
+        for _ in 0..3 {
+            assert_eq!(consumer.next().await.unwrap().unwrap().offset, 0);
+        }
+    });
+}
+
 async fn refuse_a_new_topic_on_one_disk(machines: &Machines) {
     machines.begin_in_sync().await;
     machines.leave(1, 0);
