@@ -1,6 +1,6 @@
 //! Runs the driver as a task of a tokio runtime: the application's, or that of `tokio_thread`.
 
-use std::future::{Future, poll_fn};
+use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
