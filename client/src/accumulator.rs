@@ -25,10 +25,12 @@ use ringlog_protocol::partitioner::partition_for_key;
 use crate::delivery::{Delivery, Outcome};
 use crate::doorbell::Shared;
 use crate::error::{DeliveryError, SendError};
+use crate::failures::{FailedBatch, Failures};
 use crate::identity::Identity;
 use crate::in_order::InOrder;
 use crate::platform::Instant;
 use crate::record::Record;
+use crate::statistics::Counters;
 
 /// The settings of a producer.
 #[derive(Clone, Debug)]
@@ -42,6 +44,7 @@ pub(crate) struct ProducerSettings {
     pub max_in_flight: usize,
     pub stop_on_failure: bool,
     pub identity: Identity,
+    pub failures: Arc<Failures>,
 }
 
 /// The state of one producer.
@@ -53,6 +56,7 @@ pub(crate) struct Accumulator {
     pub settings: ProducerSettings,
     /// The largest batch that the broker accepts for this topic, compressed as it is sent.
     pub max_batch_bytes: usize,
+    counters: Counters,
     state: Mutex<State>,
 }
 
@@ -76,7 +80,6 @@ struct State {
     flush_before: u64,
     flushing: Vec<Flushing>,
     last_flush: u64,
-    failed_records: u64,
     closing: bool,
     orphaned: bool,
 }
@@ -179,6 +182,7 @@ impl Accumulator {
         settings: ProducerSettings,
         max_batch_bytes: usize,
         sticky: u32,
+        counters: Counters,
     ) -> Arc<Self> {
         let batch_bytes = settings.batch_bytes.min(max_batch_bytes);
         let settings = ProducerSettings { batch_bytes, ..settings };
@@ -201,11 +205,10 @@ impl Accumulator {
             flush_before: 0,
             flushing: Vec::new(),
             last_flush: 0,
-            failed_records: 0,
             closing: false,
             orphaned: false,
         };
-        Arc::new(Self { topic, topic_id, settings, max_batch_bytes, state: Mutex::new(state) })
+        Arc::new(Self { topic, topic_id, settings, max_batch_bytes, counters, state: Mutex::new(state) })
     }
 
     /// How many partitions the topic has.
@@ -404,11 +407,6 @@ impl Accumulator {
         Flushed { shared: self, mark, id: None }
     }
 
-    /// Number of admitted records that have failed.
-    pub fn failed_records(&self) -> u64 {
-        self.lock().failed_records
-    }
-
     /// Whether the application has dropped all endpoints.
     pub fn is_orphaned(&self) -> bool {
         self.lock().orphaned
@@ -445,14 +443,20 @@ impl Accumulator {
         }
     }
 
-    fn batch_completed(&self, batch: &Batch, failed: bool) {
+    #[cold]
+    fn batch_failed(&self, batch: &Batch, error: DeliveryError) {
+        let (topic, partition) = (Arc::clone(&self.topic), batch.outcome.partition());
+        let failed = FailedBatch { topic, partition, records: batch.records, error };
+        let unseen = self.settings.failures.add(&failed, &self.counters);
+        batch.outcome.fail(failed.error.clone(), unseen);
+        self.settings.failures.call_back(&failed);
+    }
+
+    fn batch_completed(&self, batch: &Batch) {
         let mut state = self.lock();
         debug_assert!(state.used_bytes >= batch.charge, "each batch is charged once");
         state.used_bytes -= batch.charge;
         state.progress.finish(batch.sequence);
-        if failed {
-            state.failed_records += u64::from(batch.records);
-        }
         let admitted = state.waiting.front().map(|(_, waker)| waker.clone());
         let State { progress, flushing, .. } = &mut *state;
         let flushed: Vec<_> = flushing.extract_if(.., |one| progress.all_before(one.mark)).collect();
@@ -647,9 +651,11 @@ impl Batch {
         if std::mem::replace(&mut self.completed, true) {
             return;
         }
-        let failed = result.is_err();
-        self.outcome.complete(result);
-        self.owner.batch_completed(self, failed);
+        match result {
+            Ok(base_offset) => self.outcome.complete(Ok(base_offset)),
+            Err(error) => self.owner.batch_failed(self, error),
+        }
+        self.owner.batch_completed(self);
     }
 }
 

@@ -6,12 +6,13 @@
 
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use crate::block_on::block_on;
 use crate::error::DeliveryError;
+use crate::failures::Unseen;
 
 /// Where an acknowledged record is in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,18 +24,25 @@ pub struct Acked {
 }
 
 /// A future of one record's acknowledgement. It can be awaited under any runtime, waited for with
-/// [`wait`](Delivery::wait), or dropped. The record is sent in all cases.
+/// [`wait`](Delivery::wait), or dropped. The record is sent in all cases. If it fails and this does not
+/// return the error, [`Producer::flush_checked`](crate::Producer::flush_checked) or
+/// [`Producer::close`](crate::Producer::close) reports it.
+///
+/// # Cancel safety
+/// Awaiting `&mut delivery` is cancel safe: the result stays until it is asked for.
 #[derive(Debug)]
 pub struct Delivery {
     outcome: Arc<Outcome>,
     index: u32,
+    /// Its error was returned.
+    is_seen: AtomicBool,
     /// The index of this delivery's waker in the outcome, after the first poll.
     slot: Option<usize>,
 }
 
 impl Delivery {
     pub(crate) fn new(outcome: Arc<Outcome>, index: u32) -> Self {
-        Self { outcome, index, slot: None }
+        Self { outcome, index, is_seen: AtomicBool::new(false), slot: None }
     }
 
     /// Blocks the calling thread until the record is acknowledged or has failed. Do not call it inside an
@@ -48,7 +56,8 @@ impl Delivery {
 
     /// The result, if it is known.
     pub fn try_result(&self) -> Option<Result<Acked, DeliveryError>> {
-        self.outcome.lock().result.clone().map(|result| self.of_record(result))
+        let result = self.outcome.lock().result.clone();
+        result.map(|result| self.of_record(result))
     }
 
     /// The partition of the record, and its sequence number there.
@@ -59,8 +68,15 @@ impl Delivery {
 
     fn of_record(&self, result: BatchResult) -> Result<Acked, DeliveryError> {
         let partition = self.outcome.partition.load(Ordering::Relaxed);
-        result
-            .map(|base| Acked { partition, offset: if base < 0 { -1 } else { base + i64::from(self.index) } })
+        let base = result.inspect_err(|_| self.see_error())?;
+        Ok(Acked { partition, offset: if base < 0 { -1 } else { base + i64::from(self.index) } })
+    }
+
+    #[cold]
+    fn see_error(&self) {
+        if !self.is_seen.swap(true, Ordering::Relaxed) {
+            self.outcome.lock().unseen.iter().for_each(Unseen::see_one);
+        }
     }
 }
 
@@ -102,6 +118,7 @@ pub(crate) struct Outcome {
 struct OutcomeState {
     result: Option<BatchResult>,
     wakers: Vec<Waker>,
+    unseen: Option<Unseen>,
 }
 
 impl Outcome {
@@ -112,6 +129,16 @@ impl Outcome {
     /// Moves the batch to another partition.
     pub(crate) fn move_to(&self, partition: u32) {
         self.partition.store(partition, Ordering::Relaxed);
+    }
+
+    pub(crate) fn partition(&self) -> u32 {
+        self.partition.load(Ordering::Relaxed)
+    }
+
+    /// Completes it with an error that its producer has counted as unseen.
+    pub(crate) fn fail(&self, error: DeliveryError, unseen: Unseen) {
+        self.lock().unseen = Some(unseen);
+        self.complete(Err(error));
     }
 
     /// Sets the result and wakes all tasks that wait for it.

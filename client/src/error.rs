@@ -449,11 +449,30 @@ impl DeliveryError {
     }
 }
 
-/// A producer was closed before all its records were acknowledged.
+/// Records have failed, and no delivery has returned their errors; from
+/// [`Producer::flush_checked`](crate::Producer::flush_checked).
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[error("{failed} records were not acknowledged; the last error: {last}")]
+#[non_exhaustive]
+pub struct FlushError {
+    /// How many.
+    pub failed: u64,
+    /// The error of the producer's last record that failed.
+    pub last: DeliveryError,
+}
+
+impl FlushError {
+    /// Always false: another flush does not send the records again.
+    pub fn is_retryable(&self) -> bool {
+        false
+    }
+}
+
+/// A producer was closed, and not all its records were acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("the producer was closed with {unacked} records not acknowledged; see the error of each delivery")]
 pub struct CloseError {
-    /// Records whose deliveries failed during the close.
+    /// Records that failed during the close, and earlier ones whose errors no delivery or flush has returned.
     pub unacked: u64,
 }
 

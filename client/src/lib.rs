@@ -29,7 +29,7 @@
 //!   `command` and `doorbell` to reach the driver.
 //! - `cluster`, `position`, `error_code`: public types of their own, so that messages can change.
 //! - `identity`, `ticket`: what the broker knows a producer and its records by.
-//! - `accumulator`, `delivery`: a producer's batches, byte budget and acks.
+//! - `accumulator`, `budget`, `delivery`, `failures`: a producer's batches, byte budget, acks and errors.
 //! - `inbox`: the batches that a consumer has received. `reader`, `unpack` and `pace` make records of them.
 //! - `membership`: a member of a consumer group.
 //! - `session`: the protocol of one connection, without I/O and without a clock.
@@ -54,6 +54,7 @@ mod driver;
 pub mod error;
 mod error_code;
 mod event;
+mod failures;
 mod group;
 mod health;
 mod identity;
@@ -90,10 +91,11 @@ pub use consumer::{Batches, Consumer, ConsumerBuilder};
 pub use delivery::{Acked, Delivery};
 pub use driver::runtime::Driver;
 pub use error::{
-    AdminError, CloseError, ConnectError, ConsumeError, DeliveryError, ErrorCode, GroupError, OpenError,
-    PartitionError, Refusal, SendError, TransactionError, TrySendError,
+    AdminError, CloseError, ConnectError, ConsumeError, DeliveryError, ErrorCode, FlushError, GroupError,
+    OpenError, PartitionError, Refusal, SendError, TransactionError, TrySendError,
 };
 pub use event::{ConsumerEvent, TopicPartition};
+pub use failures::FailedBatch;
 pub use group::{Committer, GroupBatches, GroupBuilder, GroupConsumer};
 pub use health::{ClusterHealth, Symptom};
 pub use partition_stream::PartitionStream;

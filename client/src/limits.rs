@@ -28,10 +28,12 @@ pub(crate) const DEFAULT_BUFFER_BYTES: usize = 32 << 20;
 pub(crate) const DEFAULT_MAX_IN_FLIGHT: usize = 5;
 /// The limit of [`DEFAULT_MAX_IN_FLIGHT`] for a producer with acks: the broker remembers this many batches.
 pub(crate) const MAX_NUMBERED_IN_FLIGHT: usize = REMEMBERED_BATCHES;
-/// The time from admission to sending (Kafka's `delivery.timeout.ms`).
+/// The time from admission to a record's result (Kafka's `delivery.timeout.ms`).
 pub(crate) const DEFAULT_DELIVERY_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long the records of a producer that was dropped without `close` are still sent.
 pub(crate) const DROP_GRACE: Duration = Duration::from_secs(5);
+/// A producer logs at most one failed batch in this time.
+pub(crate) const FAILURE_LOGGED_EVERY: Duration = Duration::from_secs(10);
 
 /// The most bytes that a consumer receives before the application takes them.
 pub(crate) const DEFAULT_PREFETCH_BYTES: usize = 1 << 20;

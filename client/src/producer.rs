@@ -17,7 +17,8 @@ use ringlog_protocol::partitioner::partition_for_key;
 use crate::accumulator::{Accumulator, Admission, ProducerSettings};
 use crate::command::{Command, CommandSender, Endpoint};
 use crate::delivery::Delivery;
-use crate::error::{AdminError, CloseError, OpenError, SendError, TrySendError};
+use crate::error::{AdminError, CloseError, FlushError, OpenError, SendError, TrySendError};
+use crate::failures::{FailedBatch, Failures, OnFailure};
 use crate::identity::Identity;
 use crate::limits;
 use crate::record::{ConsumedRecord, Record};
@@ -31,6 +32,7 @@ pub struct ProducerBuilder {
     topic: Arc<str>,
     settings: ProducerSettings,
     name: Option<Arc<str>>,
+    on_failure: Option<OnFailure>,
 }
 
 impl ProducerBuilder {
@@ -45,8 +47,9 @@ impl ProducerBuilder {
             max_in_flight: limits::DEFAULT_MAX_IN_FLIGHT,
             stop_on_failure: false,
             identity: Identity::New,
+            failures: Arc::default(),
         };
-        Self { commands, topic: Arc::from(topic), settings, name: None }
+        Self { commands, topic: Arc::from(topic), settings, name: None, on_failure: None }
     }
 
     /// What an acknowledgement means: on stable storage (the default), in the leader's memory, or no
@@ -108,6 +111,13 @@ impl ProducerBuilder {
         self
     }
 
+    /// Calls `callback` for each batch that fails, whether or not its deliveries are awaited. The call comes
+    /// from the driver and must not block.
+    pub fn on_failure(mut self, callback: impl Fn(&FailedBatch) + Send + Sync + 'static) -> Self {
+        self.on_failure = Some(OnFailure::new(callback));
+        self
+    }
+
     /// A name that the producer keeps over restarts. The broker counts its records in each partition, so an
     /// application can find out after a crash what was written: see [`Producer::written`] and
     /// [`Producer::ticket`]. If another producer with this name is still running, its records are refused
@@ -128,11 +138,21 @@ impl ProducerBuilder {
 
     /// Looks up the topic and creates the producer.
     pub async fn build(self) -> Result<Producer, OpenError> {
+        self.finish()?.open().await
+    }
+
+    /// Checks the settings, and adds what is not shared with clones of the builder.
+    fn finish(mut self) -> Result<Self, OpenError> {
         self.check()?;
-        let Self { commands, topic, mut settings, name } = self;
-        if settings.ack != Ack::None {
-            settings.max_in_flight = settings.max_in_flight.min(limits::MAX_NUMBERED_IN_FLIGHT);
+        if self.settings.ack != Ack::None {
+            self.settings.max_in_flight = self.settings.max_in_flight.min(limits::MAX_NUMBERED_IN_FLIGHT);
         }
+        self.settings.failures = Failures::new(self.on_failure.take());
+        Ok(self)
+    }
+
+    async fn open(self) -> Result<Producer, OpenError> {
+        let Self { commands, topic, settings, name, .. } = self;
         let own = commands.clone();
         let open = |reply| Command::OpenProducer { topic, settings, name, commands: own, reply };
         let endpoint = commands.request(open).await?;
@@ -267,31 +287,53 @@ impl Producer {
 
     /// How many records have failed.
     pub(crate) fn failed_records(&self) -> u64 {
-        self.endpoint.shared.failed_records()
+        self.failures().total()
+    }
+
+    fn failures(&self) -> &Failures {
+        &self.endpoint.shared.settings.failures
     }
 
     /// Waits until every record admitted before this call is acknowledged or has failed. Ends the linger time
-    /// of their batches.
+    /// of their batches. [`flush_checked`](Producer::flush_checked) also says whether some have failed.
     pub async fn flush(&self) {
+        self.begin_flush().await;
+    }
+
+    /// Ends the linger time at once. The future waits for the results.
+    pub(crate) fn begin_flush(&self) -> impl Future<Output = ()> {
         let shared = &self.endpoint.shared;
         let (mark, ring) = shared.begin_flush();
         // If the driver has ended, all batches have their result already.
         let _ = self.endpoint.ring_if(ring);
-        shared.flushed(mark).await;
+        shared.flushed(mark)
+    }
+
+    /// As [`flush`](Producer::flush), with a result.
+    ///
+    /// # Errors
+    /// If records have failed whose errors no [`Delivery`] has returned. Each is reported once, to this
+    /// producer or one of its clones, and not again by [`close`](Producer::close).
+    pub async fn flush_checked(&self) -> Result<(), FlushError> {
+        self.flush().await;
+        self.failures().take_unseen()
     }
 
     /// Admits no more records, sends the remaining ones, and waits for their acks for at most `deadline`.
     /// Records without an ack then fail: either they were not sent, or their outcome is unknown.
+    ///
+    /// # Errors
+    /// If records fail during the close, or have failed earlier and neither their [`Delivery`] nor
+    /// [`flush_checked`](Producer::flush_checked) has returned that.
     pub async fn close(self, deadline: Duration) -> Result<(), CloseError> {
+        self.failures().until_closed(self.retire(deadline)).await
+    }
+
+    /// Closes the producer, and waits until all its records have a result.
+    pub(crate) async fn retire(&self, deadline: Duration) {
         let Endpoint { id, commands, shared } = &*self.endpoint;
-        let failed_before = shared.failed_records();
-        let ring = shared.close();
-        let _ = self.endpoint.ring_if(ring);
+        let _ = self.endpoint.ring_if(shared.close());
         let _ = commands.ask(|reply| Command::CloseProducer { id: *id, deadline, reply }).await;
-        match shared.failed_records() - failed_before {
-            0 => Ok(()),
-            unacked => Err(CloseError { unacked }),
-        }
     }
 }
 

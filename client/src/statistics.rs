@@ -22,6 +22,8 @@ pub struct Statistics {
     pub received_bytes: u64,
     /// Records in the batches that were sent. A batch that is sent again counts again.
     pub sent_records: u64,
+    /// Records that producers have admitted, and that have ended with an error instead of an ack.
+    pub failed_records: u64,
     /// Bytes of the batches that consumers have received.
     pub read_bytes: u64,
     /// From sending a batch until its acknowledgement has arrived. What the broker's `request_seconds` does

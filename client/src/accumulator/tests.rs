@@ -26,8 +26,9 @@ fn accumulator(buffer_bytes: usize, linger: Duration) -> Arc<Accumulator> {
         max_in_flight: 5,
         stop_on_failure: false,
         identity: Identity::New,
+        failures: Arc::default(),
     };
-    Accumulator::new(Arc::from("orders"), 1, 2, settings, 10_000, 0)
+    Accumulator::new(Arc::from("orders"), 1, 2, settings, 10_000, 0, Counters::default())
 }
 
 fn record(bytes: usize) -> Record {

@@ -93,6 +93,7 @@ async fn report(runtime: Arc<Runtime>, counters: Counters) {
 struct Engine {
     runtime: Arc<Runtime>,
     pool: Arc<Pool>,
+    counters: Counters,
     endpoints: Lock<BTreeMap<EndpointId, EndpointEntry>>,
     last_endpoint: AtomicU64,
     doorbell: Arc<Doorbell>,
@@ -121,6 +122,7 @@ impl Engine {
         let reporting = runtime.spawn_cancellable(report(Arc::clone(runtime), config.counters.clone()));
         let engine = Arc::new(Self {
             runtime: Arc::clone(runtime),
+            counters: config.counters.clone(),
             pool: Pool::new(Arc::clone(runtime), config),
             endpoints: Lock::default(),
             last_endpoint: AtomicU64::new(0),
@@ -244,7 +246,9 @@ impl Engine {
         let most = settings.identity.most_partitions().unwrap_or(u32::MAX);
         let partitions = most.min(known.partitions.len() as u32);
         let sticky = (crate::platform::random_u64() % u64::from(partitions.max(1))) as u32;
-        let shared = Accumulator::new(topic, known.id, partitions, settings, max_batch_bytes, sticky);
+        let counters = self.counters.clone();
+        let shared =
+            Accumulator::new(topic, known.id, partitions, settings, max_batch_bytes, sticky, counters);
         let senders = (0..partitions).map(|_| None).collect();
         let producer = |id| ProducerEntry {
             shared: Arc::clone(&shared),

@@ -13,6 +13,8 @@ const PROCESSED: &str = "13 groups";
 /// Those of the client, and then those of the broker.
 pub const MUTANTS: &[Mutant] = &[
     row("failed-storage-ends-producer", "a batch fails with the disk of its leader", LIVENESS),
+    row("unseen-failure-forgotten", "`close` succeeds although records have failed", "no silent loss"),
+    row("sent-batch-never-expires", "a batch in flight has no delivery time-out", LIVENESS),
     row("failed-read-ends-consumer", "a consumer ends when one leader cannot read", LIVENESS),
     row("first-node-believed", "a client stays at a node with an old state", LIVENESS),
     row("outage-ends-member", "a member returns an error while all brokers are offline", LIVENESS),
