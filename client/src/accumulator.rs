@@ -647,7 +647,8 @@ impl Batch {
         self.complete_once(result);
     }
 
-    fn complete_once(&mut self, result: Result<i64, DeliveryError>) {
+    /// As `complete`, for a batch that must stay in its window. Only the first result counts.
+    pub fn complete_once(&mut self, result: Result<i64, DeliveryError>) {
         if std::mem::replace(&mut self.completed, true) {
             return;
         }

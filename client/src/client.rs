@@ -182,6 +182,7 @@ impl ClientBuilder {
     }
 
     /// How long a request may wait for its reply. After that the connection is closed; default 30 seconds.
+    /// The time does not count in which the broker says that it holds requests because of a quota.
     pub fn request_timeout(mut self, timeout: Duration) -> Self {
         self.request_timeout = timeout;
         self

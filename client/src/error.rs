@@ -381,10 +381,10 @@ impl TrySendError {
 /// An admitted record was not acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum DeliveryError {
-    /// The connection ended after the record was sent and before its ack came, and no broker said until the
-    /// delivery time-out whether the record is in the log. A producer without acks returns this at once.
+    /// The record was sent, and no broker said until the delivery time-out whether it is in the log. It may
+    /// still be appended. A producer without acks returns this as soon as its connection ends.
     #[error(
-        "the connection ended before the ack: the record may be in the log or not; check before you send it again"
+        "the connection ended before the ack, or the ack did not come in time: the record may be in the log or not; check before you send it again"
     )]
     OutcomeUnknown,
     /// The record was not sent within the delivery time-out; it is not in the log.

@@ -88,7 +88,8 @@ impl ProducerBuilder {
         self
     }
 
-    /// A record that was not sent within this time fails; default two minutes.
+    /// A record without an ack fails this long after its batch was begun; default two minutes. If it was
+    /// sent, its [outcome is unknown](crate::DeliveryError::OutcomeUnknown). The pauses of a quota count.
     pub fn delivery_timeout(mut self, timeout: Duration) -> Self {
         self.settings.delivery_timeout = timeout;
         self

@@ -10,6 +10,10 @@
 //! sent again, and the broker appends it only once. A producer with `stop_on_failure` sends nothing after a
 //! failure, so the log has a prefix of what the producer sent.
 //!
+//! A batch in flight fails at its delivery time-out, but stays in the window until its reply comes or its
+//! connection ends. So the window still learns whether there is a gap, and a broker that does not answer gets
+//! no more batches. Such a batch is never sent again.
+//!
 //! Invariant: `wake` sends at once, in the caller's thread. The caller may be the engine, with its handles
 //! locked, or the connection. So sending must never call back into either of them: it only puts bytes into
 //! the connection's session and completes batches. Tested by `records_are_acknowledged_with_their_places`. A
@@ -62,6 +66,8 @@ struct State {
     has_followed: bool,
     /// A batch failed and the producer has `stop_on_failure`: nothing more is sent.
     stopped: bool,
+    /// The task has a timer that ends before the time-out of any new batch.
+    has_timer: bool,
     /// The last error that was retried.
     retry_reason: Option<Arc<str>>,
     open: Option<(Arc<Connection>, u32)>,
@@ -132,11 +138,12 @@ impl PartitionSender {
 
     /// Sends what it can. False: the sender's task must open the partition, or wait for a time.
     fn try_serve(self: &Arc<Self>) -> bool {
-        let open = {
+        let (open, has_timer) = {
             let state = self.state.lock();
-            state.open.clone().filter(|(connection, _)| !state.reopen && !connection.has_ended())
+            let open = state.open.clone().filter(|(connection, _)| !state.reopen && !connection.has_ended());
+            (open, state.has_timer)
         };
-        open.is_some_and(|(connection, handle)| self.pump(&connection, handle).is_none())
+        open.is_some_and(|(connection, handle)| self.pump(&connection, handle).is_none()) && has_timer
     }
 
     /// Fails all batches. Those that were sent have an unknown outcome.
@@ -176,7 +183,8 @@ impl PartitionSender {
                     self.expire(now());
                     if matches!(when, Retry::AfterBackoff) {
                         let pause = self.state.lock().backoff.next_pause();
-                        pool.runtime.sleep(pause).await;
+                        let left = self.deadline().map_or(pause, |deadline| deadline - now());
+                        pool.runtime.sleep(pause.min(left)).await;
                     }
                 }
                 Interruption::Fatal(error) => self.fail_waiting(&error),
@@ -269,6 +277,7 @@ impl PartitionSender {
         connection: &Arc<Connection>,
         handle: u32,
     ) -> Interruption {
+        let mut was_woken = true;
         loop {
             let changed = self.changed.notified();
             if connection.has_ended() {
@@ -294,11 +303,42 @@ impl PartitionSender {
                 let when = if has_followed { Retry::AfterBackoff } else { Retry::Now };
                 return Interruption::retry(when, self.retry_reason());
             }
-            match self.pump(connection, handle) {
-                Some(at) => drop(pool.runtime.timeout(at - now(), changed).await),
-                None => changed.await,
-            }
+            // While records come, a timer stays set, so that `wake` need not wake this task for each batch.
+            let for_later = was_woken.then(|| now() + self.owner.settings.delivery_timeout);
+            // Before `pump`, so that a producer with `stop_on_failure` sends nothing after a time-out.
+            self.expire_in_flight();
+            let next_attempt = self.pump(connection, handle);
+            let times = [next_attempt, self.expire_in_flight(), self.deadline(), for_later];
+            let next = times.into_iter().flatten().min();
+            self.state.lock().has_timer = next.is_some();
+            was_woken = match next {
+                Some(at) => pool.runtime.timeout(at - now(), changed).await.is_ok(),
+                None => {
+                    changed.await;
+                    true
+                }
+            };
         }
+    }
+
+    /// Fails the batches in flight that have reached the delivery time-out. Returns when the next one does.
+    fn expire_in_flight(&self) -> Option<Instant> {
+        if mutant("sent-batch-never-expires") {
+            return None;
+        }
+        let settings = &self.owner.settings;
+        let mut state = self.state.lock();
+        let State { window, stopped, retry_reason, .. } = &mut *state;
+        for (EncodedBatch { batch, .. }, in_doubt) in window.in_flight() {
+            let deadline = batch.opened_at + settings.delivery_timeout;
+            if deadline > now() {
+                return Some(deadline);
+            }
+            *stopped |= settings.stop_on_failure;
+            let timed_out = DeliveryError::TimedOut { reason: retry_reason.clone() };
+            batch.complete_once(Err(unless_in_doubt(in_doubt, timed_out)));
+        }
+        None
     }
 
     /// Whether the handle is invalid and no request on it still waits for a reply.

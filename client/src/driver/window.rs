@@ -237,6 +237,14 @@ impl<B> Window<B> {
         Some(self.resend.iter_mut().map(|returned| &mut returned.batch))
     }
 
+    /// The batches in flight, oldest first. The flag is true if the batch may be in the log.
+    pub fn in_flight(&mut self) -> impl Iterator<Item = (&mut B, bool)> {
+        self.flights.iter_mut().map(|flight| {
+            let in_doubt = flight.is_away() || flight.in_doubt;
+            (&mut flight.batch, in_doubt)
+        })
+    }
+
     /// Whether no batch is in flight.
     pub fn is_empty(&self) -> bool {
         self.flights.is_empty()
