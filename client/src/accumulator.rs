@@ -31,6 +31,7 @@ use crate::in_order::InOrder;
 use crate::platform::Instant;
 use crate::record::Record;
 use crate::statistics::Counters;
+use crate::topic_rules::TopicRules;
 
 /// The settings of a producer.
 #[derive(Clone, Debug)]
@@ -45,6 +46,7 @@ pub(crate) struct ProducerSettings {
     pub stop_on_failure: bool,
     pub identity: Identity,
     pub failures: Arc<Failures>,
+    pub rules: Option<TopicRules>,
 }
 
 /// The state of one producer.
@@ -97,6 +99,8 @@ struct Queue {
     full: VecDeque<Filling>,
     open: Option<Filling>,
     in_dirty: bool,
+    /// The records of the open batch break the topic's rules.
+    breaks_rules: bool,
     /// The partition refuses records; records that may go to any partition go to another one.
     refusing: bool,
     /// The partition was opened once, so the value of `refusing` is known.
@@ -275,6 +279,9 @@ impl Accumulator {
             Err(error) => return Admission::Refused(error),
         };
         let timestamp_ms = record.timestamp_ms.unwrap_or_else(crate::platform::wall_clock_ms);
+        if let Some(rules) = &self.settings.rules {
+            state.separate(partition, rules.are_broken_by(&record));
+        }
         let open = state.partitions[partition as usize].open.as_ref();
         let growth = open.filter(|open| open.takes(record.wanted_offset())).and_then(|open| {
             let joined_bytes = measure(&open.builder, timestamp_ms, &record);
@@ -508,6 +515,14 @@ impl State {
         self.mark_dirty(partition);
     }
 
+    /// Closes the open batch, unless its records and the next one all break the topic's rules, or all do not.
+    fn separate(&mut self, partition: u32, breaks_rules: bool) {
+        let queue = &mut self.partitions[partition as usize];
+        if std::mem::replace(&mut queue.breaks_rules, breaks_rules) != breaks_rules && queue.open.is_some() {
+            self.close_open(partition);
+        }
+    }
+
     fn close_open(&mut self, partition: u32) {
         let closed = self.take_open(partition);
         self.partitions[partition as usize].full.extend(closed);
@@ -598,8 +613,8 @@ impl State {
 impl Filling {
     /// Whether a record that must get this offset can be added.
     fn takes(&self, offset: Option<i64>) -> bool {
-        offset.is_none()
-            || self.at_offset.map(|first| first + i64::from(self.builder.record_count())) == offset
+        let next = |first: i64| first.checked_add(i64::from(self.builder.record_count()));
+        offset.is_none() || self.at_offset.filter(|first| *first >= 0).and_then(next) == offset
     }
 }
 

@@ -78,6 +78,7 @@ mod security;
 mod session;
 mod statistics;
 mod ticket;
+mod topic_rules;
 mod transaction;
 mod unpack;
 mod upgrade;

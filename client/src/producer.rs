@@ -48,6 +48,7 @@ impl ProducerBuilder {
             stop_on_failure: false,
             identity: Identity::New,
             failures: Arc::default(),
+            rules: None,
         };
         Self { commands, topic: Arc::from(topic), settings, name: None, on_failure: None }
     }

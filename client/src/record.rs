@@ -23,8 +23,8 @@ pub struct Record {
     pub(crate) headers: Vec<Header>,
     pub(crate) timestamp_ms: Option<i64>,
     pub(crate) partition: Option<u32>,
-    /// The offset after the one that the record must get.
-    next_offset: Option<NonZeroI64>,
+    /// The offset that the record must get, with its sign bit flipped. So `None` needs no space of its own.
+    flipped_offset: Option<NonZeroI64>,
 }
 
 impl Record {
@@ -70,8 +70,9 @@ impl Record {
 
     /// Appends the record only if it gets this offset: if its partition ends there. Otherwise it fails with
     /// [`ErrorCode::OtherLogEnd`](crate::ErrorCode::OtherLogEnd). Of several clients that try, one succeeds.
+    /// An empty partition ends at 0, and none at a negative offset.
     pub fn offset(mut self, offset: i64) -> Self {
-        self.next_offset = offset.checked_add(1).and_then(NonZeroI64::new);
+        self.flipped_offset = NonZeroI64::new(offset.max(i64::MIN + 1) ^ i64::MIN);
         self
     }
 
@@ -87,7 +88,7 @@ impl Record {
 
     /// The offset that the record must get.
     pub(crate) fn wanted_offset(&self) -> Option<i64> {
-        self.next_offset.map(|next| next.get() - 1)
+        self.flipped_offset.map(|flipped| flipped.get() ^ i64::MIN)
     }
 }
 

@@ -27,6 +27,7 @@ fn accumulator(buffer_bytes: usize, linger: Duration) -> Arc<Accumulator> {
         stop_on_failure: false,
         identity: Identity::New,
         failures: Arc::default(),
+        rules: None,
     };
     Accumulator::new(Arc::from("orders"), 1, 2, settings, 10_000, 0, Counters::default())
 }

@@ -48,9 +48,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use ringlog_protocol::limits::DEFAULT_MAX_BATCH_BYTES;
-use ringlog_protocol::messages::TopicMetadata;
-
 use crate::accumulator::{Accumulator, ProducerSettings};
 use crate::command::{Command, CommandReceiver, CommandSender, Endpoint};
 use crate::doorbell::{Bell, Doorbell, EndpointId};
@@ -60,6 +57,7 @@ use crate::limits;
 use crate::membership::Joined;
 use crate::plan::{ConsumerPlan, MemberPlan};
 use crate::statistics::Counters;
+use crate::topic_rules::{self, TopicRules};
 use config::DriverConfig;
 use consumers::ConsumerEntry;
 use lock::Lock;
@@ -241,7 +239,8 @@ impl Engine {
                 found => break found?,
             }
         };
-        let max_batch_bytes = broker_limit.min(topic_limit(&known));
+        let max_batch_bytes = broker_limit.min(topic_rules::max_batch_bytes(&known));
+        settings.rules = TopicRules::of(&known);
         // The topic may have got more partitions since the identity was made.
         let most = settings.identity.most_partitions().unwrap_or(u32::MAX);
         let partitions = most.min(known.partitions.len() as u32);
@@ -391,10 +390,4 @@ impl Drop for ProducerEntry {
         self.senders.iter().flatten().for_each(|(sender, _)| sender.abandon());
         self.shared.abandon();
     }
-}
-
-/// The largest batch a topic accepts: its own setting, or the default of the protocol.
-fn topic_limit(topic: &TopicMetadata) -> usize {
-    let set = topic.config.iter().find(|(key, _)| key == "max.message.bytes");
-    set.and_then(|(_, bytes)| bytes.parse().ok()).unwrap_or(DEFAULT_MAX_BATCH_BYTES)
 }
