@@ -13,6 +13,7 @@
 use std::collections::VecDeque;
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
@@ -22,6 +23,7 @@ use ringlog_protocol::batch::{BatchBuilder, Compression, Header};
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use ringlog_protocol::partitioner::partition_for_key;
 
+use crate::budget::{Admitted, SharedBudget, Waiting};
 use crate::delivery::{Delivery, Outcome};
 use crate::doorbell::Shared;
 use crate::error::{DeliveryError, SendError};
@@ -47,6 +49,8 @@ pub(crate) struct ProducerSettings {
     pub identity: Identity,
     pub failures: Arc<Failures>,
     pub rules: Option<TopicRules>,
+    /// With this, `buffer_bytes` is the limit for several topics together.
+    pub budget: Option<Arc<SharedBudget>>,
 }
 
 /// The state of one producer.
@@ -59,6 +63,7 @@ pub(crate) struct Accumulator {
     /// The largest batch that the broker accepts for this topic, compressed as it is sent.
     pub max_batch_bytes: usize,
     counters: Counters,
+    is_outdated: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -74,8 +79,7 @@ struct State {
     used_bytes: usize,
     /// Number of records admitted so far.
     admitted: u64,
-    waiting: VecDeque<(u64, Waker)>,
-    next_ticket: u64,
+    waiting: Waiting,
     /// Which batches are complete, by sequence number.
     progress: InOrder,
     /// Batches with a lower sequence number do not linger.
@@ -203,8 +207,7 @@ impl Accumulator {
             sticky: sticky % partitions.max(1),
             used_bytes: 0,
             admitted: 0,
-            waiting: VecDeque::new(),
-            next_ticket: 0,
+            waiting: Waiting::default(),
             progress: InOrder::default(),
             flush_before: 0,
             flushing: Vec::new(),
@@ -212,7 +215,15 @@ impl Accumulator {
             closing: false,
             orphaned: false,
         };
-        Arc::new(Self { topic, topic_id, settings, max_batch_bytes, counters, state: Mutex::new(state) })
+        Arc::new(Self {
+            topic,
+            topic_id,
+            settings,
+            max_batch_bytes,
+            counters,
+            is_outdated: AtomicBool::new(false),
+            state: Mutex::new(state),
+        })
     }
 
     /// How many partitions the topic has.
@@ -230,7 +241,7 @@ impl Accumulator {
     /// Admits a record if there is room and no other sender waits.
     pub fn try_admit(&self, record: Record) -> Admission {
         let mut state = self.lock();
-        if !state.waiting.is_empty() {
+        if !state.waiting.is_first(None) {
             return Admission::Full(record);
         }
         self.admit(&mut state, record)
@@ -243,31 +254,45 @@ impl Accumulator {
         waiting: &mut Option<Record>,
         ticket: &mut Option<u64>,
         context: &mut Context<'_>,
-    ) -> Poll<Result<(Delivery, bool), SendError>> {
+    ) -> Poll<Admitted> {
         let mut state = self.lock();
-        let first = state.waiting.front().map(|(first, _)| *first);
-        let my_turn = state.closing || first == *ticket;
-        if my_turn {
+        if state.closing || state.waiting.is_first(*ticket) {
             let record = waiting.take().expect("a send is not polled after its end");
             match self.admit(&mut state, record) {
                 Admission::Full(record) => *waiting = Some(record),
                 Admission::Admitted { delivery, ring } => {
-                    state.leave_queue(ticket.take());
+                    state.waiting.leave(ticket.take());
                     return Poll::Ready(Ok((delivery, ring)));
                 }
                 Admission::Refused(error) => {
-                    state.leave_queue(ticket.take());
+                    state.waiting.leave(ticket.take());
                     return Poll::Ready(Err(error));
                 }
             }
         }
-        state.enqueue(ticket, context.waker());
+        state.waiting.enter(ticket, context.waker());
         Poll::Pending
+    }
+
+    /// Admits a record if it fits beside the `used_bytes` of a shared budget, and adds its bytes to them.
+    pub fn admit_within(&self, used_bytes: &mut usize, record: Record) -> Admission {
+        let mut state = self.lock();
+        let of_others = *used_bytes - state.used_bytes;
+        state.used_bytes += of_others;
+        let admission = self.admit(&mut state, record);
+        *used_bytes = state.used_bytes;
+        state.used_bytes -= of_others;
+        admission
+    }
+
+    /// Whether a batch has failed because the topic was deleted and created again.
+    pub fn is_outdated(&self) -> bool {
+        self.is_outdated.load(Ordering::Relaxed)
     }
 
     /// Removes a caller from the queue.
     pub fn cancel_wait(&self, ticket: u64) {
-        self.lock().leave_queue(Some(ticket));
+        self.lock().waiting.leave(Some(ticket));
     }
 
     fn admit(&self, state: &mut State, record: Record) -> Admission {
@@ -423,14 +448,14 @@ impl Accumulator {
     pub fn close(&self) -> bool {
         let mut state = self.lock();
         state.closing = true;
-        let refused = std::mem::take(&mut state.waiting);
+        let refused = state.waiting.take_all();
         for partition in 0..state.partitions.len() as u32 {
             state.mark_dirty(partition);
         }
         let ring = state.must_ring();
         state.check();
         drop(state);
-        refused.into_iter().for_each(|(_, waker)| waker.wake());
+        refused.for_each(Waker::wake);
         ring
     }
 
@@ -452,6 +477,7 @@ impl Accumulator {
 
     #[cold]
     fn batch_failed(&self, batch: &Batch, error: DeliveryError) {
+        self.is_outdated.fetch_or(matches!(error, DeliveryError::TopicRecreated { .. }), Ordering::Relaxed);
         let (topic, partition) = (Arc::clone(&self.topic), batch.outcome.partition());
         let failed = FailedBatch { topic, partition, records: batch.records, error };
         let unseen = self.settings.failures.add(&failed, &self.counters);
@@ -464,10 +490,13 @@ impl Accumulator {
         debug_assert!(state.used_bytes >= batch.charge, "each batch is charged once");
         state.used_bytes -= batch.charge;
         state.progress.finish(batch.sequence);
-        let admitted = state.waiting.front().map(|(_, waker)| waker.clone());
+        let admitted = state.waiting.first_waker();
         let State { progress, flushing, .. } = &mut *state;
         let flushed: Vec<_> = flushing.extract_if(.., |one| progress.all_before(one.mark)).collect();
         drop(state);
+        if let Some(budget) = &self.settings.budget {
+            budget.release(batch.charge);
+        }
         admitted.into_iter().chain(flushed.into_iter().map(|one| one.waker)).for_each(Waker::wake);
     }
 
@@ -582,31 +611,6 @@ impl State {
 
     fn must_ring(&mut self) -> bool {
         !self.dirty.is_empty() && !std::mem::replace(&mut self.rung, true)
-    }
-
-    fn leave_queue(&mut self, ticket: Option<u64>) {
-        if let Some(mine) = ticket {
-            self.waiting.retain(|(ticket, _)| *ticket != mine);
-        }
-        // The next waiting sender may fit too; it checks that when it wakes.
-        if let Some((_, waker)) = self.waiting.front() {
-            waker.wake_by_ref();
-        }
-    }
-
-    fn enqueue(&mut self, ticket: &mut Option<u64>, waker: &Waker) {
-        match *ticket {
-            Some(mine) => {
-                if let Some((_, old)) = self.waiting.iter_mut().find(|(ticket, _)| *ticket == mine) {
-                    old.clone_from(waker);
-                }
-            }
-            None => {
-                *ticket = Some(self.next_ticket);
-                self.waiting.push_back((self.next_ticket, waker.clone()));
-                self.next_ticket += 1;
-            }
-        }
     }
 }
 

@@ -16,7 +16,7 @@ use crate::driver::runtime::Driver;
 use crate::error::{AdminError, ConnectError};
 use crate::group::GroupBuilder;
 use crate::limits;
-use crate::producer::ProducerBuilder;
+use crate::producer::{MultiProducerBuilder, ProducerBuilder};
 use crate::statistics::{Callback, Counters, Statistics};
 use crate::ticket::{Fate, Source, Ticket};
 use crate::transaction::TransactionBuilder;
@@ -57,6 +57,11 @@ impl Client {
     /// Prepares a producer for a topic.
     pub fn producer(&self, topic: &str) -> ProducerBuilder {
         ProducerBuilder::new(self.commands.clone(), topic)
+    }
+
+    /// Prepares one producer for any number of topics.
+    pub fn multi_producer(&self) -> MultiProducerBuilder {
+        MultiProducerBuilder::new(self.commands.clone())
     }
 
     /// Prepares a member of a consumer group.

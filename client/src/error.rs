@@ -360,6 +360,25 @@ impl SendError {
     }
 }
 
+/// A [`MultiProducer`](crate::MultiProducer) has not admitted a record, and does not send it.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum MultiSendError {
+    /// The topic could not be looked up.
+    #[error(transparent)]
+    Open(#[from] OpenError),
+    /// The record was not admitted.
+    #[error(transparent)]
+    Send(#[from] SendError),
+}
+
+impl MultiSendError {
+    /// True if the same record may be admitted later.
+    pub fn is_retryable(&self) -> bool {
+        matches!(self, Self::Open(error) if error.is_retryable())
+    }
+}
+
 /// `try_send` did not admit a record.
 #[derive(Debug, Error)]
 pub enum TrySendError {

@@ -43,6 +43,7 @@ pub mod access;
 mod accumulator;
 mod admin;
 mod block_on;
+mod budget;
 mod client;
 mod cluster;
 mod command;
@@ -60,6 +61,7 @@ mod health;
 mod identity;
 mod in_order;
 mod inbox;
+mod kept;
 mod limits;
 mod membership;
 mod pace;
@@ -93,16 +95,17 @@ pub use delivery::{Acked, Delivery};
 pub use driver::runtime::Driver;
 pub use error::{
     AdminError, CloseError, ConnectError, ConsumeError, DeliveryError, ErrorCode, FlushError, GroupError,
-    OpenError, PartitionError, Refusal, SendError, TransactionError, TrySendError,
+    MultiSendError, OpenError, PartitionError, Refusal, SendError, TransactionError, TrySendError,
 };
 pub use event::{ConsumerEvent, TopicPartition};
 pub use failures::FailedBatch;
 pub use group::{Committer, GroupBatches, GroupBuilder, GroupConsumer};
 pub use health::{ClusterHealth, Symptom};
+pub use kept::{Failed, KeptDelivery};
 pub use partition_stream::PartitionStream;
 pub use plan::OffsetReset;
 pub use position::Position;
-pub use producer::{Producer, ProducerBuilder};
+pub use producer::{MultiProducer, MultiProducerBuilder, Producer, ProducerBuilder};
 pub use record::{ConsumedBatch, ConsumedRecord, Header, Record};
 pub use restart::NodeRestart;
 pub use ringlog_protocol::{Ack, batch::Compression};

@@ -4,6 +4,8 @@
 //! faster than its broker. Stage two, the `Delivery`, is the record's acknowledgement. The records of one
 //! partition are stored, and acknowledged, in the order of their sends.
 
+mod multi;
+
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -15,14 +17,17 @@ use ringlog_protocol::batch::{Compression, HEADER_BYTES};
 use ringlog_protocol::partitioner::partition_for_key;
 
 use crate::accumulator::{Accumulator, Admission, ProducerSettings};
+use crate::budget::Admitted;
 use crate::command::{Command, CommandSender, Endpoint};
 use crate::delivery::Delivery;
 use crate::error::{AdminError, CloseError, FlushError, OpenError, SendError, TrySendError};
 use crate::failures::{FailedBatch, Failures, OnFailure};
 use crate::identity::Identity;
+use crate::kept::{Failed, KeptDelivery};
 use crate::limits;
 use crate::record::{ConsumedRecord, Record};
 use crate::ticket::{RecordNumber, Source, Ticket};
+pub use multi::{MultiProducer, MultiProducerBuilder};
 
 /// Settings for a new producer; from [`Client::producer`](crate::Client::producer).
 #[derive(Clone, Debug)]
@@ -49,6 +54,7 @@ impl ProducerBuilder {
             identity: Identity::New,
             failures: Arc::default(),
             rules: None,
+            budget: None,
         };
         Self { commands, topic: Arc::from(topic), settings, name: None, on_failure: None }
     }
@@ -214,13 +220,19 @@ impl Producer {
     }
 
     /// Waits for room in the byte budget and adds the record to a batch. Returns a future of the record's
-    /// ack: await it, keep it for later, or drop it. If `send` is dropped before it is ready, the record is
-    /// not sent.
+    /// ack: await it, keep it for later, or drop it. Room comes at the latest when older records reach
+    /// their delivery time-out.
     pub async fn send(&self, record: Record) -> Result<Delivery, SendError> {
         let admit = Admit { shared: &self.endpoint.shared, record: Some(record), ticket: None };
         let (delivery, ring) = admit.await?;
         self.endpoint.ring_if(ring)?;
         Ok(delivery)
+    }
+
+    /// As [`send`](Producer::send), but each error has the record, to send it again or to another topic. The
+    /// record's memory stays in use, outside of the byte budget, as long as the delivery exists.
+    pub async fn send_keeping(&self, record: Record) -> Result<KeptDelivery, Failed<SendError>> {
+        KeptDelivery::of(self.send(record.clone()).await, record)
     }
 
     /// Adds the record to a batch if the budget has room now and no other sender waits. Otherwise returns the
@@ -358,7 +370,7 @@ struct Admit<'a> {
 }
 
 impl Future for Admit<'_> {
-    type Output = Result<(Delivery, bool), SendError>;
+    type Output = Admitted;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let Self { shared, record, ticket } = &mut *self;

@@ -28,6 +28,7 @@ fn accumulator(buffer_bytes: usize, linger: Duration) -> Arc<Accumulator> {
         identity: Identity::New,
         failures: Arc::default(),
         rules: None,
+        budget: None,
     };
     Accumulator::new(Arc::from("orders"), 1, 2, settings, 10_000, 0, Counters::default())
 }

@@ -255,7 +255,8 @@ impl Engine {
             senders,
             retiring: false,
         };
-        let id = self.register(|id| EndpointEntry::Producer(producer(id)))?;
+        let id =
+            self.register(shared.settings.budget.is_none(), |id| EndpointEntry::Producer(producer(id)))?;
         Ok(Endpoint { id, commands, shared })
     }
 
@@ -291,13 +292,19 @@ impl Engine {
         commands: CommandSender,
     ) -> Result<Endpoint<Inbox>, OpenError> {
         let shared = Arc::clone(&entry.inbox);
-        Ok(Endpoint { id: self.register(|_| EndpointEntry::Consumer(entry))?, commands, shared })
+        Ok(Endpoint { id: self.register(true, |_| EndpointEntry::Consumer(entry))?, commands, shared })
     }
 
-    fn register(&self, endpoint: impl FnOnce(EndpointId) -> EndpointEntry) -> Result<EndpointId, OpenError> {
+    fn register(
+        &self,
+        is_counted: bool,
+        endpoint: impl FnOnce(EndpointId) -> EndpointEntry,
+    ) -> Result<EndpointId, OpenError> {
         let mut endpoints = self.endpoints.lock();
-        if endpoints.len() >= limits::MAX_ENDPOINTS {
-            return Err(OpenError::TooManyEndpoints { limit: limits::MAX_ENDPOINTS });
+        let limit = limits::MAX_ENDPOINTS;
+        let is_full = endpoints.len() >= limit;
+        if is_counted && is_full && endpoints.values().filter(|one| one.is_counted()).count() >= limit {
+            return Err(OpenError::TooManyEndpoints { limit });
         }
         let id = self.last_endpoint.fetch_add(1, Ordering::Relaxed) + 1;
         endpoints.insert(id, endpoint(id));
@@ -371,6 +378,14 @@ impl Engine {
         let removed = self.endpoints.lock().remove(&id);
         drop(removed);
         self.removed.notify_all();
+    }
+}
+
+impl EndpointEntry {
+    /// Whether it counts for the limit of endpoints. The topics of a `MultiProducer` do not: they have no
+    /// budget of their own.
+    fn is_counted(&self) -> bool {
+        !matches!(self, Self::Producer(producer) if producer.shared.settings.budget.is_some())
     }
 }
 
