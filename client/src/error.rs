@@ -23,6 +23,11 @@ pub struct Refusal {
 }
 
 impl Refusal {
+    /// True if the same request may succeed later.
+    pub fn is_retryable(&self) -> bool {
+        self.retryable
+    }
+
     /// Whether the partition must be opened again: another node may lead it, the broker no longer knows the
     /// handle, or the topic is gone. Only that shows whether a new topic has the same name.
     pub(crate) fn invalidates_handle(&self) -> bool {
@@ -512,6 +517,15 @@ pub enum TransactionError {
         /// How many.
         failed: u64,
     },
+    /// A commit that was dropped or has failed has committed the transaction, and this call has added nothing
+    /// to it. Call `commit` again, which succeeds; then the next transaction can begin.
+    #[error(
+        "the transaction is committed, by an earlier call of `commit`; call `commit` again before the next one"
+    )]
+    AlreadyCommitted,
+    /// An abort that was dropped or has failed came before this call. The next transaction can begin.
+    #[error("the transaction is aborted, by an earlier call of `abort`")]
+    AlreadyAborted,
     /// The group has given partitions of the consumer to other members, which read the same records. Abort
     /// the transaction.
     #[error("other members of the consumer group have these partitions now: abort the transaction")]
@@ -531,6 +545,19 @@ pub enum TransactionError {
     Admin(#[from] AdminError),
 }
 
+impl TransactionError {
+    /// True if the work may succeed in another transaction of the same `Transaction`. Call `abort` first, and
+    /// repeat the work only if that succeeds.
+    pub fn is_retryable(&self) -> bool {
+        match self {
+            Self::Aborted { .. } | Self::AlreadyAborted | Self::PartitionsLost => true,
+            Self::Open(error) => error.is_retryable(),
+            Self::Admin(error) => error.is_retryable() || *error == AdminError::OutcomeUnknown,
+            Self::AlreadyCommitted | Self::CommitsItself | Self::Send(_) => false,
+        }
+    }
+}
+
 /// Why a member of a consumer group could not return a record.
 #[derive(Clone, Debug, PartialEq, Error)]
 #[non_exhaustive]
@@ -544,6 +571,18 @@ pub enum GroupError {
     /// The group could not be asked about its partitions.
     #[error(transparent)]
     Admin(#[from] AdminError),
+}
+
+impl GroupError {
+    /// True if the same call may succeed later.
+    pub fn is_retryable(&self) -> bool {
+        match self {
+            Self::Consume(error) => error.is_retryable(),
+            Self::Open(error) => error.is_retryable(),
+            // The requests of a member can be repeated.
+            Self::Admin(error) => error.is_retryable() || *error == AdminError::OutcomeUnknown,
+        }
+    }
 }
 
 /// A partition of a consumer could not be paused, resumed, moved or split.

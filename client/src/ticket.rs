@@ -56,6 +56,13 @@ impl fmt::Display for Ticket {
 #[error("this is not the text of a ticket")]
 pub struct NotATicket;
 
+impl NotATicket {
+    /// Always false: the same text would be refused again.
+    pub fn is_retryable(&self) -> bool {
+        false
+    }
+}
+
 impl FromStr for Ticket {
     type Err = NotATicket;
 

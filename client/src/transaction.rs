@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ringlog_protocol::batch::Compression;
 use ringlog_protocol::messages::{TransactionAction, TransactionReply, TransactionRequest};
 
 use crate::command::{Command, CommandSender};
 use crate::delivery::Delivery;
-use crate::error::{AdminError, TransactionError};
+use crate::error::{AdminError, ErrorCode, Refusal, TransactionError};
 use crate::group::{GroupConsumer, Rewind};
 use crate::identity::{Identity, OpenTransaction};
 use crate::producer::{Producer, ProducerBuilder};
@@ -25,11 +26,29 @@ pub struct TransactionBuilder {
     commands: CommandSender,
     id: Arc<str>,
     timeout: Duration,
+    batching: Batching,
+}
+
+/// The settings of a transaction's producers.
+#[derive(Clone, Copy, Debug)]
+struct Batching {
+    compression: Compression,
+    linger: Duration,
+}
+
+/// An end that was requested, and whose outcome the application has not got.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Ending {
+    Commit,
+    /// By a commit that has found so many failed records.
+    Failed(u64),
+    Abort,
 }
 
 impl TransactionBuilder {
     pub(crate) fn new(commands: CommandSender, id: &str) -> Self {
-        Self { commands, id: Arc::from(id), timeout: DEFAULT_TIMEOUT }
+        let batching = Batching { compression: Compression::None, linger: Duration::ZERO };
+        Self { commands, id: Arc::from(id), timeout: DEFAULT_TIMEOUT, batching }
     }
 
     /// How long a transaction may take; default one minute, at most 15. After that the broker aborts it, so
@@ -39,10 +58,25 @@ impl TransactionBuilder {
         self
     }
 
+    /// See [`ProducerBuilder::compression`].
+    pub fn compression(mut self, compression: Compression) -> Self {
+        self.batching.compression = compression;
+        self
+    }
+
+    /// See [`ProducerBuilder::linger`]. A commit ends the linger time.
+    pub fn linger(mut self, linger: Duration) -> Self {
+        self.batching.linger = linger;
+        self
+    }
+
     /// Takes the id over. An open transaction of an earlier process with this id is aborted, and that process
     /// cannot commit anything any more.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, the id may have been taken over. Build again.
     pub async fn build(self) -> Result<Transaction, AdminError> {
-        let Self { commands, id, timeout } = self;
+        let Self { commands, id, timeout, batching } = self;
         let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
         let stamp = transact(&commands, &id, TransactionAction::Begin { timeout_ms }).await?;
         Ok(Transaction {
@@ -52,6 +86,8 @@ impl TransactionBuilder {
             producers: BTreeMap::new(),
             consumers: Vec::new(),
             is_open: false,
+            batching,
+            ending: None,
         })
     }
 }
@@ -74,18 +110,25 @@ pub struct Transaction {
     consumers: Vec<Rewind>,
     /// It has records or offsets. Without them, the broker does not know of it.
     is_open: bool,
+    batching: Batching,
+    ending: Option<Ending>,
 }
 
 impl Transaction {
     /// Adds a record to the transaction. The delivery says when it is on stable storage; it is visible only
     /// after the commit. Waiting for deliveries is not needed: [`commit`](Transaction::commit) does it.
+    ///
+    /// # Cancel safety
+    /// If it is dropped before it is ready, the record is not a part of the transaction.
     pub async fn send(&mut self, topic: &str, record: Record) -> Result<Delivery, TransactionError> {
+        self.settle().await?;
         let producer = match self.producers.get(topic) {
             Some(producer) => producer,
             None => {
                 let TransactionReply { producer, epoch } = self.stamp;
                 let open = OpenTransaction { id: Arc::clone(&self.id), producer, epoch };
                 let builder = ProducerBuilder::new(self.commands.clone(), topic).stop_on_failure(true);
+                let builder = builder.compression(self.batching.compression).linger(self.batching.linger);
                 let producer = builder.identity(Identity::Transaction(Arc::new(open))).build().await?;
                 self.producers.entry(Arc::from(topic)).or_insert(producer)
             }
@@ -101,7 +144,11 @@ impl Transaction {
     /// # Errors
     /// If the group has given partitions of this consumer to others, abort the transaction: they read the
     /// same records.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, the offsets may be a part of the transaction or not. Call it again, or abort.
     pub async fn commit_offsets(&mut self, consumer: &mut GroupConsumer) -> Result<(), TransactionError> {
+        self.settle().await?;
         let commit = consumer.offsets_for((Arc::clone(&self.id), self.stamp), &mut self.consumers)?;
         self.is_open |= !commit.snapshot.offsets.is_empty();
         consumer.commit_in_transaction(commit).await
@@ -112,20 +159,84 @@ impl Transaction {
     /// # Errors
     /// If a record has failed, the transaction is aborted. After [`AdminError::OutcomeUnknown`], call it
     /// again: the transaction is committed once.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, the transaction may be committed. Call it again to get the outcome: the transaction
+    /// is committed once. If the commit was already requested, [`abort`](Transaction::abort) and
+    /// [`send`](Transaction::send) complete it, and return an error that says so. If not, the transaction is
+    /// still open.
     pub async fn commit(&mut self) -> Result<(), TransactionError> {
-        for producer in self.producers.values() {
-            producer.flush().await;
+        let ending = match self.ending {
+            Some(ending) => ending,
+            None => {
+                for flushed in self.producers.values().map(Producer::begin_flush).collect::<Vec<_>>() {
+                    flushed.await;
+                }
+                match self.producers.values().map(Producer::failed_records).sum() {
+                    0 => Ending::Commit,
+                    failed => Ending::Failed(failed),
+                }
+            }
+        };
+        self.ending = Some(ending);
+        self.end(ending == Ending::Commit).await?;
+        self.ending = None;
+        match ending {
+            Ending::Commit => Ok(()),
+            Ending::Failed(failed) => Err(TransactionError::Aborted { failed }),
+            Ending::Abort => Err(TransactionError::AlreadyAborted),
         }
-        let failed: u64 = self.producers.values().map(Producer::failed_records).sum();
-        self.end(failed == 0).await?;
-        if failed == 0 { Ok(()) } else { Err(TransactionError::Aborted { failed }) }
     }
 
     /// Gives all records and offsets of the transaction up. A consumer whose offsets it has reads again from
     /// its last commit. One whose records were used without `commit_offsets` must
     /// [`rewind`](GroupConsumer::rewind).
+    ///
+    /// # Errors
+    /// A refusal with the code [`InvalidTransaction`](ErrorCode::InvalidTransaction) if an earlier
+    /// [`commit`](Transaction::commit) that was dropped or has failed has committed the transaction. Do not
+    /// repeat its work then. The next transaction can begin.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, the next call of any method completes it. A commit then returns
+    /// [`TransactionError::AlreadyAborted`]. So does a send, if the transaction had offsets of a consumer.
     pub async fn abort(&mut self) -> Result<(), AdminError> {
-        self.end(false).await
+        if self.ending != Some(Ending::Commit) {
+            return self.give_up().await;
+        }
+        // The commit may have reached the broker. Only its repetition gives an outcome that is certain.
+        let committed = self.end(true).await;
+        if let Err(AdminError::Refused(refusal)) = &committed
+            && matches!(refusal.code, ErrorCode::FencedProducer | ErrorCode::InvalidTransaction)
+        {
+            return self.give_up().await;
+        }
+        committed?;
+        self.ending = None;
+        let message = "the transaction is committed, by an earlier call of `commit`; do not repeat it".into();
+        Err(Refusal { code: ErrorCode::InvalidTransaction, retryable: false, message }.into())
+    }
+
+    async fn give_up(&mut self) -> Result<(), AdminError> {
+        self.ending = Some(Ending::Abort);
+        self.end(false).await?;
+        self.ending = None;
+        Ok(())
+    }
+
+    /// Completes an end that was interrupted, so that nothing is added to a transaction that has ended.
+    async fn settle(&mut self) -> Result<(), TransactionError> {
+        match self.ending {
+            None => Ok(()),
+            Some(Ending::Abort) if self.consumers.is_empty() => Ok(Box::pin(self.give_up()).await?),
+            // The abort rewinds the consumers, so the record that the program has in hand comes again.
+            Some(Ending::Abort | Ending::Failed(_)) => Box::pin(self.commit()).await,
+            // `ending` stays: a program that aborts after this error must learn of the commit there too.
+            Some(Ending::Commit) => {
+                Box::pin(self.end(true)).await?;
+                Err(TransactionError::AlreadyCommitted)
+            }
+        }
     }
 
     async fn end(&mut self, is_commit: bool) -> Result<(), AdminError> {

@@ -19,6 +19,13 @@ pub fn begins_with_tls(first: &[u8]) -> bool {
 #[error("{0}")]
 pub struct TlsError(pub(crate) String);
 
+impl TlsError {
+    /// Always false: a certificate or a key must change first.
+    pub fn is_retryable(&self) -> bool {
+        false
+    }
+}
+
 impl From<Error> for TlsError {
     fn from(error: Error) -> TlsError {
         use AlertDescription::{
