@@ -37,6 +37,9 @@ impl Admin {
     }
 
     /// The users that have a password, with their mechanisms. The broker's first user is not among them.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: it changes nothing.
     pub async fn users(&self) -> Result<Vec<(String, Vec<&'static str>)>, AdminError> {
         let users = self.list_access(AccessRequest::Users).await?.users.into_iter();
         Ok(users
@@ -46,6 +49,9 @@ impl Admin {
 
     /// Adds a user, or replaces its password. The earlier one is accepted for `old_valid` more. The password
     /// is hashed here, which takes some milliseconds, and is not sent.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, the change may be made or not.
     pub async fn set_password(
         &self,
         user: &str,
@@ -67,6 +73,9 @@ impl Admin {
     }
 
     /// Removes the password of a user. Its rules stay, and so do its connections until their logins end.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, the change may be made or not.
     pub async fn remove_user(&self, user: &str) -> Result<(), AdminError> {
         self.change_access(
             Hash::ALL.map(|hash| Key::User(user.to_owned(), hash).remove()).into(),
@@ -76,11 +85,17 @@ impl Admin {
     }
 
     /// All access rules.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: it changes nothing.
     pub async fn rules(&self) -> Result<Vec<Rule>, AdminError> {
         Ok(self.list_access(AccessRequest::Rules).await?.rules.iter().cloned().collect())
     }
 
     /// Adds rules. One that exists stays.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, all, some or none of the changes may be made. It can be repeated.
     pub async fn add_rules(&self, rules: &[Rule]) -> Result<(), AdminError> {
         self.change_access(
             rules.iter().map(|rule| Key::Rule(rule.clone()).put(&())).collect(),
@@ -90,6 +105,9 @@ impl Admin {
     }
 
     /// Removes rules, also for clients that are connected.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, all, some or none of the changes may be made. It can be repeated.
     pub async fn remove_rules(&self, rules: &[Rule]) -> Result<(), AdminError> {
         self.change_access(
             rules.iter().map(|rule| Key::Rule(rule.clone()).remove()).collect(),
@@ -99,18 +117,27 @@ impl Admin {
     }
 
     /// Whether a client may do what `wish` would allow, and the rule or the other reason that decides.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: it changes nothing.
     pub async fn test_access(&self, wish: &Rule) -> Result<(bool, String), AdminError> {
         let (rule, _) = Key::Rule(wish.clone()).remove();
         self.access(AccessRequest::Test { rule }).await.map(|reply| (reply.is_allowed, reply.reason))
     }
 
     /// All quotas, in units a second for each node.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: it changes nothing.
     pub async fn quotas(&self) -> Result<Vec<(Entity, Rate, f64)>, AdminError> {
         let quotas = self.list_access(AccessRequest::Quotas).await?.quotas.0.into_iter();
         Ok(quotas.map(|((entity, rate), limit)| (entity, rate, limit)).collect())
     }
 
     /// Sets quotas of some clients. `None` removes one.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, all, some or none of the changes may be made. It can be repeated.
     pub async fn set_quotas(
         &self,
         clients: &Entity,

@@ -40,6 +40,9 @@ impl Admin {
     }
 
     /// Changes settings of a topic; `None` sets the default. All other settings stay as they are.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, the change may be made or not.
     pub async fn alter_topic(
         &self,
         name: &str,
@@ -51,24 +54,36 @@ impl Admin {
 
     /// Adds partitions to a topic, so that it has `partitions`. Records with a key may then go to another
     /// partition than before.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, the change may be made or not.
     pub async fn add_partitions(&self, name: &str, partitions: u32) -> Result<(), AdminError> {
         let alter = AlterTopic { partitions, name: name.to_owned(), config: Vec::new() };
         self.commands.request(|reply| Command::AlterTopic { alter, reply }).await
     }
 
     /// Deletes a topic and all its records.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, the change may be made or not.
     pub async fn delete_topic(&self, name: &str) -> Result<(), AdminError> {
         let name = name.to_owned();
         self.commands.request(|reply| Command::DeleteTopic { name, reply }).await
     }
 
     /// All topics, sorted by name.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: it changes nothing.
     pub async fn topics(&self) -> Result<Vec<TopicInfo>, AdminError> {
         let topics = self.commands.request(|reply| Command::Topics { reply }).await?;
         Ok(topics.into_iter().map(TopicInfo::from).collect())
     }
 
     /// One topic.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: it changes nothing.
     pub async fn topic(&self, name: &str) -> Result<TopicInfo, AdminError> {
         let name = Arc::from(name);
         self.commands.request(|reply| Command::Topic { name, reply }).await.map(TopicInfo::from)
@@ -76,6 +91,9 @@ impl Admin {
 
     /// The nodes of the cluster, and the replicas of `topic`. If a node knows no leader of the metadata
     /// quorum, the next one is asked.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: it changes nothing.
     pub async fn cluster(&self, topic: Option<&str>) -> Result<ClusterInfo, AdminError> {
         let topic = topic.map(str::to_owned);
         self.commands.request(|reply| Command::Cluster { topic, reply }).await.map(ClusterInfo::from)
@@ -84,6 +102,9 @@ impl Admin {
     /// Changes the cluster. When this returns, the change is committed. After [`ChangeCluster::Empty`] and
     /// [`ChangeCluster::Balance`], it returns how many partitions still have to move: ask again until that is
     /// 0.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, the change may be made or not.
     pub async fn change_cluster(&self, change: ChangeCluster) -> Result<u32, AdminError> {
         let change = change.into();
         self.commands.request(|reply| Command::ChangeCluster { change, reply }).await
@@ -91,6 +112,9 @@ impl Admin {
 
     /// Describes the releases of the cluster's nodes, and decides when the level of the cluster rises.
     /// This is refused while a broker before version 0.2 leads the metadata quorum.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, the change may be made or not.
     pub async fn upgrade(&self, action: UpgradeAction) -> Result<UpgradeInfo, AdminError> {
         let action = action.into();
         self.commands.request(|reply| Command::Upgrade { action, reply }).await.map(UpgradeInfo::from)
@@ -100,6 +124,9 @@ impl Admin {
     /// metadata quorum is the last one, because its successor would otherwise be restarted too.
     ///
     /// A node must not stop if it has replicas of topics that the user may not describe.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: it changes nothing.
     pub async fn restart_plan(&self) -> Result<Vec<NodeRestart>, AdminError> {
         let (topics, cluster) = (self.topics().await?, self.cluster(None).await?);
         let mut running = Vec::new();
@@ -136,17 +163,26 @@ impl Admin {
     }
 
     /// The replicas of a topic on one node.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: it changes nothing.
     pub async fn replicas(&self, node: u32, topic_id: u64) -> Result<Vec<ReplicaState>, AdminError> {
         let found = self.commands.request(|reply| Command::Replicas { node, topic_id, reply }).await?;
         Ok(found.into_iter().map(ReplicaState::from).collect())
     }
 
     /// The names and the states of all consumer groups.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: it changes nothing.
     pub async fn groups(&self) -> Result<Vec<(String, String)>, AdminError> {
         self.commands.request(|reply| Command::Groups { reply }).await
     }
 
     /// One consumer group: its members, and the offsets that it has committed.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: it changes nothing.
     pub async fn group(&self, name: &str) -> Result<GroupInfo, AdminError> {
         match self.ask_group(name, GroupAction::Describe).await? {
             GroupReply::Described { state, assignor, members, offsets } => {
@@ -160,6 +196,9 @@ impl Admin {
     }
 
     /// Sets the next offsets of a consumer group without members, by topic and partition.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, the change may be made or not.
     pub async fn set_group_offsets(
         &self,
         name: &str,
@@ -172,6 +211,9 @@ impl Admin {
     }
 
     /// Deletes a consumer group without members, and its offsets.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, the change may be made or not.
     pub async fn delete_group(&self, name: &str) -> Result<(), AdminError> {
         self.ask_group(name, GroupAction::Delete).await.map(drop)
     }
@@ -183,12 +225,18 @@ impl Admin {
 
     /// The offset that a position in a partition means now. For a time, it is the offset of the first record
     /// with that timestamp or a later one.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: it changes nothing.
     pub async fn offsets(&self, topic: &str, partition: u32, at: Position) -> Result<OffsetInfo, AdminError> {
         self.offsets_within(topic, partition, at, NEXT_LEADER_WITHIN).await
     }
 
     /// The same as [`offsets`](Admin::offsets), which waits up to ten seconds if the partition has no leader.
     /// This waits for `patience`.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: it changes nothing.
     pub async fn offsets_within(
         &self,
         topic: &str,
@@ -228,6 +276,9 @@ impl CreateTopicBuilder {
     }
 
     /// Creates the topic. When this returns, the topic is on stable storage.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, the change may be made or not.
     pub async fn send(self) -> Result<TopicInfo, AdminError> {
         let Self { commands, name, partitions, config } = self;
         let topic =

@@ -32,6 +32,9 @@ pub struct Client {
 
 impl Client {
     /// Connects with default settings. It is enough that one of the addresses answers.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: the driver ends, and closes its connections.
     pub async fn connect<A>(addresses: impl IntoIterator<Item = A>) -> Result<Client, ConnectError>
     where
         A: Into<String>,
@@ -109,6 +112,9 @@ impl Client {
     ///
     /// # Errors
     /// If the broker cannot be asked, or the topic does not exist any more.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: ask again. The producers of the tickets may be refused from then on.
     pub async fn resolve(&self, tickets: &[Ticket]) -> Result<Vec<Fate>, AdminError> {
         let mut by_source: BTreeMap<&Source, Vec<usize>> = BTreeMap::new();
         tickets.iter().enumerate().for_each(|(place, ticket)| {
@@ -256,6 +262,9 @@ impl ClientBuilder {
     /// While a broker waits for its cluster, all are tried again, until the connect time-out.
     ///
     /// The system's resolver looks up host names, on a thread of its own.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: the driver ends, and closes its connections.
     pub async fn connect<A>(self, addresses: impl IntoIterator<Item = A>) -> Result<Client, ConnectError>
     where
         A: Into<String>,

@@ -38,6 +38,9 @@ impl Admin {
     ///
     /// # Errors
     /// A refusal if the user may not describe the cluster, or the broker is too old to know this.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: it changes nothing.
     pub async fn health(&self) -> Result<ClusterHealth, AdminError> {
         let reply = self.commands.request(|reply| Command::Health { reply }).await?;
         let DescribeHealthReply { survives, limit, symptoms } = reply;

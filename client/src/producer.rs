@@ -145,6 +145,10 @@ impl ProducerBuilder {
     }
 
     /// Looks up the topic and creates the producer.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: nothing is left of the producer. With a [`name`](ProducerBuilder::name), an earlier
+    /// producer with that name may be refused from then on.
     pub async fn build(self) -> Result<Producer, OpenError> {
         self.finish()?.open().await
     }
@@ -222,6 +226,9 @@ impl Producer {
     /// Waits for room in the byte budget and adds the record to a batch. Returns a future of the record's
     /// ack: await it, keep it for later, or drop it. Room comes at the latest when older records reach
     /// their delivery time-out.
+    ///
+    /// # Cancel safety
+    /// If it is dropped before it is ready, the record is not sent.
     pub async fn send(&self, record: Record) -> Result<Delivery, SendError> {
         let admit = Admit { shared: &self.endpoint.shared, record: Some(record), ticket: None };
         let (delivery, ring) = admit.await?;
@@ -231,6 +238,9 @@ impl Producer {
 
     /// As [`send`](Producer::send), but each error has the record, to send it again or to another topic. The
     /// record's memory stays in use, outside of the byte budget, as long as the delivery exists.
+    ///
+    /// # Cancel safety
+    /// If it is dropped before it is ready, the record is not sent, and is dropped too.
     pub async fn send_keeping(&self, record: Record) -> Result<KeptDelivery, Failed<SendError>> {
         KeptDelivery::of(self.send(record.clone()).await, record)
     }
@@ -260,11 +270,17 @@ impl Producer {
     /// The last record that earlier producers with this name have written to a partition. `None` if there is
     /// none, or if it is not found: it has expired, or others have written hundreds of thousands of records
     /// since. An import can compare it with its input, to notice that the input is another one.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: it changes nothing.
     pub async fn last_written(&self, partition: u32) -> Result<Option<ConsumedRecord>, AdminError> {
         Ok(self.last_batch_written(partition).await?.pop())
     }
 
     /// As [`last_written`](Producer::last_written), with the records that directly precede it in its batch.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: it changes nothing.
     pub async fn last_batch_written(&self, partition: u32) -> Result<Vec<ConsumedRecord>, AdminError> {
         let shared = &self.endpoint.shared;
         let Identity::Named(_, starts) = &shared.settings.identity else { return Ok(Vec::new()) };
@@ -310,6 +326,9 @@ impl Producer {
 
     /// Waits until every record admitted before this call is acknowledged or has failed. Ends the linger time
     /// of their batches. [`flush_checked`](Producer::flush_checked) also says whether some have failed.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: the records are still sent.
     pub async fn flush(&self) {
         self.begin_flush().await;
     }
@@ -328,6 +347,9 @@ impl Producer {
     /// # Errors
     /// If records have failed whose errors no [`Delivery`] has returned. Each is reported once, to this
     /// producer or one of its clones, and not again by [`close`](Producer::close).
+    ///
+    /// # Cancel safety
+    /// Cancel safe: the next checked flush or the close reports the failures.
     pub async fn flush_checked(&self) -> Result<(), FlushError> {
         self.flush().await;
         self.failures().take_unseen()
@@ -339,6 +361,10 @@ impl Producer {
     /// # Errors
     /// If records fail during the close, or have failed earlier and neither their [`Delivery`] nor
     /// [`flush_checked`](Producer::flush_checked) has returned that.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, the producer stays closed, and its records are still sent for a few seconds or until
+    /// the deadline. The result is lost.
     pub async fn close(self, deadline: Duration) -> Result<(), CloseError> {
         self.failures().until_closed(self.retire(deadline)).await
     }
