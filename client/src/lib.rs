@@ -87,6 +87,7 @@ mod upgrade;
 
 pub use admin::{Admin, CreateTopicBuilder, GroupInfo, OffsetInfo, PartitionInfo, TopicInfo};
 pub use block_on::{block_on, block_on_timeout};
+pub use bytes::Bytes;
 pub use client::{Client, ClientBuilder};
 pub use cluster::{ChangeCluster, ClusterInfo, ClusterNode, GroupMember, PartitionReplicas, ReplicaState};
 pub use connection::ConnectionEvent;
@@ -106,6 +107,8 @@ pub use partition_stream::PartitionStream;
 pub use plan::OffsetReset;
 pub use position::Position;
 pub use producer::{MultiProducer, MultiProducerBuilder, Producer, ProducerBuilder};
+#[cfg(feature = "serde")]
+pub use record::json::JsonError;
 pub use record::{ConsumedBatch, ConsumedRecord, Header, Record};
 pub use restart::NodeRestart;
 pub use ringlog_protocol::{Ack, batch::Compression};

@@ -1,5 +1,9 @@
 //! Records to produce, and records that were consumed.
 
+#[cfg(feature = "serde")]
+pub(crate) mod json;
+mod trace;
+
 use std::num::NonZeroI64;
 use std::sync::Arc;
 
@@ -86,6 +90,11 @@ impl Record {
         self.value.as_ref()
     }
 
+    /// The value of the last header with this name, if there is one and it has a value.
+    pub fn header_bytes(&self, name: &str) -> Option<&Bytes> {
+        last_header(&self.headers, name)
+    }
+
     /// The offset that the record must get.
     pub(crate) fn wanted_offset(&self) -> Option<i64> {
         self.flipped_offset.map(|flipped| flipped.get() ^ i64::MIN)
@@ -110,6 +119,26 @@ pub struct ConsumedRecord {
     pub value: Option<Bytes>,
     /// Its headers, in their order.
     pub headers: Vec<Header>,
+}
+
+impl ConsumedRecord {
+    /// The value of the last header with this name, if there is one and it has a value. Upper and lower case
+    /// differ.
+    pub fn header(&self, name: &str) -> Option<&Bytes> {
+        last_header(&self.headers, name)
+    }
+}
+
+/// Takes the key, the value, the headers and the timestamp, without a copy. The partition is chosen again,
+/// because another topic may have fewer.
+impl From<ConsumedRecord> for Record {
+    fn from(ConsumedRecord { key, value, headers, timestamp_ms, .. }: ConsumedRecord) -> Self {
+        Self { key, value, headers, timestamp_ms: Some(timestamp_ms), ..Self::default() }
+    }
+}
+
+fn last_header<'a>(headers: &'a [Header], name: &str) -> Option<&'a Bytes> {
+    headers.iter().rfind(|header| header.name == name)?.value.as_ref()
 }
 
 /// The records of one batch, in the order of their offsets.
