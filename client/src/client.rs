@@ -145,6 +145,7 @@ pub struct ClientBuilder {
     client_id: String,
     connect_timeout: Duration,
     request_timeout: Duration,
+    wait_for_broker: Duration,
     driver: Driver,
     spin: Duration,
     listener: Option<Listener>,
@@ -167,6 +168,7 @@ impl Default for ClientBuilder {
             client_id: format!("ringlog-client/{}", env!("CARGO_PKG_VERSION")),
             connect_timeout: limits::DEFAULT_CONNECT_TIMEOUT,
             request_timeout: limits::DEFAULT_REQUEST_TIMEOUT,
+            wait_for_broker: Duration::ZERO,
             driver: Driver::default(),
             spin: Duration::ZERO,
             listener: None,
@@ -189,6 +191,13 @@ impl ClientBuilder {
     /// The time limit for connecting to one address, including the handshake; default five seconds.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.connect_timeout = timeout;
+        self
+    }
+
+    /// How long [`connect`](ClientBuilder::connect) tries again while no broker answers, for a service that
+    /// starts together with its broker. Default zero: one attempt. A refused login is returned at once.
+    pub fn wait_for_broker(mut self, patience: Duration) -> Self {
+        self.wait_for_broker = patience;
         self
     }
 
@@ -258,8 +267,10 @@ impl ClientBuilder {
         self
     }
 
-    /// Starts the driver and connects to the first address that answers. Each address is tried once.
-    /// While a broker waits for its cluster, all are tried again, until the connect time-out.
+    /// Starts the driver and connects to the first address that answers. One string may have several,
+    /// separated by commas. Each address is tried once, unless there is
+    /// [`wait_for_broker`](ClientBuilder::wait_for_broker). While a broker waits for its cluster, all are
+    /// tried again, until the connect time-out.
     ///
     /// The system's resolver looks up host names, on a thread of its own.
     ///
@@ -269,8 +280,10 @@ impl ClientBuilder {
     where
         A: Into<String>,
     {
-        let addresses: Vec<Arc<str>> =
-            addresses.into_iter().map(|address| Arc::from(address.into().trim())).collect();
+        let lists: Vec<String> = addresses.into_iter().map(Into::into).collect();
+        let is_between = |letter: char| letter.is_whitespace() || [',', ';'].contains(&letter);
+        let addresses = lists.iter().flat_map(|list| list.split(is_between)).filter(|one| !one.is_empty());
+        let addresses: Vec<Arc<str>> = addresses.map(Arc::from).collect();
         if addresses.is_empty() {
             return Err(ConnectError::NoAddress);
         }
@@ -290,7 +303,7 @@ impl ClientBuilder {
             login: self.login,
         };
         let commands = driver::start(self.driver, self.spin, config)?;
-        commands.request(|reply| Command::Connect { reply }).await?;
+        commands.request(|reply| Command::Connect { patience: self.wait_for_broker, reply }).await?;
         Ok(Client { commands, counters })
     }
 }

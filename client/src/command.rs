@@ -37,6 +37,8 @@ pub(crate) type ReplyTo<T, E> = flume::Sender<Result<T, E>>;
 #[derive(Debug)]
 pub(crate) enum Command {
     Connect {
+        /// How long to wait for a broker.
+        patience: Duration,
         reply: ReplyTo<(), ConnectError>,
     },
     CreateTopic {

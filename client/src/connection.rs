@@ -1,7 +1,7 @@
 //! Events about a client's connections, for the application.
 //!
-//! Invariant: `Lost` and `Restored` alternate, and `Lost` comes first. An outage is reported once, and so is
-//! its end, however often the client tries to connect in between. Tested by
+//! Invariant: an outage is reported once, and so is its end, however often the client tries to connect in
+//! between. One more `Lost` comes if a login or a certificate is refused meanwhile. Tested by
 //! `an_outage_and_its_end_are_reported_once`.
 
 use std::fmt;
@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConnectionEvent {
     /// A connection that the client needs has ended. The client tries to connect until it is restored.
+    /// If a login or a certificate is refused then, this comes once more, with that reason.
     Lost {
         /// The broker's address, as it was given.
         address: Arc<str>,
@@ -46,11 +47,14 @@ pub(crate) type Listener =
 pub(crate) struct Connections {
     listener: Option<Listener>,
     lost: Arc<AtomicBool>,
+    /// A connection was made, and no refusal was reported since. Before the first connection, `connect`
+    /// returns the refusal.
+    was_accepted: Arc<AtomicBool>,
 }
 
 impl Connections {
     pub fn new(listener: Option<Listener>) -> Self {
-        Self { listener, lost: Arc::default() }
+        Self { listener, ..Self::default() }
     }
 
     /// A connection ended.
@@ -61,8 +65,18 @@ impl Connections {
         }
     }
 
+    /// One side has not accepted who the other one is. Only a change of their settings ends such an outage.
+    pub fn refused(&self, address: &Arc<str>, reason: &dyn fmt::Display) {
+        if self.was_accepted.swap(false, Ordering::Relaxed) {
+            tracing::warn!(broker = %address, %reason, "the login or a certificate was refused; trying again");
+            self.lost.store(false, Ordering::Relaxed);
+            self.lost(address, reason);
+        }
+    }
+
     /// A connection was made.
     pub fn made(&self, address: &Arc<str>) {
+        self.was_accepted.store(true, Ordering::Relaxed);
         if self.lost.swap(false, Ordering::Relaxed) {
             self.report(&ConnectionEvent::Restored { address: Arc::clone(address) });
         }

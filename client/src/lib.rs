@@ -52,6 +52,7 @@ mod consumer;
 mod delivery;
 mod doorbell;
 mod driver;
+mod environment;
 pub mod error;
 mod error_code;
 mod event;
@@ -94,6 +95,7 @@ pub use connection::ConnectionEvent;
 pub use consumer::{Batches, Consumer, ConsumerBuilder};
 pub use delivery::{Acked, Delivery};
 pub use driver::runtime::Driver;
+pub use environment::EnvError;
 pub use error::{
     AdminError, CloseError, ConnectError, ConsumeError, DeliveryError, ErrorCode, FlushError, GroupError,
     MultiSendError, OpenError, PartitionError, Refusal, SendError, TransactionError, TrySendError,

@@ -13,6 +13,9 @@ use crate::record::{ConsumedRecord, Header};
 pub(crate) const MAX_ENDPOINTS: usize = 1024;
 /// The longest client id, in bytes; the `Hello` message has a limit of its own.
 pub(crate) const MAX_CLIENT_ID_BYTES: usize = 256;
+/// The largest file with certificates, a password or a token.
+#[cfg(feature = "tls")]
+pub(crate) const MAX_CREDENTIAL_FILE_BYTES: usize = 4 << 20;
 /// The most commands that wait for the driver; further callers wait until there is room.
 pub(crate) const COMMAND_QUEUE: usize = 256;
 

@@ -2,9 +2,10 @@
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fmt, io};
 
-use ringlog_security::sasl::credential::Hash;
+use ringlog_security::sasl::credential::{Hash, read_secret};
 pub use ringlog_security::tls::TlsError;
 use ringlog_security::tls::{Authorities, Connector, Identity};
 
@@ -30,6 +31,16 @@ impl Tls {
         Ok(Tls { connector: Connector::new(&trusted, None), trusted })
     }
 
+    /// Trusts the authorities of the operating system, or those that `SSL_CERT_FILE` or `SSL_CERT_DIR` names.
+    /// It reads files, so call it once.
+    ///
+    /// # Errors
+    /// If the system has none.
+    pub fn system() -> Result<Tls, TlsError> {
+        let trusted = Authorities::of_system()?;
+        Ok(Tls { connector: Connector::new(&trusted, None), trusted })
+    }
+
     /// Shows this certificate to brokers that ask for one. Both are the contents of PEM files.
     ///
     /// # Errors
@@ -44,7 +55,15 @@ type TokenSource = AssertUnwindSafe<Box<dyn Fn() -> io::Result<String> + Send + 
 
 /// How a client logs in; for [`ClientBuilder::login`](crate::ClientBuilder::login).
 #[derive(Clone)]
-pub struct Login(pub(crate) Arc<Method>);
+pub struct Login(pub(crate) Arc<Methods>);
+
+pub(crate) struct Methods {
+    pub usual: Method,
+    /// The password with its line end, if it had one: the user may really have that password.
+    pub verbatim: Option<Method>,
+    /// A broker has accepted `verbatim`.
+    pub is_verbatim: AtomicBool,
+}
 
 pub(crate) enum Method {
     Scram { hash: Hash, user: String, password: Vec<u8> },
@@ -52,20 +71,41 @@ pub(crate) enum Method {
 }
 
 impl Login {
-    /// With SCRAM-SHA-256, which does not send the password.
+    /// With SCRAM-SHA-256, which does not send the password. A line end after the password, as in a file, is
+    /// left out; if the broker refuses that, the password is tried with it.
     pub fn password(user: impl Into<String>, password: impl Into<Vec<u8>>) -> Login {
-        Login(Arc::new(Method::Scram { hash: Hash::Sha256, user: user.into(), password: password.into() }))
+        Login::scram(Hash::Sha256, &user.into(), &password.into())
     }
 
     /// With SCRAM-SHA-512.
     pub fn password_sha512(user: impl Into<String>, password: impl Into<Vec<u8>>) -> Login {
-        Login(Arc::new(Method::Scram { hash: Hash::Sha512, user: user.into(), password: password.into() }))
+        Login::scram(Hash::Sha512, &user.into(), &password.into())
     }
 
     /// With OAUTHBEARER, which sends a signed token: use it with TLS. The driver calls `newest` for each
     /// connection, and again before the token expires. It must not block.
     pub fn token(newest: impl Fn() -> io::Result<String> + Send + Sync + 'static) -> Login {
-        Login(Arc::new(Method::Token(AssertUnwindSafe(Box::new(newest)))))
+        Login::of(Method::Token(AssertUnwindSafe(Box::new(newest))), None)
+    }
+
+    fn scram(hash: Hash, user: &str, given: &[u8]) -> Login {
+        let with =
+            |password: &[u8]| Method::Scram { hash, user: user.to_owned(), password: password.to_vec() };
+        let line = read_secret(given).map_or(given, str::as_bytes);
+        Login::of(with(line), (line != given).then(|| with(given)))
+    }
+
+    fn of(usual: Method, verbatim: Option<Method>) -> Login {
+        Login(Arc::new(Methods { usual, verbatim, is_verbatim: AtomicBool::new(false) }))
+    }
+
+    /// The verbatim password, or the usual method.
+    pub(crate) fn method(&self, is_verbatim: bool) -> &Method {
+        self.0.verbatim.as_ref().filter(|_| is_verbatim).unwrap_or(&self.0.usual)
+    }
+
+    pub(crate) fn is_verbatim(&self) -> bool {
+        self.0.is_verbatim.load(Ordering::Relaxed)
     }
 }
 

@@ -14,7 +14,9 @@ const VARIABLE: &str = "RINGLOG_LOG";
 
 /// Starts logging. Without [`VARIABLE`], `serve` logs what it does, and other subcommands log only problems.
 pub fn to_stderr(serves: bool) {
-    let default = if serves { "info" } else { "warn" };
+    // The subcommands report failed records and lost connections in their own words.
+    let problems = "warn,ringlog_client::failures=off,ringlog_client::connection=off";
+    let default = if serves { "info" } else { problems };
     let wanted = env::var_os(VARIABLE).filter(|wanted| !wanted.is_empty());
     let filter = wanted.as_ref().map(|wanted| EnvFilter::builder().parse(wanted.to_string_lossy()));
     let (filter, refused) = match filter {
@@ -29,7 +31,8 @@ pub fn to_stderr(serves: bool) {
         .log_internal_errors(false)
         .init();
     if let Some(error) = refused {
-        tracing::warn!("{VARIABLE} is not a valid log filter ({error}); using `{default}`");
+        let level = if serves { "info" } else { "warn" };
+        tracing::warn!("{VARIABLE} is not a valid log filter ({error}); using `{level}`");
     }
 }
 

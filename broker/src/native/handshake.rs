@@ -44,7 +44,7 @@ pub async fn receive(stream: &mut Stream, shards: u32, security: &Security) -> O
             }
             (Ok(_), Err(error)) => (request, error),
             (Err(_), _) => {
-                let message = "this broker requires TLS; name the authority of its certificate with --tls-ca";
+                let message = "this broker requires TLS; name the authority of its certificate with --tls-ca, or in a program with `ClientBuilder::tls`";
                 (request, (ErrorCode::NotHandshaken, message.to_owned()))
             }
         },

@@ -24,7 +24,7 @@ use crate::security::state::Security;
 pub const FILE: &str = file!();
 
 fn required() -> HelloError {
-    let message = "this broker requires a login: use --user and --password-file, or --tls-cert, with a client of version 0.2 or later";
+    let message = "this broker requires a login: use --user and --password-file, or --tls-cert, or in a program `ClientBuilder::login`, with a client of version 0.2 or later";
     (ErrorCode::AuthenticationRequired, message.to_owned())
 }
 

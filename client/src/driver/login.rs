@@ -25,20 +25,39 @@ impl Drop for Unfinished<'_> {
     }
 }
 
-/// Waits for a new connection, and logs in if the client has a login.
-pub(crate) async fn after(
-    opening: impl Future<Output = Result<Arc<Connection>, ConnectError>>,
+/// Makes a connection with `open`, and logs in if the client has a login.
+pub(crate) async fn after<F: Future<Output = Result<Arc<Connection>, ConnectError>>>(
+    open: impl Fn() -> F,
     login: Option<&Login>,
     runtime: &Arc<Runtime>,
 ) -> Result<Arc<Connection>, ConnectError> {
-    let Some(login) = login else { return opening.await };
-    let connection = opening.await?;
+    let Some(login) = login else { return open().await };
+    let is_verbatim = login.is_verbatim();
+    match log_in(open().await?, login, is_verbatim, runtime).await {
+        // The broker has closed the first connection.
+        Err(ConnectError::Refused { refusal, .. })
+            if refusal.code == ErrorCode::AUTHENTICATION_FAILED && login.0.verbatim.is_some() =>
+        {
+            log_in(open().await?, login, !is_verbatim, runtime).await
+        }
+        result => result,
+    }
+}
+
+async fn log_in(
+    connection: Arc<Connection>,
+    login: &Login,
+    is_verbatim: bool,
+    runtime: &Arc<Runtime>,
+) -> Result<Arc<Connection>, ConnectError> {
     let (_unfinished, address) = (Unfinished(&connection), Arc::clone(connection.name()));
-    let lifetime_ms = exchange(&connection, login).await.map_err(|error| match error {
-        RequestError::Lost { .. } => ConnectError::ClosedEarly { address },
-        RequestError::Refused(refusal) => ConnectError::Refused { address, refusal },
-        RequestError::Invalid(reason) => ConnectError::NotABroker { address, reason },
-    })?;
+    let lifetime_ms =
+        exchange(&connection, login.method(is_verbatim)).await.map_err(|error| match error {
+            RequestError::Lost { .. } => ConnectError::ClosedEarly { address },
+            RequestError::Refused(refusal) => ConnectError::Refused { address, refusal },
+            RequestError::Invalid(reason) => ConnectError::NotABroker { address, reason },
+        })?;
+    login.0.is_verbatim.store(is_verbatim, Ordering::Relaxed);
     connection.logs_in.store(false, Ordering::Relaxed);
     runtime.spawn(renew(Arc::clone(runtime), Arc::clone(&connection), login.clone(), lifetime_ms));
     Ok(Arc::clone(&connection))
@@ -47,7 +66,7 @@ pub(crate) async fn after(
 async fn renew(runtime: Arc<Runtime>, connection: Arc<Connection>, login: Login, mut lifetime_ms: u64) {
     let pause = |lifetime_ms| Duration::from_millis(lifetime_ms / 4 * 3);
     while lifetime_ms > 0 && runtime.timeout(pause(lifetime_ms), connection.ended()).await.is_err() {
-        match exchange(&connection, &login).await {
+        match exchange(&connection, login.method(login.is_verbatim())).await {
             Ok(next) => lifetime_ms = next,
             Err(RequestError::Refused(refusal)) => {
                 return connection.end(End::Session(SessionError::Refused(refusal)));
@@ -66,7 +85,7 @@ fn failed(message: impl Into<Arc<str>>) -> RequestError {
 }
 
 /// Returns for how long the login is valid.
-async fn exchange(connection: &Connection, login: &Login) -> Result<u64, RequestError> {
+async fn exchange(connection: &Connection, method: &Method) -> Result<u64, RequestError> {
     if !connection.has_security() {
         return Err(failed("it is older than version 0.2, and has no logins"));
     }
@@ -77,7 +96,7 @@ async fn exchange(connection: &Connection, login: &Login) -> Result<u64, Request
             other => Err(unexpected_reply(&other)),
         }
     };
-    match &*login.0 {
+    match method {
         Method::Token(newest) => {
             let token = (newest.0)().map_err(|error| failed(format!("the client has no token: {error}")))?;
             Ok(send(Mechanism::OauthBearer, single::bearer(token.trim())).await?.lifetime_ms)

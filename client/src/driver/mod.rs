@@ -153,7 +153,7 @@ impl Engine {
         let pool = &self.pool;
         // Sending fails only if the application has dropped the receiver of the reply.
         match command {
-            Command::Connect { reply } => drop(reply.send(pool.connection(None).await.map(drop))),
+            Command::Connect { patience, reply } => drop(reply.send(pool.first_connection(patience).await)),
             Command::CreateTopic { name, partitions, config, reply } => {
                 drop(reply.send(control::create_topic(pool, name, partitions, config).await));
             }

@@ -125,6 +125,16 @@ impl Pool {
         self.connection_at((shard, 0)).await
     }
 
+    /// Makes the client's first connection. After the first attempt, it tries again until `patience` is over.
+    pub async fn first_connection(self: &Arc<Self>, patience: Duration) -> Result<(), ConnectError> {
+        let until = now() + patience;
+        let mut result = self.connection(None).await;
+        while result.as_ref().is_err_and(ConnectError::is_retryable) && now() < until {
+            result = self.runtime.timeout(until - now(), self.connection(None)).await.unwrap_or(result);
+        }
+        result.map(drop)
+    }
+
     async fn connection_at(self: &Arc<Self>, key: SlotKey) -> Result<Arc<Connection>, ConnectError> {
         match self.live(key) {
             Some(connection) => Ok(connection),
@@ -180,6 +190,13 @@ impl Pool {
                 pool.runtime.sleep_until(at).await;
             }
             let result = pool.connect(key.0).await;
+            if let Err(
+                error @ (ConnectError::Refused { address, .. } | ConnectError::NotABroker { address, .. }),
+            ) = &result
+                && error.is_about_identity()
+            {
+                pool.config.connections.refused(address, error);
+            }
             pool.attempted(key, &result);
             if let Ok(connection) = &result {
                 pool.runtime.spawn(Arc::clone(&pool).notice_silence(Arc::clone(connection)));
@@ -274,9 +291,11 @@ impl Pool {
         let limit = self.config.connect_timeout;
         let mut failure = unknown_host(name, "it has no address");
         for address in resolve(name).await? {
-            let opening = Connection::open(&self.runtime, &self.config, name, address, shard);
+            let open = || Connection::open(&self.runtime, &self.config, name, address, shard);
             #[cfg(feature = "tls")]
-            let opening = super::login::after(opening, self.config.login.as_ref(), &self.runtime);
+            let opening = super::login::after(open, self.config.login.as_ref(), &self.runtime);
+            #[cfg(not(feature = "tls"))]
+            let opening = open();
             let opened = self.runtime.timeout(limit, opening).await;
             failure = match opened {
                 Ok(Ok(connection)) => return Ok(connection),
@@ -440,7 +459,10 @@ fn joined(errors: Vec<ConnectError>) -> ConnectError {
             ConnectError::NoBroker { address: format!("{first}, {second}").into(), reason }
         }
         // A broker that has answered says more than one that is away.
-        (error, ConnectError::NoBroker { .. }) if error.is_about_identity() => error,
+        (
+            error,
+            ConnectError::NoBroker { .. } | ConnectError::NoAnswer { .. } | ConnectError::OtherNode { .. },
+        ) if error.is_about_identity() => error,
         (_, error) => error,
     };
     errors.into_iter().reduce(merge).unwrap_or(ConnectError::NoAddress)
@@ -453,7 +475,7 @@ async fn resolve(name: &Arc<str>) -> Result<Vec<SocketAddr>, ConnectError> {
         return Ok(vec![address]);
     }
     // No host has these letters, and the resolver's own message would name no cause.
-    if name.contains(['/', ';', ',', ' ']) {
+    if name.contains('/') {
         let reason = "it has letters that no host has".into();
         return Err(ConnectError::BadAddress { address: Arc::clone(name), reason });
     }

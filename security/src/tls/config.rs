@@ -115,11 +115,27 @@ impl Authorities {
     /// # Errors
     /// If none can be used.
     pub fn from_pem(pem: &[u8]) -> Result<Authorities, TlsError> {
-        let (mut store, certificates) = (RootCertStore::empty(), certificates(pem)?);
+        Authorities::of(certificates(pem)?)
+    }
+
+    fn of(certificates: Vec<CertificateDer<'static>>) -> Result<Authorities, TlsError> {
+        let mut store = RootCertStore::empty();
         match store.add_parsable_certificates(certificates.iter().cloned()) {
             (0, _) => Err(TlsError("no certificate of an authority can be read".into())),
             _ => Ok(Authorities { store: Arc::new(store), certificates, other_port: None }),
         }
+    }
+
+    /// Those of the operating system, or those that `SSL_CERT_FILE` or `SSL_CERT_DIR` names.
+    ///
+    /// # Errors
+    /// If none can be used.
+    pub fn of_system() -> Result<Authorities, TlsError> {
+        let found = rustls_native_certs::load_native_certs();
+        Authorities::of(found.certs).map_err(|_| {
+            let cause = found.errors.first().map(|error| format!(" ({error})")).unwrap_or_default();
+            TlsError(format!("the system has no authorities{cause}; install `ca-certificates`, or set SSL_CERT_FILE"))
+        })
     }
 
     /// Whether one authority is in both.
