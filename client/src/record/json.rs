@@ -55,3 +55,18 @@ fn read<'a, T: Deserialize<'a>>(part: &'static str, json: Option<&'a Bytes>) -> 
     let data = json.map(|json| serde_json::from_slice(json)).transpose();
     data.map_err(|error| JsonError { part, reason: error.to_string().into() })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn typed_keys_and_values_come_back_and_another_type_is_an_error() {
+        let Record { key, value, headers, .. } = Record::json(&("tea", 2)).unwrap().json_key(&7).unwrap();
+        let topic = Arc::from("orders");
+        let record = ConsumedRecord { topic, partition: 0, offset: 0, timestamp_ms: 0, key, value, headers };
+        assert_eq!((record.json(), record.json_key()), (Ok(Some(("tea", 2))), Ok(Some(7))));
+        assert!(record.json_key::<String>().unwrap_err().to_string().contains("record's key"));
+        assert_eq!(ConsumedRecord { value: None, ..record }.json::<u8>(), Ok(None));
+    }
+}

@@ -134,7 +134,9 @@ impl Authorities {
         let found = rustls_native_certs::load_native_certs();
         Authorities::of(found.certs).map_err(|_| {
             let cause = found.errors.first().map(|error| format!(" ({error})")).unwrap_or_default();
-            TlsError(format!("the system has no authorities{cause}; install `ca-certificates`, or set SSL_CERT_FILE"))
+            TlsError(format!(
+                "the system has no authorities{cause}; install `ca-certificates`, or set SSL_CERT_FILE"
+            ))
         })
     }
 

@@ -1,6 +1,7 @@
 //! TLS, logins, access rules, quotas and audit on one node. `cluster/security.rs` has several.
 
 mod certificates;
+mod connecting;
 mod defaults;
 mod hidden_topics;
 mod kafka_requests;

@@ -16,7 +16,7 @@ use crate::node::tests::{batch_of, large_batch, open};
 
 impl Secured {
     /// Gives `alice` only this quota.
-    async fn limit(&self, rate: Rate, per_second: f64) {
+    pub(super) async fn limit(&self, rate: Rate, per_second: f64) {
         self.allow(&[(Write, ORDERS), (Read, ORDERS), (Create, CLUSTER)]).await;
         let alice = Entity { user: Name::Is("alice".into()), client: Name::Any };
         let rates = [Rate::Produce, Rate::Consume, Rate::Requests, Rate::Mutations];
