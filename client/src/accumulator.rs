@@ -23,7 +23,7 @@ use ringlog_protocol::batch::{BatchBuilder, Compression, Header};
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use ringlog_protocol::partitioner::partition_for_key;
 
-use crate::budget::{Admitted, SharedBudget, Waiting};
+use crate::budget::{Admission, Admitted, SharedBudget, Waiting};
 use crate::delivery::{Delivery, Outcome};
 use crate::doorbell::Shared;
 use crate::error::{DeliveryError, SendError};
@@ -159,19 +159,6 @@ pub(crate) enum Take {
     /// The open batch lingers until this time.
     NotBefore(Instant),
     Nothing,
-}
-
-/// The result of an attempt to admit a record.
-#[derive(Debug)]
-pub(crate) enum Admission {
-    Admitted {
-        delivery: Delivery,
-        /// True if the caller must ring the driver's doorbell.
-        ring: bool,
-    },
-    /// The budget is used up; the record is returned.
-    Full(Record),
-    Refused(SendError),
 }
 
 /// The last application endpoint was dropped: closes the producer, and the driver removes it.

@@ -1,15 +1,28 @@
 //! The order in which senders get room in a byte budget, and the budget that several topics share.
 //!
 //! Invariant: the lock of a shared budget is taken before that of an accumulator, never after it.
+//! Tested by `the_topics_of_a_producer_share_its_budget_and_may_be_created_again`.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
-use crate::accumulator::{Accumulator, Admission};
 use crate::delivery::Delivery;
 use crate::error::SendError;
 use crate::record::Record;
+
+/// The result of an attempt to admit a record.
+#[derive(Debug)]
+pub(crate) enum Admission {
+    Admitted {
+        delivery: Delivery,
+        /// True if the caller must ring the driver's doorbell.
+        ring: bool,
+    },
+    /// The budget is used up; the record is returned.
+    Full(Record),
+    Refused(SendError),
+}
 
 /// The result of a send. The flag says whether to ring the doorbell.
 pub(crate) type Admitted = Result<(Delivery, bool), SendError>;
@@ -90,15 +103,15 @@ impl Drop for Place<'_> {
 }
 
 impl SharedBudget {
-    /// Waits for room, and adds the record to a batch of `topic`.
-    pub async fn admit(&self, topic: &Accumulator, record: Record) -> Admitted {
+    /// Waits for room, and adds the record to a batch with `add`. That gets the used bytes, and adds its own.
+    pub async fn admit(&self, add: impl Fn(&mut usize, Record) -> Admission, record: Record) -> Admitted {
         let (mut record, mut place) = (Some(record), Place { budget: self, ticket: None });
-        std::future::poll_fn(|context| self.poll_admit(topic, &mut record, &mut place.ticket, context)).await
+        std::future::poll_fn(|context| self.poll_admit(&add, &mut record, &mut place.ticket, context)).await
     }
 
     fn poll_admit(
         &self,
-        topic: &Accumulator,
+        add: impl Fn(&mut usize, Record) -> Admission,
         waiting: &mut Option<Record>,
         ticket: &mut Option<u64>,
         context: &Context<'_>,
@@ -109,7 +122,7 @@ impl SharedBudget {
         }
         if state.waiting.is_first(*ticket) {
             let record = waiting.take().expect("a send is not polled after its end");
-            match topic.admit_within(&mut state.used_bytes, record) {
+            match add(&mut state.used_bytes, record) {
                 Admission::Full(record) => *waiting = Some(record),
                 Admission::Admitted { delivery, ring } => return Poll::Ready(Ok((delivery, ring))),
                 Admission::Refused(error) => return Poll::Ready(Err(error)),

@@ -3,42 +3,16 @@
 mod credentials;
 #[cfg(test)]
 mod tests;
+mod variables;
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use crate::client::{Client, ClientBuilder};
-use crate::error::ConnectError;
+pub use variables::EnvError;
+use variables::{Variables, wrong};
 
 /// The address of `ringlog serve`.
 const DEFAULT_BROKER: &str = "127.0.0.1:7171";
-
-/// [`ClientBuilder::connect_from_env`] has failed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum EnvError {
-    /// A variable, or the file that it names, cannot be used.
-    #[error("{name}: {reason}")]
-    Variable {
-        /// The variable.
-        name: &'static str,
-        /// What is wrong with it.
-        reason: Arc<str>,
-    },
-    /// No connection could be made.
-    #[error(transparent)]
-    Connect(#[from] ConnectError),
-}
-
-impl EnvError {
-    /// True if another attempt may succeed without a change of configuration.
-    pub fn is_retryable(&self) -> bool {
-        matches!(self, Self::Connect(error) if error.is_retryable())
-    }
-}
-
-/// The value of a variable, if it is set and not empty.
-type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 impl ClientBuilder {
     /// Connects as the command line does. No other method reads these variables. One that is set replaces the
@@ -73,10 +47,6 @@ fn apply(mut builder: ClientBuilder, variable: Variables<'_>) -> Result<ClientBu
         builder = builder.wait_for_broker(patience);
     }
     credentials::apply(builder, variable)
-}
-
-fn wrong(name: &'static str, reason: impl std::fmt::Display) -> EnvError {
-    EnvError::Variable { name, reason: reason.to_string().into() }
 }
 
 /// Reads `0`, or numbers with units, such as `1.5s` or `1m30s`.

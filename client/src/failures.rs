@@ -2,7 +2,8 @@
 //! callback, and a later flush or close.
 //!
 //! Invariant: `unseen` counts the failed records of this round whose `Delivery` has not returned its error. A
-//! checked flush reports them and begins the next round, so no record is subtracted twice.
+//! checked flush reports them and begins the next round, so no record is subtracted twice. Tested by
+//! `a_checked_flush_reports_each_failure_once`.
 
 use std::fmt;
 use std::panic::{AssertUnwindSafe, RefUnwindSafe, UnwindSafe};

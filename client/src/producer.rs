@@ -16,8 +16,8 @@ use ringlog_protocol::Ack;
 use ringlog_protocol::batch::{Compression, HEADER_BYTES};
 use ringlog_protocol::partitioner::partition_for_key;
 
-use crate::accumulator::{Accumulator, Admission, ProducerSettings};
-use crate::budget::Admitted;
+use crate::accumulator::{Accumulator, ProducerSettings};
+use crate::budget::{Admission, Admitted};
 use crate::command::{Command, CommandSender, Endpoint};
 use crate::delivery::Delivery;
 use crate::error::{AdminError, CloseError, FlushError, OpenError, SendError, TrySendError};

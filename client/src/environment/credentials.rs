@@ -3,7 +3,7 @@
 #[cfg(feature = "tls")]
 use std::io::{self, Read};
 
-use super::{EnvError, Variables, wrong};
+use super::variables::{EnvError, Variables, wrong};
 use crate::client::ClientBuilder;
 #[cfg(feature = "tls")]
 use crate::security::{Login, Tls};

@@ -106,7 +106,8 @@ impl MultiProducer {
             Some(producer) => producer,
             None => Box::pin(self.open(topic)).await?,
         };
-        let (delivery, ring) = self.0.budget.admit(&endpoint.shared, record).await?;
+        let add = |used_bytes: &mut usize, record| endpoint.shared.admit_within(used_bytes, record);
+        let (delivery, ring) = self.0.budget.admit(add, record).await?;
         endpoint.ring_if(ring)?;
         Ok(delivery)
     }

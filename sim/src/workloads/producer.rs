@@ -12,7 +12,7 @@ use crate::plan::ProducerPlan;
 use crate::random::Rng;
 use crate::record::{self, RecordId, Stamp};
 
-/// A record that was not sent for this time fails.
+/// A record without an ack fails after this time.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Sends records as the plan says, some in each life, until all workloads must end. `machine` is the number
