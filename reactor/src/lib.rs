@@ -47,6 +47,7 @@ pub mod command_line;
 mod core;
 mod descriptor;
 mod driver;
+pub mod escape;
 mod executor;
 pub mod fs;
 mod lines;

@@ -117,9 +117,9 @@ pub fn flush_error() {
 }
 
 /// Writes a line to standard error, after the waiting log lines. Waits for at most [`ERROR_WITHIN`]; then the
-/// line is lost. See [`say!`](crate::say).
+/// line is lost. Special characters are [escaped](crate::escape::lines). See [`say!`](crate::say).
 pub fn say(words: fmt::Arguments<'_>) {
-    log_line(format!("{words}\n").as_bytes());
+    log_line(crate::escape::lines(&format!("{words}\n")).as_bytes());
     flush_error();
 }
 

@@ -6,6 +6,7 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
 use ringlog_broker::config::NodeAddress;
+use ringlog_reactor::escape::one_line;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -17,7 +18,7 @@ const ANSWER_BYTES: u64 = 256 << 20;
 /// Reads HOST:PORT, also as the URL that a broker logs.
 pub fn parse_address(text: &str) -> Result<NodeAddress, String> {
     let address = text.trim().trim_start_matches("http://").trim_end_matches('/').parse();
-    address.map_err(|_| format!("`{}` is not HOST:PORT, such as 127.0.0.1:9644", text.escape_debug()))
+    address.map_err(|_| format!("`{text}` is not HOST:PORT, such as 127.0.0.1:9644"))
 }
 
 /// Gets a page. The error is the reason, for people.
@@ -50,7 +51,7 @@ fn read<T: DeserializeOwned>(answer: &[u8]) -> Option<Result<T, String>> {
         return serde_json::from_str(body).ok().map(Ok);
     }
     let refusal: Value = serde_json::from_str(body).ok()?;
-    Some(Err(refusal["reason"].as_str()?.replace(char::is_control, " ")))
+    Some(Err(one_line(refusal["reason"].as_str()?).into_owned()))
 }
 
 #[cfg(test)]
@@ -60,7 +61,7 @@ mod tests {
     #[test]
     fn fuzz_answers() {
         let seeds = ["HTTP/1.0 200 OK\r\n\r\n{}", "HTTP/1.0 503 No\r\na: b\r\n\r\n{\"reason\":\"x\\u001b\"}"];
-        assert_eq!(read::<Value>(seeds[1].as_bytes()), Some(Err("x ".to_owned())));
+        assert_eq!(read::<Value>(seeds[1].as_bytes()), Some(Err(r"x\u{1b}".to_owned())));
         let target =
             ringlog_fuzz::Target::new("admin-answers").seeds(seeds.map(|seed| seed.as_bytes().to_vec()));
         target.run(|bytes| read::<Value>(bytes).map(drop).ok_or_else(|| "no answer".to_owned()));

@@ -7,9 +7,9 @@ use clap::Args;
 use ringlog_client::{
     Client, ClientBuilder, ConnectError, ConnectionEvent, ErrorCode, block_on, block_on_timeout,
 };
-use ringlog_reactor::say;
 use ringlog_reactor::stdio::log_line;
 use ringlog_reactor::units::parse_duration;
+use ringlog_reactor::{escape, say};
 
 use super::credentials::Credentials;
 use super::failure::Failure;
@@ -124,7 +124,8 @@ impl BrokerAddress {
 
     fn builder(&self) -> Result<ClientBuilder, Failure> {
         // The client's own thread calls this, so it must not block.
-        let say = |event: &ConnectionEvent| log_line(format!("ringlog: {event}\n").as_bytes());
+        let say =
+            |event: &ConnectionEvent| log_line(escape::lines(&format!("ringlog: {event}\n")).as_bytes());
         // `ringlog group describe` shows this name.
         let builder = Client::builder().client_id(format!("ringlog-{}", std::process::id()));
         self.credentials.apply(builder.on_connection_event(say))

@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use ringlog_client::{Admin, AdminError, ErrorCode, GroupInfo, GroupMember, OffsetInfo, Position, block_on};
+use ringlog_reactor::escape::one_line;
 use ringlog_reactor::say;
 use serde::Serialize;
 
 use super::broker_address::BrokerAddress;
 use super::failure::Failure;
 use super::misspelled::{self, MayLackTopic};
-use super::output::{Output, column_width, counted, joined, plain};
+use super::output::{Output, column_width, counted, joined};
 use super::position::{self, Place};
 
 /// How long a command waits for the leader of a partition.
@@ -171,10 +172,13 @@ fn explain(admin: &Admin, name: &str, error: AdminError) -> Failure {
         return Failure::said(error);
     }
     let members = block_on(admin.group(name)).map(|group| group.members).unwrap_or_default();
-    let names: BTreeSet<String> = members.iter().map(reader).map(plain).collect();
+    let names: BTreeSet<String> = members.iter().map(reader).collect();
     match names.is_empty() {
         true => Failure::said(error),
-        false => Failure::said(format!("group {name} has members; stop them first: {}", joined(names, ", "))),
+        false => Failure::said(format!(
+            "group {name} has members; stop them first: {}",
+            one_line(&joined(names, ", "))
+        )),
     }
 }
 
@@ -220,13 +224,13 @@ fn describe(admin: &Admin, name: &str, json: bool) -> Result<(), Failure> {
 fn write_description(found: &Description, out: &mut impl Write) -> std::io::Result<()> {
     let Description { name, state, assignor, members, partitions } = found;
     let how = if assignor.is_empty() { String::new() } else { format!(", assignor {assignor}") };
-    writeln!(out, "{}", plain(format!("{name}: {state}, {}{how}", counted(*members, "member"))))?;
+    writeln!(out, "{}", one_line(&format!("{name}: {state}, {}{how}", counted(*members, "member"))))?;
     let width = column_width("TOPIC", partitions.iter().map(|line| line.topic.as_str()));
     writeln!(out, "{:width$}  PARTITION     COMMITTED           END           LAG  MEMBER", "TOPIC")?;
     for PartitionLine { topic, partition, committed, end, lag, member } in partitions {
         let [committed, end, lag] =
             [committed, end, lag].map(|number| number.map_or("-".to_owned(), |number| number.to_string()));
-        let member = member.clone().map_or("-".to_owned(), plain);
+        let member = one_line(member.as_deref().unwrap_or("-"));
         writeln!(out, "{topic:width$}  {partition:9}  {committed:>12}  {end:>12}  {lag:>12}  {member}")?;
     }
     Ok(())

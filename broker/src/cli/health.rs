@@ -69,5 +69,5 @@ pub fn run(args: &HealthArgs) -> Result<(), Failure> {
             Err(_) => sleep(AGAIN_AFTER),
         }
     };
-    Output::open()?.print(|out| writeln!(out, "ok: {}", reason.escape_debug()))
+    Output::open()?.print(|out| writeln!(out, "ok: {reason}"))
 }

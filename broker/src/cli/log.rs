@@ -1,11 +1,13 @@
 //! Writes log lines to standard error through a queue, so that logging never blocks a thread
 //! (`ringlog_reactor::stdio`).
 
-use std::env;
 use std::io::{self, Write};
+use std::{env, fmt};
 
-use ringlog_reactor::stdio;
+use ringlog_reactor::{escape, stdio};
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::field::RecordFields;
+use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 
 use super::output::is_coloured;
 
@@ -26,6 +28,7 @@ pub fn to_stderr(serves: bool) {
     };
     tracing_subscriber::fmt()
         .with_env_filter(filter)
+        .fmt_fields(EscapedFields)
         .with_writer(|| LogLine)
         .with_ansi(is_coloured(&io::stderr()))
         .log_internal_errors(false)
@@ -33,6 +36,17 @@ pub fn to_stderr(serves: bool) {
     if let Some(error) = refused {
         let level = if serves { "info" } else { "warn" };
         tracing::warn!("{VARIABLE} is not a valid log filter ({error}); using `{level}`");
+    }
+}
+
+/// Formats the message and the fields of an event, which may have text of clients, as a part of one line.
+struct EscapedFields;
+
+impl<'writer> FormatFields<'writer> for EscapedFields {
+    fn format_fields<R: RecordFields>(&self, mut writer: Writer<'writer>, fields: R) -> fmt::Result {
+        let mut text = String::new();
+        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
+        writer.write_str(&escape::one_line(&text))
     }
 }
 

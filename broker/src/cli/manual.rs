@@ -38,7 +38,7 @@ pub fn completions(args: &CompletionsArgs, mut command: Command) -> Result<(), F
     // The generator panics if it cannot write, so it gets memory.
     let (mut output, mut script) = (Output::open()?, Vec::new());
     clap_complete::generate(args.shell, &mut command, "ringlog", &mut script);
-    output.print(|out| out.write_all(&script))
+    output.print_raw(|out| out.write_all(&script))
 }
 
 /// Writes the man pages.

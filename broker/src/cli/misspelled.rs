@@ -4,6 +4,7 @@ use std::fmt;
 
 use ringlog_client::{Admin, AdminError, ErrorCode, OpenError, TopicInfo, block_on};
 use ringlog_protocol::internal_topics::is_internal;
+use ringlog_reactor::escape::one_line;
 
 use super::failure::Failure;
 
@@ -70,7 +71,7 @@ pub fn hint_for_group(admin: &Admin, group: &str) -> Option<String> {
     let groups = block_on(admin.groups()).ok()?;
     let names: Vec<&str> = groups.iter().map(|(name, _)| name.as_str()).collect();
     let meant = meant(group, &names).filter(|_| !names.contains(&group))?;
-    Some(format!("; did you mean `{}`?", meant.escape_debug()))
+    Some(format!("; did you mean `{}`?", one_line(meant)))
 }
 
 /// The name that is most similar to `typed`, if there is one.

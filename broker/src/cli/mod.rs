@@ -46,7 +46,7 @@ use std::process::ExitCode;
 
 use clap::error::{ContextKind, ErrorKind};
 use clap::{CommandFactory, Parser, Subcommand};
-use ringlog_reactor::{command_line, say};
+use ringlog_reactor::{command_line, escape, say, stdio};
 
 use failure::Failure;
 use output::{Output, is_coloured};
@@ -134,13 +134,21 @@ fn with_suggestion(error: clap::Error, words: impl Iterator<Item = OsString>) ->
 fn show(error: &clap::Error) -> Result<ExitCode, Failure> {
     let text = error.render();
     if error.use_stderr() {
-        match is_coloured(&io::stderr()) {
-            true => say!("{}", text.ansi().to_string().trim_end()),
+        // The error quotes arguments and variables, whose escape sequences cannot be told from its colours.
+        let mut typed = env::args_os().chain(
+            env::vars_os()
+                .filter(|(name, _)| name.as_encoded_bytes().starts_with(b"RINGLOG_"))
+                .map(|(_, value)| value),
+        );
+        match is_coloured(&io::stderr())
+            && !typed.any(|word| word.to_string_lossy().contains(escape::is_special))
+        {
+            true => stdio::log_line(format!("{}\n", text.ansi().to_string().trim_end()).as_bytes()),
             false => say!("{}", text.to_string().trim_end()),
         }
         return Ok(ExitCode::from(2));
     }
-    Output::open()?.print(|out| match is_coloured(&io::stdout()) {
+    Output::open()?.print_raw(|out| match is_coloured(&io::stdout()) {
         true => write!(out, "{}", text.ansi()),
         false => write!(out, "{text}"),
     })?;

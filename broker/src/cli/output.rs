@@ -1,5 +1,8 @@
 //! Buffered standard output for data. The buffer is written when it is full, and before the command waits for
 //! something.
+//!
+//! Text for people is escaped here, as [`ringlog_reactor::say`] escapes messages. Records are written as they
+//! are.
 
 use std::env;
 use std::fmt::Display;
@@ -10,6 +13,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use ringlog_client::{block_on, block_on_timeout};
+use ringlog_reactor::escape;
 use ringlog_reactor::stdio::Stdout;
 use serde::Serialize;
 
@@ -31,11 +35,6 @@ pub fn joined(items: impl IntoIterator<Item: Display>, separator: &str) -> Strin
 /// A number with its noun, such as "1 member" or "2 members".
 pub fn counted(count: usize, noun: &str) -> String {
     if count == 1 { format!("1 {noun}") } else { format!("{count} {noun}s") }
-}
-
-/// Escapes control characters, so that a text of a client cannot command the terminal.
-pub fn plain(text: String) -> String {
-    if text.contains(char::is_control) { text.escape_debug().collect() } else { text }
 }
 
 /// The width of a column with this title and these cells.
@@ -77,8 +76,15 @@ impl Output {
         self.out.buffer().is_empty() && !self.has_failed
     }
 
-    /// Writes with `print`, and then writes out the buffer.
-    pub fn print(&mut self, print: impl FnOnce(&mut Buffer) -> io::Result<()>) -> Result<(), Failure> {
+    /// Prints a text for people, with its special characters escaped.
+    pub fn print(&mut self, print: impl FnOnce(&mut Vec<u8>) -> io::Result<()>) -> Result<(), Failure> {
+        let mut text = Vec::new();
+        print(&mut text).map_err(Failure::said)?;
+        self.print_raw(|out| out.write_all(escape::lines(&String::from_utf8_lossy(&text)).as_bytes()))
+    }
+
+    /// Prints this program's own text, which may command the terminal.
+    pub fn print_raw(&mut self, print: impl FnOnce(&mut Buffer) -> io::Result<()>) -> Result<(), Failure> {
         self.write(print)?;
         self.flush()
     }
@@ -86,15 +92,29 @@ impl Output {
     /// Writes one value as JSON, for people and programs.
     pub fn write_json(&mut self, value: &impl Serialize) -> Result<(), Failure> {
         let text = serde_json::to_string_pretty(value).map_err(Failure::said)?;
-        self.print(|out| writeln!(out, "{text}"))
+        // `serde_json` escapes only the characters below the space. The others can only be inside of strings.
+        self.print_raw(|out| {
+            for letter in text.chars() {
+                if letter > ' ' && escape::is_special(letter) {
+                    letter
+                        .encode_utf16(&mut [0; 2])
+                        .iter()
+                        .try_for_each(|unit| write!(out, "\\u{unit:04x}"))?;
+                } else {
+                    write!(out, "{letter}")?;
+                }
+            }
+            writeln!(out)
+        })
     }
 
-    /// Writes a table whose columns line up. Control characters in a cell are escaped.
+    /// Writes a table whose columns line up. Special characters in a cell are escaped.
     pub fn write_table<const N: usize>(
         &mut self,
         head: [&str; N],
         rows: impl Iterator<Item = [String; N]>,
     ) -> Result<(), Failure> {
+        let plain = |cell: String| escape::one_line(&cell).into_owned();
         let rows: Vec<_> =
             [head.map(str::to_owned)].into_iter().chain(rows.map(|row| row.map(plain))).collect();
         let widths: [_; N] =

@@ -30,7 +30,7 @@ pub fn moment(text: &str) -> String {
 
 /// Text from outside, on one line and without control characters, because a terminal would execute those.
 pub fn plain(text: &str) -> String {
-    text.chars().map(|character| if character.is_control() { ' ' } else { character }).collect()
+    ringlog_reactor::escape::one_line(text).into_owned()
 }
 
 /// A setting's value: text without its quotes, everything else as JSON.
@@ -60,7 +60,7 @@ mod tests {
 
     #[test]
     fn control_characters_are_removed() {
-        assert_eq!(plain("a\x1b[31mb\nc"), "a [31mb c");
+        assert_eq!(plain("a\x1b[31mb\nc"), r"a\u{1b}[31mb\nc");
         assert_eq!(setting(&serde_json::json!("x\ty")), "x y");
     }
 }

@@ -8,11 +8,12 @@ use ringlog_client::{
     Admin, AdminError, ChangeCluster, ClusterInfo, ClusterNode, ErrorCode, PartitionReplicas, block_on,
 };
 use ringlog_protocol::internal_topics::is_internal;
+use ringlog_reactor::escape::one_line;
 use ringlog_reactor::say;
 
 use super::super::failure::Failure;
 use super::super::misspelled;
-use super::super::output::{counted, joined, plain};
+use super::super::output::{counted, joined};
 
 /// How often the state of a move is looked up.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -186,7 +187,7 @@ impl Waiting {
         // An earlier release, or a user without the permission, gets no symptoms.
         let symptoms = block_on(admin.health()).map(|health| health.symptoms).unwrap_or_default();
         let faults = symptoms.into_iter().filter(|symptom| symptom.is_fault);
-        causes.extend(faults.map(|fault| format!("node {}: {}", fault.node, plain(fault.message))));
+        causes.extend(faults.map(|fault| format!("node {}: {}", fault.node, one_line(&fault.message))));
         // The numbers in a symptom, such as its age, change at each look.
         let words = causes.concat().replace(|letter: char| letter.is_ascii_digit(), "");
         let said = (words, cluster.nodes.iter().map(|node| node.is_running).collect());

@@ -3,10 +3,11 @@
 use std::io::Write;
 
 use ringlog_client::{Admin, ClusterHealth, ClusterInfo, ClusterNode, block_on};
+use ringlog_reactor::escape::one_line;
 use serde::Serialize;
 
 use super::super::failure::Failure;
-use super::super::output::{Output, column_width, plain};
+use super::super::output::{Output, column_width};
 use super::moving::names;
 
 /// Shows the state of the cluster. Fails if it is not healthy.
@@ -79,9 +80,9 @@ impl From<ClusterHealth> for Health {
 impl Health {
     fn write(&self, out: &mut impl Write) -> std::io::Result<()> {
         for Symptom { node, message, .. } in self.symptoms.iter().flatten() {
-            writeln!(out, "node {node}: {}", plain(message.clone()))?;
+            writeln!(out, "node {node}: {}", one_line(message))?;
         }
-        let because = plain(self.survives_because.clone());
+        let because = one_line(&self.survives_because);
         match self.survives {
             Some(0) => writeln!(out, "survives the loss of no node: {because}"),
             Some(1) => writeln!(out, "survives the loss of 1 node: {because}"),

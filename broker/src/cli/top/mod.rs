@@ -96,7 +96,7 @@ fn watch(
         lines.resize(rows.saturating_sub(1), String::new());
         lines.push(KEYS.chars().take(columns).collect());
         if lines != shown {
-            output.print(|out| Terminal::draw(out, &lines))?;
+            output.print_raw(|out| Terminal::draw(out, &lines))?;
             shown = lines;
         }
         let key = terminal.key().map_err(Failure::cannot("read a key"))?;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use console::{Alignment, measure_text_width, pad_str};
 use ringlog_broker::admin::top::{Top, View};
+use ringlog_reactor::escape::one_line;
 use ringlog_reactor::units::grouped;
 use serde_json::{Map, Value, json};
 
@@ -180,7 +181,7 @@ impl Table {
         let (width, height) = screen.unwrap_or((usize::MAX, usize::MAX));
         let nodes = joined(&self.nodes, ", ");
         let mut lines = vec![format!("{} of node {nodes}: {}", self.view.name(), self.rows.len())];
-        lines.extend(self.alarms.iter().map(|alarm| format!("! {}", plain(alarm))));
+        lines.extend(self.alarms.iter().map(|alarm| format!("! {}", one_line(alarm))));
         lines.push(String::new());
         let ((named, figures), room) = (self.columns(), height.saturating_sub(lines.len() + 1));
         let mark = |place: usize| if place == named.len() + self.sorted_by { "*" } else { "" };
@@ -190,7 +191,9 @@ impl Table {
             .map(|(place, (title, ..))| format!("{}{title}", mark(place)));
         let mut cells: Vec<Vec<String>> = vec![titles.collect()];
         for (names, values) in self.rows.iter().take(room) {
-            let names = names.iter().map(|name| name.as_str().map_or_else(|| name.to_string(), plain));
+            let names = names.iter().map(|name| {
+                name.as_str().map_or_else(|| name.to_string(), |name| one_line(name).into_owned())
+            });
             let values = figures
                 .iter()
                 .zip(values)
@@ -218,12 +221,6 @@ impl Table {
         lines.truncate(height);
         lines
     }
-}
-
-/// Clients choose their names and those of groups, and must not steer the terminal.
-fn plain(text: &str) -> String {
-    let is_special = |letter: char| letter.escape_debug().len() > 1 && !"'\"\\".contains(letter);
-    if text.contains(is_special) { text.escape_debug().collect() } else { text.to_owned() }
 }
 
 fn show(shown: Shown, value: f64) -> String {

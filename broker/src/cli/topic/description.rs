@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io::Write;
 
 use ringlog_client::{Admin, AdminError, PartitionReplicas, ReplicaState, TopicInfo, block_on};
+use ringlog_reactor::escape::one_line;
 use ringlog_reactor::units::size;
 use serde::Serialize;
 
@@ -70,7 +71,10 @@ pub fn show(admin: &Admin, name: &str, json: bool) -> Result<(), Failure> {
 impl Description {
     fn write(&self, out: &mut impl Write) -> std::io::Result<()> {
         writeln!(out, "topic {}, id {}", self.topic.name, self.topic.id)?;
-        self.topic.config.iter().try_for_each(|(key, value)| writeln!(out, "  {key} = {value}"))?;
+        self.topic
+            .config
+            .iter()
+            .try_for_each(|(key, value)| writeln!(out, "  {key} = {}", one_line(value)))?;
         let head = "PARTITION  LEADER  EPOCH  REPLICAS   IN SYNC    START OFFSET  END OFFSET     RECORDS       SIZE    LAG";
         writeln!(out, "{head}")?;
         self.partitions.iter().try_for_each(|line| line.write(out))
