@@ -424,11 +424,14 @@ pub enum ResultError {
     BadHistogram,
 }
 
+/// Far more than the result of a run of days has.
+const MAX_FILE_BYTES: u64 = 256 << 20;
+
 impl RunResult {
     /// Reads a file, and checks that every histogram in it can be decoded.
     pub fn read(path: &Path) -> Result<RunResult, ResultError> {
-        let text =
-            std::fs::read(path).map_err(|error| ResultError::Unreadable { path: path.to_owned(), error })?;
+        let text = ringlog_reactor::small_file::read(path, MAX_FILE_BYTES)
+            .map_err(|error| ResultError::Unreadable { path: path.to_owned(), error })?;
         RunResult::parse(&text, path)
     }
 

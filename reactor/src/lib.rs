@@ -64,6 +64,7 @@ mod shared;
 pub mod signal;
 pub mod sim;
 mod slab;
+pub mod small_file;
 pub mod stdio;
 mod sys;
 mod timer;

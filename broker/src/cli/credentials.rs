@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use ringlog_client::{ClientBuilder, Login, Tls};
+use ringlog_reactor::small_file::{self, SETTINGS_BYTES};
 use ringlog_security::sasl::credential::read_secret;
 
 use super::failure::Failure;
@@ -37,13 +38,14 @@ pub struct Credentials {
 const HEADING: &str = "TLS and login";
 
 fn read(path: &Path) -> Result<Vec<u8>, Failure> {
-    std::fs::read(path).map_err(|error| Failure::refused(format!("cannot read {}: {error}", path.display())))
+    small_file::read(path, SETTINGS_BYTES)
+        .map_err(|error| Failure::refused(format!("cannot read {}: {error}", path.display())))
 }
 
 /// The password or the token in a file.
 pub fn secret_in(path: &Path) -> io::Result<String> {
-    let secret =
-        std::fs::read(path).and_then(|file| read_secret(&file).map(str::to_owned).map_err(io::Error::other));
+    let secret = small_file::read(path, SETTINGS_BYTES)
+        .and_then(|file| read_secret(&file).map(str::to_owned).map_err(io::Error::other));
     secret.map_err(|error| io::Error::other(format!("cannot read {}: {error}", path.display())))
 }
 

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Command, FromArgMatches};
+use ringlog_reactor::small_file;
 use ringlog_reactor::{Backend, WaitPolicy};
 use serde::Deserialize;
 
@@ -132,7 +133,8 @@ pub fn load_file(path: &Path) -> Result<FileConfig, ConfigError> {
 /// # Errors As [`load_file`].
 pub fn load_known_settings(path: &Path) -> Result<(FileConfig, Vec<String>), ConfigError> {
     let invalid = |message| ConfigError::File { path: path.to_path_buf(), message };
-    let text = std::fs::read_to_string(path)
+    let text = small_file::read(path, small_file::SETTINGS_BYTES)
+        .and_then(|bytes| String::from_utf8(bytes).map_err(std::io::Error::other))
         .map_err(|source| ConfigError::Unreadable { path: path.to_path_buf(), source })?;
     let mut file: FileConfig = toml::from_str(&text).map_err(|error| invalid(error.to_string()))?;
     for protocol in PROTOCOLS {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::Arc;
 
-use ringlog_reactor::Random;
+use ringlog_reactor::{Random, small_file};
 
 /// The largest file with payloads. The file is kept in memory.
 const MAX_FILE_BYTES: u64 = 256 << 20;
@@ -103,12 +103,7 @@ impl Lines {
 }
 
 fn read_lines(path: &Path) -> io::Result<Lines> {
-    let size = std::fs::metadata(path)?.len();
-    if size > MAX_FILE_BYTES {
-        let words = format!("{size} bytes are too many: use at most {MAX_FILE_BYTES}");
-        return Err(io::Error::new(io::ErrorKind::FileTooLarge, words));
-    }
-    let text = std::fs::read(path)?;
+    let text = small_file::read(path, MAX_FILE_BYTES)?;
     let mut places = Vec::new();
     let mut begin = 0;
     for line in text.split_inclusive(|byte| *byte == b'\n') {

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use ringlog_client::block_on;
-use ringlog_reactor::say;
 use ringlog_reactor::units::parse_duration;
+use ringlog_reactor::{say, small_file};
 use ringlog_security::sasl::credential::read_secret;
 use serde_json::json;
 
@@ -87,10 +87,9 @@ impl NewPassword {
         let input = if io::stdin().is_terminal() {
             Err(io::Error::other("it is a terminal"))
         } else {
-            io::read_to_string(io::stdin())
+            small_file::read_from(io::stdin(), small_file::SETTINGS_BYTES)
         };
-        let password =
-            input.and_then(|text| read_secret(text.as_bytes()).map(str::to_owned).map_err(io::Error::other));
+        let password = input.and_then(|text| read_secret(&text).map(str::to_owned).map_err(io::Error::other));
         password.map_err(|why| {
             Failure::refused(format!("no password on standard input: {why}; use --new-password-file FILE"))
         })
