@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use ringlog_client::error::{AdminError, DeliveryError, ErrorCode, SendError};
 use ringlog_client::{
-    Ack, Client, Compression, ConnectError, ConsumeError, Consumer, Delivery, OpenError, Position, Producer,
-    Record,
+    Ack, Client, ClientBuilder, Compression, ConnectError, ConsumeError, Consumer, Delivery, OpenError,
+    Position, Producer, Record,
 };
 
 use crate::executor::Executor;
@@ -28,6 +28,8 @@ const MIN_BUFFER_BYTES: usize = 1 << 20;
 pub struct Ringlog {
     /// The brokers' addresses. One of them must answer.
     pub servers: Vec<String>,
+    /// A client with the settings for TLS and authentication.
+    pub client: ClientBuilder,
     /// Where the client's connections run.
     pub driver: Driver,
     /// How long the client's own thread polls before it sleeps.
@@ -89,7 +91,9 @@ impl Target for Ringlog {
 
     async fn connect(&self) -> Result<RinglogConnection, TargetError> {
         self.driver.check().map_err(TargetError::refused)?;
-        let client = Client::builder()
+        let client = self
+            .client
+            .clone()
             .client_id(format!("ringlog-loadgen/{}", env!("CARGO_PKG_VERSION")))
             .connect_timeout(self.timeout)
             .request_timeout(self.timeout)

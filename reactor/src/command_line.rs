@@ -1,7 +1,7 @@
 //! Parses the command line of a program whose options can also come from environment variables.
 
 use std::env;
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 
 use clap::builder::Resettable;
 use clap::{Command, FromArgMatches};
@@ -11,8 +11,15 @@ use clap::{Command, FromArgMatches};
 ///
 /// # Errors The command line is invalid, or it asks for the help or the version.
 pub fn parse<T: FromArgMatches>(command: Command) -> Result<T, clap::Error> {
+    parse_from(command, &Vec::from_iter(env::args_os()))
+}
+
+/// Parses these arguments as [`parse`] does.
+///
+/// # Errors The command line is invalid, or it asks for the help or the version.
+pub fn parse_from<T: FromArgMatches>(command: Command, words: &[OsString]) -> Result<T, clap::Error> {
     let mut command = without_empty_variables(command);
-    let matches = command.try_get_matches_from_mut(env::args_os())?;
+    let matches = command.try_get_matches_from_mut(words)?;
     T::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
 }
 

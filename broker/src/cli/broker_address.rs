@@ -7,11 +7,10 @@ use clap::Args;
 use ringlog_client::{
     Client, ClientBuilder, ConnectError, ConnectionEvent, ErrorCode, block_on, block_on_timeout,
 };
+use ringlog_flags::BrokerFlags;
 use ringlog_reactor::stdio::log_line;
-use ringlog_reactor::units::parse_duration;
 use ringlog_reactor::{escape, say};
 
-use super::credentials::Credentials;
 use super::failure::Failure;
 use super::output::joined;
 use super::stop::{Stop, stopped_by};
@@ -28,47 +27,8 @@ const STARTING_ADVICE: &str = "; if this lasts, start the other nodes; `ringlog 
 /// The addresses of a broker.
 #[derive(Args, Clone)]
 pub struct BrokerAddress {
-    /// Address of the broker; with several addresses, separated by commas, the first one that answers is used
-    #[arg(
-        long,
-        env = "RINGLOG_BROKER",
-        value_name = "HOST:PORT",
-        default_value = ringlog_broker::config::DEFAULT_LISTEN,
-        value_parser = parse_addresses,
-        global = true
-    )]
-    broker: Vec<Addresses>,
-    /// How long to wait for a broker that has just been started, and three times as long for one that waits
-    /// for its cluster; 0: one attempt
-    #[arg(
-        long,
-        env = "RINGLOG_CONNECT_TIMEOUT",
-        value_name = "DUR",
-        default_value = "10s",
-        value_parser = parse_duration,
-        global = true,
-        hide_env_values = true
-    )]
-    connect_timeout: Duration,
-
     #[command(flatten)]
-    credentials: Credentials,
-}
-
-/// Addresses, each as HOST:PORT.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Addresses(Vec<String>);
-
-/// Splits a list. Hosts have neither spaces nor semicolons, so people also separate addresses by these.
-fn parse_addresses(text: &str) -> Result<Addresses, String> {
-    let is_between = |letter: char| letter.is_whitespace() || [',', ';'].contains(&letter);
-    let all: Vec<String> = text.split(is_between).filter(|one| !one.is_empty()).map(str::to_owned).collect();
-    let has_port = |one: &String| one.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-    match all.iter().find(|one| one.contains("//") || !has_port(one)) {
-        Some(wrong) => Err(format!("`{wrong}` is not HOST:PORT, such as 127.0.0.1:7171")),
-        None if all.is_empty() => Err("expected HOST:PORT, such as 127.0.0.1:7171".to_owned()),
-        None => Ok(Addresses(all)),
-    }
+    flags: BrokerFlags,
 }
 
 impl BrokerAddress {
@@ -92,14 +52,14 @@ impl BrokerAddress {
         let (builder, begin) = (self.builder()?, Instant::now());
         let (mut has_said, mut has_explained) = (false, false);
         loop {
-            let error = match block_on(builder.clone().connect(self.addresses())) {
+            let error = match block_on(builder.clone().connect(self.flags.addresses())) {
                 Ok(client) => return Ok(client),
                 Err(error) => error,
             };
             let limit = match &error {
-                ConnectError::NoBroker { .. } => self.connect_timeout,
+                ConnectError::NoBroker { .. } => self.flags.connect_timeout,
                 ConnectError::Refused { refusal, .. } if refusal.retryable => {
-                    self.connect_timeout * CLUSTER_FACTOR
+                    self.flags.connect_timeout * CLUSTER_FACTOR
                 }
                 _ => return Err(Failure::said(error)),
             };
@@ -109,7 +69,7 @@ impl BrokerAddress {
                 return Err(Failure::said(format!("{error}{advice}")));
             }
             if begin.elapsed() >= SILENT_FOR && !std::mem::replace(&mut has_said, true) {
-                say!("ringlog: waiting for a broker at {}", joined(self.addresses(), ", "));
+                say!("ringlog: waiting for a broker at {}", joined(self.flags.addresses(), ", "));
             }
             if let Some(address) = starting
                 && !std::mem::replace(&mut has_explained, true)
@@ -128,11 +88,7 @@ impl BrokerAddress {
             |event: &ConnectionEvent| log_line(escape::lines(&format!("ringlog: {event}\n")).as_bytes());
         // `ringlog group describe` shows this name.
         let builder = Client::builder().client_id(format!("ringlog-{}", std::process::id()));
-        self.credentials.apply(builder.on_connection_event(say))
-    }
-
-    fn addresses(&self) -> impl Iterator<Item = &str> {
-        self.broker.iter().flat_map(|list| &list.0).map(String::as_str)
+        self.flags.apply(builder.on_connection_event(say)).map_err(Failure::refused)
     }
 }
 
@@ -141,22 +97,5 @@ fn starting_broker(error: &ConnectError) -> Option<&str> {
     match error {
         ConnectError::Refused { address, refusal } if refusal.code == ErrorCode::NoQuorum => Some(address),
         _ => None,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn addresses_are_a_list_in_any_usual_form() {
-        let of = |text| parse_addresses(text).map(|Addresses(all)| all);
-        for typed in ["a:1,b:2", " a:1, b:2 ", "a:1;b:2", "a:1 b:2,"] {
-            assert_eq!(of(typed), Ok(vec!["a:1".to_owned(), "b:2".to_owned()]), "{typed}");
-        }
-        assert_eq!(of("[::1]:7171"), Ok(vec!["[::1]:7171".to_owned()]));
-        for wrong in ["", ",", "a", "a:", "a:x", "http://a:1", "a:1,b", "a:1/"] {
-            assert!(of(wrong).is_err_and(|words| words.contains("HOST:PORT")), "{wrong:?} was taken");
-        }
     }
 }

@@ -10,7 +10,6 @@ mod check;
 mod cluster;
 mod consume;
 mod consume_in_group;
-mod credentials;
 mod demo;
 mod doctor;
 mod failure;
@@ -82,9 +81,12 @@ enum Command {
 
 /// Parses the command line and runs the subcommand.
 pub fn main() -> ExitCode {
-    let cli = match command_line::parse::<Cli>(with_negative_values(Cli::command())) {
+    let words = ringlog_flags::after_subcommand(env::args_os());
+    let cli = match command_line::parse_from::<Cli>(with_negative_values(Cli::command()), &words) {
         Ok(cli) => cli,
-        Err(error) => return show(&with_suggestion(error, env::args_os())).unwrap_or_else(Failure::report),
+        Err(error) => {
+            return show(&with_suggestion(error, words.into_iter())).unwrap_or_else(Failure::report);
+        }
     };
     log::to_stderr(matches!(cli.command, Command::Serve(_)));
     let outcome = match cli.command {
@@ -166,6 +168,11 @@ mod tests {
     #[test]
     fn the_command_line_is_well_formed() {
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn clients_look_where_a_broker_listens() {
+        assert_eq!(ringlog_flags::DEFAULT_BROKER, ringlog_broker::config::DEFAULT_LISTEN);
     }
 
     #[test]

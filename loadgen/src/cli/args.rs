@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 use ringlog_client::{Ack, Compression};
+use ringlog_flags::BrokerFlags;
 use ringlog_reactor::units::{parse_bytes, parse_duration};
 
 use crate::ringlog::Driver;
@@ -20,18 +21,13 @@ const SPIN: Duration = Duration::from_micros(100);
 
 /// The options that all runs have.
 #[derive(Args, Clone, Debug)]
+#[command(
+    mut_arg("broker", |arg| arg.alias("servers").help_heading("Target")),
+    mut_arg("connect_timeout", |arg| arg.help("How long to wait for a broker that has just been started").help_heading("Target"))
+)]
 pub struct RunArgs {
-    /// The brokers' addresses; one that answers is enough
-    #[arg(
-        long,
-        alias = "broker",
-        env = "RINGLOG_BROKER",
-        value_name = "HOST:PORT,…",
-        value_delimiter = ',',
-        default_value = "127.0.0.1:7171",
-        help_heading = "Target"
-    )]
-    pub servers: Vec<String>,
+    #[command(flatten)]
+    pub broker: BrokerFlags,
     /// What an ack means: the record is on stable storage, in the broker's memory, or unknown
     #[arg(long, value_name = "disk|memory|none", default_value = "disk", value_parser = parse_ack, help_heading = "Target")]
     pub ack: Ack,
@@ -53,7 +49,7 @@ pub struct RunArgs {
     /// Number of clients, each with its own connections; producers and consumers share them
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1024), help_heading = "Target")]
     pub connections: u32,
-    /// The broker's process, to measure its CPU time [default: the process that listens at the first server's
+    /// The broker's process, to measure its CPU time [default: the process that listens at the first broker's
     /// address on this machine]
     #[arg(long, value_name = "PID", help_heading = "Target")]
     pub broker_pid: Option<u32>,

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, Parser, Subcommand};
+use ringlog_flags::BrokerFlags;
 use ringlog_reactor::stdio::Stdout;
 use ringlog_reactor::{CoreConfig, command_line, say, signal};
 
@@ -34,8 +35,6 @@ const VOID: u8 = 3;
 /// `compare` found a figure that is worse by more than the bound.
 const REGRESSION: u8 = 4;
 
-/// How long to wait for a broker that does not accept connections yet.
-const BROKER_STARTS_WITHIN: Duration = Duration::from_secs(10);
 /// How long `consume --from end` runs.
 const FOLLOW: Duration = Duration::from_secs(10);
 
@@ -207,7 +206,8 @@ pub fn main() -> ExitCode {
         return fail(&format!("cannot block signals: {error}"));
     }
     signal::outlive_writes();
-    let cli = match command_line::parse::<Cli>(Cli::command()) {
+    let words = ringlog_flags::after_subcommand(std::env::args_os());
+    let cli = match command_line::parse_from::<Cli>(Cli::command(), &words) {
         Ok(cli) => cli,
         Err(error) => return show_usage(&error),
     };
@@ -290,13 +290,13 @@ fn watch_signals() -> io::Result<Arc<AtomicBool>> {
 
 /// Waits until one of the addresses accepts connections: the broker may have just been started. The first
 /// real connection reports any error.
-fn wait_for_broker(servers: &[String], interrupted: &AtomicBool) {
+fn wait_for_broker(broker: &BrokerFlags, interrupted: &AtomicBool) {
     let begin = Instant::now();
-    let is_refused = |server: &String| {
+    let is_refused = |server: &str| {
         TcpStream::connect(server).is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
     };
-    while servers.iter().all(is_refused)
-        && begin.elapsed() < BROKER_STARTS_WITHIN
+    while broker.addresses().all(is_refused)
+        && begin.elapsed() < broker.connect_timeout
         && !interrupted.load(Ordering::Relaxed)
     {
         thread::sleep(Duration::from_millis(100));
@@ -328,7 +328,7 @@ async fn obey(command: RunCommand) -> ExitCode {
     if let Err(error) = outputs.check() {
         return fail(&error.to_string());
     }
-    wait_for_broker(&run.servers, &interrupted);
+    wait_for_broker(&run.broker, &interrupted);
     let mut session = match Session::new(run, consumers, interrupted) {
         Ok(session) => session,
         Err(words) => return refuse(&words),

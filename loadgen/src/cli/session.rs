@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use jiff::Timestamp;
+use ringlog_client::Client;
 use ringlog_reactor::units::micros;
 use ringlog_reactor::{WaitPolicy, random_u64};
 use serde_json::Value;
@@ -40,7 +41,8 @@ impl Session {
     /// Reads the files that the options name.
     pub fn new(args: &RunArgs, consumers: u32, interrupted: Arc<AtomicBool>) -> Result<Session, String> {
         let target = Ringlog {
-            servers: args.servers.clone(),
+            servers: args.broker.addresses().map(str::to_owned).collect(),
+            client: args.broker.apply(Client::builder())?,
             driver: args.driver,
             spin: if args.wait == Wait::Spin { SPIN } else { Duration::ZERO },
             ack: args.ack,
@@ -282,7 +284,7 @@ impl Session {
 
     fn note_settings(&mut self) {
         let args = self.args.clone();
-        self.note("servers", args.servers.join(","));
+        self.note("servers", self.target.servers.join(","));
         self.note("ack", args.ack.name());
         self.note("batch_bytes", args.batch_bytes);
         self.note("linger_us", args.linger.as_micros() as u64);

@@ -110,6 +110,7 @@ impl Contender {
 fn ringlog(setup: &Setup, driver: Driver, case: Case) -> Ringlog {
     Ringlog {
         servers: setup.address.split(',').map(str::to_owned).collect(),
+        client: ringlog_client::Client::builder(),
         driver,
         spin: Duration::ZERO,
         ack: if setup.class == AckClass::Flushed { Ack::Disk } else { Ack::Memory },

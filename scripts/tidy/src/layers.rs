@@ -21,6 +21,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
         "ringlog-client",
         &["ringlog-base", "ringlog-reactor", "ringlog-protocol", "ringlog-security"],
     ),
+    ("flags", "ringlog-flags", &["ringlog-reactor", "ringlog-security", "ringlog-client"]),
     (
         "broker",
         "ringlog",
@@ -32,6 +33,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
             "ringlog-replication",
             "ringlog-storage",
             "ringlog-client",
+            "ringlog-flags",
         ],
     ),
     ("testing", "ringlog-testing", &["ringlog-reactor", "ringlog-client", "ringlog"]),
@@ -49,7 +51,11 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
             "ringlog",
         ],
     ),
-    ("loadgen", "ringlog-loadgen", &["ringlog-reactor", "ringlog-protocol", "ringlog-client"]),
+    (
+        "loadgen",
+        "ringlog-loadgen",
+        &["ringlog-reactor", "ringlog-protocol", "ringlog-client", "ringlog-flags"],
+    ),
     (
         "perf/instructions",
         "ringlog-instructions",

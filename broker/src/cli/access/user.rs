@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use ringlog_client::block_on;
+use ringlog_flags::{password_in, warn_of_spaces};
 use ringlog_reactor::units::parse_duration;
 use ringlog_reactor::{say, small_file};
 use ringlog_security::sasl::credential::read_secret;
 use serde_json::json;
 
 use crate::cli::broker_address::BrokerAddress;
-use crate::cli::credentials::secret_in;
 use crate::cli::failure::Failure;
 use crate::cli::output::Output;
 
@@ -81,7 +81,7 @@ pub fn parse_name(text: &str) -> Result<String, String> {
 impl NewPassword {
     fn read(&self) -> Result<String, Failure> {
         if let Some(path) = &self.new_password_file {
-            return secret_in(path).map_err(Failure::refused);
+            return password_in(path).map_err(Failure::refused);
         }
         // A terminal would show the password.
         let input = if io::stdin().is_terminal() {
@@ -90,7 +90,7 @@ impl NewPassword {
             small_file::read_from(io::stdin(), small_file::SETTINGS_BYTES)
         };
         let password = input.and_then(|text| read_secret(&text).map(str::to_owned).map_err(io::Error::other));
-        password.map_err(|why| {
+        password.inspect(|password| warn_of_spaces(password, "standard input")).map_err(|why| {
             Failure::refused(format!("no password on standard input: {why}; use --new-password-file FILE"))
         })
     }
