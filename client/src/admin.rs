@@ -162,6 +162,12 @@ impl Admin {
         Ok(plan)
     }
 
+    /// The version of the broker that this client is connected to, such as `0.2.0`.
+    /// [`upgrade`](Admin::upgrade) has those of all brokers of a cluster. Cancel safe.
+    pub async fn broker_version(&self) -> Result<String, AdminError> {
+        self.commands.request(|reply| Command::BrokerVersion { reply }).await
+    }
+
     /// The replicas of a topic on one node.
     ///
     /// # Cancel safety

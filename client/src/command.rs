@@ -137,6 +137,9 @@ pub(crate) enum Command {
         ask: AccessRequest,
         reply: ReplyTo<AccessReply, AdminError>,
     },
+    BrokerVersion {
+        reply: ReplyTo<String, AdminError>,
+    },
     Health {
         reply: ReplyTo<DescribeHealthReply, AdminError>,
     },

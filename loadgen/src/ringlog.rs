@@ -108,13 +108,15 @@ impl Target for Ringlog {
             .spin(self.spin)
             .connect(self.servers.iter().cloned())
             .await?;
-        Ok(RinglogConnection { client, settings: self.clone() })
+        let broker_version = client.admin().broker_version().await?;
+        Ok(RinglogConnection { client, broker_version, settings: self.clone() })
     }
 }
 
 /// A client.
 pub struct RinglogConnection {
     client: Client,
+    broker_version: String,
     settings: Ringlog,
 }
 
@@ -140,8 +142,7 @@ impl Connection for RinglogConnection {
         ];
         Description {
             name: "Ringlog".to_owned(),
-            // The protocol does not contain the broker's version. Client and broker are released together.
-            version: env!("CARGO_PKG_VERSION").to_owned(),
+            version: self.broker_version.clone(),
             address: servers.join(","),
             ack_class: if *ack == Ack::Disk { AckClass::Flushed } else { AckClass::Memory },
             settings: settings

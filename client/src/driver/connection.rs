@@ -230,7 +230,7 @@ impl Connection {
         self.welcome().broker == "0.1.0"
     }
 
-    fn welcome(&self) -> &Welcome {
+    pub fn welcome(&self) -> &Welcome {
         self.welcome.get().expect("a connection is handed out after its handshake")
     }
 

@@ -132,6 +132,11 @@ pub(crate) async fn health(pool: &Arc<Pool>) -> Result<DescribeHealthReply, Admi
     }
 }
 
+/// The version of the broker that answers requests about the cluster.
+pub(crate) async fn broker_version(pool: &Arc<Pool>) -> Result<String, AdminError> {
+    Ok(pool.current().await?.welcome().broker.clone())
+}
+
 /// The replicas of a topic on one node.
 pub(crate) async fn replicas(
     pool: &Arc<Pool>,

@@ -191,6 +191,7 @@ impl Engine {
             Command::Replicas { node, topic_id, reply } => {
                 drop(reply.send(control::replicas(pool, node, topic_id).await));
             }
+            Command::BrokerVersion { reply } => drop(reply.send(control::broker_version(pool).await)),
             Command::Health { reply } => drop(reply.send(control::health(pool).await)),
             Command::Upgrade { action, reply } => drop(reply.send(control::upgrade(pool, action).await)),
             Command::Access { ask, reply } => drop(reply.send(control::access(pool, &ask).await)),
