@@ -7,13 +7,17 @@
 use std::borrow::Cow;
 use std::fmt;
 use std::io::{self, Write};
+use std::sync::Once;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use ringlog_client::{ConsumedRecord, Record};
+use ringlog_reactor::say;
 use serde::de::{Error, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::position::LEAST_MILLIS;
 
 /// A record as `consume` prints it.
 #[derive(Serialize)]
@@ -165,12 +169,26 @@ pub fn read(line: &[u8]) -> Result<Record, String> {
         };
     }
     if let Some(timestamp_ms) = given.timestamp {
+        warn_of_unit(timestamp_ms);
         record = record.timestamp_ms(timestamp_ms);
     }
     Ok(match given.partition {
         Some(partition) => record.partition(partition),
         None => record,
     })
+}
+
+/// Warns once of a timestamp that is a likely time in another unit. Retention goes by timestamps.
+fn warn_of_unit(timestamp: i64) {
+    static WARNED: Once = Once::new();
+    let unit = match timestamp / (LEAST_MILLIS / 1_000) {
+        1..1_000 => "seconds",
+        1_000_000.. => "microseconds or nanoseconds",
+        _ => return,
+    };
+    WARNED.call_once(|| {
+        say!("ringlog: warning: the timestamp {timestamp} looks like {unit}, and counts as milliseconds")
+    });
 }
 
 /// The first line of an input, without a byte-order mark. Some programs for Windows write one.

@@ -11,7 +11,7 @@ use ringlog_reactor::wall_clock_ms;
 
 /// Numbers below this are seconds since 1970, as date(1) prints them. As milliseconds they would be before
 /// March 1973.
-const LEAST_MILLIS: i64 = 100_000_000_000;
+pub const LEAST_MILLIS: i64 = 100_000_000_000;
 
 /// Where to start in each partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -22,8 +22,8 @@ use clap::Args;
 use clap::builder::PossibleValuesParser;
 use indicatif::{ProgressBar, ProgressStyle};
 use ringlog_client::{
-    Ack, Acked, Client, Compression, Delivery, DeliveryError, Producer, Record, SendError, TrySendError,
-    block_on, block_on_timeout,
+    Ack, Acked, Client, Compression, Delivery, DeliveryError, Position, Producer, Record, SendError,
+    TrySendError, block_on, block_on_timeout,
 };
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use ringlog_reactor::say;
@@ -78,7 +78,7 @@ the field (jq -c 'del(.partition)') to choose the partition by key.")]
 pub struct ProduceArgs {
     /// The topic
     topic: String,
-    /// Read lines from this file [default: standard input]
+    /// Read lines from this file, or `-` [default: standard input]
     #[arg(long, value_name = "F")]
     file: Option<PathBuf>,
     /// Read lines from this file, without those that an earlier run with the same --name has written
@@ -88,13 +88,16 @@ pub struct ProduceArgs {
     #[arg(long, value_name = "NAME", requires = "resume")]
     name: Option<String>,
     /// Whether a line is the value of a record, or a whole record in JSON
-    #[arg(long, value_name = "lines|json", default_value = "lines", value_parser = parse_format)]
+    #[arg(long, value_name = "lines|json", default_value = "lines", default_value_if("json", "true", "json"), value_parser = parse_format)]
     format: InputFormat,
+    /// Short for --format json
+    #[arg(long, conflicts_with = "format")]
+    json: bool,
     /// Send every record to this partition
     #[arg(long, value_name = "P")]
     partition: Option<u32>,
     /// Append the first record only if the partition ends at this offset, and the others directly after it
-    #[arg(long, value_name = "OFFSET", requires = "partition", conflicts_with = "resume")]
+    #[arg(long, value_name = "OFFSET", requires = "partition", conflicts_with = "resume", value_parser = parse_offset)]
     expect_offset: Option<i64>,
     /// Text between key and value: with `--key-sep :` the line `k:v` has key k and value v; a line without it
     /// has no key
@@ -103,6 +106,9 @@ pub struct ProduceArgs {
     /// Keys and values with this text become null, such as --null NULL
     #[arg(long, value_name = "TEXT")]
     null: Option<String>,
+    /// Lines end with CR LF: remove the carriage return, which is otherwise a part of the value
+    #[arg(long)]
+    crlf: bool,
     /// Header for every record; may be given more than once
     #[arg(long, value_name = "K=V", value_parser = parse_header)]
     header: Vec<(String, String)>,
@@ -122,6 +128,9 @@ pub struct ProduceArgs {
     /// How long a record may wait for a broker that cannot be reached, such as 10s [default: 2m]
     #[arg(long, value_name = "DUR", value_parser = parse_duration)]
     delivery_timeout: Option<Duration>,
+    /// Succeed if the input has no records, without a check of --partition and --expect-offset
+    #[arg(long)]
+    allow_empty: bool,
     /// Earlier versions could write to the broker's own topics with this. Scripts may still name it.
     #[arg(long, hide = true)]
     internal: bool,
@@ -157,6 +166,11 @@ fn parse_format(text: &str) -> Result<InputFormat, String> {
     }
 }
 
+fn parse_offset(text: &str) -> Result<i64, String> {
+    let offset = text.parse().ok().filter(|offset| *offset >= 0);
+    offset.ok_or_else(|| "expected an offset from 0 on; a partition without records ends at 0".to_owned())
+}
+
 fn parse_separator(text: &str) -> Result<String, String> {
     if text.is_empty() { Err("must not be empty".to_owned()) } else { Ok(text.replace("\\t", "\t")) }
 }
@@ -187,12 +201,37 @@ fn compression(name: &str) -> Compression {
     }
 }
 
-/// Publishes the input and reports the result.
-pub fn run(args: &ProduceArgs) -> Result<(), Failure> {
+fn check_options(args: &ProduceArgs) -> Result<(), Failure> {
     if args.format == InputFormat::Json && (args.key_sep.is_some() || args.null.is_some()) {
         return Err(Failure::refused("--key-sep and --null work only with --format lines"));
     }
-    internal::check_writable(&args.topic)?;
+    if args.expect_offset.is_some() && args.ack == Ack::None {
+        return Err(Failure::refused("--expect-offset needs the broker's answer; leave out --ack none"));
+    }
+    if args.delivery_timeout == Some(Duration::ZERO) {
+        return Err(Failure::said(
+            "--delivery-timeout 0 leaves no time to send a record; give one such as 10s",
+        ));
+    }
+    internal::check_writable(&args.topic)
+}
+
+/// Checks the partition and its end, because the input had no record that the broker could refuse.
+fn check_without_records(client: &Client, args: &ProduceArgs, partitions: u32) -> Result<(), Failure> {
+    let Some(partition) = args.partition else { return Ok(()) };
+    if partition >= partitions {
+        return Err(Failure::said(SendError::UnknownPartition { partition, partitions }));
+    }
+    let Some(expected) = args.expect_offset else { return Ok(()) };
+    match block_on(client.admin().offsets(&args.topic, partition, Position::End))?.high_watermark {
+        end if end == expected => Ok(()),
+        end => Err(Failure::said(format!("the log ends at offset {end}, and not at {expected}"))),
+    }
+}
+
+/// Publishes the input and reports the result.
+pub fn run(args: &ProduceArgs) -> Result<(), Failure> {
+    check_options(args)?;
     let stop = Stop::at_signals(None)?;
     let output = if args.print_acks { Some(Output::open()?) } else { None };
     let (input, bytes) = open_input(args)?;
@@ -219,10 +258,8 @@ pub fn run(args: &ProduceArgs) -> Result<(), Failure> {
     }
     let tally = tally.join().map_err(|_| Failure::said("the thread that counts acks has panicked"))?;
     progress.finish_and_clear();
-    // No record was refused, because there was none.
-    if let Some(partition) = args.partition.filter(|partition| *partition >= partitions && tally.total() == 0)
-    {
-        return Err(Failure::said(SendError::UnknownPartition { partition, partitions }));
+    if tally.total() == 0 && !args.allow_empty && stop.reason().is_none() {
+        check_without_records(&client, args, partitions)?;
     }
     tally.report(&end, stop.reason())
 }
@@ -242,7 +279,9 @@ fn records_of<'a>(
 }
 
 fn open_input(args: &ProduceArgs) -> Result<(Box<dyn Read + Send>, Option<u64>), Failure> {
-    let Some(path) = args.file.as_ref().or(args.resume.as_ref()) else {
+    // Earlier versions have read a file with the name `-`.
+    let is_file = |path: &&PathBuf| path.as_os_str() != "-" || path.exists();
+    let Some(path) = args.file.as_ref().or(args.resume.as_ref()).filter(is_file) else {
         let input = Stdin::open().map_err(Failure::cannot("read standard input"))?;
         return Ok((Box::new(input), None));
     };
@@ -311,6 +350,7 @@ fn send_all(
     let mut lines = Lines::new(input, args.format.max_line_bytes());
     let mut written = Written::of(producer);
     let mut next_offset = args.expect_offset;
+    let mut warns_of_crlf = args.format == InputFormat::Lines && !args.crlf;
     for line in 1.. {
         let text = match lines.next_line() {
             Ok(Some(text)) => text,
@@ -320,6 +360,12 @@ fn send_all(
                 return End::Broken(format!("cannot read the input after line {}: {error}", line - 1));
             }
         };
+        if warns_of_crlf && text.ends_with(b"\r") {
+            warns_of_crlf = false;
+            say!(
+                "ringlog: warning: line {line} ends with CR LF, and the CR becomes a part of its value; --crlf removes it"
+            );
+        }
         let record = match record(args, line, text) {
             Ok(Some(record)) => record,
             Ok(None) => continue,
@@ -328,7 +374,7 @@ fn send_all(
         let Passed::New(mut record) = written.pass(record, producer) else { continue };
         if let Some(offset) = &mut next_offset {
             record = record.offset(*offset);
-            *offset += 1;
+            *offset = offset.saturating_add(1);
         }
         let admitted = send(producer, record, stop);
         let refused = admitted.is_err();
@@ -380,6 +426,7 @@ fn record(args: &ProduceArgs, number: u64, line: Bytes) -> Result<Option<Record>
 }
 
 fn text_record(args: &ProduceArgs, line: Bytes) -> Record {
+    let line = if args.crlf && line.ends_with(b"\r") { line.slice(..line.len() - 1) } else { line };
     let (key, value) = split_key(args.key_sep.as_deref(), line);
     let not_null = |text: &Bytes| args.null.as_ref().is_none_or(|null| text != null.as_bytes());
     let record = if not_null(&value) { Record::new(value) } else { Record::default() };
@@ -406,6 +453,8 @@ struct Tally {
     not_sent: u64,
     /// The first line that failed, from 1, and the reason.
     first_failure: Option<(u64, String)>,
+    /// The last line that was refused.
+    last_refused: u64,
     /// Why some outcomes could not be printed.
     unprinted: Option<String>,
 }
@@ -479,7 +528,7 @@ impl Tally {
             self.first_failure = Some((line, refusal.to_string()));
         }
         match refusal.fate() {
-            Fate::Refused => self.refused += 1,
+            Fate::Refused => (self.refused, self.last_refused) = (self.refused + 1, line),
             Fate::Unknown => self.unknown += 1,
             Fate::NotSent => self.not_sent += 1,
         }
@@ -496,6 +545,13 @@ impl Tally {
         }
         if let Some((line, why)) = &self.first_failure {
             say!("ringlog: line {line} failed: {why}");
+        }
+        if self.refused > 1 {
+            say!(
+                "ringlog: {} records up to line {} were refused; a broker refuses a batch as a whole, so the cause may be in any of them",
+                self.refused,
+                self.last_refused
+            );
         }
         if let Some(why) = &self.unprinted {
             say!("ringlog: {why}");
