@@ -160,12 +160,9 @@ fn open(
 
 /// The offsets that `--from` means, by partition.
 async fn find_starts(admin: &Admin, args: &ConsumeArgs) -> Result<Vec<(u32, i64)>, AdminError> {
-    let mut starts = Vec::new();
-    for partition in wanted_partitions(&admin.topic(&args.topic).await?, args) {
-        let found = args.from.find(admin, &args.topic, partition, patience(args)).await?;
-        starts.push((partition, found.offset));
-    }
-    Ok(starts)
+    let partitions = wanted_partitions(&admin.topic(&args.topic).await?, args);
+    let found = args.from.find_all(admin, &args.topic, partitions, patience(args)).await?;
+    Ok(found.into_iter().map(|(partition, at)| (partition, at.offset)).collect())
 }
 
 /// The partitions to read. Those that do not exist are included, so that the broker returns an error that
@@ -281,8 +278,8 @@ impl Ranges {
     async fn fetch(admin: &Admin, args: &ConsumeArgs) -> Result<Ranges, AdminError> {
         let topic = admin.topic(&args.topic).await?;
         let mut ranges = Ranges { topic_id: topic.id, ..Ranges::default() };
-        for partition in wanted_partitions(&topic, args) {
-            let at = args.from.find(admin, &args.topic, partition, patience(args)).await?;
+        let partitions = wanted_partitions(&topic, args);
+        for (partition, at) in args.from.find_all(admin, &args.topic, partitions, patience(args)).await? {
             if at.topic_id != topic.id {
                 return Err(AdminError::TopicRecreated { topic: args.topic.as_str().into() });
             }

@@ -1,10 +1,12 @@
 //! `ringlog group`: lists, describes, resets and deletes consumer groups, also those of Kafka's clients.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use futures_util::stream::{self, StreamExt};
 use ringlog_client::{Admin, AdminError, ErrorCode, GroupInfo, GroupMember, OffsetInfo, Position, block_on};
 use ringlog_reactor::escape::one_line;
 use ringlog_reactor::say;
@@ -14,7 +16,7 @@ use super::broker_address::BrokerAddress;
 use super::failure::Failure;
 use super::misspelled::{self, MayLackTopic};
 use super::output::{Output, column_width, counted, joined};
-use super::position::{self, Place};
+use super::position::{self, ASKED_AT_ONCE, Place};
 
 /// How long a command waits for the leader of a partition.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -197,8 +199,7 @@ async fn find_offsets(
     let all = known.partitions.iter().map(|info| info.partition);
     let wanted: Vec<u32> = if partitions.is_empty() { all.collect() } else { partitions.to_vec() };
     let mut offsets = BTreeMap::new();
-    for partition in wanted {
-        let found = to.find(admin, topic, partition, PATIENCE).await?;
+    for (partition, found) in to.find_all(admin, topic, wanted, PATIENCE).await? {
         let offset = found.offset.clamp(found.start_offset, found.high_watermark);
         offsets.insert((topic.to_owned(), partition), offset);
     }
@@ -246,16 +247,21 @@ async fn look_at(admin: &Admin, name: &str) -> Result<Description, AdminError> {
         }
     }
     let all: BTreeSet<_> = offsets.keys().chain(readers.keys()).cloned().collect();
-    let (mut partitions, mut patience) = (Vec::new(), PATIENCE);
-    for (topic, partition) in all {
-        let found = match admin.offsets_within(&topic, partition, Position::End, patience).await {
+    let (mut partitions, patience) = (Vec::new(), &Cell::new(PATIENCE));
+    let ask = |(topic, partition): (String, u32)| async move {
+        let answer = admin.offsets_within(&topic, partition, Position::End, patience.get()).await;
+        (topic, partition, answer)
+    };
+    let mut answers = stream::iter(all).map(ask).buffered(ASKED_AT_ONCE);
+    while let Some((topic, partition, answer)) = answers.next().await {
+        let found = match answer {
             Ok(found) => Some(found),
             // It was deleted just now, and its offsets go with it.
             Err(error) if error.lacks_topic() => continue,
             // The other partitions are still of interest. Elections had their time.
             Err(error) if error.is_retryable() => {
                 say!("ringlog: {error}");
-                patience = Duration::ZERO;
+                patience.set(Duration::ZERO);
                 None
             }
             Err(error) => return Err(error),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::stream::{self, StreamExt, TryStreamExt};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
@@ -13,6 +14,9 @@ use ringlog_reactor::wall_clock_ms;
 /// March 1973.
 pub const LEAST_MILLIS: i64 = 100_000_000_000;
 
+/// How many partitions are asked for their offsets at the same time.
+pub const ASKED_AT_ONCE: usize = 128;
+
 /// Where to start in each partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
@@ -23,8 +27,21 @@ pub enum Place {
 }
 
 impl Place {
+    /// The offsets that this means in these partitions now, in their order.
+    pub async fn find_all(
+        self,
+        admin: &Admin,
+        topic: &str,
+        partitions: Vec<u32>,
+        patience: Duration,
+    ) -> Result<Vec<(u32, OffsetInfo)>, AdminError> {
+        let find =
+            |partition| async move { Ok((partition, self.find(admin, topic, partition, patience).await?)) };
+        stream::iter(partitions).map(find).buffered(ASKED_AT_ONCE).try_collect().await
+    }
+
     /// The offset that this means in a partition now. If the partition has no leader, waits for `patience`.
-    pub async fn find(
+    async fn find(
         self,
         admin: &Admin,
         topic: &str,
