@@ -65,6 +65,12 @@ pub struct ConsumeArgs {
     /// Stop where each partition ended when this command started
     #[arg(long)]
     until_end: bool,
+    /// With --until-end: fail if --from is after the end of a partition, instead of printing nothing of it
+    #[arg(long, requires = "until_end", conflicts_with = "group")]
+    strict_from: bool,
+    /// After a signal, exit with 128 plus its number, instead of ending by the signal
+    #[arg(long)]
+    pub signal_as_exit_code: bool,
     /// End with an error if no record arrives for this long, such as 10s [default: 30s with --until-end, else
     /// never]
     #[arg(long, value_name = "DUR", value_parser = parse_duration)]
@@ -83,8 +89,16 @@ pub struct ConsumeArgs {
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     pub null: String,
     /// What to print of each record
-    #[arg(long, value_name = "FORMAT|json", default_value = "%v\\n")]
+    #[arg(
+        long,
+        value_name = "FORMAT|json",
+        default_value = "%v\\n",
+        default_value_if("json", "true", "json")
+    )]
     pub format: Format,
+    /// Short for --format json
+    #[arg(long, conflicts_with = "format")]
+    json: bool,
     #[command(flatten)]
     pub broker: BrokerAddress,
 }
@@ -283,18 +297,18 @@ impl Ranges {
             if at.topic_id != topic.id {
                 return Err(AdminError::TopicRecreated { topic: args.topic.as_str().into() });
             }
-            ranges.add(partition, at, args.reset);
+            ranges.add(partition, at, args);
         }
         Ok(ranges)
     }
 
-    fn add(&mut self, partition: u32, at: OffsetInfo, reset: OffsetReset) {
+    fn add(&mut self, partition: u32, at: OffsetInfo, args: &ConsumeArgs) {
         let OffsetInfo { offset, start_offset, high_watermark, .. } = at;
         let range = match (start_offset..=high_watermark).contains(&offset) {
             true => offset..high_watermark,
-            false if reset == OffsetReset::Earliest => start_offset..high_watermark,
+            false if args.reset == OffsetReset::Earliest => start_offset..high_watermark,
             // There is nothing to read yet. Scripts poll all partitions from one offset.
-            false if offset > high_watermark => {
+            false if offset > high_watermark && !args.strict_from => {
                 self.too_short += 1;
                 return;
             }

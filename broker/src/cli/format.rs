@@ -4,6 +4,7 @@ use std::io::{self, Write};
 
 use jiff::Timestamp;
 use ringlog_client::{ConsumedRecord, Header};
+use ringlog_reactor::say;
 
 use super::json;
 
@@ -43,6 +44,12 @@ impl std::str::FromStr for Format {
     fn from_str(format: &str) -> Result<Format, String> {
         if format.eq_ignore_ascii_case("json") {
             return Ok(Format::Json);
+        }
+        if format.len() > 1
+            && format.starts_with(char::is_alphabetic)
+            && format.chars().all(|letter| letter.is_alphanumeric() || "-_".contains(letter))
+        {
+            return Err(r"expected `json`, or a text with placeholders, such as '%k %v\n'".to_owned());
         }
         let mut pieces = Vec::new();
         let mut text = Vec::new();
@@ -99,6 +106,18 @@ fn piece(letter: Option<char>) -> Result<Piece, String> {
 }
 
 impl Format {
+    /// Warns of a text that has words but no placeholder, such as `{value}\n`.
+    pub fn warn_if_constant(&self) {
+        if let Format::Text(pieces) = self
+            && let [Piece::Text(text)] = &pieces[..]
+            && text.iter().any(u8::is_ascii_alphabetic)
+        {
+            say!(
+                "ringlog: warning: --format has no placeholder such as %v, so all records print the same text"
+            );
+        }
+    }
+
     /// Writes one record. In text, `null` is printed for null values.
     ///
     /// # Errors If `out` cannot be written.

@@ -126,8 +126,18 @@ struct Description {
     partitions: Vec<PartitionLine>,
 }
 
+/// Refuses an empty name, which a script gives when its variable is not set.
+pub fn check_name(name: &str) -> Result<(), Failure> {
+    if name.is_empty() { Err(Failure::said("the name of the group is empty")) } else { Ok(()) }
+}
+
 /// Runs the chosen action.
 pub fn run(args: &GroupArgs) -> Result<(), Failure> {
+    if let Action::Describe { name, .. } | Action::ResetOffsets { name, .. } | Action::Delete { name } =
+        &args.action
+    {
+        check_name(name)?;
+    }
     let client = args.broker.connect()?;
     let admin = client.admin();
     match &args.action {

@@ -85,7 +85,8 @@ pub fn main() -> ExitCode {
     let cli = match command_line::parse_from::<Cli>(with_negative_values(Cli::command()), &words) {
         Ok(cli) => cli,
         Err(error) => {
-            return show(&with_suggestion(error, words.into_iter())).unwrap_or_else(Failure::report);
+            return show(&without_tip_for_value(with_suggestion(error, words.into_iter())))
+                .unwrap_or_else(Failure::report);
         }
     };
     log::to_stderr(matches!(cli.command, Command::Serve(_)));
@@ -95,10 +96,7 @@ pub fn main() -> ExitCode {
         Command::Topic(args) => topic::run(&args),
         Command::Cluster(args) => cluster::run(&args),
         Command::Produce(args) => produce::run(&args),
-        Command::Consume(args) => match &args.group {
-            Some(group) => consume_in_group::run(&args, group),
-            None => consume::run(&args),
-        },
+        Command::Consume(args) => run_consume(&args),
         Command::Group(args) => group::run(&args),
         Command::User(args) => access::user::run(&args),
         Command::Acl(args) => access::acl::run(&args),
@@ -112,6 +110,18 @@ pub fn main() -> ExitCode {
         Command::Man(args) => manual::man(&args, Cli::command()),
     };
     outcome.map_or_else(Failure::report, |()| ExitCode::SUCCESS)
+}
+
+fn run_consume(args: &consume::ConsumeArgs) -> Result<(), Failure> {
+    args.format.warn_if_constant();
+    let outcome = match &args.group {
+        Some(name) => group::check_name(name).and_then(|()| consume_in_group::run(args, name)),
+        None => consume::run(args),
+    };
+    match outcome {
+        Err(Failure::Stopped(signal)) if args.signal_as_exit_code => Err(Failure::Told(signal.exit_code())),
+        outcome => outcome,
+    }
 }
 
 /// Takes `-1` for a value and not for an option, so that its parser can name the valid ones.
@@ -130,6 +140,17 @@ fn with_suggestion(error: clap::Error, words: impl Iterator<Item = OsString>) ->
     }
     let without_help = Cli::command().try_get_matches_from(words.filter(|word| word != "help")).err();
     without_help.filter(|other| other.get(ContextKind::SuggestedSubcommand).is_some()).unwrap_or(error)
+}
+
+/// For an unknown option, clap advises to pass it as a value, after `--`. That is never what was meant.
+fn without_tip_for_value(mut error: clap::Error) -> clap::Error {
+    let is_option = error.get(ContextKind::InvalidArg).is_some_and(|word| word.to_string().starts_with("--"));
+    if is_option
+        && error.get(ContextKind::Suggested).is_some_and(|tips| tips.to_string().contains("as a value"))
+    {
+        error.remove(ContextKind::Suggested);
+    }
+    error
 }
 
 /// Prints an error about the command line, or the help or version text.

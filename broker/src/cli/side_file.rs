@@ -88,8 +88,16 @@ struct PrintArgs {
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     null: String,
     /// What to print of each record
-    #[arg(long, value_name = "FORMAT|json", default_value = "%v\\n")]
+    #[arg(
+        long,
+        value_name = "FORMAT|json",
+        default_value = "%v\\n",
+        default_value_if("json", "true", "json")
+    )]
     format: Format,
+    /// Short for --format json
+    #[arg(long, conflicts_with = "format")]
+    json: bool,
 }
 
 /// Runs the subcommand.
@@ -178,6 +186,7 @@ fn list(data: &Path, as_json: bool, output: &mut Output) -> Result<bool, Failure
 
 /// Returns false if a part of the file cannot be read.
 fn print(args: &PrintArgs, output: &mut Output) -> Result<bool, Failure> {
+    args.format.warn_if_constant();
     let (mut reader, file) = (open(&args.file)?, args.file.display());
     let topic: Arc<str> = match reader.header() {
         Ok(header) => header.topic_name.as_str().into(),
