@@ -26,4 +26,7 @@ mod replica;
 mod security;
 mod shard;
 
+// For the command line.
+#[doc(hidden)]
+pub use metadata::topic_config::{check_new as check_kept_settings, has_no_effect};
 pub use node::descriptors;

@@ -37,8 +37,17 @@ impl MayLackTopic for OpenError {
     }
 }
 
-/// The failure of a command that reads, changes or deletes a topic.
+/// The failure of a command that reads or changes a topic.
 pub fn about(admin: &Admin, topic: &str, error: impl MayLackTopic) -> Failure {
+    explain(admin, topic, error, true)
+}
+
+/// The failure of a command that deletes a topic.
+pub fn about_deletion(admin: &Admin, topic: &str, error: impl MayLackTopic) -> Failure {
+    explain(admin, topic, error, false)
+}
+
+fn explain(admin: &Admin, topic: &str, error: impl MayLackTopic, is_wanted: bool) -> Failure {
     if !error.lacks_topic() {
         return Failure::said(error);
     }
@@ -47,6 +56,7 @@ pub fn about(admin: &Admin, topic: &str, error: impl MayLackTopic) -> Failure {
         topics.iter().map(|known| &*known.name).filter(|name| !is_internal(name)).collect();
     Failure::said(match meant(topic, &names) {
         Some(meant) => format!("there is no topic `{topic}`; did you mean `{meant}`?"),
+        None if !is_wanted => format!("there is no topic `{topic}`; `ringlog topic list` shows all"),
         // The list lacks the topics that the user may not describe.
         None if names.is_empty() && !has_others(admin, &topics) => {
             format!(

@@ -156,6 +156,11 @@ pub fn is_own(key: &str) -> bool {
     ["ack", "max.decompressed.bytes", REPLICAS].contains(&key)
 }
 
+/// Whether the setting is kept for Kafka's tools, and has no effect.
+pub fn has_no_effect(key: &str) -> bool {
+    WITHOUT_EFFECT.iter().any(|(known, _)| *known == key)
+}
+
 /// Whether the value is a list, with commas.
 pub fn is_list(key: &str) -> bool {
     key == CLEANUP_POLICY || key.ends_with(".replication.throttled.replicas")

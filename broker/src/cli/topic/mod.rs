@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use ringlog_broker::config::data_folder;
 use ringlog_broker::offline;
-use ringlog_client::{Admin, block_on};
+use ringlog_client::{Admin, AdminError, ErrorCode, block_on};
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
 use ringlog_reactor::say;
@@ -16,7 +16,7 @@ use ringlog_reactor::say;
 use super::broker_address::BrokerAddress;
 use super::failure::Failure;
 use super::internal;
-use super::misspelled;
+use super::misspelled::{self, MayLackTopic};
 use super::output::{Output, counted};
 use description::TopicLine;
 
@@ -72,6 +72,12 @@ docs/topics.md has all of them.")]
         /// A setting of the topic; may be given more than once
         #[arg(long, value_name = "KEY=VALUE", value_parser = parse_setting)]
         set: Vec<(String, String)>,
+        /// Succeed if the topic exists already; it stays as it is
+        #[arg(long)]
+        if_not_exists: bool,
+        /// Leave out settings of compaction and settings without effect whose values are out of range
+        #[arg(long)]
+        skip_out_of_range: bool,
         /// Print the new topic as JSON
         #[arg(long)]
         json: bool,
@@ -142,6 +148,9 @@ Examples:
         /// The data folder of a broker that is not running
         #[arg(long, value_name = "DIR")]
         data: Option<PathBuf>,
+        /// Succeed if there is no such topic
+        #[arg(long, conflicts_with = "data")]
+        if_exists: bool,
         /// Delete a topic of the broker itself, such as __consumer_offsets
         #[arg(long)]
         internal: bool,
@@ -182,19 +191,22 @@ pub fn run(args: &TopicArgs) -> Result<(), Failure> {
     let client = args.broker.connect()?;
     let admin = client.admin();
     match &args.action {
-        Action::Create { name, partitions, replicas, set, json } => {
+        Action::Create { name, partitions, replicas, set, if_not_exists, skip_out_of_range, json } => {
             let replicas = replicas.map(|count| (REPLICAS.to_owned(), count.to_string()));
-            let settings: Vec<_> = set.iter().cloned().chain(replicas).collect();
-            create(&admin, name, *partitions, &settings, *json)
+            let set = set.iter().filter(|setting| !skip_out_of_range || settings::is_in_range(setting));
+            let settings: Vec<_> = set.cloned().chain(replicas).collect();
+            create(&admin, name, *partitions, &settings, *if_not_exists, *json)
         }
         Action::List { internal, json } => list(&admin, *internal, *json),
         Action::Describe { name, json } => description::show(&admin, name, *json),
         Action::Alter { name, partitions, set, unset, .. } => {
             let failed = |error| misspelled::about(&admin, name, error);
-            let set = set.iter().map(|(key, value)| (key.clone(), Some(value.clone())));
-            let config: Vec<_> = set.chain(unset.iter().map(|key| (key.clone(), None))).collect();
+            let new = set.iter().map(|(key, value)| (key.clone(), Some(value.clone())));
+            let config: Vec<_> = new.chain(unset.iter().map(|key| (key.clone(), None))).collect();
             if !config.is_empty() {
-                block_on(admin.alter_topic(name, config)).map_err(failed)?;
+                block_on(admin.alter_topic(name, config))
+                    .map_err(|error| refusal(&admin, name, set, error))?;
+                settings::warn_without_effect(&admin, name, set);
             }
             // Last, because partitions cannot be removed again if a setting is refused.
             if let Some(partitions) = partitions {
@@ -203,11 +215,26 @@ pub fn run(args: &TopicArgs) -> Result<(), Failure> {
             say!("changed {name}");
             Ok(())
         }
-        Action::Delete { name, .. } => {
-            block_on(admin.delete_topic(name)).map_err(|error| misspelled::about(&admin, name, error))?;
-            say!("deleted {name}");
+        Action::Delete { name, if_exists, .. } => {
+            match block_on(admin.delete_topic(name)) {
+                Ok(()) => say!("deleted {name}"),
+                Err(error) if *if_exists && error.lacks_topic() => say!("there is no topic {name}"),
+                Err(error) => return Err(misspelled::about_deletion(&admin, name, error)),
+            }
             Ok(())
         }
+    }
+}
+
+fn has_code(error: &AdminError, code: ErrorCode) -> bool {
+    matches!(error, AdminError::Refused(refusal) if refusal.code == code)
+}
+
+/// The failure of a request with these settings.
+fn refusal(admin: &Admin, name: &str, settings: &[(String, String)], error: AdminError) -> Failure {
+    match has_code(&error, ErrorCode::InvalidConfig) {
+        true => Failure::said(format!("{error}{}", settings::advice_on_units(settings))),
+        false => misspelled::about(admin, name, error),
     }
 }
 
@@ -216,6 +243,7 @@ fn create(
     name: &str,
     partitions: u32,
     settings: &[(String, String)],
+    if_not_exists: bool,
     json: bool,
 ) -> Result<(), Failure> {
     let mut request = admin.create_topic(name).partitions(partitions);
@@ -223,7 +251,15 @@ fn create(
         request = request.config(key, value);
     }
     let output = json.then(Output::open).transpose()?;
-    let topic = block_on(request.send())?;
+    let topic = match block_on(request.send()) {
+        Err(error) if if_not_exists && has_code(&error, ErrorCode::TopicExists) => {
+            let topic = block_on(admin.topic(name))?;
+            say!("{name} exists already, with {}", counted(topic.partitions.len(), "partition"));
+            return output.map_or(Ok(()), |mut output| output.write_json(&TopicLine::of(&topic)));
+        }
+        created => created.map_err(|error| refusal(admin, name, settings, error))?,
+    };
+    settings::warn_without_effect(admin, name, settings);
     if let Some(mut output) = output {
         return output.write_json(&TopicLine::of(&topic));
     }

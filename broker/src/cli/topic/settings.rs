@@ -1,7 +1,12 @@
 //! Values of topic settings, as people type them. Brokers, also older ones, get the form that Kafka's tools
-//! use: plain numbers of milliseconds and bytes.
+//! use: plain numbers of milliseconds and bytes. Warnings name the settings that will not do what they say.
 
+use ringlog_broker::{check_kept_settings, has_no_effect};
+use ringlog_client::{Admin, block_on};
+use ringlog_reactor::say;
 use ringlog_reactor::units::{parse_bytes, parse_millis};
+
+use super::super::output::counted;
 
 /// Words that have only one spelling.
 const WORDS: [&str; 6] = ["CreateTime", "LogAppendTime", "disk", "memory", "delete", "compact"];
@@ -21,6 +26,44 @@ pub fn plain(key: &str, value: &str) -> String {
         _ => None,
     };
     number.map_or_else(|| word(value).to_owned(), |number| number.to_string())
+}
+
+/// Advice for the end of a refusal, if a value was not understood as a time or a size.
+pub fn advice_on_units(settings: &[(String, String)]) -> &'static str {
+    let is_wrong =
+        |unit| settings.iter().any(|(key, value)| key.ends_with(unit) && value.parse::<i64>().is_err());
+    if is_wrong(".ms") {
+        "; a time is a number of milliseconds, or has one of the units ms, s, m (minutes), h and d"
+    } else if is_wrong(".bytes") {
+        "; a size is a number of bytes, or has one of the units k, m, g and t"
+    } else {
+        ""
+    }
+}
+
+/// Whether Kafka's range for the setting has this value. Warns if it has not.
+pub fn is_in_range(setting: &(String, String)) -> bool {
+    let checked = check_kept_settings(&[setting.clone()].into());
+    checked.inspect_err(|why| say!("ringlog: warning: left out: {why}")).is_ok()
+}
+
+/// Warns of settings that the broker has stored for a topic, and that have no effect.
+pub fn warn_without_effect(admin: &Admin, topic: &str, settings: &[(String, String)]) {
+    for (key, value) in settings {
+        if has_no_effect(key) {
+            say!("ringlog: warning: `{key}` is stored for Kafka's tools, and has no effect");
+        }
+        if key == "min.insync.replicas"
+            && let Ok(cluster) = block_on(admin.cluster(Some(topic)))
+            && let Some(replicas) = cluster.partitions.iter().map(|known| known.replicas.len()).min()
+            && value.parse().is_ok_and(|wanted: usize| wanted > replicas)
+        {
+            say!(
+                "ringlog: warning: {key}={value} has no effect: the topic has {}, and that is enough for an ack; more need a cluster (`ringlog serve --cluster`)",
+                counted(replicas, "replica")
+            );
+        }
+    }
 }
 
 fn word(typed: &str) -> &str {
