@@ -5,10 +5,12 @@ use std::net::IpAddr;
 use clap::{ArgGroup, Args, Subcommand};
 use ringlog_client::access::{Operation, Pattern, Permission, Resource, Rule};
 use ringlog_client::{Admin, block_on};
+use ringlog_protocol::{NameError, TopicName};
 use ringlog_reactor::say;
 use ringlog_security::access::Principal;
 use serde_json::json;
 
+use super::user::warn_if_unknown;
 use crate::cli::broker_address::BrokerAddress;
 use crate::cli::failure::Failure;
 use crate::cli::output::Output;
@@ -120,12 +122,23 @@ impl Rules {
                 "`{name}` is no pattern; write `*` alone, or the beginning of the names with --prefixed"
             )));
         }
-        match topic.iter().find(|name| name.trim().contains([',', ' ', '*']) && *name != "*") {
-            Some(name) => Err(Failure::refused(format!(
-                "no topic can have the name `{name}`; give --topic once for each"
-            ))),
-            None => Ok(()),
+        if group.iter().chain(transactional_id).any(String::is_empty) {
+            return Err(Failure::refused(
+                "no group and no transactional id has an empty name; `*` means all",
+            ));
         }
+        for name in topic.iter().map(|name| name.trim()).filter(|name| *name != "*") {
+            match TopicName::check(name) {
+                Ok(()) => {}
+                Err(NameError::Dots) if self.prefixed => {}
+                Err(why) => {
+                    return Err(Failure::refused(format!(
+                        "no topic can have the name `{name}`: {why}; give --topic once for each"
+                    )));
+                }
+            }
+        }
+        Ok(())
     }
 }
 
@@ -143,6 +156,9 @@ pub fn run(args: &AclArgs) -> Result<(), Failure> {
         Action::Add(new) => {
             new.check()?;
             block_on(admin.add_rules(&new.rules()))?;
+            if let Some(user) = Principal::typed(&new.wish.who).strip_prefix("User:") {
+                warn_if_unknown(&admin, user);
+            }
             (new.rules(), Some("added"))
         }
         Action::Remove(old) => {

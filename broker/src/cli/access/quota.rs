@@ -7,7 +7,7 @@ use ringlog_reactor::say;
 use ringlog_reactor::units::{parse_bytes, size};
 use serde_json::json;
 
-use super::user::parse_name;
+use super::user::{parse_name, warn_if_unknown};
 use crate::cli::broker_address::BrokerAddress;
 use crate::cli::failure::Failure;
 use crate::cli::output::Output;
@@ -103,6 +103,7 @@ pub fn run(args: &QuotaArgs) -> Result<(), Failure> {
             (Rate::Mutations, *partitions),
         ];
         set(clients, limits.into_iter().filter(|(_, limit)| limit.is_some()).collect())?;
+        clients.who.iter().for_each(|user| warn_if_unknown(&admin, user));
     }
     let mut quotas = block_on(admin.quotas())?;
     if let Action::Set { clients, .. } | Action::Remove(clients) = &args.action {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use ringlog_client::block_on;
+use ringlog_client::{Admin, block_on};
 use ringlog_flags::{password_in, warn_of_spaces};
 use ringlog_reactor::units::parse_duration;
 use ringlog_reactor::{say, small_file};
@@ -75,6 +75,17 @@ pub fn parse_name(text: &str) -> Result<String, String> {
             Err("expected a name without control characters".into())
         }
         name => Ok(name.to_owned()),
+    }
+}
+
+/// Warns of a name that has no password. It is no error, because certificates and tokens name users too.
+pub fn warn_if_unknown(admin: &Admin, name: &str) {
+    let is_unknown = |users: Vec<(String, _)>| users.iter().all(|(known, _)| known != name);
+    if !["*", "admin", "ANONYMOUS"].contains(&name) && block_on(admin.users()).is_ok_and(is_unknown) {
+        let advice = if name.contains([',', ';', ' ']) { "; name one user in each command" } else { "" };
+        say!(
+            "ringlog: warning: `ringlog user list` has no user `{name}`, so this holds only for a certificate, a token or a later user with that name{advice}"
+        );
     }
 }
 
