@@ -33,7 +33,7 @@ use ringlog_reactor::probe;
 
 use self::guards::Hosts;
 use self::server::Server;
-pub use self::server::THREADS;
+pub use self::server::{LISTEN_HEADER, THREADS};
 pub use self::stage::{Phase, Stage};
 use crate::config::{AdminConfig, BrokerConfig};
 use crate::limits::MAX_ADMIN_CONNECTIONS;
@@ -44,8 +44,14 @@ pub fn start(config: &mut BrokerConfig, stage: &Stage) {
     let Some(admin) = config.admin.clone() else { return };
     if let Err(error) = try_start(&admin, config, stage) {
         tracing::warn!(
-            "no health checks and no metrics: cannot listen on {}: {error}; choose another address with --admin-listen HOST:PORT",
-            admin.listen
+            "no health checks and no metrics: cannot listen on {}: {}; choose another address with --admin-listen HOST:PORT",
+            admin.listen,
+            // Scripts wait for "ready" in the log, which the system's text has in "already in use".
+            if error.kind() == io::ErrorKind::AddrInUse {
+                "the port is taken".to_owned()
+            } else {
+                error.to_string()
+            }
         );
     }
 }

@@ -44,6 +44,8 @@ const INDEX: &str = "Ringlog
 /metrics/partitions  the same for each partition
 /api/v1/top/topics   for `ringlog top`; also partitions, groups, clients, cores
 ";
+/// The header of all answers that has the broker's `--listen`, so that a command knows which broker it asks.
+pub const LISTEN_HEADER: &str = "ringlog-listen";
 const JSON: &str = "application/json";
 /// The first byte of a TLS connection.
 const TLS_HANDSHAKE: u8 = 22;
@@ -62,6 +64,8 @@ static UNREAD: Semaphore = Semaphore::const_new(MAX_ADMIN_PAGE_BYTES);
 pub struct Server {
     observer: Observer,
     hosts: Hosts,
+    /// The value of [`LISTEN_HEADER`].
+    listen: HeaderValue,
 }
 
 /// A page that counts in [`UNREAD`] until it is dropped.
@@ -79,7 +83,8 @@ impl AsRef<[u8]> for Unread {
 impl Server {
     /// For the node that reports to `stage`.
     pub fn new(stage: Stage, config: BrokerConfig, hosts: Hosts) -> Rc<Server> {
-        Rc::new(Server { observer: Observer::new(stage, config), hosts })
+        let listen = HeaderValue::try_from(config.listen.to_string()).expect("an address is ASCII");
+        Rc::new(Server { observer: Observer::new(stage, config), hosts, listen })
     }
 
     /// Serves at most so many connections at a time, for ever.
@@ -121,7 +126,11 @@ impl Server {
     async fn serve(&self, stream: impl AsyncRead + AsyncWrite + Unpin, caller: Caller) {
         let answer = |request| {
             let caller = caller.clone();
-            async move { Ok::<_, Infallible>(self.answer(&request, caller).await.unwrap_or_else(refuse)) }
+            async move {
+                let mut response = self.answer(&request, caller).await.unwrap_or_else(refuse);
+                response.headers_mut().insert(LISTEN_HEADER, self.listen.clone());
+                Ok::<_, Infallible>(response)
+            }
         };
         let mut settings = http1::Builder::new();
         settings.keep_alive(false).half_close(true).max_buf_size(MAX_ADMIN_REQUEST_BYTES);

@@ -5,12 +5,12 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum};
-use ringlog_broker::config::{DEFAULT_ADMIN_LISTEN, NodeAddress};
+use ringlog_broker::config::NodeAddress;
 use ringlog_reactor::say;
 use ringlog_reactor::units::parse_duration;
 use serde::Deserialize;
 
-use super::admin_port;
+use super::admin_port::{self, AdminPort};
 use super::failure::Failure;
 use super::output::Output;
 
@@ -31,9 +31,10 @@ pub struct HealthArgs {
     /// What to check
     #[arg(default_value = "ready", ignore_case = true)]
     check: Check,
-    /// The admin port of the broker
-    #[arg(long, value_name = "HOST:PORT", env = "RINGLOG_ADMIN", default_value = DEFAULT_ADMIN_LISTEN, value_parser = admin_port::parse_address)]
-    admin: NodeAddress,
+    /// The admin port of the broker [default: 127.0.0.1:9644, unless its broker is not that of
+    /// RINGLOG_BROKER]
+    #[arg(long, value_name = "HOST:PORT", env = "RINGLOG_ADMIN", value_parser = admin_port::parse_address)]
+    admin: Option<NodeAddress>,
     /// Ask again until the answer is good, for at most this time
     #[arg(long, value_name = "DUR", default_value = "0", value_parser = parse_duration)]
     wait: Duration,
@@ -57,9 +58,10 @@ struct Verdict {
 /// Asks until the answer is good or the time has passed.
 pub fn run(args: &HealthArgs) -> Result<(), Failure> {
     let path = format!("/health/{:?}", args.check).to_lowercase();
+    let port = args.admin.clone().map_or_else(AdminPort::by_default, AdminPort::named);
     let (began, mut reported) = (Instant::now(), Instant::now());
     let Verdict { reason } = loop {
-        match admin_port::get(&args.admin, &path) {
+        match port.get(&path) {
             Ok(verdict) => break verdict,
             Err(why) if began.elapsed() >= args.wait => return Err(Failure::said(why)),
             Err(why) if reported.elapsed() >= REPORT_EVERY => {

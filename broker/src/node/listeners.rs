@@ -71,7 +71,10 @@ impl Listeners {
             match listen(address).await {
                 Ok(listener) => all.push((port.protocol, Rc::new(listener))),
                 Err(source) if port.is_optional => tracing::warn!(
-                    "no port for clients of {title}: {address} is not free ({source}); choose one with --{flag} HOST:PORT"
+                    "no port for clients of {title}: {address} is not free ({}); choose one with --{flag} HOST:PORT",
+                    // The kind says "address in use". Scripts that wait for "ready" would find it in
+                    // "already".
+                    source.kind()
                 ),
                 Err(source) if name == KAFKA.name => {
                     return Err(StartError::ListenForKafka { address, source });

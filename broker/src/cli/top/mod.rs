@@ -10,12 +10,12 @@ use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum};
 use ringlog_broker::admin::top::{Top, View};
-use ringlog_broker::config::{DEFAULT_ADMIN_LISTEN, NodeAddress};
+use ringlog_broker::config::NodeAddress;
 use ringlog_reactor::signal;
 
 use self::table::Table;
 use self::terminal::Terminal;
-use super::admin_port;
+use super::admin_port::{self, AdminPort};
 use super::failure::Failure;
 use super::output::Output;
 
@@ -37,8 +37,9 @@ pub struct TopArgs {
     /// What the rows are
     #[arg(default_value = "topics", ignore_case = true)]
     view: View,
-    /// The admin ports of the brokers, separated by commas
-    #[arg(long, value_name = "HOST:PORT,...", env = "RINGLOG_ADMIN", default_value = DEFAULT_ADMIN_LISTEN, value_delimiter = ',', value_parser = admin_port::parse_address)]
+    /// The admin ports of the brokers, separated by commas [default: 127.0.0.1:9644, unless its broker is not
+    /// that of RINGLOG_BROKER]
+    #[arg(long, value_name = "HOST:PORT,...", env = "RINGLOG_ADMIN", value_delimiter = ',', value_parser = admin_port::parse_address)]
     admin: Vec<NodeAddress>,
     /// Measure for a second, and print all rows; the default without a terminal
     #[arg(long)]
@@ -53,7 +54,11 @@ type Answers = Vec<Result<Top, String>>;
 
 /// Shows the figures.
 pub fn run(args: &TopArgs) -> Result<(), Failure> {
-    let (mut output, admin) = (Output::open()?, args.admin.clone());
+    let mut output = Output::open()?;
+    let admin = match &args.admin[..] {
+        [] => vec![AdminPort::by_default()],
+        named => named.iter().cloned().map(AdminPort::named).collect(),
+    };
     let first = ask(&admin, args.view);
     if let Some(Err(why)) = first.first().filter(|_| first.iter().all(Result::is_err)) {
         return Err(Failure::said(why));
@@ -70,11 +75,10 @@ pub fn run(args: &TopArgs) -> Result<(), Failure> {
 }
 
 /// Asks all brokers at the same time, so that one that hangs does not hold up the others.
-fn ask(admin: &[NodeAddress], view: View) -> Answers {
+fn ask(admin: &[AdminPort], view: View) -> Answers {
     let path = format!("/api/v1/top/{}", view.name());
     thread::scope(|scope| {
-        let asking: Vec<_> =
-            admin.iter().map(|address| scope.spawn(|| admin_port::get(address, &path))).collect();
+        let asking: Vec<_> = admin.iter().map(|port| scope.spawn(|| port.get(&path))).collect();
         asking.into_iter().map(|one| one.join().expect("a panic ends the process")).collect()
     })
 }
@@ -82,7 +86,7 @@ fn ask(admin: &[NodeAddress], view: View) -> Answers {
 /// Draws the screen until a key or a signal ends it. Keys also work while a broker does not answer.
 fn watch(
     output: &mut Output,
-    admin: Vec<NodeAddress>,
+    admin: Vec<AdminPort>,
     mut view: View,
     mut last: Answers,
 ) -> Result<(), Failure> {
