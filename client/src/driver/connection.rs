@@ -15,7 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_protocol::messages::{Hello, Opened, Position, Welcome};
-use ringlog_protocol::{Ack, Body, Kind, MEMBERS_VERSION, messages};
+use ringlog_protocol::{Ack, Body, FrameError, Kind, MEMBERS_VERSION, messages};
 
 use super::config::DriverConfig;
 use super::lock::Lock;
@@ -607,6 +607,13 @@ impl End {
             Self::Closed => ConnectError::ClosedEarly { address },
             Self::Io(error) => ConnectError::NoBroker { address, reason: plain_words(&error) },
             Self::Session(SessionError::Refused(refusal)) => ConnectError::Refused { address, refusal },
+            // The first bytes of the answer were taken for the length of a frame.
+            Self::Session(SessionError::Frame(FrameError::TooLarge { length }))
+                if length.to_le_bytes() == *b"HTTP" =>
+            {
+                let reason = "it answers in HTTP, as the admin port (9644) does; the port for clients is 7171 by default";
+                ConnectError::NotABroker { address, reason: reason.into() }
+            }
             Self::Session(error) => ConnectError::NotABroker { address, reason: error.to_string().into() },
             Self::Replaced | Self::Unwanted => ConnectError::Closed,
         }
