@@ -29,6 +29,9 @@ pub struct CheckArgs {
     /// The data folder
     #[arg(long, value_name = "DIR", default_value = config::DEFAULT_DATA_DIR)]
     data: PathBuf,
+    /// The configuration file of `ringlog serve`: check its data folder
+    #[arg(long, value_name = "FILE", conflicts_with = "data")]
+    config: Option<PathBuf>,
     /// Print the report as JSON
     #[arg(long)]
     json: bool,
@@ -37,7 +40,14 @@ pub struct CheckArgs {
 /// Checks the folder and prints the report.
 pub fn run(args: &CheckArgs) -> Result<(), Failure> {
     let begun = Instant::now();
-    let data = config::data_folder(args.data.clone()).map_err(Failure::refused)?;
+    let data = match &args.config {
+        Some(path) => super::serve::settings_in(path).map(|settings| settings.data_dir),
+        None => {
+            super::service_files::mention("check", &args.data);
+            config::data_folder(args.data.clone())
+        }
+    };
+    let data = data.map_err(Failure::refused)?;
     let mut output = Output::open().map_err(|failure| Failure::refused(failure.words()))?;
     // The progress bar is drawn only on a terminal.
     let style = "{bar:30} {bytes} of {total_bytes}, {eta} left";

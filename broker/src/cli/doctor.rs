@@ -44,7 +44,10 @@ pub fn run(args: &DoctorArgs) -> Result<(), Failure> {
             let settings = super::serve::settings_in(path).map_err(Failure::refused)?;
             doctor::run_for(&config::BrokerConfig { io: args.io.unwrap_or(settings.io), ..settings })
         }
-        None => doctor::run(&data, args.io.unwrap_or(Backend::Uring)),
+        None => {
+            super::service_files::mention("doctor", &args.data);
+            doctor::run(&data, args.io.unwrap_or(Backend::Uring))
+        }
     };
     match output.print(|out| report.print(out)) {
         // The exit code is the result of the checks, even if the reader closed the output early.

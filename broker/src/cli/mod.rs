@@ -31,6 +31,7 @@ mod position;
 mod produce;
 mod resumed;
 mod serve;
+mod service_files;
 mod service_manager;
 mod side_file;
 mod stop;

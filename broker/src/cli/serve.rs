@@ -19,7 +19,7 @@ use ringlog_reactor::{Backend, WaitPolicy, probe, signal};
 use tracing::{info, warn};
 
 use super::failure::Failure;
-use super::service_manager;
+use super::{service_files, service_manager};
 
 /// Run a broker
 ///
@@ -151,6 +151,7 @@ pub fn run(args: &ServeArgs) -> Result<(), Failure> {
     };
     let mut config = merge_settings(args, file).map_err(Failure::refused)?;
     doctor::refuse_if_unfit(&config.data_dir, config.io).map_err(Failure::said)?;
+    service_files::warn_of_root(&config.data_dir, args.config.as_deref());
     config.security.check().map_err(Failure::refused)?;
     for line in doctor::refuse_if_open(&config).map_err(Failure::refused)? {
         warn!("{}: {}", line.detail, line.advice.unwrap_or_default());
