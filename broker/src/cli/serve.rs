@@ -13,7 +13,7 @@ use ringlog_broker::config::{
     parse_advertise, parse_listen, parse_optional_listen, parse_wait,
 };
 use ringlog_broker::doctor;
-use ringlog_broker::node::{Node, StopError};
+use ringlog_broker::node::{Node, StartSummary, StopError};
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
 use ringlog_reactor::{Backend, WaitPolicy, probe, signal};
 use tracing::{info, warn};
@@ -127,6 +127,10 @@ pub struct ServeArgs {
     #[arg(long)]
     ignore_unknown_settings: bool,
 
+    /// Log the line "ready" with Kafka's address as its second part, and the time as its last
+    #[arg(long)]
+    ready_line_ends_with_time: bool,
+
     #[command(flatten)]
     security: SecurityConfig,
 }
@@ -169,7 +173,10 @@ pub fn run(args: &ServeArgs) -> Result<(), Failure> {
     service_manager::ask_for_time(&stage);
     admin::start(&mut config, &stage);
     let node = Node::start_watched(config, stage).map_err(Failure::said)?;
-    info!("ready: {}{open}", node.summary());
+    match args.ready_line_ends_with_time {
+        true => info!("ready: {}", with_kafka_second(node.summary())),
+        false => info!("ready: {}{open}", node.summary()),
+    }
     service_manager::ready();
     match node.wait() {
         Err(StopError::DirectoryGone(_)) => return Err(start_again()),
@@ -177,6 +184,13 @@ pub fn run(args: &ServeArgs) -> Result<(), Failure> {
     }
     info!("stopped");
     Ok(())
+}
+
+/// The summary in the order of commit ee1e531, which scripts may parse.
+fn with_kafka_second(summary: &StartSummary) -> String {
+    let kafka = summary.kafka_addresses.first().map(|address| format!(", for Kafka on {address}"));
+    let without = StartSummary { kafka_addresses: Vec::new(), ..summary.clone() };
+    without.to_string().replacen(',', &format!("{},", kafka.unwrap_or_default()), 1)
 }
 
 /// Replaces this process by a new one with the same command line. Returns only if that fails.
