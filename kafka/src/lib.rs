@@ -1,3 +1,5 @@
+//! Internal to Ringlog: the API of this crate changes without notice.
+//!
 //! Kafka's protocol for a broker: bytes in, values out.
 //!
 //! The crate `kafka-protocol` decodes requests and encodes replies. It does not check the counts in a

@@ -1,3 +1,5 @@
+//! Internal to Ringlog: the API of this crate changes without notice.
+//!
 //! The load generator of Ringlog. It sends records on a fixed schedule, even when the broker is slow, and
 //! verifies every record while it measures.
 //!

@@ -1,3 +1,5 @@
+//! Internal to Ringlog: the API of this crate changes without notice.
+//!
 //! Measures the limits of a machine, and Ringlog as ratios to them.
 //!
 //! Broker and reference run on one core, the measuring client on another. They are measured in turn, and a

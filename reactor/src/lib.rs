@@ -1,3 +1,5 @@
+//! Internal to Ringlog: the API of this crate changes without notice.
+//!
 //! One core of Ringlog: an executor, an `io_uring`, files, sockets, timers and mailboxes.
 //!
 //! A *core* is one thread that owns one ring. Everything in this crate belongs to the core that made it and

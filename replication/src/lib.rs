@@ -1,3 +1,5 @@
+//! Internal to Ringlog: the API of this crate changes without notice.
+//!
 //! Replication of partitions and of the cluster's metadata. Leaders, followers and the metadata quorum are
 //! pure state machines: events go in, actions come out.
 //!

@@ -1,3 +1,5 @@
+//! Internal to Ringlog: the API of this crate changes without notice.
+//!
 //! What the broker and the client share of TLS, logins and access rules. This crate does no I/O.
 //!
 //! - [`tls`]: certificates, and the state of an encrypted connection;

@@ -1,3 +1,5 @@
+//! Internal to Ringlog: the API of this crate changes without notice.
+//!
 //! Runs whole brokers and their clients in a simulation with faults, and checks the results.
 //!
 //! The seed determines a run. A *plan* is drawn from the seed. A *scenario* for each broker carries out the

@@ -1,3 +1,5 @@
+//! Internal to Ringlog: the API of this crate changes without notice.
+//!
 //! The storage of one core: a journal for all its partitions, their segments, and recovery.
 //!
 //! `docs/on_disk.md` describes every byte on disk and the rules of recovery. This crate does not use the

@@ -1,3 +1,5 @@
+//! Internal to Ringlog: the API of this crate changes without notice.
+//!
 //! Counts the instructions per message with callgrind, in code without I/O, and compares them with budgets.
 //! Other programs on the machine do not affect the result. The broker is not a part of it, so it is built
 //! quickly.

@@ -1,3 +1,5 @@
+//! Internal to Ringlog: the API of this crate changes without notice.
+//!
 //! Fuzz targets for decoders. They are ordinary tests next to the code that they test.
 //!
 //! A target starts with valid inputs: those that the test creates, and those of a real broker in

@@ -1,3 +1,5 @@
+//! Internal to Ringlog: the API of this crate changes without notice.
+//!
 //! Checks of the repository that the compiler does not make: dependencies between crates and folders, circles
 //! of imports, `unsafe`, the length of files and functions, the language of comments, unused coverage marks,
 //! limits outside of `limits.rs`, fields for one protocol in stored formats, and the links of the pages.
