@@ -50,7 +50,7 @@ pub struct ConsumeArgs {
     /// Share the partitions with all other members of this consumer group. The group goes on where it has
     /// stopped; --from is for partitions that it has never read. If its offset is not in the log, it warns
     /// and goes on at the oldest record, or at the end with --from end
-    #[arg(long, value_name = "NAME", conflicts_with_all = ["partition", "until_end", "reset", "skip_unreadable"])]
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["partition", "reset", "skip_unreadable"])]
     pub group: Option<String>,
     /// Read only this partition, or several, such as 0,3; may be given more than once [default: all]
     #[arg(long, value_name = "P", value_delimiter = ',')]
@@ -62,9 +62,10 @@ pub struct ConsumeArgs {
     /// Stop after this many records
     #[arg(long, value_name = "N")]
     pub count: Option<u64>,
-    /// Stop where each partition ended when this command started
+    /// Stop where each partition ended when this command started. With --group: when the group has read that
+    /// far; newer records may be printed too
     #[arg(long)]
-    until_end: bool,
+    pub until_end: bool,
     /// With --until-end: fail if --from is after the end of a partition, instead of printing nothing of it
     #[arg(long, requires = "until_end", conflicts_with = "group")]
     strict_from: bool,
@@ -109,6 +110,13 @@ const UNTIL_END_WITHIN: Duration = Duration::from_secs(30);
 const LEADER_WITHIN: Duration = Duration::from_secs(10);
 /// After a signal, the time limit for printing the records already read.
 pub const PRINT_WITHIN: Duration = Duration::from_secs(5);
+
+impl ConsumeArgs {
+    /// How long to wait for the next record.
+    pub fn record_timeout(&self) -> Option<Duration> {
+        self.timeout.or(self.until_end.then_some(UNTIL_END_WITHIN))
+    }
+}
 
 fn parse_reset(text: &str) -> Result<OffsetReset, String> {
     match position::parse(text) {
@@ -188,7 +196,8 @@ fn wanted_partitions(topic: &TopicInfo, args: &ConsumeArgs) -> Vec<u32> {
     }
 }
 
-fn patience(args: &ConsumeArgs) -> Duration {
+/// How long to wait for the leader of a partition.
+pub fn patience(args: &ConsumeArgs) -> Duration {
     args.timeout.unwrap_or(LEADER_WITHIN).min(LEADER_WITHIN)
 }
 
@@ -201,7 +210,7 @@ fn print(
     mut ranges: Option<&mut Ranges>,
 ) -> Result<(), Failure> {
     let mut left = args.count.unwrap_or(u64::MAX);
-    let timeout = args.timeout.or(args.until_end.then_some(UNTIL_END_WITHIN));
+    let timeout = args.record_timeout();
     // An error ends only its partition; the records of the others are still printed.
     let mut failed = false;
     let mut batches = consumer.batches();

@@ -10,6 +10,7 @@ use ringlog_reactor::{now, say};
 
 use super::consume::{ConsumeArgs, PRINT_WITHIN};
 use super::failure::Failure;
+use super::group_end::GroupEnd;
 use super::misspelled;
 use super::output::Output;
 use super::position::Place;
@@ -41,7 +42,9 @@ pub fn run(args: &ConsumeArgs, group: &str) -> Result<(), Failure> {
     let member = client.consumer_group(group).topics([&args.topic]).from(from).manual_commits();
     let member = if args.committed { member.read_committed() } else { member };
     let mut consumer = join(&member, args, &stop)?;
-    let printed = print(&mut consumer, args, &mut output, &stop);
+    let end = args.until_end.then(|| block_on(GroupEnd::fetch(&client, args, group))).transpose();
+    let printed =
+        end.map_err(Failure::from).and_then(|end| print(&mut consumer, args, end, &mut output, &stop));
     let flushed = output.flush();
     // Also after an error, unless it was one of the output.
     let committed = if output.is_complete() { commit_last(&mut consumer) } else { Ok(()) };
@@ -54,7 +57,10 @@ fn join(member: &GroupBuilder, args: &ConsumeArgs, stop: &Stop) -> Result<GroupC
     let (begun, mut has_said) = (now(), false);
     loop {
         match block_on(unless_stopped(stop, member.clone().build())).map_err(stopped_by)? {
-            Err(error) if is_temporary(&error) && args.timeout.is_none_or(|limit| now() - begun < limit) => {
+            Err(error)
+                if is_temporary(&error)
+                    && args.record_timeout().is_none_or(|limit| now() - begun < limit) =>
+            {
                 if !std::mem::replace(&mut has_said, true) {
                     say!("ringlog: waiting for the broker of the group: {error}; {ADVICE}");
                 }
@@ -92,25 +98,27 @@ fn is_temporary(error: &AdminError) -> bool {
 fn print(
     consumer: &mut GroupConsumer,
     args: &ConsumeArgs,
+    mut end: Option<GroupEnd<'_>>,
     output: &mut Output,
     stop: &Stop,
 ) -> Result<(), Failure> {
     let mut left = args.count.unwrap_or(u64::MAX);
     let (mut committed_at, mut last_at, mut is_failing) = (now(), now(), false);
-    while left > 0 {
+    while left > 0 && !end.as_ref().is_some_and(GroupEnd::is_reached) {
         let next = output.wait_at_most(Some(COMMIT_EVERY), unless_stopped(stop, consumer.next()))?;
         match next {
             None => {}
             Some(Err(reason)) => return Err(stopped_by(reason)),
             Some(Ok(Ok(record))) => {
                 output.write(|out| args.format.write(out, &record, &args.null))?;
+                end.iter_mut().for_each(|end| end.pass(&record));
                 (left, last_at) = (left - 1, now());
             }
             // The other partitions go on.
             Some(Ok(Err(GroupError::Consume(error)))) => say!("ringlog: {error}"),
             Some(Ok(Err(error))) => return Err(Failure::said(error)),
         }
-        if let Some(timeout) = args.timeout.filter(|timeout| now() - last_at >= *timeout) {
+        if let Some(timeout) = args.record_timeout().filter(|timeout| now() - last_at >= *timeout) {
             return Err(Failure::said(format!("no record arrived within {timeout:?}")));
         }
         if now() - committed_at >= COMMIT_EVERY {
@@ -123,6 +131,7 @@ fn print(
                 None if is_failing => say!("ringlog: the offsets are committed again"),
                 _ => {}
             }
+            end.iter_mut().for_each(GroupEnd::look);
             (committed_at, is_failing) = (now(), failure.is_some());
         }
     }

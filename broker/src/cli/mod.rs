@@ -17,6 +17,7 @@ mod format;
 #[cfg(test)]
 mod fuzz;
 mod group;
+mod group_end;
 mod health;
 mod input;
 mod internal;
@@ -158,7 +159,8 @@ fn without_tip_for_value(mut error: clap::Error) -> clap::Error {
 fn show(error: &clap::Error) -> Result<ExitCode, Failure> {
     let text = error.render();
     if error.use_stderr() {
-        // The error quotes arguments and variables, whose escape sequences cannot be told from its colours.
+        // The error quotes arguments and variables, whose escape sequences would pass together with its
+        // colours.
         let mut typed = env::args_os().chain(
             env::vars_os()
                 .filter(|(name, _)| name.as_encoded_bytes().starts_with(b"RINGLOG_"))
