@@ -18,6 +18,7 @@ mod groups;
 mod helpers;
 mod kafka;
 mod large;
+mod mistakes;
 mod monitoring;
 mod outages;
 mod produce;
