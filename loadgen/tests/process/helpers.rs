@@ -65,8 +65,12 @@ pub struct Broker {
 
 impl Broker {
     pub fn start() -> Broker {
+        Broker::start_with(&[])
+    }
+
+    pub fn start_with(flags: &[&str]) -> Broker {
         let data = tempfile::tempdir().expect("a folder");
-        let (child, address) = serve(data.path(), "127.0.0.1:0");
+        let (child, address) = serve(data.path(), "127.0.0.1:0", flags);
         Broker { child, address, data }
     }
 
@@ -74,7 +78,7 @@ impl Broker {
     pub fn restart(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
-        (self.child, _) = serve(self.data.path(), &self.address);
+        (self.child, _) = serve(self.data.path(), &self.address, &[]);
     }
 
     pub fn signal(&self, name: &str) {
@@ -88,10 +92,11 @@ impl Broker {
 }
 
 /// Starts a broker and waits until it listens. Returns its process and address.
-fn serve(data: &Path, listen: &str) -> (Child, String) {
+fn serve(data: &Path, listen: &str, flags: &[&str]) -> (Child, String) {
     let mut child = Command::new(broker_binary())
         .args(["serve", "--listen", listen, "--cores", "1", "--data"])
         .arg(data)
+        .args(flags)
         .env_remove("RINGLOG_LOG")
         .env("RINGLOG_KAFKA_LISTEN", "none")
         .stderr(Stdio::piped())
