@@ -69,6 +69,9 @@ struct RunArgs {
     /// Run only the seeds that have a cluster of several brokers
     #[arg(long)]
     clusters: bool,
+    /// Run only the seeds that have services: a consumer group whose members come and go
+    #[arg(long)]
+    services: bool,
     /// Run only the seeds whose cluster has this incident
     #[arg(long, value_name = "NAME")]
     incident: Option<Incident>,
@@ -169,8 +172,9 @@ fn run_seeds(args: &RunArgs, jobs: usize) -> bool {
     let (twice, mutant) = (args.twice, args.mutant.map(|mutant| mutant.name));
     let bare = args.incident.filter(|_| args.bare);
     let order = move |seed| Order { twice, mutant, bare, ..Order::of(seed) };
-    let (clusters, incident) = (args.clusters, args.incident);
+    let (clusters, services, incident) = (args.clusters, args.services, args.incident);
     let is_wanted = move |seed: &u64| match incident {
+        _ if services && !draw(*seed).services => false,
         Some(incident) => bare.is_some() || draw(*seed).incidents.contains(&incident),
         None => !clusters || draw(*seed).nodes.len() > 1,
     };
@@ -253,7 +257,7 @@ fn mutant_line(mutant: &Mutant, caught: &[RunOutcome], seeds: &Range<u64>) -> St
     let count = seeds.end - seeds.start;
     let Some(first) = caught.iter().map(|outcome| outcome.order.seed).min() else {
         let verdict = match mutant.finder {
-            Finder::Nodes | Finder::Clusters | Finder::Incident(_) => "NOT FOUND",
+            Finder::Nodes | Finder::Clusters | Finder::Services | Finder::Incident(_) => "NOT FOUND",
             Finder::Replication => "found by replication/tests/mutants.rs",
             Finder::Storage => "found by storage/tests/mutants.rs",
             Finder::Client => "found by the tests in client/src/",

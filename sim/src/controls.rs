@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ringlog_client::{Ack, Position};
 
-use crate::history::{Census, Event, History, Nanos, Outcome, Place, Remaining, SegmentGone, Trust};
+use crate::history::{Census, Event, History, Job, Nanos, Outcome, Place, Remaining, SegmentGone, Trust};
 use crate::invariant::{Invariant, Violation};
 use crate::record::RecordId;
 use crate::run::{self, Order};
@@ -137,6 +137,7 @@ pub const CONTROLS: &[Control] = &[
         change: "a reader does not get the newest record of a key",
         apply: lose_newest,
     },
+    Control { invariant: Invariant::Processed, change: "a group skips a record", apply: skip_job },
 ];
 
 /// Tries a control. Returns the violations that were found in the changed history, or why it failed.
@@ -627,6 +628,17 @@ fn begin_in_segment(history: &mut History) -> bool {
     let Some((census, _)) = last_census(history, is_inside) else { return false };
     census.records.remove(0);
     census.start = census.records[0].0;
+    true
+}
+
+/// The last acknowledged record of the services is never processed.
+fn skip_job(history: &mut History) -> bool {
+    let last = history.events().iter().rev().find_map(|(_, event)| match event {
+        Event::Job(Job::Acked(jobs)) => jobs.last().copied(),
+        _ => None,
+    });
+    let Some(job) = last else { return false };
+    history.events_mut().retain(|(_, event)| *event != Event::Job(Job::Processed(job)));
     true
 }
 

@@ -63,6 +63,8 @@ const OFTEN: &[&str] = &[
 /// States that about one run in fifty reaches.
 const NOW_AND_THEN: &[&str] = &[
     "partition given back by a member of a group",
+    "partition revoked from a service",
+    "service got an error for dropped deliveries",
     "transaction aborted with an offset on its way",
     "batches numbered again after a gap",
     "torn tail cut",

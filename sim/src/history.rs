@@ -312,6 +312,8 @@ pub enum Event {
         /// The record. `None`: it was changed.
         put: Option<Put>,
     },
+    /// What a service has done.
+    Job(Job),
     /// All records that could be read from a partition.
     Census(Census),
     /// The stored batches of a partition on a copy of a disk.
@@ -403,6 +405,21 @@ pub struct Put {
     pub partition: u32,
     /// It has no value: the key is deleted.
     pub is_deletion: bool,
+}
+
+/// A step of the services. Each of their records has a number that is unique in the run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Job {
+    /// A member of the group was built. The group must process what is sent after the first such event.
+    GroupBuilt,
+    /// A record is given to a producer.
+    Sent(u32),
+    /// The producer was flushed or closed after these records, and has returned no error.
+    Acked(Vec<u32>),
+    /// A handler has finished a record.
+    Processed(u32),
+    /// The group has reached the end of all partitions.
+    NoneLeft,
 }
 
 /// How far the data on the disk can be trusted.

@@ -35,11 +35,13 @@ pub enum Invariant {
     Transactions,
     /// 15: readers of a compacted topic get the newest record of each key, and no deleted key.
     Compaction,
+    /// 16: a consumer group processes each acknowledged record after its start at least once.
+    Processed,
 }
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Invariant; 15] = [
+    pub const ALL: [Invariant; 16] = [
         Invariant::Acked,
         Invariant::Offset,
         Invariant::Reads,
@@ -55,6 +57,7 @@ impl Invariant {
         Invariant::Groups,
         Invariant::Transactions,
         Invariant::Compaction,
+        Invariant::Processed,
     ];
 
     /// Its name.
@@ -75,6 +78,7 @@ impl Invariant {
             Invariant::Groups => "13 groups",
             Invariant::Transactions => "14 transactions",
             Invariant::Compaction => "15 compaction",
+            Invariant::Processed => "16 processed",
         }
     }
 
@@ -111,6 +115,9 @@ impl Invariant {
             }
             Invariant::Compaction => {
                 "readers of a compacted topic get the newest record of each key, and no deleted key"
+            }
+            Invariant::Processed => {
+                "a consumer group processes each acknowledged record after its start at least once"
             }
         }
     }

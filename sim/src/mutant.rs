@@ -23,6 +23,8 @@ pub enum Finder {
     Nodes,
     /// The same, but only runs with a cluster of several brokers.
     Clusters,
+    /// The same, but only runs with services.
+    Services,
     /// The same, but only runs with this incident of a cluster.
     Incident(Incident),
     /// Random walks of one partition's replicas, and of the metadata quorum, in `replication/tests/`.
@@ -51,6 +53,7 @@ impl Mutant {
         let finder = self.finder;
         (first..).filter(move |seed| match finder {
             Finder::Clusters => draw(*seed).nodes.len() > 1,
+            Finder::Services => draw(*seed).services,
             Finder::Incident(incident) => draw(*seed).incidents.contains(&incident),
             _ => true,
         })
@@ -58,7 +61,7 @@ impl Mutant {
 
     /// Whether runs of whole nodes must find it.
     pub fn is_for_runs(&self) -> bool {
-        matches!(self.finder, Finder::Nodes | Finder::Clusters | Finder::Incident(_))
+        matches!(self.finder, Finder::Nodes | Finder::Clusters | Finder::Services | Finder::Incident(_))
     }
 
     /// The same, for other tests.

@@ -43,6 +43,8 @@ pub struct Plan {
     pub kafka_clients: bool,
     /// Whether there is a compacted topic.
     pub compaction: bool,
+    /// Whether there are services: a producer and a consumer group that use the library as programs do.
+    pub services: bool,
     /// How many client machines each broker has.
     pub clients: usize,
     /// Whether client machines are killed sometimes.
@@ -386,7 +388,7 @@ impl fmt::Display for Plan {
         writeln!(f, "  sickness   {:?}", self.sickness)?;
         write!(
             f,
-            "  and        clients {}, killed {}; topics deleted {} ({} in a life); operator {}; malformed clients {}; without the library {}, of Kafka {}; compaction {}; pauses {}; clock jumps {}",
+            "  and        clients {}, killed {}; topics deleted {} ({} in a life); operator {}; malformed clients {}; without the library {}, of Kafka {}; compaction {}; services {}; pauses {}; clock jumps {}",
             self.clients,
             self.kill_clients,
             self.admin,
@@ -396,6 +398,7 @@ impl fmt::Display for Plan {
             self.wire_clients,
             self.kafka_clients,
             self.compaction,
+            self.services,
             self.pauses,
             self.clock_jumps
         )

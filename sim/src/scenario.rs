@@ -17,6 +17,7 @@ use crate::random::Rng;
 use crate::record::{self, RecordId, Stamp};
 use crate::segments;
 use crate::workloads::census::{self, Counted};
+use crate::workloads::services::Services;
 use crate::workloads::{
     admin, compaction, connect, consumer, dump, kafka, malformed_client, producer, transactions, wire,
 };
@@ -189,6 +190,10 @@ impl Scenario {
                     spawn(compaction::read(context.clone(), client.clone())).detach();
                 }
             }
+            if plan.services {
+                let services = Services { context: context.clone(), client: client.clone(), machine };
+                spawn(services.run(rng.split(14))).detach();
+            }
             if plan.malformed_clients {
                 spawn(malformed_client::run(context.clone(), rng.split(3))).detach();
             }
@@ -287,6 +292,10 @@ impl Scenario {
                 kafka::transactions::wait_for_offsets(&self.context).await;
                 let groups = [kafka::member::GROUP, kafka::classic_member::GROUP];
                 kafka::group::wait_until_empty(&self.context, groups).await;
+            }
+            if self.plan.services {
+                let services = Services { context: self.context.clone(), client, machine: usize::MAX };
+                services.process_all(Rng::new(ringlog_reactor::random_u64())).await?;
             }
             Ok::<_, String>(())
         };

@@ -116,7 +116,8 @@ impl<'a> Facts<'a> {
             Event::Putting(_)
             | Event::PutAcked { .. }
             | Event::PutAborted(_)
-            | Event::ReadCompacted { .. } => {}
+            | Event::ReadCompacted { .. }
+            | Event::Job(_) => {}
             Event::SegmentGone(_) | Event::Remaining(_) | Event::Dumped(_) | Event::Broken(_) => {}
             Event::Late(_) | Event::Refused(_) | Event::Named(_) | Event::Exchanged { .. } => {}
         }

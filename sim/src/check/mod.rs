@@ -13,6 +13,7 @@ mod members;
 mod offsets;
 mod order;
 mod positions;
+mod processed;
 mod protocol;
 mod reads;
 mod recovery;
@@ -26,7 +27,7 @@ use facts::Facts;
 type Checker = fn(&History, &Facts<'_>) -> Result<(), Violation>;
 
 /// Liveness is last, because it needs a complete run.
-const CHECKERS: [Checker; 16] = [
+const CHECKERS: [Checker; 17] = [
     reads::check,
     offsets::check,
     acked::check,
@@ -42,6 +43,7 @@ const CHECKERS: [Checker; 16] = [
     members::check,
     transactions::check,
     compaction::check,
+    processed::check,
     liveness::check,
 ];
 

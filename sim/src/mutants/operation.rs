@@ -8,7 +8,7 @@ const fn row(name: &'static str, what: &'static str, breaks: &'static str) -> Mu
 }
 
 const LIVENESS: &str = "7 liveness";
-const PROCESSED: &str = "13 groups";
+const PROCESSED: &str = "16 processed";
 
 /// Those of the client, and then those of the broker.
 pub const MUTANTS: &[Mutant] = &[
@@ -19,7 +19,9 @@ pub const MUTANTS: &[Mutant] = &[
     row("first-node-believed", "a client stays at a node with an old state", LIVENESS),
     row("outage-ends-member", "a member returns an error while all brokers are offline", LIVENESS),
     row("end-looked-up-late", "a consumer skips the records between its build and its first read", PROCESSED),
-    row("unprocessed-committed", "a member commits records that its workers have not finished", PROCESSED),
+    row("next-begins-again", "each call of `next` begins the member's look-up of offsets again", LIVENESS),
+    mutant("unprocessed-committed", "a member commits records that its workers have not finished", PROCESSED)
+        .found_by(Finder::Services),
     row("failed-partition-kept", "a member keeps a partition that has failed, and never reads it", LIVENESS),
     row("abort-unnoticed", "a member passes over the records of an aborted transaction", PROCESSED),
     mutant("prefetch-unbounded", "the memory of a consumer grows with its partitions", "bounded memory")

@@ -57,6 +57,9 @@ pub fn draw(seed: u64) -> Plan {
     plan.compaction = plan.damage.is_none() && rng.once_in(3);
     // They never pause for long, and this incident takes up to ten minutes.
     plan.kafka_clients &= !plan.incidents.contains(&Incident::SlowDisk);
+    // A damaged disk may lose their records, or the offsets of their group.
+    let may_have_services = plan.damage.is_none() && !plan.incidents.contains(&Incident::SlowDisk);
+    plan.services = may_have_services && Rng::new(seed ^ 0x5E_271CE).once_in(4);
     fit_journals(&mut plan);
     plan
 }
@@ -161,6 +164,7 @@ fn draw_sound(seed: u64) -> Plan {
         wire_clients: rng.once_in(2),
         kafka_clients: false,
         compaction: false,
+        services: false,
         clients: rng.within(1..3) as usize,
         kill_clients: rng.once_in(6),
         network: if faults_of_network { network(&mut rng) } else { NetworkPlan::default() },

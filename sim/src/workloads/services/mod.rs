@@ -1,0 +1,123 @@
+//! Services that use the client library as programs do: a producer that drops its deliveries, and a consumer
+//! group whose members come and go. Each record is a *job* with a number.
+//!
+//! The topic is their own. It acknowledges on disk, has no retention, and is never deleted, because a group
+//! cannot process a record that the log has lost.
+
+mod member;
+mod shared;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use ringlog_client::Record;
+use ringlog_reactor::{marks, sleep, spawn, timeout};
+
+use crate::history::{Event, Job};
+use crate::random::Rng;
+pub use shared::{JOBS, Services};
+use shared::{PARTITIONS, RETRY_AFTER, ROUND, any_time};
+
+impl Services {
+    /// Works in every life, until all workloads must end.
+    pub async fn run(self, mut rng: Rng) {
+        self.context.in_every_life(async |_| self.round(&mut rng).await).await;
+    }
+
+    /// Processes all jobs that are left. Most lives are shorter than a rebalance, so one more round follows.
+    /// Only for the time after the faults.
+    pub async fn process_all(&self, mut rng: Rng) -> Result<(), String> {
+        self.process_rest().await?;
+        self.round(&mut rng).await;
+        self.process_rest().await
+    }
+
+    async fn round(&self, rng: &mut Rng) {
+        let all = async {
+            self.create().await;
+            let members = [1, 2].map(|salt| spawn(member::come_and_go(self.clone(), rng.split(salt))));
+            self.produce(rng).await;
+            for member in members {
+                member.await;
+            }
+        };
+        let _ = timeout(ROUND, all).await;
+    }
+
+    /// Returns when the topic exists, so that a group that starts at its end has one.
+    async fn create(&self) {
+        let admin = self.client.admin();
+        while admin.topic(JOBS).await.is_err()
+            && admin.create_topic(JOBS).partitions(PARTITIONS).send().await.is_err()
+        {
+            sleep(RETRY_AFTER).await;
+        }
+    }
+
+    /// Sends jobs without a look at their deliveries. Only a checked flush or the close confirms them.
+    async fn produce(&self, rng: &mut Rng) -> Option<()> {
+        let limit = Duration::from_millis(*rng.pick(&[100, 1_000, 10_000]));
+        let producer = self.client.producer(JOBS).delivery_timeout(limit).build().await.ok()?;
+        let mut unconfirmed = Vec::new();
+        for _ in 0..rng.within(5..40) {
+            let partition = rng.within(0..PARTITIONS.into()) as u32;
+            for _ in 0..rng.within(1..4) {
+                let (job, record) = self.next_job(partition);
+                drop(producer.send(record).await.ok()?);
+                unconfirmed.push(job);
+            }
+            if rng.once_in(8)
+                && let Ok(flushed) = timeout(any_time(rng, 5_000), producer.flush_checked()).await
+            {
+                self.confirm(std::mem::take(&mut unconfirmed), flushed.is_ok());
+            }
+            sleep(any_time(rng, 2_000)).await;
+        }
+        self.confirm(unconfirmed, producer.close(any_time(rng, 5_000)).await.is_ok());
+        Some(())
+    }
+
+    fn next_job(&self, partition: u32) -> (u32, Record) {
+        let job = self.context.next_producer(self.machine);
+        self.context.saw(Event::Job(Job::Sent(job)));
+        (job, Record::new(job.to_le_bytes().to_vec()).partition(partition))
+    }
+
+    fn confirm(&self, jobs: Vec<u32>, is_acknowledged: bool) {
+        match is_acknowledged {
+            true => self.context.saw(Event::Job(Job::Acked(jobs))),
+            false => marks::reached("service got an error for dropped deliveries"),
+        }
+    }
+
+    /// One member reads up to a new job in each partition. It may have to wait for the sessions of others.
+    async fn process_rest(&self) -> Result<(), String> {
+        let rest = async {
+            self.create().await;
+            let mut member = loop {
+                match member::join(self, |settings| settings).await {
+                    Some(member) => break member,
+                    None => sleep(RETRY_AFTER).await,
+                }
+            };
+            let producer = self.client.producer(JOBS).build().await.map_err(|error| error.to_string())?;
+            let mut missing = BTreeSet::new();
+            for (job, record) in (0..PARTITIONS).map(|partition| self.next_job(partition)) {
+                drop(producer.send(record).await.map_err(|error| error.to_string())?);
+                missing.insert(job);
+            }
+            producer.flush_checked().await.map_err(|error| error.to_string())?;
+            self.confirm(missing.iter().copied().collect(), true);
+            while !missing.is_empty() {
+                // After an error the member tries again, and the time limit shows if that fails for ever.
+                if let Ok(record) = member.next().await {
+                    missing.remove(&member::process(self, &record));
+                }
+            }
+            self.context.saw(Event::Job(Job::NoneLeft));
+            let _ = member.close().await;
+            Ok(())
+        };
+        self.context.in_time("processing the last jobs", rest).await.unwrap_or(Ok(()))
+    }
+}
