@@ -25,12 +25,12 @@ async fn dropped_after<T>(polls: usize, future: impl Future<Output = T>) -> Opti
 
 #[test]
 fn a_member_that_is_never_awaited_gets_all_records() {
-    run(16, &[], async |shop| {
+    run(16, &["next-begins-again"], async |shop| {
         shop.send(0..16, 60).await;
         let (mut member, mut count) = (shop.group().build().await.unwrap(), 0);
-        for _ in 0..1_500 {
+        for _ in 0..15_000 {
             count += member.next().now_or_never().map(Result::unwrap).iter().count();
-            sleep(Duration::from_micros(200)).await;
+            sleep(Duration::from_micros(20)).await;
         }
         assert_eq!(count, 960);
     });
