@@ -11,6 +11,7 @@ mod native_requests;
 mod pauses;
 mod quotas;
 mod rules;
+mod services;
 mod tls;
 
 use std::sync::LazyLock;
