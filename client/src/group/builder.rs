@@ -47,7 +47,8 @@ impl GroupBuilder {
     /// [`Position::Begin`].
     ///
     /// With [`Position::End`], [`build`](GroupBuilder::build) commits the present ends. So the group gets all
-    /// records that are acknowledged after it, also those of partitions and topics that come later.
+    /// records that are sent after it. It reads later partitions and topics from their first record, unless
+    /// another member is built before the group's first commit there: that one commits their ends.
     pub fn from(mut self, position: Position) -> Self {
         self.plan.from = position.into();
         self
