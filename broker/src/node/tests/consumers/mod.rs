@@ -2,6 +2,7 @@
 
 mod cancelled;
 mod commits;
+mod other_suites;
 mod plain;
 mod rebalances;
 mod subscriptions;
