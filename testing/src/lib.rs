@@ -32,3 +32,8 @@ mod requests;
 
 pub use broker::TestBroker;
 pub use cluster::TestCluster;
+
+/// Compiles the examples of the guide.
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/client.md")]
+struct Guide;
