@@ -8,6 +8,7 @@ mod compaction;
 mod cpu;
 mod epoll;
 mod full_node;
+mod groups;
 mod idle;
 mod kafka;
 mod load;
@@ -48,7 +49,7 @@ pub struct Options {
     /// Folder on the disk to measure; a temporary folder is created in it and removed at the end
     #[arg(long, default_value = ".", value_name = "DIR")]
     dir: PathBuf,
-    /// Measure only these goals, 1 to 12 and 16 to 23; 0 is the measurement with 32 producers, without a goal
+    /// Measure only these goals, 1 to 12 and 16 to 24; 0 is the measurement with 32 producers, without a goal
     #[arg(long, value_name = "N,...", value_delimiter = ',', value_parser = parse_goal)]
     goal: Vec<u32>,
     /// Number of rounds A B B A; each has two pairs [default: 10]
@@ -142,13 +143,14 @@ const CASES: &[(&[u32], Start)] = &[
     (&[21], |world| Ok(Box::new(NeighbourCase::with_reader(world)?))),
     (&[22], |world| Ok(Box::new(NeighbourCase::with_scraper(world)?))),
     (&[23], |world| Ok(Box::new(epoll::EpollCase::start(world)?))),
+    (&[24], |world| Ok(Box::new(groups::GroupCase::start(world)?))),
     (&[0], |world| Ok(Box::new(producers::ProducersCase::start(world)?))),
 ];
 
 fn parse_goal(text: &str) -> Result<u32, String> {
     match text.parse() {
-        Ok(goal @ (0..=12 | 16..=23)) => Ok(goal),
-        _ => Err("goals are 0 to 12, and 16 to 23".to_owned()),
+        Ok(goal @ (0..=12 | 16..=24)) => Ok(goal),
+        _ => Err("goals are 0 to 12, and 16 to 24".to_owned()),
     }
 }
 
