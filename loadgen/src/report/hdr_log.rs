@@ -170,6 +170,6 @@ mod tests {
         assert!(text.contains("#[StartTime: 1795255200.000 (seconds since epoch)]\n"), "{}", &text[..400]);
         assert!(text.contains("#[BaseTime: 1795255200.000 (seconds since epoch)]\n"));
         assert!(text.contains("#[Histogram log format version 1.3]\n"));
-        assert!(text.contains("#[VOID: these figures must not be used: a b]\n"));
+        assert!(text.contains("#[VOID: these figures must not be used: a\\nb]\n"));
     }
 }

@@ -59,8 +59,8 @@ mod tests {
     }
 
     #[test]
-    fn control_characters_are_removed() {
+    fn control_characters_are_escaped() {
         assert_eq!(plain("a\x1b[31mb\nc"), r"a\u{1b}[31mb\nc");
-        assert_eq!(setting(&serde_json::json!("x\ty")), "x y");
+        assert_eq!(setting(&serde_json::json!("x\ty")), r"x\ty");
     }
 }
