@@ -20,6 +20,25 @@ pub fn lines(text: &str) -> Cow<'_, str> {
     escape(text, |letter| letter != '\n' && is_special(letter))
 }
 
+/// Escapes all special characters but line feeds and tabs. For records.
+pub fn columns(text: &str) -> Cow<'_, str> {
+    escape(text, |letter| !matches!(letter, '\n' | '\t') && is_special(letter))
+}
+
+/// Escapes the special characters that `serde_json` has left in its text, which then means the same. It escapes
+/// only those below the space, and the others can only be inside of strings.
+pub fn json(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for letter in text.chars() {
+        if letter > ' ' && is_special(letter) {
+            escaped.extend(letter.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")));
+        } else {
+            escaped.push(letter);
+        }
+    }
+    escaped
+}
+
 fn escape(text: &str, is_escaped: fn(char) -> bool) -> Cow<'_, str> {
     if !text.contains(is_escaped) {
         return Cow::Borrowed(text);

@@ -231,7 +231,7 @@ fn print(
                 for record in &batch.records {
                     let is_wanted = |ranges: &Ranges| ranges.contains(batch.partition, record.offset);
                     if left > 0 && ranges.as_deref().is_none_or(is_wanted) {
-                        output.write(|out| args.format.write(out, record, &args.null))?;
+                        output.write_record(&args.format, record, &args.null)?;
                         left -= 1;
                     }
                 }

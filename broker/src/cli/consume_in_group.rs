@@ -110,7 +110,7 @@ fn print(
             None => {}
             Some(Err(reason)) => return Err(stopped_by(reason)),
             Some(Ok(Ok(record))) => {
-                output.write(|out| args.format.write(out, &record, &args.null))?;
+                output.write_record(&args.format, &record, &args.null)?;
                 end.iter_mut().for_each(|end| end.pass(&record));
                 (left, last_at) = (left - 1, now());
             }

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use jiff::Timestamp;
 use ringlog_client::{ConsumedRecord, Header};
-use ringlog_reactor::say;
+use ringlog_reactor::{escape, say};
 
 use super::json;
 
@@ -118,6 +118,14 @@ impl Format {
         }
     }
 
+    /// The text of one record for a terminal, which the producer of the record must not command.
+    pub fn escaped(&self, record: &ConsumedRecord, null: &str) -> io::Result<String> {
+        let mut bytes = Vec::new();
+        self.write(&mut bytes, record, null)?;
+        let text = String::from_utf8_lossy(&bytes);
+        Ok(if *self == Format::Json { escape::json(&text) } else { escape::columns(&text).into_owned() })
+    }
+
     /// Writes one record. In text, `null` is printed for null values.
     ///
     /// # Errors If `out` cannot be written.
@@ -226,5 +234,13 @@ pub(super) mod tests {
         assert!("a%".parse::<Format>().is_err());
         assert!(r"a\q".parse::<Format>().unwrap_err().contains(r"\q"));
         assert!(r"a\".parse::<Format>().is_err());
+    }
+
+    #[test]
+    fn a_record_does_not_command_a_terminal() {
+        let record = ConsumedRecord { value: Some("\x1b[2J\u{9b}\u{202e}é".into()), ..record() };
+        let escaped = |format: &str| format.parse::<Format>().unwrap().escaped(&record, "").unwrap();
+        assert_eq!(escaped(r"\t%v\n"), "\t\\u{1b}[2J\\u{9b}\\u{202e}é\n");
+        assert!(escaped("json").contains(r#""\u001b[2J\u009b\u202eé""#));
     }
 }

@@ -37,10 +37,12 @@ fn fuzz_position() {
 #[test]
 fn fuzz_format() {
     let record = super::format::tests::record();
-    Target::new("format").seeds([r"%t %p %o %T %k %v %h%%\t.\\\n", "no placeholder", "é%v"]).run(|bytes| -> Verdict {
-        let format: Format = text(bytes)?.parse()?;
-        format.write(&mut std::io::sink(), &record, "NULL").map_err(|error| error.to_string())
-    });
+    Target::new("format").seeds([r"%t %p %o %T %k %v %h%%\t.\\\n", "no placeholder", "é%v"]).run(
+        |bytes| -> Verdict {
+            let format: Format = text(bytes)?.parse()?;
+            format.write(&mut std::io::sink(), &record, "NULL").map_err(|error| error.to_string())
+        },
+    );
 }
 
 #[test]

@@ -13,7 +13,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use ringlog_client::{ConsumedRecord, Record};
-use ringlog_reactor::say;
+use ringlog_reactor::{escape, say};
 use serde::de::{Error, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -205,7 +205,7 @@ pub fn without_mark(line: Bytes) -> Result<Bytes, String> {
 /// The message of an error, with the column. The line number is left out, because it is always 1 and not the
 /// line of the input.
 fn in_line(error: &serde_json::Error) -> String {
-    error.to_string().replace(" at line 1 column ", " at column ")
+    escape::one_line(&error.to_string()).replace(" at line 1 column ", " at column ")
 }
 
 #[cfg(test)]
@@ -302,6 +302,7 @@ mod tests {
             (b"{", "EOF"),
             (br#"{"value":1}"#, "expected a string, {\"base64\": \"…\"} or null"),
             (br#"{"valeu":"v"}"#, "unknown field `valeu`"),
+            (br#"{"a\nb":"v"}"#, r"unknown field `a\nb`"),
             (br#"{"value":"v","partition":-1}"#, "-1"),
             (br#"{"value":{"base64":"*"}}"#, "base64"),
             (br#"{"value":{"base46":""}}"#, "unknown field `base46`"),

@@ -36,6 +36,7 @@ mod service_files;
 mod service_manager;
 mod side_file;
 mod stop;
+mod text_forms;
 mod top;
 mod topic;
 mod version;

@@ -1,8 +1,8 @@
 //! Buffered standard output for data. The buffer is written when it is full, and before the command waits for
 //! something.
 //!
-//! Text for people is escaped here, as [`ringlog_reactor::say`] escapes messages. Records are written as they
-//! are.
+//! Text for people is escaped here, as [`ringlog_reactor::say`] escapes messages. Records are escaped only
+//! for a terminal.
 
 use std::env;
 use std::fmt::Display;
@@ -12,12 +12,13 @@ use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 
-use ringlog_client::{block_on, block_on_timeout};
+use ringlog_client::{ConsumedRecord, block_on, block_on_timeout};
 use ringlog_reactor::escape;
 use ringlog_reactor::stdio::Stdout;
 use serde::Serialize;
 
 use super::failure::Failure;
+use super::format::Format;
 
 /// Large enough for about a thousand records, so that system calls cost little.
 const BUFFER_BYTES: usize = 128 << 10;
@@ -47,6 +48,7 @@ pub struct Output {
     out: Buffer,
     /// After a failed write, bytes can be missing although the buffer is empty: long texts bypass it.
     has_failed: bool,
+    is_terminal: bool,
 }
 
 type Buffer = BufWriter<Stdout>;
@@ -56,7 +58,11 @@ impl Output {
     /// output is closed.
     pub fn open() -> Result<Output, Failure> {
         let out = Stdout::open().map_err(|error| Failure::output(&error))?;
-        Ok(Output { out: BufWriter::with_capacity(BUFFER_BYTES, out), has_failed: false })
+        Ok(Output {
+            out: BufWriter::with_capacity(BUFFER_BYTES, out),
+            has_failed: false,
+            is_terminal: io::stdout().is_terminal(),
+        })
     }
 
     /// Writes with `print`. The bytes may stay in the buffer.
@@ -92,20 +98,20 @@ impl Output {
     /// Writes one value as JSON, for people and programs.
     pub fn write_json(&mut self, value: &impl Serialize) -> Result<(), Failure> {
         let text = serde_json::to_string_pretty(value).map_err(Failure::said)?;
-        // `serde_json` escapes only the characters below the space. The others can only be inside of strings.
-        self.print_raw(|out| {
-            for letter in text.chars() {
-                if letter > ' ' && escape::is_special(letter) {
-                    letter
-                        .encode_utf16(&mut [0; 2])
-                        .iter()
-                        .try_for_each(|unit| write!(out, "\\u{unit:04x}"))?;
-                } else {
-                    write!(out, "{letter}")?;
-                }
-            }
-            writeln!(out)
-        })
+        self.print_raw(|out| writeln!(out, "{}", escape::json(&text)))
+    }
+
+    /// Writes a record. The bytes may stay in the buffer.
+    pub fn write_record(
+        &mut self,
+        format: &Format,
+        record: &ConsumedRecord,
+        null: &str,
+    ) -> Result<(), Failure> {
+        match self.is_terminal {
+            true => self.write(|out| out.write_all(format.escaped(record, null)?.as_bytes())),
+            false => self.write(|out| format.write(out, record, null)),
+        }
     }
 
     /// Writes a table whose columns line up. Special characters in a cell are escaped.

@@ -40,6 +40,7 @@ use super::misspelled;
 use super::output::Output;
 use super::resumed::{self, Passed, Written};
 use super::stop::{Reason, Stop, unless_stopped};
+use super::text_forms::TextForms;
 
 /// The most records that wait for the counting thread. Except for very small records, the producer's buffer
 /// is the lower limit.
@@ -106,7 +107,7 @@ pub struct ProduceArgs {
     /// Keys and values with this text become null, such as --null NULL
     #[arg(long, value_name = "TEXT")]
     null: Option<String>,
-    /// Lines end with CR LF: remove the carriage return, which is otherwise a part of the value
+    /// The input is from Windows: remove the CR of each CR LF, and a byte order mark, which are otherwise data
     #[arg(long)]
     crlf: bool,
     /// Header for every record; may be given more than once
@@ -350,7 +351,7 @@ fn send_all(
     let mut lines = Lines::new(input, args.format.max_line_bytes());
     let mut written = Written::of(producer);
     let mut next_offset = args.expect_offset;
-    let mut warns_of_crlf = args.format == InputFormat::Lines && !args.crlf;
+    let mut forms = TextForms::new(args.format == InputFormat::Lines && !args.crlf);
     for line in 1.. {
         let text = match lines.next_line() {
             Ok(Some(text)) => text,
@@ -360,11 +361,8 @@ fn send_all(
                 return End::Broken(format!("cannot read the input after line {}: {error}", line - 1));
             }
         };
-        if warns_of_crlf && text.ends_with(b"\r") {
-            warns_of_crlf = false;
-            say!(
-                "ringlog: warning: line {line} ends with CR LF, and the CR becomes a part of its value; --crlf removes it"
-            );
+        if let Some(warning) = forms.warning(line, &text) {
+            say!("ringlog: warning: {warning}");
         }
         let record = match record(args, line, text) {
             Ok(Some(record)) => record,
@@ -407,10 +405,8 @@ fn send(producer: &Producer, record: Record, stop: &Stop) -> Result<Delivery, Se
 
 /// The record of a line, from its number and its text. `None` for a blank line between JSON objects.
 fn record(args: &ProduceArgs, number: u64, line: Bytes) -> Result<Option<Record>, String> {
-    let line = match args.format {
-        InputFormat::Json if number == 1 => json::without_mark(line)?,
-        _ => line,
-    };
+    let may_have_mark = number == 1 && (args.format == InputFormat::Json || args.crlf);
+    let line = if may_have_mark { json::without_mark(line)? } else { line };
     let mut record = match args.format {
         InputFormat::Lines => text_record(args, line),
         InputFormat::Json if line.trim_ascii().is_empty() => return Ok(None),

@@ -273,7 +273,7 @@ fn print_batch(
             value: record.value.map(slice),
             headers: headers.collect(),
         };
-        output.write(|out| args.format.write(out, &record, &args.null))?;
+        output.write_record(&args.format, &record, &args.null)?;
     }
     Ok(Ok(()))
 }

@@ -49,7 +49,7 @@ fn input_in_another_form_gets_a_warning() {
         says(ask(&broker, "produce t --key-sep : --null N", "a:N\r\nb:N\r\n"), 0, "line 1 ends with CR LF");
     assert_eq!(warned.stderr.lines().count(), 2);
     assert_eq!(
-        ask(&broker, "produce t --key-sep : --null N --crlf", "c:N\r\n").stderr,
+        ask(&broker, "produce t --key-sep : --null N --crlf", "\u{feff}c:N\r\n").stderr,
         "acked 1 of 1 records\n"
     );
     assert_eq!(ask(&broker, "consume t --until-end --null - --format %k%v", "").text(), "aN\rbN\rc-");
