@@ -256,7 +256,12 @@ async fn look_at(admin: &Admin, name: &str) -> Result<Description, AdminError> {
             readers.extend(partitions.iter().map(|partition| ((topic.clone(), *partition), name.clone())));
         }
     }
-    let all: BTreeSet<_> = offsets.keys().chain(readers.keys()).cloned().collect();
+    let mut all: BTreeSet<_> = offsets.keys().chain(readers.keys()).cloned().collect();
+    // Partitions without an offset have records left too.
+    for topic in BTreeSet::from_iter(offsets.keys().map(|(topic, _)| topic)) {
+        let count = admin.topic(topic).await.map_or(0, |found| found.partitions.len() as u32);
+        all.extend((0..count).map(|partition| (topic.clone(), partition)));
+    }
     let (mut partitions, patience) = (Vec::new(), &Cell::new(PATIENCE));
     let ask = |(topic, partition): (String, u32)| async move {
         let answer = admin.offsets_within(&topic, partition, Position::End, patience.get()).await;

@@ -135,7 +135,8 @@ pub struct ProduceArgs {
     /// Earlier versions could write to the broker's own topics with this. Scripts may still name it.
     #[arg(long, hide = true)]
     internal: bool,
-    /// Print one line for each record: partition and offset, or `- refused`, `- unknown` or `- not sent`
+    /// Print one line for each record: partition and offset, or `- refused`, `- unknown` or `- not sent`. With
+    /// `--ack none`, the offset is -1
     #[arg(long)]
     print_acks: bool,
     #[command(flatten)]

@@ -258,3 +258,15 @@ fn the_pages_of_a_package_link_only_to_its_files() {
             .exists())
     );
 }
+
+#[test]
+fn the_lag_of_a_group_has_the_partitions_without_an_offset() {
+    let data = folder();
+    let broker = with_topic(data.path());
+    ask(&broker, "group reset-offsets g --topic t --to begin", "").ok();
+    ask(&broker, "topic alter t --partitions 2", "").ok();
+    ask(&broker, "produce t --partition 1", "a\nb\n").ok();
+    let described: serde_json::Value =
+        serde_json::from_str(ask(&broker, "group describe g --json", "").text()).unwrap();
+    assert_eq!(described["partitions"][1]["lag"], 2, "{described}");
+}
