@@ -10,7 +10,7 @@ use ringlog_protocol::messages::{
 };
 
 use crate::cluster::{ChangeCluster, ClusterInfo, GroupMember, ReplicaState};
-use crate::command::{Command, CommandSender};
+use crate::command::{Command, CommandSender, Sought};
 use crate::error::{AdminError, ErrorCode};
 use crate::limits::NEXT_LEADER_WITHIN;
 use crate::platform::marks::mutant;
@@ -250,7 +250,7 @@ impl Admin {
         at: Position,
         patience: Duration,
     ) -> Result<OffsetInfo, AdminError> {
-        let (topic, at) = (Arc::from(topic), at.into());
+        let (topic, at) = (Arc::from(topic), Sought { position: at.into(), is_committed: false });
         let ask = |reply| Command::Offsets { topic, partition, at, patience, reply };
         let (opened, found) = self.commands.request(ask).await?;
         let Opened { topic_id, quarantined, .. } = opened;

@@ -34,6 +34,14 @@ use crate::ticket::{Fate, RecordNumber, Source};
 /// Takes the reply to one command. The receiver may have been dropped.
 pub(crate) type ReplyTo<T, E> = flume::Sender<Result<T, E>>;
 
+/// A position whose offset is looked up.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sought {
+    pub position: Position,
+    /// It is for a reader of committed records, whose end is before any open transaction.
+    pub is_committed: bool,
+}
+
 #[derive(Debug)]
 pub(crate) enum Command {
     Connect {
@@ -65,7 +73,7 @@ pub(crate) enum Command {
     Offsets {
         topic: Arc<str>,
         partition: u32,
-        at: Position,
+        at: Sought,
         /// How long this waits for a leader.
         patience: Duration,
         reply: ReplyTo<(Opened, ListOffsetsReply), AdminError>,

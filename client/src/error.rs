@@ -216,7 +216,7 @@ pub enum AdminError {
     /// The connection ended or the time-out passed before the reply came. The broker may have executed the
     /// request or not.
     #[error(
-        "the connection ended before the reply came: the request may have been executed or not; check before you repeat it"
+        "the connection ended before the reply came, or the time for it has passed: the request may have been executed or not; check before you repeat it"
     )]
     OutcomeUnknown,
     /// The broker's reply could not be read.

@@ -9,7 +9,7 @@ use crate::cluster::conversions;
 pub enum Position {
     /// The first record in the log.
     Begin,
-    /// After the last record that may be read.
+    /// After the last record that may be read. With `read_committed`, that is before any open transaction.
     End,
     /// A given offset.
     Offset(i64),

@@ -12,7 +12,7 @@ use std::task::{Context, Poll, ready};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use ringlog_protocol::messages;
 
-use crate::command::{Command, Endpoint};
+use crate::command::{Command, Endpoint, Sought};
 use crate::error::{AdminError, ConsumeError, PartitionError};
 use crate::event::{ConsumerEvent, TopicPartition};
 use crate::inbox::{Inbox, Interruption, QueueId, Queues, Round, Taken};
@@ -220,8 +220,9 @@ impl Reader {
 async fn look_up(
     endpoint: &Endpoint<Inbox>,
     name: &TopicPartition,
-    at: messages::Position,
+    position: messages::Position,
 ) -> Result<messages::ListOffsetsReply, AdminError> {
+    let at = Sought { position, is_committed: endpoint.shared.reading.committed };
     let (topic, partition, patience) = (Arc::clone(&name.topic), name.partition, NEXT_LEADER_WITHIN);
     let ask = |reply| Command::Offsets { topic, partition, at, patience, reply };
     endpoint.commands.request(ask).await.map(|(_, found)| found)

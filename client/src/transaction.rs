@@ -42,6 +42,8 @@ enum Ending {
     Commit,
     /// By a commit that has found so many failed records.
     Failed(u64),
+    /// Other members read the records of this transaction again, so its results must not become visible.
+    Void,
     Abort,
 }
 
@@ -118,6 +120,9 @@ impl Transaction {
     /// Adds a record to the transaction. The delivery says when it is on stable storage; it is visible only
     /// after the commit. Waiting for deliveries is not needed: [`commit`](Transaction::commit) does it.
     ///
+    /// # Errors
+    /// The record is not a part of the transaction then. Abort, unless the others are complete without it.
+    ///
     /// # Cancel safety
     /// If it is dropped before it is ready, the record is not a part of the transaction.
     pub async fn send(&mut self, topic: &str, record: Record) -> Result<Delivery, TransactionError> {
@@ -143,22 +148,29 @@ impl Transaction {
     ///
     /// # Errors
     /// If the group has given partitions of this consumer to others, abort the transaction: they read the
-    /// same records.
+    /// same records. A commit aborts it too, and returns the same error.
     ///
     /// # Cancel safety
     /// If it is dropped, the offsets may be a part of the transaction or not. Call it again, or abort.
     pub async fn commit_offsets(&mut self, consumer: &mut GroupConsumer) -> Result<(), TransactionError> {
         self.settle().await?;
-        let commit = consumer.offsets_for((Arc::clone(&self.id), self.stamp), &mut self.consumers)?;
-        self.is_open |= !commit.snapshot.offsets.is_empty();
-        consumer.commit_in_transaction(commit).await
+        let added = async {
+            let commit = consumer.offsets_for((Arc::clone(&self.id), self.stamp), &mut self.consumers)?;
+            self.is_open |= !commit.snapshot.offsets.is_empty();
+            consumer.commit_in_transaction(commit).await
+        };
+        let added = added.await;
+        if self.is_open && added == Err(TransactionError::PartitionsLost) {
+            self.ending = Some(Ending::Void);
+        }
+        added
     }
 
     /// Makes all records and offsets of the transaction visible. When this returns, they are.
     ///
     /// # Errors
-    /// If a record has failed, the transaction is aborted. After [`AdminError::OutcomeUnknown`], call it
-    /// again: the transaction is committed once.
+    /// If a record that `send` has accepted has failed, the transaction is aborted. After
+    /// [`AdminError::OutcomeUnknown`], call it again: the transaction is committed once.
     ///
     /// # Cancel safety
     /// If it is dropped, the transaction may be committed. Call it again to get the outcome: the transaction
@@ -184,6 +196,7 @@ impl Transaction {
         match ending {
             Ending::Commit => Ok(()),
             Ending::Failed(failed) => Err(TransactionError::Aborted { failed }),
+            Ending::Void => Err(TransactionError::PartitionsLost),
             Ending::Abort => Err(TransactionError::AlreadyAborted),
         }
     }
@@ -230,7 +243,7 @@ impl Transaction {
             None => Ok(()),
             Some(Ending::Abort) if self.consumers.is_empty() => Ok(Box::pin(self.give_up()).await?),
             // The abort rewinds the consumers, so the record that the program has in hand comes again.
-            Some(Ending::Abort | Ending::Failed(_)) => Box::pin(self.commit()).await,
+            Some(Ending::Abort | Ending::Failed(_) | Ending::Void) => Box::pin(self.commit()).await,
             // `ending` stays: a program that aborts after this error must learn of the commit there too.
             Some(Ending::Commit) => {
                 Box::pin(self.end(true)).await?;

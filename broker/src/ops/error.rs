@@ -94,7 +94,7 @@ kinds! {
 
     // Transactions.
     InvalidTransaction = "there is no open transaction that could be ended like this";
-    InvalidTransactionTimeout = "a transaction may take at most 15 minutes: choose a shorter time";
+    InvalidTransactionTimeout = "a transaction may take at least a millisecond and at most 15 minutes: choose another time";
     ConcurrentTransactions = "the last transaction of this id has not ended completely; try again later";
     TooManyTransactions = "there are too many transactional ids; try again later";
     ReplacedProducer = "another producer has this transactional id now, or the transaction took too long and was aborted";

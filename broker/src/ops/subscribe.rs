@@ -50,6 +50,13 @@ impl Cursor {
         if role == Role::Follows {
             return Err(ReadFailure::NotLeader);
         }
+        // From a later offset, the reader would get only a part of a transaction that is open now.
+        let is_stable_end = is_committed && from == Position::End;
+        let from = if is_stable_end {
+            Position::Offset(partition.last_stable_offset().max(partition.start_offset()))
+        } else {
+            from
+        };
         let resolved = resolve_here(shard, &partition, from).await?;
         let Resolved { offset, start_offset, .. } = resolved;
         // What stands between the high watermark and the log end is waited for.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use ringlog_protocol::Kind;
 use ringlog_protocol::batch::split_batches;
 use ringlog_protocol::codec::first_since;
@@ -14,10 +15,11 @@ use ringlog_protocol::messages::{
     ListOffsetsReply, Opened, Position, ReplicaState, TopicMetadata, Upgrade, UpgradeAction, UpgradeReply,
 };
 
-use super::connection::{Connection, RequestError, unexpected_reply};
+use super::connection::{BatchReceiver, Connection, RequestError, unexpected_reply};
 use super::next_leader::{NextLeader, is_temporary};
 use super::node_shard::NodeShard;
 use super::pool::Pool;
+use crate::command::Sought;
 use crate::error::{AdminError, ErrorCode, Refusal};
 use crate::limits::NEXT_LEADER_WITHIN;
 use crate::session::Reply;
@@ -177,7 +179,7 @@ pub(crate) async fn offsets(
     pool: &Arc<Pool>,
     topic: &Arc<str>,
     partition: u32,
-    at: Position,
+    at: Sought,
     patience: Duration,
 ) -> Result<(Opened, ListOffsetsReply), AdminError> {
     let mut next_leader = NextLeader::within(patience);
@@ -205,7 +207,7 @@ async fn offsets_now(
     pool: &Arc<Pool>,
     topic: &Arc<str>,
     partition: u32,
-    at: Position,
+    at: Sought,
 ) -> Result<(Opened, ListOffsetsReply), AdminError> {
     let answer = match look_up(pool, topic, partition, at).await {
         // The cached topic metadata is out of date.
@@ -231,7 +233,7 @@ async fn look_up(
     pool: &Arc<Pool>,
     topic: &Arc<str>,
     partition: u32,
-    at: Position,
+    at: Sought,
 ) -> Result<(Opened, ListOffsetsReply), AdminError> {
     let (known, connection) = pool.route(topic, partition).await?;
     let (handle, opened) = connection.open_partition(topic, partition).await?;
@@ -239,9 +241,35 @@ async fn look_up(
         connection.close_partition(handle);
         return Err(AdminError::TopicRecreated { topic: Arc::clone(topic) });
     }
-    let found = ask_offset(&connection, handle, at).await;
+    let found = match at {
+        Sought { position: Position::End, is_committed: true } => stable_end(&connection, handle).await,
+        Sought { position, .. } => ask_offset(&connection, handle, position).await,
+    };
     connection.close_partition(handle);
     Ok((opened, found?))
+}
+
+/// The end for a reader of committed records. Only a subscription names it.
+async fn stable_end(connection: &Connection, handle: u32) -> Result<ListOffsetsReply, RequestError> {
+    struct WithoutCredit;
+    impl BatchReceiver for WithoutCredit {
+        fn deliver(&self, _: &Bytes, _: i64) {}
+        fn refuse(&self, _: Refusal) {}
+        fn wake(&self) {}
+    }
+    let end = ask_offset(connection, handle, Position::End).await?;
+    let (id, answer) = connection.subscribe(handle, Position::End, true, 0, Arc::new(WithoutCredit))?;
+    let answer = answer.recv_async().await.unwrap_or(Err(RequestError::Lost { sent: true }));
+    connection.unsubscribe(id);
+    match answer {
+        Ok(Reply::Subscribed(stable)) => {
+            Ok(ListOffsetsReply { offset: end.offset.min(stable.next_offset), ..end })
+        }
+        Ok(other) => Err(unexpected_reply(&other)),
+        // The reader learns of that from its own subscription.
+        Err(RequestError::Refused(refusal)) if refusal.code == ErrorCode::NOT_AUTHORIZED => Ok(end),
+        Err(error) => Err(error),
+    }
 }
 
 async fn ask_offset(

@@ -17,6 +17,7 @@ use super::commits::{commit_processed, commit_regularly};
 use super::coordinators::ask_group;
 use super::pool::Pool;
 use super::{assignment, control, heartbeats};
+use crate::command::Sought;
 use crate::error::{AdminError, ErrorCode};
 use crate::event::TopicPartition;
 use crate::limits::{NEXT_LEADER_WITHIN, OFFSETS_ASKED_AT_ONCE, TOPICS_CHECKED_EVERY};
@@ -77,8 +78,8 @@ async fn commit_ends(pool: &Arc<Pool>, member: &Membership, topic: &TopicMetadat
         return Ok(());
     }
     let end_of = |name: TopicPartition| async move {
-        let (_, end) =
-            control::offsets(pool, &name.topic, name.partition, Position::End, NEXT_LEADER_WITHIN).await?;
+        let at = Sought { position: Position::End, is_committed: member.plan.reading.committed };
+        let (_, end) = control::offsets(pool, &name.topic, name.partition, at, NEXT_LEADER_WITHIN).await?;
         Ok::<_, AdminError>(GroupOffset {
             topic: name.topic.to_string(),
             partition: name.partition,
@@ -90,13 +91,16 @@ async fn commit_ends(pool: &Arc<Pool>, member: &Membership, topic: &TopicMetadat
     // Another new member may have committed earlier ends meanwhile. Only newer brokers check that themselves.
     let Some(committed) = settled_offsets(pool, member, &new).await? else { return Ok(()) };
     ends.retain(|end| !committed.contains(&TopicPartition::new(Arc::clone(&name), end.partition)));
+    let until = now() + NEXT_LEADER_WITHIN;
     loop {
         let (id, epoch) = member.id();
         let action = GroupAction::Commit { member: id, epoch, offsets: ends.clone() };
         let request =
             MemberRequest { is_first: true, topic_ids: vec![topic.id; ends.len()], ..member.request(action) };
         match ask_group(pool, &request, NEXT_LEADER_WITHIN, || true).await {
-            Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::UnknownMember => {
+            Err(AdminError::Refused(refusal))
+                if refusal.code == ErrorCode::UnknownMember && now() < until =>
+            {
                 member.beat_now().await
             }
             // The member cannot read the topic either, and says so then.

@@ -226,19 +226,35 @@ impl Engine {
             settings.identity = named::begin(&self.pool, &topic, name).await?;
         }
         // Each transaction builds its producers when it sends, which waits for a broker like its commit.
+        // A producer for many topics does so too, for as long as its record may take.
+        let limit = settings
+            .budget
+            .as_ref()
+            .map(|_| settings.delivery_timeout.min(Duration::from_secs(u32::MAX.into())));
         let is_transaction = settings.identity.transaction().is_some();
-        let patience = if is_transaction { limits::COORDINATOR_WITHIN } else { Duration::ZERO };
-        let mut next_leader = NextLeader::within(patience);
-        let (known, broker_limit) = loop {
-            let found = async {
-                let known = self.pool.fresh_topic(&topic).await?;
-                Ok((known, self.pool.connection(None).await?.max_batch_bytes()))
-            };
-            match found.await {
-                Err(error)
-                    if is_temporary(&self.pool, &error) && next_leader.wait(&self.pool, &topic).await => {}
-                found => break found?,
+        let patience = if is_transaction { limits::COORDINATOR_WITHIN } else { limit.unwrap_or_default() };
+        let finding = async {
+            let mut next_leader = NextLeader::within(patience);
+            loop {
+                let found = async {
+                    let known = self.pool.fresh_topic(&topic).await?;
+                    Ok((known, self.pool.connection(None).await?.max_batch_bytes()))
+                };
+                match found.await {
+                    Err(error)
+                        if is_temporary(&self.pool, &error) && next_leader.wait(&self.pool, &topic).await => {
+                    }
+                    found => break found,
+                }
             }
+        };
+        let (known, broker_limit) = match limit {
+            None => finding.await?,
+            Some(limit) => self.runtime.timeout(limit, finding).await.unwrap_or_else(|_| {
+                let message =
+                    format!("no broker has described topic `{topic}` within the delivery time-out").into();
+                Err(Refusal { code: ErrorCode::NotLeader, retryable: true, message }.into())
+            })?,
         };
         let max_batch_bytes = broker_limit.min(topic_rules::max_batch_bytes(&known));
         settings.rules = TopicRules::of(&known);

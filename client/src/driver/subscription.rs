@@ -461,6 +461,7 @@ impl Subscription {
         };
         let topic = &*self.topic;
         tracing::warn!(topic, partition, %refusal, policy = ?self.reset, "the offset was reset");
+        self.inbox.with(|queues| queues.reset(self.round, from));
         let mut state = self.state.lock();
         (state.next, state.last) = (from, None);
         Stop::Retry(Retry::AfterBackoff)
@@ -487,7 +488,9 @@ impl Subscription {
                 ErrorCode::OffsetOutOfRange => self.out_of_range(refusal),
                 _ => Stop::Failed(ConsumeError::Refused { partition, refusal }),
             },
-            AdminError::UnknownTopic { .. } | AdminError::UnknownPartition { .. } => Stop::Failed(gone()),
+            AdminError::UnknownTopic { .. } => Stop::Failed(gone()),
+            // A topic never loses a partition, so the metadata is older than this one.
+            AdminError::UnknownPartition { .. } => Stop::Retry(Retry::AfterBackoff),
             AdminError::TopicRecreated { .. } => Stop::Failed(self.recreated()),
             AdminError::Connect(error) if error.is_about_identity() => {
                 let refusal = Refusal {

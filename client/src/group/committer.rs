@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::command::{Command, CommandSender};
-use crate::error::AdminError;
+use crate::error::{AdminError, ErrorCode, Refusal};
 use crate::event::TopicPartition;
 use crate::inbox::{Queues, Snapshot};
 use crate::membership::{Commit, Membership};
@@ -14,7 +14,8 @@ use crate::record::ConsumedRecord;
 ///
 /// In each partition, the member commits the offset of the first record that is not processed. So records may
 /// be marked in any order, and none is skipped after a crash. Marks for partitions that the member does not
-/// have any more are ignored: another member reads those records again.
+/// have any more are ignored: another member reads those records again. So are marks for a deleted topic,
+/// if the name is that of the record, and not a copy of its text.
 #[derive(Clone, Debug)]
 pub struct Committer {
     pub(super) commands: CommandSender,
@@ -32,7 +33,7 @@ impl Committer {
         let _ = self
             .member
             .inbox
-            .with(|queues| queues.find(topic, partition).map(|id| queues.mark_one(id, offset)));
+            .with(|queues| queues.to_mark(topic, partition).map(|id| queues.mark_one(id, offset)));
     }
 
     /// All returned records of a partition before `next_offset` are processed, such as those of a batch.
@@ -40,7 +41,7 @@ impl Committer {
         let _ = self
             .member
             .inbox
-            .with(|queues| queues.find(topic, partition).map(|id| queues.mark_before(id, next_offset)));
+            .with(|queues| queues.to_mark(topic, partition).map(|id| queues.mark_before(id, next_offset)));
     }
 
     /// Stores what is processed now, and waits until that is on stable storage. `false`: since the last such
@@ -65,6 +66,13 @@ impl Committer {
         offsets: impl IntoIterator<Item = (TopicPartition, i64)>,
     ) -> Result<bool, AdminError> {
         let given: Vec<_> = offsets.into_iter().collect();
+        if let Some((TopicPartition { topic, partition }, offset)) =
+            given.iter().find(|(_, offset)| *offset < 0)
+        {
+            let message =
+                format!("the offset {offset} for topic `{topic}`, partition {partition}, is negative").into();
+            return Err(Refusal { code: ErrorCode::OffsetOutOfRange, retryable: false, message }.into());
+        }
         let snapshot = self.member.inbox.with(|queues| queues.snapshot_of(&given));
         let has_all = snapshot.offsets.len() == given.len();
         Ok(self.send(Commit { snapshot, transaction: None }).await? && has_all)

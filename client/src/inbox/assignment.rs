@@ -8,6 +8,7 @@
 //!   `a_transaction_does_not_commit_what_other_members_read_again`.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use ringlog_protocol::messages::{GroupPartition, Position};
 
@@ -106,8 +107,11 @@ impl Queues {
 
     /// Forgets partitions that others may read from now on.
     pub fn give_back(&mut self, ids: &[QueueId]) {
+        self.assignment.former.retain(|_, (name, _)| name.strong_count() > 0);
         for id in ids {
             let Some(queue) = self.remove(*id) else { continue };
+            let topic = &queue.name.topic;
+            self.assignment.former.insert(topic.as_ptr().addr(), (Arc::downgrade(topic), queue.topic_id));
             self.assignment.has_lost_some |= queue.progress.is_at_risk();
             if queue.announced != Announced::Nothing && !queue.is_given_up {
                 self.assignment.lost.push(queue.name);
@@ -162,7 +166,7 @@ impl Queues {
     pub fn snapshot_of(&mut self, given: &[(TopicPartition, i64)]) -> Snapshot {
         let mut offsets = Vec::new();
         for (name, offset) in given {
-            let Ok(id) = self.find(&name.topic, name.partition) else { continue };
+            let Some(id) = self.to_mark(&name.topic, name.partition) else { continue };
             self.mark(id, |progress| progress.mark_before(*offset));
             offsets.push(self.all[&id].offset_to_commit(id, *offset));
         }
@@ -195,6 +199,14 @@ impl Queues {
     }
 
     // For the application.
+
+    /// The queue that a mark is for. None if `topic` is the name in a record of a deleted topic, because a new
+    /// one has other records at the same offsets. Records cannot have the id of their topic: programs build them.
+    pub fn to_mark(&self, topic: &str, partition: u32) -> Option<QueueId> {
+        let id = self.find(topic, partition).ok()?;
+        let former = self.assignment.former.get(&topic.as_ptr().addr());
+        former.is_none_or(|(_, topic_id)| *topic_id == self.all[&id].topic_id).then_some(id)
+    }
 
     /// One record is processed.
     pub fn mark_one(&mut self, id: QueueId, offset: i64) {

@@ -20,7 +20,7 @@ mod taking;
 mod tests;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::task::Waker;
 
 use ringlog_protocol::messages::Position;
@@ -128,6 +128,8 @@ struct Assignment {
     is_rewound: bool,
     /// The member is about to leave, and gives all partitions back at once then.
     is_stopping: bool,
+    /// The topic ids of partitions that have gone, by the address of the name that their records have.
+    former: BTreeMap<usize, (Weak<str>, u64)>,
     /// How often all progress was forgotten. Offsets from before that must not be committed.
     resets: u64,
 }

@@ -54,6 +54,14 @@ impl Queues {
         }
     }
 
+    /// The position of a queue is not in the log. The offset that it gets instead must outlast this round:
+    /// another look for the end would skip the records until then.
+    pub fn reset(&mut self, round: Round, to: Position) {
+        if let Some(queue) = self.in_round(round).filter(|queue| queue.items.is_empty()) {
+            queue.position = Some(to);
+        }
+    }
+
     /// Whether a queue still starts at the end of its partition, wherever that will be.
     pub fn awaits_end(&self, id: QueueId) -> bool {
         let queue = self.all.get(&id).filter(|queue| queue.items.is_empty());

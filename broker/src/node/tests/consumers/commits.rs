@@ -197,3 +197,59 @@ fn a_seek_of_a_member_is_committed_and_offsets_of_a_deleted_topic_are_not() {
         assert_eq!(drain(&mut member).await, each([0], 0..5));
     });
 }
+
+#[test]
+fn a_late_mark_for_a_deleted_topic_does_not_count_for_the_new_one() {
+    run(1, &[], async |shop| {
+        shop.send([0], 2).await;
+        let mut member = shop.group().manual_marks().build().await.unwrap();
+        let old = take(&mut member, 2).await;
+        shop.client.admin().delete_topic(ORDERS).await.unwrap();
+        shop.create(ORDERS, 1).await;
+        shop.send([0], 2).await;
+        let new = loop {
+            if let Ok(record) = member.next().await {
+                break record;
+            }
+        };
+        let committer = member.committer();
+        for (record, committed) in [(&old[0], 0), (&new, 1)] {
+            committer.mark(record);
+            committer.commit().await.unwrap();
+            assert_eq!(shop.committed().await, [committed]);
+        }
+        let negative = committer.commit_offsets([(TopicPartition::new(ORDERS, 0), -1)]).await;
+        assert!(has_code(&negative.unwrap_err(), ErrorCode::OffsetOutOfRange));
+    });
+}
+
+#[test]
+fn a_transaction_whose_offsets_were_refused_does_not_commit_its_records() {
+    run(1, &[], async |shop| {
+        shop.create("results", 1).await;
+        shop.send([0], 1).await;
+        let mut member = shop.group().manual_commits().build().await.unwrap();
+        let mut transaction = shop.client.transaction("a").build().await.unwrap();
+        member.next().await.unwrap();
+        transaction.commit_offsets(&mut member).await.unwrap();
+        transaction.abort().await.unwrap();
+        transaction.send("results", Record::new("of a record that comes again")).await.unwrap();
+        assert_eq!(transaction.commit_offsets(&mut member).await, Err(TransactionError::PartitionsLost));
+        assert_eq!(transaction.commit().await, Err(TransactionError::PartitionsLost));
+        let results = shop.client.consumer("results").from(Position::Begin).read_committed();
+        assert!(drain(&mut results.build().await.unwrap()).await.is_empty());
+    });
+}
+
+#[test]
+fn the_first_record_for_a_topic_waits_for_a_broker_as_long_as_others_do() {
+    Simulation::new(0).run(async {
+        let node = SimNode::start(1).await;
+        let producer = node.client().await.multi_producer().delivery_timeout(SILENCE).build().unwrap();
+        node.stop().await;
+        let begun = now();
+        let error = producer.send(ORDERS, Record::new("x")).await.unwrap_err();
+        assert!(error.is_retryable(), "{error}");
+        assert!((SILENCE / 2..SILENCE * 2).contains(&(now() - begun)));
+    });
+}

@@ -25,7 +25,7 @@ const SILENCE: Duration = Duration::from_secs(5);
 
 /// A node with the topic `orders`, and a client.
 struct Shop {
-    _node: SimNode,
+    node: SimNode,
     client: Client,
 }
 
@@ -44,7 +44,7 @@ fn run_prepared(prepare: Prepare<'_>, partitions: u32, test: &dyn Test<Shop>) {
     prepare(&simulation);
     let whole = async {
         let node = SimNode::start(2).await;
-        let shop = Shop { client: node.client().await, _node: node };
+        let shop = Shop { client: node.client().await, node };
         shop.create(ORDERS, partitions).await;
         test.run(&shop).await;
     };

@@ -58,3 +58,48 @@ fn an_offset_outside_of_the_log_is_an_error_if_the_member_asks_for_that() {
         assert_eq!(drain(&mut shop.group().build().await.unwrap()).await, each([0], 0..2));
     });
 }
+
+#[test]
+fn a_member_reads_each_partition_that_another_client_adds() {
+    run(1, &[], async |shop| {
+        let mut member =
+            shop.node.client().await.consumer_group("billing").topics([ORDERS]).build().await.unwrap();
+        drain(&mut member).await;
+        shop.client.admin().add_partitions(ORDERS, 3).await.unwrap();
+        shop.send(0..3, 1).await;
+        sleep(Duration::from_secs(15)).await;
+        assert_eq!(drain(&mut member).await, each(0..3, 0..1));
+    });
+}
+
+#[test]
+fn readers_of_committed_records_from_the_end_get_all_of_a_transaction_that_is_open() {
+    run(1, &[], async |shop| {
+        shop.send([0], 1).await;
+        let mut transaction = shop.client.transaction("a").build().await.unwrap();
+        transaction.send(ORDERS, Record::new("first")).await.unwrap().await.unwrap();
+        let mut consumer = shop.client.consumer(ORDERS).read_committed().build().await.unwrap();
+        let mut sought = shop.client.consumer(ORDERS).read_committed().build().await.unwrap();
+        sought.seek(0, Position::End).await.unwrap();
+        let mut member = shop.group().from(Position::End).read_committed().build().await.unwrap();
+        transaction.send(ORDERS, Record::new("second")).await.unwrap();
+        transaction.commit().await.unwrap();
+        assert_eq!(drain(&mut consumer).await, each([0], 1..3));
+        assert_eq!(drain(&mut sought).await, each([0], 1..3));
+        assert_eq!(drain(&mut member).await, each([0], 1..3));
+    });
+}
+
+#[test]
+fn a_reset_to_the_end_is_not_looked_up_again_after_a_pause() {
+    run(1, &[], async |shop| {
+        let mut member = shop.group().from(Position::End).build().await.unwrap();
+        drain(&mut member).await;
+        member.seek(ORDERS, 0, Position::Offset(9)).await.unwrap();
+        drain(&mut member).await;
+        member.pause(ORDERS, 0).unwrap();
+        shop.send([0], 2).await;
+        member.resume(ORDERS, 0).unwrap();
+        assert_eq!(drain(&mut member).await, each([0], 0..2));
+    });
+}
