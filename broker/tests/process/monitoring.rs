@@ -229,7 +229,14 @@ fn the_client_library_counts_what_the_broker_counts() {
     let broker = Broker::start_with(data.path(), &["--cores", "1"]);
     broker.create_topic("t", 1);
     let (sender, reports) = channel();
-    let builder = Client::builder().on_statistics(Duration::ZERO, move |all| drop(sender.send(all.clone())));
+    let has_panicked = std::sync::atomic::AtomicBool::new(false);
+    let builder = Client::builder().on_statistics(Duration::ZERO, move |all| {
+        assert!(
+            has_panicked.swap(true, std::sync::atomic::Ordering::Relaxed),
+            "this must not end the client"
+        );
+        drop(sender.send(all.clone()));
+    });
     let client = block_on(builder.connect([broker.address.to_string()])).expect("it connects");
     let producer = block_on(client.producer("t").build()).expect("the topic is there");
     for _ in 0..5 {

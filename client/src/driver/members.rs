@@ -67,14 +67,17 @@ fn warn_of_missing(member: &Membership, found: &[TopicMetadata]) {
     }
 }
 
-/// Commits the end of each partition of a topic in which the group has no offset.
+/// Commits the end of each partition of a topic in which the group has no offset, except added ones.
 async fn commit_ends(pool: &Arc<Pool>, member: &Membership, topic: &TopicMetadata) -> Result<(), AdminError> {
     let name: Arc<str> = topic.name.as_str().into();
     let mut new: Vec<_> =
         (0..topic.partitions.len() as u32).map(|at| TopicPartition::new(Arc::clone(&name), at)).collect();
     let Some(committed) = settled_offsets(pool, member, &new).await? else { return Ok(()) };
     new.retain(|name| !committed.contains(name));
-    if new.is_empty() {
+    // If the group has begun in all earlier partitions, these were added later, and all their records are new.
+    let were_added =
+        |first: &TopicPartition| first.partition > 0 && first.partition as usize == committed.len();
+    if new.first().is_none_or(were_added) {
         return Ok(());
     }
     let end_of = |name: TopicPartition| async move {

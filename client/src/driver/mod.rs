@@ -44,6 +44,7 @@ mod window;
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -84,7 +85,8 @@ async fn report(runtime: Arc<Runtime>, counters: Counters) {
     while let Some((interval, callback)) = &counters.report {
         runtime.sleep(*interval).await;
         let statistics = counters.lock().clone();
-        callback(&statistics);
+        // The panic hook has reported a panic. Records must not fail because of a metric.
+        let _ = catch_unwind(AssertUnwindSafe(|| callback(&statistics)));
     }
 }
 

@@ -84,6 +84,10 @@ impl Committer {
     }
 
     pub(super) async fn send(&self, commit: Commit) -> Result<bool, AdminError> {
+        if self.member.inbox.with(|queues| queues.has_ended()) {
+            let message = "the member has left its group, and commits nothing more".into();
+            return Err(Refusal { code: ErrorCode::UnknownMember, retryable: false, message }.into());
+        }
         if commit.snapshot.offsets.is_empty() {
             return Ok(true);
         }

@@ -253,3 +253,17 @@ fn the_first_record_for_a_topic_waits_for_a_broker_as_long_as_others_do() {
         assert!((SILENCE / 2..SILENCE * 2).contains(&(now() - begun)));
     });
 }
+
+#[test]
+fn a_group_from_the_end_reads_a_partition_that_was_added_while_it_had_no_member() {
+    run(2, &[], async |shop| {
+        let member = shop.group().from(Position::End).build().await.unwrap();
+        let committer = member.committer();
+        member.close().await.unwrap();
+        assert!(has_code(&committer.commit().await.unwrap_err(), ErrorCode::UnknownMember));
+        shop.client.admin().add_partitions(ORDERS, 3).await.unwrap();
+        shop.send(0..3, 2).await;
+        let mut member = shop.group().from(Position::End).build().await.unwrap();
+        assert_eq!(drain(&mut member).await, each(0..3, 0..2));
+    });
+}
