@@ -60,6 +60,8 @@ pub(crate) struct Session<T> {
     pending: BTreeMap<u32, Pending<T>>,
     subscriptions: BTreeMap<u32, Flow>,
     last_request: u32,
+    /// The request numbers have begun again, so the next one may be in use.
+    has_wrapped: bool,
     /// Number of requests made, and how many of them `take_output` has returned.
     made: u64,
     handed_out: u64,
@@ -102,6 +104,7 @@ impl<T> Session<T> {
             pending: BTreeMap::new(),
             subscriptions: BTreeMap::new(),
             last_request: 0,
+            has_wrapped: false,
             made: 0,
             handed_out: 0,
             request_timeout,
@@ -376,7 +379,6 @@ impl<T> Session<T> {
         Ok(())
     }
 
-    #[inline]
     fn expect(&mut self, request: u32, expects: Kind, now: Instant, token: Option<T>, ends: Option<u32>) {
         self.pending.insert(request, Pending { token, expects, order: self.made, sent_at: now, ends });
         self.made += 1;
@@ -400,8 +402,12 @@ impl<T> Session<T> {
     }
 
     /// A request number that is not in use. 0 stands for the connection itself.
-    #[inline]
     fn free_number(&mut self) -> u32 {
+        self.has_wrapped |= self.last_request == u32::MAX;
+        if !self.has_wrapped {
+            self.last_request += 1;
+            return self.last_request;
+        }
         loop {
             self.last_request = self.last_request.wrapping_add(1);
             let number = self.last_request;

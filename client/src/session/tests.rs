@@ -311,3 +311,13 @@ fn hostile_bytes_never_panic_and_every_token_comes_back_once() {
         assert_eq!(back, ["metadata", "produce", "subscribe"]);
     }
 }
+
+#[test]
+fn request_numbers_begin_again_without_those_in_use() {
+    let (mut session, now) = ready();
+    let mut subscribe = |last| {
+        session.last_request = last;
+        session.subscribe(now, 7, Position::End, false, 100, "sub")
+    };
+    assert_eq!([subscribe(0), subscribe(u32::MAX - 1), subscribe(u32::MAX)], [1, u32::MAX, 2]);
+}
