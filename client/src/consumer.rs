@@ -136,7 +136,7 @@ impl ConsumerBuilder {
 }
 
 /// Reads records, as a [`Stream`] or in [`batches`](Consumer::batches). Dropping it ends its subscriptions,
-/// except those of its [streams](Consumer::split).
+/// except those of its [streams](Consumer::partition_stream).
 #[derive(Debug)]
 pub struct Consumer {
     reader: Reader,
@@ -214,7 +214,7 @@ impl Consumer {
     }
 
     /// From now on, the records of a partition come from a stream of its own, which another task can read.
-    pub fn split(&mut self, partition: u32) -> Result<PartitionStream, PartitionError> {
+    pub fn partition_stream(&mut self, partition: u32) -> Result<PartitionStream, PartitionError> {
         PartitionStream::split(&mut self.reader, &self.topic, partition)
     }
 }

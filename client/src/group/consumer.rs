@@ -160,7 +160,11 @@ impl GroupConsumer {
     /// From now on, the records of a partition come from a stream of its own, which another task can read.
     /// Call it at [`ConsumerEvent::Assigned`], and go on to ask for events. A record of the partition that
     /// was returned last counts as processed, as if the next one were asked for.
-    pub fn split(&mut self, topic: &str, partition: u32) -> Result<PartitionStream, PartitionError> {
+    pub fn partition_stream(
+        &mut self,
+        topic: &str,
+        partition: u32,
+    ) -> Result<PartitionStream, PartitionError> {
         PartitionStream::split(&mut self.reader, topic, partition)
     }
 

@@ -150,7 +150,7 @@ impl Member {
     }
 
     fn split(&mut self, partition: u32) {
-        if let Ok(stream) = self.consumer.split(JOBS, partition) {
+        if let Ok(stream) = self.consumer.partition_stream(JOBS, partition) {
             let committer = self.has_workers.then(|| self.consumer.committer());
             self.tasks.push(spawn(read_stream(self.services.clone(), stream, committer, self.rng.split(2))));
         }

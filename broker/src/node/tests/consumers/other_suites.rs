@@ -67,7 +67,7 @@ fn streams_wait_at_the_same_time_and_end_when_their_member_is_dropped() {
         let mut member = shop.group().build().await.unwrap();
         assert_eq!(member.next_event().await, Ok(ConsumerEvent::Assigned(orders(0..3))));
         let tasks = [0, 1].map(|partition| {
-            let stream = member.split(ORDERS, partition).unwrap();
+            let stream = member.partition_stream(ORDERS, partition).unwrap();
             spawn(stream.map(|record| record.unwrap().partition).collect::<Vec<_>>())
         });
         shop.send(0..3, 2).await;

@@ -83,14 +83,14 @@ fn a_stream_takes_its_partition_over_and_gives_it_back() {
         shop.send([0], 6).await;
         let mut consumer = shop.client.consumer(ORDERS).from(Position::Begin).build().await.unwrap();
         consumer.next().await.unwrap().unwrap();
-        let mut stream = consumer.split(0).unwrap();
-        assert!(matches!(consumer.split(0), Err(PartitionError::AlreadySplit(_))));
+        let mut stream = consumer.partition_stream(0).unwrap();
+        assert!(matches!(consumer.partition_stream(0), Err(PartitionError::AlreadySplit(_))));
         shop.send([1], 2).await;
         assert_eq!(drain(&mut consumer).await, each([1], 0..2));
         assert_eq!(stream.next().await.unwrap().unwrap().offset, 1);
         drop(stream);
         assert_eq!(drain(&mut consumer).await, each([0], 2..6));
-        let mut stream = consumer.split(1).unwrap();
+        let mut stream = consumer.partition_stream(1).unwrap();
         drop(consumer);
         shop.send([1], 2).await;
         assert_eq!(drain(&mut stream).await, each([1], 2..4));

@@ -113,7 +113,8 @@ fn the_stream_of_a_partition_ends_with_it_and_no_record_comes_twice() {
         let read = |mut stream: ringlog_client::PartitionStream| {
             spawn(async move { (&mut stream).map(|record| record.unwrap().offset).collect::<Vec<_>>().await })
         };
-        let mut tasks = Vec::from([0, 1].map(|partition| read(first.split(ORDERS, partition).unwrap())));
+        let mut tasks =
+            Vec::from([0, 1].map(|partition| read(first.partition_stream(ORDERS, partition).unwrap())));
         let mut second = shop.group().build().await.unwrap();
         let ConsumerEvent::Revoked(revoked) = first.next_event().await.unwrap() else { panic!() };
         assert_eq!(tasks.remove(revoked[0].partition as usize).await, [0, 1, 2]);
