@@ -50,7 +50,8 @@ pub enum ConsumerEvent {
         offset: i64,
     },
     /// The member has got these partitions, in addition to its others. This comes before their first
-    /// record, unless `next` was used, so it is the time to load their state, or to seek, pause or split them.
+    /// record, unless `next` was used, so it is the time to load their state, or to seek, pause or split
+    /// them.
     Assigned(Vec<TopicPartition>),
     /// The member must give these partitions to others, and returns no more of their records. It keeps them
     /// until it is asked for the next event, so this is the time to finish their records and to commit.

@@ -13,9 +13,10 @@ use crate::inbox::QueueId;
 use crate::reader::{Reader, poll_item};
 use crate::record::{ConsumedBatch, ConsumedRecord};
 
-/// The records of one partition of a consumer; from [`Consumer::partition_stream`](crate::Consumer::partition_stream) or
-/// [`GroupConsumer::partition_stream`](crate::GroupConsumer::partition_stream). It ends when the partition is revoked or lost, or
-/// has ended with an error.
+/// The records of one partition of a consumer; from
+/// [`Consumer::partition_stream`](crate::Consumer::partition_stream) or
+/// [`GroupConsumer::partition_stream`](crate::GroupConsumer::partition_stream). It ends when the partition is
+/// revoked or lost, or has ended with an error.
 ///
 /// If it is dropped, the consumer returns the partition's records again. In a group that includes the last
 /// record of this stream, unless it was marked or the next one was asked for.

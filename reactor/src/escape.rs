@@ -25,8 +25,8 @@ pub fn columns(text: &str) -> Cow<'_, str> {
     escape(text, |letter| !matches!(letter, '\n' | '\t') && is_special(letter))
 }
 
-/// Escapes the special characters that `serde_json` has left in its text, which then means the same. It escapes
-/// only those below the space, and the others can only be inside of strings.
+/// Escapes the special characters that `serde_json` has left in its text, which then means the same. It
+/// escapes only those below the space, and the others can only be inside of strings.
 pub fn json(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for letter in text.chars() {

@@ -107,7 +107,8 @@ pub struct ProduceArgs {
     /// Keys and values with this text become null, such as --null NULL
     #[arg(long, value_name = "TEXT")]
     null: Option<String>,
-    /// The input is from Windows: remove the CR of each CR LF, and a byte order mark, which are otherwise data
+    /// The input is from Windows: remove the CR of each CR LF, and a byte order mark, which are otherwise
+    /// data
     #[arg(long)]
     crlf: bool,
     /// Header for every record; may be given more than once
@@ -135,8 +136,8 @@ pub struct ProduceArgs {
     /// Earlier versions could write to the broker's own topics with this. Scripts may still name it.
     #[arg(long, hide = true)]
     internal: bool,
-    /// Print one line for each record: partition and offset, or `- refused`, `- unknown` or `- not sent`. With
-    /// `--ack none`, the offset is -1
+    /// Print one line for each record: partition and offset, or `- refused`, `- unknown` or `- not sent`.
+    /// With `--ack none`, the offset is -1
     #[arg(long)]
     print_acks: bool,
     #[command(flatten)]

@@ -74,7 +74,8 @@ async fn commit_ends(pool: &Arc<Pool>, member: &Membership, topic: &TopicMetadat
         (0..topic.partitions.len() as u32).map(|at| TopicPartition::new(Arc::clone(&name), at)).collect();
     let Some(committed) = settled_offsets(pool, member, &new).await? else { return Ok(()) };
     new.retain(|name| !committed.contains(name));
-    // If the group has begun in all earlier partitions, these were added later, and all their records are new.
+    // If the group has begun in all earlier partitions, these were added later, and all their records are
+    // new.
     let were_added =
         |first: &TopicPartition| first.partition > 0 && first.partition as usize == committed.len();
     if new.first().is_none_or(were_added) {

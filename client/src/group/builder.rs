@@ -37,7 +37,8 @@ impl GroupBuilder {
     }
 
     /// Also reads the topics whose whole names match this regular expression, such as `orders-.*`, except the
-    /// broker's own. The member finds new ones within ten seconds. The syntax is that of the crate `regex-lite`.
+    /// broker's own. The member finds new ones within ten seconds. The syntax is that of the crate
+    /// `regex-lite`.
     pub fn pattern(mut self, pattern: impl Into<String>) -> Self {
         self.pattern = Some(pattern.into());
         self
@@ -47,8 +48,9 @@ impl GroupBuilder {
     /// [`Position::Begin`].
     ///
     /// With [`Position::End`], [`build`](GroupBuilder::build) commits the present ends. So the group gets all
-    /// records that are sent after it. It reads added partitions from their first record. The same holds for later
-    /// topics, unless a member is built before the group's first commit there: that one commits their ends.
+    /// records that are sent after it. It reads added partitions from their first record. The same holds for
+    /// later topics, unless a member is built before the group's first commit there: that one commits their
+    /// ends.
     pub fn from(mut self, position: Position) -> Self {
         self.plan.from = position.into();
         self

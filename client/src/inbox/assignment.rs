@@ -200,8 +200,9 @@ impl Queues {
 
     // For the application.
 
-    /// The queue that a mark is for. None if `topic` is the name in a record of a deleted topic, because a new
-    /// one has other records at the same offsets. Records cannot have the id of their topic: programs build them.
+    /// The queue that a mark is for. None if `topic` is the name in a record of a deleted topic, because a
+    /// new one has other records at the same offsets. Records cannot have the id of their topic: programs
+    /// build them.
     pub fn to_mark(&self, topic: &str, partition: u32) -> Option<QueueId> {
         let id = self.find(topic, partition).ok()?;
         let former = self.assignment.former.get(&topic.as_ptr().addr());
