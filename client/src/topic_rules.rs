@@ -9,7 +9,7 @@ use ringlog_protocol::messages::TopicMetadata;
 use crate::platform::wall_clock_ms;
 use crate::record::Record;
 
-/// See the head of this file.
+/// What a topic demands of each record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TopicRules {
     needs_key: bool,

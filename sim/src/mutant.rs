@@ -23,7 +23,7 @@ pub enum Finder {
     Nodes,
     /// The same, but only runs with a cluster of several brokers.
     Clusters,
-    /// The same, but only runs with services.
+    /// Only runs whose plans have services.
     Services,
     /// The same, but only runs with this incident of a cluster.
     Incident(Incident),

@@ -68,7 +68,7 @@ impl Wire {
         Wire::greeted_with(address, &Hello::new("test", None))
     }
 
-    /// The same with this `Hello`.
+    /// A connection whose handshake has used this `Hello`.
     pub fn greeted_with(address: SocketAddr, hello: &Hello) -> Wire {
         let mut wire = Wire::connect(address);
         wire.send(&try_encode(Kind::Hello, 0, 0, 0, hello).expect("a hello fits"));
