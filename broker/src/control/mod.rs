@@ -28,6 +28,7 @@ pub mod log_entries;
 mod lost_log;
 mod members;
 mod next_level;
+mod no_room;
 pub mod operations;
 mod proposals;
 pub mod quorum;

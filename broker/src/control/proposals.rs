@@ -220,6 +220,9 @@ impl Quorum {
                 Err(AppendError::Full | AppendError::DiskFull) => {
                     // On a full disk, no checkpoint makes room in the journal.
                     let is_disk_full = self.parts.store.health() == Health::DiskFull;
+                    if is_disk_full {
+                        self.note_no_room();
+                    }
                     let limit = if is_disk_full { DISK_FULL_FOR } else { JOURNAL_FULL_FOR };
                     if timeout(limit, room).await.is_err() {
                         self.step(Event::Resign);
@@ -253,6 +256,7 @@ impl Quorum {
                 return Err(error);
             }
         };
+        self.lacks_room_since.set(None);
         let mut voters = None;
         for (offset, Proposal { command, answer, .. }) in (offset..).zip(taken) {
             self.pending.borrow_mut().insert(offset, answer);

@@ -101,6 +101,8 @@ pub struct Quorum {
     pub(super) moving: RefCell<BTreeSet<PartitionId>>,
     /// The topics whose replicas could not be created on this node, and why.
     pub(super) not_created: RefCell<BTreeMap<TopicId, String>>,
+    /// Since when the log has had no room on a full disk, or when that was last logged.
+    pub(super) lacks_room_since: Cell<Option<Instant>>,
     /// A replica could not be deleted on this node.
     pub(super) has_surplus: Cell<bool>,
 
@@ -165,10 +167,7 @@ impl Quorum {
         let mut ballot = parts.file.ballot();
         ballot.committed = newer(ballot.committed, first);
         let machine = Machine::new(parts.file.me(), ballot, end_of(&log), changes);
-        let founding = parts.file.founding().expect("a node starts when its cluster is founded");
-        let first_topic = ClusterFile::first_topic_id(RandomId::from_bits(founding.cluster));
-        let cluster =
-            Cluster { last_topic_id: first_topic - 1, voters: founding.voters, ..Cluster::default() };
+        let cluster = as_founded(&parts.file);
         let quorum = Rc::new_cyclic(|this| Quorum {
             this: this.clone(),
             file: RefCell::new(parts.file.clone()),
@@ -192,6 +191,7 @@ impl Quorum {
             rounds: Cell::default(),
             moving: RefCell::default(),
             not_created: RefCell::default(),
+            lacks_room_since: Cell::default(),
             has_surplus: Cell::new(false),
             log,
             proposals: RefCell::default(),
@@ -381,6 +381,7 @@ impl MetadataLog for Quorum {
     }
 
     fn appended(&self, batch: &[u8]) {
+        self.lacks_room_since.set(None);
         let epoch = end_of(&self.log).epoch;
         // A later snapshot says nothing new about the voters, and takes long to decode.
         let is_needed = self.lacks_snapshot.get() || !has_snapshot(batch);
@@ -400,6 +401,10 @@ impl MetadataLog for Quorum {
             }
         }
         self.log_changed();
+    }
+
+    fn lacks_room(&self) {
+        self.note_no_room();
     }
 
     fn log_changed(&self) {
@@ -485,6 +490,13 @@ impl MetadataLog for Quorum {
             _ => {}
         }
     }
+}
+
+/// The cluster before the first entry of the log.
+fn as_founded(file: &QuorumFile) -> Cluster {
+    let founding = file.founding().expect("a node starts when its cluster is founded");
+    let first_topic = ClusterFile::first_topic_id(RandomId::from_bits(founding.cluster));
+    Cluster { last_topic_id: first_topic - 1, voters: founding.voters, ..Cluster::default() }
 }
 
 fn end_of(log: &Log) -> LogEnd {

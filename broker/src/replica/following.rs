@@ -350,6 +350,9 @@ impl Replicas {
                 // The metadata log may come through the same connection, with the deletion of a topic.
                 Err(AppendError::Full | AppendError::DiskFull) if self.store.health() == Health::DiskFull => {
                     reached("follower waits for space");
+                    if let Some(log) = self.quorum_for(partition.id()) {
+                        log.lacks_room();
+                    }
                     replica.detach(now() + DISK_RETRY_AFTER);
                     self.watch(replica);
                     return false;

@@ -22,6 +22,8 @@ pub const METADATA_LANE: u32 = u32::MAX;
 pub trait MetadataLog {
     /// A batch of the leader was appended.
     fn appended(&self, batch: &[u8]);
+    /// A batch of the leader was not appended, because the disk is full.
+    fn lacks_room(&self);
     /// The log was cut, or more of it is on stable storage.
     fn log_changed(&self);
     /// The log is damaged. Returns whether it may be emptied, and copied from the leader. The other nodes

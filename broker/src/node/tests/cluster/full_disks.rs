@@ -129,23 +129,45 @@ fn delete_after_creations(mutant: Option<&'static str>) {
     });
 }
 
+/// Returns the voters, with their leader first.
+async fn begin_with_small_journals(machines: &Machines) -> [u32; 3] {
+    for node in 1..=NODES {
+        let mut config = config_of(node, begin_of(node));
+        (config.storage.journal_file_bytes, config.storage.journal_files) = (16 << 10, 2);
+        machines.start_as(node, config);
+    }
+    machines.create("orders", 1, "2").await;
+    machines.wait_until_sound("orders").await;
+    machines.voters().await
+}
+
+/// Fills a disk, and makes more changes than its journal has room for.
+async fn fill_metadata_log(machines: &Machines, full: u32, other: u32) {
+    machines.avoid(full);
+    machines.hosts[&full].disk().set_full(true);
+    for change in 0..20 {
+        machines.change(&ChangeCluster::Drain { node: other, on: change % 2 == 0 }).await;
+    }
+}
+
 #[test]
 fn a_leader_of_the_quorum_resigns_soon_when_its_journal_and_its_disk_are_full() {
     run(2, &[], async |machines| {
-        for node in 1..=NODES {
-            let mut config = config_of(node, begin_of(node));
-            (config.storage.journal_file_bytes, config.storage.journal_files) = (16 << 10, 2);
-            machines.start_as(node, config);
-        }
-        machines.create("orders", 1, "2").await;
-        machines.wait_until_sound("orders").await;
-        let [full, other, _] = machines.voters().await;
-        machines.avoid(full);
-        machines.hosts[&full].disk().set_full(true);
+        let [full, other, _] = begin_with_small_journals(machines).await;
         let begun = now();
-        for change in 0..20 {
-            machines.change(&ChangeCluster::Drain { node: other, on: change % 2 == 0 }).await;
-        }
+        fill_metadata_log(machines, full, other).await;
         assert!(now() - begun < Duration::from_secs(8), "{:?}", now() - begun);
+    });
+}
+
+#[test]
+fn a_node_whose_metadata_log_has_no_room_asks_for_space_and_then_catches_up() {
+    run(2, &["operator asked to free space"], async |machines| {
+        let [_, other, full] = begin_with_small_journals(machines).await;
+        fill_metadata_log(machines, full, other).await;
+        delete_topic(&mut connect(other).await, "orders").await;
+        sleep(Duration::from_secs(15)).await;
+        machines.hosts[&full].disk().set_full(false);
+        machines.wait_until_files_are_gone(full).await;
     });
 }
