@@ -349,6 +349,10 @@ impl Plan {
     }
 }
 
+/// On a full disk, the metadata log has an eighth of a journal file. With files of this size, that is enough
+/// for the commits of one start.
+pub const ROOMY_JOURNAL_FILE_BYTES: u64 = 1 << 20;
+
 /// With its key and headers, this value gives a batch of exactly the default limit.
 pub const LARGEST_VALUE: u64 = (1 << 20) - 200;
 

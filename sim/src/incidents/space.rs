@@ -10,6 +10,7 @@ use ringlog_reactor::{marks, now, sleep, spawn, timeout};
 use crate::broker::Started;
 use crate::machines::Scenario;
 use crate::members::{Members, all_started, end};
+use crate::plan::ROOMY_JOURNAL_FILE_BYTES;
 use crate::random::Rng;
 use crate::workloads::connect;
 
@@ -40,6 +41,8 @@ pub async fn full_start(members: &Members, is_full_early: bool, rng: &mut Rng) -
         let _ = end(node, rng).await;
         take_free_space(node);
     }
+    let may_need_operator = node.plan.sizes.journal_file_bytes < ROOMY_JOURNAL_FILE_BYTES;
+    let _operator = may_need_operator.then(|| spawn(free_space_when_asked(full.clone())));
     if is_alone {
         delete_ballast(&client).await?;
     }
@@ -57,8 +60,22 @@ pub async fn full_start(members: &Members, is_full_early: bool, rng: &mut Rng) -
             sleep(Duration::from_secs(1)).await;
         }
     }
-    full.iter().for_each(|node| node.broker.host().disk().set_faults(DiskFaults::default()));
+    free_space(&full);
     Ok(())
+}
+
+/// Does what the log of a broker says when its metadata log has used up its room.
+async fn free_space_when_asked(full: Vec<Rc<Scenario>>) {
+    let asked = || full[0].world.reached().get("operator asked to free space").copied();
+    let before = asked();
+    while asked() == before {
+        sleep(Duration::from_secs(1)).await;
+    }
+    free_space(&full);
+}
+
+fn free_space(full: &[Rc<Scenario>]) {
+    full.iter().for_each(|node| node.broker.host().disk().set_faults(DiskFaults::default()));
 }
 
 fn take_free_space(node: &Scenario) {

@@ -7,7 +7,7 @@ use ringlog_client::{Ack, Compression};
 
 use crate::plan::{
     ConsumerPlan, Death, DiskPlan, Incident, KilledStart, LARGEST_VALUE, LifePlan, NetworkPlan, NodePlan,
-    Plan, ProducerPlan, SicknessPlan, Sizes, TopicPlan,
+    Plan, ProducerPlan, ROOMY_JOURNAL_FILE_BYTES, SicknessPlan, Sizes, TopicPlan,
 };
 use crate::plans::small;
 use crate::plans::themes;
@@ -79,11 +79,10 @@ pub fn draw_bare(seed: u64, incident: Incident) -> Plan {
     plan
 }
 
-/// On a full disk, the metadata log has an eighth of a journal file. In the smallest files, that is less than
-/// the commits of one start.
+/// Brokers with full journals must start without the help of an operator.
 fn fit_journals(plan: &mut Plan) {
     if plan.incidents.contains(&Incident::FullJournals) {
-        (plan.sizes.journal_file_bytes, plan.sizes.journal_files) = (1 << 20, 2);
+        (plan.sizes.journal_file_bytes, plan.sizes.journal_files) = (ROOMY_JOURNAL_FILE_BYTES, 2);
     }
 }
 
