@@ -37,7 +37,7 @@ impl Tls {
     /// # Errors
     /// If the system has none.
     pub fn system() -> Result<Tls, TlsError> {
-        let trusted = Authorities::of_system()?;
+        let trusted = Authorities::of_system(|why| tracing::warn!("{why}"))?;
         Ok(Tls { connector: Connector::new(&trusted, None), trusted })
     }
 

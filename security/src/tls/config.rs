@@ -33,9 +33,10 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(default_provider())
 }
 
-/// Editors add a byte order mark, and YAML files indent.
+/// Editors add a byte order mark, YAML files indent, and `cat` joins files without a last line feed.
 fn clean(pem: &[u8]) -> String {
-    let text = String::from_utf8_lossy(pem).replace('\u{feff}', "");
+    let text =
+        String::from_utf8_lossy(pem).replace('\u{feff}', "").replace("----------BEGIN", "-----\n-----BEGIN");
     text.lines().flat_map(|line| [line.trim(), "\n"]).collect()
 }
 
@@ -68,7 +69,7 @@ impl Identity {
         match CertifiedKey::from_der(chain, key, &provider()) {
             Ok(both) => Ok(Identity(Arc::new(both))),
             Err(rustls::Error::General(_)) => Err(TlsError(
-                "the key must be RSA with 2048 to 4096 bits, ECDSA with P-256 or P-384, or Ed25519".into(),
+                "the key must be RSA with 2048 to 4096 bits, ECDSA with P-256 or P-384, or Ed25519; an EC key needs its public part, which keytool leaves out: `openssl ec -in FILE` adds it".into(),
             )),
             Err(rustls::Error::InvalidCertificate(_)) => Err(TlsError(
                 "the certificate is not X.509 version 3; sign it with an extension, such as subjectAltName"
@@ -126,12 +127,24 @@ impl Authorities {
         }
     }
 
-    /// Those of the operating system, or those that `SSL_CERT_FILE` or `SSL_CERT_DIR` names.
+    /// Those of the operating system, or those that `SSL_CERT_FILE` or `SSL_CERT_DIR` names. `warn` is called
+    /// if that file cannot be used.
     ///
     /// # Errors
     /// If none can be used.
-    pub fn of_system() -> Result<Authorities, TlsError> {
-        let found = rustls_native_certs::load_native_certs();
+    pub fn of_system(warn: impl FnOnce(String)) -> Result<Authorities, TlsError> {
+        let mut found = rustls_native_certs::load_native_certs();
+        // That crate passes over a file with a byte order mark, and over an empty one.
+        if let Some(path) = std::env::var_os("SSL_CERT_FILE") {
+            let file = std::fs::read(&path).map_err(|error| TlsError(error.to_string()));
+            match file.and_then(|file| certificates(&file)) {
+                Ok(mut named) => {
+                    named.retain(|one| !found.certs.contains(one));
+                    found.certs.append(&mut named);
+                }
+                Err(error) => warn(format!("SSL_CERT_FILE is ignored: {}: {error}", path.display())),
+            }
+        }
         Authorities::of(found.certs).map_err(|_| {
             let cause = found.errors.first().map(|error| format!(" ({error})")).unwrap_or_default();
             TlsError(format!(

@@ -56,6 +56,12 @@ fn files_are_read_as_editors_save_them_and_a_key_must_fit() {
 }
 
 #[test]
+fn files_that_were_joined_without_a_line_feed_have_all_their_certificates() {
+    let joined = ["one", "other"].map(|name| Authority::new(name).pem().trim_end().to_owned()).concat();
+    assert_eq!(Authorities::from_pem(joined.as_bytes()).unwrap().certificates().count(), 2);
+}
+
+#[test]
 fn fuzz_tls_records() {
     let (authority, random) = (Authority::new("ca"), &mut Random::new(1));
     let acceptor = Acceptor::new(&identity(&authority.issue("a", &["broker"])), None);
