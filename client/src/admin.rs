@@ -13,6 +13,7 @@ use crate::cluster::{ChangeCluster, ClusterInfo, GroupMember, ReplicaState};
 use crate::command::{Command, CommandSender, Sought};
 use crate::error::{AdminError, ErrorCode};
 use crate::limits::NEXT_LEADER_WITHIN;
+use crate::name::check_name;
 use crate::platform::marks::mutant;
 use crate::position::Position;
 use crate::restart::{NodeRestart, Unseen};
@@ -225,6 +226,7 @@ impl Admin {
     }
 
     async fn ask_group(&self, name: &str, action: GroupAction) -> Result<GroupReply, AdminError> {
+        check_name("the name of a group", name)?;
         let ask = GroupRequest { group: name.to_owned(), action };
         self.commands.request(|reply| Command::Group { ask, patience: NEXT_LEADER_WITHIN, reply }).await
     }

@@ -2,27 +2,48 @@
 //! `is_retryable` says whether to try again. All of them are cheap to clone, because one failure can end many
 //! deliveries.
 
+use std::fmt::Display;
 use std::sync::Arc;
 
+use ringlog_protocol::TopicName;
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use thiserror::Error;
 
 pub use crate::error_code::ErrorCode;
 use crate::event::TopicPartition;
 
-/// An error that the broker returned.
+/// How the message of a refusal begins if no broker has sent it. A field for that would break programs that
+/// name all fields.
+const BY_CLIENT: &str = "the client refused: ";
+
+/// An error that the broker returned, or one that the client gives without asking it.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("the broker refused: {message} ({code})")]
+#[error("{}{message} ({code})", if self.is_by_client() { "" } else { "the broker refused: " })]
 pub struct Refusal {
     /// The kind of error; see `docs/wire.md` for the list.
     pub code: ErrorCode,
     /// True when the same request may succeed later.
     pub retryable: bool,
-    /// The broker's message for people.
+    /// The message for people.
     pub message: Arc<str>,
 }
 
 impl Refusal {
+    /// A refusal that no broker has sent. The same request would be refused again.
+    pub(crate) fn by_client(code: ErrorCode, reason: impl Display) -> Refusal {
+        Refusal { code, retryable: false, message: format!("{BY_CLIENT}{reason}").into() }
+    }
+
+    fn is_by_client(&self) -> bool {
+        self.message.starts_with(BY_CLIENT)
+    }
+
+    /// To a broker, a negative offset of a group means that the group has none.
+    pub(crate) fn of_negative_offset(topic: &str, partition: u32, offset: i64) -> Refusal {
+        let reason = format!("the offset {offset} for topic `{topic}`, partition {partition}, is negative");
+        Refusal::by_client(ErrorCode::OffsetOutOfRange, reason)
+    }
+
     /// True if the same request may succeed later.
     pub fn is_retryable(&self) -> bool {
         self.retryable
@@ -119,7 +140,7 @@ pub enum ConnectError {
     },
     /// The broker refused the handshake, for example because client and broker have no protocol version in
     /// common.
-    #[error("the broker at {address} refused the connection: {refusal}")]
+    #[error("{}: {refusal}", refuser(address, refusal))]
     Refused {
         /// The address that was tried.
         address: Arc<str>,
@@ -150,6 +171,13 @@ fn not_a_broker(address: &str, reason: &str) -> String {
     match reason.strip_prefix(TLS_FAILED) {
         Some(reason) => format!("no TLS connection with {address}: {reason}"),
         None => format!("{address} does not speak Ringlog's protocol: {reason}"),
+    }
+}
+
+fn refuser(address: &str, refusal: &Refusal) -> String {
+    match refusal.is_by_client() {
+        true => format!("no connection to {address}"),
+        false => format!("the broker at {address} refused the connection"),
     }
 }
 
@@ -189,7 +217,7 @@ pub enum AdminError {
     #[error(transparent)]
     Connect(#[from] ConnectError),
     /// There is no such topic.
-    #[error("there is no topic `{topic}`; create it with `ringlog topic create {topic}`")]
+    #[error("{}", no_topic(topic))]
     UnknownTopic {
         /// The topic's name.
         topic: Arc<str>,
@@ -240,6 +268,13 @@ impl AdminError {
     }
 }
 
+fn no_topic(topic: &str) -> String {
+    match TopicName::check(topic) {
+        Ok(()) => format!("there is no topic `{topic}`; create it with `ringlog topic create {topic}`"),
+        Err(error) => format!("there is no topic `{}`: {error}", topic.escape_debug()),
+    }
+}
+
 /// A producer or consumer could not be created.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum OpenError {
@@ -247,7 +282,7 @@ pub enum OpenError {
     #[error(transparent)]
     Connect(#[from] ConnectError),
     /// There is no such topic.
-    #[error("there is no topic `{topic}`; create it with `ringlog topic create {topic}`")]
+    #[error("{}", no_topic(topic))]
     UnknownTopic {
         /// The topic's name.
         topic: Arc<str>,
@@ -540,7 +575,8 @@ pub enum TransactionError {
     #[error(transparent)]
     Send(#[from] SendError),
     /// The broker could not be asked, or has refused. With the code
-    /// [`FencedProducer`](ErrorCode::FencedProducer), another process uses the id.
+    /// [`FencedProducer`](ErrorCode::FencedProducer), another process uses the id, unless the error is
+    /// retryable: then the transaction has outlasted its time-out, and is aborted.
     #[error(transparent)]
     Admin(#[from] AdminError),
 }

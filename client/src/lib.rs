@@ -65,6 +65,7 @@ mod inbox;
 mod kept;
 mod limits;
 mod membership;
+mod name;
 mod pace;
 mod partition_stream;
 mod plan;

@@ -13,6 +13,9 @@ use crate::record::{ConsumedRecord, Header};
 pub(crate) const MAX_ENDPOINTS: usize = 1024;
 /// The longest client id, in bytes; the `Hello` message has a limit of its own.
 pub(crate) const MAX_CLIENT_ID_BYTES: usize = 256;
+/// The longest name of a group, an instance or a transaction, in bytes: the longest string of Kafka's
+/// formats.
+pub(crate) const MAX_NAME_BYTES: usize = i16::MAX as usize;
 /// The largest file with certificates, a password or a token.
 #[cfg(feature = "tls")]
 pub(crate) const MAX_CREDENTIAL_FILE_BYTES: usize = 4 << 20;

@@ -187,6 +187,9 @@ impl ProducerBuilder {
             return bad("buffer_bytes", "must be at least 1".into());
         }
         let ProducerSettings { linger, delivery_timeout, .. } = &self.settings;
+        if delivery_timeout.is_zero() {
+            return bad("delivery_timeout", "must be more than zero".into());
+        }
         if linger >= delivery_timeout {
             return bad(
                 "linger",

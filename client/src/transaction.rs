@@ -13,6 +13,7 @@ use crate::delivery::Delivery;
 use crate::error::{AdminError, ErrorCode, Refusal, TransactionError};
 use crate::group::{GroupConsumer, Rewind};
 use crate::identity::{Identity, OpenTransaction};
+use crate::name::check_name;
 use crate::producer::{Producer, ProducerBuilder};
 use crate::record::Record;
 
@@ -79,6 +80,7 @@ impl TransactionBuilder {
     /// If it is dropped, the id may have been taken over. Build again.
     pub async fn build(self) -> Result<Transaction, AdminError> {
         let Self { commands, id, timeout, batching } = self;
+        check_name("a transactional id", &id)?;
         let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
         let stamp = transact(&commands, &id, TransactionAction::Begin { timeout_ms }).await?;
         Ok(Transaction {
@@ -226,8 +228,8 @@ impl Transaction {
         }
         committed?;
         self.ending = None;
-        let message = "the transaction is committed, by an earlier call of `commit`; do not repeat it".into();
-        Err(Refusal { code: ErrorCode::InvalidTransaction, retryable: false, message }.into())
+        let reason = "the transaction is committed, by an earlier call of `commit`; do not repeat it";
+        Err(Refusal::by_client(ErrorCode::InvalidTransaction, reason).into())
     }
 
     async fn give_up(&mut self) -> Result<(), AdminError> {

@@ -282,7 +282,7 @@ impl Connection {
         self.session
             .lock()
             .request(now(), kind, handle, body, Some(Token::Asker(token)))
-            .map_err(|error| RequestError::Invalid(error.to_string().into()))?;
+            .map_err(|error| RequestError::Refused(Refusal::by_client(ErrorCode::InvalidConfig, error)))?;
         self.output.notify_all();
         answer.recv_async().await.unwrap_or(Err(RequestError::Lost { sent: true }))
     }

@@ -98,7 +98,10 @@ async fn exchange(connection: &Connection, method: &Method) -> Result<u64, Reque
     };
     match method {
         Method::Token(newest) => {
-            let token = (newest.0)().map_err(|error| failed(format!("the client has no token: {error}")))?;
+            let token = (newest.0)().map_err(|error| {
+                let reason = format!("it has no token: {error}");
+                RequestError::Refused(Refusal::by_client(ErrorCode::AUTHENTICATION_FAILED, reason))
+            })?;
             Ok(send(Mechanism::OauthBearer, single::bearer(token.trim())).await?.lifetime_ms)
         }
         Method::Scram { hash, user, password } => {

@@ -253,9 +253,8 @@ impl Engine {
         let (known, broker_limit) = match limit {
             None => finding.await?,
             Some(limit) => self.runtime.timeout(limit, finding).await.unwrap_or_else(|_| {
-                let message =
-                    format!("no broker has described topic `{topic}` within the delivery time-out").into();
-                Err(Refusal { code: ErrorCode::NotLeader, retryable: true, message }.into())
+                let reason = format!("no broker has described topic `{topic}` within the delivery time-out");
+                Err(Refusal { retryable: true, ..Refusal::by_client(ErrorCode::NotLeader, reason) }.into())
             })?,
         };
         let max_batch_bytes = broker_limit.min(topic_rules::max_batch_bytes(&known));
@@ -297,11 +296,9 @@ impl Engine {
     ) -> Result<(Endpoint<Inbox>, Joined), AdminError> {
         let joined = members::enter(&self.pool, plan).await?;
         let entry = ConsumerEntry { inbox: Arc::clone(&joined.0.inbox), next: None };
-        let endpoint = self.register_consumer(entry, commands).map_err(|error| Refusal {
-            code: ErrorCode::Overloaded,
-            retryable: false,
-            message: error.to_string().into(),
-        })?;
+        let endpoint = self
+            .register_consumer(entry, commands)
+            .map_err(|error| Refusal::by_client(ErrorCode::Overloaded, error))?;
         Ok((endpoint, joined))
     }
 

@@ -10,6 +10,7 @@ use super::consumer::GroupConsumer;
 use crate::command::{Command, CommandSender};
 use crate::error::{AdminError, ErrorCode, Refusal};
 use crate::inbox::Commits;
+use crate::name::check_name;
 use crate::plan::{MemberPlan, OffsetReset};
 use crate::position::Position;
 use crate::reader::Reader;
@@ -145,15 +146,15 @@ impl GroupBuilder {
     ///
     /// # Errors
     /// With the code [`InvalidTopicName`](ErrorCode::InvalidTopicName) if there is no topic and no pattern,
-    /// or one of them is not valid. With [`Position::End`], also if a partition without an offset has no
-    /// leader for ten seconds.
+    /// or one of them is not valid. With [`InvalidConfig`](ErrorCode::InvalidConfig) if the name of the group
+    /// or of the instance is empty or too long. With [`Position::End`], also if a partition without an offset
+    /// has no leader for ten seconds.
     pub async fn build(self) -> Result<GroupConsumer, AdminError> {
         let Self { commands, mut plan, pattern, reset } = self;
-        plan.pattern = check_names(&plan.topics, pattern).map_err(|message| Refusal {
-            code: ErrorCode::InvalidTopicName,
-            retryable: false,
-            message: message.into(),
-        })?;
+        plan.pattern = check_topics(&plan.topics, pattern)
+            .map_err(|reason| Refusal::by_client(ErrorCode::InvalidTopicName, reason))?;
+        check_name("the name of a group", &plan.group)?;
+        plan.instance.iter().try_for_each(|instance| check_name("an instance id", instance))?;
         let is_from_end = plan.from == Position::End.into();
         plan.reset = reset.unwrap_or(if is_from_end { OffsetReset::Latest } else { OffsetReset::Earliest });
         let own = commands.clone();
@@ -164,7 +165,7 @@ impl GroupBuilder {
 }
 
 /// Refuses what no topic can ever match. Returns the compiled pattern.
-fn check_names(topics: &[String], pattern: Option<String>) -> Result<Option<Regex>, String> {
+fn check_topics(topics: &[String], pattern: Option<String>) -> Result<Option<Regex>, String> {
     for topic in topics {
         TopicName::check(topic).map_err(|error| {
             format!(

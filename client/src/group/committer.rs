@@ -69,9 +69,7 @@ impl Committer {
         if let Some((TopicPartition { topic, partition }, offset)) =
             given.iter().find(|(_, offset)| *offset < 0)
         {
-            let message =
-                format!("the offset {offset} for topic `{topic}`, partition {partition}, is negative").into();
-            return Err(Refusal { code: ErrorCode::OffsetOutOfRange, retryable: false, message }.into());
+            return Err(Refusal::of_negative_offset(topic, *partition, *offset).into());
         }
         let snapshot = self.member.inbox.with(|queues| queues.snapshot_of(&given));
         let has_all = snapshot.offsets.len() == given.len();
@@ -85,8 +83,8 @@ impl Committer {
 
     pub(super) async fn send(&self, commit: Commit) -> Result<bool, AdminError> {
         if self.member.inbox.with(|queues| queues.has_ended()) {
-            let message = "the member has left its group, and commits nothing more".into();
-            return Err(Refusal { code: ErrorCode::UnknownMember, retryable: false, message }.into());
+            let reason = "the member has left its group, and commits nothing more";
+            return Err(Refusal::by_client(ErrorCode::UnknownMember, reason).into());
         }
         if commit.snapshot.offsets.is_empty() {
             return Ok(true);

@@ -11,7 +11,7 @@ use futures_core::Stream;
 
 use super::committer::Committer;
 use crate::command::Command;
-use crate::error::{AdminError, ConsumeError, GroupError, PartitionError};
+use crate::error::{AdminError, ConsumeError, GroupError, PartitionError, Refusal};
 use crate::event::{ConsumerEvent, TopicPartition};
 use crate::inbox::Interruption;
 use crate::limits::MEMBER_CLOSED_WITHIN;
@@ -140,6 +140,9 @@ impl GroupConsumer {
     ///
     /// Cancel safe: the position is unchanged.
     pub async fn seek(&mut self, topic: &str, partition: u32, to: Position) -> Result<(), PartitionError> {
+        if let Position::Offset(offset @ ..0) = to {
+            return Err(AdminError::from(Refusal::of_negative_offset(topic, partition, offset)).into());
+        }
         self.reader.seek(topic, partition, to).await
     }
 

@@ -2,6 +2,7 @@
 
 mod cancelled;
 mod commits;
+mod messages;
 mod other_suites;
 mod plain;
 mod rebalances;
