@@ -68,8 +68,9 @@ pub(crate) const UNKNOWN_END_COVERS: Duration = Duration::from_secs(300);
 pub(crate) const DEFAULT_COMMIT_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a revoked partition waits for the marks of its records.
 pub(crate) const MARKS_AWAITED_FOR: Duration = Duration::from_secs(10);
-/// How long a member waits before it reads a partition again that has failed.
-pub(crate) const FAILED_PARTITION_PAUSE: Duration = Duration::from_secs(2);
+/// How long a member waits before it tries again what has failed for the application: a partition, or a
+/// heartbeat.
+pub(crate) const LASTING_ERROR_PAUSE: Duration = Duration::from_secs(2);
 /// How long a member takes at most to commit and leave in `close`.
 pub(crate) const MEMBER_CLOSED_WITHIN: Duration = Duration::from_secs(10);
 

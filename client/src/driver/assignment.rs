@@ -15,7 +15,7 @@ use super::subscription::Source;
 use crate::error::AdminError;
 use crate::event::TopicPartition;
 use crate::inbox::Queues;
-use crate::limits::{FAILED_PARTITION_PAUSE, NEXT_LEADER_WITHIN, TOPIC_KNOWN_WITHIN};
+use crate::limits::{LASTING_ERROR_PAUSE, NEXT_LEADER_WITHIN, TOPIC_KNOWN_WITHIN};
 use crate::membership::{Membership, is_lasting};
 use crate::platform::marks::mutant;
 use crate::platform::now;
@@ -102,7 +102,7 @@ pub(super) async fn place(pool: &Arc<Pool>, member: &Membership) {
             }
             Err(error) if is_lasting(&error) || mutant("outage-ends-member") => {
                 member.inbox.with(|queues| queues.refused(error));
-                pool.runtime.sleep(FAILED_PARTITION_PAUSE).await;
+                pool.runtime.sleep(LASTING_ERROR_PAUSE).await;
             }
             Err(_) => pool.runtime.sleep(backoff.next_pause()).await,
         }

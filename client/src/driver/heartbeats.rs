@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use super::coordinators::ask_group;
 use super::pool::Pool;
-use crate::error::AdminError;
-use crate::limits::{BACKOFF_MAX, NEXT_LEADER_WITHIN};
-use crate::membership::Membership;
+use crate::error::{AdminError, ErrorCode};
+use crate::limits::{BACKOFF_MAX, LASTING_ERROR_PAUSE, NEXT_LEADER_WITHIN};
+use crate::membership::{Membership, is_lasting};
 
 /// Joins a group, and sends heartbeats until the member leaves.
 pub(crate) async fn join(pool: &Arc<Pool>, member: &Arc<Membership>) -> Result<(), AdminError> {
@@ -30,12 +30,21 @@ async fn attend(pool: Arc<Pool>, member: Arc<Membership>, mut pause: Duration) {
         }
         pause = match sent {
             Ok(pause) => pause,
-            Err(_) => {
+            Err(error) => {
                 pool.runtime.sleep(BACKOFF_MAX).await;
-                Duration::ZERO
+                // The application gets each lasting error, except the one after which the member joins again.
+                if is_lasting(&error) && !is_unknown(&error) {
+                    LASTING_ERROR_PAUSE - BACKOFF_MAX
+                } else {
+                    Duration::ZERO
+                }
             }
         };
     }
+}
+
+fn is_unknown(error: &AdminError) -> bool {
+    matches!(error, AdminError::Refused(refusal) if refusal.code == ErrorCode::UnknownMember)
 }
 
 /// Sends one heartbeat. Returns when the next one is due.

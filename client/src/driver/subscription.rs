@@ -28,7 +28,7 @@ use super::pool::Pool;
 use crate::error::{AdminError, ConnectError, ConsumeError, ErrorCode, Refusal};
 use crate::event::TopicPartition;
 use crate::inbox::{Inbox, Pushed, QueueId, Received, Round, Start};
-use crate::limits::{FAILED_PARTITION_PAUSE, NEXT_LEADER_WITHIN, TURN_BYTES, TURN_WITHIN};
+use crate::limits::{LASTING_ERROR_PAUSE, NEXT_LEADER_WITHIN, TURN_BYTES, TURN_WITHIN};
 use crate::plan::OffsetReset;
 use crate::platform::marks::{mutant, reached};
 use crate::platform::{Instant, now};
@@ -168,7 +168,7 @@ impl Source {
                 Start::At { round, position, is_retry } => {
                     last = Some(round);
                     if is_retry {
-                        let _ = pool.runtime.timeout(FAILED_PARTITION_PAUSE, later).await;
+                        let _ = pool.runtime.timeout(LASTING_ERROR_PAUSE, later).await;
                     }
                     // A queue that waits has a small task.
                     Box::pin(Subscription::new(&self, round, position, &changed).run(&pool)).await;

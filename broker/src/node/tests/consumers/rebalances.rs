@@ -95,7 +95,11 @@ fn a_static_member_keeps_its_partitions_over_a_restart_and_replaces_its_double()
         assert!(
             matches!(&fenced, Err(ringlog_client::GroupError::Admin(error)) if has_code(error, ErrorCode::GroupInUse))
         );
-        sleep(Duration::from_secs(60)).await;
+        let begun = now();
+        for _ in 0..30 {
+            second.next().await.unwrap_err();
+        }
+        assert_eq!((now() - begun).as_secs(), 60, "it tries again every two seconds");
         drop(second);
         assert_eq!((third.assignment(), other.assignment()), (own, others));
         drop(third);
