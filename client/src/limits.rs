@@ -66,6 +66,8 @@ pub(crate) const UNKNOWN_END_COVERS: Duration = Duration::from_secs(300);
 
 /// How often a member of a group commits what is processed.
 pub(crate) const DEFAULT_COMMIT_INTERVAL: Duration = Duration::from_secs(5);
+/// How long new partitions of a member wait for the commit of their starts.
+pub(crate) const STARTS_COMMITTED_WITHIN: Duration = Duration::from_secs(2);
 /// How long a revoked partition waits for the marks of its records.
 pub(crate) const MARKS_AWAITED_FOR: Duration = Duration::from_secs(10);
 /// How long a member waits before it tries again what has failed for the application: a partition, or a

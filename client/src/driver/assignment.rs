@@ -1,21 +1,20 @@
 //! Makes the partitions in a member's inbox follow those that its group gives it. All of this goes on whether
 //! or not the application waits for a record.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ringlog_protocol::messages::{GroupAction, GroupOffset, GroupReply, Position};
+use ringlog_protocol::messages::Position;
 
 use super::backoff::Backoff;
-use super::commits::commit_processed;
-use super::coordinators::ask_group;
+use super::commits::{commit_processed, committed};
+use super::group_starts::commit_beginnings;
 use super::pool::Pool;
 use super::subscription::Source;
-use crate::error::AdminError;
 use crate::event::TopicPartition;
 use crate::inbox::Queues;
-use crate::limits::{LASTING_ERROR_PAUSE, NEXT_LEADER_WITHIN, TOPIC_KNOWN_WITHIN};
+use crate::limits::{LASTING_ERROR_PAUSE, NEXT_LEADER_WITHIN, STARTS_COMMITTED_WITHIN, TOPIC_KNOWN_WITHIN};
 use crate::membership::{Membership, is_lasting};
 use crate::platform::marks::mutant;
 use crate::platform::now;
@@ -93,6 +92,13 @@ pub(super) async fn place(pool: &Arc<Pool>, member: &Membership) {
                 // The ends of the partitions were committed when the member joined, so others are new.
                 let is_new = member.plan.from == Position::End && !mutant("end-looked-up-late");
                 let first = if is_new { Position::Begin } else { member.plan.from };
+                let new = unplaced.iter().filter(|(_, name)| is_new && !offsets.contains_key(name));
+                let topics: BTreeSet<String> = new.map(|(_, name)| name.topic.to_string()).collect();
+                if !topics.is_empty() {
+                    let committing = commit_beginnings(pool, member, Vec::from_iter(topics));
+                    // After a failure, the first commit of the member has the same effect.
+                    let _ = pool.runtime.timeout(STARTS_COMMITTED_WITHIN, committing).await;
+                }
                 member.inbox.with(|queues| {
                     for (round, name) in unplaced {
                         let offset = offsets.get(&name).copied();
@@ -107,21 +113,4 @@ pub(super) async fn place(pool: &Arc<Pool>, member: &Membership) {
             Err(_) => pool.runtime.sleep(backoff.next_pause()).await,
         }
     }
-}
-
-/// The offsets that the group has committed, of those partitions that have one.
-pub(super) async fn committed(
-    pool: &Arc<Pool>,
-    member: &Membership,
-    wanted: impl Iterator<Item = &TopicPartition>,
-    patience: Duration,
-) -> Result<BTreeMap<TopicPartition, i64>, AdminError> {
-    let mut partitions: BTreeMap<String, Vec<u32>> = BTreeMap::new();
-    wanted.for_each(|name| partitions.entry(name.topic.to_string()).or_default().push(name.partition));
-    let request = member.request(GroupAction::Offsets { partitions: partitions.into_iter().collect() });
-    let GroupReply::Offsets { offsets } = ask_group(pool, &request, patience, || true).await? else {
-        return Err(AdminError::BadAnswer { reason: "it has no offsets".into() });
-    };
-    let by_name = |one: GroupOffset| (TopicPartition::new(one.topic, one.partition), one.offset);
-    Ok(offsets.into_iter().map(by_name).collect())
 }

@@ -1,17 +1,19 @@
-//! Stores the offsets of the members of groups.
+//! Stores and reads the offsets of the members of groups.
 //!
 //! Invariant: a member sends one commit at a time, and only with offsets of partitions that it still has. So
 //! a late commit never replaces a later one, of this member or of another. Tested by
 //! `no_record_is_lost_or_doubled_whichever_future_of_a_member_is_dropped`.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ringlog_protocol::messages::{GroupAction, GroupOffset, MemberRequest, TransactionReply};
+use ringlog_protocol::messages::{GroupAction, GroupOffset, GroupReply, MemberRequest, TransactionReply};
 
 use super::coordinators::ask_group;
 use super::pool::Pool;
 use crate::error::{AdminError, ErrorCode};
+use crate::event::TopicPartition;
 use crate::inbox::{Offset, QueueId};
 use crate::limits::{BACKOFF_MAX, NEXT_LEADER_WITHIN};
 use crate::membership::{Commit, Membership};
@@ -86,6 +88,23 @@ pub(super) async fn commit_regularly(pool: &Arc<Pool>, member: &Membership) {
         }
         is_failing = stored.is_err();
     }
+}
+
+/// The offsets that the group has committed, of those partitions that have one.
+pub(super) async fn committed(
+    pool: &Arc<Pool>,
+    member: &Membership,
+    wanted: impl Iterator<Item = &TopicPartition>,
+    patience: Duration,
+) -> Result<BTreeMap<TopicPartition, i64>, AdminError> {
+    let mut partitions: BTreeMap<String, Vec<u32>> = BTreeMap::new();
+    wanted.for_each(|name| partitions.entry(name.topic.to_string()).or_default().push(name.partition));
+    let request = member.request(GroupAction::Offsets { partitions: partitions.into_iter().collect() });
+    let GroupReply::Offsets { offsets } = ask_group(pool, &request, patience, || true).await? else {
+        return Err(AdminError::BadAnswer { reason: "it has no offsets".into() });
+    };
+    let by_name = |one: GroupOffset| (TopicPartition::new(one.topic, one.partition), one.offset);
+    Ok(offsets.into_iter().map(by_name).collect())
 }
 
 /// A broker that hangs would take longer than `patience`. The last try gets the time to say why it fails.

@@ -1,26 +1,18 @@
 //! Members of groups join, run their tasks, and leave.
-//!
-//! Invariant: a member that starts at the end has committed an offset for each partition of its topics before
-//! the application gets it. So that start holds for whichever member reads the partition, and after a rewind.
-//! Tested by `a_new_group_gets_every_record_that_is_acknowledged_after_its_build`.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use futures_util::future::{join, join4, select};
-use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use ringlog_protocol::internal_topics::is_internal;
-use ringlog_protocol::messages::{GroupAction, GroupOffset, MemberRequest, Position, TopicMetadata};
+use ringlog_protocol::messages::{Position, TopicMetadata};
 
 use super::commits::{commit_processed, commit_regularly};
-use super::coordinators::ask_group;
 use super::pool::Pool;
-use super::{assignment, control, heartbeats};
-use crate::command::Sought;
-use crate::error::{AdminError, ErrorCode};
-use crate::event::TopicPartition;
-use crate::limits::{NEXT_LEADER_WITHIN, OFFSETS_ASKED_AT_ONCE, TOPICS_CHECKED_EVERY};
+use super::{assignment, group_starts, heartbeats};
+use crate::error::AdminError;
+use crate::limits::TOPICS_CHECKED_EVERY;
 use crate::membership::{Joined, Membership};
 use crate::plan::MemberPlan;
 use crate::platform::marks::mutant;
@@ -37,9 +29,7 @@ pub(super) async fn enter(pool: &Arc<Pool>, plan: MemberPlan) -> Result<Joined, 
         warn_of_missing(&member, found);
     }
     if member.plan.from == Position::End && !mutant("end-looked-up-late") {
-        for topic in found? {
-            commit_ends(pool, &member, &topic).await?;
-        }
+        group_starts::commit_ends(pool, &member, &found?).await?;
     }
     pool.runtime.spawn(work(Arc::clone(pool), member));
     Ok(joined)
@@ -64,66 +54,6 @@ fn warn_of_missing(member: &Membership, found: &[TopicMetadata]) {
     }
     if let Some(pattern) = member.plan.pattern.as_ref().filter(|_| topics.is_empty()) {
         tracing::warn!(group, %pattern, "no topic matches; the member reads those that are created later");
-    }
-}
-
-/// Commits the end of each partition of a topic in which the group has no offset, except added ones.
-async fn commit_ends(pool: &Arc<Pool>, member: &Membership, topic: &TopicMetadata) -> Result<(), AdminError> {
-    let name: Arc<str> = topic.name.as_str().into();
-    let mut new: Vec<_> =
-        (0..topic.partitions.len() as u32).map(|at| TopicPartition::new(Arc::clone(&name), at)).collect();
-    let Some(committed) = settled_offsets(pool, member, &new).await? else { return Ok(()) };
-    new.retain(|name| !committed.contains(name));
-    // If the group has begun in all earlier partitions, these were added later, and all their records are
-    // new.
-    let were_added =
-        |first: &TopicPartition| first.partition > 0 && first.partition as usize == committed.len();
-    if new.first().is_none_or(were_added) {
-        return Ok(());
-    }
-    let end_of = |name: TopicPartition| async move {
-        let at = Sought { position: Position::End, is_committed: member.plan.reading.committed };
-        let (_, end) = control::offsets(pool, &name.topic, name.partition, at, NEXT_LEADER_WITHIN).await?;
-        Ok::<_, AdminError>(GroupOffset {
-            topic: name.topic.to_string(),
-            partition: name.partition,
-            offset: end.offset,
-        })
-    };
-    let mut ends: Vec<_> =
-        stream::iter(new.clone()).map(end_of).buffered(OFFSETS_ASKED_AT_ONCE).try_collect().await?;
-    // Another new member may have committed earlier ends meanwhile. Only newer brokers check that themselves.
-    let Some(committed) = settled_offsets(pool, member, &new).await? else { return Ok(()) };
-    ends.retain(|end| !committed.contains(&TopicPartition::new(Arc::clone(&name), end.partition)));
-    let until = now() + NEXT_LEADER_WITHIN;
-    loop {
-        let (id, epoch) = member.id();
-        let action = GroupAction::Commit { member: id, epoch, offsets: ends.clone() };
-        let request =
-            MemberRequest { is_first: true, topic_ids: vec![topic.id; ends.len()], ..member.request(action) };
-        match ask_group(pool, &request, NEXT_LEADER_WITHIN, || true).await {
-            Err(AdminError::Refused(refusal))
-                if refusal.code == ErrorCode::UnknownMember && now() < until =>
-            {
-                member.beat_now().await
-            }
-            // The member cannot read the topic either, and says so then.
-            Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::NOT_AUTHORIZED => return Ok(()),
-            stored => return stored.map(drop),
-        }
-    }
-}
-
-/// Those of these partitions that have an offset. `None` if members keep committing: then the group has
-/// begun in this topic long ago.
-async fn settled_offsets(
-    pool: &Arc<Pool>,
-    member: &Membership,
-    wanted: &[TopicPartition],
-) -> Result<Option<BTreeSet<TopicPartition>>, AdminError> {
-    match assignment::committed(pool, member, wanted.iter(), NEXT_LEADER_WITHIN).await {
-        Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::UnstableOffsets => Ok(None),
-        found => Ok(Some(found?.into_keys().collect())),
     }
 }
 

@@ -20,6 +20,7 @@ mod consumers;
 mod control;
 mod coordinators;
 mod current;
+mod group_starts;
 mod growth;
 mod heartbeats;
 mod known_topic;

@@ -49,9 +49,9 @@ impl GroupBuilder {
     /// [`Position::Begin`].
     ///
     /// With [`Position::End`], [`build`](GroupBuilder::build) commits the present ends. So the group gets all
-    /// records that are sent after it. It reads added partitions from their first record. The same holds for
-    /// later topics, unless a member is built before the group's first commit there: that one commits their
-    /// ends.
+    /// records of these topics that are sent after it, also in added partitions. A later topic is read from
+    /// its first record if a running member notices it before the next one is built, or if the
+    /// [`pattern`](GroupBuilder::pattern) also matches older topics. Otherwise it starts at its end too.
     pub fn from(mut self, position: Position) -> Self {
         self.plan.from = position.into();
         self

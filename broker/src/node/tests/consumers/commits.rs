@@ -267,3 +267,35 @@ fn a_group_from_the_end_reads_a_partition_that_was_added_while_it_had_no_member(
         assert_eq!(drain(&mut member).await, each(0..3, 0..2));
     });
 }
+
+#[test]
+fn a_later_member_skips_no_record_of_a_topic_that_came_after_the_first_one() {
+    run(1, &[], async |shop| {
+        let group =
+            shop.client.consumer_group("billing").pattern("late.*").from(Position::End).manual_commits();
+        let mut first = group.clone().build().await.unwrap();
+        for _created_again in [false, true] {
+            shop.create("later", 2).await;
+            shop.send_to("later", [0, 1], 3).await;
+            while first.next().await.is_err() {}
+            drop(first);
+            first = group.clone().build().await.unwrap();
+            assert_eq!(drain(&mut first).await, each([0, 1], 0..3));
+            shop.client.admin().delete_topic("later").await.unwrap();
+        }
+    });
+}
+
+#[test]
+fn a_group_from_the_end_reads_a_later_topic_of_its_pattern_that_no_member_has_seen() {
+    run(1, &[], async |shop| {
+        shop.send([0], 2).await;
+        let group = shop.client.consumer_group("billing").pattern("orders.*").from(Position::End);
+        group.clone().build().await.unwrap().close().await.unwrap();
+        for topic in ["orders-2", "named"] {
+            shop.create(topic, 1).await;
+            shop.send_to(topic, [0], 3).await;
+        }
+        assert_eq!(drain(&mut group.topics(["named"]).build().await.unwrap()).await, each([0], 0..3));
+    });
+}
