@@ -13,7 +13,10 @@ use std::error::Error;
 use std::pin::pin;
 use std::time::Duration;
 
-use ringlog_client::{Client, ConsumedBatch, GroupConsumer, Record, Transaction, TransactionError};
+use ringlog_client::{
+    AdminError, Client, ConsumedRecord, ErrorCode, GroupConsumer, Record, Transaction, TransactionError,
+};
+use tokio::time::{Instant, timeout_at};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error + Send + Sync>> {
@@ -21,7 +24,10 @@ async fn main() -> Result<(), Box<dyn Error + Send + Sync>> {
     run(&Client::builder().connect_from_env().await?, &name, tokio::signal::ctrl_c()).await
 }
 
-/// Writes one transaction for each batch of orders, until `stop` resolves.
+/// A commit costs several round trips, so a transaction takes the orders that arrive within this time.
+const GATHERED_FOR: Duration = Duration::from_millis(10);
+
+/// Writes transactions until `stop` resolves.
 pub async fn run(client: &Client, name: &str, stop: impl Future) -> Result<(), Box<dyn Error + Send + Sync>> {
     // This aborts what the last process with this name has left open.
     let mut transaction = client.transaction(name).build().await?;
@@ -34,13 +40,18 @@ pub async fn run(client: &Client, name: &str, stop: impl Future) -> Result<(), B
             _ = &mut stop => break,
             batch = batches.next() => batch?,
         };
-        match invoice(batch, &mut orders, &mut transaction).await {
+        let (mut gathered, until) = (batch.records, Instant::now() + GATHERED_FOR);
+        while Instant::now() < until
+            && let Ok(batch) = timeout_at(until, batches.next()).await
+        {
+            gathered.extend(batch?.records);
+        }
+        match invoice(gathered, &mut orders, &mut transaction).await {
             Ok(()) => {}
             Err(error) if error.is_retryable() => {
                 eprintln!("{error}; going on at the last commit");
-                // The transaction may be open, aborted or even committed. Taking the name over ends it, and
-                // then the offsets of the group say exactly which orders have their invoices.
-                transaction = client.transaction(name).build().await?;
+                // After its end, the offsets of the group say exactly which orders have their invoices.
+                end(&mut transaction).await?;
                 orders.rewind();
             }
             // For example, another process has this name now.
@@ -51,13 +62,28 @@ pub async fn run(client: &Client, name: &str, stop: impl Future) -> Result<(), B
 }
 
 async fn invoice(
-    batch: ConsumedBatch,
+    gathered: Vec<ConsumedRecord>,
     orders: &mut GroupConsumer,
     transaction: &mut Transaction,
 ) -> Result<(), TransactionError> {
-    for order in batch.records {
+    for order in gathered {
         transaction.send("invoices", Record::from(order)).await?;
     }
     transaction.commit_offsets(orders).await?;
     transaction.commit().await
+}
+
+/// Ends a transaction that may be open, aborted or even committed. Building it again would do that too, but
+/// would take the name away from a process that has replaced this one.
+async fn end(transaction: &mut Transaction) -> Result<(), AdminError> {
+    loop {
+        match transaction.abort().await {
+            // The commit that has failed had its effect.
+            Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::InvalidTransaction => {
+                return Ok(());
+            }
+            Err(error) if error.is_retryable() || error == AdminError::OutcomeUnknown => eprintln!("{error}"),
+            ended => return ended,
+        }
+    }
 }

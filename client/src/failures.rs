@@ -65,6 +65,7 @@ struct State {
     unseen: u64,
     last: Option<DeliveryError>,
     logged_at: Option<Instant>,
+    is_given_up: bool,
 }
 
 /// Lets the deliveries of a failed batch say that the application has seen their error.
@@ -95,7 +96,8 @@ impl Failures {
         state.total += u64::from(*records);
         state.unseen += u64::from(*records);
         state.last = Some(error.clone());
-        let is_due = state.logged_at.is_none_or(|at| now() - at >= FAILURE_LOGGED_EVERY);
+        let is_due =
+            !state.is_given_up && state.logged_at.is_none_or(|at| now() - at >= FAILURE_LOGGED_EVERY);
         if is_due {
             state.logged_at = Some(now());
         }
@@ -113,6 +115,11 @@ impl Failures {
             // The panic hook has reported a panic. Other batches must still get their results.
             let _ = std::panic::catch_unwind(|| callback(failed));
         }
+    }
+
+    /// The application does not want the records any more, so their failures are not worth a warning.
+    pub fn give_up(&self) {
+        self.lock().is_given_up = true;
     }
 
     /// How many records have failed.

@@ -51,6 +51,8 @@ struct State {
     has_changed: bool,
     /// The broker has accepted the member once. From then on, it replaces no other one with its instance.
     has_joined: bool,
+    /// The refusal of the last heartbeat, if another process has the instance.
+    replaced: Option<AdminError>,
     is_leaving: bool,
     has_left: bool,
 }
@@ -116,7 +118,7 @@ impl Membership {
         let mut state = self.state.lock();
         let error = match answer {
             Ok(GroupReply::Heard { epoch, heartbeat_ms, partitions }) => {
-                (state.epoch, state.has_joined) = (epoch, true);
+                (state.epoch, state.has_joined, state.replaced) = (epoch, true, None);
                 if let Some(partitions) =
                     partitions.map(BTreeSet::from_iter).filter(|new| *new != state.partitions)
                 {
@@ -136,6 +138,9 @@ impl Membership {
                 tracing::warn!(group = self.plan.group, %error, "the member has lost its partitions");
             }
             self.inbox.with(Queues::lose_all);
+        }
+        if code == Some(ErrorCode::GroupInUse) {
+            state.replaced = Some(error.clone());
         }
         match code {
             Some(ErrorCode::UnknownMember) => state.epoch = JOINS,
@@ -184,6 +189,11 @@ impl Membership {
     /// The id and the epoch, for commits.
     pub fn id(&self) -> (String, i32) {
         (self.id.clone(), self.state.lock().epoch)
+    }
+
+    /// The error that says that another process has its instance, if that is so.
+    pub fn replaced(&self) -> Option<AdminError> {
+        self.state.lock().replaced.clone()
     }
 
     /// The topics that it wants.

@@ -318,12 +318,7 @@ impl Producer {
         record.partition.or_else(|| record.key.as_deref().map(by_key))
     }
 
-    /// How many records have failed.
-    pub(crate) fn failed_records(&self) -> u64 {
-        self.failures().total()
-    }
-
-    fn failures(&self) -> &Failures {
+    pub(crate) fn failures(&self) -> &Failures {
         &self.endpoint.shared.settings.failures
     }
 

@@ -45,6 +45,8 @@ enum Ending {
     Failed(u64),
     /// Other members read the records of this transaction again, so its results must not become visible.
     Void,
+    /// The broker has aborted it, because it took too long.
+    TimedOut,
     Abort,
 }
 
@@ -55,7 +57,8 @@ impl TransactionBuilder {
     }
 
     /// How long a transaction may take; default one minute, at most 15. After that the broker aborts it, so
-    /// that it does not hold up readers of committed records.
+    /// that it does not hold up readers of committed records. The commit then fails with a
+    /// [retryable](TransactionError::is_retryable) error.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
@@ -74,7 +77,8 @@ impl TransactionBuilder {
     }
 
     /// Takes the id over. An open transaction of an earlier process with this id is aborted, and that process
-    /// cannot commit anything any more.
+    /// cannot commit anything any more. After an error, [`abort`](Transaction::abort) instead of building
+    /// again: the id may belong to a successor by then.
     ///
     /// # Cancel safety
     /// If it is dropped, the id may have been taken over. Build again.
@@ -150,7 +154,8 @@ impl Transaction {
     ///
     /// # Errors
     /// If the group has given partitions of this consumer to others, abort the transaction: they read the
-    /// same records. A commit aborts it too, and returns the same error.
+    /// same records. A commit aborts it too, and fails. The error is not retryable if another process has the
+    /// consumer's [`instance_id`](crate::GroupBuilder::instance_id).
     ///
     /// # Cancel safety
     /// If it is dropped, the offsets may be a part of the transaction or not. Call it again, or abort.
@@ -161,11 +166,19 @@ impl Transaction {
             self.is_open |= !commit.snapshot.offsets.is_empty();
             consumer.commit_in_transaction(commit).await
         };
-        let added = added.await;
-        if self.is_open && added == Err(TransactionError::PartitionsLost) {
-            self.ending = Some(Ending::Void);
+        match added.await {
+            Err(TransactionError::PartitionsLost) => {
+                self.ending = self.is_open.then_some(Ending::Void);
+                Err(consumer.cause_of_loss())
+            }
+            Err(TransactionError::Admin(error)) if is_fenced(&error) => {
+                self.ending = Some(Ending::TimedOut);
+                // Only the owner of the id can abort.
+                self.end(false).await?;
+                Err(timed_out())
+            }
+            added => added,
         }
-        added
     }
 
     /// Makes all records and offsets of the transaction visible. When this returns, they are.
@@ -180,25 +193,33 @@ impl Transaction {
     /// [`send`](Transaction::send) complete it, and return an error that says so. If not, the transaction is
     /// still open.
     pub async fn commit(&mut self) -> Result<(), TransactionError> {
-        let ending = match self.ending {
+        let mut ending = match self.ending {
             Some(ending) => ending,
             None => {
                 for flushed in self.producers.values().map(Producer::begin_flush).collect::<Vec<_>>() {
                     flushed.await;
                 }
-                match self.producers.values().map(Producer::failed_records).sum() {
+                match self.producers.values().map(|producer| producer.failures().total()).sum() {
                     0 => Ending::Commit,
                     failed => Ending::Failed(failed),
                 }
             }
         };
         self.ending = Some(ending);
-        self.end(ending == Ending::Commit).await?;
+        match self.end(ending == Ending::Commit).await {
+            Err(error) if ending == Ending::Commit && is_fenced(&error) => {
+                // Only the owner of the id can abort.
+                self.end(false).await?;
+                ending = Ending::TimedOut;
+            }
+            ended => ended?,
+        }
         self.ending = None;
         match ending {
             Ending::Commit => Ok(()),
             Ending::Failed(failed) => Err(TransactionError::Aborted { failed }),
             Ending::Void => Err(TransactionError::PartitionsLost),
+            Ending::TimedOut => Err(timed_out()),
             Ending::Abort => Err(TransactionError::AlreadyAborted),
         }
     }
@@ -234,6 +255,7 @@ impl Transaction {
 
     async fn give_up(&mut self) -> Result<(), AdminError> {
         self.ending = Some(Ending::Abort);
+        self.producers.values().for_each(|producer| producer.failures().give_up());
         self.end(false).await?;
         self.ending = None;
         Ok(())
@@ -245,7 +267,9 @@ impl Transaction {
             None => Ok(()),
             Some(Ending::Abort) if self.consumers.is_empty() => Ok(Box::pin(self.give_up()).await?),
             // The abort rewinds the consumers, so the record that the program has in hand comes again.
-            Some(Ending::Abort | Ending::Failed(_) | Ending::Void) => Box::pin(self.commit()).await,
+            Some(Ending::Abort | Ending::Failed(_) | Ending::Void | Ending::TimedOut) => {
+                Box::pin(self.commit()).await
+            }
             // `ending` stays: a program that aborts after this error must learn of the commit there too.
             Some(Ending::Commit) => {
                 Box::pin(self.end(true)).await?;
@@ -267,6 +291,17 @@ impl Transaction {
         self.is_open = false;
         Ok(())
     }
+}
+
+/// Whether another process has taken the id over, or the transaction has outlasted its time-out. The broker
+/// gives both the same code.
+fn is_fenced(error: &AdminError) -> bool {
+    matches!(error, AdminError::Refused(refusal) if refusal.code == ErrorCode::FencedProducer)
+}
+
+fn timed_out() -> TransactionError {
+    let message = "the transaction took longer than its `timeout`, and is aborted; repeat its work".into();
+    AdminError::from(Refusal { code: ErrorCode::FencedProducer, retryable: true, message }).into()
 }
 
 async fn transact(

@@ -64,6 +64,12 @@ impl GroupConsumer {
         Ok(Commit { snapshot, transaction: Some(transaction) })
     }
 
+    /// Why its partitions are lost. A process that was replaced must not try again: it would take the
+    /// transactional id away from its successor.
+    pub(crate) fn cause_of_loss(&self) -> TransactionError {
+        self.committer.member.replaced().map_or(TransactionError::PartitionsLost, TransactionError::from)
+    }
+
     pub(crate) async fn commit_in_transaction(&mut self, commit: Commit) -> Result<(), TransactionError> {
         if self.committer.send(commit).await? {
             return Ok(());

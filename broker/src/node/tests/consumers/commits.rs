@@ -287,6 +287,39 @@ fn a_later_member_skips_no_record_of_a_topic_that_came_after_the_first_one() {
 }
 
 #[test]
+fn a_transaction_that_took_too_long_is_told_apart_from_one_whose_id_was_taken() {
+    run(1, &[], async |shop| {
+        shop.create("invoices", 1).await;
+        shop.send([0], 1).await;
+        let mut member = shop.group().manual_commits().build().await.unwrap();
+        let settings = shop.client.transaction("a").timeout(Duration::from_secs(2));
+        let mut transaction = settings.clone().build().await.unwrap();
+        for (is_late_for_offsets, is_taken) in [(false, false), (true, false), (false, true)] {
+            assert_eq!(member.next().await.unwrap().offset, 0);
+            transaction.send("invoices", Record::new("x")).await.unwrap().await.unwrap();
+            if !is_late_for_offsets {
+                transaction.commit_offsets(&mut member).await.unwrap();
+            }
+            sleep(SILENCE).await;
+            if is_late_for_offsets {
+                assert!(transaction.commit_offsets(&mut member).await.unwrap_err().is_retryable());
+            }
+            if is_taken {
+                settings.clone().build().await.unwrap();
+            }
+            let error = transaction.commit().await.unwrap_err();
+            assert!(
+                matches!(&error, TransactionError::Admin(error) if has_code(error, ErrorCode::FencedProducer))
+            );
+            assert_eq!(error.is_retryable(), !is_taken, "{error}");
+            assert_eq!(transaction.abort().await.is_ok(), !is_taken);
+        }
+        let invoices = shop.client.consumer("invoices").from(Position::Begin).read_committed();
+        assert_eq!(drain(&mut invoices.build().await.unwrap()).await, each([], 0..0));
+    });
+}
+
+#[test]
 fn a_group_from_the_end_reads_a_later_topic_of_its_pattern_that_no_member_has_seen() {
     run(1, &[], async |shop| {
         shop.send([0], 2).await;
@@ -297,5 +330,24 @@ fn a_group_from_the_end_reads_a_later_topic_of_its_pattern_that_no_member_has_se
             shop.send_to(topic, [0], 3).await;
         }
         assert_eq!(drain(&mut group.topics(["named"]).build().await.unwrap()).await, each([0], 0..3));
+    });
+}
+
+#[test]
+fn a_process_that_was_replaced_gets_no_retryable_error() {
+    run(1, &[], async |shop| {
+        shop.send([0], 1).await;
+        let start = async || {
+            let transaction = shop.client.transaction("pod").build().await.unwrap();
+            (transaction, shop.group().instance_id("pod").manual_commits().build().await.unwrap())
+        };
+        for pause in [Duration::ZERO, SILENCE] {
+            let (mut transaction, mut member) = start().await;
+            member.next().await.unwrap();
+            let _successor = start().await;
+            sleep(pause).await;
+            let error = transaction.commit_offsets(&mut member).await.unwrap_err();
+            assert!(!error.is_retryable(), "{error}");
+        }
     });
 }
