@@ -53,9 +53,10 @@ pub struct ConsumeArgs {
     #[arg(long, value_name = "NAME", conflicts_with_all = ["partition", "reset", "skip_unreadable"])]
     pub group: Option<String>,
     /// Read only this partition, or several, such as 0,3; may be given more than once [default: all]
-    #[arg(long, value_name = "P", value_delimiter = ',')]
+    #[arg(long, value_name = "P", value_delimiter = ',', value_parser = position::parse_partition)]
     partition: Vec<u32>,
-    /// Where to start in every partition; -10 means the last ten records, and time:-1h an hour ago
+    /// Where to start in every partition; -10 means the last ten records (not with --group), and time:-1h an
+    /// hour ago
     #[arg(long, value_name = "begin|end|OFFSET|-N|time:TIME", default_value = "begin", allow_hyphen_values = true,
         value_parser = position::parse)]
     pub from: Place,
@@ -254,14 +255,22 @@ fn print(
 
 /// The error if no record arrived in time.
 fn silent(timeout: Option<Duration>, ranges: Option<&Ranges>, cause: &str) -> Failure {
-    let waited = timeout.unwrap_or_default();
+    let silence = silence_of(timeout.unwrap_or_default());
     match ranges.and_then(|ranges| ranges.open.iter().next().map(|first| (ranges.open.len(), first))) {
         Some((count, (partition, range))) => Failure::said(format!(
-            "no record arrived within {waited:?}, and {count} of the partitions are not read to their end: partition {partition} was read \
+            "{silence}, and {count} of the partitions are not read to their end: partition {partition} was read \
              up to offset {}, and ended at {}{cause}",
             range.start, range.end
         )),
-        None => Failure::said(format!("no record arrived within {waited:?}{cause}")),
+        None => Failure::said(format!("{silence}{cause}")),
+    }
+}
+
+/// Says that `--timeout` has passed.
+pub fn silence_of(timeout: Duration) -> String {
+    match timeout {
+        Duration::ZERO => "no record was there, and --timeout 0 does not wait for one".to_owned(),
+        timeout => format!("no record arrived within {timeout:?}"),
     }
 }
 

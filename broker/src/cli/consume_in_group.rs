@@ -8,7 +8,7 @@ use std::time::Duration;
 use ringlog_client::{AdminError, GroupBuilder, GroupConsumer, GroupError, block_on, block_on_timeout};
 use ringlog_reactor::{now, say};
 
-use super::consume::{ConsumeArgs, PRINT_WITHIN};
+use super::consume::{ConsumeArgs, PRINT_WITHIN, silence_of};
 use super::failure::Failure;
 use super::group_end::GroupEnd;
 use super::misspelled;
@@ -119,7 +119,7 @@ fn print(
             Some(Ok(Err(error))) => return Err(Failure::said(error)),
         }
         if let Some(timeout) = args.record_timeout().filter(|timeout| now() - last_at >= *timeout) {
-            return Err(Failure::said(format!("no record arrived within {timeout:?}")));
+            return Err(Failure::said(silence_of(timeout)));
         }
         if now() - committed_at >= COMMIT_EVERY {
             output.flush()?;

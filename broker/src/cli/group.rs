@@ -75,7 +75,7 @@ Examples:
         #[arg(long, value_name = "TOPIC")]
         topic: String,
         /// Only this partition, or several, such as 0,3; may be given more than once [default: all]
-        #[arg(long, value_name = "P", value_delimiter = ',')]
+        #[arg(long, value_name = "P", value_delimiter = ',', value_parser = position::parse_partition)]
         partition: Vec<u32>,
         /// Where to go on
         #[arg(long, value_name = "begin|end|OFFSET|-N|time:TIME", allow_hyphen_values = true, value_parser = position::parse)]
@@ -147,7 +147,7 @@ pub fn run(args: &GroupArgs) -> Result<(), Failure> {
             let offsets = block_on(find_offsets(&admin, topic, partition, *to));
             let offsets = offsets.map_err(|error| misspelled::about(&admin, topic, error))?;
             if let Some(hint) = misspelled::hint_for_group(&admin, name) {
-                say!("{name} is a new group{hint}");
+                say!("{} is a new group{hint}", one_line(name));
             }
             let mut output = Output::open()?;
             if !dry_run {
@@ -160,13 +160,13 @@ pub fn run(args: &GroupArgs) -> Result<(), Failure> {
             })?;
             match dry_run {
                 true => say!("nothing was changed"),
-                false => say!("{name} goes on there"),
+                false => say!("{} goes on there", one_line(name)),
             }
             Ok(())
         }
         Action::Delete { name } => {
             block_on(admin.delete_group(name)).map_err(|error| explain(&admin, name, error))?;
-            say!("deleted {name}");
+            say!("deleted {}", one_line(name));
             Ok(())
         }
     }
@@ -188,7 +188,8 @@ fn explain(admin: &Admin, name: &str, error: AdminError) -> Failure {
     match names.is_empty() {
         true => Failure::said(error),
         false => Failure::said(format!(
-            "group {name} has members; stop them first: {}",
+            "group {} has members; stop them first: {}",
+            one_line(name),
             one_line(&joined(names, ", "))
         )),
     }
@@ -211,6 +212,12 @@ async fn find_offsets(
     let mut offsets = BTreeMap::new();
     for (partition, found) in to.find_all(admin, topic, wanted, PATIENCE).await? {
         let offset = found.offset.clamp(found.start_offset, found.high_watermark);
+        if offset != found.offset {
+            let OffsetInfo { offset: asked, start_offset, high_watermark, .. } = found;
+            say!(
+                "partition {partition} goes from offset {start_offset} to {high_watermark}, so {asked} becomes {offset}"
+            );
+        }
         offsets.insert((topic.to_owned(), partition), offset);
     }
     Ok(offsets)

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use ringlog_client::{Admin, AdminError, ErrorCode, OpenError, TopicInfo, block_on};
+use ringlog_protocol::TopicName;
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_reactor::escape::one_line;
 
@@ -54,8 +55,10 @@ fn explain(admin: &Admin, topic: &str, error: impl MayLackTopic, is_wanted: bool
     let topics = block_on(admin.topics()).unwrap_or_default();
     let names: Vec<&str> =
         topics.iter().map(|known| &*known.name).filter(|name| !is_internal(name)).collect();
-    Failure::said(match meant(topic, &names) {
+    let (meant, check, topic) = (meant(topic, &names), TopicName::check(topic), one_line(topic));
+    Failure::said(match meant {
         Some(meant) => format!("there is no topic `{topic}`; did you mean `{meant}`?"),
+        None if let Err(why) = check => format!("there is no topic `{topic}`: {why}"),
         None if !is_wanted => format!("there is no topic `{topic}`; `ringlog topic list` shows all"),
         // The list lacks the topics that the user may not describe.
         None if names.is_empty() && !has_others(admin, &topics) => {

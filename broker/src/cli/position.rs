@@ -1,4 +1,4 @@
-//! Positions in a partition, as people type them: for `--from` and `--to`.
+//! Partitions and positions in them, as people type them: for `--partition`, `--from` and `--to`.
 
 use std::time::Duration;
 
@@ -59,6 +59,11 @@ impl Place {
         }
         Ok(found)
     }
+}
+
+/// Parses one number of a list of partitions.
+pub fn parse_partition(text: &str) -> Result<u32, &'static str> {
+    text.trim().parse().map_err(|_| "expected a number from 0 on, or several with commas, such as 0,1,2")
 }
 
 /// Parses a place: a word, an offset, `-N` for the last N records, or a time.

@@ -101,7 +101,7 @@ pub struct ProduceArgs {
     #[arg(long, value_name = "OFFSET", requires = "partition", conflicts_with = "resume", value_parser = parse_offset)]
     expect_offset: Option<i64>,
     /// Text between key and value: with `--key-sep :` the line `k:v` has key k and value v; a line without it
-    /// has no key
+    /// has no key. `\t` is a tab
     #[arg(long, value_name = "SEP", value_parser = parse_separator)]
     key_sep: Option<String>,
     /// Keys and values with this text become null, such as --null NULL
@@ -246,7 +246,11 @@ pub fn run(args: &ProduceArgs) -> Result<(), Failure> {
         resumed::check(name, &producer, records_of(args, path)?)?;
     }
     let input = Input::start(input, &stop).map_err(Failure::said)?;
-    let progress = progress_bar(bytes);
+    let progress = match args.print_acks && io::stdout().is_terminal() {
+        // The acks would be printed into the bar's line.
+        true => ProgressBar::hidden(),
+        false => progress_bar(bytes),
+    };
     let (deliveries, receiver) = sync_channel(WAITING_FOR_TALLY);
     let tally = {
         let (progress, stop) = (progress.clone(), stop.clone());

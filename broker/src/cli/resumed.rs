@@ -63,7 +63,7 @@ impl Written {
 pub fn check(
     name: &str,
     producer: &Producer,
-    records: impl Iterator<Item = Result<(u64, Record), Failure>>,
+    mut records: impl Iterator<Item = Result<(u64, Record), Failure>>,
 ) -> Result<(), Failure> {
     let mut written = Written::of(producer);
     let total = written.total();
@@ -71,7 +71,7 @@ pub fn check(
         return Ok(());
     }
     let mut last_batches = BTreeMap::new();
-    for record in records {
+    while let Some(record) = records.next() {
         let (line, record) = record?;
         let Passed::Written(partition, following) = written.pass(record.clone(), producer) else { continue };
         let last = last_batches.entry(partition).or_insert_with(|| last_hashes(producer, partition));
@@ -81,7 +81,8 @@ pub fn check(
             return Err(another(name, &why));
         }
         if following == 0 && written.total() == 0 {
-            say!("ringlog: {} records are in the log already; the others follow", grouped(total));
+            let rest = if records.next().is_some() { "the others follow" } else { "the file has no others" };
+            say!("ringlog: {} records are in the log already; {rest}", grouped(total));
             return Ok(());
         }
     }

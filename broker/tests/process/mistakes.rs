@@ -270,3 +270,18 @@ fn the_lag_of_a_group_has_the_partitions_without_an_offset() {
         serde_json::from_str(ask(&broker, "group describe g --json", "").text()).unwrap();
     assert_eq!(described["partitions"][1]["lag"], 2, "{described}");
 }
+
+#[test]
+fn values_that_cannot_work_as_given_are_explained() {
+    let data = folder();
+    let broker = with_topic(data.path());
+    says(ask(&broker, "consume t --partition 0-2", ""), 2, "such as 0,1,2");
+    says(ask(&broker, "consume t --timeout 0", ""), 1, "--timeout 0 does not wait");
+    says(ask(&broker, "produce new\nline", ""), 1, r"no topic `new\nline`: a topic name has only");
+    says(ask(&broker, "group reset-offsets g --topic t --to 9", ""), 0, "so 9 becomes 0");
+    let file = data.path().join("import.txt");
+    fs::write(&file, "a\nb\n").unwrap();
+    let import = format!("produce t --name import --resume {}", file.display());
+    ask(&broker, &import, "").ok();
+    says(ask(&broker, &import, ""), 0, "2 records are in the log already; the file has no others");
+}
