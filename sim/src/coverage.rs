@@ -64,6 +64,7 @@ const OFTEN: &[&str] = &[
 const NOW_AND_THEN: &[&str] = &[
     "partition given back by a member of a group",
     "partition revoked from a service",
+    "right denied to a service",
     "service got an error for dropped deliveries",
     "transaction aborted with an offset on its way",
     "batches numbered again after a gap",

@@ -45,6 +45,8 @@ pub struct Plan {
     pub compaction: bool,
     /// Whether there are services: a producer and a consumer group that use the library as programs do.
     pub services: bool,
+    /// Whether the brokers enforce ACLs, and those of the services come and go.
+    pub acls: bool,
     /// How many client machines each broker has.
     pub clients: usize,
     /// Whether client machines are killed sometimes.
@@ -392,7 +394,7 @@ impl fmt::Display for Plan {
         writeln!(f, "  sickness   {:?}", self.sickness)?;
         write!(
             f,
-            "  and        clients {}, killed {}; topics deleted {} ({} in a life); operator {}; malformed clients {}; without the library {}, of Kafka {}; compaction {}; services {}; pauses {}; clock jumps {}",
+            "  and        clients {}, killed {}; topics deleted {} ({} in a life); operator {}; malformed clients {}; without the library {}, of Kafka {}; compaction {}; services {}, with ACLs {}; pauses {}; clock jumps {}",
             self.clients,
             self.kill_clients,
             self.admin,
@@ -403,6 +405,7 @@ impl fmt::Display for Plan {
             self.kafka_clients,
             self.compaction,
             self.services,
+            self.acls,
             self.pauses,
             self.clock_jumps
         )

@@ -191,7 +191,12 @@ impl Scenario {
                 }
             }
             if plan.services {
-                let services = Services { context: context.clone(), client: client.clone(), machine };
+                let services = Services {
+                    context: context.clone(),
+                    client: client.clone(),
+                    machine,
+                    has_acls: plan.acls,
+                };
                 spawn(services.run(rng.split(14))).detach();
             }
             if plan.malformed_clients {
@@ -294,7 +299,12 @@ impl Scenario {
                 kafka::group::wait_until_empty(&self.context, groups).await;
             }
             if self.plan.services {
-                let services = Services { context: self.context.clone(), client, machine: usize::MAX };
+                let services = Services {
+                    context: self.context.clone(),
+                    client,
+                    machine: usize::MAX,
+                    has_acls: self.plan.acls,
+                };
                 services.process_all(Rng::new(ringlog_reactor::random_u64())).await?;
             }
             Ok::<_, String>(())

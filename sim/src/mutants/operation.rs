@@ -7,22 +7,41 @@ const fn row(name: &'static str, what: &'static str, breaks: &'static str) -> Mu
     mutant(name, what, breaks).found_by(Finder::Broker)
 }
 
+const fn of_services(name: &'static str, what: &'static str, breaks: &'static str) -> Mutant {
+    mutant(name, what, breaks).found_by(Finder::Services)
+}
+
 const LIVENESS: &str = "7 liveness";
 const PROCESSED: &str = "16 processed";
 
 /// Those of the client, and then those of the broker.
 pub const MUTANTS: &[Mutant] = &[
     row("failed-storage-ends-producer", "a batch fails with the disk of its leader", LIVENESS),
-    row("unseen-failure-forgotten", "`close` succeeds although records have failed", "no silent loss"),
+    of_services("unseen-failure-forgotten", "`close` succeeds although records have failed", PROCESSED),
     row("sent-batch-never-expires", "a batch in flight has no delivery time-out", LIVENESS),
     row("failed-read-ends-consumer", "a consumer ends when one leader cannot read", LIVENESS),
     row("first-node-believed", "a client stays at a node with an old state", LIVENESS),
     row("outage-ends-member", "a member returns an error while all brokers are offline", LIVENESS),
-    row("end-looked-up-late", "a consumer skips the records between its build and its first read", PROCESSED),
-    row("next-begins-again", "each call of `next` begins the member's look-up of offsets again", LIVENESS),
-    mutant("unprocessed-committed", "a member commits records that its workers have not finished", PROCESSED)
-        .found_by(Finder::Services),
-    row("failed-partition-kept", "a member keeps a partition that has failed, and never reads it", LIVENESS),
+    of_services(
+        "end-looked-up-late",
+        "a consumer skips the records between its build and its first read",
+        PROCESSED,
+    ),
+    of_services(
+        "next-begins-again",
+        "each call of `next` begins the member's look-up of offsets again",
+        LIVENESS,
+    ),
+    of_services(
+        "unprocessed-committed",
+        "a member commits records that its workers have not finished",
+        PROCESSED,
+    ),
+    of_services(
+        "failed-partition-kept",
+        "a member keeps a partition that has failed, and never reads it",
+        LIVENESS,
+    ),
     row("abort-unnoticed", "a member passes over the records of an aborted transaction", PROCESSED),
     mutant("prefetch-unbounded", "the memory of a consumer grows with its partitions", "bounded memory")
         .found_by(Finder::Client),

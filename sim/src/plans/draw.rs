@@ -60,6 +60,10 @@ pub fn draw(seed: u64) -> Plan {
     // A damaged disk may lose their records, or the offsets of their group.
     let may_have_services = plan.damage.is_none() && !plan.incidents.contains(&Incident::SlowDisk);
     plan.services = may_have_services && Rng::new(seed ^ 0x5E_271CE).once_in(4);
+    // Earlier releases have no ACLs. And a start must be able to write and read the file with a password.
+    let has_earlier = plan.lives_mut().any(|life| life.is_earlier);
+    let may_have_acls = plan.services && !has_earlier && !plan.disk.full && !plan.disk.no_descriptors;
+    plan.acls = may_have_acls && Rng::new(seed ^ 0xAC_15).once_in(2);
     fit_journals(&mut plan);
     plan
 }
@@ -164,6 +168,7 @@ fn draw_sound(seed: u64) -> Plan {
         kafka_clients: false,
         compaction: false,
         services: false,
+        acls: false,
         clients: rng.within(1..3) as usize,
         kill_clients: rng.once_in(6),
         network: if faults_of_network { network(&mut rng) } else { NetworkPlan::default() },

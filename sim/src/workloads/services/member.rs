@@ -9,13 +9,16 @@ use ringlog_client::{
 };
 use ringlog_reactor::{Task, marks, now, sleep, spawn, timeout};
 
-use super::shared::{JOBS, PARTITIONS, RETRY_AFTER, ROUND, Services, any_time};
+use super::shared::{GROUP, JOBS, PARTITIONS, RETRY_AFTER, ROUND, Services, any_time};
 use crate::history::{Event, Job};
 use crate::random::Rng;
 
-const GROUP: &str = "services";
 /// A handler fails at one in so many jobs.
 const FAILS_ONCE_IN: u64 = 30;
+/// The time between two requests to a busy service: less than a round trip of the simulated network.
+const BUSY_EVERY: Duration = Duration::from_micros(8);
+/// Without faults, a member knows where its partitions begin after this time.
+const OFFSETS_KNOWN_WITHIN: Duration = Duration::from_secs(4);
 
 /// Runs a few members, one after the other. Some are dropped at whichever await they have reached.
 pub async fn come_and_go(services: Services, mut rng: Rng) {
@@ -33,14 +36,34 @@ pub async fn join(
 ) -> Option<GroupConsumer> {
     let settings = services.client.consumer_group(GROUP).topics([JOBS]).from(Position::End);
     let member = set(settings).build().await.ok()?;
-    // A broker that is cut off may not know the topic yet. Then a later member fixes the start.
+    // A broker that is cut off may not know the topic yet, or an ACL may deny the commit. Then a later member
+    // fixes the start.
     let has_offsets = async || {
         services.client.admin().group(GROUP).await.is_ok_and(|group| group.offsets.len() as u32 == PARTITIONS)
     };
-    if !services.context.is_cluster() || has_offsets().await {
+    if !services.context.is_cluster() && !services.has_acls || has_offsets().await {
         services.context.saw(Event::Job(Job::GroupBuilt));
     }
     Some(member)
+}
+
+/// The next record, after any errors. While a partition waits for its offset, `next` is dropped as often as
+/// in the `select!` of a busy service.
+pub async fn next_when_busy(member: &mut GroupConsumer) -> Result<ConsumedRecord, String> {
+    let mut waited = Duration::ZERO;
+    while waited < OFFSETS_KNOWN_WITHIN {
+        let is_waiting = |name: &TopicPartition| member.position(&name.topic, name.partition).is_none();
+        if !member.assignment().iter().any(is_waiting) {
+            if let Ok(ConsumerEvent::Record(record)) = member.next_event().await {
+                return Ok(record);
+            }
+        } else if let Ok(Ok(record)) = timeout(BUSY_EVERY, member.next()).await {
+            return Ok(record);
+        } else {
+            waited += BUSY_EVERY;
+        }
+    }
+    Err(format!("a busy member has not found its offsets within {OFFSETS_KNOWN_WITHIN:?}"))
 }
 
 /// Does the job of a record, and returns its number.

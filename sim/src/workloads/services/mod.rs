@@ -4,13 +4,15 @@
 //! The topic is their own. It acknowledges on disk, has no retention, and is never deleted, because a group
 //! cannot process a record that the log has lost.
 
+mod acls;
 mod member;
 mod shared;
 
 use std::collections::BTreeSet;
+use std::error::Error;
 use std::time::Duration;
 
-use ringlog_client::Record;
+use ringlog_client::{GroupConsumer, Record};
 use ringlog_reactor::{marks, sleep, spawn, timeout};
 
 use crate::history::{Event, Job};
@@ -34,6 +36,7 @@ impl Services {
 
     async fn round(&self, rng: &mut Rng) {
         let all = async {
+            let _operator = self.has_acls.then(|| spawn(acls::come_and_go(self.clone(), rng.split(3))));
             self.create().await;
             let members = [1, 2].map(|salt| spawn(member::come_and_go(self.clone(), rng.split(salt))));
             self.produce(rng).await;
@@ -90,9 +93,12 @@ impl Services {
         }
     }
 
-    /// One member reads up to a new job in each partition. It may have to wait for the sessions of others.
+    /// One member reads all jobs. It may have to wait for the sessions of others.
     async fn process_rest(&self) -> Result<(), String> {
         let rest = async {
+            if self.has_acls {
+                acls::allow_all(self.clone()).await;
+            }
             self.create().await;
             let mut member = loop {
                 match member::join(self, |settings| settings).await {
@@ -100,24 +106,41 @@ impl Services {
                     None => sleep(RETRY_AFTER).await,
                 }
             };
-            let producer = self.client.producer(JOBS).build().await.map_err(|error| error.to_string())?;
-            let mut missing = BTreeSet::new();
-            for (job, record) in (0..PARTITIONS).map(|partition| self.next_job(partition)) {
-                drop(producer.send(record).await.map_err(|error| error.to_string())?);
-                missing.insert(job);
+            self.read_to_end(&mut member).await?;
+            if self.has_acls {
+                // The same member goes on, so that no new one hides a partition that it has stopped reading.
+                acls::deny_reading(self).await;
+                let allowing = spawn(acls::allow_all(self.clone()));
+                self.read_to_end(&mut member).await?;
+                allowing.await;
             }
-            producer.flush_checked().await.map_err(|error| error.to_string())?;
-            self.confirm(missing.iter().copied().collect(), true);
-            while !missing.is_empty() {
-                // After an error the member tries again, and the time limit shows if that fails for ever.
-                if let Ok(record) = member.next().await {
-                    missing.remove(&member::process(self, &record));
-                }
-            }
-            self.context.saw(Event::Job(Job::NoneLeft));
             let _ = member.close().await;
             Ok(())
         };
         self.context.in_time("processing the last jobs", rest).await.unwrap_or(Ok(()))
+    }
+
+    /// Sends a new job to each partition, and reads up to these.
+    async fn read_to_end(&self, member: &mut GroupConsumer) -> Result<(), String> {
+        let (jobs, records): (Vec<u32>, _) =
+            (0..PARTITIONS).map(|partition| self.next_job(partition)).unzip();
+        let mut missing = BTreeSet::from_iter(jobs.iter().copied());
+        let sending = spawn(self.clone().send_all(records));
+        while !missing.is_empty() {
+            // After an error the member tries again, and the time limit shows if that fails for ever.
+            missing.remove(&member::process(self, &member::next_when_busy(member).await?));
+        }
+        sending.await.map_err(|error| error.to_string())?;
+        self.confirm(jobs, true);
+        self.context.saw(Event::Job(Job::NoneLeft));
+        Ok(())
+    }
+
+    async fn send_all(self, records: Vec<Record>) -> Result<(), Box<dyn Error>> {
+        let producer = self.client.producer(JOBS).build().await?;
+        for record in records {
+            drop(producer.send(record).await?);
+        }
+        Ok(producer.flush_checked().await?)
     }
 }

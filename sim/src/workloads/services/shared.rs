@@ -10,7 +10,9 @@ use crate::random::Rng;
 
 /// The topic of these clients.
 pub const JOBS: &str = "jobs";
-/// Its partitions.
+/// Their consumer group.
+pub const GROUP: &str = "services";
+/// The partitions of the topic.
 pub const PARTITIONS: u32 = 4;
 /// After this time, all futures of a round of work are dropped.
 pub const ROUND: Duration = Duration::from_secs(20);
@@ -26,6 +28,8 @@ pub struct Services {
     pub client: Client,
     /// The number of the machine.
     pub machine: usize,
+    /// Whether their ACLs come and go.
+    pub has_acls: bool,
 }
 
 /// A time of any magnitude, from ten microseconds to `most_ms`.
