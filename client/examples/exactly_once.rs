@@ -51,7 +51,10 @@ pub async fn run(client: &Client, name: &str, stop: impl Future) -> Result<(), B
             Err(error) if error.is_retryable() => {
                 eprintln!("{error}; going on at the last commit");
                 // After its end, the offsets of the group say exactly which orders have their invoices.
-                end(&mut transaction).await?;
+                tokio::select! {
+                    _ = &mut stop => break,
+                    ended = end(&mut transaction) => ended?,
+                }
                 orders.rewind();
             }
             // For example, another process has this name now.

@@ -208,9 +208,10 @@ impl Transaction {
         self.ending = Some(ending);
         match self.end(ending == Ending::Commit).await {
             Err(error) if ending == Ending::Commit && is_fenced(&error) => {
+                ending = Ending::TimedOut;
+                self.ending = Some(ending);
                 // Only the owner of the id can abort.
                 self.end(false).await?;
-                ending = Ending::TimedOut;
             }
             ended => ended?,
         }
@@ -271,10 +272,11 @@ impl Transaction {
                 Box::pin(self.commit()).await
             }
             // `ending` stays: a program that aborts after this error must learn of the commit there too.
-            Some(Ending::Commit) => {
-                Box::pin(self.end(true)).await?;
-                Err(TransactionError::AlreadyCommitted)
-            }
+            Some(Ending::Commit) => match Box::pin(self.end(true)).await {
+                Ok(()) => Err(TransactionError::AlreadyCommitted),
+                Err(error) if is_fenced(&error) => Box::pin(self.commit()).await,
+                Err(error) => Err(error.into()),
+            },
         }
     }
 
