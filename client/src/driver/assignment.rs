@@ -96,7 +96,7 @@ pub(super) async fn place(pool: &Arc<Pool>, member: &Membership) {
                 let topics: BTreeSet<String> = new.map(|(_, name)| name.topic.to_string()).collect();
                 if !topics.is_empty() {
                     let committing = commit_beginnings(pool, member, Vec::from_iter(topics));
-                    // After a failure, the first commit of the member has the same effect.
+                    // After a failure, this member still reads from the beginning.
                     let _ = pool.runtime.timeout(STARTS_COMMITTED_WITHIN, committing).await;
                 }
                 member.inbox.with(|queues| {

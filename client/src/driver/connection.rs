@@ -287,9 +287,14 @@ impl Connection {
         answer.recv_async().await.unwrap_or(Err(RequestError::Lost { sent: true }))
     }
 
+    /// Whether the broker knows what a member adds to a request about its group.
+    pub fn has_members(&self) -> bool {
+        self.welcome().version >= MEMBERS_VERSION
+    }
+
     /// Asks about a group. An earlier broker gets the request without what a member adds to it.
     pub async fn ask_group(&self, ask: &messages::MemberRequest) -> Result<Reply, RequestError> {
-        if self.welcome().version >= MEMBERS_VERSION {
+        if self.has_members() {
             return self.ask(Kind::Group, 0, ask).await;
         }
         if ask.instance.is_some() || ask.rebalance_ms > 0 {

@@ -4,6 +4,7 @@
 //! gets it. So that start holds for whichever member reads the partition, and after a rewind. Tested by
 //! `a_new_group_gets_every_record_that_is_acknowledged_after_its_build`.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -29,17 +30,21 @@ pub(super) async fn commit_ends(
     member: &Membership,
     topics: &[TopicMetadata],
 ) -> Result<(), AdminError> {
+    // The newest comes first. If this is interrupted, the topics that are left must not look like later ones.
+    let mut topics = Vec::from_iter(topics);
+    topics.sort_by_key(|topic| Reverse(topic.id));
     let mut found = Vec::new();
     for topic in topics {
         found.push((topic, without_offset(pool, member, partitions_of(topic)).await?));
     }
-    let is_matched = |topic: &TopicMetadata| !member.plan.topics.contains(&topic.name);
+    let named = BTreeSet::from_iter(&member.plan.topics);
+    let is_matched = |topic: &TopicMetadata| !named.contains(&topic.name);
     let begun = found.iter().filter(|(topic, new)| is_matched(topic) && new.len() < topic.partitions.len());
     let newest_begun = begun.map(|(topic, _)| topic.id).max();
     for (topic, new) in found {
         let is_later = match new.first().map(|first| first.partition as usize) {
             None => continue,
-            // The first member has begun in all topics of the pattern, and the ids of topics only grow.
+            // The first member has begun in the newest topic of the pattern, and the ids of topics only grow.
             Some(0) => is_matched(topic) && newest_begun.is_some_and(|begun| begun < topic.id),
             // The group has begun in all earlier partitions.
             Some(first) => first + new.len() == topic.partitions.len(),
@@ -76,11 +81,18 @@ pub(super) async fn commit_beginnings(
     member: &Membership,
     topics: Vec<String>,
 ) -> Result<(), AdminError> {
-    for topic in pool.current_metadata(Some(topics)).await? {
-        let new = without_offset(pool, member, partitions_of(&topic)).await?;
-        commit_starts(pool, member, topic.id, new, Position::Begin).await?;
+    // An earlier broker would replace the commit of a member that already reads one of the partitions.
+    if !pool.current().await?.has_members() {
+        return Ok(());
     }
-    Ok(())
+    let begin = |topic: TopicMetadata| async move {
+        let new = without_offset(pool, member, partitions_of(&topic)).await?;
+        commit_starts(pool, member, topic.id, new, Position::Begin).await.map(drop)
+    };
+    // A topic without a leader does not hold up the others.
+    let topics = stream::iter(pool.current_metadata(Some(topics)).await?);
+    let results: Vec<_> = topics.map(begin).buffer_unordered(OFFSETS_ASKED_AT_ONCE).collect().await;
+    results.into_iter().collect()
 }
 
 fn partitions_of(topic: &TopicMetadata) -> Vec<TopicPartition> {

@@ -50,7 +50,7 @@ impl GroupBuilder {
     ///
     /// With [`Position::End`], [`build`](GroupBuilder::build) commits the present ends. So the group gets all
     /// records of these topics that are sent after it, also in added partitions. A later topic is read from
-    /// its first record if a running member notices it before the next one is built, or if the
+    /// its first record if a running member commits its start before the next one is built, or if the
     /// [`pattern`](GroupBuilder::pattern) also matches older topics. Otherwise it starts at its end too.
     pub fn from(mut self, position: Position) -> Self {
         self.plan.from = position.into();

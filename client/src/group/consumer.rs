@@ -139,6 +139,9 @@ impl GroupConsumer {
     /// for a broker.
     ///
     /// Cancel safe: the position is unchanged.
+    ///
+    /// # Errors
+    /// If the member does not have the partition, the offset is negative, or the end cannot be looked up.
     pub async fn seek(&mut self, topic: &str, partition: u32, to: Position) -> Result<(), PartitionError> {
         if let Position::Offset(offset @ ..0) = to {
             return Err(AdminError::from(Refusal::of_negative_offset(topic, partition, offset)).into());

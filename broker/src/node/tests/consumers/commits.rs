@@ -325,11 +325,26 @@ fn a_group_from_the_end_reads_a_later_topic_of_its_pattern_that_no_member_has_se
         shop.send([0], 2).await;
         let group = shop.client.consumer_group("billing").pattern("orders.*").from(Position::End);
         group.clone().build().await.unwrap().close().await.unwrap();
-        for topic in ["orders-2", "named"] {
+        for (topic, records) in [("orders-2", 3), ("named", 5)] {
             shop.create(topic, 1).await;
-            shop.send_to(topic, [0], 3).await;
+            shop.send_to(topic, [0], records).await;
         }
         assert_eq!(drain(&mut group.topics(["named"]).build().await.unwrap()).await, each([0], 0..3));
+    });
+}
+
+#[test]
+fn a_first_build_that_is_interrupted_does_not_make_old_topics_look_new() {
+    run(1, &[], async |shop| {
+        shop.create("orders-2", 1).await;
+        shop.send([0], 1).await;
+        shop.send_to("orders-2", [0], 1).await;
+        for micros in (0..2_000).step_by(40) {
+            let group = shop.client.consumer_group(&format!("billing-{micros}"));
+            let group = group.pattern("orders.*").from(Position::End);
+            drop(timeout(Duration::from_micros(micros), group.clone().build()).await);
+            assert_eq!(drain(&mut group.build().await.unwrap()).await, each([], 0..0), "{micros}");
+        }
     });
 }
 
