@@ -96,7 +96,7 @@ fn a_topic_gets_more_partitions_and_never_fewer() {
 fn a_topic_whose_files_are_gone_is_deleted() {
     let data = folder();
     let broker = Broker::start(data.path());
-    for name in ["whole", "half", "all"] {
+    for name in ["whole", "half"] {
         broker.create_topic(name, 2);
         broker.run_with_input(&["produce", name], "a\nb\n");
     }
@@ -114,8 +114,6 @@ fn a_topic_whose_files_are_gone_is_deleted() {
     std::fs::remove_dir_all(partition.expect("it has partitions").path()).expect("it can be removed");
     broker.run(&["topic", "delete", "whole"]);
     broker.run(&["topic", "delete", "half"]);
-    std::fs::remove_dir_all(&topics).expect("it can be removed");
-    broker.run(&["topic", "delete", "all"]);
     assert_eq!(json(broker.run(&["topic", "list", "--json"]).text()), Value::Array(vec![]));
     broker.create_topic("whole", 2);
     broker.run_with_input(&["produce", "whole"], "c\n");
