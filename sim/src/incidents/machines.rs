@@ -33,6 +33,7 @@ pub async fn new_addresses(members: &mut Members, rng: &mut Rng) -> Result<(), S
         let moved = members.move_disk(node);
         start(&moved, rng).await?;
         members.healed().await?;
+        pulse.settle().await;
         marks::reached("broker with a new address");
     }
     pulse.end().await

@@ -39,6 +39,8 @@ pub struct Pulse {
     client: Client,
     context: Rc<Context>,
     is_ending: Rc<Cell<bool>>,
+    /// How many records are sent, and not read yet.
+    on_their_way: Rc<Cell<usize>>,
     writing: Vec<Task<()>>,
     reading: Vec<Task<()>>,
     watching: RefCell<Option<Task<()>>>,
@@ -60,7 +62,7 @@ impl Pulse {
     pub async fn demanding(context: &Rc<Context>, demand: Demand) -> Result<Pulse, String> {
         let addresses: Vec<String> = context.addresses().iter().map(ToString::to_string).collect();
         let client = Client::builder().connect(&addresses).await.map_err(|error| error.to_string())?;
-        let is_ending = Rc::new(Cell::new(false));
+        let (is_ending, on_their_way) = (Rc::new(Cell::new(false)), Rc::default());
         let (mut writing, mut reading) = (Vec::new(), Vec::new());
         for topic in context.topics() {
             let name = &topic.made.name;
@@ -80,6 +82,7 @@ impl Pulse {
                 read: RefCell::default(),
                 has_read: Notify::new(),
                 is_ending: Rc::clone(&is_ending),
+                on_their_way: Rc::clone(&on_their_way),
             });
             reading.push(spawn(Rc::clone(&line).read(consumer, reader)));
             for partition in 0..topic.partitions {
@@ -88,7 +91,19 @@ impl Pulse {
             }
         }
         let context = Rc::clone(context);
-        Ok(Pulse { client, context, is_ending, writing, reading, watching: RefCell::default() })
+        Ok(Pulse { client, context, is_ending, on_their_way, writing, reading, watching: RefCell::default() })
+    }
+
+    /// Waits until no record is on its way. Otherwise one could wait for two brokers that fail one after the
+    /// other, and the limit is for one.
+    pub async fn settle(&self) {
+        let settled = async {
+            while self.on_their_way.get() > 0 {
+                sleep(ASKED_EVERY).await;
+            }
+        };
+        // A record that takes longer breaks its limit anyway.
+        let _ = timeout(SILENT.within, settled).await;
     }
 
     /// From now on, the cluster must say of every broker that it runs.
@@ -136,6 +151,7 @@ struct Line {
     read: RefCell<BTreeMap<u32, i64>>,
     has_read: Notify,
     is_ending: Rc<Cell<bool>>,
+    on_their_way: Rc<Cell<usize>>,
 }
 
 impl Line {
@@ -152,10 +168,12 @@ impl Line {
     async fn write(self: Rc<Self>, partition: u32) {
         while !self.is_ending.get() {
             let begun = now();
+            self.on_their_way.update(|count| count + 1);
             match self.send(partition).await {
                 Ok(offset) => self.is_read(partition, offset).await,
                 Err(why) => return self.context.saw(Event::Refused(format!("a record failed: {why}"))),
             }
+            self.on_their_way.update(|count| count - 1);
             let (place, took) = (self.place(partition), (now() - begun).as_nanos() as u64);
             self.context.saw(Event::Exchanged { place, took, limit: self.demand.within.as_nanos() as u64 });
             sleep(SENT_EVERY).await;
