@@ -25,6 +25,10 @@ macro_rules! programs {
 
 programs! { publish replay subscribe types }
 
+mod broker {
+    include!("../../../../compat/programs/broker.rs");
+}
+
 /// The name of the program that this process is to run.
 const PROGRAM: &str = "RINGLOG_TEST_PROGRAM";
 
