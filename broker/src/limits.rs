@@ -248,8 +248,11 @@ pub const CLIENTS_MOVE_WITHIN: Duration = Duration::from_secs(1);
 /// How often the leader of the metadata quorum checks whether the level of the cluster can rise.
 pub const LEVEL_CHECKED_EVERY: Duration = Duration::from_secs(1);
 /// How long all nodes must know the next level before the cluster rises to it. Until then, each of them can
-/// go back to the earlier release. A simulated hour would take too long for a unit test.
-pub const LEVEL_RISES_AFTER: Duration = Duration::from_secs(if cfg!(test) { 60 } else { 60 * 60 });
+/// go back to the earlier release.
+pub const LEVEL_RISES_AFTER: Duration = Duration::from_secs(60 * 60);
+/// That time in tests with short limits: a simulated hour takes too long.
+#[doc(hidden)]
+pub const LEVEL_RISES_AFTER_IN_TESTS: Duration = Duration::from_secs(60);
 
 /// How often partitions go back to their preferred leaders.
 pub const BALANCE_EVERY: Duration = Duration::from_secs(30);

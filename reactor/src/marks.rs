@@ -29,6 +29,15 @@ pub fn release() -> Option<u8> {
     core::try_with(|core| core.machine().and_then(|machine| machine.release())).flatten()
 }
 
+/// The limit `real`, or `short` in a simulation whose test has called
+/// [`Simulation::shorten_limits`](crate::sim::Simulation::shorten_limits). For limits that take a test too long
+/// to reach.
+pub fn shortened<T>(real: T, short: T) -> T {
+    let is_short =
+        core::try_with(|core| core.machine().is_some_and(|machine| machine.world().has_short_limits()));
+    if is_short == Some(true) { short } else { real }
+}
+
 /// Whether this simulation has asked for the known bug `name`, by
 /// [`Simulation::set_mutant`](crate::sim::Simulation::set_mutant) or, for this machine,
 /// [`Host::set_mutant`](crate::sim::Host::set_mutant): a test that does not find it is too weak. On a real

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlog_protocol::messages::NodeUpgrade;
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::{mutant, reached, shortened};
 use ringlog_reactor::{now, sleep};
 use ringlog_replication::cluster::codec::DecodeError;
 use ringlog_replication::cluster::command::Command;
@@ -23,7 +23,8 @@ use ringlog_replication::readiness::Readiness;
 
 use super::quorum::Quorum;
 use crate::limits::{
-    DECIDED_WITHIN, DISK_RETRY_AFTER, LEVEL_CHECKED_EVERY, LEVEL_RISES_AFTER, PEER_BEAT_EVERY,
+    DECIDED_WITHIN, DISK_RETRY_AFTER, LEVEL_CHECKED_EVERY, LEVEL_RISES_AFTER, LEVEL_RISES_AFTER_IN_TESTS,
+    PEER_BEAT_EVERY,
 };
 use crate::replica::session::Session;
 
@@ -163,7 +164,8 @@ impl Quorum {
         self.next_level_if_free().ok()?;
         self.next_level.free_since.set(Some(since));
         let is_due = self.is_new() || self.next_level.is_asked.get();
-        Some(if is_due { Duration::ZERO } else { LEVEL_RISES_AFTER.saturating_sub(now() - since) })
+        let wait = shortened(LEVEL_RISES_AFTER, LEVEL_RISES_AFTER_IN_TESTS);
+        Some(if is_due { Duration::ZERO } else { wait.saturating_sub(now() - since) })
     }
 
     /// Whether no node has ever run another release: the founders are there, and none has restarted.

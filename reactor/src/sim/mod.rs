@@ -162,6 +162,11 @@ impl Simulation {
         self.world.marks()
     }
 
+    /// Lets the code under test use the short values of its [limits](crate::marks::shortened).
+    pub fn shorten_limits(&self) {
+        self.world.shorten_limits();
+    }
+
     /// Switches on a known bug ([`mutant`](crate::marks::mutant)) in the code under test. `None` switches it
     /// off.
     #[cfg(feature = "mutants")]

@@ -28,6 +28,7 @@ pub(crate) struct World {
     events: RefCell<BTreeMap<(u64, u64), Event>>,
     last_event: Cell<u64>,
     marks: RefCell<BTreeMap<&'static str, u64>>,
+    has_short_limits: Cell<bool>,
     #[cfg(feature = "mutants")]
     mutant: Cell<Option<&'static str>>,
 }
@@ -67,6 +68,7 @@ impl World {
             events: RefCell::default(),
             last_event: Cell::new(0),
             marks: RefCell::default(),
+            has_short_limits: Cell::new(false),
             #[cfg(feature = "mutants")]
             mutant: Cell::new(None),
         }
@@ -104,6 +106,14 @@ impl World {
 
     pub(super) fn marks(&self) -> BTreeMap<&'static str, u64> {
         self.marks.borrow().clone()
+    }
+
+    pub(crate) fn has_short_limits(&self) -> bool {
+        self.has_short_limits.get()
+    }
+
+    pub(super) fn shorten_limits(&self) {
+        self.has_short_limits.set(true);
     }
 
     #[cfg(feature = "mutants")]

@@ -16,7 +16,7 @@ use ringlog_kafka::transaction_log::{Phase, Transaction, decode, encode};
 use ringlog_protocol::batch::{Marker, Record};
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 use ringlog_protocol::producer_ids::random_producer_id;
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::{mutant, reached, shortened};
 use ringlog_reactor::{Instant, mailbox, now, random_u64, sleep, spawn, timeout, wall_clock_ms, yield_now};
 use ringlog_replication::packet::Question;
 use ringlog_storage::{PartitionId, TopicAck};
@@ -43,8 +43,6 @@ const RETRY_AFTER: Duration = Duration::from_millis(50);
 const EXPIRE_EVERY: Duration = Duration::from_secs(600);
 /// How long an unused id is known, in milliseconds. Kafka's default: seven days.
 const KEPT_MS: i64 = 7 * 24 * 60 * 60 * 1000;
-/// No producer gets this epoch. Instead, it gets a new id. Tests reach it sooner.
-const LAST_EPOCH: i16 = if cfg!(test) { 300 } else { i16::MAX };
 
 /// The id and the epoch of a producer.
 pub type Producer = (i64, i16);
@@ -322,7 +320,7 @@ impl TransactionCoordinator {
         })
         .detach();
         let marked = async { marked.recv().await.unwrap_or(Err(ErrorKind::NotCoordinator)) };
-        match next.1 == LAST_EPOCH {
+        match next.1 == last_epoch() {
             true => marked.await,
             false => timeout(MARKED_WITHIN, marked).await.unwrap_or(Ok(next)),
         }
@@ -623,7 +621,12 @@ fn end_of(transaction: &Transaction, age_ms: i64) -> Instant {
 }
 
 fn next_producer((id, epoch): Producer) -> Producer {
-    if epoch == LAST_EPOCH { (random_producer_id(random_u64()), 0) } else { (id, epoch) }
+    if epoch == last_epoch() { (random_producer_id(random_u64()), 0) } else { (id, epoch) }
+}
+
+/// No producer gets this epoch. Instead, it gets a new id.
+fn last_epoch() -> i16 {
+    shortened(i16::MAX, 300)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use ringlog_reactor::sim::DiskFaults;
 use ringlog_replication::levels;
 
 use super::*;
-use crate::limits::LEVEL_RISES_AFTER;
+use crate::limits::LEVEL_RISES_AFTER_IN_TESTS;
 
 const EARLIER: Option<u8> = Some(levels::FIRST);
 
@@ -186,7 +186,7 @@ fn the_level_rises_after_the_hour_also_if_the_upgrade_has_replaced_all_disks() {
             machines.wait_until_sound("orders").await;
         }
         for level in [levels::FIRST, levels::NEWEST] {
-            sleep(LEVEL_RISES_AFTER * 2 / 3).await;
+            sleep(LEVEL_RISES_AFTER_IN_TESTS * 2 / 3).await;
             assert_eq!(machines.level().await, level);
         }
     });

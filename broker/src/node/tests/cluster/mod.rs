@@ -118,6 +118,7 @@ struct Machines {
 
 impl Machines {
     fn new(simulation: &Simulation, seed: u64) -> Machines {
+        simulation.shorten_limits();
         let disk = |node| SimDisk::new(seed + u64::from(node));
         let host = |node| simulation.host(&format!("node {node}"), ip_of(node), disk(node));
         let hosts = (1..=LATER).map(|node| (node, host(node))).collect();

@@ -408,7 +408,7 @@ fn a_late_producer_keeps_its_id_if_no_other_one_wants_it() {
 /// A client that has lost the reply with its next id ends the transaction again.
 #[test]
 fn a_producer_whose_epochs_are_used_up_can_ask_twice_for_its_next_id() {
-    run(1, async |_node, _client| {
+    run_with(&Simulation::shorten_limits, 1, async |_node, _client| {
         let mut producer = Producer::new("a", NEW, 60_000).await.unwrap();
         loop {
             producer.write(&[0], "record").await.unwrap();
