@@ -47,8 +47,9 @@ impl Listener {
     }
 }
 
-/// A kind of request in one protocol.
-pub trait RequestKind: Copy + Debug {
+/// A kind of request in one protocol. `Protocol` is a type of that protocol's crate, which may thus implement
+/// this for the kinds of another crate.
+pub trait RequestKind<Protocol>: Copy + Debug {
     /// Where it arrives.
     const LISTENER: Listener;
     /// Its number in the protocol.
@@ -101,7 +102,7 @@ pub struct Meters {
 }
 
 impl Meters {
-    fn of<K: RequestKind>(&self, kind: K, change: impl FnOnce(&mut Requests)) {
+    fn of<P, K: RequestKind<P>>(&self, kind: K, change: impl FnOnce(&mut Requests)) {
         let (all, number) =
             (&mut self.requests.borrow_mut()[K::LISTENER.index()], usize::from(kind.number()));
         if all.len() <= number {
@@ -112,17 +113,17 @@ impl Meters {
     }
 
     /// A request has arrived.
-    pub fn requested(&self, kind: impl RequestKind) {
+    pub fn requested<P>(&self, kind: impl RequestKind<P>) {
         self.of(kind, |requests| requests.count += 1);
     }
 
     /// Its reply is in the outbox.
-    pub fn replied(&self, kind: impl RequestKind, after: Duration) {
+    pub fn replied<P>(&self, kind: impl RequestKind<P>, after: Duration) {
         self.of(kind, |requests| requests.latencies.record(after));
     }
 
     /// A request, or one partition in it, was refused.
-    pub fn failed(&self, kind: impl RequestKind, error: impl Debug) {
+    pub fn failed<P>(&self, kind: impl RequestKind<P>, error: impl Debug) {
         self.of(kind, |requests| *requests.errors.entry(format!("{error:?}")).or_default() += 1);
     }
 

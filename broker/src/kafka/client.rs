@@ -7,13 +7,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use ringlog_kafka::Code;
 use ringlog_kafka::messages::ApiKey;
 use ringlog_reactor::marks::mutant;
 use ringlog_security::access::{Change, Operation, Resource};
 use ringlog_storage::PartitionId;
 
-use super::errors::{Refusal, for_clients, refusal};
+use super::errors::{IntoCode, Refusal, for_clients, refusal};
 use super::fetch::gathered::Gathered;
 use super::fetch::session::{FetchSession, SessionBudget};
 use super::fetch::waits::FetchWaits;
@@ -168,7 +167,7 @@ impl Call {
     }
 
     /// The number of an error, as clients of this request expect it.
-    pub fn number_for(&self, error: impl Into<Code>) -> i16 {
+    pub fn number_for(&self, error: impl IntoCode) -> i16 {
         for_clients(self.kind, self.version, error).code()
     }
 

@@ -30,67 +30,83 @@ impl From<Code> for Refusal {
 
 impl From<ErrorKind> for Refusal {
     fn from(kind: ErrorKind) -> Refusal {
-        Code::from(kind).into()
+        code_of(kind).into()
     }
 }
 
-impl From<ErrorKind> for Code {
-    fn from(kind: ErrorKind) -> Code {
-        match kind {
-            UnknownTopic | UnknownPartition => Code::UnknownTopicOrPartition,
-            TopicExists => Code::TopicAlreadyExists,
-            InvalidTopicName => Code::InvalidTopicException,
-            InvalidPartitionCount => Code::InvalidPartitions,
-            InvalidConfig => Code::InvalidConfig,
-            TopicDenied => Code::TopicAuthorizationFailed,
-            GroupDenied => Code::GroupAuthorizationFailed,
-            TransactionDenied => Code::TransactionalIdAuthorizationFailed,
-            ClusterDenied => Code::ClusterAuthorizationFailed,
-            LevelTooLow => Code::UnsupportedVersion,
-            InvalidClusterChange | InvalidRequest | InvalidAccess => Code::InvalidRequest,
-            NoQuorum => Code::NotController,
-            Undecided | LeadershipLost | Overloaded => Code::RequestTimedOut,
-            NotLeader | ShuttingDown => Code::NotLeaderOrFollower,
-            OffsetOutOfRange => Code::OffsetOutOfRange,
-            CorruptBatch => Code::CorruptMessage,
-            InvalidBatch => Code::InvalidRecord,
-            BatchTooLarge => Code::MessageTooLarge,
-            InvalidTimestamp => Code::InvalidTimestamp,
-            OtherLogEnd | Internal => Code::UnknownServerError,
-            OutOfOrderSequence => Code::OutOfOrderSequenceNumber,
-            DuplicateSequence => Code::DuplicateSequenceNumber,
-            UnknownProducer => Code::UnknownProducerId,
-            FencedProducer => Code::InvalidProducerEpoch,
-            NotEnoughReplicas | DiskFull => Code::NotEnoughReplicas,
-            StorageFailed | Quarantined => Code::KafkaStorageError,
-            NotCoordinator => Code::NotCoordinator,
-            CoordinatorNotAvailable => Code::CoordinatorNotAvailable,
-            InvalidGroupId => Code::InvalidGroupId,
-            UnknownGroup => Code::GroupIdNotFound,
-            GroupInUse => Code::NonEmptyGroup,
-            OtherGroupProtocol => Code::InconsistentGroupProtocol,
-            GroupTooLarge => Code::GroupMaxSizeReached,
-            UnknownMember => Code::UnknownMemberId,
-            FencedMember => Code::FencedMemberEpoch,
-            StaleMember => Code::StaleMemberEpoch,
-            EarlierGeneration => Code::IllegalGeneration,
-            RebalanceInProgress => Code::RebalanceInProgress,
-            MemberIdRequired => Code::MemberIdRequired,
-            FencedInstance => Code::FencedInstanceId,
-            UnreleasedInstance => Code::UnreleasedInstanceId,
-            InvalidSessionTimeout => Code::InvalidSessionTimeout,
-            UnsupportedAssignor => Code::UnsupportedAssignor,
-            InvalidPattern => Code::InvalidRegularExpression,
-            LongMetadata => Code::OffsetMetadataTooLarge,
-            UnstableOffsets => Code::UnstableOffsetCommit,
-            InvalidTransaction => Code::InvalidTxnState,
-            InvalidTransactionTimeout => Code::InvalidTransactionTimeout,
-            ConcurrentTransactions => Code::ConcurrentTransactions,
-            TooManyTransactions => Code::PolicyViolation,
-            ReplacedProducer => Code::ProducerFenced,
-            OtherProducer => Code::InvalidProducerIdMapping,
-            FencedCoordinator => Code::TransactionCoordinatorFenced,
-        }
+/// Kafka's error for a kind of error.
+pub fn code_of(kind: ErrorKind) -> Code {
+    match kind {
+        UnknownTopic | UnknownPartition => Code::UnknownTopicOrPartition,
+        TopicExists => Code::TopicAlreadyExists,
+        InvalidTopicName => Code::InvalidTopicException,
+        InvalidPartitionCount => Code::InvalidPartitions,
+        InvalidConfig => Code::InvalidConfig,
+        TopicDenied => Code::TopicAuthorizationFailed,
+        GroupDenied => Code::GroupAuthorizationFailed,
+        TransactionDenied => Code::TransactionalIdAuthorizationFailed,
+        ClusterDenied => Code::ClusterAuthorizationFailed,
+        LevelTooLow => Code::UnsupportedVersion,
+        InvalidClusterChange | InvalidRequest | InvalidAccess => Code::InvalidRequest,
+        NoQuorum => Code::NotController,
+        Undecided | LeadershipLost | Overloaded => Code::RequestTimedOut,
+        NotLeader | ShuttingDown => Code::NotLeaderOrFollower,
+        OffsetOutOfRange => Code::OffsetOutOfRange,
+        CorruptBatch => Code::CorruptMessage,
+        InvalidBatch => Code::InvalidRecord,
+        BatchTooLarge => Code::MessageTooLarge,
+        InvalidTimestamp => Code::InvalidTimestamp,
+        OtherLogEnd | Internal => Code::UnknownServerError,
+        OutOfOrderSequence => Code::OutOfOrderSequenceNumber,
+        DuplicateSequence => Code::DuplicateSequenceNumber,
+        UnknownProducer => Code::UnknownProducerId,
+        FencedProducer => Code::InvalidProducerEpoch,
+        NotEnoughReplicas | DiskFull => Code::NotEnoughReplicas,
+        StorageFailed | Quarantined => Code::KafkaStorageError,
+        NotCoordinator => Code::NotCoordinator,
+        CoordinatorNotAvailable => Code::CoordinatorNotAvailable,
+        InvalidGroupId => Code::InvalidGroupId,
+        UnknownGroup => Code::GroupIdNotFound,
+        GroupInUse => Code::NonEmptyGroup,
+        OtherGroupProtocol => Code::InconsistentGroupProtocol,
+        GroupTooLarge => Code::GroupMaxSizeReached,
+        UnknownMember => Code::UnknownMemberId,
+        FencedMember => Code::FencedMemberEpoch,
+        StaleMember => Code::StaleMemberEpoch,
+        EarlierGeneration => Code::IllegalGeneration,
+        RebalanceInProgress => Code::RebalanceInProgress,
+        MemberIdRequired => Code::MemberIdRequired,
+        FencedInstance => Code::FencedInstanceId,
+        UnreleasedInstance => Code::UnreleasedInstanceId,
+        InvalidSessionTimeout => Code::InvalidSessionTimeout,
+        UnsupportedAssignor => Code::UnsupportedAssignor,
+        InvalidPattern => Code::InvalidRegularExpression,
+        LongMetadata => Code::OffsetMetadataTooLarge,
+        UnstableOffsets => Code::UnstableOffsetCommit,
+        InvalidTransaction => Code::InvalidTxnState,
+        InvalidTransactionTimeout => Code::InvalidTransactionTimeout,
+        ConcurrentTransactions => Code::ConcurrentTransactions,
+        TooManyTransactions => Code::PolicyViolation,
+        ReplacedProducer => Code::ProducerFenced,
+        OtherProducer => Code::InvalidProducerIdMapping,
+        FencedCoordinator => Code::TransactionCoordinatorFenced,
+    }
+}
+
+/// An error of Kafka or of an operation.
+pub trait IntoCode {
+    fn into_code(self) -> Code;
+}
+
+impl IntoCode for Code {
+    fn into_code(self) -> Code {
+        self
+    }
+}
+
+impl IntoCode for ErrorKind {
+    fn into_code(self) -> Code {
+        code_of(self)
     }
 }
 
@@ -104,8 +120,8 @@ macro_rules! refused {
 pub(crate) use refused;
 
 /// The number of an error; 0 if there is none.
-pub fn number(error: Option<impl Into<Code>>) -> i16 {
-    error.map_or(0, |error| error.into().code())
+pub fn number(error: Option<impl IntoCode>) -> i16 {
+    error.map_or(0, |error| error.into_code().code())
 }
 
 /// The number and the message of an error; 0 and null if there is none.
@@ -123,14 +139,14 @@ pub fn for_missing_topic(name: &str) -> Code {
 pub fn for_readers(error: &impl HasKind) -> Code {
     match error.kind() {
         ErrorKind::Quarantined => Code::CorruptMessage,
-        kind => kind.into(),
+        kind => code_of(kind),
     }
 }
 
 /// The error that makes clients of this request do what the broker means. After a code that they do not
 /// expect in its reply, they give up or close their producer.
-pub fn for_clients(request: ApiKey, version: i16, error: impl Into<Code>) -> Code {
-    let code = error.into();
+pub fn for_clients(request: ApiKey, version: i16, error: impl IntoCode) -> Code {
+    let code = error.into_code();
     match (request, code) {
         // A producer whose transaction took too long aborts it and goes on. If another one has its id, the
         // coordinator answers with the stronger error.
@@ -168,7 +184,7 @@ pub fn invalid(message: &str) -> Refusal {
 
 /// An error of an operation, for a client.
 pub fn refusal(error: &impl HasKind) -> Refusal {
-    Refusal::new(error.kind().into(), error)
+    Refusal::new(code_of(error.kind()), error)
 }
 
 #[cfg(test)]

@@ -32,7 +32,10 @@ impl From<Bytes> for Reply {
 /// What gives the reply to a request.
 pub type Answer = Pin<Box<dyn Future<Output = Reply>>>;
 
-impl RequestKind for ApiKey {
+/// This protocol, in the counts of requests.
+pub struct Kafka;
+
+impl RequestKind<Kafka> for ApiKey {
     const LISTENER: Listener = LISTENER;
 
     fn number(self) -> u8 {

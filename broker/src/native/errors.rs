@@ -4,54 +4,51 @@ use ringlog_protocol::ErrorCode;
 
 use crate::ops::error::ErrorKind::{self, *};
 
-impl From<ErrorKind> for ErrorCode {
-    fn from(kind: ErrorKind) -> ErrorCode {
-        match kind {
-            UnknownTopic => ErrorCode::UnknownTopic,
-            UnknownPartition => ErrorCode::UnknownPartition,
-            TopicExists => ErrorCode::TopicExists,
-            InvalidTopicName => ErrorCode::InvalidTopicName,
-            InvalidPartitionCount => ErrorCode::InvalidPartitionCount,
-            TopicDenied | GroupDenied | TransactionDenied | ClusterDenied => ErrorCode::NotAuthorized,
-            InvalidConfig | InvalidAccess => ErrorCode::InvalidConfig,
-            InvalidClusterChange | LevelTooLow => ErrorCode::InvalidClusterChange,
-            NoQuorum => ErrorCode::NoQuorum,
-            Undecided => ErrorCode::Undecided,
-            NotLeader | NotCoordinator | CoordinatorNotAvailable => ErrorCode::NotLeader,
-            LeadershipLost => ErrorCode::LeadershipLost,
-            OffsetOutOfRange => ErrorCode::OffsetOutOfRange,
-            CorruptBatch => ErrorCode::CorruptBatch,
-            InvalidBatch => ErrorCode::InvalidBatch,
-            BatchTooLarge => ErrorCode::BatchTooLarge,
-            InvalidTimestamp => ErrorCode::InvalidTimestamp,
-            OtherLogEnd => ErrorCode::OtherLogEnd,
-            OutOfOrderSequence => ErrorCode::OutOfOrderSequence,
-            DuplicateSequence => ErrorCode::DuplicateSequence,
-            UnknownProducer => ErrorCode::UnknownProducer,
-            FencedProducer | ReplacedProducer | OtherProducer => ErrorCode::FencedProducer,
-            NotEnoughReplicas => ErrorCode::NotEnoughReplicas,
-            Overloaded | GroupTooLarge | ConcurrentTransactions | TooManyTransactions => {
-                ErrorCode::Overloaded
-            }
-            DiskFull => ErrorCode::DiskFull,
-            StorageFailed => ErrorCode::StorageFailed,
-            Quarantined => ErrorCode::Quarantined,
-            ShuttingDown => ErrorCode::ShuttingDown,
-            Internal
-            | InvalidRequest
-            | InvalidGroupId
-            | RebalanceInProgress
-            | MemberIdRequired
-            | InvalidSessionTimeout
-            | UnsupportedAssignor
-            | InvalidPattern
-            | LongMetadata
-            | FencedCoordinator => ErrorCode::Internal,
-            UnknownGroup => ErrorCode::UnknownGroup,
-            GroupInUse | OtherGroupProtocol | FencedInstance | UnreleasedInstance => ErrorCode::GroupInUse,
-            UnknownMember | FencedMember | StaleMember | EarlierGeneration => ErrorCode::UnknownMember,
-            UnstableOffsets => ErrorCode::UnstableOffsets,
-            InvalidTransaction | InvalidTransactionTimeout => ErrorCode::InvalidTransaction,
-        }
+/// The code for a kind of error.
+pub fn code_of(kind: ErrorKind) -> ErrorCode {
+    match kind {
+        UnknownTopic => ErrorCode::UnknownTopic,
+        UnknownPartition => ErrorCode::UnknownPartition,
+        TopicExists => ErrorCode::TopicExists,
+        InvalidTopicName => ErrorCode::InvalidTopicName,
+        InvalidPartitionCount => ErrorCode::InvalidPartitionCount,
+        TopicDenied | GroupDenied | TransactionDenied | ClusterDenied => ErrorCode::NotAuthorized,
+        InvalidConfig | InvalidAccess => ErrorCode::InvalidConfig,
+        InvalidClusterChange | LevelTooLow => ErrorCode::InvalidClusterChange,
+        NoQuorum => ErrorCode::NoQuorum,
+        Undecided => ErrorCode::Undecided,
+        NotLeader | NotCoordinator | CoordinatorNotAvailable => ErrorCode::NotLeader,
+        LeadershipLost => ErrorCode::LeadershipLost,
+        OffsetOutOfRange => ErrorCode::OffsetOutOfRange,
+        CorruptBatch => ErrorCode::CorruptBatch,
+        InvalidBatch => ErrorCode::InvalidBatch,
+        BatchTooLarge => ErrorCode::BatchTooLarge,
+        InvalidTimestamp => ErrorCode::InvalidTimestamp,
+        OtherLogEnd => ErrorCode::OtherLogEnd,
+        OutOfOrderSequence => ErrorCode::OutOfOrderSequence,
+        DuplicateSequence => ErrorCode::DuplicateSequence,
+        UnknownProducer => ErrorCode::UnknownProducer,
+        FencedProducer | ReplacedProducer | OtherProducer => ErrorCode::FencedProducer,
+        NotEnoughReplicas => ErrorCode::NotEnoughReplicas,
+        Overloaded | GroupTooLarge | ConcurrentTransactions | TooManyTransactions => ErrorCode::Overloaded,
+        DiskFull => ErrorCode::DiskFull,
+        StorageFailed => ErrorCode::StorageFailed,
+        Quarantined => ErrorCode::Quarantined,
+        ShuttingDown => ErrorCode::ShuttingDown,
+        Internal
+        | InvalidRequest
+        | InvalidGroupId
+        | RebalanceInProgress
+        | MemberIdRequired
+        | InvalidSessionTimeout
+        | UnsupportedAssignor
+        | InvalidPattern
+        | LongMetadata
+        | FencedCoordinator => ErrorCode::Internal,
+        UnknownGroup => ErrorCode::UnknownGroup,
+        GroupInUse | OtherGroupProtocol | FencedInstance | UnreleasedInstance => ErrorCode::GroupInUse,
+        UnknownMember | FencedMember | StaleMember | EarlierGeneration => ErrorCode::UnknownMember,
+        UnstableOffsets => ErrorCode::UnstableOffsets,
+        InvalidTransaction | InvalidTransactionTimeout => ErrorCode::InvalidTransaction,
     }
 }

@@ -20,6 +20,7 @@ use ringlog_storage::{Partition, PartitionId};
 
 use crate::coordinators::groups::pending_commits::CommitSink;
 use crate::limits::{MAX_HANDLES, MAX_PARKED_REQUESTS, MAX_PENDING_ACKS, MAX_SUBSCRIPTIONS};
+use crate::native::errors::code_of;
 use crate::native::renewal::Renewal;
 use crate::native::timing::Timing;
 use crate::net::outbox::Outbox;
@@ -302,7 +303,7 @@ impl Session {
 
     /// Replies with an error.
     pub fn refuse(&self, request: u32, error: &impl HasKind) {
-        self.reply_error(request, error.kind().into(), &error.to_string());
+        self.reply_error(request, code_of(error.kind()), &error.to_string());
     }
 
     /// Replies with an error code and a message.
@@ -434,7 +435,7 @@ impl AckSink for Session {
 
     fn failed(&self, ticket: u64, why: &AckError) {
         self.one_acked();
-        self.refuse(self.timing.redeem(ticket, Some(why.kind().into())), why);
+        self.refuse(self.timing.redeem(ticket, Some(code_of(why.kind()))), why);
     }
 }
 

@@ -10,7 +10,10 @@ use ringlog_reactor::{Instant, now, turn_began};
 
 use crate::meters::{Listener, Meters, RequestKind};
 
-impl RequestKind for Kind {
+/// This protocol, in the counts of requests.
+pub struct Native;
+
+impl RequestKind<Native> for Kind {
     const LISTENER: Listener = Listener::NATIVE;
 
     fn number(self) -> u8 {

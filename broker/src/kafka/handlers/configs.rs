@@ -26,7 +26,9 @@ use crate::coordinators::groups::classic;
 use crate::coordinators::groups::consumer::{HEARTBEAT, SESSION};
 use crate::kafka::brokers::own_id;
 use crate::kafka::client::{Call, Core};
-use crate::kafka::errors::{Refusal, for_missing_topic, invalid, number_and_message, refusal, refused};
+use crate::kafka::errors::{
+    Refusal, code_of, for_missing_topic, invalid, number_and_message, refusal, refused,
+};
 use crate::limits::{MAX_METADATA_BYTES, MAX_TRANSACTION_MS, OFFSETS_KEPT_MS};
 use crate::metadata::topic::{Alteration, Topic};
 use crate::metadata::topic_config::{
@@ -96,7 +98,7 @@ fn check(call: &Call, operation: Operation, resource_type: i8, name: &str) -> Re
         GROUP => Resource::group(name),
         _ => Resource::CLUSTER,
     };
-    Ok(call.check(operation, resource)?)
+    Ok(call.check(operation, resource).map_err(code_of)?)
 }
 
 fn settings_of(core: &Core, resource: &DescribeConfigsResource) -> Result<Vec<Described>, Code> {

@@ -7,6 +7,7 @@ use ringlog_security::access::{Operation, Resource};
 
 use super::offsets::{Sought, seek_here};
 use crate::kafka::client::Call;
+use crate::kafka::errors::code_of;
 use crate::kafka::owners::ask_owners;
 use crate::ops::owners::locate;
 use crate::ops::seek::{Position, Target};
@@ -17,9 +18,9 @@ pub async fn answer(call: &Call, asked: OffsetForLeaderEpochRequest) -> OffsetFo
     let partitions = asked.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|partition| {
             if !call.allows(Operation::ClusterAction, Resource::CLUSTER) {
-                call.check_describe(&topic.topic)?;
+                call.check_describe(&topic.topic).map_err(code_of)?;
             }
-            let (owner, id) = locate(shard, &topic.topic, partition.partition)?;
+            let (owner, id) = locate(shard, &topic.topic, partition.partition).map_err(code_of)?;
             let (at, leader_epoch) =
                 (Target::EndOfEpoch(partition.leader_epoch), partition.current_leader_epoch);
             Ok((owner, Sought { partition: id, at, is_committed: false, leader_epoch, is_last_resort }))

@@ -21,7 +21,7 @@ use ringlog_storage::{PartitionId, ReadBatches, ReadError};
 
 use crate::coordinators::topic_id::topic_of;
 use crate::kafka::client::{Call, Client, Core};
-use crate::kafka::errors::for_readers;
+use crate::kafka::errors::{code_of, for_readers};
 use crate::kafka::fetch::gathered::{Found, Gathered};
 use crate::kafka::fetch::session::Wanted;
 use crate::kafka::fetch::waits::{Watch, readable_end};
@@ -228,12 +228,12 @@ async fn read_on_owners(client: &Client, fetching: Fetching) -> Outcome {
 fn locate(call: &Call, wanted: &Wanted) -> Result<(u32, PartitionId), Code> {
     let topic = wanted.topic();
     if !topic.name.is_empty() {
-        return Ok(call.locate(Operation::Read, topic.name, wanted.partition)?);
+        return Ok(call.locate(Operation::Read, topic.name, wanted.partition).map_err(code_of)?);
     }
     let table = call.shard().topics().borrow();
     let topic = topic_of(topic.id).and_then(|id| table.find(id)).ok_or(Code::UnknownTopicId)?;
-    call.check(Operation::Read, Resource::topic(&topic.name))?;
-    Ok(place(call.shard(), topic, wanted.partition)?)
+    call.check(Operation::Read, Resource::topic(&topic.name)).map_err(code_of)?;
+    Ok(place(call.shard(), topic, wanted.partition).map_err(code_of)?)
 }
 
 /// Reads from partitions of this shard, at most `most` bytes unless the first batch is larger.
@@ -253,7 +253,7 @@ async fn read(
 
 async fn read_one(shard: &Shard, read: Read, left: usize) -> Result<(Found, ReadBatches), Code> {
     let Read { offset, is_committed, .. } = read;
-    let partition = readable(shard, read.partition, || read.is_last_resort)?;
+    let partition = readable(shard, read.partition, || read.is_last_resort).map_err(code_of)?;
     check_epoch(&partition, read.leader_epoch)?;
     let nothing = || (Found::of(&partition, (offset, offset), is_committed), ReadBatches::default());
     if left == 0 {

@@ -18,7 +18,7 @@ use crate::coordinators::groups::member::{Join, Joined};
 use crate::coordinators::registry::create_logs;
 use crate::kafka::brokers::{Broker, Brokers};
 use crate::kafka::client::Call;
-use crate::kafka::errors::{number, refused};
+use crate::kafka::errors::{code_of, number, refused};
 use crate::ops::owners::log_of;
 use crate::shard::state::Shard;
 
@@ -44,7 +44,7 @@ pub async fn find_coordinator(call: &Call, asked: FindCoordinatorRequest) -> Fin
     let find = |name: &str| {
         let topic = topic.ok_or(Code::InvalidRequest)?;
         let resource = if topic == GROUPS_TOPIC { Resource::group } else { Resource::transaction };
-        call.check(Operation::Describe, resource(name))?;
+        call.check(Operation::Describe, resource(name)).map_err(code_of)?;
         node_of(call.shard(), topic, name)
     };
     let response = FindCoordinatorResponse::default();

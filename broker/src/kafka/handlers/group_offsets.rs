@@ -24,7 +24,7 @@ use crate::coordinators::groups::member::CommitAs;
 use crate::coordinators::offsets::{self, NewOffset, new_offset};
 use crate::coordinators::transactions::joining::TransactionOf;
 use crate::kafka::client::Call;
-use crate::kafka::errors::{for_clients, number};
+use crate::kafka::errors::{code_of, for_clients, number};
 use crate::limits::OFFSETS_KEPT_MS;
 use crate::ops::error::ErrorKind;
 
@@ -55,7 +55,7 @@ macro_rules! read_offsets {
 fn error_of(whole: Option<Code>, own: Option<ErrorKind>) -> Option<Code> {
     match (whole, own) {
         (Some(Code::GroupAuthorizationFailed | Code::TransactionalIdAuthorizationFailed), _) => whole,
-        (None, _) | (_, Some(ErrorKind::TopicDenied)) => own.map(Code::from),
+        (None, _) | (_, Some(ErrorKind::TopicDenied)) => own.map(code_of),
         _ => whole,
     }
 }
@@ -125,10 +125,10 @@ fn counts_from(now_ms: i64, kept_ms: i64) -> i64 {
 /// Deletes offsets of topics that no member of the group reads.
 pub async fn delete(call: &Call, asked: OffsetDeleteRequest) -> OffsetDeleteResponse {
     let done = async {
-        call.check(Operation::Delete, Resource::group(&asked.group_id))?;
-        let coordinator = call.core.groups.of(&asked.group_id).await?;
+        call.check(Operation::Delete, Resource::group(&asked.group_id)).map_err(code_of)?;
+        let coordinator = call.core.groups.of(&asked.group_id).await.map_err(code_of)?;
         let check = |group: &Group, topic: &str, partition| {
-            let (_, id) = call.locate(Operation::Read, topic, partition)?;
+            let (_, id) = call.locate(Operation::Read, topic, partition).map_err(code_of)?;
             if group.reads(topic, id.topic) { Err(Code::GroupSubscribedToTopic) } else { Ok(()) }
         };
         let topics = coordinator.look(&asked.group_id, |group| {
@@ -145,12 +145,12 @@ pub async fn delete(call: &Call, asked: OffsetDeleteRequest) -> OffsetDeleteResp
             });
             Ok::<_, ErrorKind>(topics.collect::<Vec<_>>())
         });
-        let topics = topics.ok_or(Code::GroupIdNotFound)??;
+        let topics = topics.ok_or(Code::GroupIdNotFound)?.map_err(code_of)?;
         let deleted = topics.iter().flat_map(|topic| {
             let partitions = topic.partitions.iter().filter(|one| one.error_code == 0);
             partitions.map(|one| ((topic.name.to_string(), one.partition_index), None))
         });
-        coordinator.commit(&asked.group_id, deleted.collect()).await?;
+        coordinator.commit(&asked.group_id, deleted.collect()).await.map_err(code_of)?;
         call.audit("delete", format_args!("offsets of {}", Resource::group(&asked.group_id)));
         Ok(topics)
     };

@@ -12,7 +12,7 @@ use ringlog_security::access::Operation;
 use ringlog_storage::PartitionId;
 
 use crate::kafka::client::Call;
-use crate::kafka::errors::for_readers;
+use crate::kafka::errors::{code_of, for_readers};
 use crate::kafka::owners::{ask_owners, check_epoch};
 use crate::ops::owners::readable;
 use crate::ops::seek::{self, Position, Target};
@@ -37,7 +37,8 @@ pub async fn answer(call: &Call, asked: ListOffsetsRequest) -> ListOffsetsRespon
     let (shard, is_last_resort) = (call.shard(), call.is_last_resort());
     let partitions = asked.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|partition| {
-            let (owner, id) = call.locate(Operation::Describe, &topic.name, partition.partition_index)?;
+            let (owner, id) =
+                call.locate(Operation::Describe, &topic.name, partition.partition_index).map_err(code_of)?;
             let at = match partition.timestamp {
                 -1 => Target::End,
                 // No record is anywhere else, so the first one on this disk is the first one at all.
@@ -85,7 +86,7 @@ pub async fn seek_here(shard: Rc<Shard>, sought: Vec<Sought>) -> Vec<Result<Posi
 
 async fn seek_one(shard: &Shard, sought: Sought) -> Result<Position, Code> {
     let Sought { partition, at, is_committed, leader_epoch, is_last_resort } = sought;
-    let partition = readable(shard, partition, || is_last_resort)?;
+    let partition = readable(shard, partition, || is_last_resort).map_err(code_of)?;
     check_epoch(&partition, leader_epoch)?;
     let found = seek::seek(shard, &partition, at, is_committed).await.map_err(|error| for_readers(&error))?;
     // The clients ask again. With an end that is too low, they would take their records for lost.

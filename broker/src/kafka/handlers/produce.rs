@@ -20,7 +20,7 @@ use ringlog_storage::{AppendError, Partition, PartitionId, TopicAck};
 
 use crate::coordinators::transactions::joining::{JoinTransaction, TransactionOf, join_transaction};
 use crate::kafka::client::{Call, Client};
-use crate::kafka::errors::{Refusal, refusal};
+use crate::kafka::errors::{Refusal, code_of, refusal};
 use crate::kafka::owners::on_owners;
 use crate::kafka::produced::{Appended, Begun, RefusedBatch};
 use crate::kafka::quota::{Admitted, hold_produce};
@@ -122,11 +122,11 @@ pub async fn append_all(call: &Call, throttle: &Throttle, asked: ProduceRequest)
         let allowed = allowed.and_then(|()| call.check(Operation::Write, Resource::topic(&topic.name)));
         let mut partitions = Vec::new();
         for data in topic.partition_data {
-            let is_begun = allowed.map_err(Code::from).and(ack).and_then(|ack| {
+            let is_begun = allowed.map_err(code_of).and(ack).and_then(|ack| {
                 if is_internal(&topic.name) {
                     return Err(Code::InvalidTopicException);
                 }
-                let (owner, partition) = locate(shard, &topic.name, data.index)?;
+                let (owner, partition) = locate(shard, &topic.name, data.index).map_err(code_of)?;
                 let batch = data.records.filter(|batch| !batch.is_empty()).ok_or(Code::InvalidRecord)?;
                 if version < KNOWS_ZSTD && is_zstd(&batch) {
                     return Err(Code::UnsupportedCompressionType);

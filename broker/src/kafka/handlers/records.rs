@@ -12,6 +12,7 @@ use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::{Partition, PartitionId};
 
 use crate::kafka::client::Call;
+use crate::kafka::errors::code_of;
 use crate::kafka::owners::ask_owners;
 use crate::metadata::topic_config::is_only_compacted;
 use crate::ops::error::HasKind;
@@ -26,11 +27,12 @@ const END: i64 = -1;
 pub async fn delete(call: &Call, asked: DeleteRecordsRequest) -> DeleteRecordsResponse {
     let wanted = asked.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|partition| {
-            call.check(Operation::Delete, Resource::topic(&topic.name))?;
+            call.check(Operation::Delete, Resource::topic(&topic.name)).map_err(code_of)?;
             if is_internal(&topic.name) {
                 return Err(Code::InvalidTopicException);
             }
-            let (owner, id) = locate(call.shard(), &topic.name, partition.partition_index)?;
+            let (owner, id) =
+                locate(call.shard(), &topic.name, partition.partition_index).map_err(code_of)?;
             Ok((owner, (id, partition.offset)))
         })
     });
@@ -62,14 +64,14 @@ async fn delete_here(shard: Rc<Shard>, starts: Vec<(PartitionId, i64)>) -> Vec<R
     let checked: Vec<_> = starts.into_iter().map(|(id, to)| check(&shard, id, to)).collect();
     let valid: Vec<_> = checked.iter().flatten().cloned().collect();
     let deleted = if valid.is_empty() { Ok(()) } else { shard.store().delete_records(&valid).await };
-    let deleted = deleted.map_err(|error| Code::from(PeerError::from(error).kind()));
+    let deleted = deleted.map_err(|error| code_of(PeerError::from(error).kind()));
     let start = |(partition, _): (Rc<Partition>, i64)| deleted.map(|()| partition.start_offset());
     checked.into_iter().map(|checked| checked.and_then(start)).collect()
 }
 
 /// The partition, and where it is to begin.
 fn check(shard: &Shard, id: PartitionId, to: i64) -> Result<(Rc<Partition>, i64), Code> {
-    let partition = led(shard, id)?;
+    let partition = led(shard, id).map_err(code_of)?;
     if shard.topics().borrow().find(id.topic).is_some_and(|topic| is_only_compacted(&topic.config)) {
         return Err(Code::PolicyViolation);
     }

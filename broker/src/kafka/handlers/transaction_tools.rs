@@ -24,7 +24,7 @@ use crate::coordinators::registry::Coordinators;
 use crate::coordinators::transactions::coordinator::TransactionCoordinator;
 use crate::coordinators::transactions::ending::end_in_partition;
 use crate::kafka::client::Call;
-use crate::kafka::errors::{number, refused};
+use crate::kafka::errors::{code_of, number, refused};
 use crate::kafka::owners::ask_owners;
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::{led, locate, log_of};
@@ -35,7 +35,13 @@ type Listed = Result<Vec<(String, Transaction)>, Code>;
 /// All transactions that a core coordinates.
 async fn all_of(shard: &Shard, core: u32) -> Listed {
     let all = async |coordinators: Rc<Coordinators<TransactionCoordinator>>| -> Listed {
-        Ok(coordinators.all().await?.iter().flat_map(|coordinator| coordinator.all()).collect())
+        Ok(coordinators
+            .all()
+            .await
+            .map_err(code_of)?
+            .iter()
+            .flat_map(|coordinator| coordinator.all())
+            .collect())
     };
     shard.peers().call(core, all).await.unwrap_or(Err(Code::CoordinatorNotAvailable))
 }
@@ -83,8 +89,8 @@ pub async fn describe(call: &Call, asked: DescribeTransactionsRequest) -> Descri
     let mut states = Vec::new();
     for id in asked.transactional_ids {
         let find = async {
-            call.check(Operation::Describe, Resource::transaction(&id))?;
-            let (core, _) = log_of(shard, TRANSACTIONS_TOPIC, &id)?;
+            call.check(Operation::Describe, Resource::transaction(&id)).map_err(code_of)?;
+            let (core, _) = log_of(shard, TRANSACTIONS_TOPIC, &id).map_err(code_of)?;
             let found = all_of(shard, core).await?.into_iter().find(|(known, _)| **known == *id.0);
             found.ok_or(Code::TransactionalIdNotFound)
         };
@@ -115,7 +121,7 @@ fn describe_one(call: &Call, transaction: &Transaction) -> TransactionState {
 
 /// The producers of partitions of this shard.
 async fn producers_here(shard: Rc<Shard>, ids: Vec<PartitionId>) -> Vec<Result<Vec<ActiveProducer>, Code>> {
-    let producers = |id: &PartitionId| Ok(led(&shard, *id)?.producers());
+    let producers = |id: &PartitionId| Ok(led(&shard, *id).map_err(code_of)?.producers());
     ids.iter().map(producers).collect()
 }
 
@@ -123,7 +129,8 @@ async fn producers_here(shard: Rc<Shard>, ids: Vec<PartitionId>) -> Vec<Result<V
 pub async fn describe_producers(call: &Call, asked: DescribeProducersRequest) -> DescribeProducersResponse {
     let shard = call.shard();
     let partitions = asked.topics.iter().flat_map(|topic| {
-        let locate = |partition: &i32| Ok(call.locate(Operation::Read, &topic.name, *partition)?);
+        let locate =
+            |partition: &i32| Ok(call.locate(Operation::Read, &topic.name, *partition).map_err(code_of)?);
         topic.partition_indexes.iter().map(locate)
     });
     let partitions: Vec<_> = partitions.collect();

@@ -14,6 +14,7 @@ use ringlog_security::access::{Operation, Resource};
 use crate::coordinators::registry::create_logs;
 use crate::coordinators::transactions::coordinator::{Place, Producer};
 use crate::kafka::client::Call;
+use crate::kafka::errors::code_of;
 use crate::ops::access::may_write_any;
 
 /// From this version on, an ended transaction gives its producer a new epoch (KIP-890).
@@ -42,7 +43,13 @@ pub async fn begin(call: &Call, asked: InitProducerIdRequest) -> InitProducerIdR
 }
 
 async fn join(call: &Call, id: &str, producer: Producer, partitions: Vec<Place>) -> Result<(), Code> {
-    Ok(call.transaction(id).await?.join(id, producer, partitions, true).await?)
+    Ok(call
+        .transaction(id)
+        .await
+        .map_err(code_of)?
+        .join(id, producer, partitions, true)
+        .await
+        .map_err(code_of)?)
 }
 
 /// Adds partitions to a transaction: all, or none.
@@ -50,8 +57,8 @@ pub async fn add_partitions(call: &Call, asked: AddPartitionsToTxnRequest) -> Ad
     let topics = &asked.v3_and_below_topics;
     let allowed = call.check(Operation::Write, Resource::transaction(&asked.v3_and_below_transactional_id));
     let check = |topic: &str, partition| {
-        allowed?;
-        call.locate(Operation::Write, topic, partition)?;
+        allowed.map_err(code_of)?;
+        call.locate(Operation::Write, topic, partition).map_err(code_of)?;
         if is_internal(topic) { Err(Code::InvalidTopicException) } else { Ok(()) }
     };
     let all = || topics.iter().flat_map(|topic| topic.partitions.iter().map(|one| (&*topic.name.0, *one)));
@@ -84,8 +91,8 @@ pub async fn add_offsets(call: &Call, asked: AddOffsetsToTxnRequest) -> AddOffse
     create_logs(call.shard(), GROUPS_TOPIC).await;
     let partitions = call.shard().topics().borrow().get(GROUPS_TOPIC).map(|topic| topic.partitions);
     let add = async {
-        call.check(Operation::Write, Resource::transaction(&asked.transactional_id))?;
-        call.check(Operation::Read, Resource::group(&asked.group_id))?;
+        call.check(Operation::Write, Resource::transaction(&asked.transactional_id)).map_err(code_of)?;
+        call.check(Operation::Read, Resource::group(&asked.group_id)).map_err(code_of)?;
         let log = partition_of(&asked.group_id, partitions.ok_or(Code::CoordinatorNotAvailable)?);
         let producer = (asked.producer_id.0, asked.producer_epoch);
         join(call, &asked.transactional_id, producer, vec![(GROUPS_TOPIC.to_owned(), log as i32)]).await

@@ -3,6 +3,8 @@
 use ringlog_kafka::Code;
 use ringlog_protocol::ErrorCode;
 
+use crate::kafka::errors::code_of as kafka_code_of;
+use crate::native::errors::code_of as native_code_of;
 use crate::ops::error::ErrorKind;
 
 /// Each kind of error, for our own clients and for those of Kafka.
@@ -68,6 +70,6 @@ const CODES: &[(ErrorKind, ErrorCode, Code)] = &[
 #[test]
 fn each_kind_of_error_has_the_same_codes_as_ever() {
     for (kind, native, kafka) in CODES {
-        assert_eq!((ErrorCode::from(*kind), Code::from(*kind)), (*native, *kafka), "{kind:?}");
+        assert_eq!((native_code_of(*kind), kafka_code_of(*kind)), (*native, *kafka), "{kind:?}");
     }
 }
