@@ -10,15 +10,16 @@ use ringlog_storage::{ACCEPT_LOSS, PartitionId, Reserve, SIDE_FILES};
 
 pub use ringlog_storage::check::{CheckProgress, CheckReport, Finding, Weight};
 
-use crate::metadata::cluster_file::CLUSTER_FILE;
-use crate::metadata::error::MetadataError;
-use crate::metadata::hold_file::HOLD_FILE;
-use crate::metadata::load::{Metadata, ReadMetadata};
-use crate::metadata::node_file::NODE_FILE;
-use crate::metadata::quorum_file::{QUORUM_FILE, QuorumFile};
-use crate::metadata::starts_file::STARTS_FILE;
-use crate::metadata::stopped_file::STOPPED_FILE;
-use crate::metadata::topic::METADATA_TOPIC_ID;
+use ringlog_broker_base::metadata::cluster_file::CLUSTER_FILE;
+use ringlog_broker_base::metadata::error::MetadataError;
+use ringlog_broker_base::metadata::hold_file::HOLD_FILE;
+use ringlog_broker_base::metadata::load::{Metadata, ReadMetadata};
+use ringlog_broker_base::metadata::node_file::NODE_FILE;
+use ringlog_broker_base::metadata::quorum_file::{QUORUM_FILE, QuorumFile};
+use ringlog_broker_base::metadata::starts_file::STARTS_FILE;
+use ringlog_broker_base::metadata::stopped_file::STOPPED_FILE;
+use ringlog_broker_base::metadata::topic::METADATA_TOPIC_ID;
+
 use crate::node::{LOCK_NAME, find_folders};
 
 /// The files and folders that belong in a data folder.

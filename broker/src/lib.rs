@@ -7,26 +7,19 @@
 
 pub mod admin;
 pub mod check;
-pub mod config;
 mod control;
 mod coordinators;
 pub mod doctor;
-mod health;
 mod kafka;
-pub mod limits;
-mod metadata;
-mod meters;
 mod native;
-mod net;
 pub mod node;
 pub mod offline;
 mod ops;
-mod peers;
 mod replica;
-mod security;
 mod shard;
 
 // For the command line.
-#[doc(hidden)]
-pub use metadata::topic_config::{check_new as check_kept_settings, has_no_effect};
 pub use node::descriptors;
+#[doc(hidden)]
+pub use ringlog_broker_base::metadata::topic_config::{check_new as check_kept_settings, has_no_effect};
+pub use ringlog_broker_base::{config, limits};

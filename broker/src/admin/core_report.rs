@@ -7,18 +7,18 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ringlog_broker_base::metadata::topic::Topic;
+use ringlog_broker_base::meters::{Listener, Requests, Traffic, Transferred};
+use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_base::security::counts::Counts;
 use ringlog_reactor::{Activity, Instant, Latencies, activity, fs, now};
 use ringlog_replication::notice::{Severity, Symptom};
 use ringlog_replication::quorum::voter::NodeId;
 use ringlog_storage::{Health, PartitionId, Role, StoreStats};
 
 use super::pace::Pace;
-use crate::metadata::topic::Topic;
-use crate::meters::{Listener, Requests, Traffic, Transferred};
 use crate::replica::replicas::Changes;
 use crate::replica::report::FollowerLag;
-use crate::security::caller::Caller;
-use crate::security::counts::Counts;
 use crate::shard::clients::Clients;
 use crate::shard::state::Shard;
 

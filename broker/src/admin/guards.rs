@@ -6,17 +6,17 @@ use std::rc::Rc;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyper::StatusCode;
+use ringlog_broker_base::config::Mode;
+use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_base::security::login::{FAILED, Login};
 use ringlog_reactor::marks::mutant;
 use ringlog_security::access::{Operation, Resource};
 use ringlog_security::sasl::Mechanism;
 use ringlog_security::sasl::single::bearer;
 
 use super::observer::Observer;
-use crate::config::Mode;
 use crate::control::controller::HOME_SHARD;
 use crate::ops::access;
-use crate::security::caller::Caller;
-use crate::security::login::{FAILED, Login};
 use crate::shard::state::Shard;
 
 /// Why a request is not answered.
@@ -112,9 +112,10 @@ async fn log_in(
 
 #[cfg(test)]
 mod tests {
+    use ringlog_broker_base::config::{BrokerConfig, SecurityConfig};
+
     use super::*;
     use crate::admin::Stage;
-    use crate::config::{BrokerConfig, SecurityConfig};
 
     #[test]
     fn only_addresses_and_known_names_are_hosts() {

@@ -1,11 +1,11 @@
 //! The three health checks. An error is the reason, for people.
 
+use ringlog_broker_base::limits::{CORE_ANSWERS_WITHIN, CORE_HANGS_AFTER};
 use ringlog_reactor::marks::mutant;
 
 use super::core_report::ClusterReport;
 use super::observer::{Observer, Pulse};
 use super::stage::Phase;
-use crate::limits::{CORE_ANSWERS_WITHIN, CORE_HANGS_AFTER};
 
 /// Whether a restart would not help. It would not shorten a recovery, and not repair a disk.
 pub async fn live(observer: &Observer) -> Result<(), String> {

@@ -35,8 +35,8 @@ use self::guards::Hosts;
 use self::server::Server;
 pub use self::server::{LISTEN_HEADER, THREADS};
 pub use self::stage::{Phase, Stage};
-use crate::config::{AdminConfig, BrokerConfig};
-use crate::limits::MAX_ADMIN_CONNECTIONS;
+use ringlog_broker_base::config::{AdminConfig, BrokerConfig};
+use ringlog_broker_base::limits::MAX_ADMIN_CONNECTIONS;
 
 /// Opens the admin port, if the settings have one, and takes its descriptors from those of the node. If that
 /// fails, the log says why, and the node runs without it.

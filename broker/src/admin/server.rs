@@ -17,6 +17,9 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
+use ringlog_broker_base::config::BrokerConfig;
+use ringlog_broker_base::limits::{ADMIN_REPLY_WITHIN, MAX_ADMIN_PAGE_BYTES, MAX_ADMIN_REQUEST_BYTES};
+use ringlog_broker_base::security::caller::Caller;
 use ringlog_reactor::Workers;
 use serde_json::json;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -32,9 +35,6 @@ use super::observer::{Observer, Snapshot};
 use super::stage::Stage;
 use super::top::{self, View};
 use super::{health, metrics};
-use crate::config::BrokerConfig;
-use crate::limits::{ADMIN_REPLY_WITHIN, MAX_ADMIN_PAGE_BYTES, MAX_ADMIN_REQUEST_BYTES};
-use crate::security::caller::Caller;
 
 const INDEX: &str = "Ringlog
 /health/live         the process works, also during a recovery

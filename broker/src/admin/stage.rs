@@ -3,9 +3,10 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
+use ringlog_broker_base::peers::Peers;
+use ringlog_broker_base::security::node::NodeSecurity;
+
 use super::process;
-use crate::peers::Peers;
-use crate::security::node::NodeSecurity;
 
 /// The steps in the life of a node, in their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

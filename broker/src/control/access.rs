@@ -3,11 +3,10 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlog_broker_base::peers::Peers;
+use ringlog_broker_base::security::state::Security;
 use ringlog_reactor::Workers;
 use ringlog_security::access::{Access, Entries};
-
-use crate::peers::Peers;
-use crate::security::state::Security;
 
 /// Many entries need tens of milliseconds.
 static READER: Workers = Workers::new("access", 1);

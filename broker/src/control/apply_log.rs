@@ -14,6 +14,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ringlog_broker_base::limits::{APPLIED_TOGETHER, DISK_RETRY_AFTER, METADATA_READ_BYTES};
+use ringlog_broker_base::peers::{ClusterChange, ClusterMessage, PeerMessage};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{now, sleep, timeout, yield_now};
 use ringlog_replication::cluster::command::{Change, Command};
@@ -26,8 +28,6 @@ use super::controller::TopicError;
 use super::local_topics::{self, WantedTopic};
 use super::log_entries::{Entry, entries_aside};
 use super::quorum::Quorum;
-use crate::limits::{APPLIED_TOGETHER, DISK_RETRY_AFTER, METADATA_READ_BYTES};
-use crate::peers::{ClusterChange, ClusterMessage, PeerMessage};
 use crate::replica::steps;
 
 /// What entries that were applied to the cluster mean for this node.

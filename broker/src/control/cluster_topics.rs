@@ -3,6 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ringlog_broker_base::limits::{NODES_START_WITHIN, PEER_RETRY_AFTER};
+use ringlog_broker_base::metadata::topic::{Growth, NewTopic, Topic};
+use ringlog_broker_base::metadata::topic_config::{
+    REPLICAS, ReplicaSettings, SettingChange, change_settings, name_policy,
+};
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_reactor::{now, sleep, timeout, yield_now};
 use ringlog_replication::cluster::command::{Command, Refusal};
@@ -17,9 +22,6 @@ use super::local_topics::{describe, settings};
 use super::quorum::Quorum;
 use super::quorum_error::QuorumError;
 use super::topic_checks::{added_partitions, check_request, check_room};
-use crate::limits::{NODES_START_WITHIN, PEER_RETRY_AFTER};
-use crate::metadata::topic::{Growth, NewTopic, Topic};
-use crate::metadata::topic_config::{REPLICAS, ReplicaSettings, SettingChange, change_settings, name_policy};
 
 /// See [`default_replicas`]; there may be fewer nodes.
 pub(super) const DEFAULT_REPLICAS: usize = 3;

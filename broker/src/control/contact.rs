@@ -9,6 +9,8 @@
 //!
 //! Operators also get the newest state: two nodes that are asked one after the other never go back.
 
+use ringlog_broker_base::limits::{DECIDED_WITHIN, FENCED_AFTER, QUORUM_TICK};
+use ringlog_broker_base::peers::{ClusterMessage, PeerMessage};
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Instant, now, sleep, timeout};
 use ringlog_replication::levels::Level;
@@ -17,8 +19,6 @@ use ringlog_replication::quorum::message::Role;
 use ringlog_replication::quorum::voter::{NodeId, Voter};
 
 use super::quorum::Quorum;
-use crate::limits::{DECIDED_WITHIN, FENCED_AFTER, QUORUM_TICK};
-use crate::peers::{ClusterMessage, PeerMessage};
 use crate::replica::metadata_log::MetadataLog;
 
 impl Quorum {

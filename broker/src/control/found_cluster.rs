@@ -14,6 +14,16 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::rc::Rc;
 
+use ringlog_broker_base::config::NodeAddress;
+use ringlog_broker_base::limits::{
+    HANDSHAKE_WITHIN, MAX_PEER_HANDSHAKES, NAME_FOUND_WITHIN, PEER_BEAT_EVERY, PEER_CONNECT_WITHIN,
+    PEER_RETRY_AFTER, ROUNDS_BEFORE_FOUNDING, SAY_WAITING_EVERY,
+};
+use ringlog_broker_base::metadata::quorum_file::QuorumFile;
+use ringlog_broker_base::metadata::random_id::RandomId;
+use ringlog_broker_base::net::ports::secure_node;
+use ringlog_broker_base::net::stream::Stream;
+use ringlog_broker_base::security::state::Security;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::net::Listener;
 use ringlog_reactor::{Task, mailbox, now, sleep, spawn, timeout};
@@ -24,17 +34,7 @@ use ringlog_replication::quorum::bootstrap::{
 };
 use ringlog_replication::quorum::voter::{NodeId, Voter};
 
-use crate::config::node_address::NodeAddress;
-use crate::limits::{
-    HANDSHAKE_WITHIN, MAX_PEER_HANDSHAKES, NAME_FOUND_WITHIN, PEER_BEAT_EVERY, PEER_CONNECT_WITHIN,
-    PEER_RETRY_AFTER, ROUNDS_BEFORE_FOUNDING, SAY_WAITING_EVERY,
-};
-use crate::metadata::quorum_file::QuorumFile;
-use crate::metadata::random_id::RandomId;
-use crate::net::ports::secure_node;
-use crate::net::stream::Stream;
 use crate::replica::packets::{read_first, read_opening};
-use crate::security::state::Security;
 
 /// The only node that founds a cluster.
 const FOUNDER: NodeId = 1;

@@ -3,6 +3,8 @@
 //!
 //! Only an operator shrinks them: see `operations.rs`.
 
+use ringlog_broker_base::limits::MOVES_CHECKED_EVERY;
+use ringlog_broker_base::metadata::topic_config::ReplicaSettings;
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::sleep;
@@ -16,8 +18,6 @@ use ringlog_replication::quorum::voter::{NodeId, Voter, Voters};
 use super::cluster_topics::{default_min_in_sync, fewest_replicas, internal_replicas};
 use super::local_topics::settings;
 use super::quorum::Quorum;
-use crate::limits::MOVES_CHECKED_EVERY;
-use crate::metadata::topic_config::ReplicaSettings;
 
 impl Quorum {
     pub(super) fn change_voters(&self) {

@@ -3,13 +3,13 @@
 //!
 //! Invariant: a node passes a decision on only after it has stored it.
 
+use ringlog_broker_base::limits::{DECIDED_WITHIN, DISK_RETRY_AFTER, QUORUM_TICK};
+use ringlog_broker_base::metadata::hold_file;
 use ringlog_reactor::{now, sleep};
 use ringlog_replication::readiness::Hold;
 
 use super::quorum::Quorum;
 use super::quorum_error::QuorumError;
-use crate::limits::{DECIDED_WITHIN, DISK_RETRY_AFTER, QUORUM_TICK};
-use crate::metadata::hold_file;
 
 impl Quorum {
     /// Holds the level, or lets it rise again. Returns when all connected nodes have stored that.

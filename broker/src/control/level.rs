@@ -10,6 +10,10 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlog_broker_base::limits::{
+    DECIDED_WITHIN, DISK_RETRY_AFTER, LEVEL_CHECKED_EVERY, LEVEL_RISES_AFTER, LEVEL_RISES_AFTER_IN_TESTS,
+    PEER_BEAT_EVERY,
+};
 use ringlog_protocol::messages::NodeUpgrade;
 use ringlog_reactor::marks::{mutant, reached, shortened};
 use ringlog_reactor::{now, sleep};
@@ -22,10 +26,6 @@ use ringlog_replication::quorum::voter::{NodeId, Offset, Voter};
 use ringlog_replication::readiness::Readiness;
 
 use super::quorum::Quorum;
-use crate::limits::{
-    DECIDED_WITHIN, DISK_RETRY_AFTER, LEVEL_CHECKED_EVERY, LEVEL_RISES_AFTER, LEVEL_RISES_AFTER_IN_TESTS,
-    PEER_BEAT_EVERY,
-};
 use crate::replica::session::Session;
 
 /// Why the level does not rise.

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ringlog_broker_base::metadata::hosted_topic::{HostedTopic, ranges};
+use ringlog_broker_base::metadata::topic::{METADATA_TOPIC_ID, Topic};
+use ringlog_broker_base::metadata::topic_config::{MIN_IN_SYNC, REPLICAS};
 use ringlog_replication::cluster::state::{Cluster, Topic as ClusterTopic, TopicId, TopicSettings};
 use ringlog_replication::quorum::voter::NodeId;
 
 use super::controller::{Controller, TopicError};
-use crate::metadata::hosted_topic::{HostedTopic, ranges};
-use crate::metadata::topic::{METADATA_TOPIC_ID, Topic};
-use crate::metadata::topic_config::{MIN_IN_SYNC, REPLICAS};
 
 /// A topic of the cluster, and the partitions of it that this node has to store. A topic without any is known
 /// to the node, but has no files.

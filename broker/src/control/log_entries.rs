@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use ringlog_broker_base::limits::{LONG_METADATA_BATCH_BYTES, METADATA_READ_BYTES};
 use ringlog_protocol::batch::{BatchBuilder, BatchHeader, Record, RecordError, RecordIter, records_section};
 use ringlog_reactor::{Workers, wall_clock_ms};
 use ringlog_replication::cluster::codec::{DecodeError, decode, is_snapshot};
@@ -10,8 +11,6 @@ use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::{Cluster, NodeInfo};
 use ringlog_replication::quorum::voter::{NodeId, Offset, VotersEntry};
 use ringlog_storage::{Partition, ReadError};
-
-use crate::limits::{LONG_METADATA_BATCH_BYTES, METADATA_READ_BYTES};
 
 /// One entry of the log.
 pub struct Entry {

@@ -1,6 +1,9 @@
 //! The nodes of the cluster: this one gives up its partitions before it ends, and the leader of the quorum
 //! looks after the others.
 
+use ringlog_broker_base::limits::{
+    BALANCE_EVERY, ELECTED_TOGETHER, FENCED_AFTER, HEARD_WITHIN, LEADER_HEARD_WITHIN, MOVES_CHECKED_EVERY,
+};
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{now, sleep, timeout};
 use ringlog_replication::cluster::command::Command;
@@ -11,9 +14,6 @@ use ringlog_replication::quorum::message::Event;
 use ringlog_replication::quorum::voter::{NodeId, Voter};
 
 use super::quorum::Quorum;
-use crate::limits::{
-    BALANCE_EVERY, ELECTED_TOGETHER, FENCED_AFTER, HEARD_WITHIN, LEADER_HEARD_WITHIN, MOVES_CHECKED_EVERY,
-};
 use crate::replica::metadata_log::MetadataLog;
 
 impl Quorum {

@@ -2,11 +2,11 @@
 //!
 //! The node then learns of no deletion that could free space, so only an operator can help.
 
+use ringlog_broker_base::limits::SAY_WAITING_EVERY;
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::now;
 
 use super::quorum::Quorum;
-use crate::limits::SAY_WAITING_EVERY;
 
 impl Quorum {
     /// An entry did not fit. Logs the remedy if that lasts, because retention may free space meanwhile.

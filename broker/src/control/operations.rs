@@ -1,6 +1,7 @@
 //! What operators ask of a cluster: to drain, empty and remove nodes, to move partitions, to elect a
 //! leader that may lack records, and to decide about the level.
 
+use ringlog_broker_base::limits::{DECIDED_WITHIN, MAX_MOVES, PEER_RETRY_AFTER};
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_protocol::messages::{ChangeCluster, UpgradeAction, UpgradeReply};
 use ringlog_reactor::marks::mutant;
@@ -16,7 +17,6 @@ use super::growth::{replicas_in_settings, settings_for_replicas};
 use super::level::Obstacle;
 use super::quorum::Quorum;
 use super::quorum_error::QuorumError;
-use crate::limits::{DECIDED_WITHIN, MAX_MOVES, PEER_RETRY_AFTER};
 
 /// Why the cluster was not changed, and what to do.
 #[derive(Debug, thiserror::Error)]

@@ -8,6 +8,10 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_base::limits::{
+    DECIDED_WITHIN, DISK_FULL_FOR, JOURNAL_FULL_FOR, METADATA_BATCH_BYTES, PEER_RETRY_AFTER,
+    SNAPSHOT_AFTER_BYTES,
+};
 use ringlog_protocol::Ack;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{now, sleep, timeout, yield_now};
@@ -25,10 +29,6 @@ use super::decisions::{Decisions, Proposal};
 use super::log_entries::{self, batch_of};
 use super::quorum::Quorum;
 use super::quorum_error::QuorumError;
-use crate::limits::{
-    DECIDED_WITHIN, DISK_FULL_FOR, JOURNAL_FULL_FOR, METADATA_BATCH_BYTES, PEER_RETRY_AFTER,
-    SNAPSHOT_AFTER_BYTES,
-};
 use crate::replica::proposals::Answer;
 use crate::replica::session::Session;
 

@@ -16,6 +16,12 @@ use std::path::PathBuf;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
+use ringlog_broker_base::limits::DISK_RETRY_AFTER;
+use ringlog_broker_base::metadata::cluster_file::ClusterFile;
+use ringlog_broker_base::metadata::quorum_file::QuorumFile;
+use ringlog_broker_base::metadata::random_id::RandomId;
+use ringlog_broker_base::metadata::starts_file::StartsFile;
+use ringlog_broker_base::peers::Peers;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Instant, Notify, now, random_u64, sleep, spawn};
 use ringlog_replication::cluster::codec::DecodeError;
@@ -34,12 +40,6 @@ use super::decisions::Proposal;
 use super::log_entries::{LogSummary, entries, has_snapshot};
 use super::next_level::NextLevel;
 use super::topics_of_single_node;
-use crate::limits::DISK_RETRY_AFTER;
-use crate::metadata::cluster_file::ClusterFile;
-use crate::metadata::quorum_file::QuorumFile;
-use crate::metadata::random_id::RandomId;
-use crate::metadata::starts_file::StartsFile;
-use crate::peers::Peers;
 use crate::replica::metadata_log::{METADATA_PARTITION, MetadataLog};
 use crate::replica::proposals::Answer;
 use crate::replica::replicas::Replicas;
@@ -283,7 +283,7 @@ impl Quorum {
             self.parts.replicas.report_metadata();
             self.look_after_nodes();
             self.trim_log();
-            sleep(crate::limits::QUORUM_TICK).await;
+            sleep(ringlog_broker_base::limits::QUORUM_TICK).await;
         }
     }
 

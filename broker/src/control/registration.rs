@@ -7,6 +7,10 @@
 //!
 //! Tested by `a_start_with_the_number_of_a_running_node_is_refused_and_changes_nothing`.
 
+use ringlog_broker_base::limits::{
+    DISK_RETRY_AFTER, NUMBER_FREE_WITHIN, PEER_RETRY_AFTER, SAY_WAITING_EVERY,
+};
+use ringlog_broker_base::metadata::stopped_file::follows_orderly_stop;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{now, sleep};
 use ringlog_replication::cluster::command::{Command, Refusal};
@@ -17,8 +21,6 @@ use ringlog_replication::quorum::message::Event;
 use ringlog_replication::quorum::voter::{NodeId, Voter};
 
 use super::quorum::Quorum;
-use crate::limits::{DISK_RETRY_AFTER, NUMBER_FREE_WITHIN, PEER_RETRY_AFTER, SAY_WAITING_EVERY};
-use crate::metadata::stopped_file::follows_orderly_stop;
 use crate::replica::session::Session;
 
 impl Quorum {

@@ -6,6 +6,8 @@
 //! Invariant: one task proposes the fences and unfences of this node, one after the other. So a sick node
 //! never ends up unfenced.
 
+use ringlog_broker_base::health::Cause;
+use ringlog_broker_base::limits::{DISK_KNOWN_WITHIN, PEER_BEAT_EVERY};
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{now, sleep};
 use ringlog_replication::cluster::command::Command;
@@ -16,8 +18,6 @@ use ringlog_replication::quorum::message::Event;
 use ringlog_replication::quorum::voter::{Offset, Voter};
 
 use super::quorum::Quorum;
-use crate::health::Cause;
-use crate::limits::{DISK_KNOWN_WITHIN, PEER_BEAT_EVERY};
 
 impl Quorum {
     /// Registers this node, and lets it lead whenever it can.

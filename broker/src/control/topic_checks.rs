@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ringlog_broker_base::limits::MAX_PARTITIONS;
+use ringlog_broker_base::metadata::cluster_file::ClusterFile;
+use ringlog_broker_base::metadata::topic::{NewTopic, Topic};
+use ringlog_broker_base::metadata::topic_config::{ReplicaSettings, check_new, partition_config};
 use ringlog_protocol::TopicName;
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
 use ringlog_reactor::marks::mutant;
 
 use super::topic_error::TopicError;
-use crate::limits::MAX_PARTITIONS;
-use crate::metadata::cluster_file::ClusterFile;
-use crate::metadata::topic::{NewTopic, Topic};
-use crate::metadata::topic_config::{ReplicaSettings, check_new, partition_config};
 
 /// What is left for new topics.
 pub(super) struct Room {

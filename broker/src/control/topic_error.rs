@@ -1,10 +1,10 @@
 //! Errors of changes of topics.
 
+use ringlog_broker_base::limits::MAX_PARTITIONS;
+use ringlog_broker_base::peers::PeerError;
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
 
 use super::quorum_error::QuorumError;
-use crate::limits::MAX_PARTITIONS;
-use crate::peers::PeerError;
 
 /// Why a topic was not created, changed or deleted.
 #[derive(Clone, Debug, thiserror::Error)]

@@ -8,6 +8,11 @@ use std::path::Path;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use ringlog_broker_base::limits::DISK_RETRY_AFTER;
+use ringlog_broker_base::metadata::cluster_file::ClusterFile;
+use ringlog_broker_base::metadata::load::Metadata;
+use ringlog_broker_base::metadata::quorum_file::QuorumFile;
+use ringlog_broker_base::metadata::topic_config::name_policy;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::sleep;
 use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId, Topic};
@@ -18,11 +23,6 @@ use ringlog_storage::{Partition as Log, Role, Store};
 use super::controller::Controller;
 use super::local_topics::settings;
 use super::log_entries;
-use crate::limits::DISK_RETRY_AFTER;
-use crate::metadata::cluster_file::ClusterFile;
-use crate::metadata::load::Metadata;
-use crate::metadata::quorum_file::QuorumFile;
-use crate::metadata::topic_config::name_policy;
 
 /// Begins the log with the state that `ringlog cluster recover` has stored. If this is interrupted, the next
 /// start does it again. The log of the earlier cluster ends.

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_base::limits::MAX_METADATA_BYTES;
 use ringlog_kafka::group_log::Committed;
 use ringlog_reactor::wall_clock_ms;
 use ringlog_storage::PartitionId;
@@ -13,7 +14,6 @@ use super::registry::Coordinator;
 use super::topic_id::{topic_of, uuid_of};
 use super::transactions::coordinator::{Place, Producer};
 use super::transactions::joining::{JoinTransaction, TransactionOf, join_transaction};
-use crate::limits::MAX_METADATA_BYTES;
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::locate;
 use crate::shard::state::Shard;

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
+use ringlog_broker_base::metadata::topic::NewTopic;
 use ringlog_kafka::shape::MAX_STRING_BYTES;
 use ringlog_protocol::batch::Record;
 use ringlog_reactor::{sleep, spawn};
@@ -19,7 +20,6 @@ use ringlog_storage::PartitionId;
 
 use super::state_log::{StateLog, StateRecord};
 use crate::control::controller::TopicError;
-use crate::metadata::topic::NewTopic;
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::{led, log_of, logs_on};
 use crate::ops::topics;

@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use ringlog_broker_base::limits::END_KNOWN_WITHIN;
 use ringlog_protocol::Ack;
 use ringlog_protocol::batch::{BatchBuilder, BatchHeader, Record, RecordIter, records_section};
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
@@ -21,7 +22,6 @@ use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Notified, Notify, mailbox, timeout, wall_clock_ms};
 use ringlog_storage::{Partition, PartitionId};
 
-use crate::limits::END_KNOWN_WITHIN;
 use crate::ops::append::{StoredLater, append};
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::led;

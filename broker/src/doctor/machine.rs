@@ -2,12 +2,12 @@
 
 use std::io;
 
+use ringlog_broker_base::config::StorageSizes;
 use ringlog_reactor::Backend;
 use ringlog_reactor::probe::{self, Limit, OLDEST_KERNEL};
 use ringlog_storage::limits::DEFAULT_JOURNAL_FILES;
 
 use super::line::{Line, Status};
-use crate::config::StorageSizes;
 use crate::node::descriptors::{self, Share};
 
 /// The ring of a core. Since Linux 6.14, those of all processes of a user count towards one limit.

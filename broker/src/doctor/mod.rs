@@ -15,9 +15,8 @@ use std::fmt;
 use std::io::{self, Write};
 use std::path::Path;
 
+use ringlog_broker_base::config::BrokerConfig;
 use ringlog_reactor::Backend;
-
-use crate::config::BrokerConfig;
 
 pub use line::{Line, Status};
 pub use machine::COST_OF_EPOLL;

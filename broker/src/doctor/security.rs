@@ -3,14 +3,14 @@
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use ringlog_broker_base::config::{BrokerConfig, ClusterConfig, Mode, NodeAddress, PeerTls};
+use ringlog_broker_base::metadata::node_file::NODE_FILE;
+use ringlog_broker_base::metadata::quorum_file::QUORUM_FILE;
+use ringlog_broker_base::metadata::this_node::{Addresses, address_for_clients};
+use ringlog_broker_base::security::node::NodeSecurity;
 use ringlog_reactor::CoreConfig;
 
 use super::line::Line;
-use crate::config::{BrokerConfig, ClusterConfig, Mode, NodeAddress, PeerTls};
-use crate::metadata::node_file::NODE_FILE;
-use crate::metadata::quorum_file::QUORUM_FILE;
-use crate::metadata::this_node::{Addresses, address_for_clients};
-use crate::security::node::NodeSecurity;
 
 /// The lines about the ports. Only a new folder is refused: one with data must start as it did before.
 pub fn lines(config: &BrokerConfig) -> Vec<Line> {

@@ -7,6 +7,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::BytesMut;
+use ringlog_broker_base::config::BrokerConfig;
+use ringlog_broker_base::net::outbox::Outbox;
+use ringlog_broker_base::net::stream::Stream;
+use ringlog_broker_base::peers::ConnectionId;
+use ringlog_broker_base::peers::call::Offers;
+use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_base::security::throttle::Throttle;
 use ringlog_kafka::messages::ApiKey;
 use ringlog_reactor::marks::mutant;
 use ringlog_security::access::{Change, Operation, Resource};
@@ -18,20 +25,13 @@ use super::fetch::session::{FetchSession, SessionBudget};
 use super::fetch::waits::FetchWaits;
 use super::reply_queue::ReplyQueue;
 use super::unserved::Served;
-use crate::config::BrokerConfig;
 use crate::coordinators::groups::coordinator::GroupCoordinator;
 use crate::coordinators::registry::{Coordinators, ask};
 use crate::coordinators::transactions::coordinator::TransactionCoordinator;
-use crate::net::outbox::Outbox;
-use crate::net::stream::Stream;
 use crate::ops::error::{ErrorKind, HasKind};
 use crate::ops::last_resort::LastResort;
 use crate::ops::owners::locate;
 use crate::ops::{access, access_changes};
-use crate::peers::ConnectionId;
-use crate::peers::call::Offers;
-use crate::security::caller::Caller;
-use crate::security::throttle::Throttle;
 use crate::shard::state::Shard;
 
 /// A core that serves Kafka's clients.

@@ -9,6 +9,16 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ringlog_broker_base::limits::STALLED_AFTER;
+use ringlog_broker_base::meters::Listener;
+use ringlog_broker_base::net::client::Client as ClientOfCore;
+use ringlog_broker_base::net::holder::Holder;
+use ringlog_broker_base::net::outbox::Outbox;
+use ringlog_broker_base::net::sending::send_all;
+use ringlog_broker_base::net::stream::Stream;
+use ringlog_broker_base::peers::ConnectionId;
+use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_base::security::throttle::Throttle;
 use ringlog_kafka::messages::ApiKey;
 use ringlog_reactor::{spawn, timeout, turn_began};
 
@@ -21,16 +31,6 @@ use super::reply::{LISTENER, Reply};
 use super::reply_queue::{ReplyQueue, Waiting};
 use super::table;
 use super::unserved::{WHO, reason_of};
-use crate::limits::STALLED_AFTER;
-use crate::meters::Listener;
-use crate::net::client::Client as ClientOfCore;
-use crate::net::holder::Holder;
-use crate::net::outbox::Outbox;
-use crate::net::sending::send_all;
-use crate::net::stream::Stream;
-use crate::peers::ConnectionId;
-use crate::security::caller::Caller;
-use crate::security::throttle::Throttle;
 
 /// See the head of this file.
 pub struct Connection {

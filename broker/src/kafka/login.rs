@@ -5,6 +5,11 @@
 //! does that in its handshake, before any core serves it.
 
 use bytes::{Buf, Bytes};
+use ringlog_broker_base::config::Mode;
+use ringlog_broker_base::net::stream::Stream;
+use ringlog_broker_base::security::caller::{Caller, Proof};
+use ringlog_broker_base::security::login::{FAILED, Login, offered};
+use ringlog_broker_base::security::state::Security;
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::{
     ApiKey, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
@@ -21,11 +26,6 @@ use super::handlers::versions;
 use super::receiver::Ending;
 use super::reply::LISTENER;
 use super::unserved::{Served, WHO, reason_of};
-use crate::config::Mode;
-use crate::net::stream::Stream;
-use crate::security::caller::{Caller, Proof};
-use crate::security::login::{FAILED, Login, offered};
-use crate::security::state::Security;
 
 /// What a connection does with the bytes of a request.
 pub enum Step {

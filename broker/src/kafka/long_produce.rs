@@ -5,6 +5,8 @@
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
+use ringlog_broker_base::limits::{MAX_PARTITIONS, REASSEMBLY_FREE_BYTES};
+use ringlog_broker_base::security::secrets::ADMIN;
 use ringlog_kafka::StrBytes;
 use ringlog_kafka::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use ringlog_kafka::messages::{ApiKey, ProduceRequest, TopicName, TransactionalId};
@@ -18,8 +20,6 @@ use super::produced::Begun;
 use super::quota::hold_produce;
 use super::receiver::{Ending, Received, Receiver};
 use super::reply::Answer;
-use crate::limits::{MAX_PARTITIONS, REASSEMBLY_FREE_BYTES};
-use crate::security::secrets::ADMIN;
 
 /// The first and the last version, and the first one in which lengths are compact.
 const VERSIONS: std::ops::RangeInclusive<i16> = 3..=12;

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_base::meters::Meters;
 use ringlog_kafka::messages::produce_response::{
     BatchIndexAndErrorMessage, PartitionProduceResponse, TopicProduceResponse,
 };
@@ -11,7 +12,6 @@ use ringlog_kafka::{Code, StrBytes, reply};
 
 use super::errors::{Refusal, for_clients, refusal};
 use super::reply::Reply;
-use crate::meters::Meters;
 use crate::ops::append::{Stored, StoredLater, acknowledged};
 use crate::ops::error::ErrorKind;
 

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ringlog_broker_base::security::throttle::Throttle;
 use ringlog_kafka::messages::ApiKey;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{now, sleep};
@@ -17,7 +18,6 @@ use ringlog_security::access::Rate;
 use super::client::{Call, Client};
 use super::receiver::Ending;
 use super::reply::{Answer, Reply};
-use crate::security::throttle::Throttle;
 
 /// The shortest and the longest wait for the answer to a probe.
 const PROBE_WAIT: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(200));

@@ -6,15 +6,14 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
+use ringlog_broker_base::limits::{MAX_PRODUCE_BYTES, REASSEMBLY_FREE_BYTES, STALLED_AFTER};
+use ringlog_broker_base::net::holder::Holder;
+use ringlog_broker_base::net::reassembly_budget::{ReassemblyBudget, ReassemblyPermit};
+use ringlog_broker_base::net::stream::Stream;
 use ringlog_kafka::request::{LENGTH_BYTES, RequestError};
 use ringlog_protocol::limits::MAX_FRAME_BYTES;
 use ringlog_reactor::net::RecvBuf;
 use ringlog_reactor::{Elapsed, Instant, now, timeout, turn_began};
-
-use crate::limits::{MAX_PRODUCE_BYTES, REASSEMBLY_FREE_BYTES, STALLED_AFTER};
-use crate::net::holder::Holder;
-use crate::net::reassembly_budget::{ReassemblyBudget, ReassemblyPermit};
-use crate::net::stream::Stream;
 
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]

@@ -3,10 +3,9 @@
 use std::pin::Pin;
 
 use bytes::Bytes;
+use ringlog_broker_base::config::KAFKA;
+use ringlog_broker_base::meters::{Listener, RequestKind};
 use ringlog_kafka::messages::ApiKey;
-
-use crate::config::KAFKA;
-use crate::meters::{Listener, RequestKind};
 
 /// The port of Kafka's clients.
 pub const LISTENER: Listener = Listener::named(KAFKA.name);

@@ -1,10 +1,10 @@
 //! Why a client of Kafka's protocol cannot be served, in words for the log.
 
+use ringlog_broker_base::security::unserved::short;
 use ringlog_kafka::messages::ApiKey;
 use ringlog_kafka::request::RequestError;
 
 use super::receiver::Ending;
-use crate::security::unserved::short;
 
 /// A kind of request, with the first and the last version that is answered.
 pub type Served = (ApiKey, i16, i16);

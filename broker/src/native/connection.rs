@@ -7,21 +7,21 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlog_broker_base::limits::{DRAIN_WITHIN, STALLED_AFTER};
+use ringlog_broker_base::meters::Listener;
+use ringlog_broker_base::net::client::Client;
+use ringlog_broker_base::net::holder::Holder;
+use ringlog_broker_base::net::outbox::Outbox;
+use ringlog_broker_base::net::sending::send_all;
+use ringlog_broker_base::net::stream::Stream;
+use ringlog_broker_base::peers::ConnectionId;
+use ringlog_broker_base::security::caller::{Caller, Proof};
 use ringlog_protocol::ErrorCode;
 use ringlog_reactor::timeout;
 
-use crate::limits::{DRAIN_WITHIN, STALLED_AFTER};
-use crate::meters::Listener;
 use crate::native::forwarding::Forwarding;
 use crate::native::receiver::{Ending, Parts, Receiver};
 use crate::native::session::Session;
-use crate::net::client::Client;
-use crate::net::holder::Holder;
-use crate::net::outbox::Outbox;
-use crate::net::sending::send_all;
-use crate::net::stream::Stream;
-use crate::peers::ConnectionId;
-use crate::security::caller::{Caller, Proof};
 use crate::shard::state::Shard;
 
 /// A client whose socket is on this core.

@@ -11,6 +11,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ringlog_broker_base::peers::{ConnectionId, PeerMessage};
+use ringlog_broker_base::security::caller::Caller;
 use ringlog_protocol::split_frame;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Notify, Task, spawn};
@@ -19,8 +21,6 @@ use crate::native::request::{Handled, Request};
 use crate::native::session::Session;
 use crate::native::table::handle;
 use crate::ops::record_checks::check_on_worker;
-use crate::peers::{ConnectionId, PeerMessage};
-use crate::security::caller::Caller;
 use crate::shard::state::Shard;
 
 /// A client whose socket is on another core.

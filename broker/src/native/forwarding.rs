@@ -7,12 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ringlog_broker_base::limits::FORWARD_BYTES;
+use ringlog_broker_base::net::reassembly_budget::ReassemblyPermit;
+use ringlog_broker_base::peers::{ConnectionId, PeerMessage, Peers};
+use ringlog_broker_base::security::caller::Caller;
 use ringlog_reactor::Notify;
-
-use crate::limits::FORWARD_BYTES;
-use crate::net::reassembly_budget::ReassemblyPermit;
-use crate::peers::{ConnectionId, PeerMessage, Peers};
-use crate::security::caller::Caller;
 
 /// See the head of this file.
 pub struct Forwarding {

@@ -4,6 +4,12 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use ringlog_broker_base::limits::HANDSHAKE_WITHIN;
+use ringlog_broker_base::net::ports::{NotSecured, secure_client};
+use ringlog_broker_base::net::stream::Stream;
+use ringlog_broker_base::peers::Introduced;
+use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_base::security::state::Security;
 use ringlog_protocol::limits::{MAX_BATCH_BYTES, MAX_FRAME_BYTES, MAX_HANDSHAKE_BYTES};
 use ringlog_protocol::messages::{HELLO_MAGIC, Hello, Welcome};
 use ringlog_protocol::{
@@ -13,13 +19,7 @@ use ringlog_protocol::{
 use ringlog_reactor::timeout;
 use ringlog_security::tls::begins_with_tls;
 
-use crate::limits::HANDSHAKE_WITHIN;
 use crate::native::request::{Outcome, Request};
-use crate::net::ports::{NotSecured, secure_client};
-use crate::net::stream::Stream;
-use crate::peers::Introduced;
-use crate::security::caller::Caller;
-use crate::security::state::Security;
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

@@ -5,6 +5,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ringlog_broker_base::limits::HANDSHAKE_WITHIN;
+use ringlog_broker_base::meters::Listener;
+use ringlog_broker_base::net::stream::Stream;
+use ringlog_broker_base::peers::Introduced;
+use ringlog_broker_base::security::caller::{Caller, Proof};
+use ringlog_broker_base::security::login::{FAILED, Login};
+use ringlog_broker_base::security::state::Security;
 use ringlog_protocol::limits::HEADER_BYTES;
 use ringlog_protocol::messages::{Authenticate, Authenticated};
 use ringlog_protocol::{ErrorCode, FrameHeader, Kind, try_encode};
@@ -12,13 +19,6 @@ use ringlog_reactor::{now, timeout};
 
 use super::handshake::{HelloError, refuse};
 use super::request::{Outcome, Request};
-use crate::limits::HANDSHAKE_WITHIN;
-use crate::meters::Listener;
-use crate::net::stream::Stream;
-use crate::peers::Introduced;
-use crate::security::caller::{Caller, Proof};
-use crate::security::login::{FAILED, Login};
-use crate::security::state::Security;
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

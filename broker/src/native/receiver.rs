@@ -17,6 +17,10 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
+use ringlog_broker_base::limits::{PEEK_BYTES, QUOTA_WINDOW, REASSEMBLY_FREE_BYTES, STALLED_AFTER};
+use ringlog_broker_base::net::holder::Holder;
+use ringlog_broker_base::net::reassembly::{Fill, PartialFrame};
+use ringlog_broker_base::net::stream::Stream;
 use ringlog_protocol::frame::AT_BASE_OFFSET;
 use ringlog_protocol::{Ack, ErrorCode, FrameError, FrameHeader, Kind, split_frame};
 use ringlog_reactor::marks::{mutant, reached};
@@ -24,14 +28,10 @@ use ringlog_reactor::net::RecvBuf;
 use ringlog_reactor::{Elapsed, Instant, now, timeout};
 use ringlog_security::access::Rate;
 
-use crate::limits::{PEEK_BYTES, QUOTA_WINDOW, REASSEMBLY_FREE_BYTES, STALLED_AFTER};
 use crate::native::forwarding::Forwarding;
 use crate::native::request::{Handled, Request};
 use crate::native::session::Session;
 use crate::native::table::{handle, route};
-use crate::net::holder::Holder;
-use crate::net::reassembly::{Fill, PartialFrame};
-use crate::net::stream::Stream;
 use crate::ops::produce::Batch;
 use crate::ops::record_checks::{Verdict, check_on_worker};
 use crate::shard::state::Shard;

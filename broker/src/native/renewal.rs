@@ -2,9 +2,8 @@
 
 use std::cell::Cell;
 
+use ringlog_broker_base::security::login::Login;
 use ringlog_reactor::{Instant, Notify, now, timeout};
-
-use crate::security::login::Login;
 
 /// See the head of this file.
 #[derive(Default)]

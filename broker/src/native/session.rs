@@ -9,6 +9,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ringlog_broker_base::limits::{MAX_HANDLES, MAX_PARKED_REQUESTS, MAX_PENDING_ACKS, MAX_SUBSCRIPTIONS};
+use ringlog_broker_base::net::outbox::Outbox;
+use ringlog_broker_base::net::reply_budget::ReplyPermit;
+use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_base::security::throttle::Throttle;
 use ringlog_protocol::messages::{GroupReply, Produced};
 use ringlog_protocol::{
     Body, ErrorCode, FixedBody, Kind, PAUSES_VERSION, encode_error, encode_into, try_encode,
@@ -19,17 +24,12 @@ use ringlog_security::access::Rate;
 use ringlog_storage::{Partition, PartitionId};
 
 use crate::coordinators::groups::pending_commits::CommitSink;
-use crate::limits::{MAX_HANDLES, MAX_PARKED_REQUESTS, MAX_PENDING_ACKS, MAX_SUBSCRIPTIONS};
 use crate::native::errors::code_of;
 use crate::native::renewal::Renewal;
 use crate::native::timing::Timing;
-use crate::net::outbox::Outbox;
-use crate::net::reply_budget::ReplyPermit;
 use crate::ops::access::Rights;
 use crate::ops::error::{ErrorKind, HasKind};
 use crate::ops::last_resort::LastResort;
-use crate::security::caller::Caller;
-use crate::security::throttle::Throttle;
 use crate::shard::acks::{AckError, AckSink};
 use crate::shard::state::Shard;
 

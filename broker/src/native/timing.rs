@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlog_broker_base::meters::{Listener, Meters, RequestKind};
 use ringlog_protocol::{ErrorCode, Kind};
 use ringlog_reactor::{Instant, now, turn_began};
-
-use crate::meters::{Listener, Meters, RequestKind};
 
 /// This protocol, in the counts of requests.
 pub struct Native;

@@ -6,18 +6,18 @@ use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use ringlog_broker_base::config::Mode;
+use ringlog_broker_base::limits::{MAX_CONNECTIONS, MAX_CONNECTIONS_PER_ADDRESS};
+use ringlog_broker_base::meters;
+use ringlog_broker_base::net::stream::Stream;
+use ringlog_broker_base::peers::{PeerMessage, Peers};
+use ringlog_broker_base::security::state::Security;
 use ringlog_protocol::ErrorCode;
 use ringlog_reactor::net::Listener;
 use ringlog_reactor::{Task, sleep, spawn, yield_now};
 
-use crate::config::Mode;
-use crate::limits::{MAX_CONNECTIONS, MAX_CONNECTIONS_PER_ADDRESS};
-use crate::meters;
 use crate::native::{handshake, login};
-use crate::net::stream::Stream;
 use crate::node::descriptors::Share;
-use crate::peers::{PeerMessage, Peers};
-use crate::security::state::Security;
 
 /// Pause after a failed accept.
 const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(100);

@@ -3,6 +3,12 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use ringlog_broker_base::config::BrokerConfig;
+use ringlog_broker_base::metadata::error::MetadataError;
+use ringlog_broker_base::metadata::load::{Metadata, ReadMetadata};
+use ringlog_broker_base::metadata::node_file::NodeFile;
+use ringlog_broker_base::metadata::this_node::{Addresses, ThisNode};
+use ringlog_broker_base::peers::{PeerError, PeerMessage, Peers, RecoveryPlan};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{fs, memory};
 use ringlog_security::access::Access;
@@ -15,13 +21,7 @@ use ringlog_storage::{
 use super::errors::StartError;
 use super::folder::{end_accepted_loss, find_folders};
 use super::membership::{Member, make_metadata_log};
-use crate::config::BrokerConfig;
 use crate::control::controller::HOME_SHARD;
-use crate::metadata::error::MetadataError;
-use crate::metadata::load::{Metadata, ReadMetadata};
-use crate::metadata::node_file::NodeFile;
-use crate::metadata::this_node::{Addresses, ThisNode};
-use crate::peers::{PeerError, PeerMessage, Peers, RecoveryPlan};
 
 /// Why a try has failed.
 pub(super) struct NotUp {

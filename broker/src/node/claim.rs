@@ -8,12 +8,12 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use ringlog_broker_base::limits::{FOLDER_HEARTBEAT_EVERY, FOLDER_HEARTBEATS_MISSED};
 use ringlog_reactor::fs::{File, OpenOptions, Sync};
 use ringlog_reactor::{DIRECT_ALIGN, aligned, probe, random_u64, sleep};
 
 use super::errors::StartError;
 use super::folder::LOCK_NAME;
-use crate::limits::{FOLDER_HEARTBEAT_EVERY, FOLDER_HEARTBEATS_MISSED};
 
 /// The positions of the numbers in the lock file.
 const START_ID: u64 = 0;

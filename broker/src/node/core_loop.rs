@@ -8,27 +8,29 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ringlog_broker_base::config::BrokerConfig;
+use ringlog_broker_base::metadata::topic_table::TopicTable;
+use ringlog_broker_base::net::freed_memory::give_back_when_quiet;
+use ringlog_broker_base::net::stream::Stream;
+use ringlog_broker_base::peers::call::Offers;
+use ringlog_broker_base::peers::{
+    ConnectionId, Introduced, PeerError, PeerMessage, Peers, RecoveryPlan, reply_later,
+};
+use ringlog_broker_base::security::state::Security;
 use ringlog_reactor::{Task, mailbox, spawn};
 use ringlog_storage::{Recovered, StoreConfig, recover_in};
 
 use super::{listeners, replication};
-use crate::config::BrokerConfig;
 use crate::control::controller::{Controller, HOME_SHARD};
 use crate::coordinators::groups::coordinator::GroupCoordinator;
 use crate::coordinators::registry::Coordinators;
 use crate::coordinators::transactions::coordinator::TransactionCoordinator;
 use crate::coordinators::transactions::node_requests;
-use crate::metadata::topic_table::TopicTable;
 use crate::native::connection::Connection;
 use crate::native::forwarded::ForwardedClients;
 use crate::native::handshake;
-use crate::net::freed_memory::give_back_when_quiet;
-use crate::net::stream::Stream;
 use crate::ops::audit;
-use crate::peers::call::Offers;
-use crate::peers::{ConnectionId, Introduced, PeerError, PeerMessage, Peers, RecoveryPlan, reply_later};
 use crate::replica::replicas::Replicas;
-use crate::security::state::Security;
 use crate::shard::clients::Clients;
 use crate::shard::state::Shard;
 

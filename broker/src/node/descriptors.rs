@@ -6,9 +6,8 @@
 //! - Every limit that leaves each of them its minimum works, with lower speed. A lower limit is refused at
 //!   the start.
 
+use ringlog_broker_base::limits::{MAX_CONNECTIONS, MAX_HANDSHAKES};
 use ringlog_storage::limits::MIN_OPEN_FILES;
-
-use crate::limits::{MAX_CONNECTIONS, MAX_HANDSHAKES};
 
 /// The standard streams, the lock, the listening socket, and the ring, event and signals of the thread that
 /// waits for signals.

@@ -3,9 +3,10 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use ringlog_broker_base::config::{ConfigError, Port};
+use ringlog_broker_base::metadata::error::MetadataError;
+
 use super::descriptors::TooFewFiles;
-use crate::config::{ConfigError, Port};
-use crate::metadata::error::MetadataError;
 
 /// Why a node did not start.
 #[derive(Debug, thiserror::Error)]

@@ -3,15 +3,15 @@
 use std::io::ErrorKind;
 use std::path::Path;
 
+use ringlog_broker_base::metadata::hosted_topic::HostedTopic;
+use ringlog_broker_base::metadata::node_file::NODE_FILE;
+use ringlog_broker_base::metadata::topic::METADATA_TOPIC_ID;
 use ringlog_reactor::fs;
 use ringlog_storage::{
     ACCEPT_LOSS, PreviousGeneration, RecoveryError, StoreError, check_folders, make_topic,
 };
 
 use super::errors::StartError;
-use crate::metadata::hosted_topic::HostedTopic;
-use crate::metadata::node_file::NODE_FILE;
-use crate::metadata::topic::METADATA_TOPIC_ID;
 
 /// The file that the running broker locks.
 pub(crate) const LOCK_NAME: &str = "LOCK";

@@ -3,10 +3,9 @@
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 
+use ringlog_broker_base::limits::{PORT_FREE_WITHIN, PORT_TRIED_EVERY};
 use ringlog_reactor::net::Listener;
 use ringlog_reactor::{now, sleep};
-
-use crate::limits::{PORT_FREE_WITHIN, PORT_TRIED_EVERY};
 
 /// Binds the port. The kernel closes the sockets of a killed broker shortly after its process has ended. So
 /// if the port is in use, the broker tries again for a short time.

@@ -6,23 +6,23 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::rc::Rc;
 
+use ringlog_broker_base::config::{BrokerConfig, KAFKA, Protocol};
+use ringlog_broker_base::limits::HANDSHAKE_WITHIN;
+use ringlog_broker_base::meters;
+use ringlog_broker_base::net::ports::secure_client;
+use ringlog_broker_base::net::stream::Stream;
+use ringlog_broker_base::peers::PeerMessage;
+use ringlog_broker_base::peers::call::Offers;
+use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_base::security::state::Security;
 use ringlog_reactor::net::Listener;
 use ringlog_reactor::{Task, spawn, timeout};
 
 use super::acceptor::{Acceptor, accept_each};
 use super::errors::StartError;
 use super::listen::listen;
-use crate::config::{BrokerConfig, KAFKA, Protocol};
 use crate::kafka;
 use crate::kafka::connection::Connection as KafkaConnection;
-use crate::limits::HANDSHAKE_WITHIN;
-use crate::meters;
-use crate::net::ports::secure_client;
-use crate::net::stream::Stream;
-use crate::peers::PeerMessage;
-use crate::peers::call::Offers;
-use crate::security::caller::Caller;
-use crate::security::state::Security;
 use crate::shard::clients::Clients;
 
 type LoggingIn<'a> = Pin<Box<dyn Future<Output = Option<Caller>> + 'a>>;

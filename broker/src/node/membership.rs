@@ -4,6 +4,21 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::rc::Rc;
 
+use ringlog_broker_base::config::NodeAddress;
+use ringlog_broker_base::config::{Begin, BrokerConfig, ClusterConfig};
+use ringlog_broker_base::metadata::cluster_file::ClusterFile;
+use ringlog_broker_base::metadata::error::MetadataError;
+use ringlog_broker_base::metadata::hosted_topic::HostedTopic;
+use ringlog_broker_base::metadata::identity::Identity;
+use ringlog_broker_base::metadata::load::Metadata;
+use ringlog_broker_base::metadata::node_file::{NODE_FILE, NodeFile};
+use ringlog_broker_base::metadata::quorum_file::QuorumFile;
+use ringlog_broker_base::metadata::random_id::RandomId;
+use ringlog_broker_base::metadata::starts_file::StartsFile;
+use ringlog_broker_base::metadata::this_node::Addresses;
+use ringlog_broker_base::metadata::topic::{METADATA_TOPIC, METADATA_TOPIC_ID, Topic};
+use ringlog_broker_base::peers::{JoinCluster, Membership, Peers};
+use ringlog_broker_base::security::state::Security;
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::net::Listener;
@@ -17,24 +32,9 @@ use ringlog_storage::{PartitionId, StoreError, make_topic};
 use super::errors::StartError;
 use super::listen::listen;
 use super::peer_acceptor::{self, Host};
-use crate::config::node_address::NodeAddress;
-use crate::config::{Begin, BrokerConfig, ClusterConfig};
 use crate::control::found_cluster::Founder;
 use crate::control::topics_of_single_node;
-use crate::metadata::cluster_file::ClusterFile;
-use crate::metadata::error::MetadataError;
-use crate::metadata::hosted_topic::HostedTopic;
-use crate::metadata::identity::Identity;
-use crate::metadata::load::Metadata;
-use crate::metadata::node_file::{NODE_FILE, NodeFile};
-use crate::metadata::quorum_file::QuorumFile;
-use crate::metadata::random_id::RandomId;
-use crate::metadata::starts_file::StartsFile;
-use crate::metadata::this_node::Addresses;
-use crate::metadata::topic::{METADATA_TOPIC, METADATA_TOPIC_ID, Topic};
-use crate::peers::{JoinCluster, Membership, Peers};
 use crate::replica::role::cluster_id;
-use crate::security::state::Security;
 
 /// A node that knows its cluster.
 pub(super) struct Member {

@@ -37,10 +37,11 @@ pub use errors::{NodeError, StartError, StopError};
 pub(crate) use folder::{LOCK_NAME, find_folders};
 pub use summary::StartSummary;
 
-use crate::admin::Stage;
-use crate::config::{BrokerConfig, StorageSizes};
-use crate::limits::SIGNAL_CHECKED_EVERY;
+use ringlog_broker_base::config::{BrokerConfig, StorageSizes};
+use ringlog_broker_base::limits::SIGNAL_CHECKED_EVERY;
 use start::{core_config, run};
+
+use crate::admin::Stage;
 
 /// A running node.
 pub struct Node {

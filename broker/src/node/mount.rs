@@ -7,7 +7,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::metadata::node_file::NODE_FILE;
+use ringlog_broker_base::metadata::node_file::NODE_FILE;
 
 /// The mount point whose disk is missing, if the data folder is new and belongs on that disk.
 pub(super) fn missing_mount(data_dir: &Path) -> Option<PathBuf> {

@@ -2,6 +2,12 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_base::limits::{HANDSHAKE_WITHIN, MAX_PEER_HANDSHAKES};
+use ringlog_broker_base::metadata::identity::{Identity, OtherNode};
+use ringlog_broker_base::net::ports::secure_node;
+use ringlog_broker_base::net::stream::Stream;
+use ringlog_broker_base::peers::{ClusterMessage, PeerMessage, Peers};
+use ringlog_broker_base::security::state::Security;
 use ringlog_reactor::net::Listener;
 use ringlog_reactor::timeout;
 use ringlog_replication::introduction::{Denial, History, INTRODUCED, Introduction, Opening, Start};
@@ -10,14 +16,8 @@ use ringlog_replication::packet::{Hello, Packet};
 
 use super::acceptor::{Handshakes, accept_each};
 use crate::control::found_cluster::Founder;
-use crate::limits::{HANDSHAKE_WITHIN, MAX_PEER_HANDSHAKES};
-use crate::metadata::identity::{Identity, OtherNode};
-use crate::net::ports::secure_node;
-use crate::net::stream::Stream;
-use crate::peers::{ClusterMessage, PeerMessage, Peers};
 use crate::replica::dialer::{answer_to, check_hello};
 use crate::replica::packets::{read_first, read_opening};
-use crate::security::state::Security;
 
 /// Who this node is, for those that connect to it.
 pub struct Host {

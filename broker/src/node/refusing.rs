@@ -6,15 +6,15 @@ use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::Poll;
 
+use ringlog_broker_base::limits::MAX_HANDSHAKES;
+use ringlog_broker_base::net::stream::Stream;
+use ringlog_broker_base::security::state::Security;
 use ringlog_protocol::ErrorCode;
 use ringlog_reactor::net::Listener;
 
 use super::acceptor::{Handshakes, accept_each};
 use super::listeners::Listeners;
-use crate::limits::MAX_HANDSHAKES;
 use crate::native::handshake;
-use crate::net::stream::Stream;
-use crate::security::state::Security;
 
 const STARTING: &str = "this node starts, or waits for its cluster; ask another one, or try again";
 

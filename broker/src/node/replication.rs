@@ -3,13 +3,13 @@
 use std::path::Path;
 use std::rc::Rc;
 
+use ringlog_broker_base::limits::{DISK_FULL_FOR, DISK_RETRY_AFTER, IN_SYNC_CHECK_EVERY};
+use ringlog_broker_base::net::stream::Stream;
+use ringlog_broker_base::peers::{ClusterChange, ClusterMessage, PeerError, Peers, reply_later};
 use ringlog_reactor::{now, sleep, spawn};
 use ringlog_storage::{Health, Store};
 
 use crate::control::controller::HOME_SHARD;
-use crate::limits::{DISK_FULL_FOR, DISK_RETRY_AFTER, IN_SYNC_CHECK_EVERY};
-use crate::net::stream::Stream;
-use crate::peers::{ClusterChange, ClusterMessage, PeerError, Peers, reply_later};
 use crate::replica::dialer;
 use crate::replica::replicas::Replicas;
 use crate::shard::state::Shard;

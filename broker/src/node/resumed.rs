@@ -1,11 +1,11 @@
 //! Begins a new generation after the stop of a node that has gone on with its old journals. Earlier versions
 //! can start the data directory only after that.
 
+use ringlog_broker_base::config::BrokerConfig;
+use ringlog_broker_base::metadata::load::Metadata;
 use ringlog_storage::{StoreConfig, Way, make_generation, recover_in, remove_generation};
 
 use super::folder::lock_folder;
-use crate::config::BrokerConfig;
-use crate::metadata::load::Metadata;
 
 /// Call it when no task of the node runs any more. If it fails, as on a disk that is still full, the next
 /// start does the same.

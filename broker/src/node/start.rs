@@ -8,6 +8,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Poll;
 
+use ringlog_broker_base::config::{BrokerConfig, ClusterConfig, KAFKA};
+use ringlog_broker_base::limits::{MAILBOX_MESSAGES, MAX_SHARDS};
+use ringlog_broker_base::metadata::load::Metadata;
+use ringlog_broker_base::metadata::stopped_file::note_orderly_stop;
+use ringlog_broker_base::metadata::this_node::{Addresses, address_for_clients};
+use ringlog_broker_base::peers::{PeerMessage, Peers};
+use ringlog_broker_base::security::node::NodeSecurity;
+use ringlog_broker_base::security::secrets::Files;
+use ringlog_broker_base::security::state::Security;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{CoreConfig, CoreThread, launch, mailbox, now, spawn};
 use ringlog_storage::{PreviousGeneration, RecoverySummary, Way};
@@ -25,16 +34,7 @@ use super::refusing::Ports;
 use super::summary::StartSummary;
 use super::{checkup, core_loop, lost_directory};
 use crate::admin::{Phase, Stage};
-use crate::config::{BrokerConfig, ClusterConfig, KAFKA};
 use crate::control::controller::HOME_SHARD;
-use crate::limits::{MAILBOX_MESSAGES, MAX_SHARDS};
-use crate::metadata::load::Metadata;
-use crate::metadata::stopped_file::note_orderly_stop;
-use crate::metadata::this_node::{Addresses, address_for_clients};
-use crate::peers::{PeerMessage, Peers};
-use crate::security::node::NodeSecurity;
-use crate::security::secrets::Files;
-use crate::security::state::Security;
 use crate::shard::state::Shard;
 
 /// Runs a node. The current core becomes shard 0 and launches the other cores. Works on a real machine and in

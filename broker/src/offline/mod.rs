@@ -5,13 +5,13 @@ pub mod recover;
 
 use std::path::{Path, PathBuf};
 
+use ringlog_broker_base::metadata::error::MetadataError;
+use ringlog_broker_base::metadata::load::Metadata;
+use ringlog_broker_base::metadata::node_file::NODE_FILE;
+use ringlog_broker_base::metadata::quorum_file::QUORUM_FILE;
 use ringlog_reactor::{CoreConfig, fs};
 use ringlog_storage::remove_topic;
 
-use crate::metadata::error::MetadataError;
-use crate::metadata::load::Metadata;
-use crate::metadata::node_file::NODE_FILE;
-use crate::metadata::quorum_file::QUORUM_FILE;
 use crate::node::LOCK_NAME;
 
 /// Why a topic was not deleted.

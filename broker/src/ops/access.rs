@@ -3,6 +3,10 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
+use ringlog_broker_base::metadata::topic::Topic;
+use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_base::security::secrets::ADMIN;
+use ringlog_broker_base::security::state::Security;
 use ringlog_protocol::internal_topics::AUDIT_TOPIC;
 use ringlog_reactor::marks::mutant;
 use ringlog_security::access::{
@@ -10,10 +14,6 @@ use ringlog_security::access::{
 };
 
 use super::error::{ErrorKind, HasKind};
-use crate::metadata::topic::Topic;
-use crate::security::caller::Caller;
-use crate::security::secrets::ADMIN;
-use crate::security::state::Security;
 use crate::shard::state::Shard;
 
 /// A client may not do something. It does not learn which rule says so, or whether the resource exists.

@@ -4,6 +4,9 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use jiff::Timestamp;
+use ringlog_broker_base::limits::{DISK_RETRY_AFTER, PEER_RETRY_AFTER};
+use ringlog_broker_base::metadata::topic::NewTopic;
+use ringlog_broker_base::security::audit::Record;
 use ringlog_protocol::Ack;
 use ringlog_protocol::batch::BatchBuilder;
 use ringlog_protocol::internal_topics::AUDIT_TOPIC;
@@ -18,9 +21,6 @@ use super::error::{ErrorKind, HasKind};
 use super::owners::{elsewhere, led, locate};
 use super::produce::Writer;
 use super::topics::create_anywhere;
-use crate::limits::{DISK_RETRY_AFTER, PEER_RETRY_AFTER};
-use crate::metadata::topic::NewTopic;
-use crate::security::audit::Record;
 use crate::shard::state::Shard;
 
 /// So many of the longest records fit into a packet between nodes.

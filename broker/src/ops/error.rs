@@ -5,13 +5,13 @@
 
 use std::fmt::Display;
 
+use ringlog_broker_base::peers::PeerError;
 use ringlog_protocol::batch::BatchError;
 use ringlog_storage::{AppendError, ReadError, SequenceError};
 
 use crate::control::controller::TopicError;
 use crate::control::operations::OperationError;
 use crate::control::quorum_error::QuorumError;
-use crate::peers::PeerError;
 use crate::shard::acks::AckError;
 
 macro_rules! kinds {

@@ -4,12 +4,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ringlog_broker_base::limits::{FETCH_BYTES, FETCH_MAX_WAIT};
+use ringlog_broker_base::net::outbox::{Outbox, Reservation};
 use ringlog_reactor::{now, timeout};
 use ringlog_storage::{Partition, ReadBatches};
 
 use super::read::{ReadFailure, read};
-use crate::limits::{FETCH_BYTES, FETCH_MAX_WAIT};
-use crate::net::outbox::{Outbox, Reservation};
 use crate::shard::state::Shard;
 
 /// The arguments of a fetch.

@@ -7,10 +7,9 @@
 
 use std::cell::Cell;
 
+use ringlog_broker_base::limits::{READ_ELSEWHERE_FOR, READ_HERE_FOR};
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Instant, now};
-
-use crate::limits::{READ_ELSEWHERE_FOR, READ_HERE_FOR};
 
 /// When a client was last sent away. See the head of this file.
 #[derive(Default)]

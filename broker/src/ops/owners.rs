@@ -3,13 +3,13 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlog_broker_base::metadata::topic::{Topic, owner};
 use ringlog_protocol::internal_topics::partition_of;
 use ringlog_reactor::marks::mutant;
 use ringlog_storage::{Partition, PartitionId};
 
 use super::error::ErrorKind;
 use crate::control::local_topics::describe;
-use crate::metadata::topic::{Topic, owner};
 use crate::replica::replicas::Replicas;
 use crate::shard::state::Shard;
 

@@ -10,6 +10,10 @@
 //!   their own. So short checks wait only for short ones.
 
 use bytes::Bytes;
+use ringlog_broker_base::limits::{
+    LONG_CHECKERS, MAX_CHECK_STEPS, QUICK_BATCH_BYTES, QUICK_CHECK_BYTES, QUICK_CHECKERS,
+};
+use ringlog_broker_base::net::lent::Lent;
 use ringlog_protocol::batch::{
     BatchError, BatchHeader, Compression, RecordsError, Walked, check_records, records_section, verify_crc,
 };
@@ -18,8 +22,6 @@ use ringlog_reactor::Workers;
 use ringlog_reactor::marks::reached;
 
 use super::error::{ErrorKind, HasKind};
-use crate::limits::{LONG_CHECKERS, MAX_CHECK_STEPS, QUICK_BATCH_BYTES, QUICK_CHECK_BYTES, QUICK_CHECKERS};
-use crate::net::lent::Lent;
 
 static QUICK: Workers = Workers::new("check", QUICK_CHECKERS);
 static LONG: Workers = Workers::new("check-long", LONG_CHECKERS);

@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_base::peers::PeerError;
 use ringlog_protocol::messages::ReplicaState;
 use ringlog_storage::{Partition, PartitionId};
 
-use crate::peers::PeerError;
 use crate::shard::state::Shard;
 
 /// The replicas of a topic on this node, in the order of their numbers.

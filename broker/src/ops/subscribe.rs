@@ -3,6 +3,8 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
+use ringlog_broker_base::limits::READ_HERE_FOR;
+use ringlog_broker_base::net::outbox::{Outbox, Reservation};
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_protocol::messages::Position;
 use ringlog_reactor::marks::{mutant, reached};
@@ -11,8 +13,6 @@ use ringlog_storage::{Partition, ReadBatches, ReadError, Role};
 
 use super::offsets::{Resolved, resolve_here};
 use super::read::{ReadFailure, read};
-use crate::limits::READ_HERE_FOR;
-use crate::net::outbox::{Outbox, Reservation};
 use crate::shard::state::Shard;
 
 /// The position of a reader.

@@ -3,6 +3,9 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
+use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_base::security::throttle::Throttle;
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_security::access::{Rate, Resource};
 use ringlog_storage::{Partition, PartitionId};
@@ -11,11 +14,8 @@ use super::error::{ErrorKind, HasKind};
 use crate::control::at_once::at_once;
 use crate::control::controller::{HOME_SHARD, TopicError};
 use crate::control::topic_checks::{added_partitions, check_request};
-use crate::metadata::topic::{Alteration, Growth, NewTopic, Topic};
 use crate::ops::last_resort::LastResort;
 use crate::ops::owners::{elsewhere, named, not_created, readable};
-use crate::security::caller::Caller;
-use crate::security::throttle::Throttle;
 use crate::shard::state::Shard;
 
 /// The result of a look-up by name.

@@ -11,11 +11,10 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
+use ringlog_broker_base::config::NodeAddress;
 use ringlog_reactor::marks::mutant;
 use ringlog_replication::cluster::state::{Cluster, NODES};
 use ringlog_replication::quorum::voter::NodeId;
-
-use crate::config::node_address::NodeAddress;
 
 type Addresses = BTreeMap<NodeId, NodeAddress>;
 

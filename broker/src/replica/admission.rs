@@ -7,13 +7,13 @@
 //! Tested by `an_old_copy_of_a_disk_is_refused_each_time_and_elects_no_one` and
 //! `a_copy_of_a_running_node_takes_part_in_nothing`.
 
+use ringlog_broker_base::metadata::identity::OtherNode;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_replication::introduction::{Denial, Start};
 use ringlog_replication::levels;
 use ringlog_replication::quorum::voter::Voter;
 
 use super::replicas::Replicas;
-use crate::metadata::identity::OtherNode;
 
 /// Why a connection is not accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use ringlog_broker_base::limits::{BACKLOGS_WITHIN, MAX_BACKLOGS};
 use ringlog_reactor::{mailbox, spawn, timeout};
 use ringlog_replication::backlog::{Backlog, BacklogPacket, ENVELOPE, Reader};
 use ringlog_storage::Partition;
@@ -11,7 +12,6 @@ use super::replicas::Replicas;
 use super::role::stored_id;
 use super::session::Session;
 use super::turn::Turn;
-use crate::limits::{BACKLOGS_WITHIN, MAX_BACKLOGS};
 
 /// The backlog of a reader in a partition that this node leads.
 pub async fn measure(partition: &Partition, Reader { offset, known, .. }: Reader) -> Backlog {

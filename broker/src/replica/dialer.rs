@@ -4,6 +4,12 @@ use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
 
+use ringlog_broker_base::config::NodeAddress;
+use ringlog_broker_base::limits::{
+    HANDSHAKE_WITHIN, PEER_CONNECT_WITHIN, PEER_RETRY_AFTER, PEER_SILENT_AFTER,
+};
+use ringlog_broker_base::metadata::identity::{Identity, OtherNode};
+use ringlog_broker_base::net::stream::Stream;
 use ringlog_reactor::{Instant, Task, now, sleep, spawn, timeout};
 use ringlog_replication::introduction::{Denial, History, INTRODUCED, Opening, Reception};
 use ringlog_replication::levels;
@@ -16,10 +22,6 @@ use super::metadata_log::METADATA_LANE;
 use super::packets::{PacketReader, Received, read_first, read_opening};
 use super::replicas::Replicas;
 use super::session::Session;
-use crate::config::node_address::NodeAddress;
-use crate::limits::{HANDSHAKE_WITHIN, PEER_CONNECT_WITHIN, PEER_RETRY_AFTER, PEER_SILENT_AFTER};
-use crate::metadata::identity::{Identity, OtherNode};
-use crate::net::stream::Stream;
 
 /// Keeps a session with each shard of another node that this shard needs.
 pub async fn dial(replicas: Rc<Replicas>) {

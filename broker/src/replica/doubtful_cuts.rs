@@ -11,6 +11,7 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_base::health::Cause;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::spawn;
 use ringlog_replication::notice::Symptom;
@@ -21,7 +22,6 @@ use super::metadata_log::METADATA_PARTITION;
 use super::replicas::Replicas;
 use super::role::Replica;
 use super::session::Session;
-use crate::health::Cause;
 
 impl Replicas {
     /// This node is in sync in a leader epoch of the replica, or it is not.

@@ -4,6 +4,7 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_base::limits::FEED_BYTES;
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::spawn;
 use ringlog_replication::messages::Attachment;
@@ -14,7 +15,6 @@ use super::replicas::Replicas;
 use super::role::cluster_id;
 use super::session::{Next, Session};
 use super::turn::Turn;
-use crate::limits::FEED_BYTES;
 
 /// Sends until the session ends.
 pub async fn feed(replicas: Rc<Replicas>, session: Rc<Session>) {

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
+use ringlog_broker_base::limits::{DISK_RETRY_AFTER, PEER_RETRY_AFTER};
 use ringlog_protocol::batch::{BatchHeader, split_batches};
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{now, spawn};
@@ -17,7 +18,6 @@ use super::metadata_log::METADATA_PARTITION;
 use super::replicas::Replicas;
 use super::role::{Asking, Follows, Replica, Role, cluster_id};
 use super::session::Session;
-use crate::limits::{DISK_RETRY_AFTER, PEER_RETRY_AFTER};
 
 impl Replicas {
     /// Asks the leader for the log, from the end of this one on, as soon as the session has room. If there is

@@ -1,6 +1,7 @@
 //! Before a planned stop, the leaders of this shard complete the batches that they have accepted. So each
 //! batch is acknowledged, or is not in the log: none has an unknown outcome.
 
+use ringlog_broker_base::limits::{CLIENTS_MOVE_WITHIN, HAND_OVER_CHECKED_EVERY, HANDED_OVER_WITHIN};
 use ringlog_reactor::{now, sleep};
 use ringlog_replication::quorum::voter::NodeId;
 use ringlog_storage::Partition;
@@ -8,7 +9,6 @@ use ringlog_storage::Partition;
 use super::metadata_log::METADATA_PARTITION;
 use super::replicas::Replicas;
 use super::role::{Replica, Role};
-use crate::limits::{CLIENTS_MOVE_WITHIN, HAND_OVER_CHECKED_EVERY, HANDED_OVER_WITHIN};
 
 impl Replicas {
     /// Holds new batches back from now on, and waits until the in-sync replicas have stored the others.

@@ -9,6 +9,7 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_base::limits::{CHECKSUM_WITHIN, DISK_RETRY_AFTER};
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{mailbox, now, spawn, timeout};
@@ -20,7 +21,6 @@ use super::metadata_log::METADATA_PARTITION;
 use super::replicas::Replicas;
 use super::role::Replica;
 use super::session::Session;
-use crate::limits::{CHECKSUM_WITHIN, DISK_RETRY_AFTER};
 
 impl Replicas {
     /// Asks the leader for the checksum of the last entry that is committed here, and attaches if it is equal

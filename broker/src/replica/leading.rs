@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_base::limits::SENT_AGAIN_WITHIN;
 use ringlog_protocol::Ack;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::now;
@@ -17,7 +18,6 @@ use super::metadata_log::METADATA_PARTITION;
 use super::replicas::Replicas;
 use super::role::{AttachRequest, Leads, Replica, Role, cluster_id};
 use super::session::{Cursor, Session};
-use crate::limits::SENT_AGAIN_WITHIN;
 
 /// The answer of a node that does not lead a partition at all.
 const NO_EPOCH: Epoch = -1;

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_base::metadata::topic::METADATA_TOPIC_ID;
 use ringlog_replication::introduction::Start;
 use ringlog_replication::packet::Packet;
 use ringlog_replication::quorum::voter::{DataId, Epoch, NodeId, Offset, Voter};
@@ -9,7 +10,6 @@ use ringlog_replication::readiness::Readiness;
 use ringlog_storage::PartitionId;
 
 use super::session::Session;
-use crate::metadata::topic::METADATA_TOPIC_ID;
 
 /// The partition with that log.
 pub const METADATA_PARTITION: PartitionId = PartitionId { topic: METADATA_TOPIC_ID, partition: 0 };

@@ -5,6 +5,8 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_base::limits::{DECIDED_WITHIN, PEER_RETRY_AFTER};
+use ringlog_broker_base::peers::PeerMessage;
 use ringlog_reactor::{mailbox, now, sleep, spawn, timeout};
 use ringlog_replication::cluster::state::Cluster;
 use ringlog_replication::packet::{Packet, Question};
@@ -14,8 +16,6 @@ use ringlog_storage::PartitionId;
 use super::replicas::Replicas;
 use super::role::cluster_id;
 use super::session::Session;
-use crate::limits::{DECIDED_WITHIN, PEER_RETRY_AFTER};
-use crate::peers::PeerMessage;
 
 /// The errors of these answers have Kafka's numbers. Another node leads the partition.
 pub const NOT_LEADER: i16 = 6;

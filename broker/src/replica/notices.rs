@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_base::limits::{PROBE_BYTES, PROBED_WITHIN};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{mailbox, timeout};
 use ringlog_replication::notice::Notice;
@@ -11,7 +12,6 @@ use super::metadata_log::METADATA_PARTITION;
 use super::replicas::Replicas;
 use super::role::{Role, stored_id};
 use super::session::Session;
-use crate::limits::{PROBE_BYTES, PROBED_WITHIN};
 
 impl Replicas {
     /// The notices that go to a node with each heartbeat. All nodes have sessions with the voters, so only

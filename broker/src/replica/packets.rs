@@ -3,12 +3,11 @@
 use std::io;
 
 use bytes::{Bytes, BytesMut};
+use ringlog_broker_base::net::stream::Stream;
 use ringlog_protocol::limits::{MAX_FRAME_BYTES, MAX_HANDSHAKE_BYTES};
 use ringlog_replication::introduction::Opening;
 use ringlog_replication::packet::{HEADER_BYTES, Packet, lengths};
 use ringlog_replication::readiness::Readiness;
-
-use crate::net::stream::Stream;
 
 /// What another node sends after the start of a connection.
 pub enum Received {

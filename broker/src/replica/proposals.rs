@@ -6,12 +6,11 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
+use ringlog_broker_base::limits::PROPOSED_TOGETHER;
+use ringlog_broker_base::peers::Peers;
 use ringlog_reactor::{Notify, mailbox};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::packet::Decision;
-
-use crate::limits::PROPOSED_TOGETHER;
-use crate::peers::Peers;
 
 /// Takes the decision about one proposal.
 pub type Answer = Box<dyn FnOnce(Decision)>;

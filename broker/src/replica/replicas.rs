@@ -14,6 +14,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ringlog_broker_base::health::NodeHealth;
+use ringlog_broker_base::limits::{PEER_BEAT_EVERY, PEER_RETRY_AFTER, checkup_every};
+use ringlog_broker_base::metadata::identity::Identity;
+use ringlog_broker_base::metadata::topic::owner;
+use ringlog_broker_base::peers::{Membership, Peers};
+use ringlog_broker_base::security::node::NodeSecurity;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Instant, Notify, now};
 use ringlog_replication::backlog::{Backlog, ENVELOPE};
@@ -32,12 +38,6 @@ use super::proposals::Proposals;
 use super::role::{AttachRequest, Replica, Role, stored_id};
 use super::session::Session;
 use super::turn::Turn;
-use crate::health::NodeHealth;
-use crate::limits::{PEER_BEAT_EVERY, PEER_RETRY_AFTER, checkup_every};
-use crate::metadata::identity::Identity;
-use crate::metadata::topic::owner;
-use crate::peers::{Membership, Peers};
-use crate::security::node::NodeSecurity;
 
 /// See the head of this file.
 pub struct Replicas {

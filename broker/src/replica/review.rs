@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::rc::Rc;
 
+use ringlog_broker_base::limits::{ATTACHED_EACH_WITHIN, FENCED_FIRST_WITHIN};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::now;
 use ringlog_replication::cluster::command::Command;
@@ -25,7 +26,6 @@ use super::metadata_log::METADATA_PARTITION;
 use super::replicas::Replicas;
 use super::role::{Leads, Replica, Role, cluster_id};
 use super::turn::Turn;
-use crate::limits::{ATTACHED_EACH_WITHIN, FENCED_FIRST_WITHIN};
 
 /// Damage that a read has found is no event. So each review also looks at one of so many replicas.
 const REVIEWS_FOR_ALL: usize = 20;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use ringlog_broker_base::metadata::topic::owner;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::now;
 use ringlog_replication::cluster::command::{Change, Command};
@@ -20,7 +21,6 @@ use super::role::{Asking, Follows, Leads, Replica, Role, cluster_id, stored_id};
 use super::session::Session;
 use super::steps;
 use super::turn::Turn;
-use crate::metadata::topic::owner;
 
 impl Replicas {
     /// This node has applied its registration: takes over the state of the cluster, and every role in it.

@@ -9,6 +9,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
 use bytes::Bytes;
+use ringlog_broker_base::limits::{PEER_BEAT_EVERY, PEER_SILENT_AFTER};
+use ringlog_broker_base::metadata::identity::OtherNode;
+use ringlog_broker_base::net::outbox::Outbox;
+use ringlog_broker_base::net::stream::Stream;
 use ringlog_reactor::{Instant, Notified, Notify, now, sleep, timeout};
 use ringlog_replication::backlog::ENVELOPE;
 use ringlog_replication::introduction::{History, Opening};
@@ -19,11 +23,6 @@ use ringlog_replication::packet::Packet;
 use ringlog_replication::quorum::voter::{Epoch, Voter};
 use ringlog_replication::readiness::Readiness;
 use ringlog_storage::PartitionId;
-
-use crate::limits::{PEER_BEAT_EVERY, PEER_SILENT_AFTER};
-use crate::metadata::identity::OtherNode;
-use crate::net::outbox::Outbox;
-use crate::net::stream::Stream;
 
 /// How far a follower was sent the log of one partition.
 pub struct Cursor {

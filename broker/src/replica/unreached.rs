@@ -6,13 +6,13 @@
 
 use std::collections::BTreeSet;
 
+use ringlog_broker_base::limits::{ALONE_FOR, BACK_WITHIN, FED_EACH_WITHIN, LONG_ALONE_FOR, STUCK_AFTER};
 use ringlog_reactor::now;
 use ringlog_replication::quorum::voter::NodeId;
 use ringlog_storage::PartitionId;
 
 use super::replicas::Replicas;
 use super::role::{Leads, cluster_id};
-use crate::limits::{ALONE_FOR, BACK_WITHIN, FED_EACH_WITHIN, LONG_ALONE_FOR, STUCK_AFTER};
 
 impl Replicas {
     /// The nodes that could lead a partition of this shard instead, and that this leader does not reach.

@@ -10,12 +10,11 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
+use ringlog_broker_base::meters::Meters;
 use ringlog_protocol::Ack;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Instant, turn_began};
 use ringlog_storage::{Appended, Partition, StoreFailure};
-
-use crate::meters::Meters;
 
 /// Receives the results of appends. Each append has a ticket.
 pub trait AckSink {

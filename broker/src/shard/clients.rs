@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
 
+use ringlog_broker_base::limits::DRAIN_WITHIN;
+use ringlog_broker_base::meters::{Listener, Transferred};
+use ringlog_broker_base::net::client::Client;
+use ringlog_broker_base::peers::ConnectionId;
 use ringlog_reactor::{spawn, timeout};
 
-use crate::limits::DRAIN_WITHIN;
-use crate::meters::{Listener, Transferred};
-use crate::net::client::Client;
-use crate::peers::ConnectionId;
 use crate::shard::state::Shard;
 
 /// See the head of this file.

@@ -5,6 +5,17 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::path::PathBuf;
 use std::rc::{Rc, Weak};
 
+use ringlog_broker_base::health::NodeHealth;
+use ringlog_broker_base::limits::{END_KNOWN_WITHIN, checkup_every};
+use ringlog_broker_base::metadata::hosted_topic::HostedTopic;
+use ringlog_broker_base::metadata::this_node::ThisNode;
+use ringlog_broker_base::metadata::topic_table::TopicTable;
+use ringlog_broker_base::meters::Meters;
+use ringlog_broker_base::net::reassembly_budget::ReassemblyBudget;
+use ringlog_broker_base::net::reply_budget::ReplyBudget;
+use ringlog_broker_base::peers::call::Offers;
+use ringlog_broker_base::peers::{JoinCluster, PeerError, Peers, TopicChange};
+use ringlog_broker_base::security::state::Security;
 use ringlog_protocol::Ack;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::timeout;
@@ -13,18 +24,7 @@ use ringlog_storage::{Appended, Partition, PartitionSpec, Store, StoreError};
 
 use crate::control::controller::Controller;
 use crate::control::quorum::{Parts, Quorum};
-use crate::health::NodeHealth;
-use crate::limits::{END_KNOWN_WITHIN, checkup_every};
-use crate::metadata::hosted_topic::HostedTopic;
-use crate::metadata::this_node::ThisNode;
-use crate::metadata::topic_table::TopicTable;
-use crate::meters::Meters;
-use crate::net::reassembly_budget::ReassemblyBudget;
-use crate::net::reply_budget::ReplyBudget;
-use crate::peers::call::Offers;
-use crate::peers::{JoinCluster, PeerError, Peers, TopicChange};
 use crate::replica::replicas::Replicas;
-use crate::security::state::Security;
 use crate::shard::acks::{AckSink, PendingAcks};
 use crate::shard::joining::Joining;
 

@@ -5,6 +5,7 @@ use std::fmt::Display;
 use std::ops::AddAssign;
 use std::time::Duration;
 
+use ringlog_broker_base::meters::{Listener, Requests, Traffic};
 use ringlog_reactor::Latencies;
 use ringlog_security::access::Rate;
 
@@ -12,7 +13,6 @@ use crate::admin::core_report::{ClusterReport, CoreReport, PartitionReport};
 use crate::admin::exposition::Series;
 use crate::admin::lag::{GroupLag, TopicLag};
 use crate::admin::observer::Snapshot;
-use crate::meters::{Listener, Requests, Traffic};
 use crate::replica::report::FollowerLag;
 
 /// A topic, over all cores.

@@ -28,16 +28,16 @@ use super::at_once::at_once;
 use super::topic_checks::{Room, added_partitions, check_alone, check_room, partitions_of};
 use super::topic_error::StoreFailure;
 pub use super::topic_error::TopicError;
-use crate::limits::MAX_WAITING_CHANGES;
-use crate::metadata::cluster_file::ClusterFile;
-use crate::metadata::copied_file::Space;
-use crate::metadata::error::MetadataError;
-use crate::metadata::hosted_topic::HostedTopic;
-use crate::metadata::load::Metadata;
-use crate::metadata::node_file::NodeFile;
-use crate::metadata::topic::{Alteration, Growth, NewTopic, Topic};
-use crate::metadata::topic_config::change_settings;
-use crate::peers::{PeerError, PeerMessage, Peers, TopicChange};
+use ringlog_broker_base::limits::MAX_WAITING_CHANGES;
+use ringlog_broker_base::metadata::cluster_file::ClusterFile;
+use ringlog_broker_base::metadata::copied_file::Space;
+use ringlog_broker_base::metadata::error::MetadataError;
+use ringlog_broker_base::metadata::hosted_topic::HostedTopic;
+use ringlog_broker_base::metadata::load::Metadata;
+use ringlog_broker_base::metadata::node_file::NodeFile;
+use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
+use ringlog_broker_base::metadata::topic_config::change_settings;
+use ringlog_broker_base::peers::{PeerError, PeerMessage, Peers, TopicChange};
 
 /// The shard of the controller.
 pub const HOME_SHARD: u32 = 0;

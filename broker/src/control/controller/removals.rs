@@ -8,16 +8,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use ringlog_broker_base::metadata::copied_file::Space;
+use ringlog_broker_base::metadata::hosted_topic::HostedTopic;
+use ringlog_broker_base::metadata::node_file::NodeFile;
+use ringlog_broker_base::peers::{PeerError, TopicChange};
 use ringlog_reactor::marks::reached;
 use ringlog_storage::{remove_leftover_topics, remove_partitions, remove_topic};
 
 use super::Controller;
 use crate::control::at_once::at_once;
 use crate::control::topic_error::{StoreFailure, TopicError};
-use crate::metadata::copied_file::Space;
-use crate::metadata::hosted_topic::HostedTopic;
-use crate::metadata::node_file::NodeFile;
-use crate::peers::{PeerError, TopicChange};
 
 impl Controller {
     /// Deletes topics and their files. Those that exist are deleted together.

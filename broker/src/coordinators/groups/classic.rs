@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ringlog_broker_base::limits::{MAX_MEMBERS, MAX_SUBSCRIPTION_BYTES, MAX_WISHES_BYTES};
 use ringlog_kafka::assignment;
 use ringlog_kafka::group_log::Generation;
 use ringlog_kafka::shape::MAX_STRING_BYTES;
@@ -21,7 +22,6 @@ use ringlog_reactor::{Instant, mailbox, random_u64};
 
 use super::described::{Described, DescribedMember};
 use super::member::{Join, JoinReply, Joined, Member, SyncReply};
-use crate::limits::{MAX_MEMBERS, MAX_SUBSCRIPTION_BYTES, MAX_WISHES_BYTES};
 use crate::ops::error::ErrorKind;
 
 /// The first generation of a group waits so long for more members (Kafka: 3 s).

@@ -13,6 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use regex::{Regex, RegexBuilder};
+use ringlog_broker_base::limits::{MAX_MEMBERS, MAX_PATTERN_BYTES, MAX_SUBSCRIPTION_BYTES};
+use ringlog_broker_base::metadata::topic_table::TopicTable;
+use ringlog_broker_base::security::caller::Caller;
 use ringlog_kafka::Uuid;
 use ringlog_kafka::group_log::{Entry, MemberInfo, MemberPartitions, PartitionsByTopic};
 use ringlog_kafka::shape::MAX_STRING_BYTES;
@@ -24,10 +27,7 @@ use super::assignor::{Assignor, Wish};
 use super::described::DescribedMember;
 use super::member::{Heard, Heartbeat};
 use crate::coordinators::topic_id::{topic_of, uuid_of};
-use crate::limits::{MAX_MEMBERS, MAX_PATTERN_BYTES, MAX_SUBSCRIPTION_BYTES};
-use crate::metadata::topic_table::TopicTable;
 use crate::ops::error::ErrorKind;
-use crate::security::caller::Caller;
 
 /// A member that is silent for so long is lost, as in Kafka.
 pub const SESSION: Duration = Duration::from_secs(45);
@@ -621,10 +621,10 @@ fn partition_counts(wanted: &[BTreeSet<u64>], table: &TopicTable) -> BTreeMap<u6
 mod tests {
     use std::sync::Arc;
 
+    use ringlog_broker_base::metadata::topic::Topic;
     use ringlog_reactor::now;
 
     use super::*;
-    use crate::metadata::topic::Topic;
 
     fn topics() -> TopicTable {
         let mut table = TopicTable::default();

@@ -10,6 +10,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ringlog_broker_base::limits::{MAX_GROUPS, OFFSETS_KEPT_MS};
 use ringlog_kafka::group_log::{Committed, Entry, Generation};
 use ringlog_protocol::batch::{BatchBuilder, Marker, Record};
 use ringlog_protocol::internal_topics::GROUPS_TOPIC;
@@ -26,7 +27,6 @@ use super::pending_commits::{Arrival, Arriving, PendingCommits};
 use crate::coordinators::registry::{Coordinator, Coordinators};
 use crate::coordinators::state_log::{BATCH_BYTES, StateLog, StateRecord};
 use crate::coordinators::topic_id::topic_of;
-use crate::limits::{MAX_GROUPS, OFFSETS_KEPT_MS};
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::is_deleted;
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ringlog_broker_base::metadata::topic_table::TopicTable;
 use ringlog_kafka::group_log::{Committed, Entry, Generation};
 use ringlog_reactor::marks::mutant;
 use ringlog_storage::PartitionId;
@@ -11,7 +12,6 @@ use super::consumer::ConsumerGroup;
 use super::described::Described;
 use super::member::CommitAs;
 use crate::coordinators::topic_id::topic_of;
-use crate::metadata::topic_table::TopicTable;
 use crate::ops::error::ErrorKind;
 
 /// The kind of the members whose partitions the broker assigns.
@@ -236,12 +236,12 @@ mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
+    use ringlog_broker_base::metadata::topic::Topic;
     use ringlog_reactor::{mailbox, now};
 
     use super::super::member::{Heartbeat, Join};
     use super::*;
     use crate::coordinators::topic_id::uuid_of;
-    use crate::metadata::topic::Topic;
 
     fn commit_as(member: &str, generation: i32) -> CommitAs<'_> {
         CommitAs { member, instance: None, generation }

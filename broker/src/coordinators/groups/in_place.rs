@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ringlog_broker_base::security::caller::Caller;
 use ringlog_kafka::group_log::{Committed, Entry, OffsetEntry};
 use ringlog_protocol::batch::{BatchHeader, RecordIter, records_section};
 use ringlog_reactor::marks::reached;
@@ -16,7 +17,6 @@ use ringlog_reactor::now;
 use super::coordinator::{GroupCoordinator, Scratch};
 use super::member::CommitAs;
 use super::pending_commits::{CommitSink, Committer, PendingCommit};
-use crate::security::caller::Caller;
 
 /// An offset to commit, with its topic and partition.
 pub type Offset<'a> = ((&'a str, i32), Committed<&'a str>);

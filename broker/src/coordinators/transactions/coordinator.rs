@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlog_broker_base::limits::{MAX_TRANSACTION_MS, MAX_TRANSACTIONS};
 use ringlog_kafka::transaction_log::{Phase, Transaction, decode, encode};
 use ringlog_protocol::batch::{Marker, Record};
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
@@ -25,7 +26,6 @@ use super::ending::end_in_partition;
 use super::error_numbers::error_of;
 use crate::coordinators::registry::Coordinator;
 use crate::coordinators::state_log::{StateLog, StateRecord};
-use crate::limits::{MAX_TRANSACTION_MS, MAX_TRANSACTIONS};
 use crate::ops::append::{Acked, StoredLater, acknowledged};
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::{elsewhere, locate};

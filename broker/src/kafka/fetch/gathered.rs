@@ -3,6 +3,7 @@
 //! Invariant: this is empty whenever a task waits, so all clients of a core share its memory.
 
 use bytes::{Bytes, BytesMut};
+use ringlog_broker_base::net::outbox::Outbox;
 use ringlog_kafka::fetch::{Fetched, Summary, put_reply};
 use ringlog_kafka::{Code, Header};
 use ringlog_storage::{Partition, PartitionId, ReadBatches};
@@ -10,7 +11,6 @@ use ringlog_storage::{Partition, PartitionId, ReadBatches};
 use super::session::{FetchSession, Wanted};
 use super::waits::readable_end;
 use crate::kafka::errors::number;
-use crate::net::outbox::Outbox;
 
 /// Memory for so many partitions, and as many batches, stays after a fetch.
 const KEPT: usize = 4096;

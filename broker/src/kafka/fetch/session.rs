@@ -10,11 +10,10 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
+use ringlog_broker_base::limits::MAX_SESSION_PARTITIONS;
 use ringlog_kafka::fetch::{Asked, Fetch};
 use ringlog_kafka::{Code, Topic, Uuid};
 use ringlog_protocol::TopicName;
-
-use crate::limits::MAX_SESSION_PARTITIONS;
 
 /// The epoch of a request that begins a session. One outside of a session has a negative epoch.
 const BEGINS: i32 = 0;

@@ -8,12 +8,12 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use ringlog_broker_base::peers::ConnectionId;
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Task, mailbox, spawn, timeout};
 use ringlog_storage::{Partition, PartitionId};
 
 use crate::ops::owners::readable;
-use crate::peers::ConnectionId;
 use crate::shard::state::Shard;
 
 /// What a fetch waits for on one core.

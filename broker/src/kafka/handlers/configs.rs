@@ -5,6 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ringlog_broker_base::config::Mode;
+use ringlog_broker_base::limits::{MAX_METADATA_BYTES, MAX_TRANSACTION_MS, OFFSETS_KEPT_MS};
+use ringlog_broker_base::metadata::topic::{Alteration, Topic};
+use ringlog_broker_base::metadata::topic_config::{
+    Described, REPLICAS, SettingChange, change_settings, describe_settings, is_list, is_own,
+};
 use ringlog_kafka::messages::describe_configs_request::DescribeConfigsResource;
 use ringlog_kafka::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
@@ -19,7 +25,6 @@ use ringlog_kafka::messages::{
 use ringlog_kafka::{Code, StrBytes};
 use ringlog_security::access::{Operation, Resource};
 
-use crate::config::Mode;
 use crate::control::cluster_topics::{default_min_in_sync, default_replicas};
 use crate::control::controller::TopicError;
 use crate::coordinators::groups::classic;
@@ -28,11 +33,6 @@ use crate::kafka::brokers::own_id;
 use crate::kafka::client::{Call, Core};
 use crate::kafka::errors::{
     Refusal, code_of, for_missing_topic, invalid, number_and_message, refusal, refused,
-};
-use crate::limits::{MAX_METADATA_BYTES, MAX_TRANSACTION_MS, OFFSETS_KEPT_MS};
-use crate::metadata::topic::{Alteration, Topic};
-use crate::metadata::topic_config::{
-    Described, REPLICAS, SettingChange, change_settings, describe_settings, is_list, is_own,
 };
 use crate::ops::topics;
 

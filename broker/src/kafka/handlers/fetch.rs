@@ -10,6 +10,7 @@ use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
 
+use ringlog_broker_base::limits::{FETCH_BYTES, FETCH_MAX_WAIT, SEND_BYTES};
 use ringlog_kafka::fetch::{Fetch, Summary, put_reply};
 use ringlog_kafka::messages::ApiKey;
 use ringlog_kafka::request::{Request, RequestError};
@@ -28,7 +29,6 @@ use crate::kafka::fetch::waits::{Watch, readable_end};
 use crate::kafka::owners::{ask_owners, check_epoch};
 use crate::kafka::reply::Reply;
 use crate::kafka::reply_queue::Waiting;
-use crate::limits::{FETCH_BYTES, FETCH_MAX_WAIT, SEND_BYTES};
 use crate::ops;
 use crate::ops::access::allows;
 use crate::ops::owners::{led, place, readable};

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ringlog_broker_base::limits::OFFSETS_KEPT_MS;
 use ringlog_kafka::Code;
 use ringlog_kafka::group_log::Committed;
 use ringlog_kafka::messages::offset_commit_response::{
@@ -25,7 +26,6 @@ use crate::coordinators::offsets::{self, NewOffset, new_offset};
 use crate::coordinators::transactions::joining::TransactionOf;
 use crate::kafka::client::Call;
 use crate::kafka::errors::{code_of, for_clients, number};
-use crate::limits::OFFSETS_KEPT_MS;
 use crate::ops::error::ErrorKind;
 
 /// From this version on, the coordinator adds the offsets of the group to the transaction (KIP-890).

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlog_broker_base::metadata::topic::{NewTopic, Topic};
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::metadata_request::MetadataRequestTopic;
 use ringlog_kafka::messages::metadata_response::{
@@ -21,7 +22,6 @@ use crate::kafka::authorized_operations::allowed;
 use crate::kafka::brokers::{Broker, Brokers, id_of, ids_of, own_id};
 use crate::kafka::client::Call;
 use crate::kafka::errors::for_missing_topic;
-use crate::metadata::topic::{NewTopic, Topic};
 use crate::ops::access::check_create;
 use crate::ops::topics::create_all;
 use crate::shard::state::Shard;

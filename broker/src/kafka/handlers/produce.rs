@@ -4,6 +4,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ringlog_broker_base::limits::MAX_NAMED_RECORDS;
+use ringlog_broker_base::security::throttle::Throttle;
 use ringlog_kafka::messages::{ProduceRequest, TopicName};
 use ringlog_kafka::reply::text;
 use ringlog_kafka::request::Request;
@@ -26,13 +28,11 @@ use crate::kafka::produced::{Appended, Begun, RefusedBatch};
 use crate::kafka::quota::{Admitted, hold_produce};
 use crate::kafka::receiver::Ending;
 use crate::kafka::reply_queue::{InPlace, Waiting};
-use crate::limits::MAX_NAMED_RECORDS;
 use crate::ops::append::{StoredLater, append};
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::{led, locate};
 use crate::ops::produce::{ProduceError, Writer};
 use crate::ops::record_checks::{Unreadable, on_worker};
-use crate::security::throttle::Throttle;
 use crate::shard::state::Shard;
 
 /// Appends the batches, except for the first `in_place`, which are in the log already.

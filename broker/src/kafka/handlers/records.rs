@@ -2,6 +2,8 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_base::metadata::topic_config::is_only_compacted;
+use ringlog_broker_base::peers::PeerError;
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::delete_records_response::{
     DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
@@ -14,10 +16,8 @@ use ringlog_storage::{Partition, PartitionId};
 use crate::kafka::client::Call;
 use crate::kafka::errors::code_of;
 use crate::kafka::owners::ask_owners;
-use crate::metadata::topic_config::is_only_compacted;
 use crate::ops::error::HasKind;
 use crate::ops::owners::{led, locate};
-use crate::peers::PeerError;
 use crate::shard::state::Shard;
 
 /// Means the end of the log.

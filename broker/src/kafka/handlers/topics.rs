@@ -3,6 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use ringlog_broker_base::limits::MAX_REPLICAS;
+use ringlog_broker_base::metadata::topic::{Growth, NewTopic, Topic};
+use ringlog_broker_base::metadata::topic_config::{REPLICAS, describe_settings, is_own};
 use ringlog_kafka::messages::create_partitions_request::CreatePartitionsTopic;
 use ringlog_kafka::messages::create_partitions_response::CreatePartitionsTopicResult;
 use ringlog_kafka::messages::create_topics_request::CreatableTopic;
@@ -26,9 +29,6 @@ use crate::coordinators::topic_id::{topic_of, uuid_of};
 use crate::kafka::brokers::{Brokers, node_of};
 use crate::kafka::client::Call;
 use crate::kafka::errors::{Refusal, invalid, refusal, refused};
-use crate::limits::MAX_REPLICAS;
-use crate::metadata::topic::{Growth, NewTopic, Topic};
-use crate::metadata::topic_config::{REPLICAS, describe_settings, is_own};
 use crate::ops::access::check_create;
 use crate::ops::error::ErrorKind;
 use crate::ops::topics;

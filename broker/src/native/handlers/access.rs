@@ -2,6 +2,7 @@
 
 use std::net::Ipv4Addr;
 
+use ringlog_broker_base::security::caller::Caller;
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{AccessReply, AccessRequest};
 use ringlog_reactor::wall_clock_ms;
@@ -11,7 +12,6 @@ use ringlog_security::sasl::credential::Credential;
 use crate::native::request::{Handled, Outcome, Request};
 use crate::ops::access::explain;
 use crate::ops::access_changes::{NotChanged, change, check_change, newest};
-use crate::security::caller::Caller;
 use crate::shard::state::Shard;
 
 /// This file, as `docs/wire.md` names it.

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ringlog_broker_base::security::caller::Caller;
 use ringlog_kafka::group_log::Committed;
 use ringlog_protocol::internal_topics::GROUPS_TOPIC;
 use ringlog_protocol::messages::{
@@ -25,7 +26,6 @@ use crate::coordinators::transactions::joining::TransactionOf;
 use crate::native::request::{Handled, Outcome, Refused, Request};
 use crate::ops::access::{allows, may_list_group};
 use crate::ops::error::ErrorKind;
-use crate::security::caller::Caller;
 use crate::shard::acks::AckSink;
 use crate::shard::state::Shard;
 

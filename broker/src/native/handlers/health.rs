@@ -1,11 +1,11 @@
 //! DescribeHealth: what is wrong with which node. It runs on the controller's shard.
 
+use ringlog_broker_base::health::Cause;
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{DescribeHealthReply, NodeSymptom};
 use ringlog_replication::notice::{Severity, Symptom};
 use ringlog_security::access::{Operation, Resource};
 
-use crate::health::Cause;
 use crate::native::request::{Outcome, Request};
 use crate::ops::access::allows;
 

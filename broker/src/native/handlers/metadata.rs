@@ -2,19 +2,18 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_base::limits::{MAX_WAITING_NAMES_BYTES, SHORT_REPLY_BYTES};
+use ringlog_broker_base::metadata::this_node::ThisNode;
+use ringlog_broker_base::metadata::topic::{Topic, owner};
+use ringlog_broker_base::metadata::topic_config::REPLICAS;
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 use ringlog_protocol::messages::{
     MetadataReply, MetadataRequest, NodeMetadata, PartitionMetadata, TopicMetadata,
 };
 use ringlog_protocol::{ErrorCode, Kind};
+use ringlog_replication::cluster::state::{NATIVE, PartitionId};
 use ringlog_security::access::{Operation, Resource};
 
-use ringlog_replication::cluster::state::{NATIVE, PartitionId};
-
-use crate::limits::{MAX_WAITING_NAMES_BYTES, SHORT_REPLY_BYTES};
-use crate::metadata::this_node::ThisNode;
-use crate::metadata::topic::{Topic, owner};
-use crate::metadata::topic_config::REPLICAS;
 use crate::native::request::{Handled, Outcome, Request};
 use crate::native::session::Session;
 use crate::ops::access::allows;

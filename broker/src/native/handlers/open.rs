@@ -1,11 +1,11 @@
 //! Open and Close: open partitions have a handle, which later requests use.
 
+use ringlog_broker_base::limits::MAX_HANDLES;
 use ringlog_protocol::messages::{FirstOpened, Open, Opened};
 use ringlog_protocol::{Ack, ErrorCode, Frame, Kind};
 use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::TopicAck;
 
-use crate::limits::MAX_HANDLES;
 use crate::native::request::{Handled, Outcome, Request};
 use crate::ops::access::Rights;
 use crate::ops::topics::find;

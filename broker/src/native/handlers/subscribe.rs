@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_base::limits::{DELIVERY_BYTES, MAX_SUBSCRIPTIONS};
 use ringlog_protocol::frame::COMMITTED;
 use ringlog_protocol::messages::{Credit, Delivery, Subscribe, Subscribed, Unsubscribe};
 use ringlog_protocol::{ErrorCode, Kind};
@@ -9,7 +10,6 @@ use ringlog_reactor::marks::mutant;
 use ringlog_reactor::spawn;
 use ringlog_security::access::{Operation, Rate};
 
-use crate::limits::{DELIVERY_BYTES, MAX_SUBSCRIPTIONS};
 use crate::native::request::{Handled, Outcome, Request};
 use crate::native::session::{self, Session};
 use crate::ops::access::Denied;

@@ -2,11 +2,11 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic};
 use ringlog_protocol::messages::{AlterTopic, CreateTopic, CreateTopicReply, DeleteTopic};
 use ringlog_protocol::{ErrorCode, Kind};
 use ringlog_security::access::{Operation, Resource};
 
-use crate::metadata::topic::{Alteration, Growth, NewTopic};
 use crate::native::handlers::metadata::topic_metadata;
 use crate::native::request::{Outcome, Request};
 use crate::native::session::Session;

@@ -5,11 +5,10 @@
 
 use std::time::Duration;
 
+use ringlog_broker_base::health::Cause;
+use ringlog_broker_base::limits::{DISK_HANGS_AFTER, DISK_SLOW_AFTER, DISK_SLOW_FOR, OPERATION_HANGS_AFTER};
 use ringlog_reactor::marks::mutant;
 use ringlog_replication::notice::Symptom;
-
-use crate::health::Cause;
-use crate::limits::{DISK_HANGS_AFTER, DISK_SLOW_AFTER, DISK_SLOW_FOR, OPERATION_HANGS_AFTER};
 
 /// The disk of a core at one moment. The times do not include pauses of the core.
 #[derive(Clone, Copy, Debug, Default)]

@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use ringlog_broker_base::health::Cause;
+use ringlog_broker_base::limits::PROBE_EVERY;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Task, sleep, spawn};
 use ringlog_replication::notice::{Severity, Symptom};
@@ -11,8 +13,6 @@ use ringlog_replication::quorum::voter::NodeId;
 
 use super::probation::Probation;
 use crate::control::quorum::Quorum;
-use crate::health::Cause;
-use crate::limits::PROBE_EVERY;
 use crate::shard::state::Shard;
 
 /// The followers that were not reached.

@@ -11,6 +11,8 @@ mod probation;
 use std::cmp::Reverse;
 use std::rc::Rc;
 
+use ringlog_broker_base::health::Cause;
+use ringlog_broker_base::limits::{METADATA_LATE_AFTER, checkup_every};
 use ringlog_reactor::{Instant, now, sleep};
 use ringlog_replication::notice::{Severity, Symptom};
 use ringlog_replication::quorum::voter::Offset;
@@ -19,8 +21,6 @@ use self::cores::Cores;
 use self::link::Link;
 use self::probation::Probation;
 use crate::control::quorum::Quorum;
-use crate::health::Cause;
-use crate::limits::{METADATA_LATE_AFTER, checkup_every};
 use crate::shard::state::Shard;
 
 /// Examines the node until it stops. All cores must be active.

@@ -3,11 +3,10 @@
 
 use std::time::Duration;
 
+use ringlog_broker_base::health::Cause;
+use ringlog_broker_base::limits::{LEADS_AGAIN_AFTER, MAX_RELAPSES, RELAPSE_WITHIN, TAKES_PART_AFTER};
 use ringlog_reactor::{Instant, now};
 use ringlog_replication::notice::Symptom;
-
-use crate::health::Cause;
-use crate::limits::{LEADS_AGAIN_AFTER, MAX_RELAPSES, RELAPSE_WITHIN, TAKES_PART_AFTER};
 
 /// The last illness of this node.
 #[derive(Default)]

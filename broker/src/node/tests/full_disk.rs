@@ -1,11 +1,11 @@
 //! A node on a full disk. Operations that free space work, and refused operations succeed when there is space
 //! again.
 
+use ringlog_broker_base::metadata::load::Metadata;
+use ringlog_broker_base::metadata::node_file::NODE_FILE;
 use ringlog_reactor::fs;
 
 use super::*;
-use crate::metadata::load::Metadata;
-use crate::metadata::node_file::NODE_FILE;
 use crate::node::resumed::begin_generation;
 use crate::offline::{self, OfflineError};
 

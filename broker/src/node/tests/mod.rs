@@ -33,6 +33,8 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlog_broker_base::config::{BrokerConfig, StorageSizes};
+use ringlog_broker_base::limits::{HANDSHAKE_WITHIN, MAX_SUBSCRIPTIONS, STALLED_AFTER};
 use ringlog_client::{Acked, Client, ConsumedRecord, DeliveryError};
 use ringlog_protocol::batch::{BatchBuilder, split_batches};
 use ringlog_protocol::limits::HEADER_BYTES;
@@ -45,8 +47,6 @@ use ringlog_reactor::net::TcpStream;
 use ringlog_reactor::sim::{DiskFaults, SimDisk, Simulation};
 use ringlog_reactor::{mailbox, now, sleep, spawn, timeout};
 
-use crate::config::{BrokerConfig, StorageSizes};
-use crate::limits::{HANDSHAKE_WITHIN, MAX_SUBSCRIPTIONS, STALLED_AFTER};
 use crate::native::wire_client::{Received, WireClient};
 use crate::node::{NodeError, serve};
 

@@ -31,7 +31,7 @@ fn packed(codec: Compression, plain: &Bytes, records: i32) -> Bytes {
 
 /// More records than a core's thread checks itself. The last one is incomplete.
 fn long_and_cut() -> (Bytes, i32) {
-    let count = crate::limits::MAX_CHECK_STEPS as i32 + 100;
+    let count = ringlog_broker_base::limits::MAX_CHECK_STEPS as i32 + 100;
     let mut builder = BatchBuilder::new(1 << 20);
     for _ in 0..count {
         builder.push(1, None, Some(b"v"), []).unwrap();
@@ -161,7 +161,9 @@ fn a_record_of_more_headers_than_a_cores_thread_looks_at_is_appended() {
         builder.push(1, None, None, vec![Header::new("n", b"v"); 100_000]).unwrap();
         assert_eq!(append(&mut client, handle, builder.finish_plain()).await, 0);
         // A small frame that needs no reassembly.
-        builder.push(1, None, None, vec![Header::new("", b""); crate::limits::MAX_CHECK_STEPS]).unwrap();
+        builder
+            .push(1, None, None, vec![Header::new("", b""); ringlog_broker_base::limits::MAX_CHECK_STEPS])
+            .unwrap();
         assert_eq!(append(&mut client, handle, builder.finish_plain()).await, 1);
         node.stop().await;
     });

@@ -1,8 +1,9 @@
 //! The first nodes lose their disks, and start with a command line that lacks the nodes that came later.
 
+use ringlog_broker_base::config::SecurityConfig;
+use ringlog_broker_base::metadata::quorum_file::QuorumFile;
+
 use super::*;
-use crate::config::SecurityConfig;
-use crate::metadata::quorum_file::QuorumFile;
 use crate::node::tests::security::write_secrets;
 
 const CALLED_BACK: &str = "emptied node called back a member";

@@ -67,7 +67,7 @@ fn a_batch_after_a_refused_one_may_be_sent_again() {
         machines.reassign(vec![next, leader]).await;
         sleep(Duration::from_secs(1)).await;
         assert_eq!(send(next, 2).await, Code::NotEnoughReplicas.code());
-        sleep(crate::limits::SENT_AGAIN_WITHIN).await;
+        sleep(ringlog_broker_base::limits::SENT_AGAIN_WITHIN).await;
         assert_eq!(send(next, 2).await, Code::OutOfOrderSequenceNumber.code());
     });
 }
@@ -109,7 +109,7 @@ fn clients_learn_the_leader_and_the_replicas_and_old_epochs_are_fenced() {
         assert_eq!(after.replica_nodes.len(), 3, "it is still a replica");
         // librdkafka must learn the new leader before the old one is removed.
         assert_eq!(client.metadata().await.brokers.len(), 3);
-        sleep(crate::limits::CLIENTS_MOVE_WITHIN).await;
+        sleep(ringlog_broker_base::limits::CLIENTS_MOVE_WITHIN).await;
         // Tools ask all brokers that are named, and fail if one of them does not answer.
         let named = client.metadata().await.brokers;
         assert_eq!(named.len(), 2, "{named:?}");
@@ -136,7 +136,7 @@ fn a_broker_that_is_cut_off_names_all_brokers() {
     run(1, &[], async |machines| {
         machines.begin_in_sync().await;
         machines.kill(2);
-        sleep(Duration::from_secs(5) + crate::limits::CLIENTS_MOVE_WITHIN).await;
+        sleep(Duration::from_secs(5) + ringlog_broker_base::limits::CLIENTS_MOVE_WITHIN).await;
         assert_eq!(connect_to(1).await.metadata().await.brokers.len(), 2);
         machines.cut_off(1, true);
         sleep(Duration::from_secs(5)).await;

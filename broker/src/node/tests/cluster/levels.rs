@@ -1,11 +1,11 @@
 //! Clusters whose nodes run two releases.
 
+use ringlog_broker_base::limits::LEVEL_RISES_AFTER_IN_TESTS;
 use ringlog_client::{AdminError, UpgradeAction, UpgradeInfo};
 use ringlog_reactor::sim::DiskFaults;
 use ringlog_replication::levels;
 
 use super::*;
-use crate::limits::LEVEL_RISES_AFTER_IN_TESTS;
 
 const EARLIER: Option<u8> = Some(levels::FIRST);
 

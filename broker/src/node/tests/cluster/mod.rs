@@ -34,6 +34,9 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlog_broker_base::config::{
+    Begin, BrokerConfig, ClusterConfig, KafkaConfig, NodeAddress, StorageSizes,
+};
 use ringlog_client::Client;
 use ringlog_protocol::batch::split_batches;
 use ringlog_protocol::messages::{
@@ -51,7 +54,6 @@ use ringlog_replication::quorum::voter::Voter;
 use super::{Prepare, Test, batch_of, config, delete_topic, new_topic, slow_down, value_of};
 #[cfg(feature = "mutants")]
 use super::{assert_found, fails};
-use crate::config::{Begin, BrokerConfig, ClusterConfig, KafkaConfig, NodeAddress, StorageSizes};
 use crate::native::wire_client::WireClient;
 use crate::node::serve;
 use crate::replica::packets::read_first;

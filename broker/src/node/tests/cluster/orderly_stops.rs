@@ -1,10 +1,10 @@
 //! After an orderly stop, a node has all records of topics with ack level `memory`, and may lead them.
 
+use ringlog_broker_base::metadata::load::Metadata;
+use ringlog_broker_base::metadata::stopped_file::follows_orderly_stop;
 use ringlog_reactor::Notify;
 
 use super::*;
-use crate::metadata::load::Metadata;
-use crate::metadata::stopped_file::follows_orderly_stop;
 
 impl Machines {
     /// Starts a node that stops in order when the result is notified.

@@ -1,5 +1,7 @@
 //! Proposals that must not get into the metadata log.
 
+use ringlog_broker_base::metadata::quorum_file::QuorumFile;
+use ringlog_broker_base::net::stream::Stream;
 use ringlog_replication::cluster::codec::encode;
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::NodeInfo;
@@ -7,8 +9,6 @@ use ringlog_replication::levels::{FIRST, NEWEST};
 use ringlog_replication::packet::Decision;
 
 use super::*;
-use crate::metadata::quorum_file::QuorumFile;
-use crate::net::stream::Stream;
 use crate::replica::packets::{PacketReader, Received};
 
 /// A node of the first release, which these tests imitate.

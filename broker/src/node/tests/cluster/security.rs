@@ -1,11 +1,11 @@
 //! Clusters with TLS and users.
 
+use ringlog_broker_base::config::{Mode, PeerTls, SecurityConfig};
 use ringlog_client::{Position, Record};
 use ringlog_reactor::Task;
 use ringlog_security::access::{Operation, Resource, Rule};
 
 use super::*;
-use crate::config::{Mode, PeerTls, SecurityConfig};
 use crate::node::tests::security::{PASSWORD, client_of, required, write_secrets};
 
 /// The settings of the three restarts in `docs/security.md`.

@@ -1,12 +1,12 @@
 //! The files that earlier versions have written after a fault are understood. A start ignores some of them if
 //! it cannot read them, so the acknowledged records do not show that.
 
+use ringlog_broker_base::metadata::stopped_file::follows_orderly_stop;
 use ringlog_reactor::fs;
 use ringlog_storage::format::side_file::{SideFileReader, SideItem};
 use ringlog_storage::{SIDE_FILES, StoreConfig, prepare_generation, recover};
 
 use super::*;
-use crate::metadata::stopped_file::follows_orderly_stop;
 
 fn disks_of(suffix: &str, part: &str) -> Vec<SimDisk> {
     let folders = OldFolder::all(!part.is_empty());

@@ -7,9 +7,10 @@ mod faults;
 mod folder;
 mod promises;
 
+use ringlog_broker_base::metadata::load::Metadata;
+
 use super::*;
 use crate::check::check;
-use crate::metadata::load::Metadata;
 pub(super) use folder::OldFolder;
 use promises::Promises;
 

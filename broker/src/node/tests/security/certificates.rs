@@ -4,15 +4,15 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
+use ringlog_broker_base::config::SecurityConfig;
+use ringlog_broker_base::limits::SECRETS_READ_EVERY;
+use ringlog_broker_base::security::node::NodeSecurity;
 use ringlog_reactor::sim::Simulation;
 use ringlog_reactor::{fs, sleep, spawn, wall_clock_ms};
 use ringlog_security::testing::{Authority, Flaw};
 use ringlog_security::tls::{Acceptor, Authorities, Connector, Identity};
 
 use super::Prepare;
-use crate::config::SecurityConfig;
-use crate::limits::SECRETS_READ_EVERY;
-use crate::security::node::NodeSecurity;
 
 const ALWAYS: Range<i32> = 1970..4000;
 const HOST: &[&str] = &["localhost"];

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use ringlog_broker_base::config::BrokerConfig;
 use ringlog_client::{Client, ConnectionEvent, DeliveryError, Login, Record, Tls};
 use ringlog_reactor::sim::Simulation;
 use ringlog_reactor::{now, sleep};
@@ -9,7 +10,6 @@ use ringlog_security::access::Operation::Write;
 use ringlog_security::access::Rate;
 
 use super::{FOR_CLIENTS, ORDERS, PASSWORD, client_of, required, run, write_secrets};
-use crate::config::BrokerConfig;
 use crate::node::tests::producers::{Log, SECOND, is_alone};
 use crate::node::tests::{SimNode, config};
 

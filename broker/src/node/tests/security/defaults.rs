@@ -1,9 +1,10 @@
 //! Which brokers may start where other machines reach them. No port is opened here.
 
+use ringlog_broker_base::config::{Begin, BrokerConfig, ClusterConfig, KafkaConfig, SecurityConfig};
+use ringlog_broker_base::metadata::node_file::NODE_FILE;
+
 use super::required;
-use crate::config::{Begin, BrokerConfig, ClusterConfig, KafkaConfig, SecurityConfig};
 use crate::doctor::refuse_if_open;
-use crate::metadata::node_file::NODE_FILE;
 use crate::node::tests::config;
 
 #[test]

@@ -3,6 +3,8 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use ringlog_broker_base::limits::{FAILED_LOGIN_PAUSE, SECRETS_READ_EVERY};
+use ringlog_broker_base::security::login::FAILED;
 use ringlog_client::{Client, ConnectError, Login, Record, Tls};
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::MetadataRequest;
@@ -17,10 +19,8 @@ use ringlog_security::testing::Authority;
 use super::{
     FOR_CLIENTS, LIFETIME, ORDERS, PASSWORD, Secured, client_of, kafka, log_in, log_in_with, plain, run,
 };
-use crate::limits::{FAILED_LOGIN_PAUSE, SECRETS_READ_EVERY};
 use crate::node::tests::batch_of;
 use crate::node::tests::kafka::KafkaClient;
-use crate::security::login::FAILED;
 
 /// A token of `alice` that is valid for a minute.
 fn signed(audience: &str, groups: &[&str]) -> String {

@@ -17,6 +17,7 @@ mod tls;
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use ringlog_broker_base::config::{BrokerConfig, KafkaConfig, Mode, SecurityConfig};
 use ringlog_client::{Client, ClientBuilder, Login, Tls};
 use ringlog_kafka::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use ringlog_protocol::Kind;
@@ -28,7 +29,6 @@ use ringlog_security::testing::Authority;
 
 use super::kafka::{ADDRESS, KafkaClient};
 use super::{Prepare, SimNode, Test, config, create_topic};
-use crate::config::{BrokerConfig, KafkaConfig, Mode, SecurityConfig};
 use crate::native::wire_client::WireClient;
 
 type Right = (Operation, Resource<'static>);

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use ringlog_broker_base::limits::FORWARD_BYTES;
 use ringlog_client::Record;
 use ringlog_kafka::messages::create_topics_request::CreatableTopic;
 use ringlog_kafka::messages::{CreateTopicsRequest, MetadataRequest, TopicName};
@@ -10,7 +11,6 @@ use ringlog_security::access::Operation::{Create, Read, Write};
 use ringlog_security::access::{Entity, Name, Rate};
 
 use super::{CLUSTER, ORDERS, Secured, client_of, kafka, run};
-use crate::limits::FORWARD_BYTES;
 use crate::node::tests::kafka::{fetch, produce};
 use crate::node::tests::{batch_of, large_batch, open};
 

@@ -1,6 +1,7 @@
 //! The beginning and the end of a connection with TLS.
 
 use bytes::Bytes;
+use ringlog_broker_base::limits::STALLED_AFTER;
 use ringlog_kafka::client::{Replies, request};
 use ringlog_kafka::messages::ProduceRequest;
 use ringlog_reactor::net::TcpStream;
@@ -8,7 +9,6 @@ use ringlog_reactor::timeout;
 use ringlog_security::tls::{Authorities, Connector, Identity, Session};
 
 use super::{FOR_CLIENTS, run};
-use crate::limits::STALLED_AFTER;
 use crate::node::tests::batch_of;
 use crate::node::tests::kafka::{ADDRESS, produce};
 

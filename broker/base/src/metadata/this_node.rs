@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use crate::config::node_address::NodeAddress;
+use crate::config::NodeAddress;
 use crate::metadata::load::Metadata;
 use crate::metadata::random_id::RandomId;
 

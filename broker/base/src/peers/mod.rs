@@ -19,7 +19,7 @@ use ringlog_storage::{FolderTurn, PreviousGeneration, RecoveryError, RecoverySum
 
 use self::call::Work;
 pub use self::connection_id::ConnectionId;
-use crate::config::node_address::NodeAddress;
+use crate::config::NodeAddress;
 use crate::metadata::hosted_topic::HostedTopic;
 use crate::metadata::identity::{Identity, OtherNode};
 use crate::metadata::load::Metadata;

@@ -5,7 +5,7 @@ mod cores;
 mod error;
 mod file;
 mod listeners;
-pub(crate) mod node_address;
+mod node_address;
 mod protocols;
 mod security;
 mod storage;
@@ -241,7 +241,7 @@ mod tests {
 
     #[test]
     fn a_file_for_an_earlier_version_is_understood() {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../compat/ringlog-0.2.toml");
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../compat/ringlog-0.2.toml");
         let FileConfig { cluster, node, kafka_new_topics, .. } = load_file(&path).unwrap();
         assert_eq!((cluster.map(|nodes| nodes.len()), node, kafka_new_topics), (Some(3), Some(1), Some(4)));
     }
