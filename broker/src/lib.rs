@@ -7,7 +7,6 @@
 
 pub mod admin;
 pub mod check;
-mod control;
 mod coordinators;
 pub mod doctor;
 mod kafka;
@@ -15,7 +14,6 @@ mod native;
 pub mod node;
 pub mod offline;
 mod ops;
-mod replica;
 mod shard;
 
 // For the command line.

@@ -9,13 +9,13 @@ use hyper::StatusCode;
 use ringlog_broker_base::config::Mode;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::login::{FAILED, Login};
+use ringlog_broker_cluster::control::controller::HOME_SHARD;
 use ringlog_reactor::marks::mutant;
 use ringlog_security::access::{Operation, Resource};
 use ringlog_security::sasl::Mechanism;
 use ringlog_security::sasl::single::bearer;
 
 use super::observer::Observer;
-use crate::control::controller::HOME_SHARD;
 use crate::ops::access;
 use crate::shard::state::Shard;
 

@@ -10,6 +10,8 @@ use std::rc::Rc;
 use ringlog_broker_base::limits::{MAX_BACKLOGS, MAX_NAMED_GROUPS};
 use ringlog_broker_base::metadata::topic::owner;
 use ringlog_broker_base::peers::Peers;
+use ringlog_broker_cluster::replica::backlogs::measure;
+use ringlog_broker_cluster::replica::role::{cluster_id, stored_id};
 use ringlog_protocol::internal_topics::GROUPS_TOPIC;
 use ringlog_replication::backlog::{Backlog, Reader};
 use ringlog_storage::PartitionId;
@@ -19,8 +21,6 @@ use crate::coordinators::groups::coordinator::GroupCoordinator;
 use crate::coordinators::groups::group::Group;
 use crate::coordinators::registry::Coordinators;
 use crate::ops::owners::{locate, logs_on};
-use crate::replica::backlogs::measure;
-use crate::replica::role::{cluster_id, stored_id};
 use crate::shard::state::Shard;
 
 /// The name for the sum of the groups that have no series of their own.

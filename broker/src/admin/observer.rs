@@ -8,12 +8,12 @@ use std::time::Duration;
 use ringlog_broker_base::config::BrokerConfig;
 use ringlog_broker_base::limits::CORE_ANSWERS_WITHIN;
 use ringlog_broker_base::peers::Peers;
+use ringlog_broker_cluster::control::controller::HOME_SHARD;
 
 use super::core_report::{self, ClusterReport, CoreReport, PartitionReport};
 use super::lag::{self, Lags};
 use super::refreshed::Refreshed;
 use super::stage::Stage;
-use crate::control::controller::HOME_SHARD;
 
 /// For how long an answer is shared. `ringlog top` asks once a second.
 const SHARED_FOR: Duration = Duration::from_millis(500);

@@ -13,13 +13,13 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use ringlog_broker_base::metadata::topic::NewTopic;
+use ringlog_broker_cluster::control::controller::TopicError;
 use ringlog_kafka::shape::MAX_STRING_BYTES;
 use ringlog_protocol::batch::Record;
 use ringlog_reactor::{sleep, spawn};
 use ringlog_storage::PartitionId;
 
 use super::state_log::{StateLog, StateRecord};
-use crate::control::controller::TopicError;
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::{led, log_of, logs_on};
 use crate::ops::topics;

@@ -1,10 +1,10 @@
 //! The table of requests: the core that must handle each kind, and the handler.
 
 use ringlog_broker_base::metadata::topic::owner;
+use ringlog_broker_cluster::control::controller::HOME_SHARD;
 use ringlog_protocol::{ErrorCode, Frame, Kind};
 use ringlog_security::access::Rate;
 
-use crate::control::controller::HOME_SHARD;
 use crate::native::handlers::{
     access, cluster, fetch, groups, health, metadata, offsets, open, produce, replicas, resume, subscribe,
     topics, transactions, upgrade,

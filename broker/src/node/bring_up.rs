@@ -9,6 +9,7 @@ use ringlog_broker_base::metadata::load::{Metadata, ReadMetadata};
 use ringlog_broker_base::metadata::node_file::NodeFile;
 use ringlog_broker_base::metadata::this_node::{Addresses, ThisNode};
 use ringlog_broker_base::peers::{PeerError, PeerMessage, Peers, RecoveryPlan};
+use ringlog_broker_cluster::control::controller::HOME_SHARD;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{fs, memory};
 use ringlog_security::access::Access;
@@ -21,7 +22,6 @@ use ringlog_storage::{
 use super::errors::StartError;
 use super::folder::{end_accepted_loss, find_folders};
 use super::membership::{Member, make_metadata_log};
-use crate::control::controller::HOME_SHARD;
 
 /// Why a try has failed.
 pub(super) struct NotUp {

@@ -17,11 +17,12 @@ use ringlog_broker_base::peers::{
     ConnectionId, Introduced, PeerError, PeerMessage, Peers, RecoveryPlan, reply_later,
 };
 use ringlog_broker_base::security::state::Security;
+use ringlog_broker_cluster::control::controller::{Controller, HOME_SHARD};
+use ringlog_broker_cluster::replica::replicas::Replicas;
 use ringlog_reactor::{Task, mailbox, spawn};
 use ringlog_storage::{Recovered, StoreConfig, recover_in};
 
 use super::{listeners, replication};
-use crate::control::controller::{Controller, HOME_SHARD};
 use crate::coordinators::groups::coordinator::GroupCoordinator;
 use crate::coordinators::registry::Coordinators;
 use crate::coordinators::transactions::coordinator::TransactionCoordinator;
@@ -30,7 +31,6 @@ use crate::native::connection::Connection;
 use crate::native::forwarded::ForwardedClients;
 use crate::native::handshake;
 use crate::ops::audit;
-use crate::replica::replicas::Replicas;
 use crate::shard::clients::Clients;
 use crate::shard::state::Shard;
 

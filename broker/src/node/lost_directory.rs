@@ -8,9 +8,9 @@ use std::path::Path;
 use std::pin::pin;
 
 use ringlog_broker_base::limits::{DIRECTORY_AWAITED_FOR, DISK_MEASURED_EVERY, DISK_RETRY_AFTER};
+use ringlog_broker_cluster::control::quorum::Quorum;
 use ringlog_reactor::{fs, sleep, timeout};
 
-use crate::control::quorum::Quorum;
 use crate::shard::state::Shard;
 
 /// Waits until the directory has gone, and a start is safe: it is back, or the node can get everything from

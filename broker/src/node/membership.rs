@@ -19,6 +19,9 @@ use ringlog_broker_base::metadata::this_node::Addresses;
 use ringlog_broker_base::metadata::topic::{METADATA_TOPIC, METADATA_TOPIC_ID, Topic};
 use ringlog_broker_base::peers::{JoinCluster, Membership, Peers};
 use ringlog_broker_base::security::state::Security;
+use ringlog_broker_cluster::control::found_cluster::Founder;
+use ringlog_broker_cluster::control::topics_of_single_node;
+use ringlog_broker_cluster::replica::role::cluster_id;
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::net::Listener;
@@ -32,9 +35,6 @@ use ringlog_storage::{PartitionId, StoreError, make_topic};
 use super::errors::StartError;
 use super::listen::listen;
 use super::peer_acceptor::{self, Host};
-use crate::control::found_cluster::Founder;
-use crate::control::topics_of_single_node;
-use crate::replica::role::cluster_id;
 
 /// A node that knows its cluster.
 pub(super) struct Member {

@@ -8,6 +8,9 @@ use ringlog_broker_base::net::ports::secure_node;
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::peers::{ClusterMessage, PeerMessage, Peers};
 use ringlog_broker_base::security::state::Security;
+use ringlog_broker_cluster::control::found_cluster::Founder;
+use ringlog_broker_cluster::replica::dialer::{answer_to, check_hello};
+use ringlog_broker_cluster::replica::packets::{read_first, read_opening};
 use ringlog_reactor::net::Listener;
 use ringlog_reactor::timeout;
 use ringlog_replication::introduction::{Denial, History, INTRODUCED, Introduction, Opening, Start};
@@ -15,9 +18,6 @@ use ringlog_replication::levels;
 use ringlog_replication::packet::{Hello, Packet};
 
 use super::acceptor::{Handshakes, accept_each};
-use crate::control::found_cluster::Founder;
-use crate::replica::dialer::{answer_to, check_hello};
-use crate::replica::packets::{read_first, read_opening};
 
 /// Who this node is, for those that connect to it.
 pub struct Host {

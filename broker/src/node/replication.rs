@@ -6,12 +6,12 @@ use std::rc::Rc;
 use ringlog_broker_base::limits::{DISK_FULL_FOR, DISK_RETRY_AFTER, IN_SYNC_CHECK_EVERY};
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::peers::{ClusterChange, ClusterMessage, PeerError, Peers, reply_later};
+use ringlog_broker_cluster::control::controller::HOME_SHARD;
+use ringlog_broker_cluster::replica::dialer;
+use ringlog_broker_cluster::replica::replicas::Replicas;
 use ringlog_reactor::{now, sleep, spawn};
 use ringlog_storage::{Health, Store};
 
-use crate::control::controller::HOME_SHARD;
-use crate::replica::dialer;
-use crate::replica::replicas::Replicas;
 use crate::shard::state::Shard;
 
 /// Handles a message about the cluster.

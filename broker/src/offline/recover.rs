@@ -20,6 +20,10 @@ use ringlog_broker_base::metadata::quorum_file::QuorumFile;
 use ringlog_broker_base::metadata::random_id::RandomId;
 use ringlog_broker_base::metadata::topic::METADATA_TOPIC_ID;
 use ringlog_broker_base::metadata::topic_config::ReplicaSettings;
+use ringlog_broker_cluster::control::local_topics::settings;
+use ringlog_broker_cluster::control::log_entries::entries;
+use ringlog_broker_cluster::replica::metadata_log::METADATA_PARTITION;
+use ringlog_broker_cluster::replica::role::cluster_id;
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{CoreConfig, fs};
@@ -30,11 +34,7 @@ use ringlog_replication::quorum::bootstrap::Founding;
 use ringlog_replication::quorum::voter::{NodeId, Voters};
 use ringlog_storage::{OfflineLog, OfflineStore, PartitionId, RecoveryError};
 
-use crate::control::local_topics::settings;
-use crate::control::log_entries::entries;
 use crate::node::LOCK_NAME;
-use crate::replica::metadata_log::METADATA_PARTITION;
-use crate::replica::role::cluster_id;
 
 /// Why a folder cannot become a cluster.
 #[derive(Debug, thiserror::Error)]

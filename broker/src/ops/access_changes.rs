@@ -5,6 +5,7 @@ use std::sync::Arc;
 use ringlog_broker_base::limits::{ACCESS_CHANGES_TOGETHER, MAX_ACCESS_BYTES, MAX_ACCESS_ENTRY_BYTES};
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::secrets::ADMIN;
+use ringlog_broker_cluster::control::quorum_error::QuorumError;
 use ringlog_reactor::marks::mutant;
 use ringlog_replication::cluster::command::{AccessChanges, Command};
 use ringlog_replication::levels;
@@ -12,7 +13,6 @@ use ringlog_security::access::{Access, Change, Entries, Key, Operation, Resource
 
 use super::access::check;
 use super::error::{ErrorKind, HasKind};
-use crate::control::quorum_error::QuorumError;
 use crate::shard::state::Shard;
 
 /// Why a change was not made.

@@ -5,6 +5,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use bytes::Bytes;
+use ringlog_broker_cluster::replica::leading::NotAdmitted;
 use ringlog_protocol::Ack;
 use ringlog_protocol::batch::Marker;
 use ringlog_reactor::{Notify, mailbox};
@@ -12,7 +13,6 @@ use ringlog_storage::{AppendError, Partition};
 
 use super::produce::{Batch, Produce, ProduceError, Produced, Writer, end_transaction, produce};
 use super::record_checks::check_on_worker;
-use crate::replica::leading::NotAdmitted;
 use crate::shard::acks::{AckError, AckSink};
 use crate::shard::state::Shard;
 

@@ -6,12 +6,12 @@
 use std::fmt::Display;
 
 use ringlog_broker_base::peers::PeerError;
+use ringlog_broker_cluster::control::controller::TopicError;
+use ringlog_broker_cluster::control::operations::OperationError;
+use ringlog_broker_cluster::control::quorum_error::QuorumError;
 use ringlog_protocol::batch::BatchError;
 use ringlog_storage::{AppendError, ReadError, SequenceError};
 
-use crate::control::controller::TopicError;
-use crate::control::operations::OperationError;
-use crate::control::quorum_error::QuorumError;
 use crate::shard::acks::AckError;
 
 macro_rules! kinds {

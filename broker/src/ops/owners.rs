@@ -4,13 +4,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlog_broker_base::metadata::topic::{Topic, owner};
+use ringlog_broker_cluster::control::local_topics::describe;
+use ringlog_broker_cluster::replica::replicas::Replicas;
 use ringlog_protocol::internal_topics::partition_of;
 use ringlog_reactor::marks::mutant;
 use ringlog_storage::{Partition, PartitionId};
 
 use super::error::ErrorKind;
-use crate::control::local_topics::describe;
-use crate::replica::replicas::Replicas;
 use crate::shard::state::Shard;
 
 /// Finds a partition by the name of its topic, and the core that owns it.

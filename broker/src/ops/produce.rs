@@ -13,6 +13,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use ringlog_broker_cluster::replica::leading::NotAdmitted;
 use ringlog_protocol::Ack;
 use ringlog_protocol::batch::{BatchHeader, Marker, Walked, verify_crc};
 use ringlog_reactor::marks::{mutant, reached};
@@ -23,7 +24,6 @@ use ringlog_storage::{AppendError, Appended, Partition, SequenceError};
 use super::error::{ErrorKind, HasKind};
 use super::record_checks::{Unreadable, Verdict, check_here};
 use super::timestamps::{self, InvalidTimestamp};
-use crate::replica::leading::NotAdmitted;
 use crate::shard::acks::{AckError, AckSink};
 use crate::shard::state::Shard;
 

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::throttle::Throttle;
+use ringlog_broker_cluster::control::at_once::at_once;
+use ringlog_broker_cluster::control::controller::{HOME_SHARD, TopicError};
+use ringlog_broker_cluster::control::topic_checks::{added_partitions, check_request};
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_security::access::{Rate, Resource};
 use ringlog_storage::{Partition, PartitionId};
 
 use super::error::{ErrorKind, HasKind};
-use crate::control::at_once::at_once;
-use crate::control::controller::{HOME_SHARD, TopicError};
-use crate::control::topic_checks::{added_partitions, check_request};
 use crate::ops::last_resort::LastResort;
 use crate::ops::owners::{elsewhere, named, not_created, readable};
 use crate::shard::state::Shard;

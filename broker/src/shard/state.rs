@@ -16,15 +16,15 @@ use ringlog_broker_base::net::reply_budget::ReplyBudget;
 use ringlog_broker_base::peers::call::Offers;
 use ringlog_broker_base::peers::{JoinCluster, PeerError, Peers, TopicChange};
 use ringlog_broker_base::security::state::Security;
+use ringlog_broker_cluster::control::controller::Controller;
+use ringlog_broker_cluster::control::quorum::{Parts, Quorum};
+use ringlog_broker_cluster::replica::replicas::Replicas;
 use ringlog_protocol::Ack;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::timeout;
 use ringlog_replication::messages::Ends;
 use ringlog_storage::{Appended, Partition, PartitionSpec, Store, StoreError};
 
-use crate::control::controller::Controller;
-use crate::control::quorum::{Parts, Quorum};
-use crate::replica::replicas::Replicas;
 use crate::shard::acks::{AckSink, PendingAcks};
 use crate::shard::joining::Joining;
 

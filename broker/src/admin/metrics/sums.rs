@@ -6,6 +6,7 @@ use std::ops::AddAssign;
 use std::time::Duration;
 
 use ringlog_broker_base::meters::{Listener, Requests, Traffic};
+use ringlog_broker_cluster::replica::report::FollowerLag;
 use ringlog_reactor::Latencies;
 use ringlog_security::access::Rate;
 
@@ -13,7 +14,6 @@ use crate::admin::core_report::{ClusterReport, CoreReport, PartitionReport};
 use crate::admin::exposition::Series;
 use crate::admin::lag::{GroupLag, TopicLag};
 use crate::admin::observer::Snapshot;
-use crate::replica::report::FollowerLag;
 
 /// A topic, over all cores.
 #[derive(Default)]

@@ -13,6 +13,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlog_broker_base::limits::{MAX_TRANSACTION_MS, MAX_TRANSACTIONS};
+use ringlog_broker_cluster::replica::role::cluster_id;
 use ringlog_kafka::transaction_log::{Phase, Transaction, decode, encode};
 use ringlog_protocol::batch::{Marker, Record};
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
@@ -30,7 +31,6 @@ use crate::ops::append::{Acked, StoredLater, acknowledged};
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::{elsewhere, locate};
 use crate::ops::produce::end_transaction;
-use crate::replica::role::cluster_id;
 use crate::shard::state::Shard;
 
 /// How long a request waits for an earlier one about the same id. Clients send it again after that.

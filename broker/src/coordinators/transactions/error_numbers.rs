@@ -1,7 +1,8 @@
 //! The errors in the answers of other nodes. They have Kafka's numbers, because the first nodes had those.
 
+use ringlog_broker_cluster::replica::node_requests::{FENCED_COORDINATOR, NOT_LEADER};
+
 use crate::ops::error::ErrorKind;
-use crate::replica::node_requests::{FENCED_COORDINATOR, NOT_LEADER};
 
 /// The errors that decide what the other node does.
 const NUMBERS: &[(i16, ErrorKind)] = &[

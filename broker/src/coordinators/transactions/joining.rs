@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlog_broker_cluster::replica::role::cluster_id;
 use ringlog_protocol::internal_topics::TRANSACTIONS_TOPIC;
 use ringlog_replication::packet::Question;
 use ringlog_storage::PartitionId;
@@ -12,7 +13,6 @@ use super::error_numbers::error_of;
 use crate::coordinators::registry::Coordinators;
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::{elsewhere, locate, log_of};
-use crate::replica::role::cluster_id;
 use crate::shard::state::Shard;
 
 /// The transaction of a batch, or of committed offsets.

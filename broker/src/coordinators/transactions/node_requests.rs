@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlog_broker_cluster::replica::role::stored_id;
 use ringlog_protocol::batch::Marker;
 use ringlog_replication::packet::Question;
 
@@ -13,7 +14,6 @@ use super::joining::{self, JoinTransaction, TransactionOf};
 use crate::coordinators::groups::coordinator::GroupCoordinator;
 use crate::coordinators::registry::Coordinators;
 use crate::ops::audit;
-use crate::replica::role::stored_id;
 
 /// Answers another node with the number of an error, or 0.
 pub async fn answer(

@@ -11,6 +11,8 @@ use ringlog_broker_base::metadata::topic::{Alteration, Topic};
 use ringlog_broker_base::metadata::topic_config::{
     Described, REPLICAS, SettingChange, change_settings, describe_settings, is_list, is_own,
 };
+use ringlog_broker_cluster::control::cluster_topics::{default_min_in_sync, default_replicas};
+use ringlog_broker_cluster::control::controller::TopicError;
 use ringlog_kafka::messages::describe_configs_request::DescribeConfigsResource;
 use ringlog_kafka::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
@@ -25,8 +27,6 @@ use ringlog_kafka::messages::{
 use ringlog_kafka::{Code, StrBytes};
 use ringlog_security::access::{Operation, Resource};
 
-use crate::control::cluster_topics::{default_min_in_sync, default_replicas};
-use crate::control::controller::TopicError;
 use crate::coordinators::groups::classic;
 use crate::coordinators::groups::consumer::{HEARTBEAT, SESSION};
 use crate::kafka::brokers::own_id;

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlog_broker_base::metadata::topic::{NewTopic, Topic};
+use ringlog_broker_cluster::control::controller::HOME_SHARD;
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::metadata_request::MetadataRequestTopic;
 use ringlog_kafka::messages::metadata_response::{
@@ -16,7 +17,6 @@ use ringlog_protocol::internal_topics::is_internal;
 use ringlog_replication::cluster::state::PartitionId;
 use ringlog_security::access::Resource;
 
-use crate::control::controller::HOME_SHARD;
 use crate::coordinators::topic_id::{topic_of, uuid_of};
 use crate::kafka::authorized_operations::allowed;
 use crate::kafka::brokers::{Broker, Brokers, id_of, ids_of, own_id};

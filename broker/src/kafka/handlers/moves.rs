@@ -3,6 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use ringlog_broker_cluster::control::quorum_error::QuorumError;
+use ringlog_broker_cluster::replica::role::cluster_id;
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
@@ -17,12 +19,10 @@ use ringlog_replication::cluster::command::{Command, Refusal as Refused};
 use ringlog_replication::cluster::state::TopicId;
 use ringlog_security::access::{Operation, Resource};
 
-use crate::control::quorum_error::QuorumError;
 use crate::kafka::brokers::node_of;
 use crate::kafka::client::Call;
 use crate::kafka::errors::{Refusal, number, number_and_message, refusal, refused};
 use crate::ops::owners::locate;
-use crate::replica::role::cluster_id;
 use crate::shard::state::Shard;
 
 /// The kind of an election that may lose records.

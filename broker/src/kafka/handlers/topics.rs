@@ -6,6 +6,8 @@ use std::sync::Arc;
 use ringlog_broker_base::limits::MAX_REPLICAS;
 use ringlog_broker_base::metadata::topic::{Growth, NewTopic, Topic};
 use ringlog_broker_base::metadata::topic_config::{REPLICAS, describe_settings, is_own};
+use ringlog_broker_cluster::control::controller::TopicError;
+use ringlog_broker_cluster::control::quorum_error::QuorumError;
 use ringlog_kafka::messages::create_partitions_request::CreatePartitionsTopic;
 use ringlog_kafka::messages::create_partitions_response::CreatePartitionsTopicResult;
 use ringlog_kafka::messages::create_topics_request::CreatableTopic;
@@ -23,8 +25,6 @@ use ringlog_replication::cluster::state::PartitionId;
 use ringlog_security::access::{Operation, Resource};
 
 use super::configs::{source, trimmed, value_of};
-use crate::control::controller::TopicError;
-use crate::control::quorum_error::QuorumError;
 use crate::coordinators::topic_id::{topic_of, uuid_of};
 use crate::kafka::brokers::{Brokers, node_of};
 use crate::kafka::client::Call;

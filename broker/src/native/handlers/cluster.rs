@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use ringlog_broker_cluster::control::operations::OperationError;
+use ringlog_broker_cluster::control::quorum::Quorum;
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{
     ChangeCluster, ChangeClusterReply, ClusterNode, DescribeCluster, DescribeClusterReply, PartitionReplicas,
@@ -11,8 +13,6 @@ use ringlog_replication::cluster::state::{Cluster, NATIVE, Node};
 use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::Health;
 
-use crate::control::operations::OperationError;
-use crate::control::quorum::Quorum;
 use crate::native::request::{Outcome, Request};
 use crate::ops::topics::{FindError, list};
 use crate::shard::state::Shard;

@@ -1,11 +1,11 @@
 //! Upgrade: the releases of the nodes, and the level of the cluster. It runs on the controller's shard.
 
+use ringlog_broker_cluster::control::operations::OperationError;
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{Upgrade, UpgradeAction};
 use ringlog_replication::levels;
 use ringlog_security::access::{Operation, Resource};
 
-use crate::control::operations::OperationError;
 use crate::native::request::{Outcome, Request};
 
 /// This file, as `docs/wire.md` names it.

@@ -13,6 +13,7 @@ use std::rc::Rc;
 
 use ringlog_broker_base::health::Cause;
 use ringlog_broker_base::limits::{METADATA_LATE_AFTER, checkup_every};
+use ringlog_broker_cluster::control::quorum::Quorum;
 use ringlog_reactor::{Instant, now, sleep};
 use ringlog_replication::notice::{Severity, Symptom};
 use ringlog_replication::quorum::voter::Offset;
@@ -20,7 +21,6 @@ use ringlog_replication::quorum::voter::Offset;
 use self::cores::Cores;
 use self::link::Link;
 use self::probation::Probation;
-use crate::control::quorum::Quorum;
 use crate::shard::state::Shard;
 
 /// Examines the node until it stops. All cores must be active.

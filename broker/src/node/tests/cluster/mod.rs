@@ -37,6 +37,7 @@ use std::time::Duration;
 use ringlog_broker_base::config::{
     Begin, BrokerConfig, ClusterConfig, KafkaConfig, NodeAddress, StorageSizes,
 };
+use ringlog_broker_cluster::replica::packets::read_first;
 use ringlog_client::Client;
 use ringlog_protocol::batch::split_batches;
 use ringlog_protocol::messages::{
@@ -56,7 +57,6 @@ use super::{Prepare, Test, batch_of, config, delete_topic, new_topic, slow_down,
 use super::{assert_found, fails};
 use crate::native::wire_client::WireClient;
 use crate::node::serve;
-use crate::replica::packets::read_first;
 
 /// The first nodes of the cluster.
 const NODES: u32 = 3;

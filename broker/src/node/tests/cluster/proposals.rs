@@ -2,6 +2,7 @@
 
 use ringlog_broker_base::metadata::quorum_file::QuorumFile;
 use ringlog_broker_base::net::stream::Stream;
+use ringlog_broker_cluster::replica::packets::{PacketReader, Received};
 use ringlog_replication::cluster::codec::encode;
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::NodeInfo;
@@ -9,7 +10,6 @@ use ringlog_replication::levels::{FIRST, NEWEST};
 use ringlog_replication::packet::Decision;
 
 use super::*;
-use crate::replica::packets::{PacketReader, Received};
 
 /// A node of the first release, which these tests imitate.
 const PROPOSER: Voter = Voter { node: LATER, data: 4 };

@@ -8,7 +8,6 @@ use super::quorum_error::QuorumError;
 
 /// Why a topic was not created, changed or deleted.
 #[derive(Clone, Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum TopicError {
     /// The name is invalid.
     #[error("{0}")]
