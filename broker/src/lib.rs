@@ -7,14 +7,11 @@
 
 pub mod admin;
 pub mod check;
-mod coordinators;
 pub mod doctor;
 mod kafka;
 mod native;
 pub mod node;
 pub mod offline;
-mod ops;
-mod shard;
 
 // For the command line.
 pub use node::descriptors;

@@ -13,14 +13,14 @@ use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::counts::Counts;
 use ringlog_broker_cluster::replica::replicas::Changes;
 use ringlog_broker_cluster::replica::report::FollowerLag;
+use ringlog_broker_engine::shard::clients::Clients;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::{Activity, Instant, Latencies, activity, fs, now};
 use ringlog_replication::notice::{Severity, Symptom};
 use ringlog_replication::quorum::voter::NodeId;
 use ringlog_storage::{Health, PartitionId, Role, StoreStats};
 
 use super::pace::Pace;
-use crate::shard::clients::Clients;
-use crate::shard::state::Shard;
 
 /// The counters of a core.
 pub struct CoreReport {

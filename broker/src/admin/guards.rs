@@ -10,14 +10,14 @@ use ringlog_broker_base::config::Mode;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::login::{FAILED, Login};
 use ringlog_broker_cluster::control::controller::HOME_SHARD;
+use ringlog_broker_engine::ops::access;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::marks::mutant;
 use ringlog_security::access::{Operation, Resource};
 use ringlog_security::sasl::Mechanism;
 use ringlog_security::sasl::single::bearer;
 
 use super::observer::Observer;
-use crate::ops::access;
-use crate::shard::state::Shard;
 
 /// Why a request is not answered.
 pub type Refusal = (StatusCode, String);

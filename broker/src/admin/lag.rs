@@ -12,16 +12,16 @@ use ringlog_broker_base::metadata::topic::owner;
 use ringlog_broker_base::peers::Peers;
 use ringlog_broker_cluster::replica::backlogs::measure;
 use ringlog_broker_cluster::replica::role::{cluster_id, stored_id};
+use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
+use ringlog_broker_engine::coordinators::groups::group::Group;
+use ringlog_broker_engine::coordinators::registry::Coordinators;
+use ringlog_broker_engine::ops::owners::{locate, logs_on};
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::internal_topics::GROUPS_TOPIC;
 use ringlog_replication::backlog::{Backlog, Reader};
 use ringlog_storage::PartitionId;
 
 use super::pace::Pace;
-use crate::coordinators::groups::coordinator::GroupCoordinator;
-use crate::coordinators::groups::group::Group;
-use crate::coordinators::registry::Coordinators;
-use crate::ops::owners::{locate, logs_on};
-use crate::shard::state::Shard;
 
 /// The name for the sum of the groups that have no series of their own.
 const OTHERS: &str = "other";

@@ -2,12 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::StrBytes;
 use ringlog_kafka::messages::BrokerId;
 use ringlog_kafka::reply::text;
 use ringlog_replication::cluster::state::KAFKA;
-
-use crate::shard::state::Shard;
 
 /// A broker that Kafka's clients can reach.
 #[derive(Clone, Debug)]

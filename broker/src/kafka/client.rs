@@ -14,6 +14,14 @@ use ringlog_broker_base::peers::ConnectionId;
 use ringlog_broker_base::peers::call::Offers;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::throttle::Throttle;
+use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
+use ringlog_broker_engine::coordinators::registry::{Coordinators, ask};
+use ringlog_broker_engine::coordinators::transactions::coordinator::TransactionCoordinator;
+use ringlog_broker_engine::ops::error::{ErrorKind, HasKind};
+use ringlog_broker_engine::ops::last_resort::LastResort;
+use ringlog_broker_engine::ops::owners::locate;
+use ringlog_broker_engine::ops::{access, access_changes};
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::messages::ApiKey;
 use ringlog_reactor::marks::mutant;
 use ringlog_security::access::{Change, Operation, Resource};
@@ -25,14 +33,6 @@ use super::fetch::session::{FetchSession, SessionBudget};
 use super::fetch::waits::FetchWaits;
 use super::reply_queue::ReplyQueue;
 use super::unserved::Served;
-use crate::coordinators::groups::coordinator::GroupCoordinator;
-use crate::coordinators::registry::{Coordinators, ask};
-use crate::coordinators::transactions::coordinator::TransactionCoordinator;
-use crate::ops::error::{ErrorKind, HasKind};
-use crate::ops::last_resort::LastResort;
-use crate::ops::owners::locate;
-use crate::ops::{access, access_changes};
-use crate::shard::state::Shard;
 
 /// A core that serves Kafka's clients.
 pub struct Core {

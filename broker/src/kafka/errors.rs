@@ -1,11 +1,10 @@
 //! Kafka's errors for those of the broker.
 
+use ringlog_broker_engine::ops::error::ErrorKind::{self, *};
+use ringlog_broker_engine::ops::error::HasKind;
 use ringlog_kafka::messages::ApiKey;
 use ringlog_kafka::{Code, StrBytes};
 use ringlog_protocol::TopicName;
-
-use crate::ops::error::ErrorKind::{self, *};
-use crate::ops::error::HasKind;
 
 /// An error for a client.
 #[derive(Clone, Debug)]

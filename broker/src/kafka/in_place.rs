@@ -10,6 +10,14 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
+use ringlog_broker_engine::coordinators::groups::member::CommitAs;
+use ringlog_broker_engine::coordinators::offsets::new_offset;
+use ringlog_broker_engine::ops;
+use ringlog_broker_engine::ops::access::allows;
+use ringlog_broker_engine::ops::append::Stored;
+use ringlog_broker_engine::ops::owners::{led, locate};
+use ringlog_broker_engine::ops::produce::{Batch, Produced, Writer};
 use ringlog_kafka::Header;
 use ringlog_kafka::fetch::Fetch;
 use ringlog_kafka::heartbeat::Heartbeat;
@@ -25,14 +33,6 @@ use super::client::Client;
 use super::handlers::fetch;
 use super::handlers::produce::{ack_for, ack_of, needs_id};
 use super::reply_queue::{InPlace, Slot, Waiting};
-use crate::coordinators::groups::coordinator::GroupCoordinator;
-use crate::coordinators::groups::member::CommitAs;
-use crate::coordinators::offsets::new_offset;
-use crate::ops;
-use crate::ops::access::allows;
-use crate::ops::append::Stored;
-use crate::ops::owners::{led, locate};
-use crate::ops::produce::{Batch, Produced, Writer};
 
 /// What has come of a request.
 pub enum Taken {

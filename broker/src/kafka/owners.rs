@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::convert::identity;
 use std::rc::Rc;
 
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::Code;
 use ringlog_storage::Partition;
-
-use crate::shard::state::Shard;
 
 /// Checks the epoch of the leader that a client knows. Negative: it knows none.
 ///

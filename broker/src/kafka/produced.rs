@@ -3,6 +3,8 @@
 use std::rc::Rc;
 
 use ringlog_broker_base::meters::Meters;
+use ringlog_broker_engine::ops::append::{Stored, StoredLater, acknowledged};
+use ringlog_broker_engine::ops::error::ErrorKind;
 use ringlog_kafka::messages::produce_response::{
     BatchIndexAndErrorMessage, PartitionProduceResponse, TopicProduceResponse,
 };
@@ -12,8 +14,6 @@ use ringlog_kafka::{Code, StrBytes, reply};
 
 use super::errors::{Refusal, for_clients, refusal};
 use super::reply::Reply;
-use crate::ops::append::{Stored, StoredLater, acknowledged};
-use crate::ops::error::ErrorKind;
 
 /// Why a batch was refused.
 #[derive(Clone, Debug)]

@@ -16,6 +16,10 @@ use bytes::Bytes;
 use ringlog_broker_base::limits::{MAX_KAFKA_REQUESTS, MAX_PENDING_ACKS};
 use ringlog_broker_base::meters::Meters;
 use ringlog_broker_base::net::outbox::Outbox;
+use ringlog_broker_engine::coordinators::groups::pending_commits::CommitSink;
+use ringlog_broker_engine::ops::append::Stored;
+use ringlog_broker_engine::ops::error::ErrorKind;
+use ringlog_broker_engine::shard::acks::{AckError, AckSink};
 use ringlog_kafka::Header;
 use ringlog_kafka::messages::ApiKey;
 use ringlog_kafka::offset_commit::OffsetCommit;
@@ -26,10 +30,6 @@ use ringlog_reactor::{Instant, Notify, turn_began};
 use super::errors::{for_clients, number};
 use super::produced::Begun;
 use super::reply::{Answer, Reply};
-use crate::coordinators::groups::pending_commits::CommitSink;
-use crate::ops::append::Stored;
-use crate::ops::error::ErrorKind;
-use crate::shard::acks::{AckError, AckSink};
 
 /// An empty queue keeps memory for so many requests.
 const KEPT: usize = 64;

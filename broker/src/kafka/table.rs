@@ -6,6 +6,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use ringlog_broker_base::net::reassembly_budget::ReassemblyPermit;
 use ringlog_broker_cluster::control::controller::HOME_SHARD;
+use ringlog_broker_engine::ops::owners::log_of;
 use ringlog_kafka::kinds::ReplyBody;
 use ringlog_kafka::messages::ApiKey::{self, *};
 use ringlog_kafka::messages::TxnOffsetCommitRequest;
@@ -24,7 +25,6 @@ use super::receiver::Ending;
 use super::reply::{Answer, Reply};
 use super::reply_queue::Waiting;
 use super::unserved::Served;
-use crate::ops::owners::log_of;
 
 /// What gives a whole reply.
 type Whole = Pin<Box<dyn Future<Output = Result<Bytes, RequestError>>>>;

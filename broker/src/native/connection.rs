@@ -16,13 +16,13 @@ use ringlog_broker_base::net::sending::send_all;
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::peers::ConnectionId;
 use ringlog_broker_base::security::caller::{Caller, Proof};
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::ErrorCode;
 use ringlog_reactor::timeout;
 
 use crate::native::forwarding::Forwarding;
 use crate::native::receiver::{Ending, Parts, Receiver};
 use crate::native::session::Session;
-use crate::shard::state::Shard;
 
 /// A client whose socket is on this core.
 pub struct Connection {

@@ -1,8 +1,7 @@
 //! The error codes of this protocol.
 
+use ringlog_broker_engine::ops::error::ErrorKind::{self, *};
 use ringlog_protocol::ErrorCode;
-
-use crate::ops::error::ErrorKind::{self, *};
 
 /// The code for a kind of error.
 pub fn code_of(kind: ErrorKind) -> ErrorCode {

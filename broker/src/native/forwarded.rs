@@ -13,6 +13,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ringlog_broker_base::peers::{ConnectionId, PeerMessage};
 use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_engine::ops::record_checks::check_on_worker;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::split_frame;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Notify, Task, spawn};
@@ -20,8 +22,6 @@ use ringlog_reactor::{Notify, Task, spawn};
 use crate::native::request::{Handled, Request};
 use crate::native::session::Session;
 use crate::native::table::handle;
-use crate::ops::record_checks::check_on_worker;
-use crate::shard::state::Shard;
 
 /// A client whose socket is on another core.
 struct ForwardedClient {

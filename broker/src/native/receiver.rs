@@ -21,6 +21,9 @@ use ringlog_broker_base::limits::{PEEK_BYTES, QUOTA_WINDOW, REASSEMBLY_FREE_BYTE
 use ringlog_broker_base::net::holder::Holder;
 use ringlog_broker_base::net::reassembly::{Fill, PartialFrame};
 use ringlog_broker_base::net::stream::Stream;
+use ringlog_broker_engine::ops::produce::Batch;
+use ringlog_broker_engine::ops::record_checks::{Verdict, check_on_worker};
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::frame::AT_BASE_OFFSET;
 use ringlog_protocol::{Ack, ErrorCode, FrameError, FrameHeader, Kind, split_frame};
 use ringlog_reactor::marks::{mutant, reached};
@@ -32,9 +35,6 @@ use crate::native::forwarding::Forwarding;
 use crate::native::request::{Handled, Request};
 use crate::native::session::Session;
 use crate::native::table::{handle, route};
-use crate::ops::produce::Batch;
-use crate::ops::record_checks::{Verdict, check_on_worker};
-use crate::shard::state::Shard;
 
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]

@@ -2,17 +2,17 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_engine::ops::access::{Rights, check};
+use ringlog_broker_engine::ops::error::HasKind;
+use ringlog_broker_engine::ops::produce::Batch;
+use ringlog_broker_engine::ops::record_checks::Verdict;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::{Body, ErrorCode, Frame, FrameHeader};
 use ringlog_reactor::spawn;
 use ringlog_security::access::{Operation, Rate, Resource};
 use ringlog_storage::Partition;
 
 use crate::native::session::Session;
-use crate::ops::access::{Rights, check};
-use crate::ops::error::HasKind;
-use crate::ops::produce::Batch;
-use crate::ops::record_checks::Verdict;
-use crate::shard::state::Shard;
 
 /// See the head of this file.
 pub struct Request<'a> {

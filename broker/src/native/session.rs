@@ -14,6 +14,12 @@ use ringlog_broker_base::net::outbox::Outbox;
 use ringlog_broker_base::net::reply_budget::ReplyPermit;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::throttle::Throttle;
+use ringlog_broker_engine::coordinators::groups::pending_commits::CommitSink;
+use ringlog_broker_engine::ops::access::Rights;
+use ringlog_broker_engine::ops::error::{ErrorKind, HasKind};
+use ringlog_broker_engine::ops::last_resort::LastResort;
+use ringlog_broker_engine::shard::acks::{AckError, AckSink};
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{GroupReply, Produced};
 use ringlog_protocol::{
     Body, ErrorCode, FixedBody, Kind, PAUSES_VERSION, encode_error, encode_into, try_encode,
@@ -23,15 +29,9 @@ use ringlog_reactor::{Notify, Task};
 use ringlog_security::access::Rate;
 use ringlog_storage::{Partition, PartitionId};
 
-use crate::coordinators::groups::pending_commits::CommitSink;
 use crate::native::errors::code_of;
 use crate::native::renewal::Renewal;
 use crate::native::timing::Timing;
-use crate::ops::access::Rights;
-use crate::ops::error::{ErrorKind, HasKind};
-use crate::ops::last_resort::LastResort;
-use crate::shard::acks::{AckError, AckSink};
-use crate::shard::state::Shard;
 
 const SLOT_BITS: u32 = 24;
 

@@ -2,6 +2,7 @@
 
 use ringlog_broker_base::metadata::topic::owner;
 use ringlog_broker_cluster::control::controller::HOME_SHARD;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::{ErrorCode, Frame, Kind};
 use ringlog_security::access::Rate;
 
@@ -12,7 +13,6 @@ use crate::native::handlers::{
 use crate::native::request::{Handled, Outcome, Request};
 use crate::native::session::shard_of;
 use crate::native::{handshake, login};
-use crate::shard::state::Shard;
 
 /// The core that must handle a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -19,20 +19,20 @@ use ringlog_broker_base::peers::{
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_cluster::control::controller::{Controller, HOME_SHARD};
 use ringlog_broker_cluster::replica::replicas::Replicas;
+use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
+use ringlog_broker_engine::coordinators::registry::Coordinators;
+use ringlog_broker_engine::coordinators::transactions::coordinator::TransactionCoordinator;
+use ringlog_broker_engine::coordinators::transactions::node_requests;
+use ringlog_broker_engine::ops::audit;
+use ringlog_broker_engine::shard::clients::Clients;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::{Task, mailbox, spawn};
 use ringlog_storage::{Recovered, StoreConfig, recover_in};
 
 use super::{listeners, replication};
-use crate::coordinators::groups::coordinator::GroupCoordinator;
-use crate::coordinators::registry::Coordinators;
-use crate::coordinators::transactions::coordinator::TransactionCoordinator;
-use crate::coordinators::transactions::node_requests;
 use crate::native::connection::Connection;
 use crate::native::forwarded::ForwardedClients;
 use crate::native::handshake;
-use crate::ops::audit;
-use crate::shard::clients::Clients;
-use crate::shard::state::Shard;
 
 /// A shard and its clients.
 struct Core {

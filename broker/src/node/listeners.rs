@@ -15,6 +15,7 @@ use ringlog_broker_base::peers::PeerMessage;
 use ringlog_broker_base::peers::call::Offers;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::state::Security;
+use ringlog_broker_engine::shard::clients::Clients;
 use ringlog_reactor::net::Listener;
 use ringlog_reactor::{Task, spawn, timeout};
 
@@ -23,7 +24,6 @@ use super::errors::StartError;
 use super::listen::listen;
 use crate::kafka;
 use crate::kafka::connection::Connection as KafkaConnection;
-use crate::shard::clients::Clients;
 
 type LoggingIn<'a> = Pin<Box<dyn Future<Output = Option<Caller>> + 'a>>;
 

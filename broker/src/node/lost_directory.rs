@@ -9,9 +9,8 @@ use std::pin::pin;
 
 use ringlog_broker_base::limits::{DIRECTORY_AWAITED_FOR, DISK_MEASURED_EVERY, DISK_RETRY_AFTER};
 use ringlog_broker_cluster::control::quorum::Quorum;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::{fs, sleep, timeout};
-
-use crate::shard::state::Shard;
 
 /// Waits until the directory has gone, and a start is safe: it is back, or the node can get everything from
 /// the others.

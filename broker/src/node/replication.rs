@@ -9,10 +9,9 @@ use ringlog_broker_base::peers::{ClusterChange, ClusterMessage, PeerError, Peers
 use ringlog_broker_cluster::control::controller::HOME_SHARD;
 use ringlog_broker_cluster::replica::dialer;
 use ringlog_broker_cluster::replica::replicas::Replicas;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::{now, sleep, spawn};
 use ringlog_storage::{Health, Store};
-
-use crate::shard::state::Shard;
 
 /// Handles a message about the cluster.
 ///

@@ -18,6 +18,7 @@ use ringlog_broker_base::security::node::NodeSecurity;
 use ringlog_broker_base::security::secrets::Files;
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_cluster::control::controller::HOME_SHARD;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{CoreConfig, CoreThread, launch, mailbox, now, spawn};
 use ringlog_storage::{PreviousGeneration, RecoverySummary, Way};
@@ -35,7 +36,6 @@ use super::refusing::Ports;
 use super::summary::StartSummary;
 use super::{checkup, core_loop, lost_directory};
 use crate::admin::{Phase, Stage};
-use crate::shard::state::Shard;
 
 /// Runs a node. The current core becomes shard 0 and launches the other cores. Works on a real machine and in
 /// the simulation. `is_shared`: other machines may have mounted the data folder.

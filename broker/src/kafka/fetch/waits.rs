@@ -9,12 +9,11 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use ringlog_broker_base::peers::ConnectionId;
+use ringlog_broker_engine::ops::owners::readable;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Task, mailbox, spawn, timeout};
 use ringlog_storage::{Partition, PartitionId};
-
-use crate::ops::owners::readable;
-use crate::shard::state::Shard;
 
 /// What a fetch waits for on one core.
 #[derive(Debug)]

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ringlog_broker_engine::ops::access_changes::{check_change, newest};
 use ringlog_kafka::messages::create_acls_request::AclCreation;
 use ringlog_kafka::messages::create_acls_response::AclCreationResult;
 use ringlog_kafka::messages::delete_acls_request::DeleteAclsFilter;
@@ -17,7 +18,6 @@ use ringlog_security::access::{Key, Operation, Pattern, Permission, Resource, Re
 
 use crate::kafka::client::Call;
 use crate::kafka::errors::{Refusal, invalid, refusal, refused};
-use crate::ops::access_changes::{check_change, newest};
 
 /// In a filter: any value.
 const ANY: i8 = 1;

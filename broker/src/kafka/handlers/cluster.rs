@@ -1,5 +1,6 @@
 //! DescribeCluster and ListPartitionReassignments: the nodes, and the partitions that move.
 
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::describe_cluster_response::DescribeClusterBroker;
 use ringlog_kafka::messages::list_partition_reassignments_response::{
@@ -17,7 +18,6 @@ use crate::kafka::authorized_operations::allowed;
 use crate::kafka::brokers::{Broker, Brokers, ids_of, own_id};
 use crate::kafka::client::Call;
 use crate::kafka::errors::refused;
-use crate::shard::state::Shard;
 
 /// Kinds of endpoints.
 const BROKERS: i8 = 1;

@@ -13,6 +13,9 @@ use ringlog_broker_base::metadata::topic_config::{
 };
 use ringlog_broker_cluster::control::cluster_topics::{default_min_in_sync, default_replicas};
 use ringlog_broker_cluster::control::controller::TopicError;
+use ringlog_broker_engine::coordinators::groups::classic;
+use ringlog_broker_engine::coordinators::groups::consumer::{HEARTBEAT, SESSION};
+use ringlog_broker_engine::ops::topics;
 use ringlog_kafka::messages::describe_configs_request::DescribeConfigsResource;
 use ringlog_kafka::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
@@ -27,14 +30,11 @@ use ringlog_kafka::messages::{
 use ringlog_kafka::{Code, StrBytes};
 use ringlog_security::access::{Operation, Resource};
 
-use crate::coordinators::groups::classic;
-use crate::coordinators::groups::consumer::{HEARTBEAT, SESSION};
 use crate::kafka::brokers::own_id;
 use crate::kafka::client::{Call, Core};
 use crate::kafka::errors::{
     Refusal, code_of, for_missing_topic, invalid, number_and_message, refusal, refused,
 };
-use crate::ops::topics;
 
 /// Kinds of resources.
 const TOPIC: i8 = 2;

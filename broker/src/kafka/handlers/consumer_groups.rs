@@ -3,6 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use ringlog_broker_engine::coordinators::groups::consumer::{by_topic, ids_of};
+use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
+use ringlog_broker_engine::coordinators::groups::described::{Described, DescribedMember};
+use ringlog_broker_engine::coordinators::groups::member::{Heard, Heartbeat};
+use ringlog_broker_engine::coordinators::topic_id::uuid_of;
+use ringlog_broker_engine::ops::error::ErrorKind;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::messages::consumer_group_describe_response::{
     Assignment as DescribedPartitions, DescribedGroup, Member, TopicPartitions as DescribedTopic,
 };
@@ -16,16 +23,9 @@ use ringlog_kafka::{Code, StrBytes};
 use ringlog_reactor::random_u64;
 use ringlog_security::access::Operation;
 
-use crate::coordinators::groups::consumer::{by_topic, ids_of};
-use crate::coordinators::groups::coordinator::GroupCoordinator;
-use crate::coordinators::groups::described::{Described, DescribedMember};
-use crate::coordinators::groups::member::{Heard, Heartbeat};
-use crate::coordinators::topic_id::uuid_of;
 use crate::kafka::authorized_operations::allowed_on_group;
 use crate::kafka::client::Call;
 use crate::kafka::errors::refused;
-use crate::ops::error::ErrorKind;
-use crate::shard::state::Shard;
 
 /// Notes that a member runs, and gives it its partitions.
 pub async fn heartbeat(call: &Call, asked: ConsumerGroupHeartbeatRequest) -> ConsumerGroupHeartbeatResponse {

@@ -1,6 +1,8 @@
 //! OffsetForLeaderEpoch: where the log of an earlier leader ends. A consumer asks after a change of the
 //! leader, to find out whether records that it has read are gone.
 
+use ringlog_broker_engine::ops::owners::locate;
+use ringlog_broker_engine::ops::seek::{Position, Target};
 use ringlog_kafka::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
 use ringlog_kafka::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 use ringlog_security::access::{Operation, Resource};
@@ -9,8 +11,6 @@ use super::offsets::{Sought, seek_here};
 use crate::kafka::client::Call;
 use crate::kafka::errors::code_of;
 use crate::kafka::owners::ask_owners;
-use crate::ops::owners::locate;
-use crate::ops::seek::{Position, Target};
 
 /// Finds the ends.
 pub async fn answer(call: &Call, asked: OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {

@@ -11,6 +11,12 @@ use std::task::Poll;
 use std::time::Duration;
 
 use ringlog_broker_base::limits::{FETCH_BYTES, FETCH_MAX_WAIT, SEND_BYTES};
+use ringlog_broker_engine::coordinators::topic_id::topic_of;
+use ringlog_broker_engine::ops;
+use ringlog_broker_engine::ops::access::allows;
+use ringlog_broker_engine::ops::owners::{led, place, readable};
+use ringlog_broker_engine::ops::read::ReadFailure;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::fetch::{Fetch, Summary, put_reply};
 use ringlog_kafka::messages::ApiKey;
 use ringlog_kafka::request::{Request, RequestError};
@@ -20,7 +26,6 @@ use ringlog_reactor::{Instant, mailbox, now, timeout, turn_began};
 use ringlog_security::access::{Operation, Rate, Resource};
 use ringlog_storage::{PartitionId, ReadBatches, ReadError};
 
-use crate::coordinators::topic_id::topic_of;
 use crate::kafka::client::{Call, Client, Core};
 use crate::kafka::errors::{code_of, for_readers};
 use crate::kafka::fetch::gathered::{Found, Gathered};
@@ -29,11 +34,6 @@ use crate::kafka::fetch::waits::{Watch, readable_end};
 use crate::kafka::owners::{ask_owners, check_epoch};
 use crate::kafka::reply::Reply;
 use crate::kafka::reply_queue::Waiting;
-use crate::ops;
-use crate::ops::access::allows;
-use crate::ops::owners::{led, place, readable};
-use crate::ops::read::ReadFailure;
-use crate::shard::state::Shard;
 
 /// A fetch that has begun. The client's session has its partitions.
 #[derive(Clone, Copy)]

@@ -3,6 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use ringlog_broker_engine::coordinators::groups::member::{Join, Joined};
+use ringlog_broker_engine::coordinators::registry::create_logs;
+use ringlog_broker_engine::ops::owners::log_of;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::messages::find_coordinator_response::Coordinator;
 use ringlog_kafka::messages::join_group_response::JoinGroupResponseMember;
 use ringlog_kafka::messages::leave_group_response::MemberResponse;
@@ -14,13 +18,9 @@ use ringlog_reactor::now;
 use ringlog_replication::cluster::state::PartitionId;
 use ringlog_security::access::{Operation, Resource};
 
-use crate::coordinators::groups::member::{Join, Joined};
-use crate::coordinators::registry::create_logs;
 use crate::kafka::brokers::{Broker, Brokers};
 use crate::kafka::client::Call;
 use crate::kafka::errors::{code_of, number, refused};
-use crate::ops::owners::log_of;
-use crate::shard::state::Shard;
 
 /// The topics with the logs of coordinators, by Kafka's number for their kind.
 const LOGS: [&str; 2] = [GROUPS_TOPIC, TRANSACTIONS_TOPIC];

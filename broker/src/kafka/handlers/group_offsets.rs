@@ -3,6 +3,11 @@
 use std::sync::Arc;
 
 use ringlog_broker_base::limits::OFFSETS_KEPT_MS;
+use ringlog_broker_engine::coordinators::groups::group::Group;
+use ringlog_broker_engine::coordinators::groups::member::CommitAs;
+use ringlog_broker_engine::coordinators::offsets::{self, NewOffset, new_offset};
+use ringlog_broker_engine::coordinators::transactions::joining::TransactionOf;
+use ringlog_broker_engine::ops::error::ErrorKind;
 use ringlog_kafka::Code;
 use ringlog_kafka::group_log::Committed;
 use ringlog_kafka::messages::offset_commit_response::{
@@ -20,13 +25,8 @@ use ringlog_kafka::messages::{
 };
 use ringlog_security::access::{Operation, Resource};
 
-use crate::coordinators::groups::group::Group;
-use crate::coordinators::groups::member::CommitAs;
-use crate::coordinators::offsets::{self, NewOffset, new_offset};
-use crate::coordinators::transactions::joining::TransactionOf;
 use crate::kafka::client::Call;
 use crate::kafka::errors::{code_of, for_clients, number};
-use crate::ops::error::ErrorKind;
 
 /// From this version on, the coordinator adds the offsets of the group to the transaction (KIP-890).
 const ADDS_OFFSETS: i16 = 5;

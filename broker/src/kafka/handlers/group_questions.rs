@@ -3,6 +3,12 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
+use ringlog_broker_engine::coordinators::groups::described::{Described, Listed};
+use ringlog_broker_engine::coordinators::offsets::{self, ByTopic, Found};
+use ringlog_broker_engine::coordinators::registry::Coordinators;
+use ringlog_broker_engine::ops::access::may_list_group;
+use ringlog_broker_engine::ops::error::ErrorKind;
 use ringlog_kafka::messages::delete_groups_response::DeletableGroupResult;
 use ringlog_kafka::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use ringlog_kafka::messages::list_groups_response::ListedGroup;
@@ -15,15 +21,9 @@ use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, StrBytes};
 use ringlog_security::access::{Operation, Resource};
 
-use crate::coordinators::groups::coordinator::GroupCoordinator;
-use crate::coordinators::groups::described::{Described, Listed};
-use crate::coordinators::offsets::{self, ByTopic, Found};
-use crate::coordinators::registry::Coordinators;
 use crate::kafka::authorized_operations::allowed_on_group;
 use crate::kafka::client::Call;
 use crate::kafka::errors::{number, refused};
-use crate::ops::access::may_list_group;
-use crate::ops::error::ErrorKind;
 
 fn describe_group(group: Described) -> DescribedGroup {
     let members = group.members.into_iter().map(|member| {

@@ -1,5 +1,6 @@
 //! DescribeLogDirs: the sizes of the partitions on this node, and the space of its disk.
 
+use ringlog_broker_engine::ops::replicas::on_node;
 use ringlog_kafka::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
@@ -10,7 +11,6 @@ use ringlog_security::access::{Operation, Resource};
 
 use crate::kafka::client::Call;
 use crate::kafka::errors::number;
-use crate::ops::replicas::on_node;
 
 /// Describes the data folder. A node has one.
 pub async fn answer(call: &Call, asked: DescribeLogDirsRequest) -> DescribeLogDirsResponse {

@@ -6,6 +6,10 @@ use std::sync::Arc;
 
 use ringlog_broker_base::metadata::topic::{NewTopic, Topic};
 use ringlog_broker_cluster::control::controller::HOME_SHARD;
+use ringlog_broker_engine::coordinators::topic_id::{topic_of, uuid_of};
+use ringlog_broker_engine::ops::access::check_create;
+use ringlog_broker_engine::ops::topics::create_all;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::metadata_request::MetadataRequestTopic;
 use ringlog_kafka::messages::metadata_response::{
@@ -17,14 +21,10 @@ use ringlog_protocol::internal_topics::is_internal;
 use ringlog_replication::cluster::state::PartitionId;
 use ringlog_security::access::Resource;
 
-use crate::coordinators::topic_id::{topic_of, uuid_of};
 use crate::kafka::authorized_operations::allowed;
 use crate::kafka::brokers::{Broker, Brokers, id_of, ids_of, own_id};
 use crate::kafka::client::Call;
 use crate::kafka::errors::for_missing_topic;
-use crate::ops::access::check_create;
-use crate::ops::topics::create_all;
-use crate::shard::state::Shard;
 
 /// Replies from this shard's copy of the topic table. Topics that do not exist are created first, if the
 /// broker is set so.

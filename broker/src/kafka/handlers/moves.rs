@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 
 use ringlog_broker_cluster::control::quorum_error::QuorumError;
 use ringlog_broker_cluster::replica::role::cluster_id;
+use ringlog_broker_engine::ops::owners::locate;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
@@ -22,8 +24,6 @@ use ringlog_security::access::{Operation, Resource};
 use crate::kafka::brokers::node_of;
 use crate::kafka::client::Call;
 use crate::kafka::errors::{Refusal, number, number_and_message, refusal, refused};
-use crate::ops::owners::locate;
-use crate::shard::state::Shard;
 
 /// The kind of an election that may lose records.
 const UNCLEAN: i8 = 1;

@@ -2,6 +2,9 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_engine::ops::owners::readable;
+use ringlog_broker_engine::ops::seek::{self, Position, Target};
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::Code;
 use ringlog_kafka::fetch::READ_COMMITTED;
 use ringlog_kafka::messages::list_offsets_response::{
@@ -14,9 +17,6 @@ use ringlog_storage::PartitionId;
 use crate::kafka::client::Call;
 use crate::kafka::errors::{code_of, for_readers};
 use crate::kafka::owners::{ask_owners, check_epoch};
-use crate::ops::owners::readable;
-use crate::ops::seek::{self, Position, Target};
-use crate::shard::state::Shard;
 
 /// A position in a partition.
 #[derive(Clone, Copy, Debug)]

@@ -1,5 +1,7 @@
 //! DescribeTopicPartitions: the partitions of topics, some thousand at a time.
 
+use ringlog_broker_engine::coordinators::topic_id::uuid_of;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
@@ -11,11 +13,9 @@ use ringlog_replication::cluster::state::PartitionId;
 use ringlog_security::access::Resource;
 
 use super::metadata::describe_partition;
-use crate::coordinators::topic_id::uuid_of;
 use crate::kafka::authorized_operations::allowed;
 use crate::kafka::brokers::ids_of;
 use crate::kafka::client::Call;
-use crate::shard::state::Shard;
 
 /// The most partitions of one reply, as in Kafka.
 const MOST: usize = 2_000;

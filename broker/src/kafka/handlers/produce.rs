@@ -6,6 +6,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ringlog_broker_base::limits::MAX_NAMED_RECORDS;
 use ringlog_broker_base::security::throttle::Throttle;
+use ringlog_broker_engine::coordinators::transactions::joining::{
+    JoinTransaction, TransactionOf, join_transaction,
+};
+use ringlog_broker_engine::ops::append::{StoredLater, append};
+use ringlog_broker_engine::ops::error::ErrorKind;
+use ringlog_broker_engine::ops::owners::{led, locate};
+use ringlog_broker_engine::ops::produce::{ProduceError, Writer};
+use ringlog_broker_engine::ops::record_checks::{Unreadable, on_worker};
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::messages::{ProduceRequest, TopicName};
 use ringlog_kafka::reply::text;
 use ringlog_kafka::request::Request;
@@ -20,7 +29,6 @@ use ringlog_reactor::spawn;
 use ringlog_security::access::{Operation, Rate, Resource};
 use ringlog_storage::{AppendError, Partition, PartitionId, TopicAck};
 
-use crate::coordinators::transactions::joining::{JoinTransaction, TransactionOf, join_transaction};
 use crate::kafka::client::{Call, Client};
 use crate::kafka::errors::{Refusal, code_of, refusal};
 use crate::kafka::owners::on_owners;
@@ -28,12 +36,6 @@ use crate::kafka::produced::{Appended, Begun, RefusedBatch};
 use crate::kafka::quota::{Admitted, hold_produce};
 use crate::kafka::receiver::Ending;
 use crate::kafka::reply_queue::{InPlace, Waiting};
-use crate::ops::append::{StoredLater, append};
-use crate::ops::error::ErrorKind;
-use crate::ops::owners::{led, locate};
-use crate::ops::produce::{ProduceError, Writer};
-use crate::ops::record_checks::{Unreadable, on_worker};
-use crate::shard::state::Shard;
 
 /// Appends the batches, except for the first `in_place`, which are in the log already.
 pub async fn begin(

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ringlog_broker_engine::ops::access_changes::{check_change, newest};
 use ringlog_kafka::messages::describe_client_quotas_request::ComponentData;
 use ringlog_kafka::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
 use ringlog_kafka::messages::{
@@ -14,7 +15,6 @@ use ringlog_security::access::{Change, Entity, Key, Name, Operation, Resource};
 
 use crate::kafka::client::Call;
 use crate::kafka::errors::{Refusal, invalid, number_and_message, refusal, refused};
-use crate::ops::access_changes::{check_change, newest};
 
 const USER: &str = "user";
 const CLIENT: &str = "client-id";

@@ -4,6 +4,9 @@ use std::rc::Rc;
 
 use ringlog_broker_base::metadata::topic_config::is_only_compacted;
 use ringlog_broker_base::peers::PeerError;
+use ringlog_broker_engine::ops::error::HasKind;
+use ringlog_broker_engine::ops::owners::{led, locate};
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::delete_records_response::{
     DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
@@ -16,9 +19,6 @@ use ringlog_storage::{Partition, PartitionId};
 use crate::kafka::client::Call;
 use crate::kafka::errors::code_of;
 use crate::kafka::owners::ask_owners;
-use crate::ops::error::HasKind;
-use crate::ops::owners::{led, locate};
-use crate::shard::state::Shard;
 
 /// Means the end of the log.
 const END: i64 = -1;

@@ -8,6 +8,11 @@ use ringlog_broker_base::metadata::topic::{Growth, NewTopic, Topic};
 use ringlog_broker_base::metadata::topic_config::{REPLICAS, describe_settings, is_own};
 use ringlog_broker_cluster::control::controller::TopicError;
 use ringlog_broker_cluster::control::quorum_error::QuorumError;
+use ringlog_broker_engine::coordinators::topic_id::{topic_of, uuid_of};
+use ringlog_broker_engine::ops::access::check_create;
+use ringlog_broker_engine::ops::error::ErrorKind;
+use ringlog_broker_engine::ops::topics;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::messages::create_partitions_request::CreatePartitionsTopic;
 use ringlog_kafka::messages::create_partitions_response::CreatePartitionsTopicResult;
 use ringlog_kafka::messages::create_topics_request::CreatableTopic;
@@ -25,14 +30,9 @@ use ringlog_replication::cluster::state::PartitionId;
 use ringlog_security::access::{Operation, Resource};
 
 use super::configs::{source, trimmed, value_of};
-use crate::coordinators::topic_id::{topic_of, uuid_of};
 use crate::kafka::brokers::{Brokers, node_of};
 use crate::kafka::client::Call;
 use crate::kafka::errors::{Refusal, invalid, refusal, refused};
-use crate::ops::access::check_create;
-use crate::ops::error::ErrorKind;
-use crate::ops::topics;
-use crate::shard::state::Shard;
 
 /// Creates topics, all at the same time.
 pub async fn create(call: &Call, asked: CreateTopicsRequest) -> CreateTopicsResponse {

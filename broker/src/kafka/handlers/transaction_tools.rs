@@ -4,6 +4,12 @@
 use std::rc::Rc;
 
 use regex::Regex;
+use ringlog_broker_engine::coordinators::registry::Coordinators;
+use ringlog_broker_engine::coordinators::transactions::coordinator::TransactionCoordinator;
+use ringlog_broker_engine::coordinators::transactions::ending::end_in_partition;
+use ringlog_broker_engine::ops::error::ErrorKind;
+use ringlog_broker_engine::ops::owners::{led, locate, log_of};
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
 use ringlog_kafka::messages::describe_transactions_response::{TopicData, TransactionState};
@@ -20,15 +26,9 @@ use ringlog_reactor::{spawn, wall_clock_ms};
 use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::{ActiveProducer, PartitionId};
 
-use crate::coordinators::registry::Coordinators;
-use crate::coordinators::transactions::coordinator::TransactionCoordinator;
-use crate::coordinators::transactions::ending::end_in_partition;
 use crate::kafka::client::Call;
 use crate::kafka::errors::{code_of, number, refused};
 use crate::kafka::owners::ask_owners;
-use crate::ops::error::ErrorKind;
-use crate::ops::owners::{led, locate, log_of};
-use crate::shard::state::Shard;
 
 type Listed = Result<Vec<(String, Transaction)>, Code>;
 

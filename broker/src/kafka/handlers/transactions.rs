@@ -1,6 +1,9 @@
 //! InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn and EndTxn: what a producer asks the coordinator of
 //! its transactional id.
 
+use ringlog_broker_engine::coordinators::registry::create_logs;
+use ringlog_broker_engine::coordinators::transactions::coordinator::{Place, Producer};
+use ringlog_broker_engine::ops::access::may_write_any;
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnTopicResult,
@@ -11,11 +14,8 @@ use ringlog_protocol::producer_ids::random_producer_id;
 use ringlog_reactor::random_u64;
 use ringlog_security::access::{Operation, Resource};
 
-use crate::coordinators::registry::create_logs;
-use crate::coordinators::transactions::coordinator::{Place, Producer};
 use crate::kafka::client::Call;
 use crate::kafka::errors::code_of;
-use crate::ops::access::may_write_any;
 
 /// From this version on, an ended transaction gives its producer a new epoch (KIP-890).
 const RENEWS: i16 = 5;

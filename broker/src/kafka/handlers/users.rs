@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ringlog_broker_engine::ops::access_changes::{check_change, newest};
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
 use ringlog_kafka::messages::describe_user_scram_credentials_response::{
@@ -17,7 +18,6 @@ use ringlog_security::sasl::credential::{Credential, Hash};
 
 use crate::kafka::client::Call;
 use crate::kafka::errors::{Refusal, number_and_message, refused};
-use crate::ops::access_changes::{check_change, newest};
 
 /// Kafka's number of a mechanism.
 fn number_of(hash: Hash) -> i8 {

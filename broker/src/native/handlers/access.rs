@@ -3,6 +3,9 @@
 use std::net::Ipv4Addr;
 
 use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_engine::ops::access::explain;
+use ringlog_broker_engine::ops::access_changes::{NotChanged, change, check_change, newest};
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{AccessReply, AccessRequest};
 use ringlog_reactor::wall_clock_ms;
@@ -10,9 +13,6 @@ use ringlog_security::access::{Access, Change, Key, Operation, Principal, Resour
 use ringlog_security::sasl::credential::Credential;
 
 use crate::native::request::{Handled, Outcome, Request};
-use crate::ops::access::explain;
-use crate::ops::access_changes::{NotChanged, change, check_change, newest};
-use crate::shard::state::Shard;
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use ringlog_broker_cluster::control::operations::OperationError;
 use ringlog_broker_cluster::control::quorum::Quorum;
+use ringlog_broker_engine::ops::topics::{FindError, list};
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{
     ChangeCluster, ChangeClusterReply, ClusterNode, DescribeCluster, DescribeClusterReply, PartitionReplicas,
@@ -14,8 +16,6 @@ use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::Health;
 
 use crate::native::request::{Outcome, Request};
-use crate::ops::topics::{FindError, list};
-use crate::shard::state::Shard;
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use ringlog_broker_engine::ops::fetch::{Fetch, Fetched, fetch, try_fetch};
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages;
 use ringlog_security::access::Operation;
 
 use crate::native::request::{Handled, Outcome, Request};
 use crate::native::session::Session;
-use crate::ops::fetch::{Fetch, Fetched, fetch, try_fetch};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

@@ -7,6 +7,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
+use ringlog_broker_engine::coordinators::groups::described::DescribedMember;
+use ringlog_broker_engine::coordinators::groups::member::{CommitAs, Heard, Heartbeat};
+use ringlog_broker_engine::coordinators::offsets::{self, ByTopic};
+use ringlog_broker_engine::coordinators::registry::{Coordinator, Coordinators, ask, create_logs};
+use ringlog_broker_engine::coordinators::transactions::coordinator::Place;
+use ringlog_broker_engine::coordinators::transactions::joining::TransactionOf;
+use ringlog_broker_engine::ops::access::{allows, may_list_group};
+use ringlog_broker_engine::ops::error::ErrorKind;
+use ringlog_broker_engine::shard::acks::AckSink;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::group_log::Committed;
 use ringlog_protocol::internal_topics::GROUPS_TOPIC;
 use ringlog_protocol::messages::{
@@ -16,18 +27,7 @@ use ringlog_protocol::{Kind, MEMBERS_VERSION};
 use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::PartitionId;
 
-use crate::coordinators::groups::coordinator::GroupCoordinator;
-use crate::coordinators::groups::described::DescribedMember;
-use crate::coordinators::groups::member::{CommitAs, Heard, Heartbeat};
-use crate::coordinators::offsets::{self, ByTopic};
-use crate::coordinators::registry::{Coordinator, Coordinators, ask, create_logs};
-use crate::coordinators::transactions::coordinator::Place;
-use crate::coordinators::transactions::joining::TransactionOf;
 use crate::native::request::{Handled, Outcome, Refused, Request};
-use crate::ops::access::{allows, may_list_group};
-use crate::ops::error::ErrorKind;
-use crate::shard::acks::AckSink;
-use crate::shard::state::Shard;
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

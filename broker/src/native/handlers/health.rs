@@ -1,13 +1,13 @@
 //! DescribeHealth: what is wrong with which node. It runs on the controller's shard.
 
 use ringlog_broker_base::health::Cause;
+use ringlog_broker_engine::ops::access::allows;
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{DescribeHealthReply, NodeSymptom};
 use ringlog_replication::notice::{Severity, Symptom};
 use ringlog_security::access::{Operation, Resource};
 
 use crate::native::request::{Outcome, Request};
-use crate::ops::access::allows;
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

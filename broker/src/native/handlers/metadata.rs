@@ -6,6 +6,10 @@ use ringlog_broker_base::limits::{MAX_WAITING_NAMES_BYTES, SHORT_REPLY_BYTES};
 use ringlog_broker_base::metadata::this_node::ThisNode;
 use ringlog_broker_base::metadata::topic::{Topic, owner};
 use ringlog_broker_base::metadata::topic_config::REPLICAS;
+use ringlog_broker_engine::ops::access::allows;
+use ringlog_broker_engine::ops::owners::named;
+use ringlog_broker_engine::ops::topics::{Listing, list};
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 use ringlog_protocol::messages::{
     MetadataReply, MetadataRequest, NodeMetadata, PartitionMetadata, TopicMetadata,
@@ -16,10 +20,6 @@ use ringlog_security::access::{Operation, Resource};
 
 use crate::native::request::{Handled, Outcome, Request};
 use crate::native::session::Session;
-use crate::ops::access::allows;
-use crate::ops::owners::named;
-use crate::ops::topics::{Listing, list};
-use crate::shard::state::Shard;
 
 /// No node has this number: the partition has no leader now.
 const NO_LEADER: u32 = 0;

@@ -1,11 +1,11 @@
 //! ListOffsets: the offset that a position means now.
 
+use ringlog_broker_engine::ops::offsets::{Resolved, resolve};
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{ListOffsets, ListOffsetsReply, Position};
 use ringlog_security::access::Operation;
 
 use crate::native::request::{Outcome, Request};
-use crate::ops::offsets::{Resolved, resolve};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

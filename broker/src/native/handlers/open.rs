@@ -1,14 +1,14 @@
 //! Open and Close: open partitions have a handle, which later requests use.
 
 use ringlog_broker_base::limits::MAX_HANDLES;
+use ringlog_broker_engine::ops::access::Rights;
+use ringlog_broker_engine::ops::topics::find;
 use ringlog_protocol::messages::{FirstOpened, Open, Opened};
 use ringlog_protocol::{Ack, ErrorCode, Frame, Kind};
 use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::TopicAck;
 
 use crate::native::request::{Handled, Outcome, Request};
-use crate::ops::access::Rights;
-use crate::ops::topics::find;
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

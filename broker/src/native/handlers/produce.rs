@@ -1,6 +1,7 @@
 //! Produce: appends one record batch to a partition.
 
 use ringlog_broker_cluster::replica::leading::NotAdmitted;
+use ringlog_broker_engine::ops::produce::{Produce, ProduceError, Produced, Writer, produce};
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_protocol::frame::AT_BASE_OFFSET;
 use ringlog_protocol::messages;
@@ -8,7 +9,6 @@ use ringlog_protocol::{Ack, ErrorCode, Kind};
 use ringlog_security::access::Operation;
 
 use crate::native::request::{Handled, Outcome, Request};
-use crate::ops::produce::{Produce, ProduceError, Produced, Writer, produce};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

@@ -1,13 +1,13 @@
 //! DescribeReplicas: the replicas of a topic on this node.
 
+use ringlog_broker_engine::ops::access::check;
+use ringlog_broker_engine::ops::error::ErrorKind;
+use ringlog_broker_engine::ops::replicas::on_node;
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{DescribeReplicas, DescribeReplicasReply};
 use ringlog_security::access::{Operation, Resource};
 
 use crate::native::request::{Outcome, Request};
-use crate::ops::access::check;
-use crate::ops::error::ErrorKind;
-use crate::ops::replicas::on_node;
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

@@ -5,6 +5,9 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_engine::ops::append::{acknowledged, append_marker};
+use ringlog_broker_engine::ops::produce::{ProduceError, check_topic};
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::Kind;
 use ringlog_protocol::batch::Marker;
 use ringlog_protocol::messages::{Resume, Resumed};
@@ -13,9 +16,6 @@ use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::Partition;
 
 use crate::native::request::{Outcome, Request};
-use crate::ops::append::{acknowledged, append_marker};
-use crate::ops::produce::{ProduceError, check_topic};
-use crate::shard::state::Shard;
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

@@ -3,6 +3,10 @@
 use std::rc::Rc;
 
 use ringlog_broker_base::limits::{DELIVERY_BYTES, MAX_SUBSCRIPTIONS};
+use ringlog_broker_engine::ops::access::Denied;
+use ringlog_broker_engine::ops::offsets::Resolved;
+use ringlog_broker_engine::ops::read::ReadFailure;
+use ringlog_broker_engine::ops::subscribe::Cursor;
 use ringlog_protocol::frame::COMMITTED;
 use ringlog_protocol::messages::{Credit, Delivery, Subscribe, Subscribed, Unsubscribe};
 use ringlog_protocol::{ErrorCode, Kind};
@@ -12,10 +16,6 @@ use ringlog_security::access::{Operation, Rate};
 
 use crate::native::request::{Handled, Outcome, Request};
 use crate::native::session::{self, Session};
-use crate::ops::access::Denied;
-use crate::ops::offsets::Resolved;
-use crate::ops::read::ReadFailure;
-use crate::ops::subscribe::Cursor;
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

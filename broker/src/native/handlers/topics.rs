@@ -3,6 +3,9 @@
 use std::rc::Rc;
 
 use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic};
+use ringlog_broker_engine::ops::access::check_create;
+use ringlog_broker_engine::ops::topics;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{AlterTopic, CreateTopic, CreateTopicReply, DeleteTopic};
 use ringlog_protocol::{ErrorCode, Kind};
 use ringlog_security::access::{Operation, Resource};
@@ -10,9 +13,6 @@ use ringlog_security::access::{Operation, Resource};
 use crate::native::handlers::metadata::topic_metadata;
 use crate::native::request::{Outcome, Request};
 use crate::native::session::Session;
-use crate::ops::access::check_create;
-use crate::ops::topics;
-use crate::shard::state::Shard;
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

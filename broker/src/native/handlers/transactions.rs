@@ -3,18 +3,20 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlog_broker_engine::coordinators::registry::{ask, create_logs};
+use ringlog_broker_engine::coordinators::transactions::coordinator::TransactionCoordinator;
+use ringlog_broker_engine::coordinators::transactions::joining::{
+    JoinTransaction, TransactionOf, join_transaction,
+};
+use ringlog_broker_engine::ops::error::ErrorKind;
+use ringlog_broker_engine::ops::produce::check_topic;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::Kind;
 use ringlog_protocol::internal_topics::TRANSACTIONS_TOPIC;
 use ringlog_protocol::messages::{Join, TransactionAction, TransactionReply, TransactionRequest};
 use ringlog_security::access::{Operation, Resource};
 
-use crate::coordinators::registry::{ask, create_logs};
-use crate::coordinators::transactions::coordinator::TransactionCoordinator;
-use crate::coordinators::transactions::joining::{JoinTransaction, TransactionOf, join_transaction};
 use crate::native::request::{Outcome, Request};
-use crate::ops::error::ErrorKind;
-use crate::ops::produce::check_topic;
-use crate::shard::state::Shard;
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

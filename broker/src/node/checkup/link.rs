@@ -7,13 +7,13 @@ use std::rc::Rc;
 use ringlog_broker_base::health::Cause;
 use ringlog_broker_base::limits::PROBE_EVERY;
 use ringlog_broker_cluster::control::quorum::Quorum;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Task, sleep, spawn};
 use ringlog_replication::notice::{Severity, Symptom};
 use ringlog_replication::quorum::voter::NodeId;
 
 use super::probation::Probation;
-use crate::shard::state::Shard;
 
 /// The followers that were not reached.
 #[derive(Default)]

@@ -14,6 +14,7 @@ use std::rc::Rc;
 use ringlog_broker_base::health::Cause;
 use ringlog_broker_base::limits::{METADATA_LATE_AFTER, checkup_every};
 use ringlog_broker_cluster::control::quorum::Quorum;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::{Instant, now, sleep};
 use ringlog_replication::notice::{Severity, Symptom};
 use ringlog_replication::quorum::voter::Offset;
@@ -21,7 +22,6 @@ use ringlog_replication::quorum::voter::Offset;
 use self::cores::Cores;
 use self::link::Link;
 use self::probation::Probation;
-use crate::shard::state::Shard;
 
 /// Examines the node until it stops. All cores must be active.
 pub(super) async fn run(home: Rc<Shard>) {
