@@ -9,7 +9,6 @@ pub mod admin;
 pub mod check;
 pub mod doctor;
 mod kafka;
-mod native;
 pub mod node;
 pub mod offline;
 

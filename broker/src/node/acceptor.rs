@@ -12,11 +12,11 @@ use ringlog_broker_base::meters;
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::peers::{PeerMessage, Peers};
 use ringlog_broker_base::security::state::Security;
+use ringlog_broker_native::{handshake, login};
 use ringlog_protocol::ErrorCode;
 use ringlog_reactor::net::Listener;
 use ringlog_reactor::{Task, sleep, spawn, yield_now};
 
-use crate::native::{handshake, login};
 use crate::node::descriptors::Share;
 
 /// Pause after a failed accept.

@@ -26,13 +26,13 @@ use ringlog_broker_engine::coordinators::transactions::node_requests;
 use ringlog_broker_engine::ops::audit;
 use ringlog_broker_engine::shard::clients::Clients;
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_native::connection::Connection;
+use ringlog_broker_native::forwarded::ForwardedClients;
+use ringlog_broker_native::handshake;
 use ringlog_reactor::{Task, mailbox, spawn};
 use ringlog_storage::{Recovered, StoreConfig, recover_in};
 
 use super::{listeners, replication};
-use crate::native::connection::Connection;
-use crate::native::forwarded::ForwardedClients;
-use crate::native::handshake;
 
 /// A shard and its clients.
 struct Core {

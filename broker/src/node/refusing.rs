@@ -9,12 +9,12 @@ use std::task::Poll;
 use ringlog_broker_base::limits::MAX_HANDSHAKES;
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::state::Security;
+use ringlog_broker_native::handshake;
 use ringlog_protocol::ErrorCode;
 use ringlog_reactor::net::Listener;
 
 use super::acceptor::{Handshakes, accept_each};
 use super::listeners::Listeners;
-use crate::native::handshake;
 
 const STARTING: &str = "this node starts, or waits for its cluster; ask another one, or try again";
 

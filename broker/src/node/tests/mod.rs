@@ -25,6 +25,7 @@ mod timestamps;
 mod topics;
 mod transactions;
 mod unreadable;
+mod wire_client;
 
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -47,7 +48,7 @@ use ringlog_reactor::net::TcpStream;
 use ringlog_reactor::sim::{DiskFaults, SimDisk, Simulation};
 use ringlog_reactor::{mailbox, now, sleep, spawn, timeout};
 
-use crate::native::wire_client::{Received, WireClient};
+use crate::node::tests::wire_client::{Received, WireClient};
 use crate::node::{NodeError, serve};
 
 pub(super) fn config() -> BrokerConfig {

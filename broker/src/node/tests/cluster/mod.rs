@@ -55,8 +55,8 @@ use ringlog_replication::quorum::voter::Voter;
 use super::{Prepare, Test, batch_of, config, delete_topic, new_topic, slow_down, value_of};
 #[cfg(feature = "mutants")]
 use super::{assert_found, fails};
-use crate::native::wire_client::WireClient;
 use crate::node::serve;
+use crate::node::tests::wire_client::WireClient;
 
 /// The first nodes of the cluster.
 const NODES: u32 = 3;

@@ -29,7 +29,7 @@ use ringlog_security::testing::Authority;
 
 use super::kafka::{ADDRESS, KafkaClient};
 use super::{Prepare, SimNode, Test, config, create_topic};
-use crate::native::wire_client::WireClient;
+use crate::node::tests::wire_client::WireClient;
 
 type Right = (Operation, Resource<'static>);
 

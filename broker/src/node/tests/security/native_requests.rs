@@ -8,7 +8,7 @@ use ringlog_security::access::{Entity, Key, Name, Rate, Rule};
 use ringlog_security::sasl::credential::Hash;
 
 use super::{CLUSTER, GROUP, ORDERS, OTHER, Right, TRANSACTION, run, subsets};
-use crate::native::wire_client::WireClient;
+use crate::node::tests::wire_client::WireClient;
 use crate::node::tests::{batch_of, fetch_from, new_topic, produce_frame};
 
 /// These log in, or concern only what the connection has already.

@@ -12,7 +12,7 @@ use ringlog_reactor::spawn;
 use ringlog_security::access::{Operation, Rate, Resource};
 use ringlog_storage::Partition;
 
-use crate::native::session::Session;
+use crate::session::Session;
 
 /// See the head of this file.
 pub struct Request<'a> {

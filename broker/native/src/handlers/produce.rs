@@ -8,7 +8,7 @@ use ringlog_protocol::messages;
 use ringlog_protocol::{Ack, ErrorCode, Kind};
 use ringlog_security::access::Operation;
 
-use crate::native::request::{Handled, Outcome, Request};
+use crate::request::{Handled, Outcome, Request};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

@@ -31,10 +31,10 @@ use ringlog_reactor::net::RecvBuf;
 use ringlog_reactor::{Elapsed, Instant, now, timeout};
 use ringlog_security::access::Rate;
 
-use crate::native::forwarding::Forwarding;
-use crate::native::request::{Handled, Request};
-use crate::native::session::Session;
-use crate::native::table::{handle, route};
+use crate::forwarding::Forwarding;
+use crate::request::{Handled, Request};
+use crate::session::Session;
+use crate::table::{handle, route};
 
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]

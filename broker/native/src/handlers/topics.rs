@@ -10,9 +10,9 @@ use ringlog_protocol::messages::{AlterTopic, CreateTopic, CreateTopicReply, Dele
 use ringlog_protocol::{ErrorCode, Kind};
 use ringlog_security::access::{Operation, Resource};
 
-use crate::native::handlers::metadata::topic_metadata;
-use crate::native::request::{Outcome, Request};
-use crate::native::session::Session;
+use crate::handlers::metadata::topic_metadata;
+use crate::request::{Outcome, Request};
+use crate::session::Session;
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

@@ -27,7 +27,7 @@ use ringlog_protocol::{Kind, MEMBERS_VERSION};
 use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::PartitionId;
 
-use crate::native::request::{Handled, Outcome, Refused, Request};
+use crate::request::{Handled, Outcome, Refused, Request};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

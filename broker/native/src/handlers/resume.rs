@@ -15,7 +15,7 @@ use ringlog_protocol::producer_ids::named_producer_id;
 use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::Partition;
 
-use crate::native::request::{Outcome, Request};
+use crate::request::{Outcome, Request};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

@@ -7,7 +7,7 @@ use ringlog_protocol::messages::{DescribeHealthReply, NodeSymptom};
 use ringlog_replication::notice::{Severity, Symptom};
 use ringlog_security::access::{Operation, Resource};
 
-use crate::native::request::{Outcome, Request};
+use crate::request::{Outcome, Request};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

@@ -29,9 +29,9 @@ use ringlog_reactor::{Notify, Task};
 use ringlog_security::access::Rate;
 use ringlog_storage::{Partition, PartitionId};
 
-use crate::native::errors::code_of;
-use crate::native::renewal::Renewal;
-use crate::native::timing::Timing;
+use crate::errors::code_of;
+use crate::renewal::Renewal;
+use crate::timing::Timing;
 
 const SLOT_BITS: u32 = 24;
 

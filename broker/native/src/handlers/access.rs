@@ -12,7 +12,7 @@ use ringlog_reactor::wall_clock_ms;
 use ringlog_security::access::{Access, Change, Key, Operation, Principal, Resource};
 use ringlog_security::sasl::credential::Credential;
 
-use crate::native::request::{Handled, Outcome, Request};
+use crate::request::{Handled, Outcome, Request};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

@@ -20,9 +20,9 @@ use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::ErrorCode;
 use ringlog_reactor::timeout;
 
-use crate::native::forwarding::Forwarding;
-use crate::native::receiver::{Ending, Parts, Receiver};
-use crate::native::session::Session;
+use crate::forwarding::Forwarding;
+use crate::receiver::{Ending, Parts, Receiver};
+use crate::session::Session;
 
 /// A client whose socket is on this core.
 pub struct Connection {

@@ -6,7 +6,7 @@ use ringlog_protocol::messages::{Upgrade, UpgradeAction};
 use ringlog_replication::levels;
 use ringlog_security::access::{Operation, Resource};
 
-use crate::native::request::{Outcome, Request};
+use crate::request::{Outcome, Request};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

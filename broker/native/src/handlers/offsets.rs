@@ -5,7 +5,7 @@ use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{ListOffsets, ListOffsetsReply, Position};
 use ringlog_security::access::Operation;
 
-use crate::native::request::{Outcome, Request};
+use crate::request::{Outcome, Request};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

@@ -8,7 +8,7 @@ use ringlog_protocol::{Ack, ErrorCode, Frame, Kind};
 use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::TopicAck;
 
-use crate::native::request::{Handled, Outcome, Request};
+use crate::request::{Handled, Outcome, Request};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

@@ -16,7 +16,7 @@ use ringlog_protocol::internal_topics::TRANSACTIONS_TOPIC;
 use ringlog_protocol::messages::{Join, TransactionAction, TransactionReply, TransactionRequest};
 use ringlog_security::access::{Operation, Resource};
 
-use crate::native::request::{Outcome, Request};
+use crate::request::{Outcome, Request};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

@@ -6,13 +6,13 @@ use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::{ErrorCode, Frame, Kind};
 use ringlog_security::access::Rate;
 
-use crate::native::handlers::{
+use crate::handlers::{
     access, cluster, fetch, groups, health, metadata, offsets, open, produce, replicas, resume, subscribe,
     topics, transactions, upgrade,
 };
-use crate::native::request::{Handled, Outcome, Request};
-use crate::native::session::shard_of;
-use crate::native::{handshake, login};
+use crate::request::{Handled, Outcome, Request};
+use crate::session::shard_of;
+use crate::{handshake, login};
 
 /// The core that must handle a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -197,7 +197,7 @@ mod tests {
     #[test]
     fn the_file_of_a_row_is_there() {
         for row in Kind::ALL.iter().filter_map(|kind| row(*kind)) {
-            let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().join(row.file);
+            let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(row.file);
             assert!(path.is_file(), "{}", path.display());
         }
     }

@@ -7,8 +7,8 @@ use ringlog_protocol::Kind;
 use ringlog_protocol::messages;
 use ringlog_security::access::Operation;
 
-use crate::native::request::{Handled, Outcome, Request};
-use crate::native::session::Session;
+use crate::request::{Handled, Outcome, Request};
+use crate::session::Session;
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

@@ -19,7 +19,7 @@ use ringlog_protocol::{
 use ringlog_reactor::timeout;
 use ringlog_security::tls::begins_with_tls;
 
-use crate::native::request::{Outcome, Request};
+use crate::request::{Outcome, Request};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

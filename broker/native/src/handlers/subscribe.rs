@@ -14,8 +14,8 @@ use ringlog_reactor::marks::mutant;
 use ringlog_reactor::spawn;
 use ringlog_security::access::{Operation, Rate};
 
-use crate::native::request::{Handled, Outcome, Request};
-use crate::native::session::{self, Session};
+use crate::request::{Handled, Outcome, Request};
+use crate::session::{self, Session};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

@@ -19,9 +19,9 @@ use ringlog_protocol::split_frame;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Notify, Task, spawn};
 
-use crate::native::request::{Handled, Request};
-use crate::native::session::Session;
-use crate::native::table::handle;
+use crate::request::{Handled, Request};
+use crate::session::Session;
+use crate::table::handle;
 
 /// A client whose socket is on another core.
 struct ForwardedClient {

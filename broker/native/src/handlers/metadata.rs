@@ -18,8 +18,8 @@ use ringlog_protocol::{ErrorCode, Kind};
 use ringlog_replication::cluster::state::{NATIVE, PartitionId};
 use ringlog_security::access::{Operation, Resource};
 
-use crate::native::request::{Handled, Outcome, Request};
-use crate::native::session::Session;
+use crate::request::{Handled, Outcome, Request};
+use crate::session::Session;
 
 /// No node has this number: the partition has no leader now.
 const NO_LEADER: u32 = 0;
