@@ -8,7 +8,6 @@
 pub mod admin;
 pub mod check;
 pub mod doctor;
-mod kafka;
 pub mod node;
 pub mod offline;
 

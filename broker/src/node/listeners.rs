@@ -16,14 +16,14 @@ use ringlog_broker_base::peers::call::Offers;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_engine::shard::clients::Clients;
+use ringlog_broker_kafka as kafka;
+use ringlog_broker_kafka::connection::Connection as KafkaConnection;
 use ringlog_reactor::net::Listener;
 use ringlog_reactor::{Task, spawn, timeout};
 
 use super::acceptor::{Acceptor, accept_each};
 use super::errors::StartError;
 use super::listen::listen;
-use crate::kafka;
-use crate::kafka::connection::Connection as KafkaConnection;
 
 type LoggingIn<'a> = Pin<Box<dyn Future<Output = Option<Caller>> + 'a>>;
 

@@ -1,11 +1,10 @@
 //! The errors that clients get. They decide what clients do next, so they stay as they are.
 
 use ringlog_broker_engine::ops::error::ErrorKind;
+use ringlog_broker_kafka::errors::code_of as kafka_code_of;
 use ringlog_broker_native::errors::code_of as native_code_of;
 use ringlog_kafka::Code;
 use ringlog_protocol::ErrorCode;
-
-use crate::kafka::errors::code_of as kafka_code_of;
 
 /// Each kind of error, for our own clients and for those of Kafka.
 const CODES: &[(ErrorKind, ErrorCode, Code)] = &[

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ringlog_broker_base::config::{BrokerConfig, KafkaConfig};
+use ringlog_broker_kafka::table::served;
 use ringlog_kafka::client::{Replies, request};
 use ringlog_kafka::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use ringlog_kafka::messages::create_topics_response::CreatableTopicResult;
@@ -39,7 +40,6 @@ use ringlog_reactor::{now, sleep, spawn, timeout};
 #[cfg(feature = "mutants")]
 use super::assert_found;
 use super::{Boxed, Prepare, SimNode, batch_of, config, ends_of};
-use crate::kafka::table::served;
 
 pub(super) const ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9092);
 const PARTITIONS: i32 = 3;

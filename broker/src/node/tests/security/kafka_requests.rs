@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 use std::pin::Pin;
 
+use ringlog_broker_kafka::table::served;
 use ringlog_kafka::StrBytes;
 use ringlog_kafka::messages::*;
 use ringlog_kafka::protocol::Request;
@@ -10,7 +11,6 @@ use ringlog_security::access::Operation::*;
 use ringlog_security::access::Resource;
 
 use super::{CLUSTER, GROUP, ORDERS, OTHER, Right, TRANSACTION, kafka, run, subsets};
-use crate::kafka::table::served;
 use crate::node::tests::batch_of;
 use crate::node::tests::kafka::{KafkaClient, fetch, metadata_of, produce};
 

@@ -13,9 +13,9 @@ use ringlog_replication::cluster::state::PartitionId;
 use ringlog_security::access::Resource;
 
 use super::metadata::describe_partition;
-use crate::kafka::authorized_operations::allowed;
-use crate::kafka::brokers::ids_of;
-use crate::kafka::client::Call;
+use crate::authorized_operations::allowed;
+use crate::brokers::ids_of;
+use crate::client::Call;
 
 /// The most partitions of one reply, as in Kafka.
 const MOST: usize = 2_000;

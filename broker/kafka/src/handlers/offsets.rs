@@ -14,9 +14,9 @@ use ringlog_kafka::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use ringlog_security::access::Operation;
 use ringlog_storage::PartitionId;
 
-use crate::kafka::client::Call;
-use crate::kafka::errors::{code_of, for_readers};
-use crate::kafka::owners::{ask_owners, check_epoch};
+use crate::client::Call;
+use crate::errors::{code_of, for_readers};
+use crate::owners::{ask_owners, check_epoch};
 
 /// A position in a partition.
 #[derive(Clone, Copy, Debug)]

@@ -26,14 +26,14 @@ use ringlog_reactor::{Instant, mailbox, now, timeout, turn_began};
 use ringlog_security::access::{Operation, Rate, Resource};
 use ringlog_storage::{PartitionId, ReadBatches, ReadError};
 
-use crate::kafka::client::{Call, Client, Core};
-use crate::kafka::errors::{code_of, for_readers};
-use crate::kafka::fetch::gathered::{Found, Gathered};
-use crate::kafka::fetch::session::Wanted;
-use crate::kafka::fetch::waits::{Watch, readable_end};
-use crate::kafka::owners::{ask_owners, check_epoch};
-use crate::kafka::reply::Reply;
-use crate::kafka::reply_queue::Waiting;
+use crate::client::{Call, Client, Core};
+use crate::errors::{code_of, for_readers};
+use crate::fetch::gathered::{Found, Gathered};
+use crate::fetch::session::Wanted;
+use crate::fetch::waits::{Watch, readable_end};
+use crate::owners::{ask_owners, check_epoch};
+use crate::reply::Reply;
+use crate::reply_queue::Waiting;
 
 /// A fetch that has begun. The client's session has its partitions.
 #[derive(Clone, Copy)]

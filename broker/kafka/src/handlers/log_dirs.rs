@@ -9,8 +9,8 @@ use ringlog_kafka::reply::text;
 use ringlog_reactor::fs;
 use ringlog_security::access::{Operation, Resource};
 
-use crate::kafka::client::Call;
-use crate::kafka::errors::number;
+use crate::client::Call;
+use crate::errors::number;
 
 /// Describes the data folder. A node has one.
 pub async fn answer(call: &Call, asked: DescribeLogDirsRequest) -> DescribeLogDirsResponse {

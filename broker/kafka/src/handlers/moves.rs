@@ -21,9 +21,9 @@ use ringlog_replication::cluster::command::{Command, Refusal as Refused};
 use ringlog_replication::cluster::state::TopicId;
 use ringlog_security::access::{Operation, Resource};
 
-use crate::kafka::brokers::node_of;
-use crate::kafka::client::Call;
-use crate::kafka::errors::{Refusal, number, number_and_message, refusal, refused};
+use crate::brokers::node_of;
+use crate::client::Call;
+use crate::errors::{Refusal, number, number_and_message, refusal, refused};
 
 /// The kind of an election that may lose records.
 const UNCLEAN: i8 = 1;

@@ -29,13 +29,13 @@ use ringlog_reactor::spawn;
 use ringlog_security::access::{Operation, Rate, Resource};
 use ringlog_storage::{AppendError, Partition, PartitionId, TopicAck};
 
-use crate::kafka::client::{Call, Client};
-use crate::kafka::errors::{Refusal, code_of, refusal};
-use crate::kafka::owners::on_owners;
-use crate::kafka::produced::{Appended, Begun, RefusedBatch};
-use crate::kafka::quota::{Admitted, hold_produce};
-use crate::kafka::receiver::Ending;
-use crate::kafka::reply_queue::{InPlace, Waiting};
+use crate::client::{Call, Client};
+use crate::errors::{Refusal, code_of, refusal};
+use crate::owners::on_owners;
+use crate::produced::{Appended, Begun, RefusedBatch};
+use crate::quota::{Admitted, hold_produce};
+use crate::receiver::Ending;
+use crate::reply_queue::{InPlace, Waiting};
 
 /// Appends the batches, except for the first `in_place`, which are in the log already.
 pub async fn begin(

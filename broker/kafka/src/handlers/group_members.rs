@@ -18,9 +18,9 @@ use ringlog_reactor::now;
 use ringlog_replication::cluster::state::PartitionId;
 use ringlog_security::access::{Operation, Resource};
 
-use crate::kafka::brokers::{Broker, Brokers};
-use crate::kafka::client::Call;
-use crate::kafka::errors::{code_of, number, refused};
+use crate::brokers::{Broker, Brokers};
+use crate::client::Call;
+use crate::errors::{code_of, number, refused};
 
 /// The topics with the logs of coordinators, by Kafka's number for their kind.
 const LOGS: [&str; 2] = [GROUPS_TOPIC, TRANSACTIONS_TOPIC];

@@ -1,3 +1,5 @@
+//! Internal to Ringlog: the API of this crate changes without notice.
+//!
 //! Kafka's protocol, for clients that do not speak Ringlog's own one. Both use the same topics.
 //!
 //! The core that has a client's socket splits its requests by the cores that own the partitions. A client
@@ -9,22 +11,34 @@
 //! one that needs more, it decodes the request, and gives each owning core its partitions. All use the same
 //! operation as Ringlog's own clients. Then the next request of the client begins, before the batches are
 //! on stable storage.
+#![forbid(unsafe_code)]
 
 mod authorized_operations;
+#[doc(hidden)]
 pub mod brokers;
+#[doc(hidden)]
 pub mod client;
+#[doc(hidden)]
 pub mod connection;
+#[doc(hidden)]
 pub mod errors;
 mod fetch;
+#[doc(hidden)]
 pub mod handlers;
 mod in_place;
+#[doc(hidden)]
 pub mod login;
 mod long_produce;
+#[doc(hidden)]
 pub mod owners;
 mod produced;
 mod quota;
+#[doc(hidden)]
 pub mod receiver;
+#[doc(hidden)]
 pub mod reply;
+#[doc(hidden)]
 pub mod reply_queue;
+#[doc(hidden)]
 pub mod table;
 mod unserved;

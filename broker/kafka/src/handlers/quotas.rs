@@ -13,8 +13,8 @@ use ringlog_kafka::messages::{
 use ringlog_kafka::reply::text;
 use ringlog_security::access::{Change, Entity, Key, Name, Operation, Resource};
 
-use crate::kafka::client::Call;
-use crate::kafka::errors::{Refusal, invalid, number_and_message, refusal, refused};
+use crate::client::Call;
+use crate::errors::{Refusal, invalid, number_and_message, refusal, refused};
 
 const USER: &str = "user";
 const CLIENT: &str = "client-id";

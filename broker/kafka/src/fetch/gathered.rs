@@ -10,7 +10,7 @@ use ringlog_storage::{Partition, PartitionId, ReadBatches};
 
 use super::session::{FetchSession, Wanted};
 use super::waits::readable_end;
-use crate::kafka::errors::number;
+use crate::errors::number;
 
 /// Memory for so many partitions, and as many batches, stays after a fetch.
 const KEPT: usize = 4096;

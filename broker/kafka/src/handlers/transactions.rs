@@ -14,8 +14,8 @@ use ringlog_protocol::producer_ids::random_producer_id;
 use ringlog_reactor::random_u64;
 use ringlog_security::access::{Operation, Resource};
 
-use crate::kafka::client::Call;
-use crate::kafka::errors::code_of;
+use crate::client::Call;
+use crate::errors::code_of;
 
 /// From this version on, an ended transaction gives its producer a new epoch (KIP-890).
 const RENEWS: i16 = 5;

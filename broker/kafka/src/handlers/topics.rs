@@ -30,9 +30,9 @@ use ringlog_replication::cluster::state::PartitionId;
 use ringlog_security::access::{Operation, Resource};
 
 use super::configs::{source, trimmed, value_of};
-use crate::kafka::brokers::{Brokers, node_of};
-use crate::kafka::client::Call;
-use crate::kafka::errors::{Refusal, invalid, refusal, refused};
+use crate::brokers::{Brokers, node_of};
+use crate::client::Call;
+use crate::errors::{Refusal, invalid, refusal, refused};
 
 /// Creates topics, all at the same time.
 pub async fn create(call: &Call, asked: CreateTopicsRequest) -> CreateTopicsResponse {

@@ -8,9 +8,9 @@ use ringlog_kafka::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochR
 use ringlog_security::access::{Operation, Resource};
 
 use super::offsets::{Sought, seek_here};
-use crate::kafka::client::Call;
-use crate::kafka::errors::code_of;
-use crate::kafka::owners::ask_owners;
+use crate::client::Call;
+use crate::errors::code_of;
+use crate::owners::ask_owners;
 
 /// Finds the ends.
 pub async fn answer(call: &Call, asked: OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {

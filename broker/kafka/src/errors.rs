@@ -112,7 +112,7 @@ impl IntoCode for ErrorKind {
 /// Puts an error and its message into a reply or one of its items. Their types share no trait.
 macro_rules! refused {
     ($reply:expr, $error:expr) => {{
-        let $crate::kafka::errors::Refusal { code, message } = $error.into();
+        let $crate::errors::Refusal { code, message } = $error.into();
         $reply.with_error_code(code.code()).with_error_message(Some(message.into()))
     }};
 }

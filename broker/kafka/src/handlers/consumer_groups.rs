@@ -23,9 +23,9 @@ use ringlog_kafka::{Code, StrBytes};
 use ringlog_reactor::random_u64;
 use ringlog_security::access::Operation;
 
-use crate::kafka::authorized_operations::allowed_on_group;
-use crate::kafka::client::Call;
-use crate::kafka::errors::refused;
+use crate::authorized_operations::allowed_on_group;
+use crate::client::Call;
+use crate::errors::refused;
 
 /// Notes that a member runs, and gives it its partitions.
 pub async fn heartbeat(call: &Call, asked: ConsumerGroupHeartbeatRequest) -> ConsumerGroupHeartbeatResponse {

@@ -6,7 +6,7 @@ use ringlog_kafka::messages::api_versions_response::{ApiVersion, FinalizedFeatur
 use ringlog_kafka::request::RequestError;
 use ringlog_kafka::{Code, StrBytes, reply};
 
-use crate::kafka::unserved::Served;
+use crate::unserved::Served;
 
 /// Kafka's names for protocols that clients use only if the broker names them: consumer groups whose
 /// partitions the broker assigns (KIP-848), and transactions in which each one has a new epoch (KIP-890).

@@ -21,9 +21,9 @@ use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, StrBytes};
 use ringlog_security::access::{Operation, Resource};
 
-use crate::kafka::authorized_operations::allowed_on_group;
-use crate::kafka::client::Call;
-use crate::kafka::errors::{number, refused};
+use crate::authorized_operations::allowed_on_group;
+use crate::client::Call;
+use crate::errors::{number, refused};
 
 fn describe_group(group: Described) -> DescribedGroup {
     let members = group.members.into_iter().map(|member| {

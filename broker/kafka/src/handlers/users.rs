@@ -16,8 +16,8 @@ use ringlog_kafka::reply::text;
 use ringlog_security::access::{Change, Key, Operation, Resource};
 use ringlog_security::sasl::credential::{Credential, Hash};
 
-use crate::kafka::client::Call;
-use crate::kafka::errors::{Refusal, number_and_message, refused};
+use crate::client::Call;
+use crate::errors::{Refusal, number_and_message, refused};
 
 /// Kafka's number of a mechanism.
 fn number_of(hash: Hash) -> i8 {

@@ -14,10 +14,10 @@ use ringlog_kafka::reply::text;
 use ringlog_replication::cluster::state::PartitionId;
 use ringlog_security::access::{Operation, Resource};
 
-use crate::kafka::authorized_operations::allowed;
-use crate::kafka::brokers::{Broker, Brokers, ids_of, own_id};
-use crate::kafka::client::Call;
-use crate::kafka::errors::refused;
+use crate::authorized_operations::allowed;
+use crate::brokers::{Broker, Brokers, ids_of, own_id};
+use crate::client::Call;
+use crate::errors::refused;
 
 /// Kinds of endpoints.
 const BROKERS: i8 = 1;

@@ -30,11 +30,9 @@ use ringlog_kafka::messages::{
 use ringlog_kafka::{Code, StrBytes};
 use ringlog_security::access::{Operation, Resource};
 
-use crate::kafka::brokers::own_id;
-use crate::kafka::client::{Call, Core};
-use crate::kafka::errors::{
-    Refusal, code_of, for_missing_topic, invalid, number_and_message, refusal, refused,
-};
+use crate::brokers::own_id;
+use crate::client::{Call, Core};
+use crate::errors::{Refusal, code_of, for_missing_topic, invalid, number_and_message, refusal, refused};
 
 /// Kinds of resources.
 const TOPIC: i8 = 2;

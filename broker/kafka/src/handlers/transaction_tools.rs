@@ -26,9 +26,9 @@ use ringlog_reactor::{spawn, wall_clock_ms};
 use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::{ActiveProducer, PartitionId};
 
-use crate::kafka::client::Call;
-use crate::kafka::errors::{code_of, number, refused};
-use crate::kafka::owners::ask_owners;
+use crate::client::Call;
+use crate::errors::{code_of, number, refused};
+use crate::owners::ask_owners;
 
 type Listed = Result<Vec<(String, Transaction)>, Code>;
 

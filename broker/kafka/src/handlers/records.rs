@@ -16,9 +16,9 @@ use ringlog_protocol::internal_topics::is_internal;
 use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::{Partition, PartitionId};
 
-use crate::kafka::client::Call;
-use crate::kafka::errors::code_of;
-use crate::kafka::owners::ask_owners;
+use crate::client::Call;
+use crate::errors::code_of;
+use crate::owners::ask_owners;
 
 /// Means the end of the log.
 const END: i64 = -1;

@@ -21,10 +21,10 @@ use ringlog_protocol::internal_topics::is_internal;
 use ringlog_replication::cluster::state::PartitionId;
 use ringlog_security::access::Resource;
 
-use crate::kafka::authorized_operations::allowed;
-use crate::kafka::brokers::{Broker, Brokers, id_of, ids_of, own_id};
-use crate::kafka::client::Call;
-use crate::kafka::errors::for_missing_topic;
+use crate::authorized_operations::allowed;
+use crate::brokers::{Broker, Brokers, id_of, ids_of, own_id};
+use crate::client::Call;
+use crate::errors::for_missing_topic;
 
 /// Replies from this shard's copy of the topic table. Topics that do not exist are created first, if the
 /// broker is set so.

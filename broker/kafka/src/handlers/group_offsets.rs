@@ -25,8 +25,8 @@ use ringlog_kafka::messages::{
 };
 use ringlog_security::access::{Operation, Resource};
 
-use crate::kafka::client::Call;
-use crate::kafka::errors::{code_of, for_clients, number};
+use crate::client::Call;
+use crate::errors::{code_of, for_clients, number};
 
 /// From this version on, the coordinator adds the offsets of the group to the transaction (KIP-890).
 const ADDS_OFFSETS: i16 = 5;

@@ -16,8 +16,8 @@ use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, StrBytes};
 use ringlog_security::access::{Key, Operation, Pattern, Permission, Resource, ResourceKind, Rule};
 
-use crate::kafka::client::Call;
-use crate::kafka::errors::{Refusal, invalid, refusal, refused};
+use crate::client::Call;
+use crate::errors::{Refusal, invalid, refusal, refused};
 
 /// In a filter: any value.
 const ANY: i8 = 1;
