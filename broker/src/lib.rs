@@ -5,7 +5,6 @@
 //! this path.
 #![forbid(unsafe_code)]
 
-pub mod admin;
 pub mod check;
 pub mod doctor;
 pub mod node;
@@ -13,6 +12,7 @@ pub mod offline;
 
 // For the command line.
 pub use node::descriptors;
+pub use ringlog_broker_admin as admin;
 #[doc(hidden)]
 pub use ringlog_broker_base::metadata::topic_config::{check_new as check_kept_settings, has_no_effect};
 pub use ringlog_broker_base::{config, limits};

@@ -1,4 +1,4 @@
-//! Internal to Ringlog: the API of this crate changes without notice.
+//! `ringlog_broker` exports `config` and `limits`. The rest is internal, and changes without notice.
 //!
 //! What all parts of the broker need: limits and settings, the metadata files, authentication, sockets, and
 //! the mailboxes between the cores. It knows no replicas and no requests.

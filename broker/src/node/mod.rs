@@ -37,11 +37,10 @@ pub use errors::{NodeError, StartError, StopError};
 pub(crate) use folder::{LOCK_NAME, find_folders};
 pub use summary::StartSummary;
 
+use ringlog_broker_admin::Stage;
 use ringlog_broker_base::config::{BrokerConfig, StorageSizes};
 use ringlog_broker_base::limits::SIGNAL_CHECKED_EVERY;
 use start::{core_config, run};
-
-use crate::admin::Stage;
 
 /// A running node.
 pub struct Node {

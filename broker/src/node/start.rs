@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Poll;
 
+use ringlog_broker_admin::{Phase, Stage};
 use ringlog_broker_base::config::{BrokerConfig, ClusterConfig, KAFKA};
 use ringlog_broker_base::limits::{MAILBOX_MESSAGES, MAX_SHARDS};
 use ringlog_broker_base::metadata::load::Metadata;
@@ -35,7 +36,6 @@ use super::membership::{Member, find_cluster};
 use super::refusing::Ports;
 use super::summary::StartSummary;
 use super::{checkup, core_loop, lost_directory};
-use crate::admin::{Phase, Stage};
 
 /// Runs a node. The current core becomes shard 0 and launches the other cores. Works on a real machine and in
 /// the simulation. `is_shared`: other machines may have mounted the data folder.

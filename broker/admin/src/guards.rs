@@ -115,7 +115,7 @@ mod tests {
     use ringlog_broker_base::config::{BrokerConfig, SecurityConfig};
 
     use super::*;
-    use crate::admin::Stage;
+    use crate::Stage;
 
     #[test]
     fn only_addresses_and_known_names_are_hosts() {

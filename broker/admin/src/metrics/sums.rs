@@ -10,10 +10,10 @@ use ringlog_broker_cluster::replica::report::FollowerLag;
 use ringlog_reactor::Latencies;
 use ringlog_security::access::Rate;
 
-use crate::admin::core_report::{ClusterReport, CoreReport, PartitionReport};
-use crate::admin::exposition::Series;
-use crate::admin::lag::{GroupLag, TopicLag};
-use crate::admin::observer::Snapshot;
+use crate::core_report::{ClusterReport, CoreReport, PartitionReport};
+use crate::exposition::Series;
+use crate::lag::{GroupLag, TopicLag};
+use crate::observer::Snapshot;
 
 /// A topic, over all cores.
 #[derive(Default)]

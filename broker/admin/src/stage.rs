@@ -79,7 +79,8 @@ impl Stage {
         }
     }
 
-    pub(crate) fn enter(&self, phase: Phase) {
+    #[doc(hidden)]
+    pub fn enter(&self, phase: Phase) {
         let mut state = self.state();
         if state.phase == Phase::Recovering {
             state.recovery = Some(state.since.elapsed());
@@ -88,13 +89,15 @@ impl Stage {
     }
 
     /// The cores have started, and begin their recovery.
-    pub(crate) fn recover(&self, cores: &Peers) {
+    #[doc(hidden)]
+    pub fn recover(&self, cores: &Peers) {
         self.state().cores = Some(cores.clone());
         self.enter(Phase::Recovering);
     }
 
     /// The cores, once they have started.
-    pub(crate) fn cores(&self) -> Option<Peers> {
+    #[doc(hidden)]
+    pub fn cores(&self) -> Option<Peers> {
         self.state().cores.clone()
     }
 
@@ -104,7 +107,8 @@ impl Stage {
         state.recovery.and_then(|_| state.cores.clone())
     }
 
-    pub(crate) fn set_security(&self, security: &Arc<NodeSecurity>) {
+    #[doc(hidden)]
+    pub fn set_security(&self, security: &Arc<NodeSecurity>) {
         self.state().security = Some(Arc::clone(security));
     }
 

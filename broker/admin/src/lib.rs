@@ -1,3 +1,5 @@
+//! `ringlog_broker::admin` is this crate. Under its own name it is internal, and changes without notice.
+//!
 //! The admin port: health checks, metrics, and the figures of `ringlog top`, over HTTP.
 //!
 //! A thread of its own serves it from before the recovery until the process ends. `server` answers requests,
@@ -11,6 +13,7 @@
 //!
 //! Tested by `the_core_asks_the_kernel_for_news_during_a_long_walk`, `requests_share_a_value` and
 //! `work_that_hangs_is_not_begun_again_and_leaves_the_old_value`.
+#![forbid(unsafe_code)]
 
 mod core_report;
 mod exposition;
