@@ -261,7 +261,7 @@ fn mutant_line(mutant: &Mutant, caught: &[RunOutcome], seeds: &Range<u64>) -> St
             Finder::Replication => "found by replication/tests/mutants.rs",
             Finder::Storage => "found by storage/tests/mutants.rs",
             Finder::Client => "found by the tests in client/src/",
-            Finder::Broker => "found by the tests in broker/src/",
+            Finder::Broker => "found by the tests in broker/",
             Finder::Machine => "found on a real machine, by scripts/machine-mutants",
             Finder::Security => "found by security/tests/",
         };

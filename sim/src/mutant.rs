@@ -34,7 +34,7 @@ pub enum Finder {
     /// Unit tests of the client, in `client/src/`. Whole nodes rarely refuse a batch between two that they
     /// accept, and a history does not show which records an application did not get.
     Client,
-    /// Unit tests of the broker, in `broker/src/`.
+    /// Tests of the broker, in `broker/`.
     Broker,
     /// Tests of rules and logins alone, in `security/tests/`.
     Security,

@@ -500,10 +500,13 @@ mod tests {
     fn the_table_has_exactly_the_switches_of_the_code() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace");
         let mut switches = BTreeSet::new();
-        for folder in
-            ["reactor/src", "replication/src", "storage/src", "broker/src", "client/src", "security/src"]
+        let broker =
+            fs::read_dir(root.join("broker")).expect("a folder").map(|entry| entry.expect("an entry").path());
+        let others =
+            ["reactor", "replication", "storage", "broker", "client", "security"].map(|name| root.join(name));
+        for source in broker.chain(others).map(|package| package.join("src")).filter(|source| source.is_dir())
         {
-            collect(&root.join(folder), &mut switches);
+            collect(&source, &mut switches);
         }
         let table: BTreeSet<String> = all().map(|mutant| mutant.name.to_owned()).collect();
         assert_eq!(table.len(), all().count(), "a name is in the table twice");

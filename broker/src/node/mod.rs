@@ -24,8 +24,6 @@ mod replication;
 mod resumed;
 mod start;
 mod summary;
-#[cfg(test)]
-mod tests;
 
 use std::net::SocketAddr;
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -36,11 +34,14 @@ use ringlog_reactor::{mailbox, probe, signal};
 pub use errors::{NodeError, StartError, StopError};
 pub(crate) use folder::{LOCK_NAME, find_folders};
 pub use summary::StartSummary;
+// For the tests of whole nodes.
+#[doc(hidden)]
+pub use {resumed::begin_generation, start::run};
 
 use ringlog_broker_admin::Stage;
 use ringlog_broker_base::config::{BrokerConfig, StorageSizes};
 use ringlog_broker_base::limits::SIGNAL_CHECKED_EVERY;
-use start::{core_config, run};
+use start::core_config;
 
 /// A running node.
 pub struct Node {

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Poll;
 
+use futures_util::future::LocalBoxFuture;
 use ringlog_broker_admin::{Phase, Stage};
 use ringlog_broker_base::config::{BrokerConfig, ClusterConfig, KAFKA};
 use ringlog_broker_base::limits::{MAILBOX_MESSAGES, MAX_SHARDS};
@@ -39,7 +40,31 @@ use super::{checkup, core_loop, lost_directory};
 
 /// Runs a node. The current core becomes shard 0 and launches the other cores. Works on a real machine and in
 /// the simulation. `is_shared`: other machines may have mounted the data folder.
-pub(super) async fn run(
+pub async fn run(
+    config: BrokerConfig,
+    cpus: Vec<Option<usize>>,
+    is_shared: bool,
+    stage: Stage,
+    ready: impl FnOnce(StartSummary),
+    stop: impl Future<Output = ()>,
+) -> Result<(), NodeError> {
+    run_boxed(config, cpus, is_shared, stage, Box::new(ready), Box::pin(stop)).await
+}
+
+/// The crate that awaits a future compiles it. Behind a box, and without type parameters, a node is compiled
+/// once in this crate, and not again for each caller.
+fn run_boxed<'a>(
+    config: BrokerConfig,
+    cpus: Vec<Option<usize>>,
+    is_shared: bool,
+    stage: Stage,
+    ready: Box<dyn FnOnce(StartSummary) + 'a>,
+    stop: LocalBoxFuture<'a, ()>,
+) -> LocalBoxFuture<'a, Result<(), NodeError>> {
+    Box::pin(lock_and_run(config, cpus, is_shared, stage, ready, stop))
+}
+
+async fn lock_and_run(
     config: BrokerConfig,
     cpus: Vec<Option<usize>>,
     is_shared: bool,

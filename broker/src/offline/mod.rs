@@ -49,7 +49,8 @@ pub fn delete_topic(data_dir: &Path, name: &str) -> Result<(), OfflineError> {
     ringlog_reactor::run(CoreConfig::default(), async move { delete(&data_dir, &name).await })?
 }
 
-pub(crate) async fn delete(data_dir: &Path, name: &str) -> Result<(), OfflineError> {
+#[doc(hidden)]
+pub async fn delete(data_dir: &Path, name: &str) -> Result<(), OfflineError> {
     if !NODE_FILE.exists(data_dir).await? {
         return Err(OfflineError::NoFolder(data_dir.to_path_buf()));
     }

@@ -119,7 +119,8 @@ pub fn recover(data_dir: &Path, accepts_loss: bool) -> Result<Remains, RecoverEr
     ringlog_reactor::run(CoreConfig::default(), async move { look(&data_dir, accepts_loss).await })?
 }
 
-pub(crate) async fn look(data_dir: &Path, accepts_loss: bool) -> Result<Remains, RecoverError> {
+#[doc(hidden)]
+pub async fn look(data_dir: &Path, accepts_loss: bool) -> Result<Remains, RecoverError> {
     if !NODE_FILE.exists(data_dir).await? {
         return Err(RecoverError::NoFolder(data_dir.to_path_buf()));
     }

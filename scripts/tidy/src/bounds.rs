@@ -4,7 +4,7 @@
 use crate::tree::Tree;
 
 /// The folders with a `limits.rs`.
-const FOLDERS: &[&str] = &["broker/src/", "storage/src/"];
+const FOLDERS: &[&str] = &["broker/", "storage/"];
 /// Constants that have the name of a limit and are none. Rows may leave this list, but no new ones may come.
 const ACCEPTED: &[(&str, &str)] = &[
     // The position of a field.
@@ -13,8 +13,11 @@ const ACCEPTED: &[(&str, &str)] = &[
 
 /// Finds limits outside of `limits.rs`. Constants inside of functions and test modules are not checked.
 pub fn check(tree: &Tree) -> Vec<String> {
-    let is_checked =
-        |path: &str| FOLDERS.iter().any(|folder| path.starts_with(folder)) && !path.ends_with("/limits.rs");
+    let is_checked = |path: &str| {
+        FOLDERS.iter().any(|folder| path.starts_with(folder))
+            && path.contains("/src/")
+            && !path.ends_with("/limits.rs")
+    };
     let mut findings = Vec::new();
     for (path, text) in tree.texts(".rs").filter(|(path, _)| is_checked(path)) {
         for (number, line) in (1..).zip(text.lines()) {

@@ -5,7 +5,7 @@ use crate::source::blank_comments_and_strings;
 use crate::tree::Tree;
 
 /// The folders with types that are stored, or sent to other nodes.
-const FOLDERS: &[&str] = &["broker/src/metadata/", "replication/src/", "security/src/", "storage/src/"];
+const FOLDERS: &[&str] = &["broker/base/src/metadata/", "replication/src/", "security/src/", "storage/src/"];
 /// A type that derives one of these can be stored.
 const ENCODERS: &[&str] = &["Archive", "Serialize"];
 /// All types of this folder are stored. It encodes them itself.
@@ -71,7 +71,7 @@ mod tests {
             ["replication/src/cluster/state.rs:4: a stored format has a field for the protocol `mqtt`"]
         );
         let variant = "#[derive(serde::Serialize)]\nenum Port {\n    Any {\n        a: u8,\n    },\n    KafkaPort(u16),\n}\n";
-        assert_eq!(findings("broker/src/metadata/node_file.rs", variant).len(), 1);
+        assert_eq!(findings("broker/base/src/metadata/node_file.rs", variant).len(), 1);
         assert_eq!(
             findings("storage/src/format/cut.rs", "pub struct Cut {\n    is_native: bool,\n}\n").len(),
             1
@@ -82,6 +82,6 @@ mod tests {
     fn comments_and_types_that_are_not_stored_may_name_a_protocol() {
         let code = "use rkyv::Archive;\n#[derive(Archive)]\nstruct Stored {\n    /// As in Kafka.\n    alternative: u8,\n}\n\
                     struct InMemory {\n    kafka: String,\n}\n";
-        assert!(findings("broker/src/metadata/this_node.rs", code).is_empty());
+        assert!(findings("broker/base/src/metadata/this_node.rs", code).is_empty());
     }
 }

@@ -6,6 +6,19 @@ use crate::tree::Tree;
 /// The fuzz engine knows no other crate, so every crate may use it.
 const FUZZ: &str = "ringlog-fuzz";
 
+const BASE: &str = "ringlog-broker-base";
+const CLUSTER: &str = "ringlog-broker-cluster";
+const ENGINE: &str = "ringlog-broker-engine";
+/// What each crate in `broker/` may use besides its own list.
+const BELOW_THE_BROKER: &[&str] = &[
+    "ringlog-reactor",
+    "ringlog-protocol",
+    "ringlog-security",
+    "ringlog-kafka",
+    "ringlog-replication",
+    "ringlog-storage",
+];
+
 /// The folder of the crate, its package, and the packages that it may use.
 const LAYERS: &[(&str, &str, &[&str])] = &[
     ("scripts/fuzzer", FUZZ, &[]),
@@ -22,16 +35,22 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
         &["ringlog-base", "ringlog-reactor", "ringlog-protocol", "ringlog-security"],
     ),
     ("flags", "ringlog-flags", &["ringlog-reactor", "ringlog-security", "ringlog-client"]),
+    ("broker/base", BASE, &[]),
+    ("broker/cluster", CLUSTER, &[BASE]),
+    ("broker/engine", ENGINE, &[BASE, CLUSTER]),
+    ("broker/native", "ringlog-broker-native", &[BASE, CLUSTER, ENGINE]),
+    ("broker/kafka", "ringlog-broker-kafka", &[BASE, CLUSTER, ENGINE]),
+    ("broker/admin", "ringlog-broker-admin", &[BASE, CLUSTER, ENGINE]),
     (
         "broker",
         "ringlog",
         &[
-            "ringlog-reactor",
-            "ringlog-protocol",
-            "ringlog-security",
-            "ringlog-kafka",
-            "ringlog-replication",
-            "ringlog-storage",
+            BASE,
+            CLUSTER,
+            ENGINE,
+            "ringlog-broker-native",
+            "ringlog-broker-kafka",
+            "ringlog-broker-admin",
             "ringlog-client",
             "ringlog-flags",
         ],
@@ -89,7 +108,8 @@ pub fn check(tree: &Tree) -> Vec<String> {
             continue;
         };
         for dependency in workspace_dependencies(text) {
-            if !allowed.contains(&dependency) && dependency != FUZZ {
+            let is_below = folder.starts_with("broker") && BELOW_THE_BROKER.contains(&dependency);
+            if !allowed.contains(&dependency) && !is_below && dependency != FUZZ {
                 findings.push(format!("{path}: {package} must not use {dependency}"));
             }
         }
@@ -156,6 +176,13 @@ mod tests {
         let manifest = "[dependencies]\nringlog-client.workspace = true\n";
         let findings = check(&Tree::of(&[("storage/Cargo.toml", manifest)]));
         assert_eq!(findings, ["storage/Cargo.toml: ringlog-storage must not use ringlog-client"]);
+    }
+
+    #[test]
+    fn a_protocol_may_not_use_another_one() {
+        let manifest =
+            "[dependencies]\nringlog-storage.workspace = true\nringlog-broker-native.workspace = true\n";
+        assert_eq!(check(&Tree::of(&[("broker/kafka/Cargo.toml", manifest)])).len(), 1);
     }
 
     #[test]

@@ -1,13 +1,13 @@
-//! Checks the order of the folders in `broker/src`: a file may use its own folder and those on the floors
-//! before it in this table. Folders of one floor do not use each other: a protocol knows no other one.
+//! Checks the order of the folders in the broker's crates: a file may use its own folder and those on the
+//! floors before it in this table. Folders of one floor do not use each other. `layers.rs` has the order of the
+//! crates.
 
 use crate::imports;
 use crate::tree::Tree;
 
-const ROOT: &str = "broker/src/lib.rs";
-const COMMAND_LINE: &str = "broker/src/main.rs";
 /// The lowest floor first. Files outside of folders have their own name here.
 const FLOORS: &[&[&str]] = &[
+    // broker/base
     &["limits"],
     &["config"],
     &["meters", "health"],
@@ -15,17 +15,24 @@ const FLOORS: &[&[&str]] = &[
     &["security"],
     &["net"],
     &["peers"],
+    // broker/cluster
     &["replica"],
     &["control"],
+    // broker/engine
     &["shard"],
     &["ops"],
     &["coordinators"],
-    &["native", "kafka", "admin"],
+    WHOLE_CRATES,
+    // broker
     &["node"],
     &["check"],
     &["doctor"],
     &["offline"],
+    &["cli"],
+    &["main"],
 ];
+/// Each of these crates counts as one folder.
+const WHOLE_CRATES: &[&str] = &["native", "kafka", "admin"];
 /// Paths of other crates, the folders that may name them, and the reason. Tests may name all of them.
 const OUTSIDE: &[(&[&str], Rooms, &str)] = &[
     (&["tokio", "hyper"], Rooms::Only(&["admin"]), "only `admin/` has a thread without the reactor"),
@@ -65,7 +72,11 @@ impl Rooms {
 /// Finds imports from a higher folder, and from crates that a folder must not know.
 pub fn check(tree: &Tree) -> Vec<String> {
     let mut findings = Vec::new();
-    for (from, targets) in imports::of(tree, ROOT) {
+    let is_root = |path: &&str| {
+        path.starts_with("broker/") && (path.ends_with("src/lib.rs") || path.ends_with("src/main.rs"))
+    };
+    let roots: Vec<&str> = tree.texts(".rs").map(|(path, _)| path).filter(is_root).collect();
+    for (from, targets) in roots.iter().flat_map(|root| imports::of(tree, root)) {
         for (to, item) in targets {
             let (Some(own), Some(other)) = (rank(&from), rank(&to)) else {
                 findings.push(format!("{from}, {to}: a folder without a row in scripts/tidy/src/rooms.rs"));
@@ -78,7 +89,7 @@ pub fn check(tree: &Tree) -> Vec<String> {
             }
         }
     }
-    for (file, path) in [ROOT, COMMAND_LINE].into_iter().flat_map(|root| imports::paths(tree, root)) {
+    for (file, path) in roots.iter().flat_map(|root| imports::paths(tree, root)) {
         let is_in = |outer: &&str| {
             path.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
         };
@@ -90,7 +101,9 @@ pub fn check(tree: &Tree) -> Vec<String> {
 
 /// The folder of a file, or its own name if it is in none.
 fn room(file: &str) -> Option<&str> {
-    file.strip_prefix("broker/src/")?.split(['/', '.']).next()
+    let (package, inside) = file.split_once("/src/")?;
+    let whole = package.strip_prefix("broker/").filter(|name| WHOLE_CRATES.contains(name));
+    whole.or_else(|| inside.split(['/', '.']).next())
 }
 
 /// The floor of a file, and the place of its folder there.
@@ -106,53 +119,32 @@ mod tests {
 
     #[test]
     fn a_room_may_use_those_below_it_and_none_above() {
-        let of = |net: &'static str, native: &'static str| {
+        let of = |security: &'static str, net: &'static str| {
             check(&Tree::of(&[
-                (ROOT, "mod net;\nmod native;\n"),
-                ("broker/src/net/mod.rs", "pub mod outbox;\n"),
-                ("broker/src/net/outbox.rs", net),
-                ("broker/src/native/mod.rs", "pub mod session;\n"),
-                ("broker/src/native/session.rs", native),
+                ("broker/base/src/lib.rs", "mod net;\nmod security;\n"),
+                ("broker/base/src/security.rs", security),
+                ("broker/base/src/net/mod.rs", "pub mod outbox;\n"),
+                ("broker/base/src/net/outbox.rs", net),
             ]))
         };
-        assert!(of("pub struct Outbox;\n", "use crate::net::outbox::Outbox;\n").is_empty());
-        assert_eq!(of("use crate::native::session::Session;\n", "pub struct Session;\n").len(), 1);
+        assert!(of("pub struct Caller;\n", "use crate::security::Caller;\n").is_empty());
+        assert_eq!(of("use crate::net::outbox::Outbox;\n", "pub struct Outbox;\n").len(), 1);
     }
 
     #[test]
-    fn a_protocol_may_not_use_another_one_and_coordinators_know_no_requests() {
+    fn rooms_of_one_floor_do_not_use_each_other() {
         let files = [
-            (ROOT, "mod kafka;\nmod native;\nmod coordinators;\n"),
-            ("broker/src/kafka.rs", "use crate::native::N;\n"),
-            ("broker/src/native.rs", "pub struct N;\n"),
-            ("broker/src/coordinators/mod.rs", "use ringlog_kafka::messages::JoinGroupRequest;\n"),
+            ("broker/base/src/lib.rs", "mod health;\nmod meters;\n"),
+            ("broker/base/src/health.rs", "use crate::meters::Meters;\n"),
+            ("broker/base/src/meters.rs", "pub struct Meters;\n"),
         ];
-        assert_eq!(check(&Tree::of(&files)).len(), 2);
+        assert_eq!(check(&Tree::of(&files)).len(), 1);
     }
 
-    /// The findings for a broker in which only this folder has code.
-    fn findings(room: &str, code: &str) -> Vec<String> {
-        let (file, root) =
-            (format!("broker/src/{room}/mod.rs"), if room == "cli" { COMMAND_LINE } else { ROOT });
-        let mut files = vec![(
-            root,
-            "mod admin;\nmod cli;\nmod coordinators;\nmod kafka;\nmod native;\nmod node;\nmod ops;\n",
-        )];
-        files.extend([
-            ("broker/src/admin/mod.rs", ""),
-            ("broker/src/kafka/mod.rs", ""),
-            ("broker/src/ops/mod.rs", ""),
-        ]);
-        files.push((&file, code));
-        check(&Tree::of(&files))
-    }
-
-    #[test]
-    fn admin_is_on_the_floor_of_the_protocols() {
-        assert!(findings("admin", "use crate::ops::Topics;\n").is_empty());
-        assert!(findings("node", "use crate::admin::Server;\n").is_empty());
-        assert_eq!(findings("admin", "use crate::kafka::Core;\n").len(), 1);
-        assert_eq!(findings("kafka", "use crate::admin::*;\n").len(), 1);
+    /// The number of findings for a crate in which only this module has code.
+    fn findings(package: &str, module: &str, code: &str) -> usize {
+        let (root, file) = (format!("{package}/src/lib.rs"), format!("{package}/src/{module}/mod.rs"));
+        check(&Tree::of(&[(&root, &format!("mod {module};\n")), (&file, code)])).len()
     }
 
     #[test]
@@ -163,9 +155,9 @@ mod tests {
             "pub use hyper as web;\n",
             "fn f() { tokio::spawn(g); }\n",
         ] {
-            assert!(findings("admin", code).is_empty());
-            assert!(findings("node", &format!("#[cfg(test)]\nmod tests {{ {code} }}\n")).is_empty());
-            assert_eq!((findings("node", code).len(), findings("cli", code).len()), (1, 1), "{code}");
+            assert_eq!(findings("broker/admin", "server", code), 0);
+            assert_eq!(findings("broker", "node", &format!("#[cfg(test)]\nmod tests {{ {code} }}\n")), 0);
+            assert_eq!((findings("broker", "node", code), findings("broker", "cli", code)), (1, 1), "{code}");
         }
     }
 
@@ -173,19 +165,26 @@ mod tests {
     fn requests_and_error_codes_stay_in_their_protocol() {
         let of_kafka = "use ringlog_kafka::{Code, Uuid, messages::JoinGroupRequest};\n";
         let native = "use ringlog_protocol::{Ack, ErrorCode, messages::GroupRequest};\n";
-        for (room, found) in
-            [("kafka", (0, 2)), ("native", (2, 0)), ("coordinators", (2, 2)), ("ops", (2, 1))]
-        {
-            assert_eq!((findings(room, of_kafka).len(), findings(room, native).len()), found, "{room}");
+        for (package, module, found) in [
+            ("broker/kafka", "handlers", (0, 2)),
+            ("broker/native", "handlers", (2, 0)),
+            ("broker/engine", "coordinators", (2, 2)),
+            ("broker/engine", "ops", (2, 1)),
+        ] {
+            assert_eq!(
+                (findings(package, module, of_kafka), findings(package, module, native)),
+                found,
+                "{package}"
+            );
         }
     }
 
     #[test]
     fn a_folder_that_is_not_in_the_table_is_found() {
         let files = [
-            (ROOT, "mod attic;\nmod config;\n"),
-            ("broker/src/attic.rs", "use crate::config::C;\n"),
-            ("broker/src/config/mod.rs", ""),
+            ("broker/base/src/lib.rs", "mod attic;\nmod config;\n"),
+            ("broker/base/src/attic.rs", "use crate::config::C;\n"),
+            ("broker/base/src/config/mod.rs", ""),
         ];
         assert_eq!(check(&Tree::of(&files)).len(), 1);
     }

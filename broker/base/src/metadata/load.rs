@@ -49,7 +49,7 @@ pub struct ReadMetadata {
 
 impl Metadata {
     /// The metadata of a new data folder.
-    pub fn new() -> Metadata {
+    fn of_new_folder() -> Metadata {
         let cluster = ClusterFile::new(RandomId::draw());
         Metadata { node: NodeFile::new(cluster.cluster), cluster }
     }
@@ -64,7 +64,7 @@ impl Metadata {
                     return Err(MetadataError::Missing { there, missing: NODE_FILE.name() });
                 }
             }
-            let metadata = Metadata::new();
+            let metadata = Metadata::of_new_folder();
             return Ok(ReadMetadata { metadata, damaged: Vec::new(), lacks_cluster_file: true });
         }
         let node = NODE_FILE.load(data_dir, NodeFile::decode, ReadNode::revision).await?;
@@ -205,7 +205,7 @@ mod tests {
 
     fn sample() -> Metadata {
         let topic = Topic { id: 1, name: "orders".into(), partitions: 3, config: Default::default() };
-        let mut metadata = Metadata::new();
+        let mut metadata = Metadata::of_new_folder();
         metadata.node.hosted.push(HostedTopic::of(&topic));
         metadata.cluster.topics.push(topic);
         (metadata.node.generation, metadata.node.shards) = (7, 2);
@@ -342,7 +342,7 @@ mod tests {
     #[test]
     fn files_that_do_not_belong_together_are_refused() {
         let unknown = |metadata: &mut Metadata| metadata.node.hosted.clear();
-        let of_another = |metadata: &mut Metadata| metadata.cluster = Metadata::new().cluster;
+        let of_another = |metadata: &mut Metadata| metadata.cluster = Metadata::of_new_folder().cluster;
         for unlike in [unknown, of_another] {
             let refused = read_back(unlike, false).unwrap_err();
             assert!(matches!(refused, MetadataError::Unlike(_)), "{refused}");

@@ -96,7 +96,7 @@ fn check(call: &Call, operation: Operation, resource_type: i8, name: &str) -> Re
         GROUP => Resource::group(name),
         _ => Resource::CLUSTER,
     };
-    Ok(call.check(operation, resource).map_err(code_of)?)
+    call.check(operation, resource).map_err(code_of)
 }
 
 fn settings_of(core: &Core, resource: &DescribeConfigsResource) -> Result<Vec<Described>, Code> {

@@ -228,12 +228,12 @@ async fn read_on_owners(client: &Client, fetching: Fetching) -> Outcome {
 fn locate(call: &Call, wanted: &Wanted) -> Result<(u32, PartitionId), Code> {
     let topic = wanted.topic();
     if !topic.name.is_empty() {
-        return Ok(call.locate(Operation::Read, topic.name, wanted.partition).map_err(code_of)?);
+        return call.locate(Operation::Read, topic.name, wanted.partition).map_err(code_of);
     }
     let table = call.shard().topics().borrow();
     let topic = topic_of(topic.id).and_then(|id| table.find(id)).ok_or(Code::UnknownTopicId)?;
     call.check(Operation::Read, Resource::topic(&topic.name)).map_err(code_of)?;
-    Ok(place(call.shard(), topic, wanted.partition).map_err(code_of)?)
+    place(call.shard(), topic, wanted.partition).map_err(code_of)
 }
 
 /// Reads from partitions of this shard, at most `most` bytes unless the first batch is larger.

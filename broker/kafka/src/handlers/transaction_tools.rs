@@ -129,8 +129,7 @@ async fn producers_here(shard: Rc<Shard>, ids: Vec<PartitionId>) -> Vec<Result<V
 pub async fn describe_producers(call: &Call, asked: DescribeProducersRequest) -> DescribeProducersResponse {
     let shard = call.shard();
     let partitions = asked.topics.iter().flat_map(|topic| {
-        let locate =
-            |partition: &i32| Ok(call.locate(Operation::Read, &topic.name, *partition).map_err(code_of)?);
+        let locate = |partition: &i32| call.locate(Operation::Read, &topic.name, *partition).map_err(code_of);
         topic.partition_indexes.iter().map(locate)
     });
     let partitions: Vec<_> = partitions.collect();

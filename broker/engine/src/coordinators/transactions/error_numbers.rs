@@ -5,7 +5,7 @@ use ringlog_broker_cluster::replica::node_requests::{FENCED_COORDINATOR, NOT_LEA
 use crate::ops::error::ErrorKind;
 
 /// The errors that decide what the other node does.
-const NUMBERS: &[(i16, ErrorKind)] = &[
+pub const NUMBERS: &[(i16, ErrorKind)] = &[
     (3, ErrorKind::UnknownTopic),
     (NOT_LEADER, ErrorKind::NotLeader),
     (15, ErrorKind::CoordinatorNotAvailable),
@@ -28,18 +28,4 @@ pub fn number_of(kind: ErrorKind) -> i16 {
 /// The error with this number.
 pub fn error_of(number: i16) -> ErrorKind {
     NUMBERS.iter().find(|(known, _)| *known == number).map_or(ErrorKind::Internal, |(_, kind)| *kind)
-}
-
-#[cfg(test)]
-mod tests {
-    use ringlog_kafka::Code;
-
-    use super::*;
-
-    #[test]
-    fn the_numbers_are_those_of_kafka() {
-        for (number, kind) in NUMBERS {
-            assert_eq!(Code::from(*kind).code(), *number, "{kind:?}");
-        }
-    }
 }

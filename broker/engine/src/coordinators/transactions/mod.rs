@@ -6,6 +6,6 @@
 
 pub mod coordinator;
 pub mod ending;
-mod error_numbers;
+pub mod error_numbers;
 pub mod joining;
 pub mod node_requests;

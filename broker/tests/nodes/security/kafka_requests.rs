@@ -1,0 +1,310 @@
+//! The rights that each request of Kafka's protocol needs, in all its versions.
+
+use std::fmt::Debug;
+use std::pin::Pin;
+
+use ringlog_broker_kafka::table::served;
+use ringlog_kafka::StrBytes;
+use ringlog_kafka::messages::*;
+use ringlog_kafka::protocol::Request;
+use ringlog_security::access::Operation::*;
+use ringlog_security::access::Resource;
+
+use super::{CLUSTER, GROUP, ORDERS, OTHER, Right, TRANSACTION, kafka, run, subsets};
+use crate::batch_of;
+use crate::kafka::{KafkaClient, fetch, metadata_of, produce};
+
+/// The reply as text. `None` if the broker has closed the connection.
+type Answer<'a> = Pin<Box<dyn Future<Output = Option<String>> + 'a>>;
+type Ask = Box<dyn Fn(&mut KafkaClient, i16) -> Answer<'_>>;
+
+struct Row {
+    key: i16,
+    /// Earlier versions cannot express it.
+    since: i16,
+    rights: &'static [Right],
+    /// A list is not refused, but leaves out the resource of its right.
+    is_list: bool,
+    ask: Ask,
+}
+
+impl Row {
+    fn versions(&self) -> impl Iterator<Item = i16> {
+        let (kind, first, last) = served().into_iter().find(|one| one.0 as i16 == self.key).unwrap();
+        (if kind == ApiKey::Produce { 3 } else { first.max(self.since) })..=last
+    }
+
+    fn since(self, since: i16) -> Row {
+        Row { since, ..self }
+    }
+
+    fn list(self) -> Row {
+        Row { is_list: true, ..self }
+    }
+}
+
+/// `fill` gets an empty request and its version.
+fn row<R: Request<Response: Debug> + Default + 'static>(
+    rights: &'static [Right],
+    fill: impl Fn(&mut R, i16) + 'static,
+) -> Row {
+    let ask: Ask = Box::new(move |client, version| {
+        let mut asked = R::default();
+        fill(&mut asked, version);
+        Box::pin(async move { Some(format!("{:?}", client.try_ask(version, &asked).await?)) })
+    });
+    Row { key: R::KEY, since: 0, rights, is_list: false, ask }
+}
+
+/// The only item of a list. It is added at the first call.
+fn one<T: Default>(list: &mut Vec<T>) -> &mut T {
+    list.resize_with(1, T::default);
+    &mut list[0]
+}
+
+fn name<T: From<StrBytes>>(resource: Resource<'static>) -> T {
+    StrBytes::from_static_str(resource.1).into()
+}
+
+/// Puts partition 0 of `orders` into a list of topics.
+macro_rules! orders {
+    ($topics:expr, $name:ident, $partitions:ident) => {{
+        let topic = one(&mut $topics);
+        topic.$name = name(ORDERS);
+        one(&mut topic.$partitions);
+    }};
+}
+
+fn of_records(known: &MetadataResponse) -> Vec<Row> {
+    let id = known.topics[0].topic_id;
+    vec![
+        row(&[(Write, ORDERS)], |it, _| *it = produce(-1, &[(0, batch_of(&["a"]))])),
+        row(&[(Write, ORDERS), (Write, TRANSACTION)], |it, _| {
+            *it = produce(-1, &[(0, batch_of(&["a"]))]).with_transactional_id(Some(name(TRANSACTION)));
+        }),
+        row::<FetchRequest>(&[(Read, ORDERS)], move |it, _| {
+            *it = fetch(0, &[0]);
+            it.topics[0].topic_id = id;
+        }),
+        row::<MetadataRequest>(&[(Describe, ORDERS)], move |it, version| {
+            let topic = one(it.topics.insert(Vec::new()));
+            match version {
+                ..13 => topic.name = Some(name(ORDERS)),
+                _ => (topic.name, topic.topic_id) = (None, id),
+            }
+        }),
+        row::<ListOffsetsRequest>(&[(Describe, ORDERS)], |it, _| orders!(it.topics, name, partitions)),
+        row::<OffsetForLeaderEpochRequest>(&[(Describe, ORDERS)], |it, _| {
+            orders!(it.topics, topic, partitions)
+        }),
+        row::<DeleteRecordsRequest>(&[(Delete, ORDERS)], |it, _| orders!(it.topics, name, partitions)),
+        row::<DescribeProducersRequest>(&[(Read, ORDERS)], |it, _| {
+            orders!(it.topics, name, partition_indexes)
+        }),
+    ]
+}
+
+fn of_topics() -> Vec<Row> {
+    macro_rules! configs {
+        ($request:ty, $operation:ident) => {
+            row::<$request>(&[($operation, OTHER)], |it, _| {
+                one(&mut it.resources).resource_type = 2;
+                one(&mut it.resources).resource_name = name(OTHER);
+            })
+        };
+    }
+    vec![
+        row::<MetadataRequest>(&[(Describe, ORDERS)], |it, version| {
+            it.topics = (version == 0).then(Vec::new)
+        })
+        .list(),
+        row::<DescribeTopicPartitionsRequest>(&[(Describe, ORDERS)], |_, _| {}).list(),
+        row::<DescribeTopicPartitionsRequest>(&[(Describe, ORDERS)], |it, _| {
+            one(&mut it.topics).name = name(ORDERS)
+        }),
+        row::<CreateTopicsRequest>(&[(Create, OTHER)], |it, _| {
+            let topic = one(&mut it.topics);
+            (topic.name, topic.num_partitions, topic.replication_factor) = (name(OTHER), 1, 1);
+        }),
+        row::<CreatePartitionsRequest>(&[(Alter, OTHER)], |it, version| {
+            let topic = one(&mut it.topics);
+            (topic.name, topic.count, topic.assignments) = (name(OTHER), 2 + i32::from(version), None);
+        }),
+        configs!(DescribeConfigsRequest, DescribeConfigs),
+        configs!(AlterConfigsRequest, AlterConfigs),
+        configs!(IncrementalAlterConfigsRequest, AlterConfigs),
+        row::<DeleteTopicsRequest>(&[(Delete, OTHER)], |it, version| match version {
+            ..6 => it.topic_names.push(name(OTHER)),
+            _ => one(&mut it.topics).name = Some(name(OTHER)),
+        }),
+    ]
+}
+
+fn of_groups() -> Vec<Row> {
+    vec![
+        row::<FindCoordinatorRequest>(&[(Describe, GROUP)], |it, version| match version {
+            ..4 => it.key = name(GROUP),
+            _ => it.coordinator_keys.push(name(GROUP)),
+        }),
+        row::<OffsetCommitRequest>(&[(Read, GROUP), (Read, ORDERS)], |it, _| {
+            it.group_id = name(GROUP);
+            orders!(it.topics, name, partitions);
+        }),
+        row::<OffsetFetchRequest>(&[(Describe, GROUP), (Describe, ORDERS)], |it, version| {
+            if version < 8 {
+                it.group_id = name(GROUP);
+                orders!(*it.topics.insert(Vec::new()), name, partition_indexes);
+            } else {
+                one(&mut it.groups).group_id = name(GROUP);
+                orders!(*one(&mut it.groups).topics.insert(Vec::new()), name, partition_indexes);
+            }
+        }),
+        row::<ListGroupsRequest>(&[(Describe, GROUP)], |_, _| {}).list(),
+        row::<JoinGroupRequest>(&[(Read, GROUP)], |it, _| it.group_id = name(GROUP)),
+        row::<SyncGroupRequest>(&[(Read, GROUP)], |it, _| it.group_id = name(GROUP)),
+        row::<HeartbeatRequest>(&[(Read, GROUP)], |it, _| it.group_id = name(GROUP)),
+        row::<LeaveGroupRequest>(&[(Read, GROUP)], |it, _| it.group_id = name(GROUP)),
+        row::<DescribeGroupsRequest>(&[(Describe, GROUP)], |it, _| it.groups.push(name(GROUP))),
+        row::<OffsetDeleteRequest>(&[(Delete, GROUP), (Read, ORDERS)], |it, _| {
+            it.group_id = name(GROUP);
+            orders!(it.topics, name, partitions);
+        }),
+        row::<DeleteGroupsRequest>(&[(Delete, GROUP)], |it, _| it.groups_names.push(name(GROUP))),
+        row::<ConsumerGroupHeartbeatRequest>(&[(Read, GROUP), (Describe, ORDERS)], |it, _| {
+            (it.group_id, it.member_id, it.rebalance_timeout_ms) = (name(GROUP), "member".into(), 1000);
+            (it.subscribed_topic_names, it.topic_partitions) = (Some(vec![name(ORDERS)]), Some(Vec::new()));
+        }),
+        row::<ConsumerGroupDescribeRequest>(&[(Describe, GROUP), (Describe, ORDERS)], |it, _| {
+            it.group_ids.push(name(GROUP))
+        }),
+    ]
+}
+
+fn of_transactions() -> Vec<Row> {
+    const OWN: Right = (Write, TRANSACTION);
+    vec![
+        row::<FindCoordinatorRequest>(&[(Describe, TRANSACTION)], |it, version| {
+            it.key_type = 1;
+            match version {
+                ..4 => it.key = name(TRANSACTION),
+                _ => it.coordinator_keys.push(name(TRANSACTION)),
+            }
+        })
+        .since(1),
+        row::<InitProducerIdRequest>(&[(Write, ORDERS)], |it, _| it.transactional_id = None),
+        row::<InitProducerIdRequest>(&[OWN], |it, _| {
+            (it.transactional_id, it.transaction_timeout_ms) = (Some(name(TRANSACTION)), 10_000);
+        }),
+        row::<AddPartitionsToTxnRequest>(&[OWN, (Write, ORDERS)], |it, _| {
+            it.v3_and_below_transactional_id = name(TRANSACTION);
+            orders!(it.v3_and_below_topics, name, partitions);
+        }),
+        row::<AddOffsetsToTxnRequest>(&[OWN, (Read, GROUP)], |it, _| {
+            (it.transactional_id, it.group_id) = (name(TRANSACTION), name(GROUP));
+        }),
+        row::<TxnOffsetCommitRequest>(&[OWN, (Read, GROUP), (Read, ORDERS)], |it, _| {
+            (it.transactional_id, it.group_id) = (name(TRANSACTION), name(GROUP));
+            orders!(it.topics, name, partitions);
+        }),
+        row::<EndTxnRequest>(&[OWN], |it, _| it.transactional_id = name(TRANSACTION)),
+        row::<WriteTxnMarkersRequest>(&[(Alter, CLUSTER)], |it, _| {
+            orders!(one(&mut it.markers).topics, name, partition_indexes)
+        }),
+        row::<DescribeTransactionsRequest>(&[(Describe, TRANSACTION)], |it, _| {
+            it.transactional_ids.push(name(TRANSACTION))
+        }),
+        row::<ListTransactionsRequest>(&[(Describe, TRANSACTION)], |_, _| {}).list(),
+    ]
+}
+
+fn of_the_cluster() -> Vec<Row> {
+    const DESCRIBE: &[Right] = &[(Describe, CLUSTER)];
+    const ALTER: &[Right] = &[(Alter, CLUSTER)];
+    vec![
+        row::<DescribeClusterRequest>(&[], |_, _| {}),
+        row::<DescribeLogDirsRequest>(DESCRIBE, |it, _| it.topics = None).since(3),
+        row::<DescribeConfigsRequest>(&[(DescribeConfigs, CLUSTER)], |it, _| {
+            one(&mut it.resources).resource_type = 4
+        }),
+        row::<ElectLeadersRequest>(ALTER, |it, _| {
+            orders!(*it.topic_partitions.insert(Vec::new()), topic, partitions)
+        }),
+        row::<AlterPartitionReassignmentsRequest>(ALTER, |it, _| orders!(it.topics, name, partitions)),
+        row::<ListPartitionReassignmentsRequest>(DESCRIBE, |_, _| {}),
+        row::<CreateAclsRequest>(ALTER, |it, _| {
+            let rule = one(&mut it.creations);
+            (rule.resource_type, rule.operation, rule.permission_type) = (2, 3, 3);
+            (rule.resource_name, rule.principal, rule.host) = (name(ORDERS), "User:bob".into(), "*".into());
+        }),
+        row::<DescribeAclsRequest>(DESCRIBE, |it, _| {
+            (it.resource_type_filter, it.operation, it.permission_type) = (1, 1, 1)
+        }),
+        row::<DeleteAclsRequest>(ALTER, |it, _| {
+            let filter = one(&mut it.filters);
+            (filter.resource_type_filter, filter.operation, filter.permission_type) = (2, 1, 1);
+        }),
+        row::<AlterClientQuotasRequest>(&[(AlterConfigs, CLUSTER)], |it, _| {
+            let entry = one(&mut it.entries);
+            let (entity, quota) = (one(&mut entry.entity), one(&mut entry.ops));
+            (entity.entity_type, entity.entity_name) = ("user".into(), Some("bob".into()));
+            (quota.key, quota.value) = ("producer_byte_rate".into(), 1000.0);
+        }),
+        row::<DescribeClientQuotasRequest>(&[(DescribeConfigs, CLUSTER)], |_, _| {}),
+        row::<AlterUserScramCredentialsRequest>(ALTER, |it, _| {
+            let user = one(&mut it.upsertions);
+            (user.name, user.mechanism, user.iterations) = ("bob".into(), 1, 4096);
+            (user.salt, user.salted_password) = (vec![1; 16].into(), vec![2; 32].into());
+        }),
+        row::<DescribeUserScramCredentialsRequest>(DESCRIBE, |_, _| {}),
+    ]
+}
+
+/// Later rows use what earlier ones have created.
+async fn table() -> Vec<Row> {
+    let known = kafka("admin").await.ask(12, &metadata_of([ORDERS.1])).await;
+    let parts = [of_records(&known), of_topics(), of_groups(), of_transactions(), of_the_cluster()];
+    let rows: Vec<Row> = parts.into_iter().flatten().collect();
+    for (kind, ..) in served() {
+        let is_login = matches!(kind, ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate);
+        assert!(is_login || rows.iter().any(|row| row.key == kind as i16), "{kind:?} needs a row");
+    }
+    rows
+}
+
+#[test]
+fn no_request_is_found_that_is_served_before_the_login() {
+    run(&["served-before-login"], async |_| {
+        for row in table().await {
+            for version in row.versions() {
+                let mut client = KafkaClient::connect().await;
+                assert_eq!((row.ask)(&mut client, version).await, None);
+            }
+        }
+    });
+}
+
+#[test]
+fn each_request_needs_exactly_its_rights() {
+    run(&[], async |secured| {
+        let refusal = regex::Regex::new(r" (partition_)?error_code: (29|30|31|53)\b").unwrap();
+        let (mut client, mut wrong) = (kafka("alice").await, Vec::new());
+        for row in table().await {
+            for rights in subsets(row.rights) {
+                secured.allow(&rights).await;
+                for version in row.versions() {
+                    let answer = (row.ask)(&mut client, version).await;
+                    let answer = answer.unwrap_or_else(|| panic!("request {}, version {version}", row.key));
+                    let is_served = if row.is_list {
+                        answer.contains(row.rights[0].1.1)
+                    } else {
+                        !refusal.is_match(&answer)
+                    };
+                    if is_served != (rights == row.rights) {
+                        wrong.push(format!("version {version} with {rights:?}: {answer}"));
+                    }
+                }
+            }
+        }
+        assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    });
+}

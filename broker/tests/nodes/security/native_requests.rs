@@ -1,0 +1,165 @@
+//! The rights that each request of Ringlog's own protocol needs.
+
+use bytes::Bytes;
+use ringlog_protocol::messages::*;
+use ringlog_protocol::{Ack, Body, ErrorCode, Kind, try_encode};
+use ringlog_security::access::Operation::*;
+use ringlog_security::access::{Entity, Key, Name, Rate, Rule};
+use ringlog_security::sasl::credential::Hash;
+
+use super::{CLUSTER, GROUP, ORDERS, OTHER, Right, TRANSACTION, run, subsets};
+use crate::wire_client::WireClient;
+use crate::{batch_of, fetch_from, new_topic, produce_frame};
+
+/// These log in, or concern only what the connection has already.
+const FREE: [Kind; 6] =
+    [Kind::Hello, Kind::Authenticate, Kind::Ping, Kind::Close, Kind::Credit, Kind::Unsubscribe];
+const OWN: Right = (Write, TRANSACTION);
+
+/// The function makes the frame from the number of the request and a handle.
+struct Row(Kind, &'static [Right], Box<dyn Fn(u32, u32) -> Bytes>);
+
+fn row(kind: Kind, rights: &'static [Right], body: impl Body + 'static) -> Row {
+    let frame = move |number, handle| {
+        try_encode(kind, number, if kind > Kind::Open { handle } else { 0 }, 0, &body).unwrap().freeze()
+    };
+    Row(kind, rights, Box::new(frame))
+}
+
+fn of_topics(topic_id: u64) -> Vec<Row> {
+    const DESCRIBE: &[Right] = &[(Describe, ORDERS)];
+    let produce = |number, handle| produce_frame(number, handle, Ack::Disk, &batch_of(&["a"])).into();
+    let alter = |partitions, config| AlterTopic { name: OTHER.1.into(), partitions, config };
+    vec![
+        row(Kind::Metadata, DESCRIBE, MetadataRequest { topics: Some(vec![ORDERS.1.into()]) }),
+        row(Kind::DescribeCluster, DESCRIBE, DescribeCluster { topic: Some(ORDERS.1.into()) }),
+        row(Kind::DescribeReplicas, DESCRIBE, DescribeReplicas { topic_id }),
+        row(Kind::Open, DESCRIBE, Open { topic: ORDERS.1.into(), partition: 0 }),
+        row(Kind::ListOffsets, DESCRIBE, ListOffsets { at: Position::End }),
+        Row(Kind::Produce, &[(Write, ORDERS)], Box::new(produce)),
+        row(Kind::Fetch, &[(Read, ORDERS)], fetch_from(0)),
+        row(Kind::Subscribe, &[(Read, ORDERS)], Subscribe { from: Position::End, credit_bytes: 1 }),
+        row(Kind::CreateTopic, &[(Create, OTHER)], new_topic(OTHER.1, 1)),
+        row(Kind::AlterTopic, &[(Alter, OTHER)], alter(2, vec![])),
+        row(Kind::AlterTopic, &[(AlterConfigs, OTHER)], alter(0, vec![("retention.ms".into(), None)])),
+        row(Kind::AlterTopic, &[(AlterConfigs, OTHER)], alter(0, vec![])),
+        row(Kind::DeleteTopic, &[(Delete, OTHER)], DeleteTopic { name: OTHER.1.into() }),
+    ]
+}
+
+fn of_coordinators() -> Vec<Row> {
+    let id = || TRANSACTION.1.to_owned();
+    let group = |rights, action| row(Kind::Group, rights, GroupRequest { group: GROUP.1.into(), action });
+    let transaction = |action| row(Kind::Transaction, &[OWN], TransactionRequest { id: id(), action });
+    let offsets = || vec![GroupOffset { topic: ORDERS.1.into(), partition: 0, offset: 0 }];
+    let (topics, owned) = (Some(vec![ORDERS.1.into()]), Some(vec![]));
+    vec![
+        group(
+            &[(Read, GROUP), (Read, ORDERS)],
+            GroupAction::Commit { member: String::new(), epoch: -1, offsets: offsets() },
+        ),
+        group(&[(Describe, GROUP)], GroupAction::Describe),
+        group(
+            &[(Describe, GROUP), (Describe, ORDERS)],
+            GroupAction::Offsets { partitions: vec![(ORDERS.1.into(), vec![0])] },
+        ),
+        group(&[(Delete, GROUP)], GroupAction::Delete),
+        group(
+            &[(Read, GROUP), (Describe, ORDERS)],
+            GroupAction::Heartbeat { member: "a".into(), epoch: 0, client: "a".into(), topics, owned },
+        ),
+        transaction(TransactionAction::Begin { timeout_ms: 10_000 }),
+        row(Kind::Join, &[OWN, (Write, ORDERS)], Join { transaction: id(), producer: 0, epoch: 0 }),
+        group(
+            &[OWN, (Read, GROUP), (Read, ORDERS)],
+            GroupAction::CommitInTransaction {
+                member: String::new(),
+                epoch: -1,
+                offsets: offsets(),
+                transaction: id(),
+                producer: 0,
+                producer_epoch: 0,
+            },
+        ),
+        transaction(TransactionAction::End { producer: 0, epoch: 0, is_commit: false }),
+        row(Kind::Resume, &[OWN, (Write, ORDERS)], Resume { name: id() }),
+    ]
+}
+
+fn of_the_cluster() -> Vec<Row> {
+    const DESCRIBE: &[Right] = &[(Describe, CLUSTER)];
+    const ALTER: &[Right] = &[(Alter, CLUSTER)];
+    let change = |one| AccessRequest::Change { changes: vec![one], old_valid_ms: 0 };
+    let rule = Key::Rule(Rule::allow("bob", Read, ORDERS));
+    let quota = Key::Quota(Entity { user: Name::Is("bob".into()), client: Name::Any }, Rate::Produce);
+    vec![
+        row(Kind::Ping, &[], ()),
+        row(Kind::DescribeCluster, &[], DescribeCluster { topic: None }),
+        row(Kind::ChangeCluster, ALTER, ChangeCluster::Balance),
+        row(Kind::DescribeHealth, DESCRIBE, ()),
+        row(Kind::Upgrade, DESCRIBE, Upgrade { action: UpgradeAction::Describe }),
+        row(Kind::Upgrade, ALTER, Upgrade { action: UpgradeAction::Hold }),
+        row(Kind::Access, DESCRIBE, AccessRequest::Users),
+        row(Kind::Access, DESCRIBE, AccessRequest::Rules),
+        row(Kind::Access, DESCRIBE, AccessRequest::Test { rule: rule.remove().0 }),
+        row(Kind::Access, &[(DescribeConfigs, CLUSTER)], AccessRequest::Quotas),
+        row(Kind::Access, ALTER, change(rule.put(&()))),
+        row(Kind::Access, ALTER, change(Key::User("bob".into(), Hash::Sha256).remove())),
+        row(Kind::Access, &[(AlterConfigs, CLUSTER)], change(quota.put(&1000.0))),
+    ]
+}
+
+fn table(topic_id: u64) -> Vec<Row> {
+    let rows: Vec<Row> =
+        [of_topics(topic_id), of_coordinators(), of_the_cluster()].into_iter().flatten().collect();
+    for kind in Kind::ALL.iter().filter(|kind| kind.is_request() && !FREE.contains(kind)) {
+        assert!(rows.iter().any(|row| row.0 == *kind), "{kind:?} needs a row");
+    }
+    rows
+}
+
+#[test]
+fn no_request_is_found_that_is_served_before_the_login() {
+    run(&["served-before-login"], async |secured| {
+        let refused = WireClient::introduce(secured.node.address, Hello::new("test", None)).await;
+        assert_eq!(refused.err(), Some(ErrorCode::AuthenticationRequired));
+        let rest = [
+            row(Kind::Close, &[], ()),
+            row(Kind::Credit, &[], Credit { bytes: 1 }),
+            row(Kind::Unsubscribe, &[], Unsubscribe { subscription: 1 }),
+        ];
+        for Row(kind, _, frame) in table(1).into_iter().chain(rest) {
+            let mut client = secured.announce().await;
+            client.send_raw(frame(1, 1)).await.unwrap();
+            let refused = client.next_frame().await.error();
+            assert_eq!(refused.error_code(), ErrorCode::AuthenticationRequired, "{kind:?}");
+            assert_eq!(client.read_to_end().await, 0);
+        }
+    });
+}
+
+#[test]
+fn no_request_is_found_that_needs_other_rights_on_any_core() {
+    run(&["principal-not-forwarded", "rights-kept", "unruled-resource-open"], async |secured| {
+        for partition in 0..2 {
+            secured.allow(&[(Describe, ORDERS)]).await;
+            let (mut client, mut number) = (secured.native("alice").await, 100);
+            let (header, opened): (_, Opened) =
+                client.ask(Kind::Open, 0, &Open { topic: ORDERS.1.into(), partition }).await;
+            for Row(kind, needed, frame) in table(opened.topic_id) {
+                for rights in subsets(needed) {
+                    secured.allow(&rights).await;
+                    number += 1;
+                    client.send_raw(frame(number, header.handle)).await.unwrap();
+                    let mut reply = client.next_frame().await;
+                    while reply.header.request != number {
+                        reply = client.next_frame().await;
+                    }
+                    let error = (reply.header.kind == Kind::Error).then(|| reply.error().error_code());
+                    let is_refused = error == Some(ErrorCode::NotAuthorized);
+                    assert_eq!(is_refused, rights != needed, "{kind:?} with {rights:?}: {error:?}");
+                }
+            }
+        }
+    });
+}

@@ -1,0 +1,149 @@
+//! Rules for requests that run long, what a refusal shows, and the audit topic.
+
+use std::time::Duration;
+
+use ringlog_kafka::Code;
+use ringlog_kafka::messages::{FindCoordinatorRequest, TopicName};
+use ringlog_protocol::batch::BatchBuilder;
+use ringlog_protocol::internal_topics::AUDIT_TOPIC;
+use ringlog_protocol::limits::MAX_FRAME_BYTES;
+use ringlog_protocol::messages::{Position, Subscribe, Subscribed};
+use ringlog_protocol::{ErrorCode, Kind};
+use ringlog_reactor::{sleep, spawn};
+use ringlog_security::access::Operation::{Read, Write};
+use ringlog_security::access::{Resource, Rule};
+
+use super::{ORDERS, PASSWORD, kafka, run};
+use crate::kafka::in_place::commit;
+use crate::kafka::{KafkaClient, fetch, produce};
+use crate::{batch_of, open, topic_count};
+
+/// The error code, and the batches as text.
+async fn read(user: &str, topic: &'static str) -> (i16, String) {
+    let mut asked = fetch(1, &[0]);
+    asked.topics[0].topic = TopicName(topic.into());
+    let found = kafka(user).await.fetch_one(&asked).await;
+    (found.error_code, String::from_utf8_lossy(&found.records.unwrap_or_default()).into())
+}
+
+fn denied() -> (i16, String) {
+    (Code::TopicAuthorizationFailed.code(), String::new())
+}
+
+#[test]
+fn a_waiting_reader_that_has_lost_its_right_is_found() {
+    run(&["subscription-keeps-rights"], async |secured| {
+        secured.allow(&[(Read, ORDERS)]).await;
+        let mut client = secured.native("alice").await;
+        let handle = open(&mut client, 0).await;
+        let subscribe = Subscribe { from: Position::Begin, credit_bytes: 1 << 20 };
+        client.ask::<_, Subscribed>(Kind::Subscribe, handle, &subscribe).await;
+        let fetching = spawn(read("alice", "orders"));
+        sleep(Duration::from_secs(1)).await;
+        secured.allow(&[]).await;
+        kafka("admin").await.produce_one(0, batch_of(&["secret"])).await;
+        let pushed = client.next_frame().await;
+        assert_eq!(pushed.header.kind, Kind::Error);
+        assert_eq!(pushed.error().error_code(), ErrorCode::NotAuthorized);
+        assert_eq!(fetching.await, denied());
+    });
+}
+
+#[test]
+fn a_very_long_produce_without_the_right_is_found() {
+    run(&["long-produce-unchecked"], async |_| {
+        let batch = batch_of(&[&"x".repeat(500_000)]);
+        let batches = vec![(0, batch); MAX_FRAME_BYTES / 500_000 + 1];
+        let reply = kafka("alice").await.ask(9, &produce(-1, &batches)).await;
+        let parts = reply.responses.iter().flat_map(|topic| &topic.partition_responses);
+        assert_eq!(parts.filter(|part| part.error_code == denied().0).count(), batches.len());
+    });
+}
+
+#[test]
+fn a_produce_in_place_without_the_right_is_found() {
+    run(&["in-place-unchecked"], async |_| {
+        let mut client = kafka("alice").await;
+        // The first request of a connection takes the general way.
+        for partition in [0, 0, 1] {
+            assert_eq!(client.produce_one(partition, batch_of(&["a"])).await.error_code, denied().0);
+        }
+    });
+}
+
+async fn code_of_commit(client: &mut KafkaClient) -> i16 {
+    client.ask(8, &commit(1, false)).await.topics[0].partitions[0].error_code
+}
+
+#[test]
+fn a_fetch_or_a_commit_in_place_without_the_right_is_found() {
+    run(&["in-place-read-unchecked", "in-place-group-unchecked"], async |secured| {
+        let find = FindCoordinatorRequest::default().with_key("readers".into());
+        kafka("admin").await.ask(3, &find).await;
+        // One of two connections is on the core of the partition, and one on that of the group.
+        for mut client in [kafka("alice").await, kafka("alice").await] {
+            secured.allow(&[(Read, Resource::group("readers"))]).await;
+            for _ in 0..2 {
+                assert_eq!(client.fetch_one(&fetch(0, &[0])).await.error_code, denied().0);
+                assert_eq!(code_of_commit(&mut client).await, denied().0);
+            }
+            secured.allow(&[(Read, ORDERS)]).await;
+            assert_eq!(code_of_commit(&mut client).await, Code::GroupAuthorizationFailed.code());
+        }
+    });
+}
+
+#[test]
+fn records_of_a_transaction_need_its_id() {
+    run(&[], async |secured| {
+        secured.allow(&[(Write, ORDERS)]).await;
+        let mut batch = BatchBuilder::new(1_000);
+        batch.set_transactional();
+        batch.push(0, None, Some(b"a"), []).unwrap();
+        let (batch, mut client) = (batch.finish_plain(), kafka("alice").await);
+        // Later requests could be taken in place.
+        for partition in [0, 0, 1] {
+            let batches = [(partition, batch_of(&["a"])), (partition, batch.clone())];
+            let code =
+                client.ask(9, &produce(-1, &batches)).await.responses[0].partition_responses[0].error_code;
+            assert_eq!(code, Code::TransactionalIdAuthorizationFailed.code());
+        }
+    });
+}
+
+#[test]
+fn a_topic_cannot_be_found_without_a_right() {
+    run(&["existence-shown"], async |_| {
+        assert_eq!([read("alice", "orders").await, read("alice", "other").await], [denied(), denied()]);
+    });
+}
+
+#[test]
+fn only_what_has_happened_is_found_in_the_audit_topic() {
+    run(&["audit-before-commit"], async |secured| {
+        secured.allow(&[(Read, Resource::topic("*"))]).await;
+        assert_eq!(read("alice", AUDIT_TOPIC).await, denied());
+        sleep(Duration::from_secs(1)).await;
+        secured.disk.forbid("/data/cluster.tmp", 13, true);
+        secured.admin.admin().add_rules(&[Rule::allow("never-stored", Read, ORDERS)]).await.unwrap_err();
+        sleep(Duration::from_secs(1)).await;
+        let (_, lines) = read("admin", AUDIT_TOPIC).await;
+        for words in
+            [r#""action":"login""#, r#""result":"refused""#, "allow User:alice read", "topic `orders`"]
+        {
+            assert!(lines.contains(words), "{words}: {lines}");
+        }
+        assert!(!lines.contains("never-stored") && !lines.contains(PASSWORD), "{lines}");
+    });
+}
+
+#[test]
+fn the_list_of_topics_has_only_those_with_a_right() {
+    run(&[], async |secured| {
+        let mut client = secured.native("alice").await;
+        for rights in [&[][..], &[(Read, Resource::topic("*"))]] {
+            secured.allow(rights).await;
+            assert_eq!(topic_count(&mut client).await, rights.len());
+        }
+    });
+}
