@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use ringlog_broker_base::config::BrokerConfig;
 use ringlog_broker_base::limits::CORE_ANSWERS_WITHIN;
-use ringlog_broker_base::peers::Peers;
-use ringlog_broker_cluster::control::controller::HOME_SHARD;
+use ringlog_broker_base::peers::{HOME_SHARD, Peers};
 
 use super::core_report::{self, ClusterReport, CoreReport, PartitionReport};
 use super::lag::{self, Lags};

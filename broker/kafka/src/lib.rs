@@ -26,11 +26,10 @@ mod fetch;
 #[doc(hidden)]
 pub mod handlers;
 mod in_place;
+mod leader_epoch;
 #[doc(hidden)]
 pub mod login;
 mod long_produce;
-#[doc(hidden)]
-pub mod owners;
 mod produced;
 mod quota;
 #[doc(hidden)]

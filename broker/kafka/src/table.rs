@@ -5,10 +5,11 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use ringlog_broker_base::net::reassembly_budget::ReassemblyPermit;
-use ringlog_broker_cluster::control::controller::HOME_SHARD;
+use ringlog_broker_base::peers::HOME_SHARD;
 use ringlog_broker_engine::ops::owners::log_of;
 use ringlog_kafka::kinds::ReplyBody;
-use ringlog_kafka::messages::ApiKey::{self, *};
+use ringlog_kafka::messages::ApiKey;
+use ringlog_kafka::messages::ApiKey::*;
 use ringlog_kafka::messages::TxnOffsetCommitRequest;
 use ringlog_kafka::reply;
 use ringlog_kafka::request::{Request, RequestError};

@@ -1,7 +1,7 @@
 //! The table of requests: the core that must handle each kind, and the handler.
 
 use ringlog_broker_base::metadata::topic::owner;
-use ringlog_broker_cluster::control::controller::HOME_SHARD;
+use ringlog_broker_base::peers::HOME_SHARD;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::{ErrorCode, Frame, Kind};
 use ringlog_security::access::Rate;

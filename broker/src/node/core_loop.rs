@@ -14,10 +14,10 @@ use ringlog_broker_base::net::freed_memory::give_back_when_quiet;
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::peers::call::Offers;
 use ringlog_broker_base::peers::{
-    ConnectionId, Introduced, PeerError, PeerMessage, Peers, RecoveryPlan, reply_later,
+    ConnectionId, HOME_SHARD, Introduced, PeerError, PeerMessage, Peers, RecoveryPlan, reply_later,
 };
 use ringlog_broker_base::security::state::Security;
-use ringlog_broker_cluster::control::controller::{Controller, HOME_SHARD};
+use ringlog_broker_cluster::control::controller::Controller;
 use ringlog_broker_cluster::replica::replicas::Replicas;
 use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
 use ringlog_broker_engine::coordinators::registry::Coordinators;

@@ -31,6 +31,9 @@ use crate::net::stream::StreamParts;
 use crate::security::caller::Caller;
 use crate::security::node::NodeSecurity;
 
+/// The shard with the listening ports and the controller.
+pub const HOME_SHARD: u32 = 0;
+
 /// A client after its `Hello`.
 pub struct Introduced {
     /// The request number of its `Hello`; the `Welcome` repeats it.

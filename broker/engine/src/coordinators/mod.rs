@@ -8,6 +8,5 @@
 pub mod groups;
 pub mod offsets;
 pub mod registry;
-mod state_log;
 pub mod topic_id;
 pub mod transactions;

@@ -19,9 +19,9 @@ use ringlog_protocol::batch::Record;
 use ringlog_reactor::{sleep, spawn};
 use ringlog_storage::PartitionId;
 
-use super::state_log::{StateLog, StateRecord};
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::{led, log_of, logs_on};
+use crate::ops::state_log::{StateLog, StateRecord};
 use crate::ops::topics;
 use crate::shard::state::Shard;
 

@@ -4,10 +4,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
+use ringlog_broker_base::peers::HOME_SHARD;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::throttle::Throttle;
 use ringlog_broker_cluster::control::at_once::at_once;
-use ringlog_broker_cluster::control::controller::{HOME_SHARD, TopicError};
+use ringlog_broker_cluster::control::controller::TopicError;
 use ringlog_broker_cluster::control::topic_checks::{added_partitions, check_request};
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_security::access::{Rate, Resource};

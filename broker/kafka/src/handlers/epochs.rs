@@ -1,8 +1,10 @@
 //! OffsetForLeaderEpoch: where the log of an earlier leader ends. A consumer asks after a change of the
 //! leader, to find out whether records that it has read are gone.
 
+use ringlog_broker_engine::ops::on_owners::ask_owners;
 use ringlog_broker_engine::ops::owners::locate;
 use ringlog_broker_engine::ops::seek::{Position, Target};
+use ringlog_kafka::Code;
 use ringlog_kafka::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
 use ringlog_kafka::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 use ringlog_security::access::{Operation, Resource};
@@ -10,7 +12,6 @@ use ringlog_security::access::{Operation, Resource};
 use super::offsets::{Sought, seek_here};
 use crate::client::Call;
 use crate::errors::code_of;
-use crate::owners::ask_owners;
 
 /// Finds the ends.
 pub async fn answer(call: &Call, asked: OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {
@@ -27,7 +28,7 @@ pub async fn answer(call: &Call, asked: OffsetForLeaderEpochRequest) -> OffsetFo
         })
     });
     let partitions: Vec<_> = partitions.collect();
-    let mut found = ask_owners(shard, &partitions, seek_here).await;
+    let mut found = ask_owners(shard, &partitions, seek_here, Code::NotLeaderOrFollower).await;
     let topics = asked.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().zip(&mut found).map(|(partition, found)| {
             let end = EpochEndOffset::default().with_partition(partition.partition);

@@ -14,6 +14,7 @@ use ringlog_broker_base::limits::{FETCH_BYTES, FETCH_MAX_WAIT, SEND_BYTES};
 use ringlog_broker_engine::coordinators::topic_id::topic_of;
 use ringlog_broker_engine::ops;
 use ringlog_broker_engine::ops::access::allows;
+use ringlog_broker_engine::ops::on_owners::ask_owners;
 use ringlog_broker_engine::ops::owners::{led, place, readable};
 use ringlog_broker_engine::ops::read::ReadFailure;
 use ringlog_broker_engine::shard::state::Shard;
@@ -31,7 +32,7 @@ use crate::errors::{code_of, for_readers};
 use crate::fetch::gathered::{Found, Gathered};
 use crate::fetch::session::Wanted;
 use crate::fetch::waits::{Watch, readable_end};
-use crate::owners::{ask_owners, check_epoch};
+use crate::leader_epoch::check_epoch;
 use crate::reply::Reply;
 use crate::reply_queue::Waiting;
 
@@ -209,7 +210,7 @@ async fn read_on_owners(client: &Client, fetching: Fetching) -> Outcome {
     let reads: Vec<Result<(u32, Read), Code>> = client.session.borrow().partitions().map(read_of).collect();
     let rules = shard.security().version();
     let read = move |shard, reads| read(shard, reads, most);
-    let results = ask_owners(shard, &reads, read).await;
+    let results = ask_owners(shard, &reads, read, Code::NotLeaderOrFollower).await;
     let gathered = &mut *client.core.gathered.borrow_mut();
     for ((wanted, read), result) in client.session.borrow().partitions().zip(&reads).zip(results) {
         let is_stale = shard.security().version() != rules;

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlog_broker_base::metadata::topic::{NewTopic, Topic};
-use ringlog_broker_cluster::control::controller::HOME_SHARD;
+use ringlog_broker_base::peers::HOME_SHARD;
 use ringlog_broker_engine::coordinators::topic_id::{topic_of, uuid_of};
 use ringlog_broker_engine::ops::access::check_create;
 use ringlog_broker_engine::ops::topics::create_all;

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_engine::ops::on_owners::ask_owners;
 use ringlog_broker_engine::ops::owners::readable;
 use ringlog_broker_engine::ops::seek::{self, Position, Target};
 use ringlog_broker_engine::shard::state::Shard;
@@ -16,7 +17,7 @@ use ringlog_storage::PartitionId;
 
 use crate::client::Call;
 use crate::errors::{code_of, for_readers};
-use crate::owners::{ask_owners, check_epoch};
+use crate::leader_epoch::check_epoch;
 
 /// A position in a partition.
 #[derive(Clone, Copy, Debug)]
@@ -55,7 +56,7 @@ pub async fn answer(call: &Call, asked: ListOffsetsRequest) -> ListOffsetsRespon
         })
     });
     let partitions: Vec<_> = partitions.collect();
-    let mut found = ask_owners(shard, &partitions, seek_here).await;
+    let mut found = ask_owners(shard, &partitions, seek_here, Code::NotLeaderOrFollower).await;
     let topics = asked.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().zip(&mut found).map(|(partition, found)| {
             let response =

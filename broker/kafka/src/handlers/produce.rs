@@ -11,6 +11,7 @@ use ringlog_broker_engine::coordinators::transactions::joining::{
 };
 use ringlog_broker_engine::ops::append::{StoredLater, append};
 use ringlog_broker_engine::ops::error::ErrorKind;
+use ringlog_broker_engine::ops::on_owners::on_owners;
 use ringlog_broker_engine::ops::owners::{led, locate};
 use ringlog_broker_engine::ops::produce::{ProduceError, Writer};
 use ringlog_broker_engine::ops::record_checks::{Unreadable, on_worker};
@@ -31,7 +32,6 @@ use ringlog_storage::{AppendError, Partition, PartitionId, TopicAck};
 
 use crate::client::{Call, Client};
 use crate::errors::{Refusal, code_of, refusal};
-use crate::owners::on_owners;
 use crate::produced::{Appended, Begun, RefusedBatch};
 use crate::quota::{Admitted, hold_produce};
 use crate::receiver::Ending;

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use ringlog_broker_base::metadata::topic_config::is_only_compacted;
 use ringlog_broker_base::peers::PeerError;
 use ringlog_broker_engine::ops::error::HasKind;
+use ringlog_broker_engine::ops::on_owners::ask_owners;
 use ringlog_broker_engine::ops::owners::{led, locate};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::Code;
@@ -18,7 +19,6 @@ use ringlog_storage::{Partition, PartitionId};
 
 use crate::client::Call;
 use crate::errors::code_of;
-use crate::owners::ask_owners;
 
 /// Means the end of the log.
 const END: i64 = -1;
@@ -37,7 +37,7 @@ pub async fn delete(call: &Call, asked: DeleteRecordsRequest) -> DeleteRecordsRe
         })
     });
     let wanted: Vec<_> = wanted.collect();
-    let mut starts = ask_owners(call.shard(), &wanted, delete_here).await;
+    let mut starts = ask_owners(call.shard(), &wanted, delete_here, Code::NotLeaderOrFollower).await;
     let topics = asked.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().zip(&mut starts).map(|(partition, start)| {
             let (index, topic) = (partition.partition_index, Resource::topic(&topic.name));

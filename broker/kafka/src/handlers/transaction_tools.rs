@@ -8,6 +8,7 @@ use ringlog_broker_engine::coordinators::registry::Coordinators;
 use ringlog_broker_engine::coordinators::transactions::coordinator::TransactionCoordinator;
 use ringlog_broker_engine::coordinators::transactions::ending::end_in_partition;
 use ringlog_broker_engine::ops::error::ErrorKind;
+use ringlog_broker_engine::ops::on_owners::ask_owners;
 use ringlog_broker_engine::ops::owners::{led, locate, log_of};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::Code;
@@ -28,7 +29,6 @@ use ringlog_storage::{ActiveProducer, PartitionId};
 
 use crate::client::Call;
 use crate::errors::{code_of, number, refused};
-use crate::owners::ask_owners;
 
 type Listed = Result<Vec<(String, Transaction)>, Code>;
 
@@ -133,7 +133,7 @@ pub async fn describe_producers(call: &Call, asked: DescribeProducersRequest) ->
         topic.partition_indexes.iter().map(locate)
     });
     let partitions: Vec<_> = partitions.collect();
-    let mut found = ask_owners(shard, &partitions, producers_here).await;
+    let mut found = ask_owners(shard, &partitions, producers_here, Code::NotLeaderOrFollower).await;
     let topics = asked.topics.iter().map(|topic| {
         let partitions = topic.partition_indexes.iter().zip(&mut found).map(|(partition, found)| {
             let response = PartitionResponse::default().with_partition_index(*partition);

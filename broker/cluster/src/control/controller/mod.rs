@@ -39,9 +39,6 @@ use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
 use ringlog_broker_base::metadata::topic_config::change_settings;
 use ringlog_broker_base::peers::{PeerError, PeerMessage, Peers, TopicChange};
 
-/// The shard of the controller.
-pub const HOME_SHARD: u32 = 0;
-
 /// See the head of this file.
 pub struct Controller {
     metadata: RefCell<Metadata>,

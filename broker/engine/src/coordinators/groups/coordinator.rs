@@ -25,10 +25,10 @@ use super::group::{Group, Members};
 use super::member::{CommitAs, Heard, Heartbeat, Join, JoinReply, SyncReply};
 use super::pending_commits::{Arrival, Arriving, PendingCommits};
 use crate::coordinators::registry::{Coordinator, Coordinators};
-use crate::coordinators::state_log::{BATCH_BYTES, StateLog, StateRecord};
 use crate::coordinators::topic_id::topic_of;
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::is_deleted;
+use crate::ops::state_log::{BATCH_BYTES, StateLog, StateRecord};
 
 /// How often groups look for offsets that are too old.
 const EXPIRE_EVERY: Duration = Duration::from_secs(600);

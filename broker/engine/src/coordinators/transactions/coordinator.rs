@@ -26,11 +26,11 @@ use ringlog_storage::{PartitionId, TopicAck};
 use super::ending::end_in_partition;
 use super::error_numbers::error_of;
 use crate::coordinators::registry::Coordinator;
-use crate::coordinators::state_log::{StateLog, StateRecord};
 use crate::ops::append::{Acked, StoredLater, acknowledged};
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::{elsewhere, locate};
 use crate::ops::produce::end_transaction;
+use crate::ops::state_log::{StateLog, StateRecord};
 use crate::shard::state::Shard;
 
 /// How long a request waits for an earlier one about the same id. Clients send it again after that.

@@ -4,42 +4,7 @@ use std::collections::BTreeMap;
 use std::convert::identity;
 use std::rc::Rc;
 
-use ringlog_broker_engine::shard::state::Shard;
-use ringlog_kafka::Code;
-use ringlog_storage::Partition;
-
-/// Checks the epoch of the leader that a client knows. Negative: it knows none.
-///
-/// # Errors
-/// If it is not the current one.
-pub fn check_epoch(partition: &Partition, known: i32) -> Result<(), Code> {
-    match known.cmp(&partition.leader_epoch()) {
-        _ if known < 0 => Ok(()),
-        std::cmp::Ordering::Less => Err(Code::FencedLeaderEpoch),
-        std::cmp::Ordering::Equal => Ok(()),
-        std::cmp::Ordering::Greater => Err(Code::UnknownLeaderEpoch),
-    }
-}
-
-/// An item of a request and the core that owns its partition, or why there is none.
-pub type Located<T> = Result<(u32, T), Code>;
-
-/// The same as [`on_owners`], for items that may have an error already. Their results may also be errors.
-pub async fn ask_owners<T, R, F>(
-    shard: &Rc<Shard>,
-    items: &[Located<T>],
-    work: impl FnOnce(Rc<Shard>, Vec<T>) -> F + Copy + Send + 'static,
-) -> impl Iterator<Item = Result<R, Code>>
-where
-    T: Copy + Send + 'static,
-    R: Send + 'static,
-    F: Future<Output = Vec<Result<R, Code>>> + 'static,
-{
-    let found = items.iter().flatten().copied();
-    let mut results = on_owners(shard, found, work, (identity, identity)).await.into_iter();
-    let mut next = move || results.next().flatten().unwrap_or(Err(Code::NotLeaderOrFollower));
-    items.iter().map(move |item| item.and_then(|_| next()))
-}
+use crate::shard::state::Shard;
 
 /// Lets each core work on the items whose partitions it owns. Returns the results in the order of the items,
 /// and `None` for those of a core that has ended. Results move between cores in the form that `pack` gives.
@@ -84,4 +49,24 @@ where
         fill(places, results.recv().await.into_iter().flatten().map(&unpack).collect());
     }
     all
+}
+
+/// As [`on_owners`], for items that may have an error in place of a core. The items of a core that has ended
+/// get the error `ended`.
+pub async fn ask_owners<T, R, E, F>(
+    shard: &Rc<Shard>,
+    items: &[Result<(u32, T), E>],
+    work: impl FnOnce(Rc<Shard>, Vec<T>) -> F + Copy + Send + 'static,
+    ended: E,
+) -> impl Iterator<Item = Result<R, E>>
+where
+    T: Copy + Send + 'static,
+    R: Send + 'static,
+    E: Copy + Send + 'static,
+    F: Future<Output = Vec<Result<R, E>>> + 'static,
+{
+    let found = items.iter().flatten().copied();
+    let mut results = on_owners(shard, found, work, (identity, identity)).await.into_iter();
+    let mut next = move || results.next().flatten().unwrap_or(Err(ended));
+    items.iter().map(move |item| item.and_then(|_| next()))
 }

@@ -1,0 +1,17 @@
+//! Refuses a reader that knows another leader epoch than that of the partition (KIP-320).
+
+use ringlog_kafka::Code;
+use ringlog_storage::Partition;
+
+/// Checks the epoch of the leader that a client knows. Negative: it knows none.
+///
+/// # Errors
+/// If it is not the current one.
+pub fn check_epoch(partition: &Partition, known: i32) -> Result<(), Code> {
+    match known.cmp(&partition.leader_epoch()) {
+        _ if known < 0 => Ok(()),
+        std::cmp::Ordering::Less => Err(Code::FencedLeaderEpoch),
+        std::cmp::Ordering::Equal => Ok(()),
+        std::cmp::Ordering::Greater => Err(Code::UnknownLeaderEpoch),
+    }
+}
