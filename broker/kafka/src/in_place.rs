@@ -17,7 +17,7 @@ use ringlog_broker_engine::ops;
 use ringlog_broker_engine::ops::access::allows;
 use ringlog_broker_engine::ops::append::Stored;
 use ringlog_broker_engine::ops::owners::{led, locate};
-use ringlog_broker_engine::ops::produce::{Batch, Produced, Writer};
+use ringlog_broker_engine::ops::produce::{Batch, Produced};
 use ringlog_kafka::Header;
 use ringlog_kafka::fetch::Fetch;
 use ringlog_kafka::heartbeat::Heartbeat;
@@ -31,7 +31,7 @@ use ringlog_security::access::{Operation, Rate, Resource};
 
 use super::client::Client;
 use super::handlers::fetch;
-use super::handlers::produce::{ack_for, ack_of, needs_id};
+use super::handlers::produce::{CHECKS, ack_for, ack_of, needs_id};
 use super::reply_queue::{InPlace, Slot, Waiting};
 
 /// What has come of a request.
@@ -152,18 +152,17 @@ fn append(client: &Client, batch: produce::Batch<'_>, ack: Ack) -> Option<()> {
     }
     let partition = led(shard, id).ok()?;
     let args = ops::produce::Produce {
-        partition: &partition,
         ack: ack_for(&partition, ack),
         batch: Batch::Received(batch.records),
         verdict: None,
         may_begin: false,
         is_conditional: false,
-        writer: Writer::ClientOfKafka,
+        checks: CHECKS,
     };
     // The slot is there first, because a batch that was sent again can be acknowledged at once.
     let topic = Rc::clone(partition.topic_name());
     let ticket = replies.add_slot(Slot { topic, partition: batch.partition, outcome: None });
-    let stored = match ops::produce::produce(shard, args, replies, ticket) {
+    let stored = match ops::produce::produce(shard, &partition, args, replies, ticket) {
         Ok(Produced::WhenCommitted) => return Some(()),
         Ok(Produced::Acked { base_offset, start_offset }) => Stored { base_offset, start_offset },
         Ok(Produced::Unasked) => Stored { base_offset: -1, start_offset: -1 },

@@ -11,7 +11,9 @@ use ringlog_protocol::batch::Marker;
 use ringlog_reactor::{Notify, mailbox};
 use ringlog_storage::{AppendError, Partition};
 
-use super::produce::{Batch, Produce, ProduceError, Produced, Writer, end_transaction, produce};
+use super::produce::{
+    Batch, Checks, Produce, ProduceError, Produced, check_topic, end_transaction, produce_anywhere,
+};
 use super::record_checks::check_on_worker;
 use crate::shard::acks::{AckError, AckSink};
 use crate::shard::state::Shard;
@@ -120,32 +122,52 @@ impl AckSink for Acked {
     }
 }
 
-/// Appends a batch. `may_begin` is as in [`Produce`].
+/// Appends the batch of a client. `may_begin` is as in [`Produce`].
 pub async fn append(
     shard: &Shard,
     partition: &Rc<Partition>,
-    (batch, ack): (&Bytes, Ack),
-    writer: Writer,
+    batch: (&Bytes, Ack),
+    checks: Checks,
     may_begin: bool,
 ) -> Result<StoredLater, ProduceError> {
+    check_topic(shard, partition)?;
+    append_in_epoch(shard, partition, batch, (checks, may_begin), None).await
+}
+
+/// Appends a batch of this node itself: the state of a coordinator, or audit records.
+pub(super) async fn append_own(
+    shard: &Shard,
+    partition: &Rc<Partition>,
+    batch: &Bytes,
+) -> Result<StoredLater, ProduceError> {
+    let epoch = Some(partition.leader_epoch());
+    append_in_epoch(shard, partition, (batch, Ack::Disk), (Checks::default(), false), epoch).await
+}
+
+/// Appends a batch, but not if the partition leaves this leader epoch while the batch waits.
+async fn append_in_epoch(
+    shard: &Shard,
+    partition: &Rc<Partition>,
+    (batch, ack): (&Bytes, Ack),
+    (checks, may_begin): (Checks, bool),
+    epoch: Option<i32>,
+) -> Result<StoredLater, ProduceError> {
     let (sink, stored) = Acked::new();
-    let epoch = partition.leader_epoch();
     let mut verdict = None;
     loop {
         // Another node has led the log while this waited, and may have written a newer state.
-        if writer == Writer::Coordinator && partition.leader_epoch() != epoch {
+        if epoch.is_some_and(|epoch| partition.leader_epoch() != epoch) {
             return Err(NotAdmitted::NotLeader.into());
         }
         let args = Produce {
-            partition,
             ack,
             batch: Batch::Received(batch),
             verdict: verdict.take(),
             may_begin,
             is_conditional: false,
-            writer,
+            checks,
         };
-        match produce(shard, args, &sink, 0)? {
+        match produce_anywhere(shard, partition, args, &sink, 0)? {
             Produced::WhenCommitted => break,
             Produced::Acked { base_offset, start_offset } => break sink.acked(0, base_offset, start_offset),
             Produced::Unasked => break sink.acked(0, -1, -1),

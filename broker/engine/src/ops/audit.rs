@@ -7,7 +7,6 @@ use jiff::Timestamp;
 use ringlog_broker_base::limits::{DISK_RETRY_AFTER, PEER_RETRY_AFTER};
 use ringlog_broker_base::metadata::topic::NewTopic;
 use ringlog_broker_base::security::audit::Record;
-use ringlog_protocol::Ack;
 use ringlog_protocol::batch::BatchBuilder;
 use ringlog_protocol::internal_topics::AUDIT_TOPIC;
 use ringlog_protocol::limits::DEFAULT_MAX_BATCH_BYTES;
@@ -16,10 +15,9 @@ use ringlog_replication::levels;
 use ringlog_replication::packet::Question;
 use serde::Serialize;
 
-use super::append::{acknowledged, append};
+use super::append::{acknowledged, append_own};
 use super::error::{ErrorKind, HasKind};
 use super::owners::{elsewhere, led, locate};
-use super::produce::Writer;
 use super::topics::create_anywhere;
 use crate::shard::state::Shard;
 
@@ -83,8 +81,6 @@ async fn store(shard: &Shard, batch: Bytes) -> Result<(), ErrorKind> {
 /// Appends on the core that leads the partition.
 pub async fn append_here(shard: Rc<Shard>, batch: Bytes) -> Result<(), ErrorKind> {
     let partition = led(&shard, locate(&shard, AUDIT_TOPIC, 0)?.1)?;
-    let stored = async {
-        acknowledged(append(&shard, &partition, (&batch, Ack::Disk), Writer::Coordinator, false).await?).await
-    };
+    let stored = async { acknowledged(append_own(&shard, &partition, &batch).await?).await };
     stored.await.map(drop).map_err(|error| error.kind())
 }

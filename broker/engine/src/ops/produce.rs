@@ -35,20 +35,19 @@ pub enum Batch<'a> {
     Owned(&'a mut BytesMut),
 }
 
-/// Who has sent a batch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Writer {
-    Client,
-    /// A client of Kafka. The largest timestamp in its header must be that of a record, and it has Kafka's
-    /// default limit for timestamps in the future.
-    ClientOfKafka,
-    /// This node itself: a coordinator that writes to its log, or the writer of audit records.
-    Coordinator,
+/// The checks of a batch in which the protocols differ. By default, all are off.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Checks {
+    /// The largest timestamp in the header must be that of a record.
+    pub largest_timestamp: bool,
+    /// Timestamps in the future have Kafka's default limit, if the topic sets none.
+    pub future_timestamps: bool,
+    /// A gap in the sequence numbers is a passing error if this node has just refused batches.
+    pub passing_gaps: bool,
 }
 
 /// The arguments of a produce.
 pub struct Produce<'a> {
-    pub partition: &'a Rc<Partition>,
     /// The ack level of the producer.
     pub ack: Ack,
     pub batch: Batch<'a>,
@@ -58,8 +57,7 @@ pub struct Produce<'a> {
     pub may_begin: bool,
     /// The batch is appended only if the log ends at its base offset.
     pub is_conditional: bool,
-    /// The producer.
-    pub writer: Writer,
+    pub checks: Checks,
 }
 
 /// The result of a produce.
@@ -209,18 +207,27 @@ fn admit(shard: &Shard, partition: &Partition) -> Result<(), ProduceError> {
     }
 }
 
-/// Appends a batch. If it is acknowledged later, `sink` is notified with `ticket`.
+/// Appends the batch of a client. If it is acknowledged later, `sink` is notified with `ticket`.
 pub fn produce(
     shard: &Shard,
+    partition: &Rc<Partition>,
     args: Produce<'_>,
     sink: &Rc<impl AckSink + 'static>,
     ticket: u64,
 ) -> Result<Produced, ProduceError> {
-    let Produce { partition, ack, batch, verdict, may_begin, is_conditional, writer } = args;
-    if writer != Writer::Coordinator {
-        check_topic(shard, partition)?;
-    }
-    let is_of_kafka = writer == Writer::ClientOfKafka;
+    check_topic(shard, partition)?;
+    produce_anywhere(shard, partition, args, sink, ticket)
+}
+
+/// As [`produce`], and also to the topics that belong to the broker.
+pub(super) fn produce_anywhere(
+    shard: &Shard,
+    partition: &Rc<Partition>,
+    args: Produce<'_>,
+    sink: &Rc<impl AckSink + 'static>,
+    ticket: u64,
+) -> Result<Produced, ProduceError> {
+    let Produce { ack, batch, verdict, may_begin, is_conditional, checks } = args;
     admit(shard, partition)?;
     let mut header = shard.store().check(partition, batch.bytes())?;
     let found = shard.store().find_duplicate(partition, &header);
@@ -228,7 +235,7 @@ pub fn produce(
         // The producer relies on this reply, so a damaged header must not cause it. An append checks the CRC.
         verify_crc(&header, batch.bytes()).map_err(Unreadable::from)?;
     }
-    if found.as_ref().is_err_and(|error| may_pass(shard, partition, error, is_of_kafka)) {
+    if found.as_ref().is_err_and(|error| may_pass(shard, partition, error, checks)) {
         return Err(ProduceError::NewLeader);
     }
     if let Some(appended) = found? {
@@ -251,10 +258,10 @@ pub fn produce(
             return Ok(Produced::Unchecked { limit });
         }
     };
-    if is_of_kafka && !walked.has_largest {
+    if checks.largest_timestamp && !walked.has_largest {
         return Err(ProduceError::OtherLargest);
     }
-    check_for_topic(partition, &mut header, walked, is_of_kafka)?;
+    check_for_topic(partition, &mut header, walked, checks)?;
     if shard.replicas().is_some_and(|replicas| replicas.holds_back(partition)) {
         return Ok(Produced::NoRoom(Ok(walked)));
     }
@@ -289,10 +296,11 @@ fn check_transaction(
 
 /// Whether a batch with a wrong sequence number may be right later. If librdkafka hears of a gap, it sends
 /// all its open batches again in a new epoch, and those that are in a log already are doubled.
-fn may_pass(shard: &Shard, partition: &Partition, error: &SequenceError, is_of_kafka: bool) -> bool {
+fn may_pass(shard: &Shard, partition: &Partition, error: &SequenceError, checks: Checks) -> bool {
     let Some(replicas) = shard.replicas() else { return false };
     let is_gap = matches!(error, SequenceError::OutOfOrder { .. } | SequenceError::Unknown(_));
-    !replicas.has_compared_logs(partition) || is_of_kafka && is_gap && replicas.has_just_refused(partition)
+    !replicas.has_compared_logs(partition)
+        || checks.passing_gaps && is_gap && replicas.has_just_refused(partition)
 }
 
 /// Checks what the topic wants of records. The header may get the broker's time.
@@ -300,13 +308,14 @@ fn check_for_topic(
     partition: &Partition,
     header: &mut BatchHeader,
     walked: Walked,
-    is_of_kafka: bool,
+    checks: Checks,
 ) -> Result<(), ProduceError> {
     let config = partition.config();
     if walked.lacks_key && config.compaction.is_some() {
         return Err(ProduceError::NoKey);
     }
-    let checked = timestamps::check_or_give(&config, header, walked, wall_clock_ms(), is_of_kafka);
+    let checked =
+        timestamps::check_or_give(&config, header, walked, wall_clock_ms(), checks.future_timestamps);
     checked.map_err(|error| {
         reached("timestamp refused");
         error.into()

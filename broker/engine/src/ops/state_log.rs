@@ -22,10 +22,10 @@ use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Notified, Notify, mailbox, timeout, wall_clock_ms};
 use ringlog_storage::{Partition, PartitionId};
 
-use crate::ops::append::{StoredLater, append};
-use crate::ops::error::ErrorKind;
-use crate::ops::owners::led;
-use crate::ops::produce::{Batch, Produce, ProduceError, Produced, Writer, produce};
+use super::append::{StoredLater, append_own};
+use super::error::ErrorKind;
+use super::owners::led;
+use super::produce::{Batch, Checks, Produce, ProduceError, Produced, produce_anywhere};
 use crate::shard::acks::AckSink;
 use crate::shard::state::Shard;
 
@@ -209,15 +209,14 @@ impl StateLog {
         assert_eq!(self.log.leader_epoch(), self.epoch, "the coordinator has read the log in this epoch");
         assert!(!self.is_in_snapshot.get(), "the snapshot would not have this batch");
         let args = Produce {
-            partition: &self.log,
             ack: Ack::Disk,
             batch: Batch::Received(batch),
             verdict: None,
             may_begin: false,
             is_conditional: false,
-            writer: Writer::Coordinator,
+            checks: Checks::default(),
         };
-        match produce(&self.shard, args, sink, ticket).ok()? {
+        match produce_anywhere(&self.shard, &self.log, args, sink, ticket).ok()? {
             Produced::NoRoom(_) | Produced::Unchecked { .. } => return None,
             Produced::WhenCommitted => {}
             Produced::Acked { .. } | Produced::Unasked => unreachable!("the batch is not durable yet"),
@@ -257,7 +256,7 @@ impl StateLog {
         appended.bytes = batches.iter().map(Bytes::len).sum();
         for batch in &batches {
             assert_eq!(self.log.leader_epoch(), self.epoch, "`append` refuses a batch in a later epoch");
-            let new = append(&self.shard, &self.log, (batch, Ack::Disk), Writer::Coordinator, false).await;
+            let new = append_own(&self.shard, &self.log, batch).await;
             appended.batches.push(new.map_err(|error| not_stored(&error))?);
         }
         Ok(appended)

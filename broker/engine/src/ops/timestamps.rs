@@ -32,7 +32,7 @@ pub fn check_or_give(
     header: &mut BatchHeader,
     walked: Walked,
     now_ms: i64,
-    is_of_kafka: bool,
+    has_default_limit: bool,
 ) -> Result<(), InvalidTimestamp> {
     if config.timestamp_type == TimestampType::LogAppendTime {
         header.set_log_append_time(now_ms);
@@ -43,7 +43,7 @@ pub fn check_or_give(
         // `i64`.
         most_ms < i64::MAX as u64 && i128::from(later) - i128::from(earlier) > i128::from(most_ms)
     };
-    let most_ms = match is_of_kafka {
+    let most_ms = match has_default_limit {
         true => config.timestamp_after_max_ms_for_kafka(),
         false => config.timestamp_after_max_ms,
     };
@@ -87,7 +87,7 @@ mod tests {
     fn check_of(
         config: &PartitionConfig,
         timestamps: &[i64],
-        is_of_kafka: bool,
+        has_default_limit: bool,
     ) -> Result<(), InvalidTimestamp> {
         let mut builder = BatchBuilder::new(1 << 16);
         for timestamp in timestamps {
@@ -96,7 +96,7 @@ mod tests {
         let mut header = BatchHeader::parse(&builder.finish_plain()).unwrap();
         let earliest_ms = timestamps.iter().copied().filter(|timestamp| *timestamp != NO_TIMESTAMP).min();
         let walked = Walked { earliest_ms, lacks_key: false, has_largest: true };
-        check_or_give(config, &mut header, walked, NOW_MS, is_of_kafka)
+        check_or_give(config, &mut header, walked, NOW_MS, has_default_limit)
     }
 
     #[test]

@@ -13,7 +13,7 @@ use ringlog_broker_engine::ops::append::{StoredLater, append};
 use ringlog_broker_engine::ops::error::ErrorKind;
 use ringlog_broker_engine::ops::on_owners::on_owners;
 use ringlog_broker_engine::ops::owners::{led, locate};
-use ringlog_broker_engine::ops::produce::{ProduceError, Writer};
+use ringlog_broker_engine::ops::produce::{Checks, ProduceError};
 use ringlog_broker_engine::ops::record_checks::{Unreadable, on_worker};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::messages::{ProduceRequest, TopicName};
@@ -36,6 +36,9 @@ use crate::produced::{Appended, Begun, RefusedBatch};
 use crate::quota::{Admitted, hold_produce};
 use crate::receiver::Ending;
 use crate::reply_queue::{InPlace, Waiting};
+
+/// What Kafka checks, and its clients rely on.
+pub const CHECKS: Checks = Checks { largest_timestamp: true, future_timestamps: true, passing_gaps: true };
 
 /// Appends the batches, except for the first `in_place`, which are in the log already.
 pub async fn begin(
@@ -191,7 +194,7 @@ async fn append_one(shard: Rc<Shard>, new: NewBatch) -> Appended {
     let ack = ack_for(&partition, ack);
     let (mut may_begin, mut is_corrected) = (false, false);
     loop {
-        let appended = append(&shard, &partition, (&batch, ack), Writer::ClientOfKafka, may_begin).await;
+        let appended = append(&shard, &partition, (&batch, ack), CHECKS, may_begin).await;
         match (appended, &transaction) {
             (Ok(stored), _) => return Ok(stored),
             (Err(ProduceError::NotInTransaction), Some(transaction)) => {

@@ -1,11 +1,10 @@
 //! Produce: appends one record batch to a partition.
 
 use ringlog_broker_cluster::replica::leading::NotAdmitted;
-use ringlog_broker_engine::ops::produce::{Produce, ProduceError, Produced, Writer, produce};
+use ringlog_broker_engine::ops::produce::{Checks, Produce, ProduceError, Produced, produce};
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_protocol::frame::AT_BASE_OFFSET;
-use ringlog_protocol::messages;
-use ringlog_protocol::{Ack, ErrorCode, Kind};
+use ringlog_protocol::{Ack, ErrorCode, Kind, messages};
 use ringlog_security::access::Operation;
 
 use crate::request::{Handled, Outcome, Request};
@@ -35,16 +34,9 @@ pub fn handle(request: Request<'_>) -> Outcome {
             .is_ok_and(|header| session.is_at_end(&partition, header.base_offset))
     };
     let is_conditional = flags & AT_BASE_OFFSET != 0 && !is_at_end();
-    let args = Produce {
-        partition: &partition,
-        ack,
-        batch,
-        verdict: verdict.take(),
-        may_begin,
-        is_conditional,
-        writer: Writer::Client,
-    };
-    match produce(shard, args, session, session.timing.ticket()) {
+    let args =
+        Produce { ack, batch, verdict: verdict.take(), may_begin, is_conditional, checks: Checks::default() };
+    match produce(shard, &partition, args, session, session.timing.ticket()) {
         Ok(Produced::Acked { base_offset, start_offset }) => {
             session.reply(Kind::Produced, number, 0, &messages::Produced { base_offset, start_offset });
         }
