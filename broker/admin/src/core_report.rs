@@ -11,6 +11,7 @@ use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::meters::{Listener, Requests, Traffic, Transferred};
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::counts::Counts;
+use ringlog_broker_cluster::inside::Inside;
 use ringlog_broker_cluster::replica::replicas::Changes;
 use ringlog_broker_cluster::replica::report::FollowerLag;
 use ringlog_broker_engine::shard::clients::Clients;

@@ -11,9 +11,9 @@ use ringlog_broker_base::peers::HOME_SHARD;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::login::{FAILED, Login};
 use ringlog_broker_engine::ops::access;
+use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::marks::mutant;
-use ringlog_security::access::{Operation, Resource};
 use ringlog_security::sasl::Mechanism;
 use ringlog_security::sasl::single::bearer;
 
@@ -104,7 +104,7 @@ async fn log_in(
     } else if security.needs_login(&caller) {
         return Err(login_needed());
     }
-    let checked = access::check(&home, &caller, Operation::Describe, Resource::CLUSTER);
+    let checked = access::check::<to::DescribeCluster, _>(&home, &caller, ()).map(drop);
     checked.map_err(
         |denied| if has_login { (StatusCode::FORBIDDEN, denied.to_string()) } else { login_needed() },
     )

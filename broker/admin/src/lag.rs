@@ -10,6 +10,7 @@ use std::rc::Rc;
 use ringlog_broker_base::limits::{MAX_BACKLOGS, MAX_NAMED_GROUPS};
 use ringlog_broker_base::metadata::topic::owner;
 use ringlog_broker_base::peers::Peers;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_broker_cluster::replica::backlogs::measure;
 use ringlog_broker_cluster::replica::role::{cluster_id, stored_id};
 use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
@@ -101,9 +102,11 @@ async fn copy_groups(coordinators: Rc<Coordinators<GroupCoordinator>>) -> Vec<Co
     for log in logs_on(shard, GROUPS_TOPIC) {
         let Ok(coordinator) = coordinators.at(log).await else { continue };
         let mut name = String::new();
-        while let Some(next) = coordinator.group_after(&name) {
+        while let Some((next, group)) =
+            coordinator.look_after(ByBroker, &name, |name, group| copy(shard, name, group))
+        {
             name = next;
-            all.push(coordinator.look_at(&name, |group| copy(shard, &name, group)));
+            all.push(group);
             for _ in 0..=all.last().map_or(0, |group| group.offsets.len()) {
                 pace.step().await;
             }

@@ -7,4 +7,6 @@
 #[doc(hidden)]
 pub mod control;
 #[doc(hidden)]
+pub mod inside;
+#[doc(hidden)]
 pub mod replica;

@@ -1,5 +1,7 @@
 //! What a client may do with a resource, with Kafka's bit for each operation.
 
+use ringlog_broker_engine::ops::access::allowed_operations;
+use ringlog_broker_engine::ops::permissions::to;
 use ringlog_kafka::Code;
 use ringlog_security::access::Operation::*;
 use ringlog_security::access::{Resource, ResourceKind};
@@ -12,11 +14,11 @@ pub fn allowed(call: &Call, is_asked: bool, resource: Resource<'_>) -> i32 {
         _ if !is_asked => return i32::MIN,
         ResourceKind::Topic => &[Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs],
         ResourceKind::Group => &[Read, Delete, Describe, DescribeConfigs, AlterConfigs],
-        _ if !call.allows(Describe, resource) => &[],
+        _ if !call.may::<to::DescribeCluster>(resource.1) => &[],
         _ => &[Create, Alter, Describe, ClusterAction, DescribeConfigs, AlterConfigs, IdempotentWrite],
     };
-    let allowed = possible.iter().filter(|operation| call.allows(**operation, resource));
-    allowed.map(|operation| 1 << *operation as i32).sum()
+    let allowed = allowed_operations(call.shard(), &call.caller, possible, resource);
+    allowed.map(|operation| 1 << operation as i32).sum()
 }
 
 /// The same for a group that is described with this error. A client that may not describe it gets no bits.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ringlog_broker_engine::ops::layout::Layout;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::StrBytes;
 use ringlog_kafka::messages::BrokerId;
@@ -40,15 +41,13 @@ impl Brokers {
     pub fn of(shard: &Shard) -> Brokers {
         let (own, mut down) = (shard.node().number, BTreeSet::new());
         let entry = |node: u32, address: &str| Some((node, Broker::at(node, address)?));
-        let nodes = match shard.replicas() {
+        let nodes = match Layout::of(shard) {
             None => entry(own, &shard.node().addresses.kafka).into_iter().collect(),
-            Some(replicas) => {
-                let cluster = replicas.cluster();
+            Some(layout) => {
                 // Without contact, this node does not know who runs, and its clients need the others.
-                let is_down =
-                    |node: &&u32| **node != own && !cluster.is_active(**node) && replicas.has_contact();
-                down.extend(cluster.nodes.keys().filter(is_down));
-                let nodes = cluster.nodes.iter();
+                let is_down = |node: &&u32| **node != own && !layout.is_active(**node) && shard.has_contact();
+                down.extend(layout.nodes().keys().filter(is_down));
+                let nodes = layout.nodes().iter();
                 nodes.filter_map(|(node, known)| entry(*node, known.info.address(KAFKA))).collect()
             }
         };
@@ -59,8 +58,8 @@ impl Brokers {
     /// removes a broker and moves its partitions, librdkafka can lose the new leaders for up to a second.
     pub fn with_last_leaders(shard: &Shard) -> Brokers {
         let mut brokers = Brokers::of(shard);
-        if let Some(replicas) = shard.replicas() {
-            brokers.down.retain(|node| !replicas.has_just_left(*node));
+        if let Some(layout) = Layout::of(shard) {
+            brokers.down.retain(|node| !layout.has_just_left(*node));
         }
         brokers
     }

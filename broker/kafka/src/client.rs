@@ -1,7 +1,6 @@
 //! What the handlers of requests know of a client, and of the core that has its socket.
 
 use std::cell::RefCell;
-use std::fmt::Display;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -15,17 +14,19 @@ use ringlog_broker_base::peers::call::Offers;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::throttle::Throttle;
 use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
-use ringlog_broker_engine::coordinators::registry::{Coordinators, ask};
+use ringlog_broker_engine::coordinators::registry::Coordinators;
 use ringlog_broker_engine::coordinators::transactions::coordinator::TransactionCoordinator;
-use ringlog_broker_engine::ops::error::{ErrorKind, HasKind};
+use ringlog_broker_engine::ops::access::{Allowed, Subject};
+use ringlog_broker_engine::ops::error::HasKind;
 use ringlog_broker_engine::ops::last_resort::LastResort;
-use ringlog_broker_engine::ops::owners::locate;
-use ringlog_broker_engine::ops::{access, access_changes};
+use ringlog_broker_engine::ops::partitions::{Located, locate};
+use ringlog_broker_engine::ops::permissions::{Action, to};
+use ringlog_broker_engine::ops::{access, access_changes, owners};
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_kafka::Code;
 use ringlog_kafka::messages::ApiKey;
 use ringlog_reactor::marks::mutant;
-use ringlog_security::access::{Change, Operation, Resource};
-use ringlog_storage::PartitionId;
+use ringlog_security::access::Change;
 
 use super::errors::{IntoCode, Refusal, for_clients, refusal};
 use super::fetch::gathered::Gathered;
@@ -33,6 +34,7 @@ use super::fetch::session::{FetchSession, SessionBudget};
 use super::fetch::waits::FetchWaits;
 use super::reply_queue::ReplyQueue;
 use super::unserved::Served;
+use crate::errors::code_of;
 
 /// A core that serves Kafka's clients.
 pub struct Core {
@@ -146,34 +148,24 @@ impl Call {
         &self.core.shard
     }
 
-    /// Checks what the client has asked for.
-    pub fn check(&self, operation: Operation, resource: Resource<'_>) -> Result<(), ErrorKind> {
-        access::check(self.shard(), &self.caller, operation, resource).map_err(|denied| denied.kind())
+    /// Checks that the client may do the action `A` with what it has named.
+    pub fn check<A: Action, T: Subject>(&self, subject: T) -> Result<Allowed<A, T>, Code> {
+        access::check(self.shard(), &self.caller, subject).map_err(|denied| code_of(denied.kind()))
     }
 
-    /// Whether the client may do something that it has not asked for by name.
-    pub fn allows(&self, operation: Operation, resource: Resource<'_>) -> bool {
-        access::allows(self.shard(), &self.caller, operation, resource)
+    /// Whether the client may do the action `A` with something that it has not asked for.
+    pub fn may<A: Action>(&self, name: &str) -> bool {
+        access::may::<A>(self.shard(), &self.caller, name)
     }
 
-    /// Whether a list for the client may name this topic.
-    pub fn may_see(&self, topic: &str) -> bool {
-        self.allows(Operation::Describe, Resource::topic(topic))
-    }
-
-    /// Checks the same for a topic that the client has asked for.
-    pub fn check_describe(&self, topic: &str) -> Result<(), ErrorKind> {
-        self.check(Operation::Describe, Resource::topic(topic))
+    /// Checks a topic that the client wants to see.
+    pub fn check_describe<T: Subject>(&self, topic: T) -> Result<Allowed<to::DescribeTopic, T>, Code> {
+        self.check(topic)
     }
 
     /// The number of an error, as clients of this request expect it.
     pub fn number_for(&self, error: impl IntoCode) -> i16 {
         for_clients(self.kind, self.version, error).code()
-    }
-
-    /// Records a change that the client has made.
-    pub fn audit(&self, action: &str, resource: impl Display) {
-        self.shard().security().audit.changed(&self.caller, action, resource);
     }
 
     /// Changes users, rules and quotas for the client, on the controller's core.
@@ -182,46 +174,33 @@ impl Call {
         changed.map_err(|error| refusal(&error))
     }
 
-    /// Finds a partition and its core, if the client may do this with it.
-    pub fn locate(
-        &self,
-        operation: Operation,
-        topic: &str,
-        partition: i32,
-    ) -> Result<(u32, PartitionId), ErrorKind> {
-        let found = locate(self.shard(), topic, partition);
-        if mutant("existence-shown") {
-            found?;
+    /// Finds a partition and its core, if the client may do the action `A` with it.
+    pub fn locate<A: Action>(&self, topic: &str, partition: i32) -> Result<Located<A>, Code> {
+        if mutant("existence-shown") && owners::locate(self.shard(), topic, partition).is_err() {
+            return Err(Code::UnknownTopicOrPartition);
         }
-        self.check(operation, Resource::topic(topic)).and(found)
+        locate(self.shard(), self.check(topic)?, partition).map_err(code_of)
     }
 
     /// The coordinator of a group on this core, if the client may be a member.
-    pub async fn group(&self, name: &str) -> Result<Rc<GroupCoordinator>, ErrorKind> {
-        self.check(Operation::Read, Resource::group(name))?;
-        self.core.groups.of(name).await
-    }
-
-    /// The coordinator of a transactional id on this core, if the client may use the id.
-    pub async fn transaction(&self, id: &str) -> Result<Rc<TransactionCoordinator>, ErrorKind> {
-        self.check(Operation::Write, Resource::transaction(id))?;
-        self.core.transactions.of(id).await
-    }
-
-    /// Lets the coordinator of a group work on its core, if the client may do this with the group.
-    pub async fn ask_group<R: Send + 'static, F: Future<Output = Result<R, ErrorKind>> + 'static>(
+    pub async fn group<'a>(
         &self,
-        operation: Operation,
-        name: &str,
-        work: impl FnOnce(Rc<GroupCoordinator>, String) -> F + Send + 'static,
-    ) -> Result<R, ErrorKind> {
-        self.check(operation, Resource::group(name))?;
-        ask(self.shard(), name, work).await
+        name: &'a str,
+    ) -> Result<(Rc<GroupCoordinator>, Allowed<to::UseGroup, &'a str>), Code> {
+        let group = self.check(name)?;
+        Ok((self.core.groups.of(name).await.map_err(code_of)?, group))
+    }
+
+    /// The coordinator of a transactional id on this core.
+    pub async fn transaction(
+        &self,
+        id: Allowed<to::UseTransaction, &str>,
+    ) -> Result<Rc<TransactionCoordinator>, Code> {
+        self.core.transactions.of(*id).await.map_err(code_of)
     }
 
     /// Whether the client may read where other nodes may lead now.
     pub fn is_last_resort(&self) -> bool {
-        let has_contact = self.core.shard.replicas().is_none_or(|replicas| replicas.has_contact());
-        !has_contact && self.last_resort.is_reached()
+        !self.shard().has_contact() && self.last_resort.is_reached()
     }
 }

@@ -14,9 +14,10 @@ use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
 use ringlog_broker_engine::coordinators::groups::member::CommitAs;
 use ringlog_broker_engine::coordinators::offsets::new_offset;
 use ringlog_broker_engine::ops;
-use ringlog_broker_engine::ops::access::allows;
+use ringlog_broker_engine::ops::access::{Allowed, allows};
 use ringlog_broker_engine::ops::append::Stored;
-use ringlog_broker_engine::ops::owners::{led, locate};
+use ringlog_broker_engine::ops::partitions::{led, locate};
+use ringlog_broker_engine::ops::permissions::{Action, to};
 use ringlog_broker_engine::ops::produce::{Batch, Produced};
 use ringlog_kafka::Header;
 use ringlog_kafka::fetch::Fetch;
@@ -26,8 +27,8 @@ use ringlog_kafka::offset_commit::OffsetCommit;
 use ringlog_kafka::produce::{self, Produce};
 use ringlog_protocol::Ack;
 use ringlog_reactor::marks::{mutant, reached};
-use ringlog_reactor::{now, turn_began};
-use ringlog_security::access::{Operation, Rate, Resource};
+use ringlog_reactor::turn_began;
+use ringlog_security::access::Rate;
 
 use super::client::Client;
 use super::handlers::fetch;
@@ -61,8 +62,8 @@ fn is_usual(client: &Client, name: &str, rate: Rate) -> bool {
         && client.throttle().is_unlimited([rate, Rate::Requests])
 }
 
-fn may(client: &Client, operation: Operation, resource: Resource<'_>) -> bool {
-    allows(&client.core.shard, &client.caller.borrow(), operation, resource)
+fn allowed<'a, A: Action>(client: &Client, name: &'a str) -> Option<Allowed<A, &'a str>> {
+    allows(&client.core.shard, &client.caller.borrow(), name)
 }
 
 fn take_fetch(client: &Rc<Client>, asked: &Fetch<'_>) -> Option<()> {
@@ -72,18 +73,17 @@ fn take_fetch(client: &Rc<Client>, asked: &Fetch<'_>) -> Option<()> {
     })
 }
 
-/// The coordinator of a group, if it is ready on this core and the client may be a member.
+/// The coordinator of a group, if it is ready on this core.
 fn coordinator_of(client: &Client, name: &str, group: &str) -> Option<Rc<GroupCoordinator>> {
-    let is_allowed =
-        may(client, Operation::Read, Resource::group(group)) || mutant("in-place-group-unchecked");
-    client.core.groups.ready(group).filter(|_| is_allowed && is_usual(client, name, Rate::Requests))
+    client.core.groups.ready(group).filter(|_| is_usual(client, name, Rate::Requests))
 }
 
 fn take_heartbeat(client: &Client, asked: &Heartbeat<'_>) -> Option<()> {
     let &Heartbeat { group, member, instance, generation, .. } = asked;
     let coordinator = coordinator_of(client, asked.client, group).filter(|_| client.replies.is_idle())?;
+    let group = allowed(client, group)?;
     let (kind, next) = if asked.is_classic {
-        coordinator.with(group, |members| members.heartbeat(member, instance, generation, now())).ok()?;
+        coordinator.classic_heartbeat(group, (member, instance, generation)).ok()?;
         (ApiKey::Heartbeat, Duration::ZERO)
     } else {
         let next =
@@ -101,11 +101,16 @@ fn take_commit(client: &Client, asked: &OffsetCommit<'_>, request: &[u8]) -> Opt
     let (shard, &OffsetCommit { group, member, instance, generation, .. }) = (&client.core.shard, asked);
     let (coordinator, ticket) = (coordinator_of(client, asked.client, group)?, client.replies.next_commit()?);
     let offsets = asked.offsets.map(|one| {
-        let new = new_offset(shard, (one.topic, one.partition), (one.offset, one.leader_epoch), one.metadata);
-        new.ok().filter(|_| may(client, Operation::Read, Resource::topic(one.topic)))
+        let place = (allowed(client, one.topic)?, one.partition);
+        new_offset(shard, place, (one.offset, one.leader_epoch), one.metadata).ok()
     });
     let member = CommitAs { member, instance, generation };
-    coordinator.commit_in_place(group, member, offsets, (Rc::clone(&client.replies) as _, ticket))?;
+    coordinator.commit_in_place(
+        allowed(client, group)?,
+        member,
+        offsets,
+        (Rc::clone(&client.replies) as _, ticket),
+    )?;
     shard.meters().requested(ApiKey::OffsetCommit);
     // The reply names the partitions again.
     let mut memory = client.core.commits.borrow_mut();
@@ -117,7 +122,7 @@ fn take_commit(client: &Client, asked: &OffsetCommit<'_>, request: &[u8]) -> Opt
 fn take_produce(client: &Client, asked: &Produce<'_>) -> Taken {
     let shard = &client.core.shard;
     let may_write = || match asked.transaction.filter(|id| !id.is_empty()) {
-        Some(id) => may(client, Operation::Write, Resource::transaction(id)),
+        Some(id) => allowed::<to::UseTransaction>(client, id).is_some(),
         None => !needs_id(shard, asked.batches().map(|batch| batch.records)),
     };
     let Some(ack) =
@@ -145,9 +150,8 @@ fn take_produce(client: &Client, asked: &Produce<'_>) -> Taken {
 /// Gives the batch the next slot of the queue. `None`: nothing was done.
 fn append(client: &Client, batch: produce::Batch<'_>, ack: Ack) -> Option<()> {
     let (shard, replies) = (&client.core.shard, &client.replies);
-    let (owner, id) = locate(shard, batch.topic, batch.partition).ok()?;
-    let is_allowed = || may(client, Operation::Write, Resource::topic(batch.topic));
-    if owner != shard.index() || !(is_allowed() || mutant("in-place-unchecked")) {
+    let (owner, id) = locate(shard, allowed(client, batch.topic)?, batch.partition).ok()?;
+    if owner != shard.index() {
         return None;
     }
     let partition = led(shard, id).ok()?;

@@ -12,7 +12,7 @@ pub fn code_of(kind: ErrorKind) -> ErrorCode {
         InvalidTopicName => ErrorCode::InvalidTopicName,
         InvalidPartitionCount => ErrorCode::InvalidPartitionCount,
         TopicDenied | GroupDenied | TransactionDenied | ClusterDenied => ErrorCode::NotAuthorized,
-        InvalidConfig | InvalidAccess => ErrorCode::InvalidConfig,
+        InvalidConfig | InvalidAccess | OnlyCompacted => ErrorCode::InvalidConfig,
         InvalidClusterChange | LevelTooLow => ErrorCode::InvalidClusterChange,
         NoQuorum => ErrorCode::NoQuorum,
         Undecided => ErrorCode::Undecided,
@@ -45,7 +45,9 @@ pub fn code_of(kind: ErrorKind) -> ErrorCode {
         | LongMetadata
         | FencedCoordinator => ErrorCode::Internal,
         UnknownGroup => ErrorCode::UnknownGroup,
-        GroupInUse | OtherGroupProtocol | FencedInstance | UnreleasedInstance => ErrorCode::GroupInUse,
+        GroupInUse | TopicInUse | OtherGroupProtocol | FencedInstance | UnreleasedInstance => {
+            ErrorCode::GroupInUse
+        }
         UnknownMember | FencedMember | StaleMember | EarlierGeneration => ErrorCode::UnknownMember,
         UnstableOffsets => ErrorCode::UnstableOffsets,
         InvalidTransaction | InvalidTransactionTimeout => ErrorCode::InvalidTransaction,

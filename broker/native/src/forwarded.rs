@@ -127,7 +127,7 @@ impl ForwardedClient {
         self.session.wait_until_free().await;
         let mut verdict = None;
         loop {
-            let room = shard.store().room();
+            let room = shard.room();
             match handle(Request::new(shard, &self.session, &frame, &mut verdict)) {
                 Handled::Done => return,
                 Handled::Throttled(rate) => self.session.wait_for_quota(rate).await,

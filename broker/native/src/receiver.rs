@@ -331,7 +331,7 @@ impl<'a> Receiver<'a> {
                 self.parts.session.wait_for_quota(rate).await;
                 self.check_client_is_there()?;
             }
-            WaitReason::NoRoom => self.parts.shard.store().room().await,
+            WaitReason::NoRoom => self.parts.shard.room().await,
             WaitReason::Memory { have, whole } => self.wait_for_memory(have, whole).await,
             WaitReason::Check { limit } => self.check(limit).await?,
             WaitReason::Elsewhere { shard } => self.forward(shard).await?,

@@ -1,16 +1,18 @@
 //! One request, parsed, on the shard that must handle it.
 
+use std::cell::Ref;
 use std::rc::Rc;
 
-use ringlog_broker_engine::ops::access::{Rights, check};
+use ringlog_broker_engine::ops::access::{Allowed, Subject, check};
 use ringlog_broker_engine::ops::error::HasKind;
+use ringlog_broker_engine::ops::partitions::{AllowedPartition, OpenPartition, Reader};
+use ringlog_broker_engine::ops::permissions::Action;
 use ringlog_broker_engine::ops::produce::Batch;
 use ringlog_broker_engine::ops::record_checks::Verdict;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::{Body, ErrorCode, Frame, FrameHeader};
 use ringlog_reactor::spawn;
-use ringlog_security::access::{Operation, Rate, Resource};
-use ringlog_storage::Partition;
+use ringlog_security::access::Rate;
 
 use crate::session::Session;
 
@@ -99,21 +101,27 @@ impl<'a> Request<'a> {
         Refused
     }
 
-    /// Refuses the request unless the client may do this.
-    pub fn require(&self, operation: Operation, resource: Resource<'_>) -> Result<(), Refused> {
-        check(self.shard, self.session.caller(), operation, resource).map_err(|denied| self.refuse(denied))
+    /// Refuses the request unless the client may do the action `A` with this subject.
+    pub fn require<A: Action, T: Subject>(&self, subject: T) -> Result<Allowed<A, T>, Refused> {
+        check(self.shard, self.session.caller(), subject).map_err(|denied| self.refuse(denied))
     }
 
-    /// The partition of the request's handle. Refuses the request unless the client may do this with it.
-    pub fn partition(&self, operation: Operation) -> Result<Rc<Partition>, Refused> {
+    /// The partition of the request's handle. Refuses the request unless the client may do `A` with it.
+    pub fn partition<A: Action>(&self) -> Result<AllowedPartition<A>, Refused> {
+        self.open()?.check(self.shard, self.session.caller()).map_err(|denied| self.refuse(denied))
+    }
+
+    /// As [`Request::partition`], for a request that waits for records.
+    pub fn reader(&self) -> Result<Reader, Refused> {
+        self.open()?.reader(self.shard, self.session.caller()).map_err(|denied| self.refuse(denied))
+    }
+
+    fn open(&self) -> Result<Ref<'_, OpenPartition>, Refused> {
         let handle = self.header.handle;
-        let Some(open) = self.session.partition(handle) else {
+        self.session.partition(handle).ok_or_else(|| {
             let message = format!("handle {handle:#x} is not open on this connection; open it again");
-            return Err(self.refuse_with(ErrorCode::UnknownHandle, &message));
-        };
-        let (partition, rights) = &*open;
-        rights.check(self.shard, self.session.caller(), operation).map_err(|denied| self.refuse(denied))?;
-        Ok(Rc::clone(partition))
+            self.refuse_with(ErrorCode::UnknownHandle, &message)
+        })
     }
 
     /// Runs the rest of the request in the background, until it ends or the client disconnects. `rest` gets
@@ -133,11 +141,6 @@ impl<'a> Request<'a> {
     ) -> Outcome {
         spawn(rest(self.shard.clone(), self.session.clone(), self.number())).detach();
         Ok(Handled::Done)
-    }
-
-    /// The rights for that partition, for a request that checks them again after it has waited.
-    pub fn rights(&self) -> Rights {
-        self.session.partition(self.header.handle).expect("the handle is open").1.clone()
     }
 
     /// The payload, and the place for its verdict.

@@ -15,9 +15,9 @@ use ringlog_broker_base::net::reply_budget::ReplyPermit;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::throttle::Throttle;
 use ringlog_broker_engine::coordinators::groups::pending_commits::CommitSink;
-use ringlog_broker_engine::ops::access::Rights;
 use ringlog_broker_engine::ops::error::{ErrorKind, HasKind};
 use ringlog_broker_engine::ops::last_resort::LastResort;
+use ringlog_broker_engine::ops::partitions::{LedPartition, OpenPartition};
 use ringlog_broker_engine::shard::acks::{AckError, AckSink};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{GroupReply, Produced};
@@ -27,7 +27,7 @@ use ringlog_protocol::{
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Notify, Task};
 use ringlog_security::access::Rate;
-use ringlog_storage::{Partition, PartitionId};
+use ringlog_storage::PartitionId;
 
 use crate::errors::code_of;
 use crate::renewal::Renewal;
@@ -39,9 +39,6 @@ const SLOT_BITS: u32 = 24;
 pub fn shard_of(handle: u32) -> u32 {
     handle >> SLOT_BITS
 }
-
-/// A partition, and what the client may do with it.
-pub type OpenPartition = (Rc<Partition>, Rights);
 
 /// A running subscription.
 pub struct Subscription {
@@ -179,7 +176,7 @@ impl Session {
     }
 
     /// Whether the client may mean the end of the log with this offset.
-    pub fn is_at_end(&self, partition: &Partition, offset: i64) -> bool {
+    pub fn is_at_end(&self, partition: &LedPartition, offset: i64) -> bool {
         self.told_ends.borrow().get(&partition.id()) == Some(&(offset, partition.log_end()))
     }
 
@@ -209,7 +206,7 @@ impl Session {
     /// Lets this producer begin its transaction in a partition. The client may have closed the handle while
     /// it waited, and got the same one for another partition.
     pub fn joined(&self, handle: u32, partition: PartitionId, producer: (i64, i16)) {
-        if self.partition(handle).is_some_and(|open| open.0.id() == partition) {
+        if self.partition(handle).is_some_and(|open| open.partition().id() == partition) {
             self.joined.borrow_mut().insert(slot_of(handle), producer);
         }
     }

@@ -18,6 +18,7 @@ use ringlog_broker_base::peers::{
 };
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_cluster::control::controller::Controller;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_broker_cluster::replica::replicas::Replicas;
 use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
 use ringlog_broker_engine::coordinators::registry::Coordinators;
@@ -69,7 +70,10 @@ impl Core {
             }
             PeerMessage::Work(work) => work(&self.offers),
             PeerMessage::Asked { question, done } => {
-                reply_later(done, node_requests::answer(self.offers.get(), self.offers.get(), question));
+                reply_later(
+                    done,
+                    node_requests::answer(ByBroker, self.offers.get(), self.offers.get(), question),
+                );
             }
             PeerMessage::Forward { from, caller, number, frame } => {
                 self.forwarded.forwarded(&self.shard, (from, caller), number, frame);

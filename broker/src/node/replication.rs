@@ -6,6 +6,7 @@ use std::rc::Rc;
 use ringlog_broker_base::limits::{DISK_FULL_FOR, DISK_RETRY_AFTER, IN_SYNC_CHECK_EVERY};
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::peers::{ClusterChange, ClusterMessage, HOME_SHARD, PeerError, Peers, reply_later};
+use ringlog_broker_cluster::inside::Inside;
 use ringlog_broker_cluster::replica::dialer;
 use ringlog_broker_cluster::replica::replicas::Replicas;
 use ringlog_broker_engine::shard::state::Shard;

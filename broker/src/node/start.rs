@@ -19,6 +19,7 @@ use ringlog_broker_base::peers::{HOME_SHARD, PeerMessage, Peers};
 use ringlog_broker_base::security::node::NodeSecurity;
 use ringlog_broker_base::security::secrets::Files;
 use ringlog_broker_base::security::state::Security;
+use ringlog_broker_cluster::inside::Inside;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{CoreConfig, CoreThread, launch, mailbox, now, spawn};

@@ -38,8 +38,9 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     ("broker/base", BASE, &[]),
     ("broker/cluster", CLUSTER, &[BASE]),
     ("broker/engine", ENGINE, &[BASE, CLUSTER]),
-    ("broker/native", "ringlog-broker-native", &[BASE, CLUSTER, ENGINE]),
-    ("broker/kafka", "ringlog-broker-kafka", &[BASE, CLUSTER, ENGINE]),
+    // Without `CLUSTER`, a protocol cannot bypass the operations: see broker/cluster/src/inside.rs.
+    ("broker/native", "ringlog-broker-native", &[BASE, ENGINE]),
+    ("broker/kafka", "ringlog-broker-kafka", &[BASE, ENGINE]),
     ("broker/admin", "ringlog-broker-admin", &[BASE, CLUSTER, ENGINE]),
     (
         "broker",

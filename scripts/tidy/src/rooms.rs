@@ -18,6 +18,7 @@ const FLOORS: &[&[&str]] = &[
     // broker/cluster
     &["replica"],
     &["control"],
+    &["inside"],
     // broker/engine
     &["shard"],
     &["ops"],

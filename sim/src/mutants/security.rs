@@ -77,12 +77,6 @@ pub const MUTANTS: &[Mutant] = &[
         "quotas hold for a node",
     )
     .found_by(Finder::Broker),
-    mutant("in-place-unchecked", "a produce that is taken in place needs no right", RULES)
-        .found_by(Finder::Broker),
-    mutant("in-place-read-unchecked", "a fetch that is taken in place needs no right", RULES)
-        .found_by(Finder::Broker),
-    mutant("in-place-group-unchecked", "a commit that is taken in place needs no right for its group", RULES)
-        .found_by(Finder::Broker),
     mutant(
         "throttle-before-answer",
         "the answer waits for the quota, and not the next request",

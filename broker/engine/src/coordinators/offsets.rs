@@ -3,23 +3,32 @@
 use std::rc::Rc;
 
 use ringlog_broker_base::limits::MAX_METADATA_BYTES;
+use ringlog_broker_base::security::caller::Caller;
 use ringlog_kafka::group_log::Committed;
 use ringlog_reactor::wall_clock_ms;
+use ringlog_security::access::Resource;
 use ringlog_storage::PartitionId;
 
 use super::groups::coordinator::GroupCoordinator;
+use super::groups::group::Group;
 use super::groups::in_place::Offset;
 use super::groups::member::CommitAs;
-use super::registry::Coordinator;
+use super::registry::ask;
 use super::topic_id::{topic_of, uuid_of};
 use super::transactions::coordinator::{Place, Producer};
 use super::transactions::joining::{JoinTransaction, TransactionOf, join_transaction};
-use crate::ops::error::ErrorKind;
+use crate::coordinators::state_machine::Coordinator;
+use crate::ops::access::{Allowed, check, may};
+use crate::ops::error::{ErrorKind, HasKind};
 use crate::ops::owners::locate;
+use crate::ops::permissions::to;
 use crate::shard::state::Shard;
 
+/// A partition for which a client may commit.
+pub type AllowedPlace = Allowed<to::CommitOffset, Place>;
+
 /// An offset to commit.
-pub type NewOffset = (Place, Committed);
+pub type NewOffset = (AllowedPlace, Committed);
 
 /// Partitions by the name of their topic.
 pub type ByTopic<T> = Vec<(String, Vec<T>)>;
@@ -33,25 +42,30 @@ pub type Found = (i32, Result<Option<Committed>, ErrorKind>);
 /// If the partition does not exist, or the note is too long.
 pub fn new_offset<'a>(
     shard: &Shard,
-    (topic, partition): (&'a str, i32),
+    (topic, partition): (Allowed<to::CommitOffset, &'a str>, i32),
     (offset, leader_epoch): (i64, i32),
     metadata: &'a str,
 ) -> Result<Offset<'a>, ErrorKind> {
-    let (_, id) = locate(shard, topic, partition)?;
+    let (_, id) = locate(shard, *topic, partition)?;
     if metadata.len() > MAX_METADATA_BYTES {
         return Err(ErrorKind::LongMetadata);
     }
     let committed =
         Committed { topic: uuid_of(id.topic), offset, leader_epoch, metadata, committed_ms: wall_clock_ms() };
-    Ok(((topic, partition), committed))
+    Ok((topic.for_part((*topic, partition)), committed))
 }
 
-/// The same in memory of its own.
-pub fn into_owned(((topic, partition), committed): Offset<'_>) -> NewOffset {
-    ((topic.to_owned(), partition), committed.into_owned())
+/// Copies an offset out of its request.
+pub fn into_owned((place, committed): Offset<'_>) -> NewOffset {
+    let (topic, partition) = *place;
+    (place.for_part((topic.to_owned(), partition)), committed.into_owned())
 }
 
-fn id_of(((_, partition), new): &NewOffset) -> Option<PartitionId> {
+fn without_proofs<T>(offsets: Vec<(AllowedPlace, T)>) -> Vec<(Place, T)> {
+    offsets.into_iter().map(|(place, offset)| (place.into_inner(), offset)).collect()
+}
+
+fn id_of(((_, partition), new): &(Place, Committed)) -> Option<PartitionId> {
     Some(PartitionId { topic: topic_of(new.topic)?, partition: *partition as u32 })
 }
 
@@ -61,10 +75,11 @@ fn id_of(((_, partition), new): &NewOffset) -> Option<PartitionId> {
 /// If the client may not commit, or they cannot be stored now.
 pub async fn commit(
     coordinator: &GroupCoordinator,
-    group: &str,
+    group: Allowed<to::UseGroup, &str>,
     client: CommitAs<'_>,
-    offsets: Vec<(Place, Option<Committed>)>,
+    offsets: Vec<(AllowedPlace, Option<Committed>)>,
 ) -> Result<(), ErrorKind> {
+    let (group, offsets) = (*group, without_proofs(offsets));
     let id = |(place, new): &(Place, Option<Committed>)| id_of(&(place.clone(), new.clone()?));
     let partitions = offsets.iter().map(id).collect::<Option<Vec<_>>>().unwrap_or_default();
     coordinator.admit_commit(group, client, &partitions)?;
@@ -77,11 +92,12 @@ pub async fn commit(
 /// If the client may not commit, the transaction is not open, or they cannot be stored now.
 pub async fn commit_in_transaction(
     coordinator: Rc<GroupCoordinator>,
-    group: &str,
+    group: Allowed<to::UseGroup, &str>,
     client: CommitAs<'_>,
     offsets: Vec<NewOffset>,
     (transaction, producer): (TransactionOf, Producer),
 ) -> Result<(), ErrorKind> {
+    let (group, offsets) = (*group, without_proofs(offsets));
     let partitions: Vec<_> = offsets.iter().filter_map(id_of).collect();
     let checked = coordinator.look(group, |group| group.check_transaction(client, &partitions));
     checked.unwrap_or_else(|| client.check_without_group())?;
@@ -91,12 +107,75 @@ pub async fn commit_in_transaction(
     coordinator.commit_in_transaction(group, producer, offsets, join).await
 }
 
+/// Deletes offsets in topics that no member of the group reads. Returns a result for each partition.
+///
+/// # Errors
+/// If the group does not exist, has members that do not say what they read, or cannot be stored now.
+pub async fn delete(
+    coordinator: &GroupCoordinator,
+    caller: &Caller,
+    name: Allowed<to::DeleteGroup, &str>,
+    places: &[(&str, i32)],
+) -> Result<Vec<Result<(), ErrorKind>>, ErrorKind> {
+    let shard = coordinator.shard();
+    let check_one = |group: &Group, &(topic, partition): &(&str, i32)| {
+        check::<to::CommitOffset, _>(shard, caller, topic).map_err(|denied| denied.kind())?;
+        let (_, id) = locate(shard, topic, partition)?;
+        if group.reads(topic, id.topic) { Err(ErrorKind::TopicInUse) } else { Ok(()) }
+    };
+    let check_all = |group: &Group| {
+        group.check_delete().map(|()| Vec::from_iter(places.iter().map(|place| check_one(group, place))))
+    };
+    let results = coordinator.look(*name, check_all).ok_or(ErrorKind::UnknownGroup)??;
+    let valid = places.iter().zip(&results).filter(|(_, result)| result.is_ok());
+    let deleted = valid.map(|(&(topic, partition), _)| ((topic.to_owned(), partition), None));
+    coordinator.commit(*name, deleted.collect()).await?;
+    shard.security().audit.changed(caller, "delete", format_args!("offsets of {}", Resource::group(*name)));
+    Ok(results)
+}
+
+/// Whether the group has no offset of this partition, and none is about to be stored.
+pub fn has_none(
+    coordinator: &GroupCoordinator,
+    group: Allowed<to::UseGroup, &str>,
+    topic: &str,
+    partition: i32,
+) -> bool {
+    let wanted = vec![(topic.to_owned(), vec![partition])];
+    read_here(coordinator, *group, Some(wanted), None, true)
+        .is_ok_and(|found| matches!(found[0].1[0].1, Ok(None)))
+}
+
 /// Reads committed offsets: of these partitions, or all. `member` has the id and the epoch of a client that
 /// says that it is a member. If `is_stable`, an offset that is about to be replaced is an error.
 ///
+/// A topic that the client may not describe has an error if the client has named it, and is left out if not.
+///
 /// # Errors
 /// If the client is not that member.
-pub fn read(
+pub async fn read(
+    shard: &Shard,
+    caller: &Caller,
+    group: Allowed<to::DescribeGroup, &str>,
+    wanted: Option<ByTopic<i32>>,
+    member: Option<(String, i32)>,
+    is_stable: bool,
+) -> Result<ByTopic<Found>, ErrorKind> {
+    let is_named = wanted.is_some();
+    let read = async move |groups: Rc<GroupCoordinator>, name: Allowed<_, String>| {
+        read_here(&groups, &name, wanted, member.as_ref(), is_stable)
+    };
+    let mut all = ask(shard, group, read).await?;
+    all.retain(|(topic, _)| is_named || may::<to::DescribeTopic>(shard, caller, topic));
+    for (topic, partitions) in &mut all {
+        if let Err(denied) = check::<to::DescribeTopic, _>(shard, caller, topic.as_str()) {
+            partitions.iter_mut().for_each(|(_, found)| *found = Err(denied.kind()));
+        }
+    }
+    Ok(all)
+}
+
+fn read_here(
     coordinator: &GroupCoordinator,
     name: &str,
     wanted: Option<ByTopic<i32>>,

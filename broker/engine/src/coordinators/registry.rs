@@ -15,13 +15,15 @@ use std::time::Duration;
 use ringlog_broker_base::metadata::topic::NewTopic;
 use ringlog_broker_cluster::control::controller::TopicError;
 use ringlog_kafka::shape::MAX_STRING_BYTES;
-use ringlog_protocol::batch::Record;
 use ringlog_reactor::{sleep, spawn};
 use ringlog_storage::PartitionId;
 
+use crate::coordinators::state_machine::Coordinator;
+use crate::ops::access::Allowed;
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::{led, log_of, logs_on};
-use crate::ops::state_log::{StateLog, StateRecord};
+use crate::ops::permissions::Action;
+use crate::ops::state_log::StateLog;
 use crate::ops::topics;
 use crate::shard::state::Shard;
 
@@ -29,26 +31,6 @@ use crate::shard::state::Shard;
 const TICK: Duration = Duration::from_millis(100);
 /// How often [`Coordinators::start_all`] looks for logs that this node has begun to lead.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
-
-/// The state of a log.
-pub trait Coordinator: 'static {
-    /// The topic of the logs.
-    const TOPIC: &'static str;
-    /// The error for a request without a valid name.
-    const UNNAMED: ErrorKind;
-
-    /// No record was read yet.
-    fn new(log: StateLog) -> Self;
-    fn log(&self) -> &StateLog;
-    /// Reads the next record of the log. Returns false if it does not know this kind of record.
-    fn restore(&self, record: &Record<'_>) -> bool;
-    /// Everything that is known.
-    fn state(&self) -> Vec<StateRecord>;
-    /// Does what is due.
-    fn tick(self: &Rc<Self>) -> impl Future<Output = ()>;
-    /// Another node has the log now. Clients that wait for an answer must learn that.
-    fn end(&self);
-}
 
 /// See the head of this file.
 pub struct Coordinators<T> {
@@ -79,7 +61,7 @@ impl<T: Coordinator> Coordinators<T> {
     }
 
     /// Whether a partition has a log of such coordinators.
-    pub fn has(&self, id: PartitionId) -> bool {
+    pub(crate) fn has(&self, id: PartitionId) -> bool {
         self.shard.topics().borrow().get(T::TOPIC).is_some_and(|topic| topic.id == id.topic)
     }
 
@@ -157,7 +139,7 @@ impl<T: Coordinator> Coordinators<T> {
     ///
     /// # Errors
     /// As [`Coordinators::of`].
-    pub async fn all(&self) -> Result<Vec<Rc<T>>, ErrorKind> {
+    pub(crate) async fn all(&self) -> Result<Vec<Rc<T>>, ErrorKind> {
         let mut all = Vec::new();
         for id in logs_on(&self.shard, T::TOPIC) {
             all.push(self.at(id).await?);
@@ -175,14 +157,19 @@ fn is_valid(name: &str) -> bool {
 ///
 /// # Errors
 /// Those of the work, and those of [`Coordinators::of`].
-pub async fn ask<T: Coordinator, R: Send + 'static, F: Future<Output = Result<R, ErrorKind>> + 'static>(
+pub async fn ask<
+    T: Coordinator,
+    A: Action,
+    R: Send + 'static,
+    F: Future<Output = Result<R, ErrorKind>> + 'static,
+>(
     shard: &Shard,
-    name: &str,
-    work: impl FnOnce(Rc<T>, String) -> F + Send + 'static,
+    name: Allowed<A, &str>,
+    work: impl FnOnce(Rc<T>, Allowed<A, String>) -> F + Send + 'static,
 ) -> Result<R, ErrorKind> {
     // If there is no such core, this one says so.
-    let core = log_of(shard, T::TOPIC, name).map_or(shard.index(), |(core, _)| core);
-    let name = name.to_owned();
+    let core = log_of(shard, T::TOPIC, *name).map_or(shard.index(), |(core, _)| core);
+    let name = name.owned();
     let work = async move |all: Rc<Coordinators<T>>| work(all.of(&name).await?, name).await;
     shard.peers().call(core, work).await.unwrap_or(Err(ErrorKind::NotCoordinator))
 }

@@ -1,20 +1,100 @@
-//! Decides what a client may do, for all protocols.
+//! Decides what a client may do, for all protocols. `permissions.rs` has the table.
+//!
+//! Invariant: an [`Allowed`] value was checked for the resource that it names. Only this file makes one, and
+//! operations take one or make the check themselves. So a handler that forgets a check does not compile.
 
 use std::cell::Cell;
+use std::marker::PhantomData;
+use std::ops::Deref;
 use std::sync::Arc;
 
-use ringlog_broker_base::metadata::topic::Topic;
+use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::secrets::ADMIN;
 use ringlog_broker_base::security::state::Security;
 use ringlog_protocol::internal_topics::AUDIT_TOPIC;
+use ringlog_protocol::messages::GroupOffset;
 use ringlog_reactor::marks::mutant;
 use ringlog_security::access::{
     Decision, Operation, Pattern, Permission, Resource, ResourceKind, Rule, Rules,
 };
 
 use super::error::{ErrorKind, HasKind};
+use super::permissions::{Action, to};
 use crate::shard::state::Shard;
+
+/// A value, and the proof that a client may do the action `A` with it. For the cluster, the value is `()`.
+#[derive(Clone, Copy, Debug)]
+pub struct Allowed<A, T = ()>(T, PhantomData<A>);
+
+impl<A, T> Deref for Allowed<A, T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.0
+    }
+}
+
+impl<A, T> Allowed<A, T> {
+    /// The value without the proof.
+    pub fn into_inner(self) -> T {
+        self.0
+    }
+
+    /// The proof for a part of the same resource, such as a partition of the topic.
+    pub(crate) fn for_part<U>(&self, part: U) -> Allowed<A, U> {
+        Allowed(part, PhantomData)
+    }
+}
+
+impl<A, T: Subject> Allowed<A, T> {
+    /// The proof for the name alone.
+    pub fn by_name(&self) -> Allowed<A, &str> {
+        self.for_part(self.0.name())
+    }
+
+    /// The proof for another value that names the same resource.
+    ///
+    /// # Panics
+    /// If it names another one.
+    pub fn with<U: Subject>(&self, other: U) -> Allowed<A, U> {
+        assert_eq!(self.0.name(), other.name(), "the check was for another resource");
+        self.for_part(other)
+    }
+
+    /// The proof for a copy of the name.
+    pub fn owned(&self) -> Allowed<A, String> {
+        self.for_part(self.0.name().to_owned())
+    }
+}
+
+/// A value that names the resource of an action.
+pub trait Subject {
+    fn name(&self) -> &str;
+}
+
+macro_rules! subjects {
+    ($($type:ty => |$value:pat_param| $name:expr;)*) => {
+        $(impl Subject for $type {
+            fn name(&self) -> &str {
+                let $value = self;
+                $name
+            }
+        })*
+    };
+}
+
+subjects! {
+    () => |_| Resource::CLUSTER.1;
+    &str => |name| name;
+    String => |name| name;
+    &Topic => |topic| &topic.name;
+    Arc<Topic> => |topic| &topic.name;
+    NewTopic => |new| &new.name;
+    Growth => |growth| &growth.name;
+    Alteration => |alteration| &alteration.name;
+    GroupOffset => |offset| &offset.topic;
+}
 
 /// A client may not do something. It does not learn which rule says so, or whether the resource exists.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -62,13 +142,48 @@ fn decide<'a>(
     }
 }
 
-/// Whether a client may do something. For lists, from which the rest is left out.
-pub fn allows(shard: &Shard, caller: &Caller, operation: Operation, resource: Resource<'_>) -> bool {
+fn is_allowed(shard: &Shard, caller: &Caller, operation: Operation, resource: Resource<'_>) -> bool {
     decide(shard.security(), &shard.security().access().rules, caller, operation, resource).0
 }
 
-/// The same with the reason, for operators.
-pub fn explain(
+/// Checks what a client has not asked for by name, such as an item of a list. A refusal gets no audit record.
+pub fn allows<A: Action, T: Subject>(shard: &Shard, caller: &Caller, subject: T) -> Option<Allowed<A, T>> {
+    let resource = Resource(A::RESOURCE, subject.name());
+    let creates_audit = || A::OPERATION == Operation::Create && resource.1 == AUDIT_TOPIC;
+    let by_cluster = |operation| is_allowed(shard, caller, operation, Resource::CLUSTER) && !creates_audit();
+    let may = A::ON_CLUSTER.is_some_and(by_cluster) || is_allowed(shard, caller, A::OPERATION, resource);
+    may.then_some(Allowed(subject, PhantomData))
+}
+
+/// Whether [`allows`] has a proof for this name.
+pub fn may<A: Action>(shard: &Shard, caller: &Caller, name: &str) -> bool {
+    allows::<A, _>(shard, caller, name).is_some()
+}
+
+/// Checks what a client has asked for. A refusal gets an audit record.
+pub fn check<A: Action, T: Subject>(
+    shard: &Shard,
+    caller: &Caller,
+    subject: T,
+) -> Result<Allowed<A, T>, Denied> {
+    match may::<A>(shard, caller, subject.name()) {
+        true => Ok(Allowed(subject, PhantomData)),
+        false => Err(deny(shard, caller, A::OPERATION, Resource(A::RESOURCE, subject.name()))),
+    }
+}
+
+/// Those of these operations that a client may do with a resource, for its own information.
+pub fn allowed_operations<'a>(
+    shard: &'a Shard,
+    caller: &'a Caller,
+    operations: &'a [Operation],
+    resource: Resource<'a>,
+) -> impl Iterator<Item = Operation> {
+    operations.iter().copied().filter(move |operation| is_allowed(shard, caller, *operation, resource))
+}
+
+/// Whether a client may do something, and why.
+pub(super) fn decide_with_reason(
     shard: &Shard,
     caller: &Caller,
     operation: Operation,
@@ -79,43 +194,20 @@ pub fn explain(
     (is_allowed, reason.map_or_else(str::to_owned, |rule| format!("rule: {rule}")))
 }
 
-/// Checks what a client has asked for. A refusal gets an audit record.
-pub fn check(
-    shard: &Shard,
-    caller: &Caller,
-    operation: Operation,
-    resource: Resource<'_>,
-) -> Result<(), Denied> {
-    if allows(shard, caller, operation, resource) {
-        return Ok(());
-    }
-    let (_, reason) = explain(shard, caller, operation, resource);
+#[cold]
+fn deny(shard: &Shard, caller: &Caller, operation: Operation, resource: Resource<'_>) -> Denied {
+    let (_, reason) = decide_with_reason(shard, caller, operation, resource);
     shard.security().audit.tried(caller, operation, resource, Some(&reason));
     let words = format!(
         "{} has no right to {operation} {resource}; an administrator sees why with `ringlog acl test`",
         caller.principal
     );
-    Err(Denied(resource.0, words))
-}
-
-/// A new topic needs the right for its name, or for the cluster.
-pub fn check_create(shard: &Shard, caller: &Caller, topic: &str) -> Result<(), Denied> {
-    match allows(shard, caller, Operation::Create, Resource::CLUSTER) && topic != AUDIT_TOPIC {
-        true => Ok(()),
-        false => check(shard, caller, Operation::Create, Resource::topic(topic)),
-    }
-}
-
-/// Whether a group is in the list for a client.
-pub fn may_list_group(shard: &Shard, caller: &Caller, group: &str) -> bool {
-    [Resource::CLUSTER, Resource::group(group)]
-        .into_iter()
-        .any(|one| allows(shard, caller, Operation::Describe, one))
+    Denied(resource.0, words)
 }
 
 /// Whether there is a topic to which a client may write.
-pub fn may_write_any(shard: &Shard, caller: &Caller) -> bool {
-    let may_write = |name: &str| allows(shard, caller, Operation::Write, Resource::topic(name));
+pub(super) fn may_write_any(shard: &Shard, caller: &Caller) -> bool {
+    let may_write = |name: &str| may::<to::Produce>(shard, caller, name);
     let access = shard.security().access();
     let mut own =
         access.rules.iter().filter(|rule| rule.principal == "User:*" || caller.principal.is(&rule.principal));
@@ -129,7 +221,7 @@ pub fn may_write_any(shard: &Shard, caller: &Caller) -> bool {
 
 /// What a client may do with an open partition. While the rules stay the same, a check is one comparison.
 #[derive(Clone)]
-pub struct Rights {
+pub(super) struct Rights {
     topic: Arc<Topic>,
     /// The version of the rules, and a bit for each operation that they allow.
     allowed: Cell<(u64, u32)>,
@@ -142,14 +234,16 @@ impl Rights {
     }
 
     /// As [`check`], always for the same client.
-    pub fn check(&self, shard: &Shard, caller: &Caller, operation: Operation) -> Result<(), Denied> {
+    pub fn check<A: Action>(&self, shard: &Shard, caller: &Caller) -> Result<Allowed<A, &Topic>, Denied> {
+        // The bits stand for operations on the topic, and for nothing else.
+        const { assert!(matches!((A::RESOURCE, A::ON_CLUSTER), (ResourceKind::Topic, None))) };
         let (version, (known, bits), bit) =
-            (shard.security().version(), self.allowed.get(), 1 << operation as u32);
+            (shard.security().version(), self.allowed.get(), 1 << A::OPERATION as u32);
         let bits = if known == version || mutant("rights-kept") { bits } else { 0 };
         if bits & bit == 0 {
-            check(shard, caller, operation, Resource::topic(&self.topic.name))?;
+            check::<A, _>(shard, caller, &*self.topic)?;
             self.allowed.set((version, bits | bit));
         }
-        Ok(())
+        Ok(Allowed(&self.topic, PhantomData))
     }
 }

@@ -6,13 +6,17 @@ use ringlog_broker_base::limits::{ACCESS_CHANGES_TOGETHER, MAX_ACCESS_BYTES, MAX
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::secrets::ADMIN;
 use ringlog_broker_cluster::control::quorum_error::QuorumError;
+use ringlog_broker_cluster::inside::Inside;
 use ringlog_reactor::marks::mutant;
+use ringlog_reactor::wall_clock_ms;
 use ringlog_replication::cluster::command::{AccessChanges, Command};
 use ringlog_replication::levels;
-use ringlog_security::access::{Access, Change, Entries, Key, Operation, Resource};
+use ringlog_security::access::{Access, Change, Entries, Key, Operation, Quotas, Resource};
+use ringlog_security::sasl::credential::Credential;
 
-use super::access::check;
+use super::access::{Allowed, check, decide_with_reason};
 use super::error::{ErrorKind, HasKind};
+use super::permissions::to;
 use crate::shard::state::Shard;
 
 /// Why a change was not made.
@@ -38,9 +42,36 @@ impl NotChanged {
     }
 }
 
+/// The users and the ACLs.
+pub async fn users_and_acls(shard: &Shard, _: Allowed<to::ListUsersAndAcls>) -> Arc<Access> {
+    newest(shard).await
+}
+
+/// The users and the ACLs, for a client that plans a change of them.
+pub async fn before_change(shard: &Shard, _: Allowed<to::ChangeUsersAndAcls>) -> Arc<Access> {
+    newest(shard).await
+}
+
+/// Whether any client may do something, and why.
+pub async fn explain(
+    shard: &Shard,
+    _: Allowed<to::ListUsersAndAcls>,
+    client: &Caller,
+    operation: Operation,
+    resource: Resource<'_>,
+) -> (bool, String) {
+    newest(shard).await;
+    decide_with_reason(shard, client, operation, resource)
+}
+
+/// The quotas.
+pub async fn quotas(shard: &Shard, _: Allowed<to::ListQuotas>) -> Quotas {
+    Quotas(newest(shard).await.quotas.0.clone())
+}
+
 /// The users, rules and quotas with all changes that any node has confirmed. Without a quorum, what this node
 /// knows.
-pub async fn newest(shard: &Shard) -> Arc<Access> {
+async fn newest(shard: &Shard) -> Arc<Access> {
     if let Some(quorum) = shard.quorum() {
         quorum.catch_up().await;
     }
@@ -50,8 +81,11 @@ pub async fn newest(shard: &Shard) -> Arc<Access> {
 /// Checks one change, and that the client may make it.
 pub fn check_change(shard: &Shard, caller: &Caller, (text, value): &Change) -> Result<Key, NotChanged> {
     let (key, security) = (Key::read(text).map_err(NotChanged::invalid)?, shard.security());
-    let operation = if matches!(key, Key::Quota(..)) { Operation::AlterConfigs } else { Operation::Alter };
-    check(shard, caller, operation, Resource::CLUSTER).map_err(NotChanged::of)?;
+    let allowed = match key {
+        Key::Quota(..) => check::<to::ChangeQuotas, _>(shard, caller, ()).map(drop),
+        _ => check::<to::ChangeUsersAndAcls, _>(shard, caller, ()).map(drop),
+    };
+    allowed.map_err(NotChanged::of)?;
     let why = match &key {
         _ if bytes(text, value.as_ref()).max(text.len()) > MAX_ACCESS_ENTRY_BYTES => {
             format!("a user, a rule or a quota may have {MAX_ACCESS_ENTRY_BYTES} bytes; choose shorter names")
@@ -96,6 +130,37 @@ pub async fn change(shard: &Shard, caller: &Caller, changes: Vec<Change>) -> Res
         }
     }
     stored
+}
+
+/// As [`change`]. The old password of each changed user stays valid for so long.
+pub async fn change_keeping_passwords(
+    shard: &Shard,
+    caller: &Caller,
+    mut changes: Vec<Change>,
+    old_valid_ms: u64,
+) -> Result<(), NotChanged> {
+    let access = newest(shard).await;
+    for one in changes.iter_mut().filter(|_| old_valid_ms > 0) {
+        keep_old_password(&access, check_change(shard, caller, one)?, one, old_valid_ms)?;
+    }
+    change(shard, caller, changes).await
+}
+
+fn keep_old_password(
+    access: &Access,
+    key: Key,
+    change: &mut Change,
+    valid_ms: u64,
+) -> Result<(), NotChanged> {
+    let (Key::User(name, hash), Some(value)) = (&key, &change.1) else { return Ok(()) };
+    let Some(old) = access.users.get(name).and_then(|own| own.get(hash)) else { return Ok(()) };
+    let mut new: Credential = serde_json::from_str(value).expect("the change was checked");
+    if (&new.salt, new.rounds) != (&old.salt, old.rounds) {
+        return Err(NotChanged::invalid("the password was changed meanwhile; try again"));
+    }
+    new.keep_old(old, wall_clock_ms().saturating_add_unsigned(valid_ms));
+    *change = key.put(&new);
+    Ok(())
 }
 
 async fn store(shard: &Shard, changes: &[Change]) -> Result<(), NotChanged> {

@@ -5,12 +5,15 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use bytes::Bytes;
+use ringlog_broker_cluster::inside::Inside;
 use ringlog_broker_cluster::replica::leading::NotAdmitted;
 use ringlog_protocol::Ack;
 use ringlog_protocol::batch::Marker;
 use ringlog_reactor::{Notify, mailbox};
 use ringlog_storage::{AppendError, Partition};
 
+use super::partitions::AllowedPartition;
+use super::permissions::to;
 use super::produce::{
     Batch, Checks, Produce, ProduceError, Produced, check_topic, end_transaction, produce_anywhere,
 };
@@ -125,13 +128,13 @@ impl AckSink for Acked {
 /// Appends the batch of a client. `may_begin` is as in [`Produce`].
 pub async fn append(
     shard: &Shard,
-    partition: &Rc<Partition>,
+    partition: &AllowedPartition<to::Produce>,
     batch: (&Bytes, Ack),
     checks: Checks,
     may_begin: bool,
 ) -> Result<StoredLater, ProduceError> {
     check_topic(shard, partition)?;
-    append_in_epoch(shard, partition, batch, (checks, may_begin), None).await
+    append_in_epoch(shard, partition.log(), batch, (checks, may_begin), None).await
 }
 
 /// Appends a batch of this node itself: the state of a coordinator, or audit records.
@@ -184,7 +187,7 @@ async fn append_in_epoch(
 }
 
 /// Appends the end of a transaction. `marker` is asked again each time after waiting for room.
-pub async fn append_marker(
+pub(crate) async fn append_marker(
     shard: &Shard,
     partition: &Rc<Partition>,
     mut marker: impl FnMut() -> Result<Marker, ProduceError>,

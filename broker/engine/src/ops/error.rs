@@ -1,14 +1,14 @@
 //! The errors of operations and coordinators, for clients of all protocols.
 //!
-//! Each protocol has its own code for each kind, and none of its codes comes here: see `native/errors.rs` and
-//! `kafka/errors.rs`.
+//! Each protocol has its own code for each kind, and none of its codes comes here: see `errors.rs` in the
+//! crate of each protocol.
 
 use std::fmt::Display;
 
 use ringlog_broker_base::peers::PeerError;
-use ringlog_broker_cluster::control::controller::TopicError;
-use ringlog_broker_cluster::control::operations::OperationError;
-use ringlog_broker_cluster::control::quorum_error::QuorumError;
+pub use ringlog_broker_cluster::control::controller::TopicError;
+pub use ringlog_broker_cluster::control::operations::OperationError;
+pub use ringlog_broker_cluster::control::quorum_error::QuorumError;
 use ringlog_protocol::batch::BatchError;
 use ringlog_storage::{AppendError, ReadError, SequenceError};
 
@@ -32,6 +32,7 @@ kinds! {
     InvalidTopicName = "the topic cannot have this name, or belongs to the broker";
     InvalidPartitionCount = "the topic cannot have so many partitions";
     InvalidConfig = "a setting is unknown, or its value is invalid";
+    OnlyCompacted = "the topic is only compacted, so its records cannot be deleted by their offset";
     InvalidClusterChange = "the cluster cannot be changed like this now";
     NoQuorum = "a majority of the nodes does not answer; try again later";
     Undecided = "the cluster has not decided in time; the change may still be carried out";
@@ -90,6 +91,7 @@ kinds! {
     UnsupportedAssignor = "the broker does not know this way to assign partitions";
     InvalidPattern = "the pattern for topics is invalid";
     LongMetadata = "the metadata of an offset is too long";
+    TopicInUse = "members of the group read the topic";
     UnstableOffsets = "a transaction with offsets of the group has not ended; wait for its end, or for its time-out";
 
     // Transactions.

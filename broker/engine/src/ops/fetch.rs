@@ -9,6 +9,8 @@ use ringlog_broker_base::net::outbox::{Outbox, Reservation};
 use ringlog_reactor::{now, timeout};
 use ringlog_storage::{Partition, ReadBatches};
 
+use super::partitions::{AllowedPartition, Reader};
+use super::permissions::to;
 use super::read::{ReadFailure, read};
 use crate::shard::state::Shard;
 
@@ -43,7 +45,8 @@ impl Fetch {
 }
 
 /// Reads from memory. `None` if the batches are not in memory, or not enough bytes are there.
-pub fn try_fetch(shard: &Shard, partition: &Partition, args: &Fetch) -> Option<Fetched> {
+pub fn try_fetch(shard: &Shard, partition: &AllowedPartition<to::Consume>, args: &Fetch) -> Option<Fetched> {
+    let partition = partition.log();
     let read = partition.try_read_tail(args.offset, args.max_bytes)?;
     (read.bytes >= args.min_bytes).then(|| fetched(shard, partition, read, None))
 }
@@ -51,19 +54,30 @@ pub fn try_fetch(shard: &Shard, partition: &Partition, args: &Fetch) -> Option<F
 /// Waits until there are enough bytes or the time has passed, and then reads.
 pub async fn fetch(
     shard: &Shard,
-    partition: &Partition,
+    reader: &Reader,
+    args: &Fetch,
+    outbox: &Rc<Outbox>,
+) -> Result<Fetched, ReadFailure> {
+    let fetched = wait_and_read(shard, &reader.partition, args, outbox).await;
+    reader.check_again(shard)?;
+    fetched
+}
+
+async fn wait_and_read(
+    shard: &Shard,
+    partition: &AllowedPartition<to::Consume>,
     args: &Fetch,
     outbox: &Rc<Outbox>,
 ) -> Result<Fetched, ReadFailure> {
     let until = now() + args.wait;
     loop {
-        let changed = partition.changed();
+        let changed = partition.log().changed();
         // Room is reserved only while there are bytes to read, not while waiting for records.
         let room = outbox.reserve(args.max_bytes).await;
         let found = read(shard, partition, (args.offset, args.max_bytes), false).await?;
         let left = until - now();
         if found.bytes >= args.min_bytes || left.is_zero() {
-            return Ok(fetched(shard, partition, found, Some(room)));
+            return Ok(fetched(shard, partition.log(), found, Some(room)));
         }
         drop((found, room));
         // The result does not matter: the loop reads once more in both cases.

@@ -5,6 +5,8 @@ use ringlog_protocol::limits::MAX_DECOMPRESSED_BYTES;
 use ringlog_protocol::messages::Position;
 use ringlog_storage::{Partition, ReadError};
 
+use super::partitions::AllowedPartition;
+use super::permissions::to;
 use super::read::ReadFailure;
 use super::record_checks::on_worker;
 use crate::shard::state::Shard;
@@ -21,7 +23,7 @@ pub struct Resolved {
 }
 
 /// Finds the first record with this timestamp or a later one: its offset and its timestamp.
-pub async fn first_record_since(
+pub(crate) async fn first_record_since(
     partition: &Partition,
     time_ms: i64,
 ) -> Result<Option<(i64, i64)>, ReadError> {
@@ -40,7 +42,7 @@ pub async fn first_record_since(
 }
 
 /// Finds the record with the highest timestamp: its offset and its timestamp.
-pub async fn newest_record(partition: &Partition) -> Result<Option<(i64, i64)>, ReadError> {
+pub(crate) async fn newest_record(partition: &Partition) -> Result<Option<(i64, i64)>, ReadError> {
     let Some(mut newest) = first_record_since(partition, 0).await? else { return Ok(None) };
     // There is no record from this time on.
     let mut none_since = None;
@@ -61,7 +63,12 @@ pub async fn newest_record(partition: &Partition) -> Result<Option<(i64, i64)>, 
 
 /// Finds the offset for a position. An offset is returned unchanged, even if it is out of range. The search
 /// for a time may read from the disk.
-pub async fn resolve(shard: &Shard, partition: &Partition, at: Position) -> Result<Resolved, ReadFailure> {
+pub async fn resolve(
+    shard: &Shard,
+    partition: &AllowedPartition<to::DescribeTopic>,
+    at: Position,
+) -> Result<Resolved, ReadFailure> {
+    let partition = partition.log();
     shard.end_known(partition).await;
     resolve_here(shard, partition, at).await
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ringlog_broker_base::metadata::topic::{Topic, owner};
 use ringlog_broker_cluster::control::local_topics::describe;
+use ringlog_broker_cluster::inside::Inside;
 use ringlog_broker_cluster::replica::replicas::Replicas;
 use ringlog_protocol::internal_topics::partition_of;
 use ringlog_reactor::marks::mutant;
@@ -29,7 +30,7 @@ pub fn named(shard: &Shard, name: &str) -> Option<Arc<Topic>> {
 }
 
 /// The wanted topics that the cluster has, and that this node could not create. Other nodes serve them.
-pub fn not_created(shard: &Shard, is_wanted: impl Fn(&str) -> bool) -> Vec<Arc<Topic>> {
+pub(crate) fn not_created(shard: &Shard, is_wanted: impl Fn(&str) -> bool) -> Vec<Arc<Topic>> {
     let Some(replicas) = shard.replicas() else { return Vec::new() };
     let (cluster, table) = (replicas.cluster(), shard.topics().borrow());
     // A request may have thousands of unknown names, and each would cost a search.
@@ -45,7 +46,7 @@ pub fn not_created(shard: &Shard, is_wanted: impl Fn(&str) -> bool) -> Vec<Arc<T
 ///
 /// # Errors
 /// If it does not exist.
-pub fn place(shard: &Shard, topic: &Topic, partition: i32) -> Result<(u32, PartitionId), ErrorKind> {
+pub(crate) fn place(shard: &Shard, topic: &Topic, partition: i32) -> Result<(u32, PartitionId), ErrorKind> {
     let partition = u32::try_from(partition).ok().filter(|partition| *partition < topic.partitions);
     let partition = partition.ok_or(ErrorKind::UnknownTopic)?;
     Ok((owner(topic.id, partition, shard.peers().count()), PartitionId { topic: topic.id, partition }))
@@ -61,7 +62,7 @@ pub fn log_of(shard: &Shard, topic: &str, name: &str) -> Result<(u32, PartitionI
 }
 
 /// Whether the topic with this id was deleted. A node may only not know a new one yet.
-pub fn is_deleted(shard: &Shard, topic: u64) -> bool {
+pub(crate) fn is_deleted(shard: &Shard, topic: u64) -> bool {
     let is_known = shard.topics().borrow().find(topic).is_some();
     let was_created = shard.replicas().is_none_or(|replicas| {
         let cluster = replicas.cluster();
@@ -86,7 +87,7 @@ pub fn logs_on(shard: &Shard, topic: &str) -> Vec<PartitionId> {
 ///
 /// # Errors
 /// If another node leads it, or it was deleted.
-pub fn led(shard: &Shard, id: PartitionId) -> Result<Rc<Partition>, ErrorKind> {
+pub(crate) fn led(shard: &Shard, id: PartitionId) -> Result<Rc<Partition>, ErrorKind> {
     readable(shard, id, || false)
 }
 
@@ -94,7 +95,7 @@ pub fn led(shard: &Shard, id: PartitionId) -> Result<Rc<Partition>, ErrorKind> {
 ///
 /// # Errors
 /// As [`led`].
-pub fn readable(
+pub(crate) fn readable(
     shard: &Shard,
     id: PartitionId,
     is_last_resort: impl FnOnce() -> bool,
@@ -108,6 +109,6 @@ pub fn readable(
 }
 
 /// The replicas of this shard, if another node leads a partition.
-pub fn elsewhere(shard: &Shard, id: PartitionId) -> Option<&Rc<Replicas>> {
+pub(crate) fn elsewhere(shard: &Shard, id: PartitionId) -> Option<&Rc<Replicas>> {
     shard.replicas().filter(|replicas| replicas.leader_of(id) != Some(shard.node().number))
 }

@@ -13,6 +13,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use ringlog_broker_cluster::inside::Inside;
 use ringlog_broker_cluster::replica::leading::NotAdmitted;
 use ringlog_protocol::Ack;
 use ringlog_protocol::batch::{BatchHeader, Marker, Walked, verify_crc};
@@ -22,6 +23,8 @@ use ringlog_storage::format::envelope::ENVELOPE_BYTES;
 use ringlog_storage::{AppendError, Appended, Partition, SequenceError};
 
 use super::error::{ErrorKind, HasKind};
+use super::partitions::{AllowedPartition, LedPartition};
+use super::permissions::to;
 use super::record_checks::{Unreadable, Verdict, check_here};
 use super::timestamps::{self, InvalidTimestamp};
 use crate::shard::acks::{AckError, AckSink};
@@ -136,6 +139,13 @@ pub enum ProduceError {
     Timestamp(#[from] InvalidTimestamp),
 }
 
+impl ProduceError {
+    /// Whether this node has lost the contact with the metadata quorum, so that another one may lead.
+    pub fn is_without_contact(&self) -> bool {
+        matches!(self, ProduceError::NotAdmitted(NotAdmitted::NoContact))
+    }
+}
+
 impl HasKind for ProduceError {
     fn kind(&self) -> ErrorKind {
         match self {
@@ -185,7 +195,7 @@ impl Batch<'_> {
 ///
 /// # Errors
 /// [`ProduceError::Internal`].
-pub fn check_topic(shard: &Shard, partition: &Partition) -> Result<(), ProduceError> {
+pub fn check_topic(shard: &Shard, partition: &LedPartition) -> Result<(), ProduceError> {
     match shard.topics().borrow().is_internal(partition.id().topic) {
         true => Err(ProduceError::Internal),
         false => Ok(()),
@@ -210,13 +220,13 @@ fn admit(shard: &Shard, partition: &Partition) -> Result<(), ProduceError> {
 /// Appends the batch of a client. If it is acknowledged later, `sink` is notified with `ticket`.
 pub fn produce(
     shard: &Shard,
-    partition: &Rc<Partition>,
+    partition: &AllowedPartition<to::Produce>,
     args: Produce<'_>,
     sink: &Rc<impl AckSink + 'static>,
     ticket: u64,
 ) -> Result<Produced, ProduceError> {
     check_topic(shard, partition)?;
-    produce_anywhere(shard, partition, args, sink, ticket)
+    produce_anywhere(shard, partition.log(), args, sink, ticket)
 }
 
 /// As [`produce`], and also to the topics that belong to the broker.
@@ -326,7 +336,7 @@ fn check_for_topic(
 ///
 /// # Errors
 /// If nothing was appended.
-pub fn end_transaction(
+pub(crate) fn end_transaction(
     shard: &Shard,
     partition: &Rc<Partition>,
     marker: Marker,

@@ -1,10 +1,15 @@
 //! Reads batches, for clients of all protocols.
 
+use std::ops::Range;
+
+use ringlog_broker_cluster::inside::Inside;
 use ringlog_reactor::marks::reached;
 use ringlog_storage::{Partition, ReadBatches, ReadError};
 
 use super::access::Denied;
 use super::error::{ErrorKind, HasKind};
+use super::partitions::AllowedPartition;
+use super::permissions::to;
 use crate::shard::state::Shard;
 
 /// Why a client cannot read.
@@ -33,7 +38,7 @@ impl HasKind for ReadFailure {
 
 impl ReadFailure {
     /// The error for a client that cannot read. After damage, another replica leads soon if one is in sync.
-    pub fn of(shard: &Shard, partition: &Partition, error: ReadError) -> ReadFailure {
+    pub(super) fn of(shard: &Shard, partition: &Partition, error: ReadError) -> ReadFailure {
         match shard.replicas() {
             Some(replicas) if matches!(error, ReadError::Corrupt { .. }) && replicas.gives_up(partition) => {
                 reached("reader sent away from a damaged log");
@@ -47,13 +52,25 @@ impl ReadFailure {
 /// Reads from an offset on, about `most` bytes. If `is_committed`, only up to the first open transaction.
 pub async fn read(
     shard: &Shard,
-    partition: &Partition,
+    partition: &AllowedPartition<to::Consume>,
     (from, most): (i64, usize),
     is_committed: bool,
 ) -> Result<ReadBatches, ReadFailure> {
+    let partition = partition.log();
     let read = match is_committed {
         true => partition.read_committed(from, most).await,
         false => partition.read(from, most).await,
     };
     read.map_err(|error| ReadFailure::of(shard, partition, error))
+}
+
+/// Adds the batches with these offsets to `found`, about `most` bytes. `None`: they are not in memory.
+#[inline]
+pub fn try_read_into(
+    partition: &AllowedPartition<to::Consume>,
+    found: &mut ReadBatches,
+    offsets: Range<i64>,
+    most: usize,
+) -> Option<()> {
+    partition.log().try_read_into(found, offsets, most)
 }

@@ -1,18 +1,36 @@
 //! The state of this node's replicas.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
+use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::peers::PeerError;
+use ringlog_broker_cluster::inside::Inside;
 use ringlog_protocol::messages::ReplicaState;
 use ringlog_storage::{Partition, PartitionId};
 
+use super::access::Allowed;
+use super::permissions::to;
 use crate::shard::state::Shard;
 
 /// The replicas of a topic on this node, in the order of their numbers.
-///
-/// # Errors
-/// If a shard has ended.
-pub async fn on_node(shard: &Shard, topic: u64) -> Result<Vec<ReplicaState>, PeerError> {
+pub async fn of_topic(
+    shard: &Shard,
+    topic: Allowed<to::DescribeTopic, Arc<Topic>>,
+) -> Result<Vec<ReplicaState>, PeerError> {
+    on_node(shard, topic.id).await
+}
+
+/// As [`of_topic`], for an operator. A topic that does not exist has none.
+pub async fn of_any_topic(
+    shard: &Shard,
+    _: Allowed<to::DescribeCluster>,
+    topic: u64,
+) -> Result<Vec<ReplicaState>, PeerError> {
+    on_node(shard, topic).await
+}
+
+async fn on_node(shard: &Shard, topic: u64) -> Result<Vec<ReplicaState>, PeerError> {
     let mut replicas = Vec::new();
     for core in 0..shard.peers().count() {
         let there = async move |shard: Rc<Shard>| on_shard(&shard, topic);

@@ -1,8 +1,10 @@
 //! Finds the offset of a position: of a time, of an end, or of the newest record.
 
-use ringlog_storage::{Partition, ReadError};
+use ringlog_storage::ReadError;
 
 use super::offsets::{first_record_since, newest_record};
+use super::partitions::AllowedPartition;
+use super::permissions::to;
 use super::read::ReadFailure;
 use crate::shard::state::Shard;
 
@@ -17,8 +19,6 @@ pub enum Target {
     End,
     /// The record with the highest timestamp.
     Newest,
-    /// The end of the log of this leader epoch, or of the last one before it.
-    EndOfEpoch(i32),
 }
 
 /// The offset of a position.
@@ -40,10 +40,11 @@ const NOWHERE: Position = Position { offset: NONE, timestamp: NONE, leader_epoch
 /// the end is not known yet.
 pub async fn seek(
     shard: &Shard,
-    partition: &Partition,
+    partition: &AllowedPartition<to::DescribeTopic>,
     at: Target,
     is_committed: bool,
 ) -> Result<Option<Position>, ReadFailure> {
+    let partition = partition.log();
     let is_end_known = matches!(at, Target::Start) || shard.end_known(partition).await;
     let leader_epoch = partition.leader_epoch();
     let position = |offset| Position { offset, timestamp: NONE, leader_epoch };
@@ -56,7 +57,7 @@ pub async fn seek(
     Ok(match at {
         Target::Start => Some(position(partition.start_offset())),
         Target::End => is_end_known.then(|| position(end)),
-        Target::EndOfEpoch(epoch) => Some(end_of_epoch(partition, epoch)),
+
         Target::Time(ms) => record(first_record_since(partition, ms).await)?,
         Target::Newest => record(newest_record(partition).await)?,
     })
@@ -64,7 +65,13 @@ pub async fn seek(
 
 /// The last epoch up to this one that the log has, and the offset where the next one begins. A leader that
 /// has written nothing is not in the log, so the asked epoch may be returned without a batch.
-fn end_of_epoch(partition: &Partition, epoch: i32) -> Position {
+pub async fn end_of_epoch(
+    shard: &Shard,
+    partition: &AllowedPartition<to::FindEndOfEpoch>,
+    epoch: i32,
+) -> Position {
+    let partition = partition.log();
+    shard.end_known(partition).await;
     if !(0..=partition.leader_epoch()).contains(&epoch) {
         return NOWHERE;
     }

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use ringlog_broker_base::limits::READ_HERE_FOR;
 use ringlog_broker_base::net::outbox::{Outbox, Reservation};
+use ringlog_broker_cluster::inside::Inside;
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_protocol::messages::Position;
 use ringlog_reactor::marks::{mutant, reached};
@@ -12,12 +13,15 @@ use ringlog_reactor::{Notified, timeout};
 use ringlog_storage::{Partition, ReadBatches, ReadError, Role};
 
 use super::offsets::{Resolved, resolve_here};
+use super::partitions::Reader;
 use super::read::{ReadFailure, read};
 use crate::shard::state::Shard;
 
 /// The position of a reader.
 pub struct Cursor {
     shard: Rc<Shard>,
+    reader: Reader,
+    /// That of the reader.
     partition: Rc<Partition>,
     /// The role of this node when the reader began.
     role: Role,
@@ -41,10 +45,11 @@ impl Cursor {
     /// Starts at a position, and returns the offset it means.
     pub async fn open(
         shard: &Rc<Shard>,
-        partition: Rc<Partition>,
+        reader: Reader,
         from: Position,
         is_committed: bool,
     ) -> Result<(Cursor, Resolved), ReadFailure> {
+        let partition = Rc::clone(reader.partition.log());
         shard.end_known(&partition).await;
         let role = partition.role();
         if role == Role::Follows {
@@ -65,7 +70,7 @@ impl Cursor {
             return Err(ReadError::OutOfRange { start: start_offset, end: log_end }.into());
         }
         let shard = Rc::clone(shard);
-        Ok((Cursor { shard, partition, role, next: offset, is_committed }, resolved))
+        Ok((Cursor { shard, reader, partition, role, next: offset, is_committed }, resolved))
     }
 
     /// Reads the next batches, about `most` bytes. If there are none, waits for a change and returns `None`;
@@ -82,7 +87,10 @@ impl Cursor {
             None => {
                 reached("subscriber reads from the disk");
                 let room = outbox.reserve(most).await;
-                (read(&self.shard, &self.partition, (self.next, most), self.is_committed).await?, Some(room))
+                (
+                    read(&self.shard, &self.reader.partition, (self.next, most), self.is_committed).await?,
+                    Some(room),
+                )
             }
         };
         if found.batches.is_empty() {
@@ -99,6 +107,9 @@ impl Cursor {
             }
         }
         self.shard.meters().read(self.partition.id().topic, found.bytes);
+        if !mutant("subscription-keeps-rights") {
+            self.reader.check_again(&self.shard)?;
+        }
         Ok(Some(Delivery { batches: found.batches, bytes: found.bytes, high_watermark, _room: room }))
     }
 

@@ -10,11 +10,14 @@ use ringlog_broker_base::security::throttle::Throttle;
 use ringlog_broker_cluster::control::at_once::at_once;
 use ringlog_broker_cluster::control::controller::TopicError;
 use ringlog_broker_cluster::control::topic_checks::{added_partitions, check_request};
+use ringlog_broker_cluster::inside::Inside;
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_security::access::{Rate, Resource};
 use ringlog_storage::{Partition, PartitionId};
 
+use super::access::Allowed;
 use super::error::{ErrorKind, HasKind};
+use super::permissions::to;
 use crate::ops::last_resort::LastResort;
 use crate::ops::owners::{elsewhere, named, not_created, readable};
 use crate::shard::state::Shard;
@@ -98,7 +101,7 @@ pub fn list(shard: &Shard, names: Option<Vec<String>>) -> Listing {
 }
 
 /// Creates a topic for the broker itself. Any core may call this.
-pub async fn create_anywhere(shard: &Shard, request: NewTopic) -> Result<(), TopicError> {
+pub(crate) async fn create_anywhere(shard: &Shard, request: NewTopic) -> Result<(), TopicError> {
     let create = async move |home: Rc<Shard>| store_new(&home, vec![request]).await.remove(0).map(drop);
     shard.peers().call(HOME_SHARD, create).await.unwrap_or(Err(TopicError::Stopping))
 }
@@ -108,10 +111,20 @@ pub async fn create_anywhere(shard: &Shard, request: NewTopic) -> Result<(), Top
 pub async fn create_all(
     shard: &Shard,
     caller: &Arc<Caller>,
-    requests: Vec<NewTopic>,
+    requests: Vec<Allowed<to::CreateTopic, NewTopic>>,
 ) -> Vec<Result<Arc<Topic>, TopicError>> {
+    let requests = without_proofs(requests);
     let topics = requests.iter().map(|new| (new.name.clone(), new.partitions)).collect();
     mutate(shard, caller, ("create", topics), store_new(shard, requests)).await
+}
+
+fn without_proofs<A, T>(all: Vec<Allowed<A, T>>) -> Vec<T> {
+    all.into_iter().map(Allowed::into_inner).collect()
+}
+
+/// Whether so many changes wait that a client should try again later. Only on the controller's shard.
+pub fn is_overloaded(shard: &Shard) -> bool {
+    shard.controller().is_overloaded()
 }
 
 /// Makes a change within the client's quota. Each topic, with the number of partitions that it gains or
@@ -144,7 +157,7 @@ async fn store_new(shard: &Shard, requests: Vec<NewTopic>) -> Vec<Result<Arc<Top
 }
 
 /// Checks a request for a new topic, as far as that is possible without creating it.
-pub fn check(shard: &Shard, request: &NewTopic) -> Result<(), TopicError> {
+pub fn check(shard: &Shard, request: &Allowed<to::CreateTopic, NewTopic>) -> Result<(), TopicError> {
     check_request(request)?;
     match shard.topics().borrow().get(&request.name) {
         Some(topic) => Err(TopicError::Exists(topic.name.clone())),
@@ -153,7 +166,12 @@ pub fn check(shard: &Shard, request: &NewTopic) -> Result<(), TopicError> {
 }
 
 /// Changes settings of different topics. Many take hardly longer than one. Returns the results in order.
-pub async fn alter_all(shard: &Shard, caller: &Caller, wanted: &[Alteration]) -> Vec<Result<(), TopicError>> {
+pub async fn alter_all(
+    shard: &Shard,
+    caller: &Caller,
+    wanted: Vec<Allowed<to::AlterTopicConfigs, Alteration>>,
+) -> Vec<Result<(), TopicError>> {
+    let wanted = &without_proofs(wanted);
     let results = match shard.quorum() {
         Some(quorum) => at_once(wanted, |one| quorum.alter_topic(&one.name, &one.changes)).await,
         None => shard.controller().alter(wanted).await,
@@ -165,7 +183,8 @@ pub async fn alter_all(shard: &Shard, caller: &Caller, wanted: &[Alteration]) ->
 }
 
 /// Checks whether a topic can have so many partitions, as far as that is possible without a change.
-pub fn check_growth(shard: &Shard, name: &str, partitions: u32) -> Result<(), TopicError> {
+pub fn check_growth(shard: &Shard, wanted: &Allowed<to::AddPartitions, Growth>) -> Result<(), TopicError> {
+    let (name, partitions) = (&wanted.name, wanted.partitions);
     if is_internal(name) {
         let words =
             format!("`{name}` has the state of coordinators, so the number of its partitions is fixed");
@@ -179,12 +198,11 @@ pub fn check_growth(shard: &Shard, name: &str, partitions: u32) -> Result<(), To
 pub async fn grow_all(
     shard: &Shard,
     caller: &Arc<Caller>,
-    wanted: Vec<Growth>,
+    wanted: Vec<Allowed<to::AddPartitions, Growth>>,
 ) -> Vec<Result<(), TopicError>> {
-    let check = |one: &Growth| check_growth(shard, &one.name, one.partitions);
-    let checked: Vec<_> = wanted.iter().map(check).collect();
+    let checked: Vec<_> = wanted.iter().map(|one| check_growth(shard, one)).collect();
     let valid = wanted.into_iter().zip(&checked).filter(|(_, checked)| checked.is_ok());
-    let valid: Vec<Growth> = valid.map(|(one, _)| one).collect();
+    let valid: Vec<Growth> = valid.map(|(one, _)| one.into_inner()).collect();
     let added = |one: &Growth| (one.name.clone(), one.partitions - partitions_of(shard, &one.name));
     let grow = async {
         match shard.quorum() {
@@ -204,8 +222,9 @@ pub async fn grow_all(
 pub async fn delete_all(
     shard: &Shard,
     caller: &Arc<Caller>,
-    names: &[String],
+    names: Vec<Allowed<to::DeleteTopic, String>>,
 ) -> Vec<Result<(), TopicError>> {
+    let names = &without_proofs(names);
     let topics = names.iter().map(|name| (name.clone(), partitions_of(shard, name))).collect();
     let delete = async {
         match shard.quorum() {
@@ -217,7 +236,7 @@ pub async fn delete_all(
 }
 
 /// Finds a partition that this shard leads.
-pub fn find(
+pub(super) fn find(
     shard: &Shard,
     topic: &str,
     partition: u32,

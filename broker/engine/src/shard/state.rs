@@ -18,10 +18,11 @@ use ringlog_broker_base::peers::{JoinCluster, PeerError, Peers, TopicChange};
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_cluster::control::controller::Controller;
 use ringlog_broker_cluster::control::quorum::{Parts, Quorum};
+use ringlog_broker_cluster::inside::Inside;
 use ringlog_broker_cluster::replica::replicas::Replicas;
 use ringlog_protocol::Ack;
 use ringlog_reactor::marks::mutant;
-use ringlog_reactor::timeout;
+use ringlog_reactor::{Notified, timeout};
 use ringlog_replication::messages::Ends;
 use ringlog_storage::{Appended, Partition, PartitionSpec, Store, StoreError};
 
@@ -130,9 +131,24 @@ impl Shard {
         Some(self.offers.get()?.upgrade()?.get())
     }
 
-    /// This core's journal and partitions.
-    pub fn store(&self) -> &Store {
-        &self.store
+    /// Ends when the store may have room for a batch that it has refused.
+    pub fn room(&self) -> Notified {
+        self.store.room()
+    }
+
+    /// How many of `most` bytes to send at once, so that commits do not wait for it.
+    pub fn step_bytes(&self, most: usize) -> usize {
+        self.store.step_bytes(most)
+    }
+
+    /// The leader epoch of all partitions of a node that belongs to no cluster.
+    pub fn leader_epoch_alone(&self) -> i32 {
+        self.store.leader_epoch()
+    }
+
+    /// Whether this node is alone, or hears the leader of the metadata quorum.
+    pub fn has_contact(&self) -> bool {
+        self.replicas.as_ref().is_none_or(|replicas| replicas.has_contact())
     }
 
     /// This core's copy of the topic table.
@@ -153,23 +169,6 @@ impl Shard {
     /// Memory for long replies.
     pub fn reply_budget(&self) -> &Rc<ReplyBudget> {
         &self.replies
-    }
-
-    /// The controller. Requests for it are routed to its shard.
-    ///
-    /// # Panics On any other shard.
-    pub fn controller(&self) -> &Controller {
-        self.controller.as_ref().expect("topic requests are routed to the controller's shard")
-    }
-
-    /// The replicas of this shard. `None`: the node belongs to no cluster.
-    pub fn replicas(&self) -> Option<&Rc<Replicas>> {
-        self.replicas.as_ref()
-    }
-
-    /// The metadata quorum, if this node belongs to a cluster. Only on the controller's shard.
-    pub fn quorum(&self) -> Option<&Rc<Quorum>> {
-        self.quorum.get()
     }
 
     /// Takes part in the metadata quorum.
@@ -351,6 +350,28 @@ impl Shard {
             self.memory_acks.partition_deleted(&partition);
         });
         Ok(self.store.delete_partitions(ids()).await?)
+    }
+}
+
+impl Inside for Shard {
+    #[inline]
+    fn store(&self) -> &Store {
+        &self.store
+    }
+
+    #[inline]
+    fn replicas(&self) -> Option<&Rc<Replicas>> {
+        self.replicas.as_ref()
+    }
+
+    #[inline]
+    fn quorum(&self) -> Option<&Rc<Quorum>> {
+        self.quorum.get()
+    }
+
+    #[inline]
+    fn controller(&self) -> &Controller {
+        self.controller.as_ref().expect("topic requests are routed to the controller's shard")
     }
 }
 

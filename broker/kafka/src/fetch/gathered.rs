@@ -4,12 +4,12 @@
 
 use bytes::{Bytes, BytesMut};
 use ringlog_broker_base::net::outbox::Outbox;
+use ringlog_broker_engine::ops::partitions::LedPartition;
 use ringlog_kafka::fetch::{Fetched, Summary, put_reply};
 use ringlog_kafka::{Code, Header};
-use ringlog_storage::{Partition, PartitionId, ReadBatches};
+use ringlog_storage::{PartitionId, ReadBatches};
 
 use super::session::{FetchSession, Wanted};
-use super::waits::readable_end;
 use crate::errors::number;
 
 /// Memory for so many partitions, and as many batches, stays after a fetch.
@@ -52,12 +52,12 @@ impl Found {
     }
 
     /// A partition that was read from `offset` up to `next_offset`.
-    pub fn of(partition: &Partition, (offset, next_offset): (i64, i64), is_committed: bool) -> Found {
+    pub fn of(partition: &LedPartition, (offset, next_offset): (i64, i64), is_committed: bool) -> Found {
         let aborted = is_committed.then(|| {
             let all = partition.aborted_transactions(offset, next_offset);
             all.iter().map(|aborted| (aborted.producer, aborted.first_offset)).collect()
         });
-        let end = readable_end(partition, is_committed);
+        let end = partition.readable_end(is_committed);
         Found {
             start_offset: partition.start_offset(),
             high_watermark: partition.high_watermark(),

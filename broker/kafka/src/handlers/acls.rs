@@ -1,8 +1,11 @@
 //! DescribeAcls, CreateAcls and DeleteAcls: the access rules. They run on the controller's core.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use ringlog_broker_engine::ops::access_changes::{check_change, newest};
+use ringlog_broker_engine::ops::access::Allowed;
+use ringlog_broker_engine::ops::access_changes::{before_change, check_change, users_and_acls};
+use ringlog_broker_engine::ops::permissions::{Action, to};
 use ringlog_kafka::messages::create_acls_request::AclCreation;
 use ringlog_kafka::messages::create_acls_response::AclCreationResult;
 use ringlog_kafka::messages::delete_acls_request::DeleteAclsFilter;
@@ -14,7 +17,7 @@ use ringlog_kafka::messages::{
 };
 use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, StrBytes};
-use ringlog_security::access::{Key, Operation, Pattern, Permission, Resource, ResourceKind, Rule};
+use ringlog_security::access::{Key, Operation, Pattern, Permission, ResourceKind, Rule};
 
 use crate::client::Call;
 use crate::errors::{Refusal, invalid, refusal, refused};
@@ -26,11 +29,11 @@ const MATCH: i8 = 2;
 
 /// Without logins, the error is that of a Kafka without an authorizer. Tools know it, and go on without
 /// rules.
-fn check(call: &Call, operation: Operation) -> Result<(), Refusal> {
+fn check<A: Action>(call: &Call) -> Result<Allowed<A>, Refusal> {
     if !call.shard().security().is_enforced() {
         return Err(Refusal::new(Code::SecurityDisabled, "No Authorizer is configured."));
     }
-    Ok(call.check(operation, Resource::CLUSTER)?)
+    Ok(call.check(())?)
 }
 
 fn matches(filter: &DeleteAclsFilter, rule: &Rule) -> bool {
@@ -50,9 +53,10 @@ fn matches(filter: &DeleteAclsFilter, rule: &Rule) -> bool {
 
 /// Lists the rules that match a filter.
 pub async fn describe(call: &Call, asked: DescribeAclsRequest) -> DescribeAclsResponse {
-    if let Err(error) = check(call, Operation::Describe) {
-        return refused!(DescribeAclsResponse::default(), error);
-    }
+    let allowed = match check(call) {
+        Ok(allowed) => allowed,
+        Err(error) => return refused!(DescribeAclsResponse::default(), error),
+    };
     let filter = DeleteAclsFilter::default()
         .with_resource_type_filter(asked.resource_type_filter)
         .with_resource_name_filter(asked.resource_name_filter)
@@ -61,7 +65,8 @@ pub async fn describe(call: &Call, asked: DescribeAclsRequest) -> DescribeAclsRe
         .with_host_filter(asked.host_filter)
         .with_operation(asked.operation)
         .with_permission_type(asked.permission_type);
-    let (access, mut by_resource) = (newest(call.shard()).await, BTreeMap::<_, Vec<_>>::new());
+    let (access, mut by_resource) =
+        (users_and_acls(call.shard(), allowed).await, BTreeMap::<_, Vec<_>>::new());
     for rule in access.rules.iter().filter(|rule| matches(&filter, rule)) {
         let described = AclDescription::default()
             .with_principal(text(&rule.principal))
@@ -94,7 +99,7 @@ fn rule_of(asked: &AclCreation) -> Option<Rule> {
 
 /// Adds the valid rules.
 pub async fn create(call: &Call, asked: CreateAclsRequest) -> CreateAclsResponse {
-    let allowed = check(call, Operation::Alter);
+    let allowed = check::<to::ChangeUsersAndAcls>(call);
     let plan = |asked| {
         allowed.clone()?;
         let rule = rule_of(asked).ok_or_else(|| invalid("a rule cannot have ANY, MATCH or UNKNOWN"))?;
@@ -112,9 +117,12 @@ pub async fn create(call: &Call, asked: CreateAclsRequest) -> CreateAclsResponse
 
 /// Removes the rules that match any filter.
 pub async fn delete(call: &Call, asked: DeleteAclsRequest) -> DeleteAclsResponse {
-    let access = newest(call.shard()).await;
+    let (access, mut done) = match check(call) {
+        Ok(allowed) => (before_change(call.shard(), allowed).await, Ok(())),
+        Err(error) => (Arc::default(), Err(error)),
+    };
     let matching = |filter| access.rules.iter().filter(move |rule| matches(filter, rule));
-    let mut done = check(call, Operation::Alter);
+
     if done.is_ok() {
         let all: BTreeSet<&Rule> = asked.filters.iter().flat_map(matching).collect();
         done = call.change_access(all.into_iter().map(|rule| Key::Rule(rule.clone()).remove())).await;
@@ -141,6 +149,8 @@ pub async fn delete(call: &Call, asked: DeleteAclsRequest) -> DeleteAclsResponse
 
 #[cfg(test)]
 mod tests {
+    use ringlog_security::access::Resource;
+
     use super::*;
 
     #[test]

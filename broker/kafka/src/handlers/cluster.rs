@@ -1,5 +1,7 @@
 //! DescribeCluster and ListPartitionReassignments: the nodes, and the partitions that move.
 
+use ringlog_broker_engine::ops::layout::Layout;
+use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::describe_cluster_response::DescribeClusterBroker;
@@ -12,7 +14,7 @@ use ringlog_kafka::messages::{
 };
 use ringlog_kafka::reply::text;
 use ringlog_replication::cluster::state::PartitionId;
-use ringlog_security::access::{Operation, Resource};
+use ringlog_security::access::Resource;
 
 use crate::authorized_operations::allowed;
 use crate::brokers::{Broker, Brokers, ids_of, own_id};
@@ -48,7 +50,7 @@ pub async fn moves(
     call: &Call,
     asked: ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {
-    if let Err(denied) = call.check(Operation::Describe, Resource::CLUSTER) {
+    if let Err(denied) = call.check::<to::DescribeCluster, _>(()) {
         return refused!(ListPartitionReassignmentsResponse::default(), denied);
     }
     let is_asked = |name: &str, index: u32| match &asked.topics {
@@ -71,8 +73,8 @@ pub async fn moves(
 }
 
 fn describe_move(shard: &Shard, id: PartitionId) -> Option<OngoingPartitionReassignment> {
-    let cluster = shard.replicas()?.cluster();
-    let known = cluster.partitions.get(&id)?;
+    let layout = Layout::of(shard)?;
+    let known = layout.partition(id)?;
     known.is_moving().then(|| {
         OngoingPartitionReassignment::default()
             .with_partition_index(id.index as i32)

@@ -11,10 +11,12 @@ use ringlog_broker_base::metadata::topic::{Alteration, Topic};
 use ringlog_broker_base::metadata::topic_config::{
     Described, REPLICAS, SettingChange, change_settings, describe_settings, is_list, is_own,
 };
-use ringlog_broker_cluster::control::cluster_topics::{default_min_in_sync, default_replicas};
-use ringlog_broker_cluster::control::controller::TopicError;
 use ringlog_broker_engine::coordinators::groups::classic;
 use ringlog_broker_engine::coordinators::groups::consumer::{HEARTBEAT, SESSION};
+use ringlog_broker_engine::ops::access::Allowed;
+use ringlog_broker_engine::ops::error::TopicError;
+use ringlog_broker_engine::ops::layout::{Layout, default_min_in_sync};
+use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::ops::topics;
 use ringlog_kafka::messages::describe_configs_request::DescribeConfigsResource;
 use ringlog_kafka::messages::describe_configs_response::{
@@ -28,11 +30,10 @@ use ringlog_kafka::messages::{
     alter_configs_response,
 };
 use ringlog_kafka::{Code, StrBytes};
-use ringlog_security::access::{Operation, Resource};
 
 use crate::brokers::own_id;
 use crate::client::{Call, Core};
-use crate::errors::{Refusal, code_of, for_missing_topic, invalid, number_and_message, refusal, refused};
+use crate::errors::{Refusal, for_missing_topic, invalid, number_and_message, refusal, refused};
 
 /// Kinds of resources.
 const TOPIC: i8 = 2;
@@ -70,8 +71,7 @@ pub async fn describe(call: &Call, asked: DescribeConfigsRequest) -> DescribeCon
         let result = DescribeConfigsResult::default()
             .with_resource_type(resource.resource_type)
             .with_resource_name(resource.resource_name.clone());
-        let allowed =
-            check(call, Operation::DescribeConfigs, resource.resource_type, &resource.resource_name);
+        let allowed = check_describe(call, resource.resource_type, &resource.resource_name);
         match allowed.and_then(|()| settings_of(&call.core, resource)) {
             Ok(settings) => {
                 let is_fixed = resource.resource_type != TOPIC;
@@ -90,13 +90,12 @@ pub async fn describe(call: &Call, asked: DescribeConfigsRequest) -> DescribeCon
     DescribeConfigsResponse::default().with_results(results.collect())
 }
 
-fn check(call: &Call, operation: Operation, resource_type: i8, name: &str) -> Result<(), Code> {
-    let resource = match resource_type {
-        TOPIC => Resource::topic(name),
-        GROUP => Resource::group(name),
-        _ => Resource::CLUSTER,
-    };
-    call.check(operation, resource).map_err(code_of)
+fn check_describe(call: &Call, resource_type: i8, name: &str) -> Result<(), Code> {
+    match resource_type {
+        TOPIC => call.check::<to::DescribeTopicConfigs, _>(name).map(drop),
+        GROUP => call.check::<to::DescribeGroupConfigs, _>(name).map(drop),
+        _ => call.check::<to::DescribeBrokerConfigs, _>(()).map(drop),
+    }
 }
 
 fn settings_of(core: &Core, resource: &DescribeConfigsResource) -> Result<Vec<Described>, Code> {
@@ -129,7 +128,7 @@ fn settings_of_broker(core: &Core) -> Vec<Described> {
     let login = if config.authentication() == Mode::Off { "" } else { "SASL_" };
     let transport = if config.kafka_tls() == Mode::Off { "PLAINTEXT" } else { "SSL" };
     let listener = format!("{login}{transport}://{}", core.shard.node().addresses.kafka);
-    let replicas = core.shard.replicas().map_or(1, |replicas| default_replicas(&replicas.cluster()) as u32);
+    let replicas = Layout::of(&core.shard).map_or(1, |layout| layout.default_replicas() as u32);
     vec![
         Described { key: "advertised.listeners", value: listener, is_set: true },
         setting("auto.create.topics.enable", (core.new_topics > 0).to_string()),
@@ -214,14 +213,16 @@ pub async fn alter(call: &Call, asked: IncrementalAlterConfigsRequest) -> Increm
     IncrementalAlterConfigsResponse::default().with_responses(responses.collect())
 }
 
+type AllowedTopic = Allowed<to::AlterTopicConfigs, Arc<Topic>>;
+
 /// How to change a topic. `None`: there is nothing to do.
-type Planned = Result<Option<(Arc<Topic>, Vec<SettingChange>)>, Refusal>;
+type Planned = Result<Option<(AllowedTopic, Vec<SettingChange>)>, Refusal>;
 
 fn plan_change(call: &Call, resource: &AlterConfigsResource) -> Planned {
     // `kafka-reassign-partitions` deletes limits that it may have set on brokers. There are none.
     let only_deletes = resource.configs.iter().all(|config| config.config_operation == DELETE);
     if resource.resource_type == BROKER && only_deletes {
-        call.check(Operation::AlterConfigs, Resource::CLUSTER)?;
+        call.check::<to::AlterBrokerConfigs, _>(())?;
         return Ok(None);
     }
     let topic = find_topic(call, resource.resource_type, &resource.resource_name)?;
@@ -251,13 +252,17 @@ fn plan_change(call: &Call, resource: &AlterConfigsResource) -> Planned {
     Ok(Some((topic, changes)))
 }
 
-fn find_topic(call: &Call, resource_type: i8, name: &str) -> Result<Arc<Topic>, Refusal> {
-    check(call, Operation::AlterConfigs, resource_type, name)?;
-    if resource_type != TOPIC {
-        let message = "only the settings of topics can be changed; a broker has them from its command line";
-        return Err(invalid(message));
+fn find_topic(call: &Call, resource_type: i8, name: &str) -> Result<AllowedTopic, Refusal> {
+    match resource_type {
+        TOPIC => {
+            let name = call.check(name)?;
+            let topic = call.shard().topics().borrow().get(*name).cloned();
+            return Ok(name.with(topic.ok_or(Code::UnknownTopicOrPartition)?));
+        }
+        GROUP => call.check::<to::AlterGroupConfigs, _>(name).map(drop)?,
+        _ => call.check::<to::AlterBrokerConfigs, _>(()).map(drop)?,
     }
-    Ok(call.shard().topics().borrow().get(name).cloned().ok_or(Code::UnknownTopicOrPartition)?)
+    Err(invalid("only the settings of topics can be changed; a broker has them from its command line"))
 }
 
 /// Changes topics, all at the same time. If a request has a topic twice, the second change is planned after
@@ -279,9 +284,10 @@ async fn change_all<T>(
             let changed = valid.map(|(topic, changes)| change_settings(&topic.config, changes));
             changed.map(|changed| changed.map(drop).map_err(TopicError::Config)).collect()
         } else {
-            let wanted = valid
-                .map(|(topic, changes)| Alteration { name: topic.name.clone(), changes: changes.clone() });
-            topics::alter_all(call.shard(), &call.caller, &Vec::from_iter(wanted)).await
+            let wanted = valid.map(|(topic, changes)| {
+                topic.with(Alteration { name: topic.name.clone(), changes: changes.clone() })
+            });
+            topics::alter_all(call.shard(), &call.caller, wanted.collect()).await
         };
         let mut made = made.into_iter();
         results.extend(planned.into_iter().map(|planned| match planned? {

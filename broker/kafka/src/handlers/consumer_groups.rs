@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ringlog_broker_engine::coordinators::groups::consumer::{by_topic, ids_of};
-use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
 use ringlog_broker_engine::coordinators::groups::described::{Described, DescribedMember};
 use ringlog_broker_engine::coordinators::groups::member::{Heard, Heartbeat};
 use ringlog_broker_engine::coordinators::topic_id::uuid_of;
@@ -21,11 +20,11 @@ use ringlog_kafka::messages::{
 use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, StrBytes};
 use ringlog_reactor::random_u64;
-use ringlog_security::access::Operation;
 
+use super::group_questions::described;
 use crate::authorized_operations::allowed_on_group;
 use crate::client::Call;
-use crate::errors::refused;
+use crate::errors::{code_of, refused};
 
 /// Notes that a member runs, and gives it its partitions.
 pub async fn heartbeat(call: &Call, asked: ConsumerGroupHeartbeatRequest) -> ConsumerGroupHeartbeatResponse {
@@ -35,7 +34,7 @@ pub async fn heartbeat(call: &Call, asked: ConsumerGroupHeartbeatRequest) -> Con
         id => id.to_owned(),
     };
     let string = |text: &StrBytes| text.to_string();
-    let names = |names: &[TopicName]| names.iter().map(|name| string(name)).collect();
+
     let owned = asked.topic_partitions.as_ref().map(|topics| {
         let topics: Vec<_> = topics.iter().map(|topic| (topic.topic_id, topic.partitions.clone())).collect();
         ids_of(&topics)
@@ -49,22 +48,21 @@ pub async fn heartbeat(call: &Call, asked: ConsumerGroupHeartbeatRequest) -> Con
         client: call.caller.client.clone(),
         host: call.caller.host(),
         rebalance: u64::try_from(asked.rebalance_timeout_ms).ok().map(Duration::from_millis),
-        topics: asked.subscribed_topic_names.as_deref().map(names),
+        topics: None,
         pattern: asked.subscribed_topic_regex.as_ref().map(string),
         assignor: asked.server_assignor.as_ref().map(string),
         owned,
     };
-    let heard = match call.group(&asked.group_id).await {
-        Ok(_) if !is_valid(&asked, call.version) => Err(ErrorKind::InvalidRequest),
-        Ok(_) if heartbeat.topics.iter().flatten().any(|topic| call.check_describe(topic).is_err()) => {
-            Err(ErrorKind::TopicDenied)
+    let heard = async {
+        let (coordinator, group) = call.group(&asked.group_id).await?;
+        if !is_valid(&asked, call.version) {
+            return Err(Code::InvalidRequest);
         }
-        Ok(coordinator) => {
-            coordinator.heartbeat(&asked.group_id, heartbeat, |topic| call.may_see(topic)).await
-        }
-        Err(code) => Err(code),
+        let check = |names: &[TopicName]| names.iter().map(|name| call.check(string(name))).collect();
+        let topics = asked.subscribed_topic_names.as_deref().map(check).transpose()?;
+        coordinator.heartbeat(group, &call.caller, heartbeat, topics).await.map_err(code_of)
     };
-    match heard {
+    match heard.await {
         Ok(Heard { epoch, next, partitions }) => {
             let topics = |partitions| {
                 let topics = by_topic(&partitions).into_iter().map(|(topic, numbers)| {
@@ -99,11 +97,14 @@ fn is_valid(asked: &ConsumerGroupHeartbeatRequest, version: i16) -> bool {
 /// Describes groups and their members.
 pub async fn describe(call: &Call, asked: ConsumerGroupDescribeRequest) -> ConsumerGroupDescribeResponse {
     let reads_hidden = |one: &DescribedMember| {
-        one.partitions.iter().chain(&one.target).any(|(topic, _)| call.check_describe(topic).is_err())
+        one.partitions
+            .iter()
+            .chain(&one.target)
+            .any(|(topic, _)| call.check_describe(topic.as_str()).is_err())
     };
     let mut groups = Vec::new();
     for group in asked.group_ids {
-        let response = match call.ask_group(Operation::Describe, &group, GroupCoordinator::describe).await {
+        let response = match described(call, &group).await {
             Ok(Some(found)) if !found.is_classic && found.members.iter().any(reads_hidden) => {
                 refused!(DescribedGroup::default(), ErrorKind::TopicDenied)
             }

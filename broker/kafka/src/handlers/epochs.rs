@@ -1,34 +1,46 @@
 //! OffsetForLeaderEpoch: where the log of an earlier leader ends. A consumer asks after a change of the
 //! leader, to find out whether records that it has read are gone.
 
+use std::rc::Rc;
+
+use ringlog_broker_engine::ops::access::Allowed;
 use ringlog_broker_engine::ops::on_owners::ask_owners;
-use ringlog_broker_engine::ops::owners::locate;
-use ringlog_broker_engine::ops::seek::{Position, Target};
+use ringlog_broker_engine::ops::partitions::readable;
+use ringlog_broker_engine::ops::permissions::to;
+use ringlog_broker_engine::ops::seek::{Position, end_of_epoch};
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
 use ringlog_kafka::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
-use ringlog_security::access::{Operation, Resource};
+use ringlog_storage::PartitionId;
 
-use super::offsets::{Sought, seek_here};
 use crate::client::Call;
 use crate::errors::code_of;
+use crate::leader_epoch::check_epoch;
+
+/// An epoch of a partition.
+#[derive(Clone, Copy)]
+struct Sought {
+    id: Allowed<to::FindEndOfEpoch, PartitionId>,
+    epoch: i32,
+    /// The epoch of the leader that the client knows. Negative if it knows none.
+    known_epoch: i32,
+    /// Also if another node may lead the partition now.
+    is_last_resort: bool,
+}
 
 /// Finds the ends.
 pub async fn answer(call: &Call, asked: OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {
     let (shard, is_last_resort) = (call.shard(), call.is_last_resort());
     let partitions = asked.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|partition| {
-            if !call.allows(Operation::ClusterAction, Resource::CLUSTER) {
-                call.check_describe(&topic.topic).map_err(code_of)?;
-            }
-            let (owner, id) = locate(shard, &topic.topic, partition.partition).map_err(code_of)?;
-            let (at, leader_epoch) =
-                (Target::EndOfEpoch(partition.leader_epoch), partition.current_leader_epoch);
-            Ok((owner, Sought { partition: id, at, is_committed: false, leader_epoch, is_last_resort }))
+            let (owner, id) = call.locate(&topic.topic, partition.partition)?;
+            let (epoch, known_epoch) = (partition.leader_epoch, partition.current_leader_epoch);
+            Ok((owner, Sought { id, epoch, known_epoch, is_last_resort }))
         })
     });
     let partitions: Vec<_> = partitions.collect();
-    let mut found = ask_owners(shard, &partitions, seek_here, Code::NotLeaderOrFollower).await;
+    let mut found = ask_owners(shard, &partitions, find_here, Code::NotLeaderOrFollower).await;
     let topics = asked.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().zip(&mut found).map(|(partition, found)| {
             let end = EpochEndOffset::default().with_partition(partition.partition);
@@ -44,4 +56,17 @@ pub async fn answer(call: &Call, asked: OffsetForLeaderEpochRequest) -> OffsetFo
             .with_partitions(partitions.collect())
     });
     OffsetForLeaderEpochResponse::default().with_topics(topics.collect())
+}
+
+async fn find_here(shard: Rc<Shard>, sought: Vec<Sought>) -> Vec<Result<Position, Code>> {
+    let find = async |Sought { id, epoch, known_epoch, is_last_resort }| {
+        let partition = readable(&shard, id, is_last_resort).map_err(code_of)?;
+        check_epoch(&partition, known_epoch)?;
+        Ok(end_of_epoch(&shard, &partition, epoch).await)
+    };
+    let mut all = Vec::with_capacity(sought.len());
+    for one in sought {
+        all.push(find(one).await);
+    }
+    all
 }

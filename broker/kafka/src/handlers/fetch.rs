@@ -13,25 +13,26 @@ use std::time::Duration;
 use ringlog_broker_base::limits::{FETCH_BYTES, FETCH_MAX_WAIT, SEND_BYTES};
 use ringlog_broker_engine::coordinators::topic_id::topic_of;
 use ringlog_broker_engine::ops;
-use ringlog_broker_engine::ops::access::allows;
+use ringlog_broker_engine::ops::access::{Allowed, allows};
 use ringlog_broker_engine::ops::on_owners::ask_owners;
-use ringlog_broker_engine::ops::owners::{led, place, readable};
-use ringlog_broker_engine::ops::read::ReadFailure;
+use ringlog_broker_engine::ops::partitions::{Located, led, place, readable};
+use ringlog_broker_engine::ops::permissions::to;
+use ringlog_broker_engine::ops::read::{ReadFailure, try_read_into};
+use ringlog_broker_engine::ops::watch::Watch;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::fetch::{Fetch, Summary, put_reply};
 use ringlog_kafka::messages::ApiKey;
 use ringlog_kafka::request::{Request, RequestError};
 use ringlog_kafka::{Code, Header};
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Instant, mailbox, now, timeout, turn_began};
-use ringlog_security::access::{Operation, Rate, Resource};
+use ringlog_security::access::Rate;
 use ringlog_storage::{PartitionId, ReadBatches, ReadError};
 
 use crate::client::{Call, Client, Core};
 use crate::errors::{code_of, for_readers};
 use crate::fetch::gathered::{Found, Gathered};
 use crate::fetch::session::Wanted;
-use crate::fetch::waits::{Watch, readable_end};
 use crate::leader_epoch::check_epoch;
 use crate::reply::Reply;
 use crate::reply_queue::Waiting;
@@ -129,17 +130,17 @@ fn read_here(client: &Client, fetching: Fetching) -> Option<Outcome> {
             topic if topic.name.is_empty() => table.find(topic_of(topic.id)?)?,
             topic => table.get(topic.name)?,
         };
+        let topic = allows(shard, &caller, &**topic)?;
         let (owner, id) =
             place(shard, topic, wanted.partition).ok().filter(|(owner, _)| *owner == shard.index())?;
-        let is_allowed = allows(shard, &caller, Operation::Read, Resource::topic(&topic.name));
-        let partition = led(shard, id).ok().filter(|_| is_allowed || mutant("in-place-read-unchecked"))?;
+        let partition = led(shard, id).ok()?;
         check_epoch(&partition, wanted.leader_epoch).ok()?;
         let left = fetching.most.saturating_sub(gathered.bytes);
-        let end = if left == 0 { wanted.offset } else { readable_end(&partition, fetching.is_committed) };
-        partition.try_read_into(&mut gathered.read, wanted.offset..end, wanted.most.min(left))?;
+        let end = if left == 0 { wanted.offset } else { partition.readable_end(fetching.is_committed) };
+        try_read_into(&partition, &mut gathered.read, wanted.offset..end, wanted.most.min(left))?;
         let mut found =
             Found::of(&partition, (wanted.offset, gathered.read.next_offset), fetching.is_committed);
-        found.place = Some((owner, id));
+        found.place = Some((owner, *id));
         gathered.add(found, fetching.most);
         Some(())
     };
@@ -178,7 +179,7 @@ fn conclude(client: &Client, fetching: Fetching, gathered: &mut Gathered) -> Out
     let throttle = client.throttle();
     throttle.charge(Rate::Consume, gathered.bytes);
     let pause_ms = throttle.stated_ms(Rate::Consume);
-    client.outbox.set_send_bytes(shard.store().step_bytes(SEND_BYTES));
+    client.outbox.set_send_bytes(shard.step_bytes(SEND_BYTES));
     gathered.reply(&client.outbox, &mut client.session.borrow_mut(), header, pause_ms);
     Outcome::Sent
 }
@@ -186,7 +187,7 @@ fn conclude(client: &Client, fetching: Fetching, gathered: &mut Gathered) -> Out
 /// What a client wants to read from a partition of some core.
 #[derive(Clone, Copy, Debug)]
 struct Read {
-    partition: PartitionId,
+    partition: Allowed<to::Consume, PartitionId>,
     /// These three are as in [`Wanted`].
     offset: i64,
     most: usize,
@@ -217,7 +218,7 @@ async fn read_on_owners(client: &Client, fetching: Fetching) -> Outcome {
         let result = if is_stale { locate(&call, wanted).and(result) } else { result };
         let mut found;
         (found, gathered.read) = result.unwrap_or_else(|code| (Found::refused(code), ReadBatches::default()));
-        found.place = read.ok().map(|(owner, read)| (owner, read.partition));
+        found.place = read.ok().map(|(owner, read)| (owner, *read.partition));
         gathered.add(found, most);
     }
     let outcome = conclude(client, fetching, gathered);
@@ -226,15 +227,14 @@ async fn read_on_owners(client: &Client, fetching: Fetching) -> Outcome {
 }
 
 /// Finds a partition by the name or the id of its topic, and its core, if the client may read it.
-fn locate(call: &Call, wanted: &Wanted) -> Result<(u32, PartitionId), Code> {
+fn locate(call: &Call, wanted: &Wanted) -> Result<Located<to::Consume>, Code> {
     let topic = wanted.topic();
     if !topic.name.is_empty() {
-        return call.locate(Operation::Read, topic.name, wanted.partition).map_err(code_of);
+        return call.locate(topic.name, wanted.partition);
     }
     let table = call.shard().topics().borrow();
     let topic = topic_of(topic.id).and_then(|id| table.find(id)).ok_or(Code::UnknownTopicId)?;
-    call.check(Operation::Read, Resource::topic(&topic.name)).map_err(code_of)?;
-    place(call.shard(), topic, wanted.partition).map_err(code_of)
+    place(call.shard(), call.check(&**topic)?, wanted.partition).map_err(code_of)
 }
 
 /// Reads from partitions of this shard, at most `most` bytes unless the first batch is larger.
@@ -254,7 +254,7 @@ async fn read(
 
 async fn read_one(shard: &Shard, read: Read, left: usize) -> Result<(Found, ReadBatches), Code> {
     let Read { offset, is_committed, .. } = read;
-    let partition = readable(shard, read.partition, || read.is_last_resort).map_err(code_of)?;
+    let partition = readable(shard, read.partition, read.is_last_resort).map_err(code_of)?;
     check_epoch(&partition, read.leader_epoch)?;
     let nothing = || (Found::of(&partition, (offset, offset), is_committed), ReadBatches::default());
     if left == 0 {

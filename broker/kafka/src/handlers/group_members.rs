@@ -5,7 +5,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use ringlog_broker_engine::coordinators::groups::member::{Join, Joined};
 use ringlog_broker_engine::coordinators::registry::create_logs;
+use ringlog_broker_engine::ops::layout::Layout;
 use ringlog_broker_engine::ops::owners::log_of;
+use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::messages::find_coordinator_response::Coordinator;
 use ringlog_kafka::messages::join_group_response::JoinGroupResponseMember;
@@ -14,9 +16,7 @@ use ringlog_kafka::messages::*;
 use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, StrBytes};
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
-use ringlog_reactor::now;
 use ringlog_replication::cluster::state::PartitionId;
-use ringlog_security::access::{Operation, Resource};
 
 use crate::brokers::{Broker, Brokers};
 use crate::client::Call;
@@ -43,8 +43,10 @@ pub async fn find_coordinator(call: &Call, asked: FindCoordinatorRequest) -> Fin
     }
     let find = |name: &str| {
         let topic = topic.ok_or(Code::InvalidRequest)?;
-        let resource = if topic == GROUPS_TOPIC { Resource::group } else { Resource::transaction };
-        call.check(Operation::Describe, resource(name)).map_err(code_of)?;
+        match topic {
+            GROUPS_TOPIC => call.check::<to::DescribeGroup, _>(name).map(drop)?,
+            _ => call.check::<to::DescribeTransaction, _>(name).map(drop)?,
+        }
         node_of(call.shard(), topic, name)
     };
     let response = FindCoordinatorResponse::default();
@@ -69,11 +71,9 @@ pub async fn find_coordinator(call: &Call, asked: FindCoordinatorRequest) -> Fin
 fn node_of(shard: &Shard, topic: &str, name: &str) -> Result<Broker, Code> {
     let (_, log) = log_of(shard, topic, name).map_err(|_| Code::CoordinatorNotAvailable)?;
     let id = PartitionId { topic: log.topic, index: log.partition };
-    let leader = match shard.replicas() {
+    let leader = match Layout::of(shard) {
         None => Some(shard.node().number),
-        Some(replicas) => {
-            replicas.cluster().partitions.get(&id).and_then(|known| replicas.leader_for_clients(known))
-        }
+        Some(layout) => layout.partition(id).and_then(|known| layout.leader_for_clients(known)),
     };
     let found = leader.and_then(|leader| Brokers::of(shard).find(leader));
     found.ok_or(Code::CoordinatorNotAvailable)
@@ -84,7 +84,9 @@ fn node_of(shard: &Shard, topic: &str, name: &str) -> Result<Broker, Code> {
 pub async fn join(call: &Call, asked: JoinGroupRequest) -> JoinGroupResponse {
     let (version, (group, join)) = (call.version, read_join(call, asked));
     let joined = match call.group(&group).await {
-        Ok(coordinator) => coordinator.join(&group, join).await,
+        Ok((coordinator, group)) => {
+            coordinator.join(group, join).await.map_err(|(kind, member)| (code_of(kind), member))
+        }
         Err(code) => Err((code, join.member)),
     };
     match joined {
@@ -142,8 +144,10 @@ fn describe_joined(joined: Joined, version: i16) -> JoinGroupResponse {
 pub async fn sync(call: &Call, asked: SyncGroupRequest) -> SyncGroupResponse {
     let assignments = asked.assignments.iter().map(|one| (one.member_id.to_string(), copy(&one.assignment)));
     let member = (&*asked.member_id, asked.group_instance_id.as_deref(), asked.generation_id);
-    let (group, assignments) = (&*asked.group_id, assignments.collect());
-    let sync = async { call.group(group).await?.sync(group, member, assignments).await };
+    let sync = async {
+        let (coordinator, group) = call.group(&asked.group_id).await?;
+        coordinator.sync(group, member, assignments.collect()).await.map_err(code_of)
+    };
     match sync.await {
         Ok((protocol_type, protocol, assignment)) => {
             let response = SyncGroupResponse::default().with_assignment(assignment);
@@ -161,9 +165,8 @@ pub async fn sync(call: &Call, asked: SyncGroupRequest) -> SyncGroupResponse {
 /// Notes that a member runs, and says whether it must join again.
 pub async fn heartbeat(call: &Call, asked: HeartbeatRequest) -> HeartbeatResponse {
     let (member, instance) = (&*asked.member_id, asked.group_instance_id.as_deref());
-    let done = call.group(&asked.group_id).await.and_then(|coordinator| {
-        coordinator
-            .with(&asked.group_id, |group| group.heartbeat(member, instance, asked.generation_id, now()))
+    let done = call.group(&asked.group_id).await.and_then(|(coordinator, group)| {
+        coordinator.classic_heartbeat(group, (member, instance, asked.generation_id)).map_err(code_of)
     });
     HeartbeatResponse::default().with_error_code(number(done.err()))
 }
@@ -171,12 +174,12 @@ pub async fn heartbeat(call: &Call, asked: HeartbeatRequest) -> HeartbeatRespons
 /// Removes members from a group.
 pub async fn leave(call: &Call, asked: LeaveGroupRequest) -> LeaveGroupResponse {
     let response = LeaveGroupResponse::default();
-    let coordinator = match call.group(&asked.group_id).await {
-        Ok(coordinator) => coordinator,
+    let (coordinator, group) = match call.group(&asked.group_id).await {
+        Ok(found) => found,
         Err(error) => return response.with_error_code(number(Some(error))),
     };
     let leave = async |member: &str, instance: Option<&str>| {
-        number(coordinator.leave(&asked.group_id, member, instance).await.err())
+        number(coordinator.leave(group, member, instance).await.err())
     };
     if call.version < 3 {
         return response.with_error_code(leave(&asked.member_id, None).await);

@@ -1,13 +1,9 @@
 //! OffsetCommit, TxnOffsetCommit and OffsetDelete: up to where a group has read.
 
-use std::sync::Arc;
-
 use ringlog_broker_base::limits::OFFSETS_KEPT_MS;
-use ringlog_broker_engine::coordinators::groups::group::Group;
 use ringlog_broker_engine::coordinators::groups::member::CommitAs;
 use ringlog_broker_engine::coordinators::offsets::{self, NewOffset, new_offset};
 use ringlog_broker_engine::coordinators::transactions::joining::TransactionOf;
-use ringlog_broker_engine::ops::error::ErrorKind;
 use ringlog_kafka::Code;
 use ringlog_kafka::group_log::Committed;
 use ringlog_kafka::messages::offset_commit_response::{
@@ -23,7 +19,6 @@ use ringlog_kafka::messages::{
     ApiKey, OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest, OffsetDeleteResponse,
     TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
-use ringlog_security::access::{Operation, Resource};
 
 use crate::client::Call;
 use crate::errors::{code_of, for_clients, number};
@@ -37,12 +32,13 @@ macro_rules! read_offsets {
     ($call:ident, $asked:ident) => {{
         let (mut offsets, mut codes) = (Vec::new(), Vec::new());
         for topic in &$asked.topics {
-            let allowed = $call.check(Operation::Read, Resource::topic(&topic.name));
+            let allowed = $call.check(topic.name.as_str());
             for one in &topic.partitions {
                 let metadata = one.committed_metadata.as_deref().unwrap_or_default();
-                let (place, at) = ((&*topic.name.0, one.partition_index), one.committed_offset);
-                let new = new_offset($call.shard(), place, (at, one.committed_leader_epoch), metadata);
-                let new = allowed.and(new);
+                let at = (one.committed_offset, one.committed_leader_epoch);
+                let new = allowed.and_then(|topic| {
+                    new_offset($call.shard(), (topic, one.partition_index), at, metadata).map_err(code_of)
+                });
                 codes.push(new.as_ref().err().copied());
                 offsets.extend(new.map(offsets::into_owned));
             }
@@ -52,10 +48,10 @@ macro_rules! read_offsets {
 }
 
 /// The error of a partition. A missing right comes first, as in Kafka: trying again would not help.
-fn error_of(whole: Option<Code>, own: Option<ErrorKind>) -> Option<Code> {
+fn error_of(whole: Option<Code>, own: Option<Code>) -> Option<Code> {
     match (whole, own) {
         (Some(Code::GroupAuthorizationFailed | Code::TransactionalIdAuthorizationFailed), _) => whole,
-        (None, _) | (_, Some(ErrorKind::TopicDenied)) => own.map(code_of),
+        (None, _) | (_, Some(Code::TopicAuthorizationFailed)) => own,
         _ => whole,
     }
 }
@@ -87,8 +83,10 @@ pub async fn commit(call: &Call, asked: OffsetCommitRequest) -> OffsetCommitResp
         instance: asked.group_instance_id.as_deref(),
         generation: asked.generation_id_or_member_epoch,
     };
-    let group = &*asked.group_id;
-    let commit = async { offsets::commit(&*call.group(group).await?, group, client, new.collect()).await };
+    let commit = async {
+        let (coordinator, group) = call.group(&asked.group_id).await?;
+        offsets::commit(&coordinator, group, client, new.collect()).await.map_err(code_of)
+    };
     let done = commit.await.err().map(|code| for_clients(ApiKey::OffsetCommit, call.version, code));
     let topics = describe!(asked, codes, done, OffsetCommitResponseTopic, OffsetCommitResponsePartition);
     OffsetCommitResponse::default().with_topics(topics)
@@ -102,13 +100,12 @@ pub async fn commit_in_transaction(call: &Call, asked: TxnOffsetCommitRequest) -
         instance: asked.group_instance_id.as_deref(),
         generation: asked.generation_id,
     };
-    let adds = call.version >= ADDS_OFFSETS;
-    let transaction = TransactionOf { id: Arc::from(&*asked.transactional_id.0), adds };
-    let within = (transaction, (asked.producer_id.0, asked.producer_epoch));
-    let group = &*asked.group_id;
     let commit = async {
-        call.check(Operation::Write, Resource::transaction(&asked.transactional_id))?;
-        offsets::commit_in_transaction(call.group(group).await?, group, client, new, within).await
+        let transaction =
+            TransactionOf::new(call.check(asked.transactional_id.as_str())?, call.version >= ADDS_OFFSETS);
+        let within = (transaction, (asked.producer_id.0, asked.producer_epoch));
+        let (coordinator, group) = call.group(&asked.group_id).await?;
+        offsets::commit_in_transaction(coordinator, group, client, new, within).await.map_err(code_of)
     };
     let done = commit.await.err().map(|code| for_clients(ApiKey::TxnOffsetCommit, call.version, code));
     let topics =
@@ -124,41 +121,30 @@ fn counts_from(now_ms: i64, kept_ms: i64) -> i64 {
 
 /// Deletes offsets of topics that no member of the group reads.
 pub async fn delete(call: &Call, asked: OffsetDeleteRequest) -> OffsetDeleteResponse {
+    let places = asked
+        .topics
+        .iter()
+        .flat_map(|topic| topic.partitions.iter().map(|one| (topic.name.as_str(), one.partition_index)));
     let done = async {
-        call.check(Operation::Delete, Resource::group(&asked.group_id)).map_err(code_of)?;
-        let coordinator = call.core.groups.of(&asked.group_id).await.map_err(code_of)?;
-        let check = |group: &Group, topic: &str, partition| {
-            let (_, id) = call.locate(Operation::Read, topic, partition).map_err(code_of)?;
-            if group.reads(topic, id.topic) { Err(Code::GroupSubscribedToTopic) } else { Ok(()) }
-        };
-        let topics = coordinator.look(&asked.group_id, |group| {
-            group.check_delete()?;
-            let topics = asked.topics.iter().map(|topic| {
-                let partitions = topic.partitions.iter().map(|one| {
-                    OffsetDeleteResponsePartition::default()
-                        .with_partition_index(one.partition_index)
-                        .with_error_code(number(check(group, &topic.name, one.partition_index).err()))
-                });
-                OffsetDeleteResponseTopic::default()
-                    .with_name(topic.name.clone())
-                    .with_partitions(partitions.collect())
-            });
-            Ok::<_, ErrorKind>(topics.collect::<Vec<_>>())
-        });
-        let topics = topics.ok_or(Code::GroupIdNotFound)?.map_err(code_of)?;
-        let deleted = topics.iter().flat_map(|topic| {
-            let partitions = topic.partitions.iter().filter(|one| one.error_code == 0);
-            partitions.map(|one| ((topic.name.to_string(), one.partition_index), None))
-        });
-        coordinator.commit(&asked.group_id, deleted.collect()).await.map_err(code_of)?;
-        call.audit("delete", format_args!("offsets of {}", Resource::group(&asked.group_id)));
-        Ok(topics)
+        let group = call.check(asked.group_id.as_str())?;
+        let coordinator = call.core.groups.of(*group).await.map_err(code_of)?;
+        offsets::delete(&coordinator, &call.caller, group, &Vec::from_iter(places)).await.map_err(code_of)
     };
-    let response = OffsetDeleteResponse::default();
-    match done.await {
-        Err(code) => response.with_error_code(Code::code(&code)),
-        Ok(topics) => response.with_topics(topics),
-    }
+    let mut results = match done.await {
+        Ok(results) => results.into_iter(),
+        Err(code) => return OffsetDeleteResponse::default().with_error_code(code.code()),
+    };
+    let topics = asked.topics.iter().map(|topic| {
+        let partitions = topic.partitions.iter().zip(&mut results).map(|(one, result)| {
+            OffsetDeleteResponsePartition::default()
+                .with_partition_index(one.partition_index)
+                .with_error_code(number(result.err()))
+        });
+        OffsetDeleteResponseTopic::default()
+            .with_name(topic.name.clone())
+            .with_partitions(partitions.collect())
+    });
+    OffsetDeleteResponse::default().with_topics(topics.collect())
 }
 
 #[cfg(test)]

@@ -1,14 +1,9 @@
 //! OffsetFetch, DescribeGroups, ListGroups and DeleteGroups: requests about several groups, which may be on
 //! several cores.
 
-use std::rc::Rc;
-
-use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
+use ringlog_broker_engine::coordinators::groups::administration;
 use ringlog_broker_engine::coordinators::groups::described::{Described, Listed};
 use ringlog_broker_engine::coordinators::offsets::{self, ByTopic, Found};
-use ringlog_broker_engine::coordinators::registry::Coordinators;
-use ringlog_broker_engine::ops::access::may_list_group;
-use ringlog_broker_engine::ops::error::ErrorKind;
 use ringlog_kafka::messages::delete_groups_response::DeletableGroupResult;
 use ringlog_kafka::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use ringlog_kafka::messages::list_groups_response::ListedGroup;
@@ -19,11 +14,10 @@ use ringlog_kafka::messages::offset_fetch_response::{
 use ringlog_kafka::messages::*;
 use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, StrBytes};
-use ringlog_security::access::{Operation, Resource};
 
 use crate::authorized_operations::allowed_on_group;
 use crate::client::Call;
-use crate::errors::{number, refused};
+use crate::errors::{code_of, number, refused};
 
 fn describe_group(group: Described) -> DescribedGroup {
     let members = group.members.into_iter().map(|member| {
@@ -64,15 +58,6 @@ fn describe_offsets((topic, partitions): (String, Vec<Found>)) -> OffsetFetchRes
         .with_partitions(partitions.collect())
 }
 
-/// A topic that the client may not describe has an error if the client has named it, and is left out if not.
-fn visible(call: &Call, all: ByTopic<Found>, is_named: bool) -> impl Iterator<Item = (String, Vec<Found>)> {
-    let shown = all.into_iter().filter(move |(topic, _)| is_named || call.may_see(topic));
-    shown.map(|(topic, partitions)| {
-        let allowed = call.check_describe(&topic);
-        (topic, partitions.into_iter().map(|(partition, found)| (partition, allowed.and(found))).collect())
-    })
-}
-
 /// Returns committed offsets.
 pub async fn fetch_offsets(call: &Call, asked: OffsetFetchRequest) -> OffsetFetchResponse {
     // Older versions have one group.
@@ -91,15 +76,13 @@ pub async fn fetch_offsets(call: &Call, asked: OffsetFetchRequest) -> OffsetFetc
     let groups: Vec<_> = if has_many { many.collect() } else { vec![one] };
     let (mut found, is_stable) = (Vec::new(), asked.require_stable);
     for (group, member, topics) in groups {
-        let wanted = topics.clone();
-        let read = async move |groups: Rc<GroupCoordinator>, name: String| {
-            offsets::read(&groups, &name, wanted, member.as_ref(), is_stable)
+        let read = async {
+            let (group, wanted) = (call.check(group.as_str())?, topics.clone());
+            offsets::read(call.shard(), &call.caller, group, wanted, member, is_stable).await.map_err(code_of)
         };
         let response = OffsetFetchResponseGroup::default().with_group_id(group.clone());
-        found.push(match call.ask_group(Operation::Describe, &group, read).await {
-            Ok(all) => {
-                response.with_topics(visible(call, all, topics.is_some()).map(describe_offsets).collect())
-            }
+        found.push(match read.await {
+            Ok(all) => response.with_topics(all.into_iter().map(describe_offsets).collect()),
             // Old clients look for errors only in the partitions, so they are listed for them.
             Err(error) => {
                 let nothing = |(topic, partitions): (String, Vec<i32>)| {
@@ -134,11 +117,16 @@ fn as_one_group(found: OffsetFetchResponseGroup, version: i16) -> OffsetFetchRes
     if version >= 2 { response.with_error_code(found.error_code) } else { response }
 }
 
+/// A group of either protocol, if there is one.
+pub async fn described(call: &Call, group: &str) -> Result<Option<Described>, Code> {
+    administration::describe(call.shard(), call.check(group)?).await.map_err(code_of)
+}
+
 /// Describes groups and their members.
 pub async fn describe(call: &Call, asked: DescribeGroupsRequest) -> DescribeGroupsResponse {
     let mut groups = Vec::new();
     for group in asked.groups {
-        let response = match call.ask_group(Operation::Describe, &group, GroupCoordinator::describe).await {
+        let response = match described(call, &group).await {
             Ok(Some(found)) if found.is_classic => describe_group(found),
             // Kafka describes unknown groups as dead, and those with the newer protocol too.
             Ok(_) => {
@@ -165,9 +153,8 @@ fn describe_listed(group: &Listed) -> ListedGroup {
 /// Lists the groups of this node.
 pub async fn list(call: &Call, asked: ListGroupsRequest) -> ListGroupsResponse {
     let (mut groups, mut error) = (Vec::new(), 0);
-    for core in 0..call.shard().peers().count() {
-        let listed = call.shard().peers().call(core, Coordinators::list).await;
-        match listed.unwrap_or(Err(ErrorKind::NotCoordinator)) {
+    for listed in administration::list(call.shard(), &call.caller).await {
+        match listed {
             Ok(listed) => groups.extend(listed.iter().map(describe_listed)),
             Err(code) => error = call.number_for(code),
         }
@@ -175,7 +162,7 @@ pub async fn list(call: &Call, asked: ListGroupsRequest) -> ListGroupsResponse {
     let is_in = |filter: &[StrBytes], value: &StrBytes| {
         filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(value))
     };
-    groups.retain(|group| may_list_group(call.shard(), &call.caller, &group.group_id));
+
     groups.retain(|group| {
         is_in(&asked.states_filter, &group.group_state) && is_in(&asked.types_filter, &group.group_type)
     });
@@ -186,8 +173,12 @@ pub async fn list(call: &Call, asked: ListGroupsRequest) -> ListGroupsResponse {
 pub async fn delete(call: &Call, asked: DeleteGroupsRequest) -> DeleteGroupsResponse {
     let mut results = Vec::new();
     for group in asked.groups_names {
-        let deleted = call.ask_group(Operation::Delete, &group, GroupCoordinator::delete).await;
-        let error = number(deleted.map(|()| call.audit("delete", Resource::group(&group))).err());
+        let deleted = async {
+            administration::delete(call.shard(), &call.caller, call.check(group.as_str())?)
+                .await
+                .map_err(code_of)
+        };
+        let error = number(deleted.await.err());
         results.push(DeletableGroupResult::default().with_group_id(group).with_error_code(error));
     }
     DeleteGroupsResponse::default().with_results(results)

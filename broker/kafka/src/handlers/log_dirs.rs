@@ -1,22 +1,21 @@
 //! DescribeLogDirs: the sizes of the partitions on this node, and the space of its disk.
 
-use ringlog_broker_engine::ops::replicas::on_node;
+use ringlog_broker_engine::ops::replicas::of_any_topic;
 use ringlog_kafka::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use ringlog_kafka::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse, TopicName};
 use ringlog_kafka::reply::text;
 use ringlog_reactor::fs;
-use ringlog_security::access::{Operation, Resource};
 
 use crate::client::Call;
-use crate::errors::number;
 
 /// Describes the data folder. A node has one.
 pub async fn answer(call: &Call, asked: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
-    if let Err(denied) = call.check(Operation::Describe, Resource::CLUSTER) {
-        return DescribeLogDirsResponse::default().with_error_code(number(Some(denied)));
-    }
+    let allowed = match call.check(()) {
+        Ok(allowed) => allowed,
+        Err(denied) => return DescribeLogDirsResponse::default().with_error_code(denied.code()),
+    };
     let is_asked = |name: &str, partition: u32| match &asked.topics {
         None => true,
         Some(topics) => topics
@@ -27,7 +26,7 @@ pub async fn answer(call: &Call, asked: DescribeLogDirsRequest) -> DescribeLogDi
     let mut topics = Vec::new();
     for topic in known {
         // A node that is stopping has nothing to describe.
-        let replicas = on_node(call.shard(), topic.id).await.unwrap_or_default();
+        let replicas = of_any_topic(call.shard(), allowed, topic.id).await.unwrap_or_default();
         let asked = replicas.iter().filter(|replica| is_asked(&topic.name, replica.partition));
         let partitions: Vec<_> = asked
             .map(|replica| {

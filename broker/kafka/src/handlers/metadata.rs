@@ -7,7 +7,8 @@ use std::sync::Arc;
 use ringlog_broker_base::metadata::topic::{NewTopic, Topic};
 use ringlog_broker_base::peers::HOME_SHARD;
 use ringlog_broker_engine::coordinators::topic_id::{topic_of, uuid_of};
-use ringlog_broker_engine::ops::access::check_create;
+use ringlog_broker_engine::ops::layout::Layout;
+use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::ops::topics::create_all;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::Code;
@@ -60,7 +61,11 @@ pub async fn answer(call: &Call, asked: MetadataRequest) -> MetadataResponse {
             });
             found.collect()
         }
-        _ => table.iter().filter(|topic| call.may_see(&topic.name)).map(|topic| known(topic)).collect(),
+        _ => table
+            .iter()
+            .filter(|topic| call.may::<to::DescribeTopic>(&topic.name))
+            .map(|topic| known(topic))
+            .collect(),
     };
     let brokers = brokers.all().map(|Broker { id, host, port }| {
         MetadataResponseBroker::default().with_node_id(id).with_host(host).with_port(port)
@@ -76,20 +81,23 @@ pub async fn answer(call: &Call, asked: MetadataRequest) -> MetadataResponse {
 }
 
 fn is_denied(call: &Call, name: &str, creates: bool) -> bool {
-    call.check_describe(name).is_err() || creates && check_create(call.shard(), &call.caller, name).is_err()
+    call.check_describe(name).is_err() || creates && call.check::<to::CreateTopic, _>(name).is_err()
 }
 
 /// Creates topics, all at the same time. The client waits for their leaders meanwhile.
-async fn create_missing(call: &Call, mut names: BTreeSet<&str>) {
-    names.retain(|name| call.shard().topics().borrow().get(name).is_none() && !is_denied(call, name, true));
+async fn create_missing(call: &Call, names: BTreeSet<&str>) {
+    let missing = names.into_iter().filter(|name| call.shard().topics().borrow().get(name).is_none());
+    let names = Vec::from_iter(
+        missing.filter_map(|name| call.check_describe(name).and_then(|_| call.check(name)).ok()),
+    );
     if names.is_empty() {
         return;
     }
-    let new = names.iter().map(|&name| match is_internal(name) {
-        true => NewTopic::internal(name),
+    let new = names.iter().map(|name| match is_internal(name) {
+        true => name.with(NewTopic::internal(name)),
         false => {
             let (config, nodes) = (BTreeMap::new(), Vec::new());
-            NewTopic { name: name.to_owned(), partitions: call.core.new_topics, config, nodes }
+            name.with(NewTopic { name: name.to_string(), partitions: call.core.new_topics, config, nodes })
         }
     });
     let (new, caller) = (new.collect(), Arc::clone(&call.caller));
@@ -97,7 +105,7 @@ async fn create_missing(call: &Call, mut names: BTreeSet<&str>) {
     let made = call.shard().peers().call(HOME_SHARD, create).await;
     for (name, made) in names.into_iter().zip(made.into_iter().flatten()) {
         if let Err(error) = made {
-            tracing::info!(topic = name, %error, "a topic that a client has named was not created");
+            tracing::info!(topic = *name, %error, "a topic that a client has named was not created");
         }
     }
 }
@@ -131,24 +139,23 @@ fn describe(shard: &Shard, topic: &Topic, is_last_resort: bool) -> MetadataRespo
 /// been replaced.
 pub fn describe_partition(shard: &Shard, id: PartitionId, is_last_resort: bool) -> MetadataResponsePartition {
     let response = MetadataResponsePartition::default().with_partition_index(id.index as i32);
-    let Some(replicas) = shard.replicas() else {
+    let Some(layout) = Layout::of(shard) else {
         let own = own_id(shard);
         return response
             .with_leader_id(own)
-            .with_leader_epoch(shard.store().leader_epoch())
+            .with_leader_epoch(shard.leader_epoch_alone())
             .with_replica_nodes(vec![own])
             .with_isr_nodes(vec![own]);
     };
-    let cluster = replicas.cluster();
-    let Some(known) = cluster.partitions.get(&id) else {
+    let Some(known) = layout.partition(id) else {
         return response.with_error_code(Code::LeaderNotAvailable.code()).with_leader_id(BrokerId(-1));
     };
     let response = response
         .with_leader_epoch(known.leader_epoch)
         .with_replica_nodes(ids_of(&known.replicas))
         .with_isr_nodes(ids_of(&known.isr))
-        .with_offline_replicas(ids_of(known.replicas.iter().filter(|node| !cluster.is_active(**node))));
-    match if is_last_resort { known.leader } else { replicas.leader_for_clients(known) } {
+        .with_offline_replicas(ids_of(known.replicas.iter().filter(|node| !layout.is_active(**node))));
+    match if is_last_resort { known.leader } else { layout.leader_for_clients(known) } {
         Some(leader) => response.with_leader_id(id_of(leader)),
         None => response.with_error_code(Code::LeaderNotAvailable.code()).with_leader_id(BrokerId(-1)),
     }

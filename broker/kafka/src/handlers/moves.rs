@@ -1,11 +1,12 @@
 //! ElectLeaders and AlterPartitionReassignments: which nodes lead partitions, and which have their replicas.
 //! They run on the controller's core.
 
-use std::collections::BTreeSet;
-
-use ringlog_broker_cluster::control::quorum_error::QuorumError;
-use ringlog_broker_cluster::replica::role::cluster_id;
+use ringlog_broker_engine::ops::access::Allowed;
+use ringlog_broker_engine::ops::cluster::change_partitions;
+use ringlog_broker_engine::ops::error::QuorumError;
+use ringlog_broker_engine::ops::layout::{Layout, cluster_id};
 use ringlog_broker_engine::ops::owners::locate;
+use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::alter_partition_reassignments_response::{
@@ -18,8 +19,6 @@ use ringlog_kafka::messages::{
 };
 use ringlog_kafka::reply::text;
 use ringlog_replication::cluster::command::{Command, Refusal as Refused};
-use ringlog_replication::cluster::state::TopicId;
-use ringlog_security::access::{Operation, Resource};
 
 use crate::brokers::node_of;
 use crate::client::Call;
@@ -32,19 +31,16 @@ const UNCLEAN: i8 = 1;
 type Planned = Result<Option<Command>, Refusal>;
 
 /// Changes partitions, all at the same time.
-async fn change(call: &Call, planned: Vec<Planned>) -> Vec<Result<(), Refusal>> {
+async fn change(
+    call: &Call,
+    allowed: Allowed<to::ChangeCluster>,
+    planned: Vec<Planned>,
+) -> Vec<Result<(), Refusal>> {
     let commands: Vec<Command> = planned.iter().flatten().flatten().cloned().collect();
-    let decisions = match call.shard().quorum() {
-        Some(quorum) => quorum.change_all(&commands).await,
-        None => Vec::new(),
-    };
-    let mut decisions = decisions.into_iter();
+    let mut results = change_partitions(call.shard(), &call.caller, allowed, &commands).await.into_iter();
     let result = |planned: Planned| {
-        let Some(command) = planned? else { return Ok(()) };
-        let decision = decisions.next().expect("there is one for each command");
-        let done = QuorumError::check(decision)
-            .map(|()| call.audit("alter", format_args!("the cluster: {command:?}")));
-        done.map_err(|error| match error {
+        let Some(_) = planned? else { return Ok(()) };
+        results.next().expect("there is one for each command").map_err(|error| match error {
             QuorumError::Refused(Refused::BadReplicas) => Refusal::new(Code::InvalidReplicaAssignment, error),
             QuorumError::Refused(Refused::NotEligible) => Code::PreferredLeaderNotAvailable.into(),
             _ => refusal(&error),
@@ -55,7 +51,7 @@ async fn change(call: &Call, planned: Vec<Planned>) -> Vec<Result<(), Refusal>> 
 
 /// Moves the leadership of partitions to their preferred nodes.
 pub async fn elect(call: &Call, asked: ElectLeadersRequest) -> ElectLeadersResponse {
-    let allowed = call.check(Operation::Alter, Resource::CLUSTER);
+    let allowed = call.check(());
     let (is_all, is_unclean) = (asked.topic_partitions.is_none(), asked.election_type == UNCLEAN);
     let topics: Vec<(TopicName, Vec<i32>)> = match asked.topic_partitions {
         Some(topics) => topics.into_iter().map(|one| (one.topic, one.partitions)).collect(),
@@ -68,11 +64,13 @@ pub async fn elect(call: &Call, asked: ElectLeadersRequest) -> ElectLeadersRespo
     };
     let partitions =
         topics.iter().flat_map(|(topic, partitions)| partitions.iter().map(move |one| (topic, one)));
-    let planned = partitions.map(|(topic, partition)| {
-        allowed?;
-        plan_election(call.shard(), topic, *partition, is_unclean)
-    });
-    let mut elected = change(call, planned.collect()).await.into_iter();
+    let plan =
+        |(topic, partition): (&TopicName, &i32)| plan_election(call.shard(), topic, *partition, is_unclean);
+    let elected = match allowed {
+        Ok(allowed) => change(call, allowed, partitions.map(plan).collect()).await,
+        Err(denied) => partitions.map(|_| Err(denied.into())).collect(),
+    };
+    let mut elected = elected.into_iter();
     let results = topics.into_iter().map(|(topic, partitions)| {
         let results = partitions.into_iter().zip(&mut elected).filter_map(|(partition, elected)| {
             let result = PartitionResult::default().with_partition_id(partition);
@@ -92,10 +90,9 @@ pub async fn elect(call: &Call, asked: ElectLeadersRequest) -> ElectLeadersRespo
 fn plan_election(shard: &Shard, topic: &str, partition: i32, is_unclean: bool) -> Planned {
     let (_, id) = locate(shard, topic, partition)?;
     // A node without a cluster leads all its partitions.
-    let Some(replicas) = shard.replicas() else { return Err(Code::ElectionNotNeeded.into()) };
-    let cluster = replicas.cluster();
+    let Some(layout) = Layout::of(shard) else { return Err(Code::ElectionNotNeeded.into()) };
     let id = cluster_id(id);
-    let known = cluster.partitions.get(&id).ok_or(Code::UnknownTopicOrPartition)?;
+    let known = layout.partition(id).ok_or(Code::UnknownTopicOrPartition)?;
     let preferred = known.target().next();
     match is_unclean {
         true if known.leader.is_some() => Err(Code::ElectionNotNeeded.into()),
@@ -104,9 +101,7 @@ fn plan_election(shard: &Shard, topic: &str, partition: i32, is_unclean: bool) -
             Err(Refusal::new(Code::EligibleLeadersNotAvailable, message))
         }
         false if known.leader.is_some() && known.leader == preferred => Err(Code::ElectionNotNeeded.into()),
-        false if cluster.preferred_leader(known) != preferred => {
-            Err(Code::PreferredLeaderNotAvailable.into())
-        }
+        false if layout.preferred_leader(known) != preferred => Err(Code::PreferredLeaderNotAvailable.into()),
         false => Ok(Some(Command::ElectPreferred { partition: id })),
     }
 }
@@ -116,28 +111,17 @@ pub async fn reassign(
     call: &Call,
     asked: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {
-    if let Err(denied) = call.check(Operation::Alter, Resource::CLUSTER) {
-        return refused!(AlterPartitionReassignmentsResponse::default(), denied);
-    }
+    let allowed = match call.check(()) {
+        Ok(allowed) => allowed,
+        Err(denied) => return refused!(AlterPartitionReassignmentsResponse::default(), denied),
+    };
     let partitions =
         asked.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |one| (topic, one)));
     let may_resize = asked.allow_replication_factor_change;
     let planned = partitions.map(|(topic, one)| {
         plan_move(call.shard(), &topic.name, one.partition_index, one.replicas.as_deref(), may_resize)
     });
-    let planned: Vec<Planned> = planned.collect();
-    let moves = planned.iter().flatten().flatten().filter_map(|command| match command {
-        Command::Reassign { partition, .. } => Some(partition.topic),
-        _ => None,
-    });
-    let topics: BTreeSet<TopicId> = moves.collect();
-    let mut moved = change(call, planned).await.into_iter();
-    if let Some(quorum) = call.shard().quorum() {
-        for topic in topics {
-            // If this fails, the next change of the topic does it.
-            let _ = quorum.has_moved(topic).await;
-        }
-    }
+    let mut moved = change(call, allowed, planned.collect()).await.into_iter();
     let responses = asked.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().zip(&mut moved).map(|(one, moved)| {
             let response = ReassignablePartitionResponse::default().with_partition_index(one.partition_index);
@@ -164,16 +148,15 @@ fn plan_move(
 ) -> Planned {
     let (_, id) = locate(shard, topic, partition)?;
     let wanted = wanted.map(|nodes| nodes.iter().map(|node| node_of(*node)).collect::<Vec<_>>());
-    let Some(replicas) = shard.replicas() else {
+    let Some(layout) = Layout::of(shard) else {
         return match wanted {
             Some(nodes) if nodes == [shard.node().number] => Ok(None),
             Some(_) => Err(Code::InvalidReplicaAssignment.into()),
             None => Err(Code::NoReassignmentInProgress.into()),
         };
     };
-    let cluster = replicas.cluster();
     let id = cluster_id(id);
-    let known = cluster.partitions.get(&id).ok_or(Code::UnknownTopicOrPartition)?;
+    let known = layout.partition(id).ok_or(Code::UnknownTopicOrPartition)?;
     let replicas = match wanted {
         Some(nodes) if !may_resize && nodes.len() != known.target().count() => {
             return Err(Code::InvalidReplicationFactor.into());

@@ -2,8 +2,10 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_engine::ops::access::Allowed;
 use ringlog_broker_engine::ops::on_owners::ask_owners;
-use ringlog_broker_engine::ops::owners::readable;
+use ringlog_broker_engine::ops::partitions::readable;
+use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::ops::seek::{self, Position, Target};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::Code;
@@ -12,7 +14,6 @@ use ringlog_kafka::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
 };
 use ringlog_kafka::messages::{ListOffsetsRequest, ListOffsetsResponse};
-use ringlog_security::access::Operation;
 use ringlog_storage::PartitionId;
 
 use crate::client::Call;
@@ -21,16 +22,16 @@ use crate::leader_epoch::check_epoch;
 
 /// A position in a partition.
 #[derive(Clone, Copy, Debug)]
-pub struct Sought {
-    pub partition: PartitionId,
+struct Sought {
+    partition: Allowed<to::DescribeTopic, PartitionId>,
     /// The position.
-    pub at: Target,
+    at: Target,
     /// Only up to the first open transaction.
-    pub is_committed: bool,
+    is_committed: bool,
     /// The epoch of the leader that the client knows. Negative if it knows none.
-    pub leader_epoch: i32,
+    leader_epoch: i32,
     /// Also if another node may lead the partition now.
-    pub is_last_resort: bool,
+    is_last_resort: bool,
 }
 
 /// Finds the offsets.
@@ -38,8 +39,7 @@ pub async fn answer(call: &Call, asked: ListOffsetsRequest) -> ListOffsetsRespon
     let (shard, is_last_resort) = (call.shard(), call.is_last_resort());
     let partitions = asked.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|partition| {
-            let (owner, id) =
-                call.locate(Operation::Describe, &topic.name, partition.partition_index).map_err(code_of)?;
+            let (owner, id) = call.locate(&topic.name, partition.partition_index)?;
             let at = match partition.timestamp {
                 -1 => Target::End,
                 // No record is anywhere else, so the first one on this disk is the first one at all.
@@ -77,7 +77,7 @@ pub async fn answer(call: &Call, asked: ListOffsetsRequest) -> ListOffsetsRespon
 }
 
 /// Finds positions in partitions of this shard.
-pub async fn seek_here(shard: Rc<Shard>, sought: Vec<Sought>) -> Vec<Result<Position, Code>> {
+async fn seek_here(shard: Rc<Shard>, sought: Vec<Sought>) -> Vec<Result<Position, Code>> {
     let mut all = Vec::with_capacity(sought.len());
     for one in sought {
         all.push(seek_one(&shard, one).await);
@@ -87,7 +87,7 @@ pub async fn seek_here(shard: Rc<Shard>, sought: Vec<Sought>) -> Vec<Result<Posi
 
 async fn seek_one(shard: &Shard, sought: Sought) -> Result<Position, Code> {
     let Sought { partition, at, is_committed, leader_epoch, is_last_resort } = sought;
-    let partition = readable(shard, partition, || is_last_resort).map_err(code_of)?;
+    let partition = readable(shard, partition, is_last_resort).map_err(code_of)?;
     check_epoch(&partition, leader_epoch)?;
     let found = seek::seek(shard, &partition, at, is_committed).await.map_err(|error| for_readers(&error))?;
     // The clients ask again. With an end that is too low, they would take their records for lost.

@@ -1,6 +1,8 @@
 //! DescribeTopicPartitions: the partitions of topics, some thousand at a time.
 
 use ringlog_broker_engine::coordinators::topic_id::uuid_of;
+use ringlog_broker_engine::ops::layout::Layout;
+use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::describe_topic_partitions_response::{
@@ -25,7 +27,11 @@ pub async fn describe(call: &Call, asked: DescribeTopicPartitionsRequest) -> Des
     let (shard, is_last_resort) = (call.shard(), call.is_last_resort());
     let table = shard.topics().borrow();
     let mut names: Vec<String> = match asked.topics.is_empty() {
-        true => table.iter().map(|topic| topic.name.clone()).filter(|name| call.may_see(name)).collect(),
+        true => table
+            .iter()
+            .map(|topic| topic.name.clone())
+            .filter(|name| call.may::<to::DescribeTopic>(name))
+            .collect(),
         false => asked.topics.iter().map(|topic| topic.name.to_string()).collect(),
     };
     names.sort_unstable();
@@ -45,7 +51,7 @@ pub async fn describe(call: &Call, asked: DescribeTopicPartitionsRequest) -> Des
             break;
         }
         let topic = DescribeTopicPartitionsResponseTopic::default().with_name(Some(TopicName(text(&name))));
-        if call.check_describe(&name).is_err() {
+        if call.check_describe(name.as_str()).is_err() {
             response.topics.push(topic.with_error_code(Code::TopicAuthorizationFailed.code()));
             continue;
         }
@@ -79,8 +85,7 @@ fn describe_one(
     is_last_resort: bool,
 ) -> DescribeTopicPartitionsResponsePartition {
     let known = describe_partition(shard, id, is_last_resort);
-    let eligible =
-        shard.replicas().and_then(|replicas| Some(ids_of(&replicas.cluster().partitions.get(&id)?.elr)));
+    let eligible = Layout::of(shard).and_then(|layout| Some(ids_of(&layout.partition(id)?.elr)));
     DescribeTopicPartitionsResponsePartition::default()
         .with_error_code(known.error_code)
         .with_partition_index(known.partition_index)

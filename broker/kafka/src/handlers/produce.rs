@@ -1,18 +1,16 @@
 //! Produce: appends batches to partitions, at most one to each.
 
 use std::rc::Rc;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use ringlog_broker_base::limits::MAX_NAMED_RECORDS;
 use ringlog_broker_base::security::throttle::Throttle;
-use ringlog_broker_engine::coordinators::transactions::joining::{
-    JoinTransaction, TransactionOf, join_transaction,
-};
+use ringlog_broker_engine::coordinators::transactions::joining::TransactionOf;
+use ringlog_broker_engine::ops::access::{Allowed, allows};
 use ringlog_broker_engine::ops::append::{StoredLater, append};
-use ringlog_broker_engine::ops::error::ErrorKind;
 use ringlog_broker_engine::ops::on_owners::on_owners;
-use ringlog_broker_engine::ops::owners::{led, locate};
+use ringlog_broker_engine::ops::partitions::{LedPartition, led, locate};
+use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::ops::produce::{Checks, ProduceError};
 use ringlog_broker_engine::ops::record_checks::{Unreadable, on_worker};
 use ringlog_broker_engine::shard::state::Shard;
@@ -27,8 +25,8 @@ use ringlog_protocol::batch::{BatchError, BatchHeader, Compression, RecordFault,
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::spawn;
-use ringlog_security::access::{Operation, Rate, Resource};
-use ringlog_storage::{AppendError, Partition, PartitionId, TopicAck};
+use ringlog_security::access::Rate;
+use ringlog_storage::{AppendError, PartitionId, TopicAck};
 
 use crate::client::{Call, Client};
 use crate::errors::{Refusal, code_of, refusal};
@@ -80,7 +78,7 @@ pub fn ack_of(acks: i16) -> Result<Ack, Code> {
 }
 
 /// "All replicas" means what the topic promises its readers.
-pub fn ack_for(partition: &Partition, asked: Ack) -> Ack {
+pub fn ack_for(partition: &LedPartition, asked: Ack) -> Ack {
     if asked == Ack::Disk && partition.config().ack == TopicAck::Memory { Ack::Memory } else { asked }
 }
 
@@ -93,7 +91,7 @@ const KNOWS_ZSTD: i16 = 7;
 /// A batch that a client produces.
 #[derive(Clone, Debug)]
 pub struct NewBatch {
-    partition: PartitionId,
+    partition: Allowed<to::Produce, PartitionId>,
     ack: Ack,
     batch: Bytes,
     /// The transaction that it may begin in the partition.
@@ -110,33 +108,26 @@ pub async fn append_all(call: &Call, throttle: &Throttle, asked: ProduceRequest)
     if mutant("throttle-before-answer") {
         throttle.take(Rate::Produce, 0).await;
     }
-    let transaction = asked.transactional_id.as_ref();
-    let allowed = match transaction.filter(|id| !id.is_empty()) {
-        Some(id) => call.check(Operation::Write, Resource::transaction(id)),
-        None if needs_id(shard, batches_of(&asked).map(|batch| &batch[..])) => {
-            Err(ErrorKind::TransactionDenied)
-        }
-        None => Ok(()),
-    };
-    let transaction =
-        transaction.map(|id| TransactionOf { id: Arc::from(id.as_str()), adds: version >= ADDS_PARTITIONS });
+    let transaction = transaction_of(call, &asked);
     let ack = ack_of(asked.acks);
     let mut batches = Vec::new();
     let mut topics = Vec::new();
     for topic in asked.topic_data {
-        let allowed = allowed.and_then(|()| call.check(Operation::Write, Resource::topic(&topic.name)));
+        let allowed =
+            transaction.clone().and_then(|transaction| Ok((transaction, call.check(topic.name.as_str())?)));
         let mut partitions = Vec::new();
         for data in topic.partition_data {
-            let is_begun = allowed.map_err(code_of).and(ack).and_then(|ack| {
+            let is_begun = allowed.clone().and_then(|(transaction, name)| {
+                let ack = ack?;
                 if is_internal(&topic.name) {
                     return Err(Code::InvalidTopicException);
                 }
-                let (owner, partition) = locate(shard, &topic.name, data.index).map_err(code_of)?;
+                let (owner, partition) = locate(shard, name, data.index).map_err(code_of)?;
                 let batch = data.records.filter(|batch| !batch.is_empty()).ok_or(Code::InvalidRecord)?;
                 if version < KNOWS_ZSTD && is_zstd(&batch) {
                     return Err(Code::UnsupportedCompressionType);
                 }
-                batches.push((owner, NewBatch { partition, ack, batch, transaction: transaction.clone() }));
+                batches.push((owner, NewBatch { partition, ack, batch, transaction }));
                 Ok(())
             });
             partitions.push((data.index, is_begun));
@@ -159,6 +150,19 @@ pub async fn append_all(call: &Call, throttle: &Throttle, asked: ProduceRequest)
         wants_no_reply: ack == Ok(Ack::None),
         pause_ms: throttle.stated_ms(Rate::Produce),
     }
+}
+
+/// The transaction that the batches of a request may begin in their partitions.
+fn transaction_of(call: &Call, asked: &ProduceRequest) -> Result<Option<TransactionOf>, Code> {
+    let id = match asked.transactional_id.as_ref().map(|id| id.as_str()) {
+        Some(id) if !id.is_empty() => Some(call.check(id)?),
+        _ if needs_id(call.shard(), batches_of(asked).map(|batch| &batch[..])) => {
+            return Err(Code::TransactionalIdAuthorizationFailed);
+        }
+        // The coordinator refuses an empty id, if a batch is transactional.
+        empty => empty.and_then(|id| allows(call.shard(), &call.caller, id)),
+    };
+    Ok(id.map(|id| TransactionOf::new(id, call.version >= ADDS_PARTITIONS)))
 }
 
 /// With logins, the records of a transaction need its id. Otherwise they would skip the check of that right.
@@ -199,12 +203,8 @@ async fn append_one(shard: Rc<Shard>, new: NewBatch) -> Appended {
             (Ok(stored), _) => return Ok(stored),
             (Err(ProduceError::NotInTransaction), Some(transaction)) => {
                 let header = BatchHeader::parse(&batch).expect("it was checked");
-                let join = JoinTransaction {
-                    transaction: transaction.clone(),
-                    producer: (header.producer_id, header.producer_epoch),
-                    partition: partition.id(),
-                };
-                may_begin = join_transaction(&shard, join).await?;
+                may_begin =
+                    transaction.join(&shard, (header.producer_id, header.producer_epoch), &partition).await?;
             }
             (Err(error @ ProduceError::NoKey), _) => {
                 let find = |batch: &[u8]| without_key(batch, MAX_NAMED_RECORDS);
@@ -219,7 +219,11 @@ async fn append_one(shard: Rc<Shard>, new: NewBatch) -> Appended {
     }
 }
 
-async fn correct_batch(partition: &Partition, batch: &Bytes, error: &ProduceError) -> Result<Bytes, Refusal> {
+async fn correct_batch(
+    partition: &LedPartition,
+    batch: &Bytes,
+    error: &ProduceError,
+) -> Result<Bytes, Refusal> {
     let limit = partition.config().max_decompressed_bytes as usize;
     on_worker(batch.clone(), move |batch| correct(batch, limit)).await.map_err(|_| {
         // A field that is damaged on the way looks the same. Then the client sends the batch again.

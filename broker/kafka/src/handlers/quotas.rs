@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use ringlog_broker_engine::ops::access_changes::{check_change, newest};
+use ringlog_broker_engine::ops::access_changes::{check_change, quotas};
+use ringlog_broker_engine::ops::permissions::to;
 use ringlog_kafka::messages::describe_client_quotas_request::ComponentData;
 use ringlog_kafka::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
 use ringlog_kafka::messages::{
@@ -11,7 +12,7 @@ use ringlog_kafka::messages::{
     alter_client_quotas_response as altered,
 };
 use ringlog_kafka::reply::text;
-use ringlog_security::access::{Change, Entity, Key, Name, Operation, Resource};
+use ringlog_security::access::{Change, Entity, Key, Name};
 
 use crate::client::Call;
 use crate::errors::{Refusal, invalid, number_and_message, refusal, refused};
@@ -36,11 +37,12 @@ fn parts(entity: &Entity) -> Vec<(&str, Option<&str>)> {
 /// Lists the quotas that match a filter.
 pub async fn describe(call: &Call, asked: DescribeClientQuotasRequest) -> DescribeClientQuotasResponse {
     let response = DescribeClientQuotasResponse::default();
-    if let Err(denied) = call.check(Operation::DescribeConfigs, Resource::CLUSTER) {
-        return refused!(response.with_entries(None), denied);
-    }
-    let (access, mut found) = (newest(call.shard()).await, BTreeMap::<_, Vec<_>>::new());
-    for ((entity, rate), limit) in &access.quotas.0 {
+    let allowed = match call.check(()) {
+        Ok(allowed) => allowed,
+        Err(denied) => return refused!(response.with_entries(None), denied),
+    };
+    let (all, mut found) = (quotas(call.shard(), allowed).await, BTreeMap::<_, Vec<_>>::new());
+    for ((entity, rate), limit) in &all.0 {
         let parts = parts(entity);
         let has = |filter: &ComponentData| match filter.match_type {
             EXACT => parts.contains(&(&filter.entity_type, filter._match.as_deref())),
@@ -62,7 +64,7 @@ pub async fn describe(call: &Call, asked: DescribeClientQuotasRequest) -> Descri
 }
 
 fn plan(call: &Call, entry: &wanted::EntryData) -> Result<Vec<Change>, Refusal> {
-    call.check(Operation::AlterConfigs, Resource::CLUSTER)?;
+    call.check::<to::ChangeQuotas, _>(())?;
     let mut entity = Entity { user: Name::Any, client: Name::Any };
     for part in &entry.entity {
         let name = part.entity_name.as_ref().map_or(Name::Default, |name| Name::Is(name.to_string()));

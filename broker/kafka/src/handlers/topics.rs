@@ -6,11 +6,11 @@ use std::sync::Arc;
 use ringlog_broker_base::limits::MAX_REPLICAS;
 use ringlog_broker_base::metadata::topic::{Growth, NewTopic, Topic};
 use ringlog_broker_base::metadata::topic_config::{REPLICAS, describe_settings, is_own};
-use ringlog_broker_cluster::control::controller::TopicError;
-use ringlog_broker_cluster::control::quorum_error::QuorumError;
 use ringlog_broker_engine::coordinators::topic_id::{topic_of, uuid_of};
-use ringlog_broker_engine::ops::access::check_create;
-use ringlog_broker_engine::ops::error::ErrorKind;
+use ringlog_broker_engine::ops::access::{Allowed, check};
+use ringlog_broker_engine::ops::error::{QuorumError, TopicError};
+use ringlog_broker_engine::ops::layout::Layout;
+use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::ops::topics;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::messages::create_partitions_request::CreatePartitionsTopic;
@@ -27,7 +27,6 @@ use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, StrBytes};
 use ringlog_replication::cluster::command::Refusal as Refused;
 use ringlog_replication::cluster::state::PartitionId;
-use ringlog_security::access::{Operation, Resource};
 
 use super::configs::{source, trimmed, value_of};
 use crate::brokers::{Brokers, node_of};
@@ -97,7 +96,8 @@ fn check_nodes<'a>(
 
 /// Checks what the broker itself does not ask for when it creates a topic.
 fn check_new(shard: &Shard, asked: &CreatableTopic) -> Result<(), Refusal> {
-    if shard.replicas().is_none() {
+    let is_alone = Layout::of(shard).is_none();
+    if is_alone {
         check_nodes(shard, asked.assignments.iter().map(|partition| &partition.broker_ids))?;
     }
     if let Some(first) = asked.assignments.first() {
@@ -115,7 +115,7 @@ fn check_new(shard: &Shard, asked: &CreatableTopic) -> Result<(), Refusal> {
             return Err(bad_assignment("the partitions must have the numbers from 0 on, without a gap"));
         }
     }
-    let most = if shard.replicas().is_some() { MAX_REPLICAS as i16 } else { 1 };
+    let most = if is_alone { 1 } else { MAX_REPLICAS as i16 };
     if asked.replication_factor != -1 && !(1..=most).contains(&asked.replication_factor) {
         let message = format!("a topic can have 1 to {most} replicas here, not {}", asked.replication_factor);
         return Err(Refusal::new(Code::InvalidReplicationFactor, message));
@@ -126,9 +126,9 @@ fn check_new(shard: &Shard, asked: &CreatableTopic) -> Result<(), Refusal> {
     Ok(())
 }
 
-fn read_new(call: &Call, asked: CreatableTopic) -> Result<NewTopic, Refusal> {
+fn read_new(call: &Call, asked: CreatableTopic) -> Result<Allowed<to::CreateTopic, NewTopic>, Refusal> {
     let core = &call.core;
-    check_create(call.shard(), &call.caller, &asked.name).map_err(|denied| refusal(&denied))?;
+    let name = check(call.shard(), &call.caller, asked.name.as_str()).map_err(|denied| refusal(&denied))?;
     check_new(&core.shard, &asked)?;
     let configs = asked.configs.iter();
     let mut config: BTreeMap<String, String> = configs
@@ -145,12 +145,12 @@ fn read_new(call: &Call, asked: CreatableTopic) -> Result<NewTopic, Refusal> {
     let mut assigned = asked.assignments;
     assigned.sort_unstable_by_key(|one| one.partition_index);
     let nodes = assigned.into_iter().map(|one| one.broker_ids.into_iter().map(node_of).collect());
-    Ok(NewTopic { name: asked.name.to_string(), partitions, config, nodes: nodes.collect() })
+    Ok(name.with(NewTopic { name: asked.name.to_string(), partitions, config, nodes: nodes.collect() }))
 }
 
-fn check_only(shard: &Shard, new: NewTopic) -> Result<Arc<Topic>, TopicError> {
+fn check_only(shard: &Shard, new: Allowed<to::CreateTopic, NewTopic>) -> Result<Arc<Topic>, TopicError> {
     topics::check(shard, &new)?;
-    let NewTopic { name, partitions, config, .. } = new;
+    let NewTopic { name, partitions, config, .. } = new.into_inner();
     Ok(Arc::new(Topic { id: 0, name, partitions, config }))
 }
 
@@ -179,7 +179,7 @@ fn describe(call: &Call, result: CreatableTopicResult, topic: &Topic) -> Creatab
     });
     let replicas = topic.config.get(REPLICAS).and_then(|count| count.parse().ok()).unwrap_or(1);
     let result = if version >= 7 { result.with_topic_id(uuid_of(topic.id)) } else { result };
-    if !call.allows(Operation::DescribeConfigs, Resource::topic(&topic.name)) {
+    if !call.may::<to::DescribeTopicConfigs>(&topic.name) {
         return result.with_topic_config_error_code(Code::TopicAuthorizationFailed.code());
     }
     result
@@ -192,9 +192,7 @@ fn describe(call: &Call, result: CreatableTopicResult, topic: &Topic) -> Creatab
 pub async fn grow(call: &Call, asked: CreatePartitionsRequest) -> CreatePartitionsResponse {
     let (all, valid) = read_each(asked.topics, |topic| &topic.name, |topic| read_growth(call, &topic));
     let grown = match asked.validate_only {
-        true => {
-            valid.iter().map(|one| topics::check_growth(call.shard(), &one.name, one.partitions)).collect()
-        }
+        true => valid.iter().map(|one| topics::check_growth(call.shard(), one)).collect(),
         false => topics::grow_all(call.shard(), &call.caller, valid).await,
     };
     let mut grown = grown.into_iter().map(|grown| grown.map_err(refuse_new));
@@ -208,8 +206,11 @@ pub async fn grow(call: &Call, asked: CreatePartitionsRequest) -> CreatePartitio
     CreatePartitionsResponse::default().with_results(results.collect())
 }
 
-fn read_growth(call: &Call, asked: &CreatePartitionsTopic) -> Result<Growth, Refusal> {
-    call.check(Operation::Alter, Resource::topic(&asked.name))?;
+fn read_growth(
+    call: &Call,
+    asked: &CreatePartitionsTopic,
+) -> Result<Allowed<to::AddPartitions, Growth>, Refusal> {
+    let name = call.check(asked.name.as_str())?;
     let shard = call.shard();
     let refuse = |message: String| Err(bad_assignment(message));
     let assigned = || asked.assignments.iter().flatten().map(|partition| &partition.broker_ids);
@@ -220,14 +221,13 @@ fn read_growth(call: &Call, asked: &CreatePartitionsTopic) -> Result<Growth, Ref
     }
     let growth = |nodes| {
         let partitions = u32::try_from(asked.count).unwrap_or(0);
-        Ok(Growth { name: asked.name.to_string(), partitions, nodes })
+        Ok(name.with(Growth { name: asked.name.to_string(), partitions, nodes }))
     };
-    let Some((replicas, topic)) = shard.replicas().zip(known) else {
+    let Some((layout, topic)) = Layout::of(shard).zip(known) else {
         check_nodes(shard, assigned())?;
         return growth(Vec::new());
     };
-    let cluster = replicas.cluster();
-    let first = cluster.partitions.get(&PartitionId { topic: topic.id, index: 0 });
+    let first = layout.partition(PartitionId { topic: topic.id, index: 0 });
     let count = first.map_or(0, |partition| partition.target().count());
     if assigned().any(|nodes| nodes.len() != count) {
         return refuse(format!(
@@ -247,24 +247,21 @@ pub async fn delete(call: &Call, asked: DeleteTopicsRequest) -> DeleteTopicsResp
             Some(_) if !wanted.topic_id.is_nil() => Err(invalid("a topic has either a name or an id here")),
             Some(name) => {
                 let known = call.shard().topics().borrow().get(name).map(|topic| uuid_of(topic.id));
-                let known = known.filter(|_| call.allows(Operation::Delete, Resource::topic(name)));
+                let known = known.filter(|_| call.may::<to::DeleteTopic>(name));
                 // Older versions have no ids.
                 wanted.topic_id = known.filter(|_| call.version >= 6).unwrap_or(wanted.topic_id);
                 Ok(name.to_string())
             }
             None => name_of(call, &wanted).inspect(|name| wanted.name = Some(TopicName(text(name)))),
         };
-        let checked = match name {
-            Ok(name) if call.check(Operation::Delete, Resource::topic(&name)).is_err() => {
-                Err(ErrorKind::TopicDenied.into())
-            }
-            Ok(name) if !seen.insert(name.clone()) => Err(invalid("the topic is in the request twice")),
+        let checked = match name.and_then(|name| Ok(call.check(name)?)) {
+            Ok(name) if !seen.insert(name.to_string()) => Err(invalid("the topic is in the request twice")),
             name => name.map(|name| names.push(name)),
         };
         let result = DeletableTopicResult::default().with_name(wanted.name).with_topic_id(wanted.topic_id);
         all.push((result, checked));
     }
-    let mut deleted = topics::delete_all(call.shard(), &call.caller, &names).await.into_iter();
+    let mut deleted = topics::delete_all(call.shard(), &call.caller, names).await.into_iter();
     let results = all.into_iter().map(|(result, checked)| {
         let mut deleted = || deleted.next().expect("each name has a result").map_err(|error| refusal(&error));
         match checked.and_then(|()| deleted()) {
@@ -278,6 +275,6 @@ pub async fn delete(call: &Call, asked: DeleteTopicsRequest) -> DeleteTopicsResp
 fn name_of(call: &Call, wanted: &DeleteTopicState) -> Result<String, Refusal> {
     let table = call.shard().topics().borrow();
     let topic = topic_of(wanted.topic_id).and_then(|id| table.find(id)).ok_or(Code::UnknownTopicId)?;
-    call.check_describe(&topic.name)?;
+    call.check_describe(topic.name.as_str())?;
     Ok(topic.name.clone())
 }

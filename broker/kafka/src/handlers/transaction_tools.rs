@@ -4,12 +4,13 @@
 use std::rc::Rc;
 
 use regex::Regex;
-use ringlog_broker_engine::coordinators::registry::Coordinators;
-use ringlog_broker_engine::coordinators::transactions::coordinator::TransactionCoordinator;
-use ringlog_broker_engine::coordinators::transactions::ending::end_in_partition;
+use ringlog_broker_engine::coordinators::transactions::administration;
+use ringlog_broker_engine::ops::access::Allowed;
 use ringlog_broker_engine::ops::error::ErrorKind;
 use ringlog_broker_engine::ops::on_owners::ask_owners;
-use ringlog_broker_engine::ops::owners::{led, locate, log_of};
+use ringlog_broker_engine::ops::partitions::led;
+use ringlog_broker_engine::ops::permissions::to;
+use ringlog_broker_engine::ops::producers;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
@@ -22,29 +23,11 @@ use ringlog_kafka::messages::*;
 use ringlog_kafka::reply::text;
 use ringlog_kafka::transaction_log::{PHASES, Transaction};
 use ringlog_protocol::batch::Marker;
-use ringlog_protocol::internal_topics::TRANSACTIONS_TOPIC;
-use ringlog_reactor::{spawn, wall_clock_ms};
-use ringlog_security::access::{Operation, Resource};
+use ringlog_reactor::wall_clock_ms;
 use ringlog_storage::{ActiveProducer, PartitionId};
 
 use crate::client::Call;
 use crate::errors::{code_of, number, refused};
-
-type Listed = Result<Vec<(String, Transaction)>, Code>;
-
-/// All transactions that a core coordinates.
-async fn all_of(shard: &Shard, core: u32) -> Listed {
-    let all = async |coordinators: Rc<Coordinators<TransactionCoordinator>>| -> Listed {
-        Ok(coordinators
-            .all()
-            .await
-            .map_err(code_of)?
-            .iter()
-            .flat_map(|coordinator| coordinator.all())
-            .collect())
-    };
-    shard.peers().call(core, all).await.unwrap_or(Err(Code::CoordinatorNotAvailable))
-}
 
 /// Lists the transactions that this node coordinates.
 pub async fn list(call: &Call, asked: ListTransactionsRequest) -> ListTransactionsResponse {
@@ -54,8 +37,8 @@ pub async fn list(call: &Call, asked: ListTransactionsRequest) -> ListTransactio
         return response.with_error_code(Code::InvalidRegularExpression.code());
     };
     let (mut found, mut error) = (Vec::new(), 0);
-    for core in 0..call.shard().peers().count() {
-        match all_of(call.shard(), core).await {
+    for listed in administration::list(call.shard(), &call.caller).await {
+        match listed {
             Ok(all) => found.extend(all),
             Err(code) => error = call.number_for(code),
         }
@@ -69,7 +52,6 @@ pub async fn list(call: &Call, asked: ListTransactionsRequest) -> ListTransactio
                 || asked.duration_filter < 0
                 || transaction.began_ms >= 0 && now_ms - transaction.began_ms > asked.duration_filter)
             && pattern.as_ref().is_none_or(|pattern| pattern.is_match(id))
-            && call.allows(Operation::Describe, Resource::transaction(id))
     };
     let listed = found.iter().filter(|one| is_wanted(one)).map(|(id, transaction)| {
         ListedTransaction::default()
@@ -85,17 +67,14 @@ pub async fn list(call: &Call, asked: ListTransactionsRequest) -> ListTransactio
 
 /// Describes transactions by their ids.
 pub async fn describe(call: &Call, asked: DescribeTransactionsRequest) -> DescribeTransactionsResponse {
-    let shard = call.shard();
     let mut states = Vec::new();
     for id in asked.transactional_ids {
         let find = async {
-            call.check(Operation::Describe, Resource::transaction(&id)).map_err(code_of)?;
-            let (core, _) = log_of(shard, TRANSACTIONS_TOPIC, &id).map_err(code_of)?;
-            let found = all_of(shard, core).await?.into_iter().find(|(known, _)| **known == *id.0);
-            found.ok_or(Code::TransactionalIdNotFound)
+            let found = administration::describe(call.shard(), &call.caller, call.check(id.as_str())?).await;
+            found.map_err(code_of)?.ok_or(Code::TransactionalIdNotFound)
         };
         let state = match find.await {
-            Ok((_, transaction)) => describe_one(call, &transaction),
+            Ok(transaction) => describe_one(&transaction),
             Err(code) => TransactionState::default().with_error_code(code.code()),
         };
         states.push(state.with_transactional_id(id));
@@ -103,8 +82,8 @@ pub async fn describe(call: &Call, asked: DescribeTransactionsRequest) -> Descri
     DescribeTransactionsResponse::default().with_transaction_states(states)
 }
 
-fn describe_one(call: &Call, transaction: &Transaction) -> TransactionState {
-    let partitions: Vec<_> = transaction.partitions.iter().filter(|(topic, _)| call.may_see(topic)).collect();
+fn describe_one(transaction: &Transaction) -> TransactionState {
+    let partitions = Vec::from_iter(&transaction.partitions);
     let topics = partitions.chunk_by(|one, next| one.0 == next.0).map(|partitions| {
         TopicData::default()
             .with_topic(TopicName(text(&partitions[0].0)))
@@ -120,16 +99,18 @@ fn describe_one(call: &Call, transaction: &Transaction) -> TransactionState {
 }
 
 /// The producers of partitions of this shard.
-async fn producers_here(shard: Rc<Shard>, ids: Vec<PartitionId>) -> Vec<Result<Vec<ActiveProducer>, Code>> {
-    let producers = |id: &PartitionId| Ok(led(&shard, *id).map_err(code_of)?.producers());
-    ids.iter().map(producers).collect()
+async fn producers_here(
+    shard: Rc<Shard>,
+    ids: Vec<Allowed<to::DescribeProducers, PartitionId>>,
+) -> Vec<Result<Vec<ActiveProducer>, Code>> {
+    ids.into_iter().map(|id| Ok(producers::describe(&led(&shard, id).map_err(code_of)?))).collect()
 }
 
 /// Describes the producers of partitions, and their open transactions.
 pub async fn describe_producers(call: &Call, asked: DescribeProducersRequest) -> DescribeProducersResponse {
     let shard = call.shard();
     let partitions = asked.topics.iter().flat_map(|topic| {
-        let locate = |partition: &i32| call.locate(Operation::Read, &topic.name, *partition).map_err(code_of);
+        let locate = |partition: &i32| call.locate(&topic.name, *partition);
         topic.partition_indexes.iter().map(locate)
     });
     let partitions: Vec<_> = partitions.collect();
@@ -161,9 +142,7 @@ fn describe_producer(producer: ActiveProducer) -> ProducerState {
 
 /// Ends transactions in partitions, whatever their coordinators say.
 pub async fn write_markers(call: &Call, asked: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
-    let (shard, mut results) = (call.shard(), Vec::new());
-    let is_node = call.allows(Operation::ClusterAction, Resource::CLUSTER);
-    let allowed = if is_node { Ok(()) } else { call.check(Operation::Alter, Resource::CLUSTER) };
+    let (allowed, mut results) = (call.check(()), Vec::new());
     for wanted in asked.markers {
         let marker = Marker {
             producer_id: wanted.producer_id.0,
@@ -172,24 +151,13 @@ pub async fn write_markers(call: &Call, asked: WriteTxnMarkersRequest) -> WriteT
             is_commit: wanted.transaction_result,
             first_offset: None,
         };
-        let mut ending = Vec::new();
-        for topic in &wanted.topics {
-            for partition in &topic.partition_indexes {
-                let (shard, name, partition) = (Rc::clone(shard), topic.name.to_string(), *partition);
-                ending.push(spawn(async move {
-                    let (owner, id) = allowed.and(locate(&shard, &name, partition))?;
-                    let ended = shard.peers().call(owner, move |groups| end_in_partition(groups, id, marker));
-                    ended.await.unwrap_or(Err(ErrorKind::NotLeader))
-                }));
-            }
-        }
-        let mut ended = Vec::new();
-        for one in ending {
-            ended.push(one.await);
-        }
-        if ended.iter().any(Result::is_ok) {
-            call.audit("end", format_args!("the transaction of producer {}", marker.producer_id));
-        }
+        let places = wanted.topics.iter().flat_map(|topic| {
+            topic.partition_indexes.iter().map(|partition| (topic.name.to_string(), *partition))
+        });
+        let ended = match allowed {
+            Ok(allowed) => administration::end(call.shard(), &call.caller, allowed, marker, places).await,
+            Err(_) => places.map(|_| Err(ErrorKind::ClusterDenied)).collect(),
+        };
         let mut ended = ended.into_iter();
         let topics = wanted.topics.iter().map(|topic| {
             let partitions = topic.partition_indexes.iter().zip(&mut ended).map(|(partition, ended)| {

@@ -2,17 +2,15 @@
 //! its transactional id.
 
 use ringlog_broker_engine::coordinators::registry::create_logs;
-use ringlog_broker_engine::coordinators::transactions::coordinator::{Place, Producer};
-use ringlog_broker_engine::ops::access::may_write_any;
+use ringlog_broker_engine::ops::error::HasKind;
+use ringlog_broker_engine::ops::partitions::locate;
+use ringlog_broker_engine::ops::producers;
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnTopicResult,
 };
 use ringlog_kafka::messages::*;
-use ringlog_protocol::internal_topics::{GROUPS_TOPIC, is_internal, partition_of};
-use ringlog_protocol::producer_ids::random_producer_id;
-use ringlog_reactor::random_u64;
-use ringlog_security::access::{Operation, Resource};
+use ringlog_protocol::internal_topics::{GROUPS_TOPIC, is_internal};
 
 use crate::client::Call;
 use crate::errors::code_of;
@@ -24,15 +22,13 @@ const RENEWS: i16 = 5;
 pub async fn begin(call: &Call, asked: InitProducerIdRequest) -> InitProducerIdResponse {
     let begin = async {
         let Some(id) = asked.transactional_id else {
-            if !may_write_any(call.shard(), &call.caller) {
-                call.check(Operation::IdempotentWrite, Resource::CLUSTER)?;
-            }
-            // A random id, so that no core has to ask another one.
-            return Ok((random_producer_id(random_u64()), 0));
+            let id = producers::new_id(call.shard(), &call.caller);
+            return id.map(|id| (id, 0)).map_err(|denied| code_of(denied.kind()));
         };
         let known = (asked.producer_id.0, asked.producer_epoch);
         let known = Some(known).filter(|known| call.version >= 3 && known.0 >= 0);
-        call.transaction(&id).await?.begin(&id, asked.transaction_timeout_ms, known).await
+        let id = call.check(id.as_str())?;
+        call.transaction(id).await?.begin(id, asked.transaction_timeout_ms, known).await.map_err(code_of)
     };
     let (code, (id, epoch)) = match begin.await {
         Ok(producer) => (0, producer),
@@ -42,41 +38,27 @@ pub async fn begin(call: &Call, asked: InitProducerIdRequest) -> InitProducerIdR
     response.with_producer_id(ProducerId(id)).with_producer_epoch(epoch)
 }
 
-async fn join(call: &Call, id: &str, producer: Producer, partitions: Vec<Place>) -> Result<(), Code> {
-    Ok(call
-        .transaction(id)
-        .await
-        .map_err(code_of)?
-        .join(id, producer, partitions, true)
-        .await
-        .map_err(code_of)?)
-}
-
 /// Adds partitions to a transaction: all, or none.
 pub async fn add_partitions(call: &Call, asked: AddPartitionsToTxnRequest) -> AddPartitionsToTxnResponse {
-    let topics = &asked.v3_and_below_topics;
-    let allowed = call.check(Operation::Write, Resource::transaction(&asked.v3_and_below_transactional_id));
-    let check = |topic: &str, partition| {
-        allowed.map_err(code_of)?;
-        call.locate(Operation::Write, topic, partition).map_err(code_of)?;
-        if is_internal(topic) { Err(Code::InvalidTopicException) } else { Ok(()) }
+    let (topics, id) = (&asked.v3_and_below_topics, call.check(asked.v3_and_below_transactional_id.as_str()));
+    let all = topics.iter().flat_map(|topic| topic.partitions.iter().map(|one| (topic.name.as_str(), *one)));
+    let checked = Vec::from_iter(all.map(|(topic, partition)| {
+        let topic = id.and_then(|_| call.check(topic))?;
+        locate(call.shard(), topic, partition).map_err(code_of)?;
+        if is_internal(*topic) { Err(Code::InvalidTopicException) } else { Ok((topic, partition)) }
+    }));
+    let add = async {
+        let partitions: Result<Vec<_>, _> = checked.iter().copied().collect();
+        let (id, partitions) = (id?, partitions.map_err(|_| Code::OperationNotAttempted)?);
+        let producer = (asked.v3_and_below_producer_id.0, asked.v3_and_below_producer_epoch);
+        call.transaction(id).await?.add_partitions(id, producer, &partitions).await.map_err(code_of)
     };
-    let all = || topics.iter().flat_map(|topic| topic.partitions.iter().map(|one| (&*topic.name.0, *one)));
-    let is_good = all().all(|(topic, partition)| check(topic, partition).is_ok());
-    let done = match is_good {
-        true => {
-            let partitions = all().map(|(topic, partition)| (topic.to_owned(), partition)).collect();
-            let producer = (asked.v3_and_below_producer_id.0, asked.v3_and_below_producer_epoch);
-            join(call, &asked.v3_and_below_transactional_id, producer, partitions).await
-        }
-        false => Err(Code::OperationNotAttempted),
-    };
+    let (done, mut checked) = (add.await, checked.iter());
     let results = topics.iter().map(|topic| {
-        let partitions = topic.partitions.iter().map(|partition| {
-            let code = check(&topic.name, *partition).and(done).err();
+        let partitions = topic.partitions.iter().zip(&mut checked).map(|(partition, checked)| {
             AddPartitionsToTxnPartitionResult::default()
                 .with_partition_index(*partition)
-                .with_partition_error_code(code.map_or(0, |code| call.number_for(code)))
+                .with_partition_error_code(checked.and(done).err().map_or(0, |code| call.number_for(code)))
         });
         AddPartitionsToTxnTopicResult::default()
             .with_name(topic.name.clone())
@@ -89,13 +71,11 @@ pub async fn add_partitions(call: &Call, asked: AddPartitionsToTxnRequest) -> Ad
 pub async fn add_offsets(call: &Call, asked: AddOffsetsToTxnRequest) -> AddOffsetsToTxnResponse {
     // A producer may commit the offsets of the first group, and asks for its coordinator only after this.
     create_logs(call.shard(), GROUPS_TOPIC).await;
-    let partitions = call.shard().topics().borrow().get(GROUPS_TOPIC).map(|topic| topic.partitions);
     let add = async {
-        call.check(Operation::Write, Resource::transaction(&asked.transactional_id)).map_err(code_of)?;
-        call.check(Operation::Read, Resource::group(&asked.group_id)).map_err(code_of)?;
-        let log = partition_of(&asked.group_id, partitions.ok_or(Code::CoordinatorNotAvailable)?);
+        let (id, group) =
+            (call.check(asked.transactional_id.as_str())?, call.check(asked.group_id.as_str())?);
         let producer = (asked.producer_id.0, asked.producer_epoch);
-        join(call, &asked.transactional_id, producer, vec![(GROUPS_TOPIC.to_owned(), log as i32)]).await
+        call.transaction(id).await?.add_offsets(id, producer, group).await.map_err(code_of)
     };
     let code = add.await.err().map_or(0, |code| call.number_for(code));
     AddOffsetsToTxnResponse::default().with_error_code(code)
@@ -103,9 +83,12 @@ pub async fn add_offsets(call: &Call, asked: AddOffsetsToTxnRequest) -> AddOffse
 
 /// Commits or aborts a transaction. The reply comes when every partition has its marker.
 pub async fn end(call: &Call, asked: EndTxnRequest) -> EndTxnResponse {
-    let (id, producer) = (&*asked.transactional_id, (asked.producer_id.0, asked.producer_epoch));
+    let (id, producer) = (asked.transactional_id.as_str(), (asked.producer_id.0, asked.producer_epoch));
     let renews = call.version >= RENEWS;
-    let end = async { call.transaction(id).await?.end_by(id, producer, asked.committed, renews).await };
+    let end = async {
+        let id = call.check(id)?;
+        call.transaction(id).await?.end_by(id, producer, asked.committed, renews).await.map_err(code_of)
+    };
     let response = EndTxnResponse::default();
     match end.await {
         Ok((id, epoch)) if renews => response.with_producer_id(ProducerId(id)).with_producer_epoch(epoch),

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ringlog_broker_engine::ops::access_changes::{check_change, newest};
+use ringlog_broker_engine::ops::access_changes::{before_change, check_change, users_and_acls};
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
 use ringlog_kafka::messages::describe_user_scram_credentials_response::{
@@ -13,7 +13,7 @@ use ringlog_kafka::messages::{
     DescribeUserScramCredentialsResponse,
 };
 use ringlog_kafka::reply::text;
-use ringlog_security::access::{Change, Key, Operation, Resource};
+use ringlog_security::access::{Change, Key};
 use ringlog_security::sasl::credential::{Credential, Hash};
 
 use crate::client::Call;
@@ -30,10 +30,11 @@ pub async fn describe(
     asked: DescribeUserScramCredentialsRequest,
 ) -> DescribeUserScramCredentialsResponse {
     let response = DescribeUserScramCredentialsResponse::default();
-    if let Err(denied) = call.check(Operation::Describe, Resource::CLUSTER) {
-        return refused!(response, denied);
-    }
-    let (access, mut named) = (newest(call.shard()).await, BTreeMap::<&str, usize>::new());
+    let allowed = match call.check(()) {
+        Ok(allowed) => allowed,
+        Err(denied) => return refused!(response, denied),
+    };
+    let (access, mut named) = (users_and_acls(call.shard(), allowed).await, BTreeMap::<&str, usize>::new());
     asked.users.iter().flatten().for_each(|user| *named.entry(&user.name).or_default() += 1);
     if named.is_empty() {
         named.extend(access.users.keys().map(|name| (name.as_str(), 1)));
@@ -57,13 +58,16 @@ pub async fn alter(
     call: &Call,
     asked: AlterUserScramCredentialsRequest,
 ) -> AlterUserScramCredentialsResponse {
-    let (allowed, access) = (call.check(Operation::Alter, Resource::CLUSTER), newest(call.shard()).await);
+    let access = match call.check(()) {
+        Ok(allowed) => Ok(before_change(call.shard(), allowed).await),
+        Err(denied) => Err(denied),
+    };
     let removed = asked.deletions.iter().map(|one| (&*one.name, one.mechanism, None));
     let set = asked.upsertions.iter().map(|one| (&*one.name, one.mechanism, Some(one)));
     let (mut by_user, mut seen) = (BTreeMap::<&str, Result<Vec<Change>, Refusal>>::new(), BTreeSet::new());
     for (name, mechanism, new) in removed.chain(set) {
         let plan = |mut earlier: Vec<Change>| {
-            allowed?;
+            let access = access.clone()?;
             let hash = Hash::ALL.into_iter().find(|hash| number_of(*hash) == mechanism);
             let hash = hash.ok_or(Code::UnsupportedSaslMechanism)?;
             let key = Key::User(name.to_owned(), hash);

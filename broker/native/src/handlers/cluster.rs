@@ -1,19 +1,9 @@
 //! DescribeCluster and ChangeCluster. They run on the controller's shard.
 
-use std::collections::BTreeMap;
-
-use ringlog_broker_cluster::control::operations::OperationError;
-use ringlog_broker_cluster::control::quorum::Quorum;
-use ringlog_broker_engine::ops::topics::{FindError, list};
-use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_engine::ops::cluster;
+use ringlog_broker_engine::ops::status::status;
 use ringlog_protocol::Kind;
-use ringlog_protocol::messages::{
-    ChangeCluster, ChangeClusterReply, ClusterNode, DescribeCluster, DescribeClusterReply, PartitionReplicas,
-};
-use ringlog_reactor::marks::mutant;
-use ringlog_replication::cluster::state::{Cluster, NATIVE, Node};
-use ringlog_security::access::{Operation, Resource};
-use ringlog_storage::Health;
+use ringlog_protocol::messages::{ChangeCluster, ChangeClusterReply, DescribeCluster};
 
 use crate::request::{Outcome, Request};
 
@@ -23,136 +13,18 @@ pub const FILE: &str = file!();
 /// Changes the cluster. The reply is sent when the change is applied on this node.
 pub fn handle_change(request: Request<'_>) -> Outcome {
     let change: ChangeCluster = request.message()?;
-    request.require(Operation::Alter, Resource::CLUSTER)?;
-    let quorum = request.shard.quorum().cloned().ok_or_else(|| request.refuse(OperationError::Alone))?;
+    let allowed = request.require(())?;
     request.detach(async move |shard, session, number| {
-        let reply = quorum.operate(change.clone()).await.map(|moving| ChangeClusterReply { moving });
-        if reply.is_ok() {
-            shard.security().audit.changed(
-                session.caller(),
-                "alter",
-                format_args!("the cluster: {change:?}"),
-            );
-        }
-        session.answer(Kind::ChangeClusterReply, number, reply);
+        let moving = cluster::change(&shard, session.caller(), allowed, change).await;
+        session.answer(Kind::ChangeClusterReply, number, moving.map(|moving| ChangeClusterReply { moving }));
     })
 }
 
-/// Replies with the newest state. Without a leader of the metadata quorum, that is unknown: then the reply
-/// names none, and the nodes that this one hears are running.
+/// Replies with the nodes, and the replicas of one topic.
 pub fn handle_describe(request: Request<'_>) -> Outcome {
     let DescribeCluster { topic } = request.message()?;
-    if let Some(name) = &topic {
-        request.require(Operation::Describe, Resource::topic(name))?;
-    }
+    let topic = topic.map(|name| request.require(name)).transpose()?;
     request.detach(async move |shard, session, number| {
-        let is_current = match shard.quorum() {
-            Some(quorum) if !mutant("status-of-old-state") => quorum.catch_up().await,
-            _ => true,
-        };
-        let found = list(&shard, Some(topic.iter().cloned().collect()));
-        if let Some(unknown) = found.unknown.first() {
-            return session.refuse(number, &FindError::UnknownTopic(unknown.clone()));
-        }
-        let topic = found.topics.first().map(|topic| (topic.id, topic.partitions));
-        let reply = match shard.quorum() {
-            Some(quorum) => describe_cluster(quorum, is_current, topic.map(|(id, _)| id)).await,
-            None => alone(&shard, topic.map_or(0, |(_, partitions)| partitions)),
-        };
-        session.reply_long(Kind::DescribeClusterReply, number, &reply);
+        session.answer_long(Kind::DescribeClusterReply, number, status(&shard, topic).await);
     })
-}
-
-/// What a node has of the partitions.
-#[derive(Clone, Copy, Default)]
-struct Share {
-    leads: u32,
-    replicas: u32,
-    out_of_sync: u32,
-}
-
-async fn describe_cluster(quorum: &Quorum, is_current: bool, topic: Option<u64>) -> DescribeClusterReply {
-    let mut shares: BTreeMap<u32, Share> = BTreeMap::new();
-    quorum
-        .walk(|_, _, partition| {
-            for node in &partition.replicas {
-                let share = shares.entry(*node).or_default();
-                share.leads += u32::from(partition.leader == Some(*node));
-                share.replicas += 1;
-                share.out_of_sync += u32::from(!partition.isr.contains(node));
-            }
-        })
-        .await;
-    let cluster = quorum.cluster();
-    let nodes = cluster.nodes.iter().map(|(&node, known)| {
-        let is_running = if is_current { !known.is_fenced } else { quorum.hears(node) };
-        ClusterNode { is_running, ..describe(node, known, shares.get(&node).copied().unwrap_or_default()) }
-    });
-    DescribeClusterReply {
-        controller: quorum.leader().1.filter(|_| is_current).unwrap_or(0),
-        voters: cluster.voters.iter().map(|voter| voter.node).collect(),
-        nodes: nodes.collect(),
-        partitions: topic.map_or(Vec::new(), |id| replicas(&cluster, id)),
-    }
-}
-
-fn describe(node: u32, known: &Node, Share { leads, replicas, out_of_sync }: Share) -> ClusterNode {
-    ClusterNode {
-        node,
-        is_running: !known.is_fenced,
-        is_draining: known.is_draining,
-        is_disk_full: known.is_disk_full,
-        address: known.info.address(NATIVE).to_owned(),
-        shards: known.info.shards,
-        generation: known.info.generation,
-        leads,
-        replicas,
-        out_of_sync,
-    }
-}
-
-fn replicas(cluster: &Cluster, topic: u64) -> Vec<PartitionReplicas> {
-    let partitions = cluster.partitions_of(topic).map(|(id, partition)| PartitionReplicas {
-        partition: id.index,
-        leader: partition.leader.unwrap_or(0),
-        leader_epoch: partition.leader_epoch,
-        replicas: partition.replicas.clone(),
-        in_sync: partition.isr.iter().copied().collect(),
-        eligible: partition.elr.iter().copied().collect(),
-        removing: partition.removing.iter().copied().collect(),
-    });
-    partitions.collect()
-}
-
-/// A node without a cluster leads everything.
-fn alone(shard: &Shard, partitions: u32) -> DescribeClusterReply {
-    let node = shard.node().number;
-    let leader_epoch = shard.store().leader_epoch();
-    let all = shard.topics().borrow().iter().map(|topic| topic.partitions).sum();
-    let replica = |partition| PartitionReplicas {
-        partition,
-        leader: node,
-        leader_epoch,
-        replicas: vec![node],
-        in_sync: vec![node],
-        eligible: Vec::new(),
-        removing: Vec::new(),
-    };
-    DescribeClusterReply {
-        controller: node,
-        voters: vec![node],
-        nodes: vec![ClusterNode {
-            node,
-            is_running: true,
-            is_draining: false,
-            is_disk_full: shard.store().health() == Health::DiskFull,
-            address: shard.node().addresses.native.clone(),
-            shards: shard.peers().count(),
-            generation: u64::try_from(leader_epoch).unwrap_or(0),
-            leads: all,
-            replicas: all,
-            out_of_sync: 0,
-        }],
-        partitions: (0..partitions).map(replica).collect(),
-    }
 }

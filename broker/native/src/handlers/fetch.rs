@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use ringlog_broker_engine::ops::fetch::{Fetch, Fetched, fetch, try_fetch};
-use ringlog_protocol::Kind;
-use ringlog_protocol::messages;
-use ringlog_security::access::Operation;
+use ringlog_protocol::{Kind, messages};
 
 use crate::request::{Handled, Outcome, Request};
 use crate::session::Session;
@@ -16,7 +14,7 @@ pub const FILE: &str = file!();
 /// Replies at once if the batches are in memory. Otherwise the request waits in the background.
 pub fn handle(request: Request<'_>) -> Outcome {
     let asked: messages::Fetch = request.message()?;
-    let partition = request.partition(Operation::Read)?;
+    let partition = request.partition()?;
     let wait = if request.shard.is_stopping() { 0 } else { asked.max_wait_ms };
     let wait = Duration::from_millis(wait.into());
     let args = Fetch::new(asked.offset, asked.min_bytes, asked.max_bytes, wait);
@@ -24,10 +22,9 @@ pub fn handle(request: Request<'_>) -> Outcome {
         reply(request.session, request.number(), fetched);
         return Ok(Handled::Done);
     }
-    let rights = request.rights();
+    let reader = request.reader()?;
     request.park(async move |shard, session, number| {
-        let fetched = fetch(&shard, &partition, &args, session.outbox()).await;
-        match rights.check(&shard, session.caller(), Operation::Read).map_err(Into::into).and(fetched) {
+        match fetch(&shard, &reader, &args, session.outbox()).await {
             Ok(fetched) => reply(&session, number, fetched),
             Err(error) => session.refuse(number, &error),
         }

@@ -6,8 +6,10 @@ use ringlog_broker_base::limits::{MAX_WAITING_NAMES_BYTES, SHORT_REPLY_BYTES};
 use ringlog_broker_base::metadata::this_node::ThisNode;
 use ringlog_broker_base::metadata::topic::{Topic, owner};
 use ringlog_broker_base::metadata::topic_config::REPLICAS;
-use ringlog_broker_engine::ops::access::allows;
+use ringlog_broker_engine::ops::access::may;
+use ringlog_broker_engine::ops::layout::Layout;
 use ringlog_broker_engine::ops::owners::named;
+use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::ops::topics::{Listing, list};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
@@ -16,7 +18,6 @@ use ringlog_protocol::messages::{
 };
 use ringlog_protocol::{ErrorCode, Kind};
 use ringlog_replication::cluster::state::{NATIVE, PartitionId};
-use ringlog_security::access::{Operation, Resource};
 
 use crate::request::{Handled, Outcome, Request};
 use crate::session::Session;
@@ -38,7 +39,7 @@ pub fn handle(request: Request<'_>) -> Outcome {
         let guarded =
             names.iter().filter(|name| ![GROUPS_TOPIC, TRANSACTIONS_TOPIC].contains(&name.as_str()));
         for name in guarded {
-            request.require(Operation::Describe, Resource::topic(name))?;
+            request.require::<to::DescribeTopic, _>(name.as_str())?;
         }
     }
     answer(request.shard, request.session, request.number(), wanted);
@@ -68,20 +69,17 @@ fn answer(shard: &Rc<Shard>, session: &Rc<Session>, number: u32, wanted: Option<
 
 fn reply(shard: &Shard, session: &Session, wanted: Option<Vec<String>>) -> MetadataReply {
     let (is_checked, Listing { mut topics, unknown }) = (wanted.is_some(), list(shard, wanted));
-    topics.retain(|topic| {
-        is_checked || allows(shard, session.caller(), Operation::Describe, Resource::topic(&topic.name))
-    });
+    topics.retain(|topic| is_checked || may::<to::DescribeTopic>(shard, session.caller(), &topic.name));
     let topics = topics.iter().map(|topic| topic_metadata(shard, topic)).collect();
     MetadataReply { nodes: nodes(shard), shards: shard.peers().count(), topics, unknown }
 }
 
 fn nodes(shard: &Shard) -> Vec<NodeMetadata> {
-    let Some(replicas) = shard.replicas() else {
+    let Some(layout) = Layout::of(shard) else {
         let ThisNode { number, addresses, .. } = shard.node().clone();
         return vec![NodeMetadata { node: number, shards: shard.peers().count(), address: addresses.native }];
     };
-    let cluster = replicas.cluster();
-    let nodes = cluster.nodes.iter().map(|(&node, known)| NodeMetadata {
+    let nodes = layout.nodes().iter().map(|(&node, known)| NodeMetadata {
         node,
         shards: known.info.shards,
         address: known.info.address(NATIVE).to_owned(),
@@ -92,8 +90,8 @@ fn nodes(shard: &Shard) -> Vec<NodeMetadata> {
 pub fn topic_metadata(shard: &Shard, topic: &Topic) -> TopicMetadata {
     let partitions = (0..topic.partitions).map(|partition| leader_of(shard, topic.id, partition)).collect();
     let mut config = topic.config.clone();
-    if let Some(replicas) = shard.replicas()
-        && let Some(first) = replicas.cluster().partitions.get(&PartitionId { topic: topic.id, index: 0 })
+    if let Some(layout) = Layout::of(shard)
+        && let Some(first) = layout.partition(PartitionId { topic: topic.id, index: 0 })
     {
         // It may have changed since the topic was created.
         config.insert(REPLICAS.to_owned(), first.target().count().to_string());
@@ -103,15 +101,14 @@ pub fn topic_metadata(shard: &Shard, topic: &Topic) -> TopicMetadata {
 
 /// The leader of a partition. A node without a cluster leads all partitions, in the same leader epoch.
 fn leader_of(shard: &Shard, topic: u64, partition: u32) -> PartitionMetadata {
-    let Some(replicas) = shard.replicas() else {
+    let Some(layout) = Layout::of(shard) else {
         let at = owner(topic, partition, shard.peers().count());
-        let (leader, leader_epoch) = (shard.node().number, shard.store().leader_epoch());
+        let (leader, leader_epoch) = (shard.node().number, shard.leader_epoch_alone());
         return PartitionMetadata { partition, shard: at, leader, leader_epoch };
     };
-    let cluster = replicas.cluster();
-    let known = cluster.partitions.get(&PartitionId { topic, index: partition });
+    let known = layout.partition(PartitionId { topic, index: partition });
     let leader = known.and_then(|known| known.leader).unwrap_or(NO_LEADER);
-    let shards = cluster.nodes.get(&leader).map_or(1, |node| node.info.shards);
+    let shards = layout.nodes().get(&leader).map_or(1, |node| node.info.shards);
     let leader_epoch = known.map_or(0, |known| known.leader_epoch);
     PartitionMetadata { partition, shard: owner(topic, partition, shards), leader, leader_epoch }
 }

@@ -3,7 +3,6 @@
 use ringlog_broker_engine::ops::offsets::{Resolved, resolve};
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{ListOffsets, ListOffsetsReply, Position};
-use ringlog_security::access::Operation;
 
 use crate::request::{Outcome, Request};
 
@@ -16,7 +15,7 @@ const NO_TIMESTAMP: i64 = -1;
 /// Runs in the background, because the search for a time may read from the disk.
 pub fn handle(request: Request<'_>) -> Outcome {
     let ListOffsets { at } = request.message()?;
-    let partition = request.partition(Operation::Describe)?;
+    let partition = request.partition()?;
     request.park(async move |shard, session, number| match resolve(&shard, &partition, at).await {
         Ok(Resolved { offset, timestamp, start_offset, high_watermark }) => {
             let end = partition.records_end().await;

@@ -1,11 +1,9 @@
 //! Open and Close: open partitions have a handle, which later requests use.
 
 use ringlog_broker_base::limits::MAX_HANDLES;
-use ringlog_broker_engine::ops::access::Rights;
-use ringlog_broker_engine::ops::topics::find;
+use ringlog_broker_engine::ops::partitions::OpenPartition;
 use ringlog_protocol::messages::{FirstOpened, Open, Opened};
 use ringlog_protocol::{Ack, ErrorCode, Frame, Kind};
-use ringlog_security::access::{Operation, Resource};
 use ringlog_storage::TopicAck;
 
 use crate::request::{Handled, Outcome, Request};
@@ -22,19 +20,20 @@ pub fn partition_named_in(frame: &Frame<'_>) -> Option<(String, u32)> {
 /// Opens a partition of this shard.
 pub fn handle(request: Request<'_>) -> Outcome {
     let open: Open = request.message()?;
-    request.require(Operation::Describe, Resource::topic(&open.topic))?;
+    let topic = request.require(open.topic.as_str())?;
     let (session, number) = (request.session, request.number());
-    let found = find(request.shard, &open.topic, open.partition, session.last_resort());
-    let (topic, partition) = found.map_err(|error| request.refuse(error))?;
+    let found = OpenPartition::find(request.shard, topic, open.partition, session.last_resort());
+    let found = found.map_err(|error| request.refuse(error))?;
+    let partition = found.partition();
     let opened = Opened {
-        topic_id: topic.id,
+        topic_id: partition.id().topic,
         start_offset: partition.start_offset(),
         high_watermark: partition.high_watermark(),
         max_batch_bytes: partition.config().max_batch_bytes,
         ack: wire_ack(partition.config().ack),
-        quarantined: partition.quarantined().is_some(),
+        quarantined: partition.is_quarantined(),
     };
-    let Some(handle) = session.open((partition, Rights::new(topic))) else {
+    let Some(handle) = session.open(found) else {
         let message = format!("a connection may have {MAX_HANDLES} partitions open; close some");
         return Err(request.refuse_with(ErrorCode::TooManyHandles, &message));
     };

@@ -1,11 +1,9 @@
 //! Produce: appends one record batch to a partition.
 
-use ringlog_broker_cluster::replica::leading::NotAdmitted;
-use ringlog_broker_engine::ops::produce::{Checks, Produce, ProduceError, Produced, produce};
+use ringlog_broker_engine::ops::produce::{Checks, Produce, Produced, produce};
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_protocol::frame::AT_BASE_OFFSET;
 use ringlog_protocol::{Ack, ErrorCode, Kind, messages};
-use ringlog_security::access::Operation;
 
 use crate::request::{Handled, Outcome, Request};
 
@@ -16,7 +14,7 @@ pub const FILE: &str = file!();
 /// may keep the memory of a large batch.
 pub fn handle(request: Request<'_>) -> Outcome {
     let (shard, session, number) = (request.shard, request.session, request.number());
-    let partition = request.partition(Operation::Write)?;
+    let partition = request.partition()?;
     let flags = request.header.flags;
     let Some(ack) = Ack::from_flags(flags & !AT_BASE_OFFSET) else {
         let message = format!("ack level {flags} is none of 0 (none), 1 (memory), 2 (disk)");
@@ -47,7 +45,7 @@ pub fn handle(request: Request<'_>) -> Outcome {
         }
         Ok(Produced::Unchecked { limit }) => return Ok(Handled::Unchecked { limit }),
         Err(error) => {
-            if matches!(error, ProduceError::NotAdmitted(NotAdmitted::NoContact)) {
+            if error.is_without_contact() {
                 session.last_resort().send_away();
             }
             session.refuse(number, &error);

@@ -1,11 +1,12 @@
 //! DescribeReplicas: the replicas of a topic on this node.
 
+use ringlog_broker_base::peers::PeerError;
 use ringlog_broker_engine::ops::access::check;
 use ringlog_broker_engine::ops::error::ErrorKind;
-use ringlog_broker_engine::ops::replicas::on_node;
+use ringlog_broker_engine::ops::replicas::{of_any_topic, of_topic};
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::Kind;
-use ringlog_protocol::messages::{DescribeReplicas, DescribeReplicasReply};
-use ringlog_security::access::{Operation, Resource};
+use ringlog_protocol::messages::{DescribeReplicas, DescribeReplicasReply, ReplicaState};
 
 use crate::request::{Outcome, Request};
 
@@ -15,14 +16,28 @@ pub const FILE: &str = file!();
 /// Replies with the replicas of all shards.
 pub fn handle(request: Request<'_>) -> Outcome {
     let DescribeReplicas { topic_id } = request.message()?;
-    let topic = request.shard.topics().borrow().find(topic_id).cloned();
-    let resource = topic.as_ref().map_or(Resource::CLUSTER, |topic| Resource::topic(&topic.name));
-    if check(request.shard, request.session.caller(), Operation::Describe, resource).is_err() {
-        // Without the name, which the client does not know.
-        return Err(request.refuse(ErrorKind::TopicDenied));
+    let (shard, caller) = (request.shard, request.session.caller());
+    // Without the name, which the client does not know.
+    let refuse = |_| request.refuse(ErrorKind::TopicDenied);
+    let topic = shard.topics().borrow().find(topic_id).cloned();
+    match topic {
+        Some(topic) => {
+            let topic = check(shard, caller, topic).map_err(refuse)?;
+            answer(&request, async move |shard| of_topic(shard, topic).await)
+        }
+        None => {
+            let allowed = check(shard, caller, ()).map_err(refuse)?;
+            answer(&request, async move |shard| of_any_topic(shard, allowed, topic_id).await)
+        }
     }
+}
+
+fn answer(
+    request: &Request<'_>,
+    find: impl AsyncFnOnce(&Shard) -> Result<Vec<ReplicaState>, PeerError> + 'static,
+) -> Outcome {
     request.park(async move |shard, session, number| {
-        let reply = on_node(&shard, topic_id).await.map(|replicas| DescribeReplicasReply { replicas });
+        let reply = find(&shard).await.map(|replicas| DescribeReplicasReply { replicas });
         session.answer_long(Kind::DescribeReplicasReply, number, reply);
     })
 }

@@ -3,7 +3,6 @@
 use std::rc::Rc;
 
 use ringlog_broker_base::limits::{DELIVERY_BYTES, MAX_SUBSCRIPTIONS};
-use ringlog_broker_engine::ops::access::Denied;
 use ringlog_broker_engine::ops::offsets::Resolved;
 use ringlog_broker_engine::ops::read::ReadFailure;
 use ringlog_broker_engine::ops::subscribe::Cursor;
@@ -12,7 +11,7 @@ use ringlog_protocol::messages::{Credit, Delivery, Subscribe, Subscribed, Unsubs
 use ringlog_protocol::{ErrorCode, Kind};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::spawn;
-use ringlog_security::access::{Operation, Rate};
+use ringlog_security::access::Rate;
 
 use crate::request::{Handled, Outcome, Request};
 use crate::session::{self, Session};
@@ -23,7 +22,7 @@ pub const FILE: &str = file!();
 /// Begins a subscription. Its id is the request number.
 pub fn handle(request: Request<'_>) -> Outcome {
     let subscribe: Subscribe = request.message()?;
-    let partition = request.partition(Operation::Read)?;
+    let reader = request.reader()?;
     let (session, id) = (request.session, request.number());
     if !session.can_subscribe(id) {
         let message = match session.credit(id).is_some() {
@@ -38,11 +37,11 @@ pub fn handle(request: Request<'_>) -> Outcome {
     credit.grant(subscribe.credit_bytes);
     let (shard, pushed, granted) = (request.shard.clone(), session.clone(), credit.clone());
     let is_committed = request.header.flags & COMMITTED != 0;
-    let rights = request.rights();
+
     let task = spawn(async move {
-        let cursor = Cursor::open(&shard, partition, subscribe.from, is_committed).await;
-        let may_read = || rights.check(&shard, pushed.caller(), Operation::Read);
-        if let Err(error) = deliver(&pushed, id, cursor, &granted, may_read).await {
+        let cursor = Cursor::open(&shard, reader, subscribe.from, is_committed).await;
+
+        if let Err(error) = deliver(&pushed, id, cursor, &granted).await {
             pushed.refuse(id, &error);
         }
         pushed.subscription_ended(id);
@@ -78,7 +77,6 @@ async fn deliver(
     id: u32,
     cursor: Result<(Cursor, Resolved), ReadFailure>,
     credit: &session::Credit,
-    may_read: impl Fn() -> Result<(), Denied>,
 ) -> Result<(), ReadFailure> {
     let (mut cursor, at) = cursor?;
     let Resolved { offset: next_offset, start_offset, high_watermark, .. } = at;
@@ -88,9 +86,7 @@ async fn deliver(
         session.throttle.take(Rate::Consume, 0).await;
         session.outbox().wait_for_room().await;
         let Some(next) = cursor.next(most, session.outbox()).await? else { continue };
-        if !mutant("subscription-keeps-rights") {
-            may_read()?;
-        }
+
         credit.spend(if mutant("credit-underspent") { next.bytes.min(most) } else { next.bytes });
         let body = Delivery { high_watermark: next.high_watermark };
         session.reply_with_batches(Kind::Delivery, id, &body, next.batches);

@@ -1,20 +1,18 @@
 //! Transaction and Join: producers that write to several partitions all or nothing.
 
 use std::rc::Rc;
-use std::sync::Arc;
 
 use ringlog_broker_engine::coordinators::registry::{ask, create_logs};
 use ringlog_broker_engine::coordinators::transactions::coordinator::TransactionCoordinator;
-use ringlog_broker_engine::coordinators::transactions::joining::{
-    JoinTransaction, TransactionOf, join_transaction,
-};
+use ringlog_broker_engine::coordinators::transactions::joining::TransactionOf;
+use ringlog_broker_engine::ops::access::Allowed;
 use ringlog_broker_engine::ops::error::ErrorKind;
+use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::ops::produce::check_topic;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::Kind;
 use ringlog_protocol::internal_topics::TRANSACTIONS_TOPIC;
 use ringlog_protocol::messages::{Join, TransactionAction, TransactionReply, TransactionRequest};
-use ringlog_security::access::{Operation, Resource};
 
 use crate::request::{Outcome, Request};
 
@@ -23,48 +21,52 @@ pub const FILE: &str = file!();
 
 /// Passes the request to the core that has the transactional id.
 pub fn handle(request: Request<'_>) -> Outcome {
-    let asked: TransactionRequest = request.message()?;
-    request.require(Operation::Write, Resource::transaction(&asked.id))?;
+    let TransactionRequest { id, action } = request.message()?;
+    let id = request.require(id)?;
     request.park(async move |shard, session, number| {
-        let reply = answer(&shard, asked).await.map(|(producer, epoch)| TransactionReply { producer, epoch });
+        let reply = answer(&shard, id.by_name(), action)
+            .await
+            .map(|(producer, epoch)| TransactionReply { producer, epoch });
         session.answer(Kind::TransactionReply, number, reply);
     })
 }
 
-async fn answer(shard: &Shard, asked: TransactionRequest) -> Result<(i64, i16), ErrorKind> {
-    let TransactionRequest { id, action } = asked;
+async fn answer(
+    shard: &Shard,
+    id: Allowed<to::UseTransaction, &str>,
+    action: TransactionAction,
+) -> Result<(i64, i16), ErrorKind> {
     create_logs(shard, TRANSACTIONS_TOPIC).await;
-    let work = async move |ids: Rc<TransactionCoordinator>, id: String| match action {
+    let work = async move |ids: Rc<TransactionCoordinator>, id: Allowed<_, String>| match action {
         TransactionAction::Begin { timeout_ms } => {
             let timeout_ms = i32::try_from(timeout_ms).unwrap_or(i32::MAX);
-            ids.begin(&id, timeout_ms, None).await
+            ids.begin(id.by_name(), timeout_ms, None).await
         }
         TransactionAction::End { producer, epoch, is_commit } => {
-            ids.end_by(&id, (producer, epoch), is_commit, true).await
+            ids.end_by(id.by_name(), (producer, epoch), is_commit, true).await
         }
     };
-    ask(shard, &id, work).await
+    ask(shard, id, work).await
 }
 
 /// Adds a partition of this shard to a transaction. The session may then send the first batch.
 pub fn handle_join(request: Request<'_>) -> Outcome {
     let Join { transaction, producer, epoch } = request.message()?;
-    request.require(Operation::Write, Resource::transaction(&transaction))?;
-    let partition = request.partition(Operation::Write)?;
+    let transaction = TransactionOf::new(request.require(transaction.as_str())?, true);
+    let partition = request.partition()?;
     check_topic(request.shard, &partition).map_err(|error| request.refuse(error))?;
     let handle = request.header.handle;
-    let transaction = TransactionOf { id: Arc::from(transaction), adds: true };
-    let join = JoinTransaction { transaction, producer: (producer, epoch), partition: partition.id() };
+
     request.park(async move |shard, session, number| {
         let joined = loop {
-            match join_transaction(&shard, join.clone()).await {
+            match transaction.join(&shard, (producer, epoch), &partition).await {
                 // The answer does not count.
                 Ok(false) => {}
                 Ok(true) => break Ok(()),
                 Err(code) => break Err(code),
             }
         };
-        let joined = joined.inspect(|()| session.joined(handle, join.partition, join.producer));
+        let joined = joined.inspect(|()| session.joined(handle, partition.id(), (producer, epoch)));
         session.answer(Kind::JoinReply, number, joined);
     })
 }

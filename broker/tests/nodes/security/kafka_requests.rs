@@ -2,29 +2,39 @@
 
 use std::fmt::Debug;
 use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::LazyLock;
 
+use regex::Regex;
 use ringlog_broker_kafka::table::served;
 use ringlog_kafka::StrBytes;
+use ringlog_kafka::messages::create_topics_request::CreatableTopic;
 use ringlog_kafka::messages::*;
 use ringlog_kafka::protocol::Request;
 use ringlog_security::access::Operation::*;
-use ringlog_security::access::Resource;
+use ringlog_security::access::{Resource, ResourceKind};
 
-use super::{CLUSTER, GROUP, ORDERS, OTHER, Right, TRANSACTION, kafka, run, subsets};
+use super::permissions::{self, Answer, Answers, Requests};
+use super::{CLUSTER, GROUP, ORDERS, OTHER, Right, Secured, TRANSACTION, kafka, run};
 use crate::batch_of;
 use crate::kafka::{KafkaClient, fetch, metadata_of, produce};
 
+/// The id of a transaction that stays open.
+const OPEN: Resource<'_> = Resource(ResourceKind::TransactionalId, "open");
+
+static DENIED: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r" (partition_)?error_code: (29|30|31|53)\b").unwrap());
+
 /// The reply as text. `None` if the broker has closed the connection.
-type Answer<'a> = Pin<Box<dyn Future<Output = Option<String>> + 'a>>;
-type Ask = Box<dyn Fn(&mut KafkaClient, i16) -> Answer<'_>>;
+type Reply<'a> = Pin<Box<dyn Future<Output = Option<String>> + 'a>>;
+type Ask = Box<dyn Fn(&mut KafkaClient, i16) -> Reply<'_>>;
 
 struct Row {
     key: i16,
     /// Earlier versions cannot express it.
     since: i16,
     rights: &'static [Right],
-    /// A list is not refused, but leaves out the resource of its right.
-    is_list: bool,
+    is_served: fn(&Answer) -> bool,
     ask: Ask,
 }
 
@@ -38,8 +48,33 @@ impl Row {
         Row { since, ..self }
     }
 
-    fn list(self) -> Row {
-        Row { is_list: true, ..self }
+    fn served_if(self, is_served: fn(&Answer) -> bool) -> Row {
+        Row { is_served, ..self }
+    }
+
+    /// The request is not refused, but its reply leaves out the topic.
+    fn lists_orders(self) -> Row {
+        self.served_if(|answer| answer.text.contains(ORDERS.1))
+    }
+
+    fn in_all_versions(self) -> permissions::Row<KafkaClient> {
+        let kind = format!("{:?}", ApiKey::try_from(self.key).unwrap());
+        let (rights, is_served, row) = (self.rights, self.is_served, Rc::new(self));
+        permissions::Row { kind, rights, is_served, ask: Box::new(move |client| row.clone().ask_all(client)) }
+    }
+
+    fn ask_all(self: Rc<Row>, client: &mut KafkaClient) -> Answers<'_> {
+        Box::pin(async move {
+            let mut answers = Vec::new();
+            for version in self.versions() {
+                let reply = (self.ask)(client, version).await.expect("the connection stays open");
+                answers.push(Answer {
+                    is_denied: DENIED.is_match(&reply),
+                    text: format!("version {version}: {reply}"),
+                });
+            }
+            answers
+        })
     }
 }
 
@@ -53,7 +88,7 @@ fn row<R: Request<Response: Debug> + Default + 'static>(
         fill(&mut asked, version);
         Box::pin(async move { Some(format!("{:?}", client.try_ask(version, &asked).await?)) })
     });
-    Row { key: R::KEY, since: 0, rights, is_list: false, ask }
+    Row { key: R::KEY, since: 0, rights, is_served: |answer| !answer.is_denied, ask }
 }
 
 /// The only item of a list. It is added at the first call.
@@ -97,6 +132,12 @@ fn of_records(known: &MetadataResponse) -> Vec<Row> {
         row::<OffsetForLeaderEpochRequest>(&[(Describe, ORDERS)], |it, _| {
             orders!(it.topics, topic, partitions)
         }),
+        row::<OffsetForLeaderEpochRequest>(&[(ClusterAction, CLUSTER)], |it, _| {
+            orders!(it.topics, topic, partitions)
+        }),
+        row::<DeleteTopicsRequest>(&[(Describe, ORDERS)], move |it, _| one(&mut it.topics).topic_id = id)
+            .since(6)
+            .lists_orders(),
         row::<DeleteRecordsRequest>(&[(Delete, ORDERS)], |it, _| orders!(it.topics, name, partitions)),
         row::<DescribeProducersRequest>(&[(Read, ORDERS)], |it, _| {
             orders!(it.topics, name, partition_indexes)
@@ -105,39 +146,58 @@ fn of_records(known: &MetadataResponse) -> Vec<Row> {
 }
 
 fn of_topics() -> Vec<Row> {
-    macro_rules! configs {
-        ($request:ty, $operation:ident) => {
-            row::<$request>(&[($operation, OTHER)], |it, _| {
-                one(&mut it.resources).resource_type = 2;
-                one(&mut it.resources).resource_name = name(OTHER);
-            })
-        };
+    fn create() -> CreateTopicsRequest {
+        let topic = CreatableTopic::default()
+            .with_name(name(OTHER))
+            .with_num_partitions(1)
+            .with_replication_factor(1);
+        CreateTopicsRequest::default().with_topics(vec![topic])
     }
     vec![
         row::<MetadataRequest>(&[(Describe, ORDERS)], |it, version| {
             it.topics = (version == 0).then(Vec::new)
         })
-        .list(),
-        row::<DescribeTopicPartitionsRequest>(&[(Describe, ORDERS)], |_, _| {}).list(),
+        .lists_orders(),
+        row::<DescribeTopicPartitionsRequest>(&[(Describe, ORDERS)], |_, _| {}).lists_orders(),
         row::<DescribeTopicPartitionsRequest>(&[(Describe, ORDERS)], |it, _| {
             one(&mut it.topics).name = name(ORDERS)
         }),
-        row::<CreateTopicsRequest>(&[(Create, OTHER)], |it, _| {
-            let topic = one(&mut it.topics);
-            (topic.name, topic.num_partitions, topic.replication_factor) = (name(OTHER), 1, 1);
-        }),
+        row(&[(Create, CLUSTER), (DescribeConfigs, OTHER)], |it, _| *it = create().with_validate_only(true))
+            .since(5)
+            .served_if(|answer| answer.text.contains("retention.ms")),
+        row(&[(Create, OTHER)], |it, _| *it = create()),
         row::<CreatePartitionsRequest>(&[(Alter, OTHER)], |it, version| {
             let topic = one(&mut it.topics);
             (topic.name, topic.count, topic.assignments) = (name(OTHER), 2 + i32::from(version), None);
         }),
-        configs!(DescribeConfigsRequest, DescribeConfigs),
-        configs!(AlterConfigsRequest, AlterConfigs),
-        configs!(IncrementalAlterConfigsRequest, AlterConfigs),
+        // The id of a topic is in the reply only if the client may delete it.
+        row::<DeleteTopicsRequest>(&[(Delete, OTHER)], |it, _| one(&mut it.topics).name = Some(name(OTHER)))
+            .since(6)
+            .served_if(|answer| answer.text.contains("72696e67-")),
         row::<DeleteTopicsRequest>(&[(Delete, OTHER)], |it, version| match version {
             ..6 => it.topic_names.push(name(OTHER)),
             _ => one(&mut it.topics).name = Some(name(OTHER)),
         }),
     ]
+}
+
+fn of_configs() -> Vec<Row> {
+    macro_rules! configs {
+        ($resource:ident, $type:literal) => {
+            [
+                configs!(DescribeConfigsRequest, DescribeConfigs, $resource, $type),
+                configs!(AlterConfigsRequest, AlterConfigs, $resource, $type),
+                configs!(IncrementalAlterConfigsRequest, AlterConfigs, $resource, $type),
+            ]
+        };
+        ($request:ty, $operation:ident, $resource:ident, $type:literal) => {
+            row::<$request>(&[($operation, $resource)], |it, _| {
+                one(&mut it.resources).resource_type = $type;
+                one(&mut it.resources).resource_name = name($resource);
+            })
+        };
+    }
+    [configs!(ORDERS, 2), configs!(CLUSTER, 4), configs!(GROUP, 32)].into_iter().flatten().collect()
 }
 
 fn of_groups() -> Vec<Row> {
@@ -159,7 +219,16 @@ fn of_groups() -> Vec<Row> {
                 orders!(*one(&mut it.groups).topics.insert(Vec::new()), name, partition_indexes);
             }
         }),
-        row::<ListGroupsRequest>(&[(Describe, GROUP)], |_, _| {}).list(),
+        row::<OffsetFetchRequest>(&[(Describe, GROUP), (Describe, ORDERS)], |it, version| match version {
+            ..8 => (it.group_id, it.topics) = (name(GROUP), None),
+            _ => (one(&mut it.groups).group_id, one(&mut it.groups).topics) = (name(GROUP), None),
+        })
+        .since(2)
+        .lists_orders(),
+        row::<ListGroupsRequest>(&[(Describe, GROUP)], |_, _| {})
+            .served_if(|answer| answer.text.contains(GROUP.1)),
+        row::<ListGroupsRequest>(&[(Describe, CLUSTER)], |_, _| {})
+            .served_if(|answer| answer.text.contains(GROUP.1)),
         row::<JoinGroupRequest>(&[(Read, GROUP)], |it, _| it.group_id = name(GROUP)),
         row::<SyncGroupRequest>(&[(Read, GROUP)], |it, _| it.group_id = name(GROUP)),
         row::<HeartbeatRequest>(&[(Read, GROUP)], |it, _| it.group_id = name(GROUP)),
@@ -192,6 +261,7 @@ fn of_transactions() -> Vec<Row> {
         })
         .since(1),
         row::<InitProducerIdRequest>(&[(Write, ORDERS)], |it, _| it.transactional_id = None),
+        row::<InitProducerIdRequest>(&[(IdempotentWrite, CLUSTER)], |it, _| it.transactional_id = None),
         row::<InitProducerIdRequest>(&[OWN], |it, _| {
             (it.transactional_id, it.transaction_timeout_ms) = (Some(name(TRANSACTION)), 10_000);
         }),
@@ -210,10 +280,18 @@ fn of_transactions() -> Vec<Row> {
         row::<WriteTxnMarkersRequest>(&[(Alter, CLUSTER)], |it, _| {
             orders!(one(&mut it.markers).topics, name, partition_indexes)
         }),
+        row::<WriteTxnMarkersRequest>(&[(ClusterAction, CLUSTER)], |it, _| {
+            orders!(one(&mut it.markers).topics, name, partition_indexes)
+        }),
         row::<DescribeTransactionsRequest>(&[(Describe, TRANSACTION)], |it, _| {
             it.transactional_ids.push(name(TRANSACTION))
         }),
-        row::<ListTransactionsRequest>(&[(Describe, TRANSACTION)], |_, _| {}).list(),
+        row::<DescribeTransactionsRequest>(&[(Describe, OPEN), (Describe, ORDERS)], |it, _| {
+            it.transactional_ids.push(name(OPEN))
+        })
+        .lists_orders(),
+        row::<ListTransactionsRequest>(&[(Describe, TRANSACTION)], |_, _| {})
+            .served_if(|answer| answer.text.contains(TRANSACTION.1)),
     ]
 }
 
@@ -222,10 +300,9 @@ fn of_the_cluster() -> Vec<Row> {
     const ALTER: &[Right] = &[(Alter, CLUSTER)];
     vec![
         row::<DescribeClusterRequest>(&[], |_, _| {}),
+        row::<DescribeClusterRequest>(DESCRIBE, |it, _| it.include_cluster_authorized_operations = true)
+            .served_if(|answer| !answer.text.contains("operations: 0,")),
         row::<DescribeLogDirsRequest>(DESCRIBE, |it, _| it.topics = None).since(3),
-        row::<DescribeConfigsRequest>(&[(DescribeConfigs, CLUSTER)], |it, _| {
-            one(&mut it.resources).resource_type = 4
-        }),
         row::<ElectLeadersRequest>(ALTER, |it, _| {
             orders!(*it.topic_partitions.insert(Vec::new()), topic, partitions)
         }),
@@ -259,16 +336,11 @@ fn of_the_cluster() -> Vec<Row> {
     ]
 }
 
-/// Later rows use what earlier ones have created.
 async fn table() -> Vec<Row> {
     let known = kafka("admin").await.ask(12, &metadata_of([ORDERS.1])).await;
-    let parts = [of_records(&known), of_topics(), of_groups(), of_transactions(), of_the_cluster()];
-    let rows: Vec<Row> = parts.into_iter().flatten().collect();
-    for (kind, ..) in served() {
-        let is_login = matches!(kind, ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate);
-        assert!(is_login || rows.iter().any(|row| row.key == kind as i16), "{kind:?} needs a row");
-    }
-    rows
+    let parts =
+        [of_records(&known), of_topics(), of_configs(), of_groups(), of_transactions(), of_the_cluster()];
+    parts.into_iter().flatten().collect()
 }
 
 #[test]
@@ -283,28 +355,41 @@ fn no_request_is_found_that_is_served_before_the_login() {
     });
 }
 
-#[test]
-fn each_request_needs_exactly_its_rights() {
-    run(&[], async |secured| {
-        let refusal = regex::Regex::new(r" (partition_)?error_code: (29|30|31|53)\b").unwrap();
-        let (mut client, mut wrong) = (kafka("alice").await, Vec::new());
-        for row in table().await {
-            for rights in subsets(row.rights) {
-                secured.allow(&rights).await;
-                for version in row.versions() {
-                    let answer = (row.ask)(&mut client, version).await;
-                    let answer = answer.unwrap_or_else(|| panic!("request {}, version {version}", row.key));
-                    let is_served = if row.is_list {
-                        answer.contains(row.rights[0].1.1)
-                    } else {
-                        !refusal.is_match(&answer)
-                    };
-                    if is_served != (rights == row.rights) {
-                        wrong.push(format!("version {version} with {rights:?}: {answer}"));
-                    }
-                }
-            }
-        }
-        assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    });
+pub struct Kafka;
+
+impl Requests for Kafka {
+    const NAME: &str = "kafka";
+    const MUTANTS: &[&str] = &[];
+    type Client = KafkaClient;
+
+    fn kinds() -> Vec<String> {
+        let is_login =
+            |kind: &_| matches!(kind, ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate);
+        served()
+            .into_iter()
+            .map(|one| one.0)
+            .filter(|kind| !is_login(kind))
+            .map(|kind| format!("{kind:?}"))
+            .collect()
+    }
+
+    /// Connections go to the cores in turn, and each round makes three.
+    async fn begin(_: &Secured, _: u32) -> (KafkaClient, Vec<permissions::Row<KafkaClient>>) {
+        open_transaction().await;
+        (kafka("alice").await, table().await.into_iter().map(Row::in_all_versions).collect())
+    }
+}
+
+/// Begins a transaction that has `orders`.
+async fn open_transaction() {
+    let mut admin = kafka("admin").await;
+    admin.ask(3, &FindCoordinatorRequest::default().with_key(name(OPEN)).with_key_type(1)).await;
+    let begin = InitProducerIdRequest::default().with_transactional_id(Some(name(OPEN)));
+    let producer = admin.ask(0, &begin.with_transaction_timeout_ms(900_000)).await;
+    let mut add = AddPartitionsToTxnRequest::default()
+        .with_v3_and_below_transactional_id(name(OPEN))
+        .with_v3_and_below_producer_id(producer.producer_id)
+        .with_v3_and_below_producer_epoch(producer.producer_epoch);
+    orders!(add.v3_and_below_topics, name, partitions);
+    admin.ask(0, &add).await;
 }

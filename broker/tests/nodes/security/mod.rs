@@ -9,6 +9,7 @@ mod logins;
 mod members;
 mod native_requests;
 mod pauses;
+mod permissions;
 mod quotas;
 mod rules;
 mod services;
@@ -145,11 +146,6 @@ async fn log_in_with(client: &mut KafkaClient, Authenticate { mechanism, token }
     let begun = client.ask(1, &SaslHandshakeRequest::default().with_mechanism(mechanism.into())).await;
     assert_eq!(begun.error_code, 0);
     client.ask(2, &SaslAuthenticateRequest::default().with_auth_bytes(token.into())).await.error_code
-}
-
-/// The rights without each one of them, and at last all.
-fn subsets(rights: &[Right]) -> impl Iterator<Item = Vec<Right>> {
-    (0..=rights.len()).map(|at| rights.iter().filter(|one| Some(*one) != rights.get(at)).copied().collect())
 }
 
 /// The test must pass. With the feature `mutants`, it must also fail with each of these planted bugs.

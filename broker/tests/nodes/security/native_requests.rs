@@ -1,5 +1,7 @@
 //! The rights that each request of Ringlog's own protocol needs.
 
+use std::rc::Rc;
+
 use bytes::Bytes;
 use ringlog_protocol::messages::*;
 use ringlog_protocol::{Ack, Body, ErrorCode, Kind, try_encode};
@@ -7,7 +9,8 @@ use ringlog_security::access::Operation::*;
 use ringlog_security::access::{Entity, Key, Name, Rate, Rule};
 use ringlog_security::sasl::credential::Hash;
 
-use super::{CLUSTER, GROUP, ORDERS, OTHER, Right, TRANSACTION, run, subsets};
+use super::permissions::{self, Answer, Requests};
+use super::{CLUSTER, GROUP, ORDERS, OTHER, Right, Secured, TRANSACTION, run};
 use crate::wire_client::WireClient;
 use crate::{batch_of, fetch_from, new_topic, produce_frame};
 
@@ -16,14 +19,26 @@ const FREE: [Kind; 6] =
     [Kind::Hello, Kind::Authenticate, Kind::Ping, Kind::Close, Kind::Credit, Kind::Unsubscribe];
 const OWN: Right = (Write, TRANSACTION);
 
-/// The function makes the frame from the number of the request and a handle.
-struct Row(Kind, &'static [Right], Box<dyn Fn(u32, u32) -> Bytes>);
+struct Row {
+    kind: Kind,
+    rights: &'static [Right],
+    /// Makes the frame from the number of the request and a handle.
+    frame: Box<dyn Fn(u32, u32) -> Bytes>,
+    is_served: fn(&Answer) -> bool,
+}
+
+impl Row {
+    /// The request is not refused, but its reply leaves out the topic.
+    fn lists_orders(self) -> Row {
+        Row { is_served: |answer| answer.text.contains(ORDERS.1), ..self }
+    }
+}
 
 fn row(kind: Kind, rights: &'static [Right], body: impl Body + 'static) -> Row {
     let frame = move |number, handle| {
         try_encode(kind, number, if kind > Kind::Open { handle } else { 0 }, 0, &body).unwrap().freeze()
     };
-    Row(kind, rights, Box::new(frame))
+    Row { kind, rights, frame: Box::new(frame), is_served: |answer| !answer.is_denied }
 }
 
 fn of_topics(topic_id: u64) -> Vec<Row> {
@@ -34,9 +49,11 @@ fn of_topics(topic_id: u64) -> Vec<Row> {
         row(Kind::Metadata, DESCRIBE, MetadataRequest { topics: Some(vec![ORDERS.1.into()]) }),
         row(Kind::DescribeCluster, DESCRIBE, DescribeCluster { topic: Some(ORDERS.1.into()) }),
         row(Kind::DescribeReplicas, DESCRIBE, DescribeReplicas { topic_id }),
+        row(Kind::Metadata, DESCRIBE, MetadataRequest { topics: None }).lists_orders(),
+        row(Kind::DescribeReplicas, &[(Describe, CLUSTER)], DescribeReplicas { topic_id: u64::MAX }),
         row(Kind::Open, DESCRIBE, Open { topic: ORDERS.1.into(), partition: 0 }),
         row(Kind::ListOffsets, DESCRIBE, ListOffsets { at: Position::End }),
-        Row(Kind::Produce, &[(Write, ORDERS)], Box::new(produce)),
+        Row { frame: Box::new(produce), ..row(Kind::Produce, &[(Write, ORDERS)], ()) },
         row(Kind::Fetch, &[(Read, ORDERS)], fetch_from(0)),
         row(Kind::Subscribe, &[(Read, ORDERS)], Subscribe { from: Position::End, credit_bytes: 1 }),
         row(Kind::CreateTopic, &[(Create, OTHER)], new_topic(OTHER.1, 1)),
@@ -63,11 +80,17 @@ fn of_coordinators() -> Vec<Row> {
             &[(Describe, GROUP), (Describe, ORDERS)],
             GroupAction::Offsets { partitions: vec![(ORDERS.1.into(), vec![0])] },
         ),
-        group(&[(Delete, GROUP)], GroupAction::Delete),
+        Row {
+            is_served: |answer| answer.text.contains(GROUP.1),
+            ..group(&[(Describe, GROUP)], GroupAction::List)
+        },
         group(
             &[(Read, GROUP), (Describe, ORDERS)],
             GroupAction::Heartbeat { member: "a".into(), epoch: 0, client: "a".into(), topics, owned },
         ),
+        // Both its offsets and its member have the topic.
+        group(&[(Describe, GROUP), (Describe, ORDERS)], GroupAction::Describe).lists_orders(),
+        group(&[(Delete, GROUP)], GroupAction::Delete),
         transaction(TransactionAction::Begin { timeout_ms: 10_000 }),
         row(Kind::Join, &[OWN, (Write, ORDERS)], Join { transaction: id(), producer: 0, epoch: 0 }),
         group(
@@ -110,12 +133,7 @@ fn of_the_cluster() -> Vec<Row> {
 }
 
 fn table(topic_id: u64) -> Vec<Row> {
-    let rows: Vec<Row> =
-        [of_topics(topic_id), of_coordinators(), of_the_cluster()].into_iter().flatten().collect();
-    for kind in Kind::ALL.iter().filter(|kind| kind.is_request() && !FREE.contains(kind)) {
-        assert!(rows.iter().any(|row| row.0 == *kind), "{kind:?} needs a row");
-    }
-    rows
+    [of_topics(topic_id), of_coordinators(), of_the_cluster()].into_iter().flatten().collect()
 }
 
 #[test]
@@ -128,7 +146,7 @@ fn no_request_is_found_that_is_served_before_the_login() {
             row(Kind::Credit, &[], Credit { bytes: 1 }),
             row(Kind::Unsubscribe, &[], Unsubscribe { subscription: 1 }),
         ];
-        for Row(kind, _, frame) in table(1).into_iter().chain(rest) {
+        for Row { kind, frame, .. } in table(1).into_iter().chain(rest) {
             let mut client = secured.announce().await;
             client.send_raw(frame(1, 1)).await.unwrap();
             let refused = client.next_frame().await.error();
@@ -138,28 +156,51 @@ fn no_request_is_found_that_is_served_before_the_login() {
     });
 }
 
-#[test]
-fn no_request_is_found_that_needs_other_rights_on_any_core() {
-    run(&["principal-not-forwarded", "rights-kept", "unruled-resource-open"], async |secured| {
-        for partition in 0..2 {
-            secured.allow(&[(Describe, ORDERS)]).await;
-            let (mut client, mut number) = (secured.native("alice").await, 100);
-            let (header, opened): (_, Opened) =
-                client.ask(Kind::Open, 0, &Open { topic: ORDERS.1.into(), partition }).await;
-            for Row(kind, needed, frame) in table(opened.topic_id) {
-                for rights in subsets(needed) {
-                    secured.allow(&rights).await;
-                    number += 1;
-                    client.send_raw(frame(number, header.handle)).await.unwrap();
-                    let mut reply = client.next_frame().await;
-                    while reply.header.request != number {
-                        reply = client.next_frame().await;
-                    }
-                    let error = (reply.header.kind == Kind::Error).then(|| reply.error().error_code());
-                    let is_refused = error == Some(ErrorCode::NotAuthorized);
-                    assert_eq!(is_refused, rights != needed, "{kind:?} with {rights:?}: {error:?}");
-                }
-            }
+pub struct Native;
+
+/// A client with the handle of a partition of `orders`, and the number of its last request.
+pub struct Opener(WireClient, u32, u32);
+
+impl Opener {
+    async fn ask(&mut self, Row { frame, .. }: &Row) -> Answer {
+        let Opener(client, handle, number) = self;
+        *number += 1;
+        client.send_raw(frame(*number, *handle)).await.unwrap();
+        let mut reply = client.next_frame().await;
+        while reply.header.request != *number {
+            reply = client.next_frame().await;
         }
-    });
+        let is_denied =
+            reply.header.kind == Kind::Error && reply.error().error_code() == ErrorCode::NotAuthorized;
+        let body = if is_denied { &[][..] } else { &reply.body };
+        Answer { is_denied, text: format!("{:?} {}", reply.header.kind, body.escape_ascii()) }
+    }
+}
+
+impl Requests for Native {
+    const NAME: &str = "native";
+    const MUTANTS: &[&str] = &["principal-not-forwarded", "rights-kept", "unruled-resource-open"];
+    type Client = Opener;
+
+    fn kinds() -> Vec<String> {
+        let kinds = Kind::ALL.iter().filter(|kind| kind.is_request() && !FREE.contains(kind));
+        kinds.map(|kind| format!("{kind:?}")).collect()
+    }
+
+    async fn begin(secured: &Secured, partition: u32) -> (Opener, Vec<permissions::Row<Opener>>) {
+        secured.allow(&[(Describe, ORDERS)]).await;
+        let mut client = secured.native("alice").await;
+        let (header, opened): (_, Opened) =
+            client.ask(Kind::Open, 0, &Open { topic: ORDERS.1.into(), partition }).await;
+        let rows = table(opened.topic_id).into_iter().map(Rc::new).map(|row| permissions::Row::<Opener> {
+            kind: format!("{:?}", row.kind),
+            rights: row.rights,
+            is_served: row.is_served,
+            ask: Box::new(move |client| {
+                let row = Rc::clone(&row);
+                Box::pin(async move { vec![client.ask(&row).await] })
+            }),
+        });
+        (Opener(client, header.handle, 100), rows.collect())
+    }
 }

@@ -62,7 +62,7 @@ fn a_very_long_produce_without_the_right_is_found() {
 
 #[test]
 fn a_produce_in_place_without_the_right_is_found() {
-    run(&["in-place-unchecked"], async |_| {
+    run(&[], async |_| {
         let mut client = kafka("alice").await;
         // The first request of a connection takes the general way.
         for partition in [0, 0, 1] {
@@ -77,7 +77,7 @@ async fn code_of_commit(client: &mut KafkaClient) -> i16 {
 
 #[test]
 fn a_fetch_or_a_commit_in_place_without_the_right_is_found() {
-    run(&["in-place-read-unchecked", "in-place-group-unchecked"], async |secured| {
+    run(&[], async |secured| {
         let find = FindCoordinatorRequest::default().with_key("readers".into());
         kafka("admin").await.ask(3, &find).await;
         // One of two connections is on the core of the partition, and one on that of the group.

@@ -11,6 +11,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ringlog_broker_base::limits::{MAX_GROUPS, OFFSETS_KEPT_MS};
+use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_kafka::group_log::{Committed, Entry, Generation};
 use ringlog_protocol::batch::{BatchBuilder, Marker, Record};
 use ringlog_protocol::internal_topics::GROUPS_TOPIC;
@@ -20,15 +22,18 @@ use ringlog_storage::PartitionId;
 
 use super::classic::ClassicGroup;
 use super::consumer::ConsumerGroup;
-use super::described::{Described, Listed};
+use super::described::Listed;
 use super::group::{Group, Members};
 use super::member::{CommitAs, Heard, Heartbeat, Join, JoinReply, SyncReply};
 use super::pending_commits::{Arrival, Arriving, PendingCommits};
-use crate::coordinators::registry::{Coordinator, Coordinators};
+use crate::coordinators::state_machine::Coordinator;
 use crate::coordinators::topic_id::topic_of;
+use crate::ops::access::{Allowed, may};
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::is_deleted;
+use crate::ops::permissions::to;
 use crate::ops::state_log::{BATCH_BYTES, StateLog, StateRecord};
+use crate::shard::state::Shard;
 
 /// How often groups look for offsets that are too old.
 const EXPIRE_EVERY: Duration = Duration::from_secs(600);
@@ -130,13 +135,6 @@ impl Coordinator for GroupCoordinator {
 
     fn end(&self) {
         self.groups.borrow_mut().clear();
-    }
-}
-
-impl Coordinators<GroupCoordinator> {
-    /// The groups of this core.
-    pub async fn list(self: Rc<Self>) -> Result<Vec<Listed>, ErrorKind> {
-        Ok(self.all().await?.iter().flat_map(|coordinator| coordinator.list()).collect())
     }
 }
 
@@ -276,10 +274,16 @@ impl GroupCoordinator {
         self.write(&[Entry::Group { group: group.to_owned(), value: Some(generation) }]).await
     }
 
+    /// The shard of this core.
+    pub fn shard(&self) -> &Rc<Shard> {
+        self.log.shard()
+    }
+
     // What clients ask.
 
     /// A client joins a group.
-    pub async fn join(&self, group: &str, join: Join) -> JoinReply {
+    pub async fn join(&self, group: Allowed<to::UseGroup, &str>, join: Join) -> JoinReply {
+        let group = *group;
         let (reply, joined) = mailbox::channel(1);
         let member = join.member.clone();
         self.has_changed(group);
@@ -299,10 +303,11 @@ impl GroupCoordinator {
     /// A member wants its partitions. They are stored before it gets them.
     pub async fn sync(
         &self,
-        group: &str,
+        group: Allowed<to::UseGroup, &str>,
         (member, instance, generation): (&str, Option<&str>, i32),
         assignments: Vec<(String, Bytes)>,
     ) -> SyncReply {
+        let group = *group;
         let (reply, assigned) = mailbox::channel(1);
         let sync =
             |members: &mut ClassicGroup| Ok(members.sync(member, instance, generation, assignments, reply));
@@ -316,11 +321,23 @@ impl GroupCoordinator {
         assigned.recv().await.unwrap_or(Err(ErrorKind::NotCoordinator))
     }
 
+    /// A member of a classic group shows that it runs.
+    ///
+    /// # Errors
+    /// If it must join again.
+    pub fn classic_heartbeat(
+        &self,
+        group: Allowed<to::UseGroup, &str>,
+        (member, instance, generation): (&str, Option<&str>, i32),
+    ) -> Result<(), ErrorKind> {
+        self.with(*group, |members| members.heartbeat(member, instance, generation, now()))
+    }
+
     /// Changes the members of a classic group that must exist.
     ///
     /// # Errors
     /// That of the change, or [`ErrorKind::UnknownMember`] if there is no such group.
-    pub fn with<T>(
+    pub(crate) fn with<T>(
         &self,
         group: &str,
         change: impl FnOnce(&mut ClassicGroup) -> Result<T, ErrorKind>,
@@ -330,16 +347,20 @@ impl GroupCoordinator {
     }
 
     /// A member whose partitions this broker assigns shows that it runs. What has changed is stored before it
-    /// gets its reply.
+    /// gets its reply. `topics` takes the place of those in the heartbeat.
     ///
     /// # Errors
     /// If it must join again, or asks for something that is not possible.
     pub async fn heartbeat(
         &self,
-        group: &str,
+        group: Allowed<to::UseGroup, &str>,
+        caller: &Caller,
         heartbeat: Heartbeat,
-        may_see: impl Fn(&str) -> bool,
+        topics: Option<Vec<Allowed<to::DescribeTopic, String>>>,
     ) -> Result<Heard, ErrorKind> {
+        let (group, may_see) = (*group, |topic: &str| may::<to::DescribeTopic>(self.shard(), caller, topic));
+        let topics = topics.map(|all| all.into_iter().map(Allowed::into_inner).collect());
+        let heartbeat = Heartbeat { topics, ..heartbeat };
         self.has_changed(group);
         let joins = heartbeat.epoch == 0;
         if joins {
@@ -367,7 +388,13 @@ impl GroupCoordinator {
     ///
     /// # Errors
     /// If there is no such member, or that cannot be stored now.
-    pub async fn leave(&self, group: &str, member: &str, instance: Option<&str>) -> Result<(), ErrorKind> {
+    pub async fn leave(
+        &self,
+        group: Allowed<to::UseGroup, &str>,
+        member: &str,
+        instance: Option<&str>,
+    ) -> Result<(), ErrorKind> {
+        let group = *group;
         self.has_changed(group);
         {
             let mut groups = self.groups.borrow_mut();
@@ -410,28 +437,29 @@ impl GroupCoordinator {
     }
 
     /// Looks at a group, if there is one.
-    pub fn look<T>(&self, group: &str, look: impl FnOnce(&Group) -> T) -> Option<T> {
+    pub(crate) fn look<T>(&self, group: &str, look: impl FnOnce(&Group) -> T) -> Option<T> {
         self.groups.borrow().get(group).map(look)
     }
 
-    /// The name of the next group after `before`. No group has an empty name. For a walk with pauses.
-    pub fn group_after(&self, before: &str) -> Option<String> {
+    /// Looks at the next group after `before`, and returns its name too. No group has an empty name. For a walk
+    /// with pauses.
+    pub fn look_after<T>(
+        &self,
+        _: ByBroker,
+        before: &str,
+        look: impl FnOnce(&str, &Group) -> T,
+    ) -> Option<(String, T)> {
         let groups = self.groups.borrow();
-        let mut later = groups.range::<str, _>((Bound::Excluded(before), Bound::Unbounded));
-        later.next().map(|(name, _)| name.clone())
+        let (name, group) = groups.range::<str, _>((Bound::Excluded(before), Bound::Unbounded)).next()?;
+        Some((name.clone(), look(name, group)))
     }
 
     /// As [`look`](Self::look). A group that does not exist has neither members nor offsets.
-    pub fn look_at<T>(&self, group: &str, look: impl FnOnce(&Group) -> T) -> T {
+    pub(crate) fn look_at<T>(&self, group: &str, look: impl FnOnce(&Group) -> T) -> T {
         look(self.groups.borrow().get(group).unwrap_or(&Group::default()))
     }
 
-    /// Describes a group, if there is one.
-    pub async fn describe(self: Rc<Self>, group: String) -> Result<Option<Described>, ErrorKind> {
-        Ok(self.look(&group, |group| group.describe(&self.log.shard().topics().borrow())))
-    }
-
-    fn list(&self) -> Vec<Listed> {
+    pub(super) fn list(&self) -> Vec<Listed> {
         let groups = self.groups.borrow();
         let listed = groups.iter().map(|(name, group)| {
             let (state, protocol_type, kind) = group.summary();
@@ -444,7 +472,7 @@ impl GroupCoordinator {
     ///
     /// # Errors
     /// If it may not.
-    pub fn admit_commit(
+    pub(crate) fn admit_commit(
         &self,
         group: &str,
         client: CommitAs<'_>,
@@ -460,7 +488,7 @@ impl GroupCoordinator {
     }
 
     /// Stores offsets. The caller has checked that the client may commit.
-    pub async fn commit(
+    pub(crate) async fn commit(
         &self,
         group: &str,
         offsets: Vec<((String, i32), Option<Committed>)>,
@@ -478,7 +506,7 @@ impl GroupCoordinator {
 
     /// Whether the group may have another offset for this partition soon: one is being stored, or is part of
     /// an open transaction.
-    pub fn is_unstable(&self, group: &str, topic: &str, partition: i32) -> bool {
+    pub(crate) fn is_unstable(&self, group: &str, topic: &str, partition: i32) -> bool {
         self.arriving.has((group, topic, partition))
             || self.look(group, |group| group.has_pending(topic, partition)) == Some(true)
     }
@@ -489,7 +517,7 @@ impl GroupCoordinator {
     ///
     /// # Errors
     /// If the transaction does not have the offsets of this group, or they cannot be stored now.
-    pub async fn commit_in_transaction(
+    pub(crate) async fn commit_in_transaction(
         &self,
         group: &str,
         producer: (i64, i16),
@@ -513,7 +541,7 @@ impl GroupCoordinator {
     }
 
     /// A transaction has ended: its offsets become visible, or are forgotten.
-    pub async fn end_transaction(&self, marker: &Marker) -> Result<(), ErrorKind> {
+    pub(crate) async fn end_transaction(&self, marker: &Marker) -> Result<(), ErrorKind> {
         let producer = marker.producer_id;
         self.log.shard().joining().ended(self.log.id(), producer);
         while self.pending_writes.borrow().contains(&producer) && !mutant("offsets-after-end") {
@@ -538,7 +566,7 @@ impl GroupCoordinator {
     ///
     /// # Errors
     /// If it has members, or does not exist.
-    pub async fn delete(self: Rc<Self>, group: String) -> Result<(), ErrorKind> {
+    pub(super) async fn delete(&self, group: String) -> Result<(), ErrorKind> {
         let mut entries: Vec<Entry> = {
             let groups = self.groups.borrow();
             let found = groups.get(&group).ok_or(ErrorKind::UnknownGroup)?;

@@ -17,19 +17,22 @@ use ringlog_reactor::now;
 use super::coordinator::{GroupCoordinator, Scratch};
 use super::member::CommitAs;
 use super::pending_commits::{CommitSink, Committer, PendingCommit};
+use crate::ops::access::Allowed;
+use crate::ops::permissions::to;
 
 /// An offset to commit, with its topic and partition.
-pub type Offset<'a> = ((&'a str, i32), Committed<&'a str>);
+pub type Offset<'a> = (Allowed<to::CommitOffset, (&'a str, i32)>, Committed<&'a str>);
 
 impl GroupCoordinator {
     /// A member whose partitions this broker assigns shows that it runs, and nothing changes. Returns the
     /// time until its next heartbeat.
     pub fn heartbeat_in_place(
         &self,
-        group: &str,
+        group: Allowed<to::UseGroup, &str>,
         member: (&str, Option<&str>, i32),
         caller: &Caller,
     ) -> Option<Duration> {
+        let group = *group;
         let mut groups = self.groups.borrow_mut();
         let members = groups.get_mut(group).filter(|_| !self.storing.borrow().contains(group))?;
         let next = members.consumers().ok()?.stay(member, caller, now())?;
@@ -40,11 +43,12 @@ impl GroupCoordinator {
     /// Appends offsets to the log. `client` is notified later. `None` among them is one that must be refused.
     pub fn commit_in_place<'a>(
         self: &Rc<Self>,
-        group: &str,
+        group: Allowed<to::UseGroup, &str>,
         member: CommitAs<'_>,
         offsets: impl Iterator<Item = Option<Offset<'a>>>,
         client: (Rc<dyn CommitSink>, u64),
     ) -> Option<()> {
+        let group = *group;
         if self.is_forgetting.get() || !self.log.takes_in_place(self.pending.all.borrow().len()) {
             return None;
         }
@@ -68,8 +72,8 @@ impl GroupCoordinator {
     ) -> Option<Bytes> {
         let Scratch { builder, key, value, .. } = &mut *self.scratch.borrow_mut();
         let has_all = offsets.try_for_each(|offset| {
-            let ((topic, partition), committed) = offset?;
-            let at_ms = committed.committed_ms;
+            let (place, committed) = offset?;
+            let ((topic, partition), at_ms) = (*place, committed.committed_ms);
             OffsetEntry { group, topic, partition, value: committed }.encode(key, value);
             builder.push(at_ms, Some(key), Some(value), []).ok().map(drop)
         });

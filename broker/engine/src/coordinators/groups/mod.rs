@@ -1,5 +1,6 @@
 //! Consumer groups: which member reads which partitions, and up to where the group has read.
 
+pub mod administration;
 mod assignor;
 pub mod classic;
 pub mod consumer;

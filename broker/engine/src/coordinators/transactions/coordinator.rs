@@ -13,6 +13,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlog_broker_base::limits::{MAX_TRANSACTION_MS, MAX_TRANSACTIONS};
+use ringlog_broker_cluster::inside::Inside;
 use ringlog_broker_cluster::replica::role::cluster_id;
 use ringlog_kafka::transaction_log::{Phase, Transaction, decode, encode};
 use ringlog_protocol::batch::{Marker, Record};
@@ -25,10 +26,12 @@ use ringlog_storage::{PartitionId, TopicAck};
 
 use super::ending::end_in_partition;
 use super::error_numbers::error_of;
-use crate::coordinators::registry::Coordinator;
+use crate::coordinators::state_machine::Coordinator;
+use crate::ops::access::Allowed;
 use crate::ops::append::{Acked, StoredLater, acknowledged};
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::{elsewhere, locate};
+use crate::ops::permissions::to;
 use crate::ops::produce::end_transaction;
 use crate::ops::state_log::{StateLog, StateRecord};
 use crate::shard::state::Shard;
@@ -155,10 +158,11 @@ impl TransactionCoordinator {
     /// If another producer has the id, or this cannot be stored now.
     pub async fn begin(
         self: &Rc<Self>,
-        id: &str,
+        id: Allowed<to::UseTransaction, &str>,
         timeout_ms: i32,
         known: Option<Producer>,
     ) -> Result<Producer, ErrorKind> {
+        let id = *id;
         if !(1..=MAX_TRANSACTION_MS).contains(&timeout_ms) {
             return Err(ErrorKind::InvalidTransactionTimeout);
         }
@@ -209,7 +213,7 @@ impl TransactionCoordinator {
 
     /// A producer wants to write to these partitions in its transaction. If `adds` is false, it must have
     /// added them before.
-    pub async fn join(
+    pub(crate) async fn join(
         self: &Rc<Self>,
         id: &str,
         producer: Producer,
@@ -253,11 +257,12 @@ impl TransactionCoordinator {
     /// If the producer has no open transaction, or this cannot be stored now.
     pub async fn end_by(
         self: &Rc<Self>,
-        id: &str,
+        id: Allowed<to::UseTransaction, &str>,
         producer: Producer,
         is_commit: bool,
         renews: bool,
     ) -> Result<Producer, ErrorKind> {
+        let id = *id;
         let turn = self.turn(id).await?;
         if let Some((_, next)) = self.replaced.borrow().get(id).filter(|(earlier, _)| *earlier == producer) {
             return Ok(*next);
@@ -361,7 +366,7 @@ impl TransactionCoordinator {
     }
 
     /// All transactions, with their ids.
-    pub fn all(&self) -> Vec<(String, Transaction)> {
+    pub(crate) fn all(&self) -> Vec<(String, Transaction)> {
         let transactions = self.transactions.borrow();
         transactions.iter().map(|(id, transaction)| (id.clone(), transaction.clone())).collect()
     }

@@ -12,7 +12,7 @@ use crate::ops::error::{ErrorKind, HasKind};
 use crate::ops::owners::led;
 
 /// Ends a transaction in a partition of this core. Returns when that is on stable storage.
-pub async fn end_in_partition(
+pub(crate) async fn end_in_partition(
     groups: Rc<Coordinators<GroupCoordinator>>,
     partition: PartitionId,
     marker: Marker,

@@ -4,29 +4,78 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlog_broker_cluster::replica::role::cluster_id;
-use ringlog_protocol::internal_topics::TRANSACTIONS_TOPIC;
+use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, partition_of};
 use ringlog_replication::packet::Question;
 use ringlog_storage::PartitionId;
 
 use super::coordinator::{Producer, TransactionCoordinator};
 use super::error_numbers::error_of;
 use crate::coordinators::registry::Coordinators;
+use crate::coordinators::state_machine::Coordinator;
+use crate::ops::access::Allowed;
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::{elsewhere, locate, log_of};
+use crate::ops::partitions::AllowedPartition;
+use crate::ops::permissions::to;
 use crate::shard::state::Shard;
 
 /// The transaction of a batch, or of committed offsets.
 #[derive(Clone, Debug)]
 pub struct TransactionOf {
     /// The transactional id of the producer.
-    pub id: Arc<str>,
+    pub(super) id: Arc<str>,
     /// The coordinator adds the partition. Otherwise, the producer has added it before (KIP-890).
-    pub adds: bool,
+    pub(super) adds: bool,
+}
+
+impl TransactionOf {
+    pub fn new(id: Allowed<to::UseTransaction, &str>, adds: bool) -> TransactionOf {
+        TransactionOf { id: Arc::from(*id), adds }
+    }
+
+    /// As `join_transaction`, for a partition with the records of clients.
+    pub async fn join(
+        &self,
+        shard: &Rc<Shard>,
+        producer: Producer,
+        partition: &AllowedPartition<to::Produce>,
+    ) -> Result<bool, ErrorKind> {
+        join_transaction(
+            shard,
+            JoinTransaction { transaction: self.clone(), producer, partition: partition.id() },
+        )
+        .await
+    }
+}
+
+impl TransactionCoordinator {
+    /// Adds partitions to a transaction, before its producer writes to them.
+    pub async fn add_partitions(
+        self: &Rc<Self>,
+        id: Allowed<to::UseTransaction, &str>,
+        producer: Producer,
+        partitions: &[(Allowed<to::Produce, &str>, i32)],
+    ) -> Result<(), ErrorKind> {
+        let partitions = partitions.iter().map(|(topic, partition)| (topic.to_string(), *partition));
+        self.join(*id, producer, partitions.collect(), true).await
+    }
+
+    /// Adds the log of a group to a transaction, before its producer commits offsets.
+    pub async fn add_offsets(
+        self: &Rc<Self>,
+        id: Allowed<to::UseTransaction, &str>,
+        producer: Producer,
+        group: Allowed<to::UseGroup, &str>,
+    ) -> Result<(), ErrorKind> {
+        let logs = self.log().shard().topics().borrow().get(GROUPS_TOPIC).map(|topic| topic.partitions);
+        let log = partition_of(*group, logs.ok_or(ErrorKind::CoordinatorNotAvailable)?);
+        self.join(*id, producer, vec![(GROUPS_TOPIC.to_owned(), log as i32)], true).await
+    }
 }
 
 /// A producer wants to write to a partition in its transaction.
 #[derive(Clone, Debug)]
-pub struct JoinTransaction {
+pub(crate) struct JoinTransaction {
     pub transaction: TransactionOf,
     /// The id and the epoch of the producer.
     pub producer: Producer,
@@ -38,7 +87,7 @@ pub struct JoinTransaction {
 ///
 /// # Errors
 /// If it does not have the partition, or there is no answer now.
-pub async fn join_transaction(shard: &Rc<Shard>, join: JoinTransaction) -> Result<bool, ErrorKind> {
+pub(crate) async fn join_transaction(shard: &Rc<Shard>, join: JoinTransaction) -> Result<bool, ErrorKind> {
     let (partition, (producer, _)) = (join.partition, join.producer);
     shard.joining().begin(partition, producer);
     let answer = ask(shard, join).await;
@@ -67,7 +116,7 @@ async fn ask(shard: &Shard, join: JoinTransaction) -> Result<(), ErrorKind> {
 ///
 /// # Errors
 /// If the transaction does not have the partition.
-pub async fn answer(
+pub(crate) async fn answer(
     coordinators: Rc<Coordinators<TransactionCoordinator>>,
     JoinTransaction { transaction: TransactionOf { id, adds }, producer, partition }: JoinTransaction,
 ) -> Result<(), ErrorKind> {

@@ -4,8 +4,9 @@
 //! has. To end the transaction, it stores the decision, writes a marker to each partition, and stores that
 //! this is done. After a crash it goes on from there.
 
+pub mod administration;
 pub mod coordinator;
-pub mod ending;
+mod ending;
 pub mod error_numbers;
 pub mod joining;
 pub mod node_requests;

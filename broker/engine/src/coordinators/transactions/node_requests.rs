@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlog_broker_cluster::inside::ByBroker;
 use ringlog_broker_cluster::replica::role::stored_id;
 use ringlog_protocol::batch::Marker;
 use ringlog_replication::packet::Question;
@@ -17,6 +18,7 @@ use crate::ops::audit;
 
 /// Answers another node with the number of an error, or 0.
 pub async fn answer(
+    _: ByBroker,
     groups: Rc<Coordinators<GroupCoordinator>>,
     transactions: Rc<Coordinators<TransactionCoordinator>>,
     question: Question,

@@ -1,0 +1,82 @@
+//! Changes nodes, replicas, leaders and the feature level. It runs on the controller's shard.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_cluster::control::quorum::Quorum;
+use ringlog_broker_cluster::inside::Inside;
+use ringlog_protocol::messages::{ChangeCluster, UpgradeAction, UpgradeReply};
+use ringlog_replication::cluster::command::Command;
+
+use super::access::Allowed;
+use super::error::{OperationError, QuorumError};
+use super::permissions::to;
+use crate::shard::state::Shard;
+
+fn quorum_of(shard: &Shard) -> Result<&Rc<Quorum>, OperationError> {
+    shard.quorum().ok_or(OperationError::Alone)
+}
+
+/// Makes a change, and waits until this node has applied it. Returns the number of partitions that move.
+pub async fn change(
+    shard: &Shard,
+    caller: &Caller,
+    _: Allowed<to::ChangeCluster>,
+    change: ChangeCluster,
+) -> Result<u32, OperationError> {
+    let moving = quorum_of(shard)?.operate(change.clone()).await?;
+    shard.security().audit.changed(caller, "alter", format_args!("the cluster: {change:?}"));
+    Ok(moving)
+}
+
+/// Elects leaders and moves replicas, all at the same time. Returns the results in the order of the commands.
+///
+/// # Panics
+/// If there is a command, and the node belongs to no cluster.
+pub async fn change_partitions(
+    shard: &Shard,
+    caller: &Caller,
+    _: Allowed<to::ChangeCluster>,
+    commands: &[Command],
+) -> Vec<Result<(), QuorumError>> {
+    let Some(quorum) = shard.quorum() else {
+        assert!(commands.is_empty(), "a single node leads all its partitions");
+        return Vec::new();
+    };
+    let results: Vec<_> = quorum.change_all(commands).await.into_iter().map(QuorumError::check).collect();
+    let mut moved = BTreeSet::new();
+    for (command, result) in commands.iter().zip(&results) {
+        if result.is_ok() {
+            shard.security().audit.changed(caller, "alter", format_args!("the cluster: {command:?}"));
+        }
+        if let Command::Reassign { partition, .. } = command {
+            moved.insert(partition.topic);
+        }
+    }
+    for topic in moved {
+        // If this fails, the next change of the topic does it.
+        let _ = quorum.has_moved(topic).await;
+    }
+    results
+}
+
+/// The releases of the nodes, and the feature level.
+pub async fn releases(
+    shard: &Shard,
+    _: Allowed<to::DescribeCluster>,
+) -> Result<UpgradeReply, OperationError> {
+    quorum_of(shard)?.upgrade(UpgradeAction::Describe).await
+}
+
+/// Holds, releases or raises the feature level. Returns the [`releases`] after that.
+pub async fn change_level(
+    shard: &Shard,
+    caller: &Caller,
+    _: Allowed<to::ChangeCluster>,
+    action: UpgradeAction,
+) -> Result<UpgradeReply, OperationError> {
+    let reply = quorum_of(shard)?.upgrade(action).await?;
+    shard.security().audit.changed(caller, "alter", format_args!("the level of the cluster: {action:?}"));
+    Ok(reply)
+}

@@ -1,0 +1,75 @@
+//! Lets partitions begin at a later offset.
+
+use std::rc::Rc;
+
+use ringlog_broker_base::metadata::topic_config::is_only_compacted;
+use ringlog_broker_base::peers::PeerError;
+use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_cluster::inside::Inside;
+use ringlog_protocol::internal_topics::is_internal;
+use ringlog_security::access::Resource;
+use ringlog_storage::{Partition, PartitionId};
+
+use super::access::{Allowed, check};
+use super::error::{ErrorKind, HasKind};
+use super::on_owners::ask_owners;
+use super::owners::led;
+use super::partitions::locate;
+use super::permissions::to;
+use crate::shard::state::Shard;
+
+/// The records to delete in one partition.
+#[derive(Clone, Copy)]
+pub struct Deletion<'a> {
+    pub topic: &'a str,
+    pub partition: i32,
+    /// The first offset that stays. `None`: all records are deleted.
+    pub before: Option<i64>,
+}
+
+type Wanted = (Allowed<to::DeleteRecords, PartitionId>, Option<i64>);
+
+/// Deletes records in all partitions at the same time. Returns the first offset that is left in each.
+pub async fn delete_records(
+    shard: &Rc<Shard>,
+    caller: &Caller,
+    all: &[Deletion<'_>],
+) -> Vec<Result<i64, ErrorKind>> {
+    let find = |one: &Deletion<'_>| {
+        let topic = check(shard, caller, one.topic).map_err(|denied| denied.kind())?;
+        if is_internal(one.topic) {
+            return Err(ErrorKind::InvalidTopicName);
+        }
+        locate(shard, topic, one.partition).map(|(core, id)| (core, (id, one.before)))
+    };
+    let wanted: Vec<_> = all.iter().map(find).collect();
+    let starts: Vec<_> = ask_owners(shard, &wanted, delete_here, ErrorKind::NotLeader).await.collect();
+    for (&Deletion { topic, partition, .. }, start) in all.iter().zip(&starts) {
+        if let Ok(start) = start {
+            let topic = Resource::topic(topic);
+            let records = format_args!("records before {start} in partition {partition} of {topic}");
+            shard.security().audit.changed(caller, "delete", records);
+        }
+    }
+    starts
+}
+
+async fn delete_here(shard: Rc<Shard>, wanted: Vec<Wanted>) -> Vec<Result<i64, ErrorKind>> {
+    let checked: Vec<_> = wanted.into_iter().map(|one| new_start(&shard, one)).collect();
+    let valid: Vec<_> = checked.iter().flatten().cloned().collect();
+    let deleted = if valid.is_empty() { Ok(()) } else { shard.store().delete_records(&valid).await };
+    let deleted = deleted.map_err(|error| PeerError::from(error).kind());
+    let start = |(partition, _): (Rc<Partition>, i64)| deleted.map(|()| partition.start_offset());
+    checked.into_iter().map(|checked| checked.and_then(start)).collect()
+}
+
+/// The partition, and where it is to begin.
+fn new_start(shard: &Shard, (id, before): Wanted) -> Result<(Rc<Partition>, i64), ErrorKind> {
+    let partition = led(shard, *id)?;
+    if shard.topics().borrow().find(id.topic).is_some_and(|topic| is_only_compacted(&topic.config)) {
+        return Err(ErrorKind::OnlyCompacted);
+    }
+    let end = partition.high_watermark();
+    let start = Some(before.unwrap_or(end)).filter(|start| (0..=end).contains(start));
+    Ok((partition, start.ok_or(ErrorKind::OffsetOutOfRange)?))
+}

@@ -1,0 +1,149 @@
+//! Partitions as handlers have them: with the proof of a permission, and without a way to their records.
+
+use std::cell::Ref;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use ringlog_broker_base::metadata::topic::Topic;
+use ringlog_broker_base::security::caller::Caller;
+use ringlog_storage::{AbortedTransaction, Partition, PartitionConfig, PartitionId};
+
+use super::access::{Allowed, Denied, Rights};
+use super::error::ErrorKind;
+use super::last_resort::LastResort;
+use super::owners;
+use super::permissions::{Action, to};
+use super::topics::{self, FindError};
+use crate::shard::state::Shard;
+
+/// A partition that this core leads. Its records are reached only through operations.
+#[derive(Clone)]
+pub struct LedPartition(Rc<Partition>);
+
+/// A partition with which a client may do the action `A`.
+pub type AllowedPartition<A> = Allowed<A, LedPartition>;
+
+/// The core that owns a partition, and the partition's id.
+pub type Located<A> = (u32, Allowed<A, PartitionId>);
+
+macro_rules! facts {
+    ($($name:ident($($argument:ident: $type:ty),*) -> $result:ty;)*) => {
+        $(#[inline]
+        pub fn $name(&self, $($argument: $type),*) -> $result {
+            self.0.$name($($argument),*)
+        })*
+    };
+}
+
+impl LedPartition {
+    facts! {
+        id() -> PartitionId;
+        topic_name() -> &Rc<str>;
+        config() -> Ref<'_, PartitionConfig>;
+        leader_epoch() -> i32;
+        start_offset() -> i64;
+        last_stable_offset() -> i64;
+        high_watermark() -> i64;
+        log_end() -> i64;
+        aborted_transactions(from: i64, until: i64) -> Vec<AbortedTransaction>;
+    }
+
+    /// The offset after the last record that a client may read.
+    #[inline]
+    pub fn readable_end(&self, is_committed: bool) -> i64 {
+        readable_end(&self.0, is_committed)
+    }
+
+    /// The high watermark without the markers of transactions that follow the last record.
+    pub async fn records_end(&self) -> i64 {
+        self.0.records_end().await
+    }
+
+    pub fn is_quarantined(&self) -> bool {
+        self.0.quarantined().is_some()
+    }
+
+    #[inline]
+    pub(crate) fn log(&self) -> &Rc<Partition> {
+        &self.0
+    }
+}
+
+/// The offset after the last record that a client may read.
+#[inline]
+pub(super) fn readable_end(partition: &Partition, is_committed: bool) -> i64 {
+    if is_committed { partition.last_stable_offset() } else { partition.high_watermark() }
+}
+
+/// Finds a partition by the name of its topic.
+pub fn locate<A>(shard: &Shard, topic: Allowed<A, &str>, partition: i32) -> Result<Located<A>, ErrorKind> {
+    owners::locate(shard, *topic, partition).map(|(core, id)| (core, topic.for_part(id)))
+}
+
+/// Finds a partition of a topic that is known already.
+pub fn place<A>(shard: &Shard, topic: Allowed<A, &Topic>, partition: i32) -> Result<Located<A>, ErrorKind> {
+    owners::place(shard, *topic, partition).map(|(core, id)| (core, topic.for_part(id)))
+}
+
+/// The partition, if this core has it and its node leads it.
+pub fn led<A>(shard: &Shard, id: Allowed<A, PartitionId>) -> Result<AllowedPartition<A>, ErrorKind> {
+    readable(shard, id, false)
+}
+
+/// As [`led`], for a reader. `is_last_resort`: also if another node may lead the partition now.
+pub fn readable<A>(
+    shard: &Shard,
+    id: Allowed<A, PartitionId>,
+    is_last_resort: bool,
+) -> Result<AllowedPartition<A>, ErrorKind> {
+    owners::readable(shard, *id, || is_last_resort).map(|log| id.for_part(LedPartition(log)))
+}
+
+/// A partition that one client uses for many requests. While the ACLs stay the same, the check of a request is
+/// one comparison.
+pub struct OpenPartition {
+    partition: LedPartition,
+    rights: Rights,
+}
+
+impl OpenPartition {
+    pub fn partition(&self) -> &LedPartition {
+        &self.partition
+    }
+
+    /// Finds a partition that this shard leads.
+    pub fn find(
+        shard: &Shard,
+        topic: Allowed<to::DescribeTopic, &str>,
+        partition: u32,
+        last_resort: &LastResort,
+    ) -> Result<OpenPartition, FindError> {
+        let (topic, log) = topics::find(shard, *topic, partition, last_resort)?;
+        Ok(OpenPartition { partition: LedPartition(log), rights: Rights::new(topic) })
+    }
+
+    /// Checks one request of the client.
+    pub fn check<A: Action>(&self, shard: &Shard, caller: &Caller) -> Result<AllowedPartition<A>, Denied> {
+        Ok(self.rights.check::<A>(shard, caller)?.for_part(self.partition.clone()))
+    }
+
+    /// Checks a request that waits for records.
+    pub fn reader(&self, shard: &Shard, caller: &Arc<Caller>) -> Result<Reader, Denied> {
+        let partition = self.check(shard, caller)?;
+        Ok(Reader { partition, rights: self.rights.clone(), caller: Arc::clone(caller) })
+    }
+}
+
+/// A client that waits for records. It may lose its permission meanwhile.
+pub struct Reader {
+    pub(super) partition: AllowedPartition<to::Consume>,
+    rights: Rights,
+    caller: Arc<Caller>,
+}
+
+impl Reader {
+    /// Checks that the client may still read.
+    pub(super) fn check_again(&self, shard: &Shard) -> Result<(), Denied> {
+        self.rights.check::<to::Consume>(shard, &self.caller).map(drop)
+    }
+}
