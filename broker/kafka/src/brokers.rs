@@ -42,7 +42,7 @@ impl Brokers {
         let (own, mut down) = (shard.node().number, BTreeSet::new());
         let entry = |node: u32, address: &str| Some((node, Broker::at(node, address)?));
         let nodes = match Layout::of(shard) {
-            None => entry(own, &shard.node().addresses.kafka).into_iter().collect(),
+            None => entry(own, shard.node().addresses.of(KAFKA)).into_iter().collect(),
             Some(layout) => {
                 // Without contact, this node does not know who runs, and its clients need the others.
                 let is_down = |node: &&u32| **node != own && !layout.is_active(**node) && shard.has_contact();

@@ -1,12 +1,11 @@
 //! Who can reach a broker with these settings, and who can read its folder.
 
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use ringlog_broker_base::config::{BrokerConfig, ClusterConfig, Mode, NodeAddress, PeerTls};
+use ringlog_broker_base::config::{BrokerConfig, Mode, NodeAddress, PeerTls};
 use ringlog_broker_base::metadata::node_file::NODE_FILE;
 use ringlog_broker_base::metadata::quorum_file::QUORUM_FILE;
-use ringlog_broker_base::metadata::this_node::{Addresses, address_for_clients};
+use ringlog_broker_base::metadata::this_node::Addresses;
 use ringlog_broker_base::security::node::NodeSecurity;
 use ringlog_reactor::CoreConfig;
 
@@ -73,13 +72,9 @@ pub fn folder_line(data_dir: &Path) -> Option<Line> {
 /// Reads the certificates and secrets, as a start does.
 pub fn file_lines(config: &BrokerConfig) -> Vec<Line> {
     const WHAT: &str = "certificates";
-    let for_nodes = config.cluster.as_ref().map(ClusterConfig::peer_address);
-    let kafka = config
-        .kafka
-        .as_ref()
-        .map(|kafka| address_for_clients(kafka.listen, kafka.advertise.as_deref(), for_nodes));
-    let native = address_for_clients(config.listen, config.advertise.as_deref(), for_nodes);
-    let hosts = Addresses { native, kafka: kafka.unwrap_or_default() }.hosts();
+    let hosts =
+        Addresses::new(config, config.listen, config.ports().map(|port| (port.protocol, port.address)))
+            .hosts();
     match ringlog_reactor::run(CoreConfig::default(), NodeSecurity::load(&config.security)) {
         Ok(Ok((node, _))) => {
             let warnings = node.secrets().warnings(&hosts).into_iter();

@@ -90,12 +90,9 @@ impl Listeners {
         self.0.iter().map(|(_, listener)| listener)
     }
 
-    /// The address for the clients of a protocol, if it has a port.
-    pub fn address_of(&self, protocol: &Protocol) -> Option<SocketAddr> {
-        self.0
-            .iter()
-            .find(|(known, _)| known.name == protocol.name)
-            .map(|(_, listener)| listener.local_addr())
+    /// The protocols that have a port, and its address.
+    pub fn addresses(&self) -> impl Iterator<Item = (&'static Protocol, SocketAddr)> {
+        self.0.iter().map(|(protocol, listener)| (*protocol, listener.local_addr()))
     }
 
     /// Accepts clients until the tasks are dropped, and distributes them over the cores.

@@ -4,8 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::rc::Rc;
 
-use ringlog_broker_base::config::NodeAddress;
-use ringlog_broker_base::config::{Begin, BrokerConfig, ClusterConfig};
+use ringlog_broker_base::config::{Begin, BrokerConfig, ClusterConfig, NodeAddress};
 use ringlog_broker_base::metadata::cluster_file::ClusterFile;
 use ringlog_broker_base::metadata::error::MetadataError;
 use ringlog_broker_base::metadata::hosted_topic::HostedTopic;
@@ -26,7 +25,7 @@ use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::net::Listener;
 use ringlog_reactor::{Task, random_u64, spawn};
-use ringlog_replication::cluster::state::{Generation, KAFKA, NATIVE, NODES, NodeInfo};
+use ringlog_replication::cluster::state::{Generation, NODES, NodeInfo};
 use ringlog_replication::introduction::Introduction;
 use ringlog_replication::levels;
 use ringlog_replication::quorum::bootstrap::Founding;
@@ -262,14 +261,16 @@ impl Member {
     /// If the start was not [begun](Member::begin).
     pub(super) async fn join(self, peers: &Peers, damaged: Vec<PartitionId>) -> Result<Task<()>, StartError> {
         let Membership { identity, introduction, .. } = self.membership.expect("the start was begun");
-        let Addresses { native, kafka } = self.addresses;
-        let listeners = [(NATIVE, native), (KAFKA, kafka), (NODES, self.peer_address)];
-        let listeners = listeners.into_iter().filter(|(_, address)| !address.is_empty());
+        let listeners = self
+            .addresses
+            .all()
+            .chain([(NODES, &*self.peer_address)])
+            .filter(|(_, address)| !address.is_empty());
         let info = NodeInfo {
             data: identity.me.data,
             generation: identity.generation,
             start_id: identity.start_id,
-            listeners: listeners.map(|(name, address)| (name.to_owned(), address)).collect(),
+            listeners: listeners.map(|(name, address)| (name.to_owned(), address.to_owned())).collect(),
             shards: peers.count(),
             rack: String::new(),
         };

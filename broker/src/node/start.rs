@@ -1,7 +1,6 @@
 //! The steps of a start and of a stop.
 
 use std::future::{pending, poll_fn};
-use std::net::SocketAddr;
 use std::path::Path;
 use std::pin::{Pin, pin};
 use std::rc::Rc;
@@ -10,11 +9,11 @@ use std::task::Poll;
 
 use futures_util::future::LocalBoxFuture;
 use ringlog_broker_admin::{Phase, Stage};
-use ringlog_broker_base::config::{BrokerConfig, ClusterConfig, KAFKA};
+use ringlog_broker_base::config::{BrokerConfig, KAFKA};
 use ringlog_broker_base::limits::{MAILBOX_MESSAGES, MAX_SHARDS};
 use ringlog_broker_base::metadata::load::Metadata;
 use ringlog_broker_base::metadata::stopped_file::note_orderly_stop;
-use ringlog_broker_base::metadata::this_node::{Addresses, address_for_clients};
+use ringlog_broker_base::metadata::this_node::Addresses;
 use ringlog_broker_base::peers::{HOME_SHARD, PeerMessage, Peers};
 use ringlog_broker_base::security::node::NodeSecurity;
 use ringlog_broker_base::security::secrets::Files;
@@ -109,8 +108,7 @@ async fn run_in_folder(
         .map_err(|source| StartError::Listen { address: config.listen, source })?;
     let address = listener.local_addr();
     let others = Listeners::open(&config).await?;
-    let kafka = others.address_of(&KAFKA);
-    let addresses = addresses(&config, address, kafka);
+    let addresses = Addresses::new(&config, address, others.addresses());
     let _reloading = spawn(security.clone().reload(files, addresses.hosts()));
     let (security, has_cluster) = (&Security::new(security), config.cluster.is_some());
     let ports = Ports { native: &listener, others: &others, has_cluster, security };
@@ -128,7 +126,8 @@ async fn run_in_folder(
     let topics = metadata.visible_topics().count();
     let partitions = metadata.visible_topics().map(|topic| topic.partitions as usize).sum();
     let (shards, took) = (peers.count(), now() - started_at);
-    let kafka_addresses = Vec::from_iter(kafka);
+    let of_kafka = others.addresses().filter(|(protocol, _)| protocol.name == KAFKA.name);
+    let kafka_addresses = of_kafka.map(|(_, address)| address).collect();
     let summary = StartSummary { address, kafka_addresses, shards, topics, partitions, took, recovery };
 
     drop(peers.start(HOME_SHARD, checkup::run).await);
@@ -205,16 +204,6 @@ async fn leave_cluster(peers: &Peers) {
         quorum.leave().await;
     };
     peers.call(HOME_SHARD, leave).await;
-}
-
-fn addresses(config: &BrokerConfig, native: SocketAddr, kafka: Option<SocketAddr>) -> Addresses {
-    let advertised = config.kafka.as_ref().and_then(|kafka| kafka.advertise.as_deref());
-    let for_nodes = config.cluster.as_ref().map(ClusterConfig::peer_address);
-    let kafka = kafka.map(|listens_on| address_for_clients(listens_on, advertised, for_nodes));
-    Addresses {
-        native: address_for_clients(native, config.advertise.as_deref(), for_nodes),
-        kafka: kafka.unwrap_or_default(),
-    }
 }
 
 /// Runs `work` until it ends, or until `stop` does. In the second case, returns `None`.

@@ -79,6 +79,11 @@ impl BrokerConfig {
         let kafka = self.kafka.as_ref().map(|kafka| Port { protocol, address: kafka.listen, is_optional });
         kafka.into_iter().chain(self.further_ports.iter().copied())
     }
+
+    /// The address for the clients of a protocol, if it is not the one to listen on.
+    pub fn advertised(&self, protocol: &Protocol) -> Option<&str> {
+        self.kafka.as_ref().filter(|_| protocol.name == KAFKA.name)?.advertise.as_deref()
+    }
 }
 
 impl Default for BrokerConfig {

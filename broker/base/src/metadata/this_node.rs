@@ -1,8 +1,11 @@
 //! The number and the addresses of the running node, for its clients.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
-use crate::config::NodeAddress;
+use ringlog_replication::cluster::state::NATIVE;
+
+use crate::config::{BrokerConfig, ClusterConfig, NodeAddress, Protocol};
 use crate::metadata::load::Metadata;
 use crate::metadata::random_id::RandomId;
 
@@ -25,32 +28,48 @@ impl ThisNode {
     }
 }
 
-/// The addresses of a node for clients.
+/// The addresses of a node for clients, as `HOST:PORT`, by the name of the listener.
 #[derive(Clone, Debug)]
-pub struct Addresses {
-    /// `HOST:PORT`. Empty if the node is alone and listens on all addresses of its machine, because it cannot
-    /// know which of them a client can reach.
-    pub native: String,
-    /// The same for clients of Kafka's protocol. Empty if the node does not listen for them.
-    pub kafka: String,
-}
+pub struct Addresses(Vec<(&'static str, String)>);
 
 impl Addresses {
+    /// For a node that listens for Ringlog's own clients on `native`, and for others on these addresses.
+    pub fn new(
+        config: &BrokerConfig,
+        native: SocketAddr,
+        others: impl Iterator<Item = (&'static Protocol, SocketAddr)>,
+    ) -> Addresses {
+        let for_nodes = config.cluster.as_ref().map(ClusterConfig::peer_address);
+        let others = others.map(|(protocol, address)| (protocol.name, address, config.advertised(protocol)));
+        let all = [(NATIVE, native, config.advertise.as_deref())].into_iter().chain(others);
+        let all = all
+            .map(|(name, address, advertised)| (name, address_for_clients(address, advertised, for_nodes)));
+        Addresses(all.filter(|(_, address)| !address.is_empty()).collect())
+    }
+
+    /// The address of a listener. Empty if the node has no such listener, or if it is alone and listens on all
+    /// addresses of its machine: it cannot know which of them a client can reach.
+    pub fn of(&self, listener: &str) -> &str {
+        self.all().find(|(name, _)| *name == listener).map_or("", |(_, address)| address)
+    }
+
+    /// The listeners that have an address.
+    pub fn all(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().map(|(name, address)| (*name, address.as_str()))
+    }
+
     /// Their hosts, each once.
     pub fn hosts(&self) -> Vec<String> {
-        let mut hosts: Vec<_> = [&self.native, &self.kafka]
-            .iter()
-            .filter_map(|address| Some(address.rsplit_once(':')?.0.to_owned()))
-            .collect();
-        hosts.dedup();
-        hosts
+        let hosts: BTreeSet<_> =
+            self.all().filter_map(|(_, address)| Some(address.rsplit_once(':')?.0)).collect();
+        hosts.into_iter().map(str::to_owned).collect()
     }
 }
 
 /// The address for clients of a node that listens on this one. `advertise` is the address for clients, if it
 /// is another one. A node that listens on all addresses of its machine has the host of `for_nodes`, which is
 /// its address for the other nodes of its cluster.
-pub fn address_for_clients(
+fn address_for_clients(
     listens_on: SocketAddr,
     advertise: Option<&str>,
     for_nodes: Option<&NodeAddress>,

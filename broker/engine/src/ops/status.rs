@@ -119,7 +119,7 @@ fn alone(shard: &Shard, partitions: u32) -> DescribeClusterReply {
             is_running: true,
             is_draining: false,
             is_disk_full: shard.store().health() == Health::DiskFull,
-            address: shard.node().addresses.native.clone(),
+            address: shard.node().addresses.of(NATIVE).to_owned(),
             shards: shard.peers().count(),
             generation: u64::try_from(leader_epoch).unwrap_or(0),
             leads: all,

@@ -30,6 +30,7 @@ use ringlog_kafka::messages::{
     alter_configs_response,
 };
 use ringlog_kafka::{Code, StrBytes};
+use ringlog_replication::cluster::state::KAFKA;
 
 use crate::brokers::own_id;
 use crate::client::{Call, Core};
@@ -127,7 +128,7 @@ fn settings_of_broker(core: &Core) -> Vec<Described> {
     let config = core.shard.security().config();
     let login = if config.authentication() == Mode::Off { "" } else { "SASL_" };
     let transport = if config.kafka_tls() == Mode::Off { "PLAINTEXT" } else { "SSL" };
-    let listener = format!("{login}{transport}://{}", core.shard.node().addresses.kafka);
+    let listener = format!("{login}{transport}://{}", core.shard.node().addresses.of(KAFKA));
     let replicas = Layout::of(&core.shard).map_or(1, |layout| layout.default_replicas() as u32);
     vec![
         Described { key: "advertised.listeners", value: listener, is_set: true },

@@ -3,7 +3,6 @@
 use std::rc::Rc;
 
 use ringlog_broker_base::limits::{MAX_WAITING_NAMES_BYTES, SHORT_REPLY_BYTES};
-use ringlog_broker_base::metadata::this_node::ThisNode;
 use ringlog_broker_base::metadata::topic::{Topic, owner};
 use ringlog_broker_base::metadata::topic_config::REPLICAS;
 use ringlog_broker_engine::ops::access::may;
@@ -76,8 +75,8 @@ fn reply(shard: &Shard, session: &Session, wanted: Option<Vec<String>>) -> Metad
 
 fn nodes(shard: &Shard) -> Vec<NodeMetadata> {
     let Some(layout) = Layout::of(shard) else {
-        let ThisNode { number, addresses, .. } = shard.node().clone();
-        return vec![NodeMetadata { node: number, shards: shard.peers().count(), address: addresses.native }];
+        let (node, address) = (shard.node().number, shard.node().addresses.of(NATIVE).to_owned());
+        return vec![NodeMetadata { node, shards: shard.peers().count(), address }];
     };
     let nodes = layout.nodes().iter().map(|(&node, known)| NodeMetadata {
         node,
