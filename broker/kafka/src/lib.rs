@@ -14,30 +14,26 @@
 #![forbid(unsafe_code)]
 
 mod authorized_operations;
-#[doc(hidden)]
-pub mod brokers;
-#[doc(hidden)]
-pub mod client;
-#[doc(hidden)]
-pub mod connection;
-#[doc(hidden)]
-pub mod errors;
+mod brokers;
+mod client;
+mod connection;
+mod errors;
 mod fetch;
-#[doc(hidden)]
-pub mod handlers;
+mod handlers;
 mod in_place;
 mod leader_epoch;
-#[doc(hidden)]
-pub mod login;
+mod listener;
+mod login;
 mod long_produce;
 mod produced;
 mod quota;
-#[doc(hidden)]
-pub mod receiver;
-#[doc(hidden)]
-pub mod reply;
-#[doc(hidden)]
-pub mod reply_queue;
-#[doc(hidden)]
-pub mod table;
+mod receiver;
+mod reply;
+mod reply_queue;
+mod table;
 mod unserved;
+
+pub use listener::{log_in, serve, state};
+// For the tests of whole nodes.
+#[doc(hidden)]
+pub use {errors::code_of, table::served};

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ringlog_broker_base::peers::{ConnectionId, PeerMessage};
+use ringlog_broker_base::peers::ConnectionId;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_engine::ops::record_checks::check_on_worker;
 use ringlog_broker_engine::shard::state::Shard;
@@ -19,6 +19,7 @@ use ringlog_protocol::split_frame;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Notify, Task, spawn};
 
+use crate::between_cores::{Message, send};
 use crate::request::{Handled, Request};
 use crate::session::Session;
 use crate::table::handle;
@@ -111,12 +112,12 @@ impl ForwardedClient {
                 continue;
             };
             self.serve_frame(&shard, &request).await;
-            let handled = PeerMessage::ForwardHandled { connection: self.id, number };
-            shard.peers().send(self.id.home, handled).await;
+            let handled = Message::ForwardHandled { connection: self.id, number };
+            send(shard.peers(), self.id.home, handled).await;
             if self.session.is_broken() {
                 self.requests.borrow_mut().clear();
                 self.session.outbox().drained().await;
-                return shard.peers().send(self.id.home, PeerMessage::SessionBroken(self.id)).await;
+                return send(shard.peers(), self.id.home, Message::SessionBroken(self.id)).await;
             }
         }
     }
@@ -145,8 +146,8 @@ impl ForwardedClient {
         while self.session.outbox().take_frames(&mut pieces).await {
             self.reply_bytes.set(pieces.iter().map(Bytes::len).sum());
             let pieces = std::mem::take(&mut pieces);
-            let replies = PeerMessage::Replies { connection: self.id, from: shard.index(), pieces };
-            shard.peers().send(self.id.home, replies).await;
+            let replies = Message::Replies { connection: self.id, from: shard.index(), pieces };
+            send(shard.peers(), self.id.home, replies).await;
             while self.reply_bytes.get() > 0 {
                 self.replies_taken.notified().await;
             }

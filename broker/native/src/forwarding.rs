@@ -9,9 +9,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ringlog_broker_base::limits::FORWARD_BYTES;
 use ringlog_broker_base::net::reassembly_budget::ReassemblyPermit;
-use ringlog_broker_base::peers::{ConnectionId, PeerMessage, Peers};
+use ringlog_broker_base::peers::{ConnectionId, Peers};
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_reactor::Notify;
+
+use crate::between_cores::{Message, send};
 
 /// See the head of this file.
 pub struct Forwarding {
@@ -47,8 +49,7 @@ impl Forwarding {
         self.next.set(number + 1);
         self.under_way.borrow_mut().insert(number, (frame.len(), permit));
         self.linked.borrow_mut().insert(to);
-        peers
-            .send(to, PeerMessage::Forward { from: self.from, caller: self.caller.clone(), number, frame })
+        send(peers, to, Message::Forward { from: self.from, caller: self.caller.clone(), number, frame })
             .await;
     }
 
@@ -83,7 +84,7 @@ impl Forwarding {
     /// Ends the client's sessions on other cores.
     pub async fn close_sessions(&self, peers: &Peers) {
         for peer in self.linked.take() {
-            peers.send(peer, PeerMessage::ClientGone(self.from)).await;
+            send(peers, peer, Message::ClientGone(self.from)).await;
         }
     }
 }

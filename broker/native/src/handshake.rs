@@ -7,7 +7,6 @@ use bytes::{Bytes, BytesMut};
 use ringlog_broker_base::limits::HANDSHAKE_WITHIN;
 use ringlog_broker_base::net::ports::{NotSecured, secure_client};
 use ringlog_broker_base::net::stream::Stream;
-use ringlog_broker_base::peers::Introduced;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::state::Security;
 use ringlog_protocol::limits::{MAX_BATCH_BYTES, MAX_FRAME_BYTES, MAX_HANDSHAKE_BYTES};
@@ -20,6 +19,20 @@ use ringlog_reactor::timeout;
 use ringlog_security::tls::begins_with_tls;
 
 use crate::request::{Outcome, Request};
+
+/// A client after its `Hello`.
+pub struct Introduced {
+    /// The request number of its `Hello`; the `Welcome` repeats it.
+    pub request: u32,
+    /// The protocol version for this connection.
+    pub version: u16,
+    /// The shard that gets the connection.
+    pub shard: u32,
+    /// It logs in, so shard 0 sends the `Welcome`.
+    pub logs_in: bool,
+    /// Who it is.
+    pub caller: Arc<Caller>,
+}
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

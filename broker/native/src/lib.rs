@@ -3,27 +3,23 @@
 //! Ringlog's own protocol: connections, sessions, and a handler for each request.
 #![forbid(unsafe_code)]
 
-#[doc(hidden)]
-pub mod connection;
+mod between_cores;
+mod connection;
+mod core;
 #[doc(hidden)]
 pub mod errors;
-#[doc(hidden)]
-pub mod forwarded;
-#[doc(hidden)]
-pub mod forwarding;
-#[doc(hidden)]
-pub mod handlers;
+mod forwarded;
+mod forwarding;
+mod handlers;
 #[doc(hidden)]
 pub mod handshake;
 #[doc(hidden)]
 pub mod login;
-#[doc(hidden)]
-pub mod receiver;
+mod receiver;
 mod renewal;
-#[doc(hidden)]
-pub mod request;
-#[doc(hidden)]
-pub mod session;
-#[doc(hidden)]
-pub mod table;
+mod request;
+mod session;
+mod table;
 mod timing;
+
+pub use self::core::{add_state, serve};

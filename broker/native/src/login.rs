@@ -8,7 +8,6 @@ use bytes::Bytes;
 use ringlog_broker_base::limits::HANDSHAKE_WITHIN;
 use ringlog_broker_base::meters::Listener;
 use ringlog_broker_base::net::stream::Stream;
-use ringlog_broker_base::peers::Introduced;
 use ringlog_broker_base::security::caller::{Caller, Proof};
 use ringlog_broker_base::security::login::{FAILED, Login};
 use ringlog_broker_base::security::state::Security;
@@ -19,6 +18,7 @@ use ringlog_reactor::{now, timeout};
 
 use super::handshake::{HelloError, refuse};
 use super::request::{Outcome, Request};
+use crate::handshake::Introduced;
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

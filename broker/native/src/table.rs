@@ -34,6 +34,7 @@ pub struct Row {
     /// The core that must handle it.
     pub scope: Scope,
     /// The source file of its handler.
+    #[cfg_attr(not(test), expect(dead_code, reason = "the page of the wire names it; a test compares"))]
     pub file: &'static str,
     pub handle: Handler,
 }

@@ -1,5 +1,6 @@
 //! Who can reach a broker with these settings, and who can read its folder.
 
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use ringlog_broker_base::config::{BrokerConfig, Mode, NodeAddress, PeerTls};

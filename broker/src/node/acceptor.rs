@@ -10,9 +10,10 @@ use ringlog_broker_base::config::Mode;
 use ringlog_broker_base::limits::{MAX_CONNECTIONS, MAX_CONNECTIONS_PER_ADDRESS};
 use ringlog_broker_base::meters;
 use ringlog_broker_base::net::stream::Stream;
+use ringlog_broker_base::peers::call::Offers;
 use ringlog_broker_base::peers::{PeerMessage, Peers};
 use ringlog_broker_base::security::state::Security;
-use ringlog_broker_native::{handshake, login};
+use ringlog_broker_native::{handshake, login, serve};
 use ringlog_protocol::ErrorCode;
 use ringlog_reactor::net::Listener;
 use ringlog_reactor::{Task, sleep, spawn, yield_now};
@@ -59,7 +60,8 @@ impl Acceptor {
             return;
         };
         match self.count_client(meters::Listener::NATIVE, &mut stream) {
-            Ok(()) => self.pass_on(introduced.shard, PeerMessage::NewClient(stream.into_parts(), introduced)),
+            Ok(()) => self
+                .pass_on(introduced.shard, stream, move |offers, stream| serve(offers, stream, &introduced)),
             Err(why) => handshake::refuse(&stream, introduced.request, (ErrorCode::Overloaded, why)).await,
         }
     }
@@ -91,8 +93,9 @@ impl Acceptor {
     }
 
     /// Ends a handshake. From now on the client is not dropped for a newer one.
-    pub fn pass_on(&self, core: u32, client: PeerMessage) {
-        let peers = self.peers.clone();
+    pub fn pass_on(&self, core: u32, stream: Stream, serve: impl FnOnce(&Offers, Stream) + Send + 'static) {
+        let (peers, parts) = (self.peers.clone(), stream.into_parts());
+        let client = PeerMessage::Work(Box::new(move |offers| serve(offers, Stream::from_parts(parts))));
         spawn(async move { peers.send(core, client).await }).detach();
     }
 }

@@ -7,15 +7,11 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use ringlog_broker_base::config::BrokerConfig;
 use ringlog_broker_base::metadata::topic_table::TopicTable;
 use ringlog_broker_base::net::freed_memory::give_back_when_quiet;
-use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::peers::call::Offers;
-use ringlog_broker_base::peers::{
-    ConnectionId, HOME_SHARD, Introduced, PeerError, PeerMessage, Peers, RecoveryPlan, reply_later,
-};
+use ringlog_broker_base::peers::{HOME_SHARD, PeerError, PeerMessage, Peers, RecoveryPlan, reply_later};
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_cluster::control::controller::Controller;
 use ringlog_broker_cluster::inside::{ByBroker, Inside};
@@ -27,9 +23,6 @@ use ringlog_broker_engine::coordinators::transactions::node_requests;
 use ringlog_broker_engine::ops::audit;
 use ringlog_broker_engine::shard::clients::Clients;
 use ringlog_broker_engine::shard::state::Shard;
-use ringlog_broker_native::connection::Connection;
-use ringlog_broker_native::forwarded::ForwardedClients;
-use ringlog_broker_native::handshake;
 use ringlog_reactor::{Task, mailbox, spawn};
 use ringlog_storage::{Recovered, StoreConfig, recover_in};
 
@@ -38,8 +31,7 @@ use super::{listeners, replication};
 /// A shard and its clients.
 struct Core {
     shard: Rc<Shard>,
-    /// Clients whose socket is on another core.
-    forwarded: ForwardedClients,
+
     clients: Rc<Clients>,
     /// For the protocols, and for the other cores.
     offers: Rc<Offers>,
@@ -49,49 +41,14 @@ struct Core {
 }
 
 impl Core {
-    fn accept_client(&self, stream: Stream, introduced: &Introduced) {
-        let (own, shards) = (self.shard.index(), self.shard.peers().count());
-        let welcome = handshake::welcome(introduced, self.shard.node().number, own, shards);
-        self.clients.serve(introduced.version, |id| {
-            let connection = Connection::new(id, stream, introduced.caller.clone(), &self.shard);
-            connection.session().outbox().push_pieces((!introduced.logs_in).then_some(welcome));
-            (connection.clone(), connection.serve(self.shard.clone()))
-        });
-    }
-
-    fn connection(&self, id: ConnectionId) -> Option<Rc<Connection>> {
-        self.clients.get(id)
-    }
-
     fn handle(self: &Rc<Self>, message: PeerMessage) {
         match message {
-            PeerMessage::NewClient(parts, introduced) => {
-                self.accept_client(Stream::from_parts(parts), &introduced);
-            }
             PeerMessage::Work(work) => work(&self.offers),
             PeerMessage::Asked { question, done } => {
                 reply_later(
                     done,
                     node_requests::answer(ByBroker, self.offers.get(), self.offers.get(), question),
                 );
-            }
-            PeerMessage::Forward { from, caller, number, frame } => {
-                self.forwarded.forwarded(&self.shard, (from, caller), number, frame);
-            }
-            PeerMessage::ForwardHandled { connection, number } => {
-                if let Some(connection) = self.connection(connection) {
-                    connection.forward_handled(number);
-                }
-            }
-            PeerMessage::Replies { connection, from, pieces } => self.deliver(connection, from, pieces),
-            PeerMessage::RepliesTaken { connection, bytes } => {
-                self.forwarded.replies_taken(connection, bytes)
-            }
-            PeerMessage::ClientGone(client) => self.forwarded.gone(client),
-            PeerMessage::SessionBroken(client) => {
-                if let Some(connection) = self.connection(client) {
-                    spawn(async move { connection.close_when_sent().await }).detach();
-                }
             }
             PeerMessage::Topics { change, done } => {
                 let shard = self.shard.clone();
@@ -106,20 +63,6 @@ impl Core {
                 unreachable!("a node starts its shards once, and the loop ends at End")
             }
         }
-    }
-
-    /// Sends replies of another core to a client of this one.
-    fn deliver(&self, id: ConnectionId, from: u32, pieces: Vec<Bytes>) {
-        let Some(connection) = self.connection(id) else { return };
-        let bytes = pieces.iter().map(Bytes::len).sum();
-        connection.session().outbox().push_pieces(pieces);
-        let shard = self.shard.clone();
-        spawn(async move {
-            connection.session().outbox().wait_for_room().await;
-            let taken = PeerMessage::RepliesTaken { connection: id, bytes };
-            shard.peers().send(from, taken).await;
-        })
-        .detach();
     }
 
     /// Refuses new records, commits and acknowledges the accepted ones, writes a checkpoint, and disconnects
@@ -158,14 +101,8 @@ pub async fn run(
     listeners::add_state(&mut offers, &config);
     let offers = Rc::new(offers);
     shard.set_offers(&offers);
-    let core = Rc::new(Core {
-        offers,
-        shard,
-        forwarded: ForwardedClients::default(),
-        clients,
-        data_dir: config.data_dir,
-        replicating: Cell::default(),
-    });
+    let core =
+        Rc::new(Core { offers, shard, clients, data_dir: config.data_dir, replicating: Cell::default() });
     let acks = spawn(async move {
         following.acknowledge().await;
         if following.replicas().is_some() {

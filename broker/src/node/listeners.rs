@@ -11,13 +11,10 @@ use ringlog_broker_base::limits::HANDSHAKE_WITHIN;
 use ringlog_broker_base::meters;
 use ringlog_broker_base::net::ports::secure_client;
 use ringlog_broker_base::net::stream::Stream;
-use ringlog_broker_base::peers::PeerMessage;
 use ringlog_broker_base::peers::call::Offers;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::state::Security;
-use ringlog_broker_engine::shard::clients::Clients;
 use ringlog_broker_kafka as kafka;
-use ringlog_broker_kafka::connection::Connection as KafkaConnection;
 use ringlog_reactor::net::Listener;
 use ringlog_reactor::{Task, spawn, timeout};
 
@@ -39,23 +36,12 @@ struct Row {
     serve: fn(&Offers, Stream, Caller),
 }
 
-const ROWS: &[Row] = &[Row {
-    name: KAFKA.name,
-    log_in: |stream, security, caller| {
-        Box::pin(kafka::login::log_in(stream, security, caller, kafka::table::served()))
-    },
-    state: |offers, config| kafka::client::Core::new(offers, config, kafka::table::served()),
-    serve: |offers, stream, caller| {
-        let (clients, core): (Rc<Clients>, Rc<kafka::client::Core>) = (offers.get(), offers.get());
-        clients.serve(0, |id| {
-            let connection = KafkaConnection::new(id, stream, caller, core);
-            (connection.clone(), connection.serve())
-        });
-    },
-}];
+const ROWS: &[Row] =
+    &[Row { name: KAFKA.name, log_in: kafka::log_in, state: kafka::state, serve: kafka::serve }];
 
 /// Adds the state of each protocol to what a core offers.
 pub(super) fn add_state(offers: &mut Offers, config: &BrokerConfig) {
+    ringlog_broker_native::add_state(offers);
     ROWS.iter().for_each(|row| offers.add((row.state)(offers, config)));
 }
 
@@ -136,8 +122,6 @@ impl Row {
         if let Err(why) = acceptor.count_client(meters::Listener::named(self.name), &mut stream) {
             return security.unserved.note("a client", stream.peer_addr().ip(), &why);
         }
-        let parts = stream.into_parts();
-        let serve = move |offers: &Offers| (self.serve)(offers, Stream::from_parts(parts), caller);
-        acceptor.pass_on(core, PeerMessage::Work(Box::new(serve)));
+        acceptor.pass_on(core, stream, move |offers, stream| (self.serve)(offers, stream, caller));
     }
 }

@@ -2,7 +2,7 @@
 
 use ringlog_broker_engine::coordinators::transactions::error_numbers::NUMBERS;
 use ringlog_broker_engine::ops::error::ErrorKind;
-use ringlog_broker_kafka::errors::code_of as kafka_code_of;
+use ringlog_broker_kafka::code_of as kafka_code_of;
 use ringlog_broker_native::errors::code_of as native_code_of;
 use ringlog_kafka::Code;
 use ringlog_protocol::ErrorCode;

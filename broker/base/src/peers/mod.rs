@@ -8,7 +8,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
-use bytes::Bytes;
 use ringlog_reactor::{mailbox, spawn};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::{Cluster, NodeInfo, PartitionId};
@@ -18,7 +17,6 @@ use ringlog_security::access::Access;
 use ringlog_storage::{FolderTurn, PreviousGeneration, RecoveryError, RecoverySummary, StoreError};
 
 use self::call::Work;
-pub use self::connection_id::ConnectionId;
 use crate::config::NodeAddress;
 use crate::metadata::hosted_topic::HostedTopic;
 use crate::metadata::identity::{Identity, OtherNode};
@@ -28,25 +26,12 @@ use crate::metadata::starts_file::StartsFile;
 use crate::metadata::this_node::ThisNode;
 use crate::metadata::topic::Topic;
 use crate::net::stream::StreamParts;
-use crate::security::caller::Caller;
 use crate::security::node::NodeSecurity;
+
+pub use self::connection_id::ConnectionId;
 
 /// The shard with the listening ports and the controller.
 pub const HOME_SHARD: u32 = 0;
-
-/// A client after its `Hello`.
-pub struct Introduced {
-    /// The request number of its `Hello`; the `Welcome` repeats it.
-    pub request: u32,
-    /// The protocol version for this connection.
-    pub version: u16,
-    /// The shard that gets the connection.
-    pub shard: u32,
-    /// It logs in, so shard 0 sends the `Welcome`.
-    pub logs_in: bool,
-    /// Who it is.
-    pub caller: Arc<Caller>,
-}
 
 /// Takes the reply to a message that needs one.
 pub type ReplyTo<T> = mailbox::Sender<Result<T, PeerError>>;
@@ -123,40 +108,9 @@ pub enum PeerMessage {
         keeps_journals: bool,
         done: ReplyTo<()>,
     },
-    /// A client whose connection the receiving core serves.
-    NewClient(StreamParts, Introduced),
+
     /// Do some work.
     Work(Work),
-    /// A request from a client whose socket is on another core.
-    Forward {
-        from: ConnectionId,
-        /// Who it is.
-        caller: Arc<Caller>,
-        /// The number that the client's core gave the request.
-        number: u64,
-        /// One whole frame.
-        frame: Bytes,
-    },
-    /// Another core has handled a forwarded request.
-    ForwardHandled {
-        connection: ConnectionId,
-        /// The number of the request.
-        number: u64,
-    },
-    /// Replies to a client of the receiving core. The next ones are sent after [`PeerMessage::RepliesTaken`].
-    Replies {
-        connection: ConnectionId,
-        /// The shard that sends them.
-        from: u32,
-        /// Whole frames, in order.
-        pieces: Vec<Bytes>,
-    },
-    /// The client's core has taken the replies.
-    RepliesTaken { connection: ConnectionId, bytes: usize },
-    /// A client that has a session on the receiving core has disconnected.
-    ClientGone(ConnectionId),
-    /// The session of a client of the receiving core has ended with an error: close its connection.
-    SessionBroken(ConnectionId),
     /// One step of a change to a topic.
     Topics { change: TopicChange, done: ReplyTo<()> },
     /// Answer another node about a transaction, with Kafka's number of an error, or 0.

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ringlog_broker::config::{BrokerConfig, KafkaConfig};
-use ringlog_broker_kafka::table::served;
+use ringlog_broker_kafka::served;
 use ringlog_kafka::client::{Replies, request};
 use ringlog_kafka::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use ringlog_kafka::messages::create_topics_response::CreatableTopicResult;

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::LazyLock;
 
 use regex::Regex;
-use ringlog_broker_kafka::table::served;
+use ringlog_broker_kafka::served;
 use ringlog_kafka::StrBytes;
 use ringlog_kafka::messages::create_topics_request::CreatableTopic;
 use ringlog_kafka::messages::*;

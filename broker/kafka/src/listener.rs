@@ -1,0 +1,41 @@
+//! What the node calls for this protocol. None of it is generic or `async`, so all of the protocol is compiled
+//! in this crate.
+
+use std::any::Any;
+use std::pin::Pin;
+use std::rc::Rc;
+
+use ringlog_broker_base::config::BrokerConfig;
+use ringlog_broker_base::net::stream::Stream;
+use ringlog_broker_base::peers::call::Offers;
+use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_base::security::state::Security;
+use ringlog_broker_engine::shard::clients::Clients;
+
+use crate::client::Core;
+use crate::connection::Connection;
+use crate::login;
+use crate::table::served;
+
+/// Authenticates a client, on shard 0. `None`: that has failed.
+pub fn log_in<'a>(
+    stream: &'a Stream,
+    security: &'a Security,
+    caller: Caller,
+) -> Pin<Box<dyn Future<Output = Option<Caller>> + 'a>> {
+    Box::pin(login::log_in(stream, security, caller, served()))
+}
+
+/// What this protocol adds to the offers of a core.
+pub fn state(offers: &Offers, config: &BrokerConfig) -> Rc<dyn Any> {
+    Core::new(offers, config, served())
+}
+
+/// Serves a client on this core.
+pub fn serve(offers: &Offers, stream: Stream, caller: Caller) {
+    let (clients, core): (Rc<Clients>, Rc<Core>) = (offers.get(), offers.get());
+    clients.serve(0, |id| {
+        let connection = Connection::new(id, stream, caller, core);
+        (connection.clone(), connection.serve())
+    });
+}

@@ -1,0 +1,81 @@
+//! The clients of this protocol on one core: those with their socket here, and those of other cores.
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+use ringlog_broker_base::net::stream::Stream;
+use ringlog_broker_base::peers::ConnectionId;
+use ringlog_broker_base::peers::call::Offers;
+use ringlog_broker_engine::shard::clients::Clients;
+use ringlog_broker_engine::shard::state::Shard;
+use ringlog_reactor::spawn;
+
+use crate::between_cores::{Inbox, Message, send};
+use crate::connection::Connection;
+use crate::forwarded::ForwardedClients;
+use crate::handshake::{Introduced, welcome};
+
+/// Adds what this protocol needs to the offers of a core.
+pub fn add_state(offers: &mut Offers) {
+    let core = Core { shard: offers.get(), clients: offers.get(), forwarded: ForwardedClients::default() };
+    offers.add(Rc::new(Inbox(Box::new(move |message| core.handle(message)))));
+}
+
+/// Serves a client on this core, after its handshake.
+pub fn serve(offers: &Offers, stream: Stream, introduced: &Introduced) {
+    let (shard, clients): (Rc<Shard>, Rc<Clients>) = (offers.get(), offers.get());
+    let welcome = welcome(introduced, shard.node().number, shard.index(), shard.peers().count());
+    clients.serve(introduced.version, |id| {
+        let connection = Connection::new(id, stream, introduced.caller.clone(), &shard);
+        connection.session().outbox().push_pieces((!introduced.logs_in).then_some(welcome));
+        (connection.clone(), connection.serve(shard))
+    });
+}
+
+struct Core {
+    shard: Rc<Shard>,
+    clients: Rc<Clients>,
+    /// Clients whose socket is on another core.
+    forwarded: ForwardedClients,
+}
+
+impl Core {
+    fn connection(&self, id: ConnectionId) -> Option<Rc<Connection>> {
+        self.clients.get(id)
+    }
+
+    fn handle(&self, message: Message) {
+        match message {
+            Message::Forward { from, caller, number, frame } => {
+                self.forwarded.forwarded(&self.shard, (from, caller), number, frame);
+            }
+            Message::ForwardHandled { connection, number } => {
+                if let Some(connection) = self.connection(connection) {
+                    connection.forward_handled(number);
+                }
+            }
+            Message::Replies { connection, from, pieces } => self.deliver(connection, from, pieces),
+            Message::RepliesTaken { connection, bytes } => self.forwarded.replies_taken(connection, bytes),
+            Message::ClientGone(client) => self.forwarded.gone(client),
+            Message::SessionBroken(client) => {
+                if let Some(connection) = self.connection(client) {
+                    spawn(async move { connection.close_when_sent().await }).detach();
+                }
+            }
+        }
+    }
+
+    /// Sends replies of another core to a client of this one.
+    fn deliver(&self, id: ConnectionId, from: u32, pieces: Vec<Bytes>) {
+        let Some(connection) = self.connection(id) else { return };
+        let bytes = pieces.iter().map(Bytes::len).sum();
+        connection.session().outbox().push_pieces(pieces);
+        let shard = self.shard.clone();
+        spawn(async move {
+            connection.session().outbox().wait_for_room().await;
+            let taken = Message::RepliesTaken { connection: id, bytes };
+            send(shard.peers(), from, taken).await;
+        })
+        .detach();
+    }
+}
