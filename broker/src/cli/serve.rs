@@ -1,21 +1,15 @@
 //! `ringlog serve`: runs a broker until a signal stops it.
 
-use std::net::SocketAddr;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf, absolute};
 use std::process::Command;
 
 use clap::Args;
 use ringlog_broker::admin::{self, Stage};
-use ringlog_broker::config::{
-    self, AdminConfig, BrokerConfig, ClusterConfig, ConfigError, Cores, DEFAULT_ADMIN_LISTEN, FileConfig,
-    KAFKA, KafkaConfig, Mode, NamedPorts, NodeAddress, OptionalListen, SecurityConfig, data_folder,
-    parse_advertise, parse_listen, parse_optional_listen, parse_wait,
-};
+use ringlog_broker::config::{BrokerConfig, ConfigError, Flags, Mode, Settings, Unknown};
 use ringlog_broker::doctor;
 use ringlog_broker::node::{Node, StartSummary, StopError};
-use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
-use ringlog_reactor::{Backend, WaitPolicy, probe, signal};
+use ringlog_reactor::{Backend, probe, signal};
 use tracing::{info, warn};
 
 use super::failure::Failure;
@@ -29,7 +23,7 @@ use super::{service_files, service_manager};
 ///
 /// Logs go to standard error. If it cannot be written, lines are dropped and counted, and the broker
 /// continues.
-#[derive(Args, Default)]
+#[derive(Args)]
 #[command(after_help = "\
 Examples:
   ringlog serve
@@ -45,94 +39,30 @@ A cluster of three nodes on a trusted network, one command on each machine. A to
 Add a fourth node to it, later:
   ringlog serve --node 4 --join a:7172,b:7172 --peer-listen d:7172 --listen 0.0.0.0:7171 --insecure
 
-The configuration file has the same settings; flags override it:
+Each setting is also a key of the configuration file, and a variable such as RINGLOG_SERVE_PEER_LISTEN. \
+Flags override variables, and variables override the file (see docs/configuration.md):
   data = \"/var/lib/ringlog\"
-  listen = \"0.0.0.0:7171\"
   cores = \"0-3\"
-  wait = \"block\"
-  io = \"uring\"
   node = 1
   cluster = [\"a:7172\", \"b:7172\", \"c:7172\"]
-  peer-listen = \"0.0.0.0:7172\"
-  advertise = \"a.example.com:7171\"
-  kafka-listen = \"0.0.0.0:9092\"
-  kafka-advertise = \"a.example.com:9092\"
-  kafka-new-topics = 4
-  admin-listen = \"0.0.0.0:9644\"
   insecure = true")]
 pub struct ServeArgs {
-    /// Folder for the data; created if it does not exist [default: ringlog-data]
-    #[arg(long, value_name = "DIR")]
-    data: Option<PathBuf>,
-    /// Address to listen on; port 0 chooses a free port [default: 127.0.0.1:7171]
-    #[arg(long, value_name = "HOST:PORT", env = "RINGLOG_LISTEN", hide_env_values = true, value_parser = parse_listen)]
-    listen: Option<SocketAddr>,
-    /// Not an option: clap would suggest one that is about Kafka
-    #[arg(long, value_name = "PORT", hide = true, value_parser = refuse_port)]
-    port: Option<u16>,
-    /// Which CPUs get a shard: `all`, a number of shards (`2`), or a list of CPUs (`0,2`, `0-3`) [default:
-    /// all]
-    #[arg(long, value_name = "N|all|LIST")]
-    cores: Option<Cores>,
-    /// What an idle shard does: sleep at once, poll for some time before it sleeps, or always poll [default:
-    /// block]
-    #[arg(long, value_name = "block|spin:50us|busy", value_parser = parse_wait)]
-    wait: Option<WaitPolicy>,
-    /// The interface of the kernel. `epoll` works where io_uring is forbidden, as in most containers; it is
-    /// as durable, and slower [default: uring]
-    #[arg(long, value_name = "uring|epoll", env = "RINGLOG_IO", hide_env_values = true)]
-    io: Option<Backend>,
-    /// The addresses of all nodes for each other, separated by commas, the same on each node. The nodes then
-    /// form a cluster, which replicates the topics
-    #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',')]
-    cluster: Option<Vec<NodeAddress>>,
-    /// Join an existing cluster: the addresses of some of its nodes for each other, separated by commas
-    #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', conflicts_with = "cluster")]
-    join: Option<Vec<NodeAddress>>,
-    /// The number of this node: its place in --cluster, from 1; with --join, any free number
-    #[arg(long, value_name = "N")]
-    node: Option<u32>,
-    /// Address to listen on for the other nodes [default: this node's address in --cluster]
-    #[arg(long, value_name = "HOST:PORT")]
-    peer_listen: Option<NodeAddress>,
-    /// The address of this node for clients, if it is not the one of --listen. If that is 0.0.0.0, a node of
-    /// a cluster uses the host of its own address for the other nodes
-    #[arg(long, value_name = "HOST:PORT")]
-    advertise: Option<String>,
-    #[command(flatten)]
-    ports: NamedPorts,
-    /// The address of this node for clients of Kafka, if it is not the one of --kafka-listen
-    #[arg(long, value_name = "HOST:PORT")]
-    kafka_advertise: Option<String>,
-    /// It has no effect
-    #[arg(long, hide = true)]
-    kafka_port_per_core: bool,
-    /// When a client of Kafka names a topic that does not exist, create it with N partitions [default: 0, do
-    /// not create it]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(..=i64::from(MAX_PARTITIONS_PER_TOPIC)))]
-    kafka_new_topics: Option<u32>,
-    /// Address for health checks, metrics and `ringlog top`, or `none` [default: 127.0.0.1:9644, if it is
-    /// free]
-    #[arg(long, value_name = "HOST:PORT|none", env = "RINGLOG_ADMIN_LISTEN", hide_env_values = true, value_parser = parse_optional_listen)]
-    admin_listen: Option<OptionalListen>,
-    /// The host names under which that port shows metrics, separated by commas. IP addresses, `localhost` and
-    /// the host of --advertise always work
-    #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
-    admin_names: Option<Vec<String>>,
     /// TOML file with the same settings
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-
-    /// Start although that file has keys that this version does not know, after a step back from a later one
+    /// Start although the file or the environment has settings that this version does not know, after a
+    /// downgrade
     #[arg(long)]
     ignore_unknown_settings: bool,
-
     /// Log the line "ready" with Kafka's address as its second part, and the time as its last
     #[arg(long)]
     ready_line_ends_with_time: bool,
+    /// Not an option: clap would suggest one that is about Kafka
+    #[arg(long, value_name = "PORT", hide = true, value_parser = refuse_port)]
+    port: Option<u16>,
 
     #[command(flatten)]
-    security: SecurityConfig,
+    settings: Flags,
 }
 
 fn refuse_port(port: &str) -> Result<u16, String> {
@@ -144,16 +74,9 @@ pub fn run(args: &ServeArgs) -> Result<(), Failure> {
     // Every thread must inherit the blocked signals, so this comes before any other thread starts.
     signal::block_termination().map_err(Failure::cannot("block signals"))?;
     raise_limits();
-    let file = match &args.config {
-        Some(path) if args.ignore_unknown_settings => {
-            let (file, unknown) = config::load_known_settings(path).map_err(Failure::said)?;
-            unknown.iter().for_each(|key| warn!(key, "an unknown setting is ignored"));
-            file
-        }
-        Some(path) => config::load_file(path).map_err(Failure::said)?,
-        None => FileConfig::default(),
-    };
-    let mut config = merge_settings(args, file).map_err(Failure::refused)?;
+    let settings =
+        read_settings(args.config.as_deref(), args.ignore_unknown_settings).map_err(Failure::said)?;
+    let mut config = settings.with(&args.settings).into_config().map_err(Failure::refused)?;
     doctor::refuse_if_unfit(&config.data_dir, config.io).map_err(Failure::said)?;
     service_files::warn_of_root(&config.data_dir, args.config.as_deref());
     config.security.check().map_err(Failure::refused)?;
@@ -212,90 +135,18 @@ fn raise_limits() {
     }
 }
 
-/// The settings of a broker that is started with only this file.
+/// The settings of a broker that is started with this file and no flags.
 pub fn settings_in(path: &Path) -> Result<BrokerConfig, ConfigError> {
-    let file = config::load_file(path)?;
-    // All nodes may share one file, and get their numbers by a flag.
-    let node = file.node.or(file.cluster.as_ref().map(|_| 1));
-    merge_settings(&ServeArgs { node, ..ServeArgs::default() }, file)
+    read_settings(Some(path), false)?.of_any_node().into_config()
 }
 
-/// Merges the settings: flags override the file, and the file overrides the defaults.
-fn merge_settings(args: &ServeArgs, file: FileConfig) -> Result<BrokerConfig, ConfigError> {
-    let default = BrokerConfig::default();
-    let (node, peer_listen) = (args.node.or(file.node), args.peer_listen.clone().or(file.peer_listen));
-    let cluster = match args.join.clone().or(file.join.filter(|_| args.cluster.is_none())) {
-        Some(nodes) => Some(ClusterConfig::joining(nodes, node, peer_listen)?),
-        None => {
-            ClusterConfig::new(args.cluster.clone().or(file.cluster).unwrap_or_default(), node, peer_listen)?
+fn read_settings(file: Option<&Path>, ignores_unknown: bool) -> Result<Settings, ConfigError> {
+    let (settings, unknown) = Settings::read(file, std::env::vars_os())?;
+    for Unknown { name, error } in unknown {
+        if !ignores_unknown {
+            return Err(error);
         }
-    };
-    let mut further_ports = args.ports.ports(&file.ports);
-    let kafka = further_ports.extract_if(.., |port| port.protocol.name == KAFKA.name).next();
-    let kafka_advertise = args.kafka_advertise.as_ref().or(file.kafka_advertise.as_ref());
-    let new_topics = args.kafka_new_topics.or(file.kafka_new_topics);
-    let port_per_core = args.kafka_port_per_core.then_some(true).or(file.kafka_port_per_core);
-    // A user who has settings for Kafka's clients needs their port.
-    let has_settings = kafka_advertise.is_some() || new_topics.is_some() || port_per_core.is_some();
-    let kafka_is_optional = kafka.is_some_and(|port| port.is_optional) && !has_settings;
-    let advertise = kafka_advertise.zip(kafka).map(|(text, port)| parse_advertise(text, port.address.port()));
-    let kafka = kafka.map_or(OptionalListen::Off, |port| OptionalListen::On(port.address));
-    let kafka = KafkaConfig::new(
-        kafka,
-        advertise.transpose()?,
-        port_per_core == Some(true),
-        new_topics.unwrap_or(0),
-    )?;
-    let listen = args.listen.or(file.listen).unwrap_or(default.listen);
-    let for_clients = args.advertise.as_ref().or(file.advertise.as_ref());
-    let default_admin = || parse_optional_listen(DEFAULT_ADMIN_LISTEN).expect("the default address is one");
-    let admin = match args.admin_listen.or(file.admin_listen).unwrap_or_else(default_admin) {
-        OptionalListen::On(listen) => Some(AdminConfig {
-            listen,
-            names: args.admin_names.clone().or(file.admin_names).unwrap_or_default(),
-        }),
-        OptionalListen::Off => None,
-    };
-    Ok(BrokerConfig {
-        data_dir: data_folder(args.data.clone().or(file.data).unwrap_or(default.data_dir))?,
-        listen,
-        cores: args.cores.clone().or(file.cores).unwrap_or(default.cores),
-        wait: args.wait.or(file.wait).unwrap_or(default.wait),
-        io: args.io.or(file.io).unwrap_or(default.io),
-        cluster,
-        advertise: for_clients.map(|text| parse_advertise(text, listen.port())).transpose()?,
-        kafka,
-        kafka_is_optional,
-        further_ports,
-        admin,
-        security: args.security.clone().or(file.security),
-        ..default
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_flag_wins_over_the_file_and_the_file_over_the_default() {
-        let args = ServeArgs { data: Some("flag".into()), ..ServeArgs::default() };
-        let file =
-            FileConfig { data: Some("file".into()), cores: Some(Cores::Count(3)), ..FileConfig::default() };
-        let config = merge_settings(&args, file).unwrap();
-        assert_eq!(config.data_dir, PathBuf::from("flag"));
-        assert_eq!(config.cores, Cores::Count(3));
-        assert_eq!(config.listen, BrokerConfig::default().listen);
+        warn!(key = name, "an unknown setting is ignored");
     }
-
-    #[test]
-    fn only_the_default_port_for_kafka_may_be_taken() {
-        let is_optional =
-            |args: &ServeArgs| merge_settings(args, FileConfig::default()).unwrap().kafka_is_optional;
-        assert!(is_optional(&ServeArgs::default()));
-        let flags = ["serve", "--kafka-listen", config::DEFAULT_KAFKA_LISTEN];
-        let found = ServeArgs::augment_args(clap::Command::new("")).get_matches_from(flags);
-        assert!(!is_optional(&clap::FromArgMatches::from_arg_matches(&found).unwrap()));
-        assert!(!is_optional(&ServeArgs { kafka_new_topics: Some(4), ..ServeArgs::default() }));
-    }
+    Ok(settings)
 }

@@ -58,6 +58,14 @@ pub enum ConfigError {
         /// Why.
         source: std::io::Error,
     },
+    /// An environment variable has an invalid name or value.
+    #[error("variable {name}: {message}")]
+    Variable {
+        /// Its name.
+        name: String,
+        /// The problem.
+        message: String,
+    },
     /// The file has invalid contents.
     #[error("configuration file {}: {message}", path.display())]
     File {

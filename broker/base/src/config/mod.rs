@@ -1,4 +1,4 @@
-//! The configuration of a broker: command-line flags, and a TOML file with the same settings.
+//! The configuration of a broker: `settings.rs` declares the settings, and `sources.rs` reads them.
 
 mod cluster;
 mod cores;
@@ -6,8 +6,12 @@ mod error;
 mod file;
 mod listeners;
 mod node_address;
+#[cfg(test)]
+mod page;
 mod protocols;
 mod security;
+mod settings;
+mod sources;
 mod storage;
 
 use std::net::SocketAddr;
@@ -27,7 +31,10 @@ pub use self::listeners::{OptionalListen as KafkaListen, parse_optional_listen a
 pub use self::node_address::NodeAddress;
 pub use self::protocols::{DEFAULT_KAFKA_LISTEN, KAFKA, NamedPorts, PROTOCOLS, Port, Protocol};
 pub use self::security::{Mode, PeerTls, SecurityConfig};
+// For the command line.
 pub use self::storage::{StorageSizes, data_folder};
+#[doc(hidden)]
+pub use self::{settings::Settings, sources::Flags, sources::Unknown};
 
 /// The default data folder.
 pub const DEFAULT_DATA_DIR: &str = "ringlog-data";
@@ -184,7 +191,7 @@ mod tests {
             Ok::<_, String>(ports.first().map(|port| (port.address.port(), port.is_optional)))
         };
         assert_eq!((kafka("' [::1]:9'"), kafka("'None'")), (Ok(Some((9, false))), Ok(None)));
-        for wrong in ["9092", "'here'", "['a:1']"] {
+        for wrong in ["9092", "'here'", "['[::1]:1', '[::1]:2']"] {
             assert!(kafka(wrong).unwrap_err().contains("kafka-listen"), "{wrong}");
         }
     }

@@ -1,5 +1,5 @@
-//! The protocols for clients besides Ringlog's own. A row gives one its flag, its variable of the
-//! environment, its key in the configuration file, and its label in metrics. `node/listeners.rs` says how it
+//! The protocols for clients besides Ringlog's own. A row gives one the settings with its
+//! addresses, and its label in metrics. `node/listeners.rs` says how it
 //! is served.
 
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ use super::security::{Mode, SecurityConfig};
 /// The default address for Kafka's clients.
 pub const DEFAULT_KAFKA_LISTEN: &str = "127.0.0.1:9092";
 
-/// See the head of this file.
+/// A protocol, with its flags and its default address.
 #[derive(Debug)]
 pub struct Protocol {
     /// Its name in labels.
@@ -25,6 +25,10 @@ pub struct Protocol {
     variable: &'static str,
     /// The address without that flag, or `none`.
     default: &'static str,
+    /// The flag with its address for clients, if that is another one.
+    advertise_flag: &'static str,
+    /// Its flags are under this heading in the help.
+    pub(super) heading: &'static str,
     /// Whether its clients use TLS.
     pub tls: fn(&SecurityConfig) -> Mode,
 }
@@ -36,6 +40,8 @@ pub const KAFKA: Protocol = Protocol {
     flag: "kafka-listen",
     variable: "RINGLOG_KAFKA_LISTEN",
     default: DEFAULT_KAFKA_LISTEN,
+    advertise_flag: "kafka-advertise",
+    heading: "Kafka's clients (see docs/kafka.md)",
     tls: SecurityConfig::kafka_tls,
 };
 
@@ -55,13 +61,24 @@ pub struct Port {
 
 /// The addresses that a user has named, by the names of their protocols.
 #[derive(Clone, Debug, Default)]
-pub struct NamedPorts(pub(super) BTreeMap<&'static str, OptionalListen>);
+pub struct NamedPorts {
+    listen: BTreeMap<&'static str, OptionalListen>,
+    advertise: BTreeMap<&'static str, String>,
+}
 
 impl NamedPorts {
+    pub(super) fn listen(&self, protocol: &Protocol) -> Option<OptionalListen> {
+        self.listen.get(protocol.name).copied()
+    }
+
+    pub(super) fn advertised(&self, protocol: &Protocol) -> Option<&str> {
+        self.advertise.get(protocol.name).map(String::as_str)
+    }
+
     /// The ports of all protocols: those named here, or else in `others`, or else the default ones.
     pub fn ports(&self, others: &NamedPorts) -> Vec<Port> {
         let port = |protocol: &'static Protocol| {
-            let named = self.0.get(protocol.name).or(others.0.get(protocol.name)).copied();
+            let named = self.listen(protocol).or(others.listen(protocol));
             match named.unwrap_or_else(|| parse_optional_listen(protocol.default).expect("an address")) {
                 // The default port may belong to another broker. A port that the user names must be free.
                 OptionalListen::On(address) => Some(Port { protocol, address, is_optional: named.is_none() }),
@@ -74,14 +91,21 @@ impl NamedPorts {
 
 impl Args for NamedPorts {
     fn augment_args(command: Command) -> Command {
-        command.args(PROTOCOLS.iter().map(|Protocol { title, flag, variable, default, .. }| {
-            let if_free = if *default == "none" { "" } else { ", if it is free" };
-            let help = format!(
-                "Address to listen on for clients of {title}, or `none` [default: {default}{if_free}]"
-            );
-            let arg = Arg::new(flag).long(flag).value_name("HOST:PORT|none").help(help);
-            arg.env(variable).hide_env_values(true).value_parser(parse_optional_listen)
-        }))
+        command.args(PROTOCOLS.iter().flat_map(
+            |Protocol { title, flag, variable, default, advertise_flag, heading, .. }| {
+                let if_free = if *default == "none" { "" } else { ", if it is free" };
+                let help = format!(
+                    "Address to listen on for clients of {title}, or `none` [default: {default}{if_free}]"
+                );
+                let arg = Arg::new(flag).long(flag).value_name("HOST:PORT|none").help(help);
+                let listen = arg.env(variable).hide_env_values(true).value_parser(parse_optional_listen);
+                let help =
+                    format!("The address that clients of {title} are sent to [default: that of --{flag}]");
+                let advertise =
+                    Arg::new(advertise_flag).long(advertise_flag).value_name("HOST:PORT").help(help);
+                [listen, advertise].map(|arg| arg.help_heading(heading))
+            },
+        ))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -91,11 +115,16 @@ impl Args for NamedPorts {
 
 impl FromArgMatches for NamedPorts {
     fn from_arg_matches(found: &ArgMatches) -> Result<NamedPorts, clap::Error> {
-        let named = |protocol: &Protocol| Some((protocol.name, *found.get_one(protocol.flag)?));
-        Ok(NamedPorts(PROTOCOLS.iter().filter_map(named).collect()))
+        let mut named = NamedPorts::default();
+        named.update_from_arg_matches(found).map(|()| named)
     }
 
     fn update_from_arg_matches(&mut self, found: &ArgMatches) -> Result<(), clap::Error> {
-        NamedPorts::from_arg_matches(found).map(|named| self.0.extend(named.0))
+        for Protocol { name, flag, advertise_flag, .. } in PROTOCOLS {
+            self.listen.extend(found.get_one(flag).map(|address| (*name, *address)));
+            self.advertise
+                .extend(found.get_one::<String>(advertise_flag).map(|address| (*name, address.clone())));
+        }
+        Ok(())
     }
 }

@@ -1,0 +1,150 @@
+//! The settings of a broker, each declared once. A field gives the flag of `ringlog serve`, the key of the
+//! configuration file, the environment variable, and the row in docs/configuration.md.
+//!
+//! A field is an `Option`, so that a source that lacks it leaves it to the other sources: see `sources.rs`.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use clap::Args;
+use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
+use ringlog_reactor::{Backend, WaitPolicy};
+
+use super::cluster::ClusterConfig;
+use super::cores::{Cores, parse_wait};
+use super::error::ConfigError;
+use super::listeners::{
+    AdminConfig, KafkaConfig, OptionalListen, parse_advertise, parse_listen, parse_optional_listen,
+};
+use super::node_address::NodeAddress;
+use super::protocols::{KAFKA, NamedPorts};
+use super::security::SecurityConfig;
+use super::storage::data_folder;
+use super::{BrokerConfig, DEFAULT_ADMIN_LISTEN};
+
+const CLUSTER: &str = "Cluster (see docs/cluster.md)";
+const ADMIN_PORT: &str = "Admin port (see docs/monitoring.md)";
+
+#[derive(Args, Clone, Debug, Default)]
+#[allow(missing_docs, reason = "it would replace the help of `serve`")]
+pub struct Settings {
+    /// The data directory; created if it does not exist [default: ringlog-data]
+    #[arg(long, value_name = "DIR")]
+    pub(super) data: Option<PathBuf>,
+    /// Address to listen on for Ringlog's own clients; port 0 chooses a free port [default: 127.0.0.1:7171]
+    #[arg(long, value_name = "HOST:PORT", env = "RINGLOG_LISTEN", hide_env_values = true, value_parser = parse_listen)]
+    pub(super) listen: Option<SocketAddr>,
+    /// The address that those clients are sent to [default: that of --listen; for 0.0.0.0 in a cluster, with the
+    /// host of this broker's address for the other brokers]
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(super) advertise: Option<String>,
+    /// Which CPUs get a shard: `all`, a number of shards (`2`), or a list of CPUs (`0,2`, `0-3`) [default:
+    /// all]
+    #[arg(long, value_name = "N|all|LIST")]
+    pub(super) cores: Option<Cores>,
+    /// What an idle shard does: sleep at once, poll for some time before it sleeps, or always poll [default:
+    /// block]
+    #[arg(long, value_name = "block|spin:50us|busy", value_parser = parse_wait)]
+    pub(super) wait: Option<WaitPolicy>,
+    /// The interface of the kernel. `epoll` works where io_uring is forbidden, as in most containers; it is
+    /// as durable, and slower [default: uring]
+    #[arg(long, value_name = "uring|epoll", env = "RINGLOG_IO", hide_env_values = true)]
+    pub(super) io: Option<Backend>,
+
+    /// The addresses of all brokers for each other, separated by commas, the same on each broker. They then
+    /// form a cluster, which replicates the topics
+    #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', help_heading = CLUSTER)]
+    pub(super) cluster: Option<Vec<NodeAddress>>,
+    /// Join an existing cluster: the addresses of some of its brokers for each other, separated by commas
+    #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', conflicts_with = "cluster", help_heading = CLUSTER)]
+    pub(super) join: Option<Vec<NodeAddress>>,
+    /// The id of this broker: its place in --cluster, from 1; with --join, any free number
+    #[arg(long, value_name = "N", help_heading = CLUSTER)]
+    pub(super) node: Option<u32>,
+    /// Address to listen on for the other brokers [default: this broker's address in --cluster]
+    #[arg(long, value_name = "HOST:PORT", help_heading = CLUSTER)]
+    pub(super) peer_listen: Option<NodeAddress>,
+
+    #[command(flatten)]
+    pub(super) ports: NamedPorts,
+    /// When a client of Kafka names a topic that does not exist, create it with N partitions [default: 0, do
+    /// not create it]
+    #[arg(long, value_name = "N", help_heading = KAFKA.heading, value_parser = clap::value_parser!(u32).range(..=i64::from(MAX_PARTITIONS_PER_TOPIC)))]
+    pub(super) kafka_new_topics: Option<u32>,
+    /// It has no effect
+    #[arg(long, hide = true, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub(super) kafka_port_per_core: Option<bool>,
+
+    /// Address for health checks, metrics and `ringlog top`, or `none` [default: 127.0.0.1:9644, if it is
+    /// free]
+    #[arg(long, value_name = "HOST:PORT|none", env = "RINGLOG_ADMIN_LISTEN", hide_env_values = true, value_parser = parse_optional_listen, help_heading = ADMIN_PORT)]
+    pub(super) admin_listen: Option<OptionalListen>,
+    /// The host names under which the admin port shows metrics, separated by commas. IP addresses, `localhost`
+    /// and the host of --advertise always work
+    #[arg(long, value_name = "NAME,...", value_delimiter = ',', help_heading = ADMIN_PORT)]
+    pub(super) admin_names: Option<Vec<String>>,
+
+    #[command(flatten)]
+    pub(super) security: SecurityConfig,
+}
+
+impl Settings {
+    /// For commands that only look at a broker's files. All brokers may share one configuration file, and get
+    /// their ids by a flag.
+    #[must_use]
+    pub fn of_any_node(self) -> Settings {
+        Settings { node: self.node.or(self.cluster.as_ref().map(|_| 1)), ..self }
+    }
+
+    /// Adds the defaults.
+    ///
+    /// # Errors
+    /// If the settings do not fit together.
+    pub fn into_config(self) -> Result<BrokerConfig, ConfigError> {
+        let default = BrokerConfig::default();
+        let cluster = match self.join {
+            Some(nodes) => Some(ClusterConfig::joining(nodes, self.node, self.peer_listen)?),
+            None => ClusterConfig::new(self.cluster.unwrap_or_default(), self.node, self.peer_listen)?,
+        };
+        let mut further_ports = self.ports.ports(&NamedPorts::default());
+        let kafka = further_ports.extract_if(.., |port| port.protocol.name == KAFKA.name).next();
+        let kafka_advertise = self.ports.advertised(&KAFKA);
+        // A user who has settings for Kafka's clients needs their port.
+        let has_settings = kafka_advertise.is_some()
+            || self.kafka_new_topics.is_some()
+            || self.kafka_port_per_core.is_some();
+        let kafka_is_optional = kafka.is_some_and(|port| port.is_optional) && !has_settings;
+        let advertise =
+            kafka_advertise.zip(kafka).map(|(text, port)| parse_advertise(text, port.address.port()));
+        let kafka = KafkaConfig::new(
+            kafka.map_or(OptionalListen::Off, |port| OptionalListen::On(port.address)),
+            advertise.transpose()?,
+            self.kafka_port_per_core == Some(true),
+            self.kafka_new_topics.unwrap_or(0),
+        )?;
+        let listen = self.listen.unwrap_or(default.listen);
+        let default_admin =
+            || parse_optional_listen(DEFAULT_ADMIN_LISTEN).expect("the default address is one");
+        let admin = match self.admin_listen.unwrap_or_else(default_admin) {
+            OptionalListen::On(listen) => {
+                Some(AdminConfig { listen, names: self.admin_names.unwrap_or_default() })
+            }
+            OptionalListen::Off => None,
+        };
+        Ok(BrokerConfig {
+            data_dir: data_folder(self.data.unwrap_or(default.data_dir))?,
+            listen,
+            cores: self.cores.unwrap_or(default.cores),
+            wait: self.wait.unwrap_or(default.wait),
+            io: self.io.unwrap_or(default.io),
+            cluster,
+            advertise: self.advertise.map(|text| parse_advertise(&text, listen.port())).transpose()?,
+            kafka,
+            kafka_is_optional,
+            further_ports,
+            admin,
+            security: self.security,
+            ..default
+        })
+    }
+}

@@ -1,0 +1,287 @@
+//! Reads the settings from the configuration file, the environment and the command line. Each source overrides
+//! those before it. Keys and variables become flags, so all three have the same parser.
+
+use std::ffi::OsString;
+use std::path::Path;
+
+use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
+use ringlog_reactor::small_file;
+use toml::{Table, Value};
+
+use super::error::ConfigError;
+use super::settings::Settings;
+
+/// Begins the variable of each setting. Variables that begin with `RINGLOG_` alone are those of the client
+/// commands, and those that Kubernetes sets for a service named `ringlog`.
+const PREFIX: &str = "RINGLOG_SERVE_";
+
+/// The variable of a setting.
+pub(super) fn variable_of(key: &str) -> String {
+    format!("{PREFIX}{}", key.to_uppercase().replace('-', "_"))
+}
+
+/// The flags of all settings.
+pub(super) fn flags() -> Command {
+    Settings::augment_args(Command::new("").no_binary_name(true).disable_help_flag(true))
+}
+
+fn flag_of(key: &str) -> Option<Arg> {
+    flags().get_arguments().find(|flag| flag.get_long() == Some(key)).cloned()
+}
+
+/// The settings on a command line.
+#[derive(Clone, Debug, Default)]
+pub struct Flags(ArgMatches);
+
+impl Args for Flags {
+    fn augment_args(command: Command) -> Command {
+        Settings::augment_args(command)
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Settings::augment_args_for_update(command)
+    }
+}
+
+impl FromArgMatches for Flags {
+    fn from_arg_matches(found: &ArgMatches) -> Result<Flags, clap::Error> {
+        Ok(Flags(found.clone()))
+    }
+
+    fn update_from_arg_matches(&mut self, found: &ArgMatches) -> Result<(), clap::Error> {
+        self.0.clone_from(found);
+        Ok(())
+    }
+}
+
+impl Settings {
+    /// Reads the configuration file, if there is one, and then the variables. Also returns the unknown keys
+    /// and variables: they may be those of a later version.
+    ///
+    /// # Errors
+    /// If the file cannot be read, or a value is invalid.
+    pub fn read(
+        file: Option<&Path>,
+        variables: impl Iterator<Item = (OsString, OsString)>,
+    ) -> Result<(Settings, Vec<Unknown>), ConfigError> {
+        let (mut settings, mut unknown) = (Settings::default(), Vec::new());
+        if let Some(path) = file {
+            let keys = settings.add_table(&read_table(path)?).map_err(|message| in_file(path, message))?;
+            unknown.extend(keys.into_iter().map(|key| Unknown::key(path, key)));
+        }
+        let mut variables = Vec::from_iter(variables.filter(|(_, value)| !value.is_empty()));
+        // So `join` comes after `cluster`, as in a file.
+        variables.sort();
+        for (name, value) in variables {
+            let name = name.to_string_lossy();
+            let Some(key) = name.strip_prefix(PREFIX).map(|rest| rest.to_lowercase().replace('_', "-"))
+            else {
+                continue;
+            };
+            if flag_of(&key).is_none() {
+                let similar = similar_key(&key).map(|key| variable_of(&key));
+                let error = ConfigError::Variable {
+                    name: name.to_string(),
+                    message: format!("there is no such setting; {}", advice(similar)),
+                };
+                unknown.push(Unknown { name: name.into_owned(), error });
+                continue;
+            }
+            let invalid = |message| ConfigError::Variable { name: name.to_string(), message };
+            let text = value.to_str().ok_or_else(|| invalid("its value is not UTF-8".to_owned()))?;
+            settings.set(&key, &[text]).map_err(invalid)?;
+        }
+        Ok((settings, unknown))
+    }
+
+    /// Overrides these settings with those of a command line.
+    #[must_use]
+    pub fn with(mut self, flags: &Flags) -> Settings {
+        self.update(&flags.0);
+        self
+    }
+
+    fn update(&mut self, found: &ArgMatches) {
+        // `join` wins over `cluster` only within one source.
+        if found.contains_id("cluster") {
+            self.join = None;
+        }
+        self.update_from_arg_matches(found).expect("the values were parsed with these flags");
+    }
+
+    fn set(&mut self, key: &str, values: &[impl AsRef<str>]) -> Result<(), String> {
+        // A data directory with a space at its end must stay that directory.
+        let text = |value: &str| if key == "data" { value } else { value.trim() }.to_owned();
+        let words = values.iter().map(|value| format!("--{key}={}", text(value.as_ref())));
+        // The command line has these variables already.
+        let found = flags().mut_args(|flag| flag.env(None)).try_get_matches_from(words).map_err(|error| {
+            let text = error.to_string();
+            text.trim_start_matches("error: ").split("\nUsage:").next().unwrap_or_default().trim().to_owned()
+        })?;
+        self.update(&found);
+        Ok(())
+    }
+
+    /// Adds the settings of a file. Returns its unknown keys.
+    pub(super) fn add_table(&mut self, table: &Table) -> Result<Vec<String>, String> {
+        let mut unknown = Vec::new();
+        for (key, value) in table {
+            let Some(flag) = flag_of(key) else {
+                unknown.push(key.clone());
+                continue;
+            };
+            let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+            let texts = values.iter().map(|value| text_of(&flag, value)).collect::<Result<Vec<_>, _>>();
+            texts.and_then(|texts| self.set(key, &texts)).map_err(|message| format!("`{key}`: {message}"))?;
+        }
+        // A broker that has joined needs no addresses for its next start, and no flag has an empty list.
+        if table.get("join").and_then(Value::as_array).is_some_and(Vec::is_empty) {
+            self.join = Some(Vec::new());
+        }
+        Ok(unknown)
+    }
+}
+
+/// A value of the file as that of a flag. A number would be a valid name of a host or a directory.
+fn text_of(flag: &Arg, value: &Value) -> Result<String, String> {
+    let form = flag.get_value_names().and_then(<[_]>::first).map_or("", |name| name.as_str());
+    match value {
+        Value::String(text) => Ok(text.clone()),
+        _ if form == "DIR" || form.starts_with("HOST") => {
+            Err(format!("expected \"{form}\" in quotes, not {value}"))
+        }
+        _ => Ok(value.to_string()),
+    }
+}
+
+pub(super) fn read_table(path: &Path) -> Result<Table, ConfigError> {
+    let text = small_file::read(path, small_file::SETTINGS_BYTES)
+        .and_then(|bytes| String::from_utf8(bytes).map_err(std::io::Error::other))
+        .map_err(|source| ConfigError::Unreadable { path: path.to_path_buf(), source })?;
+    toml::from_str(&text).map_err(|error| in_file(path, error.to_string()))
+}
+
+pub(super) fn in_file(path: &Path, message: String) -> ConfigError {
+    ConfigError::File { path: path.to_path_buf(), message }
+}
+
+/// A key or a variable that is no setting of this version.
+#[derive(Debug)]
+pub struct Unknown {
+    /// The key or the variable.
+    pub name: String,
+    /// The error for a start that does not ignore it.
+    pub error: ConfigError,
+}
+
+impl Unknown {
+    pub(super) fn key(path: &Path, key: String) -> Unknown {
+        let error = in_file(path, format!("unknown field `{key}`; {}", advice(similar_key(&key))));
+        Unknown { name: key, error }
+    }
+}
+
+fn similar_key(wrong: &str) -> Option<String> {
+    let (flags, wrong) = (flags(), wrong.trim_start_matches('-').to_lowercase().replace(['_', '.'], "-"));
+    let keys = flags.get_arguments().filter(|flag| !flag.is_hide_set()).filter_map(Arg::get_long);
+    let (distance, key) = keys.map(|key| (strsim::damerau_levenshtein(key, &wrong), key)).min()?;
+    (distance <= 1 + key.len() / 6).then(|| key.to_owned())
+}
+
+fn advice(similar: Option<String>) -> String {
+    let guess = similar.map(|name| format!("did you mean `{name}`? ")).unwrap_or_default();
+    format!(
+        "{guess}`ringlog serve --help` lists the settings. For those of a later version, add --ignore-unknown-settings"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::{Begin, BrokerConfig, Cores, DEFAULT_KAFKA_LISTEN, Mode};
+
+    fn read(file: &str, variables: &[(&str, &str)]) -> Result<(Settings, Vec<Unknown>), ConfigError> {
+        let path = tempfile::NamedTempFile::new().unwrap().into_temp_path();
+        std::fs::write(&path, file).unwrap();
+        Settings::read(Some(&path), variables.iter().map(|(name, value)| (name.into(), value.into())))
+    }
+
+    fn config(file: &str, variables: &[(&str, &str)], line: &str) -> BrokerConfig {
+        let line = Flags(flags().mut_args(|flag| flag.env(None)).get_matches_from(line.split_whitespace()));
+        read(file, variables).unwrap().0.with(&line).into_config().unwrap()
+    }
+
+    #[test]
+    fn a_flag_wins_over_a_variable_that_over_the_file_and_that_over_the_default() {
+        let file = "data = 'file'\ncores = 3\ntls = 'off'\nkafka-advertise = 'file'";
+        let variables = [
+            ("RINGLOG_SERVE_DATA", "variable"),
+            ("RINGLOG_SERVE_TLS", " Optional\n"),
+            ("RINGLOG_SERVE_CORES", ""),
+        ];
+        let found = config(file, &variables, "--data flag --kafka-listen 127.0.0.1:5");
+        assert_eq!((found.data_dir, found.cores), ("flag".into(), Cores::Count(3)));
+        assert_eq!(
+            (found.security.tls, found.listen),
+            (Some(Mode::Optional), BrokerConfig::default().listen)
+        );
+        assert_eq!(found.kafka.unwrap().advertise.unwrap(), "file:5");
+    }
+
+    #[test]
+    fn the_variables_of_clients_are_no_settings() {
+        let (settings, unknown) =
+            read("", &[("RINGLOG_TLS_CA", "ca.pem"), ("RINGLOG_PORT", "tcp://a:1")]).unwrap();
+        assert!(settings.security.tls_ca.is_none() && unknown.is_empty());
+    }
+
+    #[test]
+    fn join_wins_over_cluster_unless_that_comes_from_a_later_source() {
+        let joins = |file: &str, line| {
+            let file = format!("node = 1\npeer-listen = 'a:1'\n{file}");
+            matches!(config(&file, &[], line).cluster.unwrap().begin, Begin::Join(_))
+        };
+        assert!(joins("join = ['b:1']\ncluster = ['a:1']", "") && joins("cluster = ['a:1']", "--join b:1"));
+        assert!(joins("join = []", "") && !joins("join = ['b:1']", "--cluster a:1"));
+    }
+
+    #[test]
+    fn only_the_default_port_for_kafka_may_be_taken() {
+        let is_optional = |line: &str| config("", &[], line).kafka_is_optional;
+        assert!(is_optional("") && !is_optional("--kafka-new-topics 4"));
+        assert!(!is_optional(&format!("--kafka-listen {DEFAULT_KAFKA_LISTEN}")));
+    }
+
+    #[test]
+    fn a_misspelled_setting_is_named_with_the_right_one() {
+        let (_, unknown) = read("peer_listen = 'a:1'\nfuture = 1", &[("RINGLOG_SERVE_CORE", "1")]).unwrap();
+        let errors = Vec::from_iter(unknown.iter().map(|one| one.error.to_string()));
+        assert!(errors[0].contains("`future`") && !errors[0].contains("did you mean"), "{errors:?}");
+        assert!(
+            errors[1].contains("`peer-listen`?") && errors[2].contains("`RINGLOG_SERVE_CORES`?"),
+            "{errors:?}"
+        );
+    }
+
+    #[test]
+    fn a_wrong_value_is_refused_with_its_key_or_variable() {
+        for line in [
+            "data = 5",
+            "advertise = 7171",
+            "cores = 0",
+            "node = -1",
+            "io = ['uring', 'epoll']",
+            "tls = 'maybe'",
+        ] {
+            let (error, key) = (read(line, &[]).unwrap_err().to_string(), line.split(' ').next().unwrap());
+            assert!(error.contains(&format!("`{key}`: ")) && !error.contains("Usage"), "{error}");
+        }
+        let error = read("", &[("RINGLOG_SERVE_NODE", "one")]).unwrap_err().to_string();
+        assert!(error.starts_with("variable RINGLOG_SERVE_NODE: "), "{error}");
+    }
+
+    #[test]
+    fn the_name_of_the_data_directory_keeps_its_spaces() {
+        assert_eq!(config("data = 'a '", &[], "").data_dir, Path::new("a "));
+    }
+}
