@@ -149,9 +149,9 @@ impl Quorum {
         }
         self.name_level(state.level).await;
         *self.cluster.borrow_mut() = state;
-        self.cluster().nodes.values().for_each(|known| self.note_start(&known.info));
+        self.cluster().nodes.values().for_each(|known| self.members.note_start(&known.info));
         self.parts.replicas.addresses().learn(&self.cluster());
-        if self.is_registered.get() || self.is_current() {
+        if self.standing.is_registered() || self.is_current() {
             self.take_roles().await;
         }
     }
@@ -177,13 +177,13 @@ impl Quorum {
         effects.decisions.push((offset, decision));
         let Ok(changes) = result else { return };
         if let Command::Register { info, .. } = &command {
-            self.note_start(info);
+            self.members.note_start(info);
         }
         if let Command::Reassign { partition, .. } = &command {
-            self.reassigned.borrow_mut().insert(*partition);
+            self.members.note_reassigned(*partition);
         }
         tracing::debug!(offset, ?command, "the cluster has changed");
-        if self.is_registered.get() {
+        if self.standing.is_registered() {
             for some in changes.chunks(APPLIED_TOGETHER) {
                 self.note_topics(&command, some, effects);
                 if some.len() == APPLIED_TOGETHER {
@@ -233,7 +233,7 @@ impl Quorum {
         publish_access(&self.parts.peers, cluster.access.clone()).await;
         self.inform_shards(ClusterChange::Install(cluster)).await;
         self.remove_surplus(&topics).await;
-        self.is_registered.set(true);
+        self.standing.note_registered();
     }
 
     /// Changes the topics and the roles of this node, and answers the proposals.
@@ -255,10 +255,7 @@ impl Quorum {
         }
         for (offset, decision) in decisions {
             assert!(offset < self.applied.get(), "entry {offset} is answered before it is applied");
-            let answer = self.pending.borrow_mut().remove(&offset);
-            if let Some(answer) = answer {
-                answer(decision);
-            }
+            self.proposals.applied(offset, decision);
         }
     }
 
@@ -274,7 +271,7 @@ impl Quorum {
     // The topics on this node's disk.
 
     async fn create_missing(&self, topics: &BTreeSet<TopicId>) {
-        assert!(self.is_registered.get() || self.is_current(), "topics change after the registration");
+        assert!(self.standing.is_registered() || self.is_current(), "topics change after the registration");
         let of = |topic: &TopicId| WantedTopic::of(&self.cluster(), *topic, self.me().node);
         let wanted: Vec<WantedTopic> = topics.iter().filter_map(of).collect();
         // If the new ones cannot be created together, each is tried alone.
@@ -291,7 +288,7 @@ impl Quorum {
 
     /// The files are removed in the background. Meanwhile this node may be elected for other partitions.
     async fn remove_surplus(&self, topics: &BTreeSet<TopicId>) {
-        assert!(self.is_registered.get() || self.is_current(), "topics change after the registration");
+        assert!(self.standing.is_registered() || self.is_current(), "topics change after the registration");
         let mut deleted = Vec::new();
         for topic in topics {
             let wanted = WantedTopic::of(&self.cluster(), *topic, self.me().node);

@@ -34,7 +34,7 @@ impl Quorum {
 
     /// Informs the shards when this node loses the contact with the quorum, and when it has it again.
     pub(super) async fn watch_contact(&self) {
-        while !self.is_registered.get() {
+        while !self.standing.is_registered() {
             sleep(QUORUM_TICK).await;
         }
         let (mut has_contact, mut was_heard, mut heard_at) = (true, true, now());
@@ -70,7 +70,7 @@ impl Quorum {
             let is_now = match has_contact {
                 true => now() - heard_at < patience,
                 false => is_heard && self.has_caught_up(),
-            } && self.lost_track.get().is_none()
+            } && self.standing.lost_track().is_none()
                 && !self.steps_aside();
             if is_now != has_contact {
                 has_contact = is_now;

@@ -22,7 +22,7 @@ use super::quorum::Quorum;
 impl Quorum {
     pub(super) fn change_voters(&self) {
         let Some(voters) = self.better_voters() else { return };
-        if self.is_changing_voters.replace(true) {
+        if !self.members.begin_change_of_voters() {
             return;
         }
         self.run(async move |quorum| {
@@ -32,7 +32,7 @@ impl Quorum {
                 // The new voter does not have the log yet, or another voter is silent.
                 refused => tracing::debug!(?nodes, ?refused, "the voters cannot change now"),
             }
-            quorum.is_changing_voters.set(false);
+            quorum.members.end_change_of_voters();
         });
     }
 
@@ -66,7 +66,7 @@ impl Quorum {
         loop {
             sleep(MOVES_CHECKED_EVERY).await;
             // A move that is planned for an earlier state could undo the command of an operator.
-            let is_settled = self.applied.get() == self.log.log_end() && self.proposals.borrow().is_empty();
+            let is_settled = self.applied.get() == self.log.log_end() && self.proposals.none_waits();
             if !self.leads() || !is_settled || mutant("internal-topics-stay") {
                 continue;
             }

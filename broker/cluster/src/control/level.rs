@@ -67,8 +67,8 @@ impl Quorum {
             software: levels::software().to_owned(),
             newest: levels::newest(),
             stored: self.parts.controller.metadata().node.level,
-            wanted: if self.leads() { self.next_level.wanted.get() } else { 0 },
-            hold: self.next_level.stored_hold.get(),
+            wanted: if self.leads() { self.next_level.wanted() } else { 0 },
+            hold: self.next_level.stored_hold(),
         }
     }
 
@@ -76,17 +76,16 @@ impl Quorum {
     pub(super) fn note_readiness(&self, session: &Rc<Session>, readiness: Readiness) {
         let is_leader = self.machine.borrow().leader().1 == Some(session.peer);
         if is_leader && !self.leads() {
-            self.next_level.wanted.set(readiness.wanted);
+            self.next_level.set_wanted(readiness.wanted);
         }
-        self.note_hold(readiness.hold);
-        self.next_level.others.borrow_mut().insert(session.peer, (Rc::downgrade(session), readiness));
+        self.next_level.note_readiness(session, readiness);
     }
 
     /// Raises the level now, unless it is the newest one.
     pub(super) async fn raise_level_now(&self) -> Result<(), Obstacle> {
         let (before, until) = (self.cluster().level, now() + DECIDED_WITHIN);
         let result = loop {
-            self.next_level.is_asked.set(true);
+            self.next_level.set_asked(true);
             match self.next_level_if_free() {
                 _ if self.cluster().level > before => break Ok(()),
                 Err(Obstacle::Newest) => break Ok(()),
@@ -95,7 +94,7 @@ impl Quorum {
                 Ok(_) => sleep(LEVEL_CHECKED_EVERY / 4).await,
             }
         };
-        self.next_level.is_asked.set(false);
+        self.next_level.set_asked(false);
         result
     }
 
@@ -107,9 +106,9 @@ impl Quorum {
             if self.leads() {
                 self.raise_level().await;
             } else {
-                self.next_level.free_since.set(None);
+                self.next_level.note_free(false);
             }
-            let wanted = self.next_level.wanted.get();
+            let wanted = self.next_level.wanted();
             // The next try follows only if the level is still wanted then.
             if wanted <= levels::newest() {
                 self.try_to_name(wanted).await;
@@ -141,14 +140,14 @@ impl Quorum {
     }
 
     async fn raise_level(&self) {
-        if self.due_level().is_some_and(|next| next != self.next_level.wanted.get()) {
+        if self.due_level().is_some_and(|next| next != self.next_level.wanted()) {
             // A folder that names the level cannot go back. So a failure must be noticed before that.
             sleep(3 * PEER_BEAT_EVERY).await;
         }
         let Some(next) = self.due_level().filter(|_| self.leads()) else {
-            return self.next_level.wanted.set(0);
+            return self.next_level.set_wanted(0);
         };
-        self.next_level.wanted.set(next);
+        self.next_level.set_wanted(next);
         if !self.may_rise_to(next) {
             return;
         }
@@ -160,10 +159,8 @@ impl Quorum {
 
     /// How long this leader waits until the level rises. `None` if something holds it back.
     pub fn rises_in(&self) -> Option<Duration> {
-        let since = self.next_level.free_since.take().unwrap_or_else(now);
-        self.next_level_if_free().ok()?;
-        self.next_level.free_since.set(Some(since));
-        let is_due = self.is_new() || self.next_level.is_asked.get();
+        let since = self.next_level.note_free(self.next_level_if_free().is_ok())?;
+        let is_due = self.is_new() || self.next_level.is_asked();
         let wait = shortened(LEVEL_RISES_AFTER, LEVEL_RISES_AFTER_IN_TESTS);
         Some(if is_due { Duration::ZERO } else { wait.saturating_sub(now() - since) })
     }
@@ -186,9 +183,9 @@ impl Quorum {
         let cluster = self.cluster();
         let lacks = cluster.partitions.values().filter(|known| known.isr.len() < known.replicas.len());
         match lacks.count() {
-            _ if self.next_level.hold.get().is_on => Err(Obstacle::Held),
+            _ if self.next_level.hold().is_on => Err(Obstacle::Held),
             0 => Ok(next),
-            _ if self.next_level.is_asked.get() => Ok(next),
+            _ if self.next_level.is_asked() => Ok(next),
             count => Err(Obstacle::OutOfSync(count)),
         }
     }
@@ -227,10 +224,9 @@ impl Quorum {
         if member == self.me() {
             return Some(self.own_readiness());
         }
-        let others = self.next_level.others.borrow();
-        let (session, said) = others.get(&member)?;
-        let is_there = session.upgrade().is_some_and(|session| is_there(&session));
-        (is_there || said.stored > self.cluster().level).then(|| said.clone())
+        let (session, said) = self.next_level.said_by(member)?;
+        let is_there = session.is_some_and(|session| is_there(&session));
+        (is_there || said.stored > self.cluster().level).then_some(said)
     }
 
     /// The software of all nodes.
@@ -256,7 +252,7 @@ impl Quorum {
 
     /// Whether a node must not register, because its software may not know the next level.
     pub(super) fn is_too_old(&self, session: &Session) -> bool {
-        session.newest < self.cluster().level.max(self.next_level.wanted.get())
+        session.newest < self.cluster().level.max(self.next_level.wanted())
     }
 
     /// This node cannot read an entry of the metadata log, so it does not know any more who leads and who
@@ -275,14 +271,13 @@ impl Quorum {
             }
         };
         self.refuse(&reason);
-        let _ = self.lost_track.set(reason);
-        self.is_retired.set(true);
+        self.standing.lose_track(reason);
     }
 
     /// Waits until this node meets an entry that it cannot read. Returns the reason, and what to do.
     pub async fn unreadable_entry(&self) -> String {
         loop {
-            if let Some(reason) = self.lost_track.get() {
+            if let Some(reason) = self.standing.lost_track() {
                 self.step(Event::Resign);
                 return reason.clone();
             }

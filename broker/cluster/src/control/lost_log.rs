@@ -15,13 +15,13 @@ impl Quorum {
     /// Gives up a damaged log. The node follows the next leader, and copies the log from it. If no other
     /// node votes, that is not possible, and the node ends its work.
     pub(super) fn lose_log(&self) {
-        if self.machine.borrow().lost_in().is_some() || self.is_retired.get() {
+        if self.machine.borrow().lost_in().is_some() || self.standing.is_retired() {
             return;
         }
         if self.machine.borrow().voters().iter().eq([self.me()]) {
             let words = "the metadata log of this node is damaged, and no other node votes; stop it, and see `ringlog cluster recover --help`";
             tracing::error!("{words}");
-            let _ = self.refused.set(words.to_owned());
+            self.standing.note_refusal(words.to_owned());
             self.has_applied.notify_all();
             return self.run(async |quorum| quorum.storage_failed().await);
         }

@@ -21,14 +21,14 @@ impl Quorum {
 
     /// Before a stop: whether the quorum can elect other leaders for the partitions of this node now.
     pub fn can_hand_over(&self) -> bool {
-        self.is_current() && !self.is_retired.get() && MetadataLog::leader(self).is_some()
+        self.is_current() && !self.standing.is_retired() && MetadataLog::leader(self).is_some()
     }
 
     /// Before a stop: lets other nodes lead.
     pub async fn leave(&self) {
         // Without this, the node would ask to lead again as soon as it is fenced.
-        self.is_retired.set(true);
-        if self.is_registered.get() && self.is_current() || mutant("refused-start-fences") {
+        self.standing.retire();
+        if self.standing.is_registered() && self.is_current() || mutant("refused-start-fences") {
             let _ = timeout(FENCED_AFTER, self.propose(self.own_fence())).await;
             // The next leaders must learn that this is committed, before clients ask them, and before this
             // node stops leading the quorum.
@@ -46,7 +46,7 @@ impl Quorum {
     /// Others lead from now on, also the quorum.
     pub async fn storage_failed(&self) {
         reached("node retired because its storage failed");
-        if self.is_retired.replace(true) {
+        if !self.standing.retire() {
             return;
         }
         tracing::error!(
@@ -62,11 +62,7 @@ impl Quorum {
     /// Notes that a shard has had no space for a while, or has space again. Then others lead the partitions
     /// of this node where that is possible, or it leads them again.
     pub fn note_disk(&self, shard: u32, is_full: bool) {
-        let mut full = self.full_shards.borrow_mut();
-        match is_full {
-            true => full.insert(shard),
-            false => full.remove(&shard),
-        };
+        self.standing.note_disk(shard, is_full);
     }
 
     pub(super) fn own_fence(&self) -> Command {
@@ -89,16 +85,12 @@ impl Quorum {
     /// and has sent its clients away.
     fn fence_silent_nodes(&self) {
         let me = self.me().node;
-        let epoch = self.leader().0;
-        if self.leads_since.get().0 != epoch {
-            self.leads_since.set((epoch, now()));
-        }
-        let mut hear_leader = self.hear_leader.borrow_mut();
+        self.members.note_epoch(self.leader().0);
         // A fenced node takes part again before it says that it hears the leader.
         let is_fenced = |node: &NodeId| self.cluster().nodes.get(node).is_some_and(|known| known.is_fenced);
-        hear_leader.retain(|voter, _| !is_fenced(&voter.node));
+        self.members.forget_reports(is_fenced);
         let is_deaf = |voter| {
-            let heard_at = hear_leader.get(&voter).map(|at| (*at).max(self.leads_since.get().1));
+            let heard_at = self.members.has_heard_leader_at(voter);
             heard_at.is_some_and(|at| self.parts.replicas.health.attention.since(at) > LEADER_HEARD_WITHIN)
         };
         let is_silent = |node: NodeId, known: &Node| {
@@ -113,12 +105,12 @@ impl Quorum {
             .map(|(node, known)| (*node, known.info.generation))
             .collect();
         for (node, generation) in silent {
-            if self.fencing.borrow_mut().insert(node) {
+            if self.members.begin_fence(node) {
                 reached("silent node fenced");
                 tracing::warn!(node, "a node is silent: other nodes take over its partitions");
                 self.run(async move |quorum| {
                     let _decision = quorum.decide(&Command::Fence { node, generation }).await;
-                    quorum.fencing.borrow_mut().remove(&node);
+                    quorum.members.end_fence(node);
                 });
             }
         }
@@ -154,8 +146,7 @@ impl Quorum {
     fn moved(&self) -> Vec<PartitionId> {
         let cluster = self.cluster();
         let is_moving = |id: &PartitionId| cluster.partitions.get(id).is_some_and(Partition::is_moving);
-        let mut reassigned = self.reassigned.borrow_mut();
-        let ended: Vec<_> = reassigned.extract_if(.., |id| !is_moving(id)).collect();
+        let ended = self.members.take_moved(is_moving);
         let leads = self.leads();
         let is_due = |id: &PartitionId| {
             leads && cluster.partitions.get(id).is_some_and(|known| is_led_by_other(&cluster, known))

@@ -108,7 +108,7 @@ impl Quorum {
         let obstacle = self.next_level_if_free().err().filter(|obstacle| *obstacle != Obstacle::Newest);
         Ok(UpgradeReply {
             level: self.cluster().level,
-            is_held: self.next_level.hold.get().is_on,
+            is_held: self.next_level.hold().is_on,
             rises_in_s: self.rises_in().map(|left| u32::try_from(left.as_secs()).unwrap_or(u32::MAX)),
             obstacle: obstacle.map_or_else(String::new, |obstacle| obstacle.to_string()),
             nodes: self.releases(),

@@ -49,7 +49,7 @@ impl Quorum {
             let made = match self.leader().1 {
                 Some(leader) if leader == self.me().node => {
                     // A registration is encoded for the level of the cluster, so that must be known.
-                    if !self.is_registered.get() {
+                    if !self.standing.is_registered() {
                         self.applies_earlier_entries().await;
                     }
                     self.decide_all(proposed).await
@@ -90,14 +90,12 @@ impl Quorum {
     async fn ask(&self, leader: NodeId, commands: impl ExactSizeIterator<Item = &Command>) -> Vec<Decision> {
         let Some(session) = self.parts.replicas.session_with(leader) else { return Vec::new() };
         let decisions = Decisions::new(commands.len());
-        let first = self.last_number.get() + 1;
-        let numbers = first..first + commands.len() as u64;
-        self.last_number.set(numbers.end);
+        let numbers = self.proposals.take_numbers(commands.len());
         // This node may not know the level of the cluster yet. The leader encodes the entry again.
         let level = session.newest.min(levels::newest());
         for (place, command) in commands.enumerate() {
-            let number = first + place as u64;
-            self.asked.borrow_mut().insert(number, decisions.answer(place));
+            let number = numbers.start + place as u64;
+            self.proposals.ask(number, decisions.answer(place));
             session.send(&Packet::Propose { number, command: encode(command, level) });
             session.outbox().wait_for_room().await;
         }
@@ -107,7 +105,7 @@ impl Quorum {
             // A leader that hangs does not answer, and its connection is lost only later.
             let is_replaced = self.leader().1.is_some_and(|known| known != leader);
             if decisions.are_made() || session.has_ended() || is_replaced || now() > until {
-                numbers.for_each(|number| drop(self.asked.borrow_mut().remove(&number)));
+                self.proposals.forget_asked(numbers);
                 return decisions.so_far();
             }
             let _ = timeout(PEER_RETRY_AFTER, all_made).await;
@@ -140,15 +138,13 @@ impl Quorum {
     /// Appends a command as the leader. If this node does not lead, the answer is [`Decision::NotLeader`].
     pub(super) fn append_soon(&self, command: Command, answer: Answer) {
         let encoded = encode(&command, self.entry_level());
-        self.proposals.borrow_mut().push_back(Proposal { command, encoded, answer });
-        self.has_proposals.notify_all();
+        self.proposals.add(Proposal { command, encoded, answer });
     }
 
     /// The same, before all others.
     pub(super) fn append_first(&self, command: Command, answer: Answer) {
         let encoded = encode(&command, self.entry_level());
-        self.proposals.borrow_mut().push_front(Proposal { command, encoded, answer });
-        self.has_proposals.notify_all();
+        self.proposals.add_first(Proposal { command, encoded, answer });
     }
 
     /// The level for which entries are encoded.
@@ -213,9 +209,9 @@ impl Quorum {
     /// long: another voter may have some.
     pub(super) async fn append_proposals(&self) {
         loop {
-            let (arrived, room) = (self.has_proposals.notified(), self.parts.store.room());
+            let (arrived, room) = (self.proposals.arrived(), self.parts.store.room());
             match self.append_next() {
-                Ok(()) if self.proposals.borrow().is_empty() => arrived.await,
+                Ok(()) if self.proposals.none_waits() => arrived.await,
                 Ok(()) => yield_now().await,
                 Err(AppendError::Full | AppendError::DiskFull) => {
                     // On a full disk, no checkpoint makes room in the journal.
@@ -234,8 +230,7 @@ impl Quorum {
                     } else if !matches!(error, AppendError::NotLeader) {
                         self.run(async |quorum| quorum.storage_failed().await);
                     }
-                    let refused = self.proposals.take();
-                    refused.into_iter().for_each(|proposal| (proposal.answer)(Decision::NotLeader));
+                    self.proposals.refuse_waiting();
                 }
             }
         }
@@ -251,15 +246,14 @@ impl Quorum {
         let offset = match self.parts.store.append(&self.log, &batch) {
             Ok(appended) => appended.base_offset,
             Err(error) => {
-                let mut proposals = self.proposals.borrow_mut();
-                taken.into_iter().rev().for_each(|proposal| proposals.push_front(proposal));
+                self.proposals.put_back(taken);
                 return Err(error);
             }
         };
         self.lacks_room_since.set(None);
         let mut voters = None;
         for (offset, Proposal { command, answer, .. }) in (offset..).zip(taken) {
-            self.pending.borrow_mut().insert(offset, answer);
+            self.proposals.appended(offset, answer);
             if let Command::Voters(changed) = command {
                 voters = Some(Event::VotersAppended { offset, voters: changed });
             }
@@ -277,8 +271,8 @@ impl Quorum {
         let is_alone =
             |proposal: &Proposal| matches!(proposal.command, Command::Voters(_) | Command::SetLevel(_));
         while bytes < METADATA_BATCH_BYTES && !taken.last().is_some_and(is_alone) {
-            let is_next = |next: &mut Proposal| taken.is_empty() || !is_alone(next);
-            let Some(next) = self.proposals.borrow_mut().pop_front_if(is_next) else { break };
+            let is_next = |next: &Proposal| taken.is_empty() || !is_alone(next);
+            let Some(next) = self.proposals.take_if(is_next) else { break };
             match self.check(&next.command) {
                 Ok(()) => {
                     bytes += next.encoded.len();

@@ -10,7 +10,7 @@
 //! - A log that was replaced by the leader's, because that one begins later, is unknown to the state machine
 //!   until its first snapshot has arrived. Only the snapshot names the voters.
 
-use std::cell::{Cell, OnceCell, Ref, RefCell};
+use std::cell::{Cell, Ref, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::rc::{Rc, Weak};
@@ -36,12 +36,12 @@ use ringlog_replication::readiness::Readiness;
 use ringlog_storage::{Health, Partition as Log, Store};
 
 use super::controller::Controller;
-use super::decisions::Proposal;
 use super::log_entries::{LogSummary, entries, has_snapshot};
+use super::membership::{Members, Standing};
 use super::next_level::NextLevel;
+use super::open_proposals::OpenProposals;
 use super::topics_of_single_node;
 use crate::replica::metadata_log::{METADATA_PARTITION, MetadataLog};
-use crate::replica::proposals::Answer;
 use crate::replica::replicas::Replicas;
 use crate::replica::session::Session;
 use crate::replica::steps;
@@ -68,7 +68,7 @@ pub struct Parts {
     pub peers: Peers,
 }
 
-/// See the head of this file.
+/// This node as a voter, and what it has applied of the metadata log.
 pub struct Quorum {
     pub(super) parts: Parts,
     this: Weak<Quorum>,
@@ -106,44 +106,14 @@ pub struct Quorum {
     /// A replica could not be deleted on this node.
     pub(super) has_surplus: Cell<bool>,
 
-    // Proposals.
-    /// Those that this leader has to append.
-    pub(super) proposals: RefCell<VecDeque<Proposal>>,
-    pub(super) has_proposals: Notify,
-    /// Those of this leader, by the offset of their entries.
-    pub(super) pending: RefCell<BTreeMap<Offset, Answer>>,
-    /// Those that another node decides, by number.
-    pub(super) asked: RefCell<BTreeMap<u64, Answer>>,
-    pub(super) last_number: Cell<u64>,
+    pub(super) proposals: OpenProposals,
 
-    // Members.
+    pub(super) standing: Standing,
+    pub(super) members: Members,
     pub(super) starts: RefCell<StartsFile>,
-    /// The newest start of each data folder that the cluster has accepted. Some may not be committed; they
-    /// happened all the same.
-    pub(super) accepted: RefCell<BTreeMap<DataId, Start>>,
     /// The end of the log when this node began to lead.
     pub(super) leads_from: Cell<Offset>,
-    pub(super) is_registered: Cell<bool>,
-    /// This node leads nothing any more until its next start.
-    pub(super) is_retired: Cell<bool>,
-    /// This node is to be fenced once, so that others lead its partitions.
-    pub(super) hands_over: Cell<bool>,
-    /// See [`Quorum::cannot_apply`].
-    pub(super) lost_track: OnceCell<String>,
     pub(super) next_level: NextLevel,
-    /// The shards that have had no space for a while.
-    pub(super) full_shards: RefCell<BTreeSet<u32>>,
-    /// Why the cluster does not accept this node.
-    pub(super) refused: OnceCell<String>,
-    /// When other nodes have last said that they hear a leader of the quorum.
-    pub(super) hear_leader: RefCell<BTreeMap<Voter, Instant>>,
-    /// Since when this node leads, and the epoch.
-    pub(super) leads_since: Cell<(Epoch, Instant)>,
-    /// Nodes that this leader is fencing.
-    pub(super) fencing: RefCell<BTreeSet<NodeId>>,
-    pub(super) is_changing_voters: Cell<bool>,
-    /// Partitions with other replicas, or in another order, that their first node may not lead yet.
-    pub(super) reassigned: RefCell<BTreeSet<PartitionId>>,
 }
 
 impl Quorum {
@@ -172,7 +142,6 @@ impl Quorum {
             this: this.clone(),
             file: RefCell::new(parts.file.clone()),
             starts: RefCell::new(parts.starts.clone()),
-            accepted: RefCell::new(accepted),
             leads_from: Cell::new(0),
             parts,
             machine: RefCell::new(machine),
@@ -194,23 +163,10 @@ impl Quorum {
             lacks_room_since: Cell::default(),
             has_surplus: Cell::new(false),
             log,
-            proposals: RefCell::default(),
-            has_proposals: Notify::new(),
-            pending: RefCell::default(),
-            asked: RefCell::default(),
-            last_number: Cell::new(0),
-            is_registered: Cell::new(false),
-            is_retired: Cell::new(false),
-            hands_over: Cell::new(false),
-            lost_track: OnceCell::new(),
             next_level: NextLevel::default(),
-            full_shards: RefCell::default(),
-            refused: OnceCell::new(),
-            hear_leader: RefCell::default(),
-            leads_since: Cell::new((0, now())),
-            fencing: RefCell::default(),
-            is_changing_voters: Cell::new(false),
-            reassigned: RefCell::default(),
+            proposals: OpenProposals::default(),
+            standing: Standing::default(),
+            members: Members::new(accepted),
         });
         quorum.parts.replicas.set_metadata_log(quorum.this.clone());
         quorum.begin(unreadable);
@@ -277,7 +233,7 @@ impl Quorum {
             // stops must be heard until its fence is applied.
             if self.steps_aside() {
                 self.step(Event::Resign);
-            } else if !self.is_retired.get() || self.leads() {
+            } else if !self.standing.is_retired() || self.leads() {
                 self.step(Event::Tick);
             }
             self.parts.replicas.report_metadata();
@@ -325,7 +281,7 @@ impl Quorum {
     /// The session for a message of the quorum. A voter that cannot be called may still call this node.
     /// Without the messages it would never learn who leads, nor hand its partitions over.
     fn session_with(&self, voter: Voter) -> Option<Rc<Session>> {
-        let last_heard_in = || self.next_level.others.borrow().get(&voter)?.0.upgrade();
+        let last_heard_in = || self.next_level.said_by(voter)?.0;
         self.parts.replicas.session_with(voter.node).or_else(last_heard_in)
     }
 
@@ -349,8 +305,8 @@ impl Quorum {
     fn become_role(&self, role: Role) {
         self.role.set(role);
         self.committed_before.set(None);
-        self.fencing.borrow_mut().clear();
-        self.pending.take().into_values().for_each(|answer| answer(Decision::Unknown));
+        self.members.forget_fences();
+        self.proposals.give_up_appended();
         let replicas = &self.parts.replicas;
         match role {
             Role::Idle => replicas.leave_metadata(),
@@ -439,7 +395,7 @@ impl MetadataLog for Quorum {
     }
 
     fn accepted_start(&self, data: DataId) -> Option<Start> {
-        self.accepted.borrow().get(&data).copied()
+        self.members.accepted_start(data)
     }
 
     fn denied(&self, reason: String) {
@@ -464,12 +420,12 @@ impl MetadataLog for Quorum {
 
     fn received(&self, session: &Rc<Session>, packet: Packet) {
         match packet {
-            Packet::Quorum { to, message } if to == self.me() && self.lost_track.get().is_none() => {
+            Packet::Quorum { to, message } if to == self.me() && self.standing.lost_track().is_none() => {
                 self.step(Event::Received { from: session.peer, message });
             }
             Packet::Beat { leader: Some((epoch, leader, address)) } => {
                 self.parts.replicas.addresses().hear(leader.node, &address);
-                self.hear_leader.borrow_mut().insert(session.peer, now());
+                self.members.note_hears_leader(session.peer);
                 if self.cluster().voters.contains(self.me()) {
                     // Voters hear the leader itself. If another node could name it, a lost leader would be
                     // replaced later.
@@ -481,12 +437,7 @@ impl MetadataLog for Quorum {
                 self.step(Event::Received { from: session.peer, message });
             }
             Packet::Propose { number, command } => self.proposed(session, number, &command),
-            Packet::Decided { number, decision } => {
-                let asked = self.asked.borrow_mut().remove(&number);
-                if let Some(answer) = asked {
-                    answer(decision);
-                }
-            }
+            Packet::Decided { number, decision } => self.proposals.answered(number, decision),
             _ => {}
         }
     }

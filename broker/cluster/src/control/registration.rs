@@ -31,10 +31,10 @@ impl Quorum {
     pub async fn registered(&self) -> Result<(), String> {
         loop {
             let has_applied = self.has_applied.notified();
-            if let Some(refusal) = self.refused.get() {
+            if let Some(refusal) = self.standing.refusal() {
                 return Err(refusal.clone());
             }
-            if self.is_registered.get() {
+            if self.standing.is_registered() {
                 return Ok(());
             }
             has_applied.await;
@@ -43,7 +43,7 @@ impl Quorum {
 
     /// Whether the cluster has accepted this start. Before that, this node may know an old state.
     pub fn has_joined(&self) -> bool {
-        self.is_registered.get()
+        self.standing.is_registered()
     }
 
     /// Returns false if the cluster does not accept this start.
@@ -52,8 +52,8 @@ impl Quorum {
         self.leader_known().await;
         let stopped_in_order = follows_orderly_stop(&self.parts.data_dir, self.parts.info.generation).await;
         let mut taken_since = None;
-        while !self.is_registered.get() {
-            if self.refused.get().is_some() {
+        while !self.standing.is_registered() {
+            if self.standing.refusal().is_some() {
                 return false;
             }
             self.remember(None).await;
@@ -98,13 +98,13 @@ impl Quorum {
 
     /// The start ends with this reason.
     pub(super) fn refuse(&self, reason: &str) {
-        let _ = self.refused.set(format!("the cluster does not accept this node: {reason}"));
+        self.standing.note_refusal(format!("the cluster does not accept this node: {reason}"));
         self.has_applied.notify_all();
     }
 
     /// Another node has recognised this data folder as an old copy.
     pub(super) fn found_old(&self, reason: &str) {
-        if self.is_registered.get() {
+        if self.standing.is_registered() {
             self.replaced(reason);
         } else {
             self.refuse(reason);
@@ -114,7 +114,7 @@ impl Quorum {
     /// Waits until the quorum has a leader, and logs what is missing.
     async fn leader_known(&self) {
         let mut said_at = now();
-        while self.leader().1.is_none() && self.refused.get().is_none() {
+        while self.leader().1.is_none() && self.standing.refusal().is_none() {
             if now() - said_at > SAY_WAITING_EVERY {
                 said_at = now();
                 tracing::info!("waiting for a majority of the voters: {}", self.missing_voters());
@@ -189,7 +189,7 @@ impl Quorum {
     }
 
     pub(super) fn replaced(&self, reason: &str) {
-        if !self.is_retired.replace(true) {
+        if self.standing.retire() {
             reached("replaced node takes part in nothing");
             tracing::error!(
                 reason,
@@ -201,18 +201,9 @@ impl Quorum {
 
     // The leader of the quorum, for all nodes.
 
-    /// Notes a start that the cluster has accepted.
-    pub(super) fn note_start(&self, info: &NodeInfo) {
-        let mut accepted = self.accepted.borrow_mut();
-        let start = Start::of(info);
-        if accepted.get(&info.data).is_none_or(|known| known.generation <= start.generation) {
-            accepted.insert(info.data, start);
-        }
-    }
-
     fn check_registration(&self, session: &Session, node: NodeId, info: &NodeInfo) -> Result<(), Refusal> {
         let is_own = info.data == session.peer.data && node == session.peer.node;
-        let accepted = self.accepted.borrow().get(&info.data).copied().unwrap_or(Start::of(info));
+        let accepted = self.members.accepted_start(info.data).unwrap_or(Start::of(info));
         if !is_own || session.history.lacks(accepted) {
             return Err(Refusal::OldGeneration);
         }

@@ -25,17 +25,19 @@ impl Quorum {
         if !self.register().await {
             return;
         }
-        assert!(self.is_registered.get(), "only an accepted start asks to lead");
+        assert!(self.standing.is_registered(), "only an accepted start asks to lead");
         // A node whose disk hangs cannot apply its own fence.
         let (mut has_fenced_itself, mut was_active) = (false, false);
-        while !self.is_retired.get() {
+        while !self.standing.is_retired() {
             if !self.is_current() {
                 return self.replaced("it was removed, or another process has its number");
             }
-            if self.hands_over.get() || self.steps_aside() && !has_fenced_itself {
+            if self.standing.hands_over() || self.steps_aside() && !has_fenced_itself {
                 reached("sick node steps aside");
                 has_fenced_itself = matches!(self.propose(self.own_fence()).await, Decision::Applied(_));
-                self.hands_over.set(self.hands_over.get() && !has_fenced_itself);
+                if has_fenced_itself {
+                    self.standing.set_hands_over(false);
+                }
                 was_active = false;
             } else if !self.parts.replicas.health.is_down(self.me().node) {
                 has_fenced_itself = false;
@@ -51,7 +53,7 @@ impl Quorum {
         let known = self.cluster().nodes.get(&node).map(|node| (node.is_fenced, node.is_disk_full));
         // A node that cannot create a replica has no room for its records either.
         let lacks_replica = !self.not_created.borrow().is_empty() && !mutant("missing-replica-leads");
-        let is_full = !self.full_shards.borrow().is_empty() || lacks_replica;
+        let is_full = self.standing.is_disk_full() || lacks_replica;
         match known {
             Some((true, _)) => {
                 if was_active {
@@ -91,7 +93,7 @@ impl Quorum {
 
     /// Lets other nodes lead all that this one leads. It follows them at once.
     pub fn hand_over(&self) {
-        self.hands_over.set(true);
+        self.standing.set_hands_over(true);
         if self.has_majority_without_me() {
             self.step(Event::Resign);
         }
@@ -101,7 +103,7 @@ impl Quorum {
     pub fn full_disk(&self) -> Option<Symptom> {
         let words =
             || "its disk is full; add space, delete a topic, or lower the retention of one".to_owned();
-        (!self.full_shards.borrow().is_empty()).then(|| Cause::DiskFull.symptom(words()))
+        self.standing.is_disk_full().then(|| Cause::DiskFull.symptom(words()))
     }
 
     /// The symptom of the replicas that this node could not create.
