@@ -9,6 +9,7 @@ use std::rc::Rc;
 use ringlog_storage::Store;
 
 use crate::control::controller::Controller;
+use crate::control::decider::Decider;
 use crate::control::quorum::Quorum;
 use crate::replica::replicas::Replicas;
 
@@ -22,6 +23,11 @@ pub trait Inside {
     fn quorum(&self) -> Option<&Rc<Quorum>>;
     /// The controller. It panics on any other shard than the controller's.
     fn controller(&self) -> &Controller;
+
+    /// Who decides about topics and users. It panics as [`Inside::controller`] does.
+    fn decider(&self) -> Decider<'_> {
+        self.quorum().map_or_else(|| Decider::Alone(self.controller()), |quorum| Decider::Cluster(quorum))
+    }
 }
 
 /// An argument that shows that the broker itself calls, and not a handler for a client.

@@ -1,6 +1,7 @@
 //! Reads the settings from the configuration file, the environment and the command line. Each source overrides
 //! those before it. Keys and variables become flags, so all three have the same parser.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
 
@@ -30,7 +31,7 @@ fn flag_of(key: &str) -> Option<Arg> {
 }
 
 /// The settings on a command line.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct Flags(ArgMatches);
 
 impl Args for Flags {
@@ -70,7 +71,7 @@ impl Settings {
             unknown.extend(keys.into_iter().map(|key| Unknown::key(path, key)));
         }
         let mut variables = Vec::from_iter(variables.filter(|(_, value)| !value.is_empty()));
-        // So `join` comes after `cluster`, as in a file.
+        // In the same order as the keys of a file.
         variables.sort();
         for (name, value) in variables {
             let name = name.to_string_lossy();
@@ -125,7 +126,8 @@ impl Settings {
     /// Adds the settings of a file. Returns its unknown keys.
     pub(super) fn add_table(&mut self, table: &Table) -> Result<Vec<String>, String> {
         let mut unknown = Vec::new();
-        for (key, value) in table {
+        // In the order of the keys, so that `join` comes after `cluster`.
+        for (key, value) in BTreeMap::from_iter(table) {
             let Some(flag) = flag_of(key) else {
                 unknown.push(key.clone());
                 continue;

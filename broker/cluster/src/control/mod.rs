@@ -14,10 +14,11 @@
 
 pub mod access;
 mod apply_log;
-pub mod at_once;
+mod at_once;
 pub mod cluster_topics;
 mod contact;
 pub mod controller;
+pub mod decider;
 mod decisions;
 pub mod found_cluster;
 mod growth;

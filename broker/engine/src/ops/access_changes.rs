@@ -2,15 +2,12 @@
 
 use std::sync::Arc;
 
-use ringlog_broker_base::limits::{ACCESS_CHANGES_TOGETHER, MAX_ACCESS_BYTES, MAX_ACCESS_ENTRY_BYTES};
+use ringlog_broker_base::limits::{MAX_ACCESS_BYTES, MAX_ACCESS_ENTRY_BYTES};
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::secrets::ADMIN;
-use ringlog_broker_cluster::control::quorum_error::QuorumError;
 use ringlog_broker_cluster::inside::Inside;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::wall_clock_ms;
-use ringlog_replication::cluster::command::{AccessChanges, Command};
-use ringlog_replication::levels;
 use ringlog_security::access::{Access, Change, Entries, Key, Operation, Quotas, Resource};
 use ringlog_security::sasl::credential::Credential;
 
@@ -72,9 +69,7 @@ pub async fn quotas(shard: &Shard, _: Allowed<to::ListQuotas>) -> Quotas {
 /// The users, rules and quotas with all changes that any node has confirmed. Without a quorum, what this node
 /// knows.
 async fn newest(shard: &Shard) -> Arc<Access> {
-    if let Some(quorum) = shard.quorum() {
-        quorum.catch_up().await;
-    }
+    shard.decider().catch_up().await;
     shard.security().access().clone()
 }
 
@@ -164,23 +159,12 @@ fn keep_old_password(
 }
 
 async fn store(shard: &Shard, changes: &[Change]) -> Result<(), NotChanged> {
-    let Some(quorum) = shard.quorum() else {
-        check_room(&shard.controller().metadata().cluster.access, changes)?;
-        return shard
-            .controller()
-            .change_access(&AccessChanges(changes.to_vec()))
-            .await
-            .map_err(NotChanged::of);
-    };
-    if !quorum.reaches_level(levels::SECTIONS).await {
+    let decider = shard.decider();
+    if !decider.can_store_access().await {
         return Err(NotChanged::of(ErrorKind::LevelTooLow));
     }
-    check_room(&quorum.cluster().access, changes)?;
-    let commands = changes
-        .chunks(ACCESS_CHANGES_TOGETHER)
-        .map(|some| Command::ChangeAccess(AccessChanges(some.to_vec())));
-    let decisions = quorum.change_all(&commands.collect::<Vec<_>>()).await;
-    decisions.into_iter().try_for_each(QuorumError::check).map_err(NotChanged::of)
+    decider.with_access(|entries| check_room(entries, changes))?;
+    decider.change_access(changes).await.map_err(NotChanged::of)
 }
 
 fn check_room(entries: &Entries, changes: &[Change]) -> Result<(), NotChanged> {

@@ -7,7 +7,6 @@ use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
 use ringlog_broker_base::peers::HOME_SHARD;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::throttle::Throttle;
-use ringlog_broker_cluster::control::at_once::at_once;
 use ringlog_broker_cluster::control::controller::TopicError;
 use ringlog_broker_cluster::control::topic_checks::{added_partitions, check_request};
 use ringlog_broker_cluster::inside::Inside;
@@ -102,7 +101,8 @@ pub fn list(shard: &Shard, names: Option<Vec<String>>) -> Listing {
 
 /// Creates a topic for the broker itself. Any core may call this.
 pub(crate) async fn create_anywhere(shard: &Shard, request: NewTopic) -> Result<(), TopicError> {
-    let create = async move |home: Rc<Shard>| store_new(&home, vec![request]).await.remove(0).map(drop);
+    let create =
+        async move |home: Rc<Shard>| home.decider().create_topics(vec![request]).await.remove(0).map(drop);
     shard.peers().call(HOME_SHARD, create).await.unwrap_or(Err(TopicError::Stopping))
 }
 
@@ -115,7 +115,7 @@ pub async fn create_all(
 ) -> Vec<Result<Arc<Topic>, TopicError>> {
     let requests = without_proofs(requests);
     let topics = requests.iter().map(|new| (new.name.clone(), new.partitions)).collect();
-    mutate(shard, caller, ("create", topics), store_new(shard, requests)).await
+    mutate(shard, caller, ("create", topics), shard.decider().create_topics(requests)).await
 }
 
 fn without_proofs<A, T>(all: Vec<Allowed<A, T>>) -> Vec<T> {
@@ -149,19 +149,12 @@ fn partitions_of(shard: &Shard, name: &str) -> u32 {
     named(shard, name).map_or(0, |topic| topic.partitions)
 }
 
-async fn store_new(shard: &Shard, requests: Vec<NewTopic>) -> Vec<Result<Arc<Topic>, TopicError>> {
-    match shard.quorum() {
-        Some(quorum) => quorum.create_topics(requests).await,
-        None => shard.controller().create(requests).await,
-    }
-}
-
 /// Checks a request for a new topic, as far as that is possible without creating it.
 pub fn check(shard: &Shard, request: &Allowed<to::CreateTopic, NewTopic>) -> Result<(), TopicError> {
     check_request(request)?;
     match shard.topics().borrow().get(&request.name) {
         Some(topic) => Err(TopicError::Exists(topic.name.clone())),
-        None => shard.quorum().map_or(Ok(()), |quorum| quorum.check_placement(request)),
+        None => shard.decider().check_placement(request),
     }
 }
 
@@ -172,10 +165,7 @@ pub async fn alter_all(
     wanted: Vec<Allowed<to::AlterTopicConfigs, Alteration>>,
 ) -> Vec<Result<(), TopicError>> {
     let wanted = &without_proofs(wanted);
-    let results = match shard.quorum() {
-        Some(quorum) => at_once(wanted, |one| quorum.alter_topic(&one.name, &one.changes)).await,
-        None => shard.controller().alter(wanted).await,
-    };
+    let results = shard.decider().alter_topics(wanted).await;
     for (one, _) in wanted.iter().zip(&results).filter(|(_, result)| result.is_ok()) {
         shard.security().audit.changed(caller, "alter-configs", Resource::topic(&one.name));
     }
@@ -204,12 +194,7 @@ pub async fn grow_all(
     let valid = wanted.into_iter().zip(&checked).filter(|(_, checked)| checked.is_ok());
     let valid: Vec<Growth> = valid.map(|(one, _)| one.into_inner()).collect();
     let added = |one: &Growth| (one.name.clone(), one.partitions - partitions_of(shard, &one.name));
-    let grow = async {
-        match shard.quorum() {
-            Some(quorum) => quorum.grow_topics(&valid).await,
-            None => shard.controller().grow(&valid).await,
-        }
-    };
+    let grow = shard.decider().grow_topics(&valid);
     let mut grown =
         mutate(shard, caller, ("alter", valid.iter().map(added).collect()), grow).await.into_iter();
     let result = |checked: Result<(), TopicError>| {
@@ -226,12 +211,7 @@ pub async fn delete_all(
 ) -> Vec<Result<(), TopicError>> {
     let names = &without_proofs(names);
     let topics = names.iter().map(|name| (name.clone(), partitions_of(shard, name))).collect();
-    let delete = async {
-        match shard.quorum() {
-            Some(quorum) => quorum.delete_topics(names).await,
-            None => shard.controller().delete(names).await,
-        }
-    };
+    let delete = shard.decider().delete_topics(names);
     mutate(shard, caller, ("delete", topics), delete).await
 }
 
