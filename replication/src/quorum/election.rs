@@ -187,11 +187,6 @@ impl Quorum {
         self.membership.current()
     }
 
-    /// The committed voters. A snapshot up to the high watermark contains these.
-    pub fn committed_voters(&self) -> &Voters {
-        &self.membership.committed().voters
-    }
-
     /// Checks a change that an operator asks for. Returns the voters for the next entry of the log.
     ///
     /// # Errors

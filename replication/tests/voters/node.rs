@@ -205,8 +205,11 @@ impl Node {
     /// Takes a snapshot of all applied entries, and removes those entries.
     pub fn take_snapshot(&mut self) {
         if let Some(life) = self.life.as_mut().filter(|_| !self.is_log_damaged) {
-            let voters = life.quorum.committed_voters().clone();
-            life.log = life.log.with_snapshot(life.quorum.high_watermark(), voters);
+            let end = life.quorum.high_watermark();
+            let last = life.log.voter_entries().into_iter().rfind(|entry| entry.offset < end);
+            life.log = life
+                .log
+                .with_snapshot(end, last.map_or_else(|| life.log.voters.clone(), |entry| entry.voters));
             self.disk.install(life.log.clone());
         }
     }

@@ -1,28 +1,15 @@
 //! Runs many small operations on files together.
 
-use std::future::poll_fn;
-use std::task::Poll;
+use futures_util::future::join_all;
 
-/// The most operations that run at a time.
-const MOST: usize = 32;
+/// The most operations that run at a time. Up to 30, `join_all` polls them in order and needs no wakers of its own.
+const MOST: usize = 30;
 
 /// Runs an operation for each item, some at a time. Returns the results in the order of the items.
 pub async fn at_once<'a, T, F: Future>(items: &'a [T], begin: impl Fn(&'a T) -> F) -> Vec<F::Output> {
     let mut results = Vec::with_capacity(items.len());
     for some in items.chunks(MOST) {
-        let mut running: Vec<_> = some.iter().map(|item| (Box::pin(begin(item)), None)).collect();
-        poll_fn(|cx| {
-            let mut next = Poll::Ready(());
-            for (operation, result) in running.iter_mut().filter(|(_, result)| result.is_none()) {
-                match operation.as_mut().poll(cx) {
-                    Poll::Ready(ready) => *result = Some(ready),
-                    Poll::Pending => next = Poll::Pending,
-                }
-            }
-            next
-        })
-        .await;
-        results.extend(running.into_iter().map(|(_, result)| result.expect("it has ended")));
+        results.extend(join_all(some.iter().map(&begin)).await);
     }
     results
 }
