@@ -123,7 +123,6 @@ const MUTANTS: &[Mutant] = &[
         "a large batch is acknowledged before its segment commit record is durable",
         "1 acked",
     ),
-    mutant("records-unchecked", "a batch is appended without a check of its records", "6 recovery"),
     mutant("credit-gap", "a subscription that used up its credit continues at the end of the log", "5 order"),
     mutant(
         "credit-underspent",

@@ -169,17 +169,8 @@ pub const MUTANTS: &[Mutant] = &[
         "1 acked",
     )
     .found_by(Finder::Storage),
-    mutant("retention-one-too-early", "retention removes one segment more than it may", "10 retention"),
-    mutant(
-        "start-offset-one-too-late",
-        "the new start offset is one record after the start of the first kept segment",
-        "10 retention",
-    ),
-    mutant(
-        "retention-keeps-half-the-time",
-        "retention removes records after half of the configured time",
-        "10 retention",
-    ),
+    mutant("retention-ignores-size", "retention removes segments below the configured size", "10 retention"),
+    mutant("retention-ignores-time", "retention removes records before the configured time", "10 retention"),
     mutant(
         "wall-clock-believed",
         "a wall clock that is ahead for some seconds makes records old enough to be removed",

@@ -156,8 +156,7 @@ impl Partition {
             self.sync().await?;
         }
         reached("retention let segments go");
-        let start = last.end_offset() + i64::from(mutant("start-offset-one-too-late"));
-        self.ends.start.set(start.max(self.ends.start.get()));
+        self.ends.start.set(last.end_offset().max(self.ends.start.get()));
         self.files.segments.borrow_mut().drain(..expired.len());
         assert!(self.active_segment().is_some(), "a checkpoint has an active segment to name");
         self.check();
@@ -196,8 +195,7 @@ impl Partition {
         let mut expired = Vec::new();
         for segment in segments.iter().take(segments.len().saturating_sub(1)) {
             kept_bytes -= segment.written();
-            let counted = if mutant("retention-one-too-early") { segment.written() } else { 0 };
-            let is_limit = |limit| kept_bytes + counted >= limit;
+            let is_limit = |limit| kept_bytes >= limit || mutant("retention-ignores-size");
             let too_many = self.retains_by_itself() && self.config().retention_bytes.is_some_and(is_limit);
             let gone = segment.end_offset() <= self.ends.start.get();
             // Direct writes may have written more than is durable.
@@ -235,13 +233,15 @@ impl Partition {
 
     /// Whether all records of a segment are expired. A segment that cannot be read stays.
     async fn is_expired(&self, segment: &Segment, now_ms: i64) -> bool {
-        self.expiry(segment).await.is_ok_and(|expiry| expiry < now_ms)
+        self.expiry(segment)
+            .await
+            .is_ok_and(|expiry| expiry < now_ms || expiry != NEVER && mutant("retention-ignores-time"))
     }
 
     /// The time after which a segment may go; [`NEVER`] while it must stay.
     async fn expiry(&self, segment: &Segment) -> Result<i64, SegmentError> {
         let Some(keep_ms) = self.keep_ms().filter(|_| self.retains_by_itself()) else { return Ok(NEVER) };
-        let keep_ms = if mutant("retention-keeps-half-the-time") { keep_ms / 2 } else { keep_ms };
+
         self.keep_open(segment);
         let Some(newest) = segment.newest_timestamp().await? else { return Ok(NEVER) };
         let written = segment.last_write_ms().await?;

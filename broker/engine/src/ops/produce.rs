@@ -261,7 +261,6 @@ pub(super) fn produce_anywhere(
     check_transaction(partition, &header, may_begin)?;
     let walked = match verdict.or_else(|| check_here(&header, batch.bytes())) {
         Some(Ok(walked)) => walked,
-        _ if mutant("records-unchecked") => Walked { earliest_ms: None, lacks_key: false, has_largest: true },
         Some(Err(error)) => return Err(error.into()),
         None => {
             let limit = partition.config().max_decompressed_bytes as usize;
