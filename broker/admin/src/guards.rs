@@ -7,7 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyper::StatusCode;
 use ringlog_broker_base::config::Mode;
-use ringlog_broker_base::peers::HOME_SHARD;
+use ringlog_broker_base::cores::HOME_SHARD;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::login::{FAILED, Login};
 use ringlog_broker_engine::ops::access;

@@ -7,9 +7,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use ringlog_broker_base::cores::Cores;
 use ringlog_broker_base::limits::{MAX_BACKLOGS, MAX_NAMED_GROUPS};
 use ringlog_broker_base::metadata::topic::owner;
-use ringlog_broker_base::peers::Peers;
 use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_broker_cluster::replica::backlogs::measure;
 use ringlog_broker_cluster::replica::role::{cluster_id, stored_id};
@@ -71,7 +71,7 @@ struct Committed {
 }
 
 /// Finds the lags. `None`: the node is stopping.
-pub async fn measure_all(cores: &Peers, before: &Lags) -> Option<Lags> {
+pub async fn measure_all(cores: &Cores, before: &Lags) -> Option<Lags> {
     let mut groups = Vec::new();
     for core in 0..cores.count() {
         groups.extend(cores.call(core, copy_groups).await?);

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ringlog_broker_base::config::BrokerConfig;
+use ringlog_broker_base::cores::{Cores, HOME_SHARD};
 use ringlog_broker_base::limits::CORE_ANSWERS_WITHIN;
-use ringlog_broker_base::peers::{HOME_SHARD, Peers};
 
 use super::core_report::{self, ClusterReport, CoreReport, PartitionReport};
 use super::lag::{self, Lags};
@@ -81,11 +81,11 @@ fn shared<T: Clone + 'static>(time: Duration) -> Rc<Refreshed<T>> {
 /// Lets a core make a report.
 fn ask<C: 'static, F: Future<Output: Send + 'static> + 'static>(
     report: &Rc<Refreshed<Arc<F::Output>>>,
-    (peers, core): (&Peers, u32),
+    (cores, core): (&Cores, u32),
     make: fn(Rc<C>) -> F,
 ) {
-    let peers = peers.clone();
-    report.refresh(async move { peers.call(core, make).await.map(Arc::new) });
+    let cores = cores.clone();
+    report.refresh(async move { cores.call(core, make).await.map(Arc::new) });
 }
 
 /// The report, unless its core is late.
@@ -107,26 +107,26 @@ impl Observer {
         }
     }
 
-    fn cores(&self) -> Option<(Peers, &[OfCore])> {
-        let peers = self.stage.active_cores()?;
+    fn cores(&self) -> Option<(Cores, &[OfCore])> {
+        let cores = self.stage.active_cores()?;
         let new = |_| OfCore {
             trouble: shared(SHARED_FOR),
             report: shared(SHARED_FOR),
             partitions: shared(SHARED_FOR),
         };
-        let cores = self.cores.get_or_init(|| (0..peers.count()).map(new).collect());
-        Some((peers, cores))
+        let reports = self.cores.get_or_init(|| (0..cores.count()).map(new).collect());
+        Some((cores, reports))
     }
 
     /// How each core is. Empty until the recovery has ended.
     pub async fn pulses(&self) -> Vec<Pulse> {
-        let Some((peers, cores)) = self.cores() else { return Vec::new() };
-        for (number, core) in (0..).zip(cores) {
-            let peers = peers.clone();
-            core.trouble.refresh(async move { peers.call(number, core_report::trouble).await });
+        let Some((cores, reports)) = self.cores() else { return Vec::new() };
+        for (number, core) in (0..).zip(reports) {
+            let cores = cores.clone();
+            core.trouble.refresh(async move { cores.call(number, core_report::trouble).await });
         }
         let mut all = Vec::new();
-        for core in cores {
+        for core in reports {
             let trouble = core.trouble.within(PROBE_WITHIN).await.flatten();
             all.push(Pulse { silent_for: core.trouble.awaited_for(), trouble });
         }
@@ -135,8 +135,8 @@ impl Observer {
 
     /// The cluster as it is now.
     pub async fn current_cluster(&self) -> Option<Arc<ClusterReport>> {
-        let peers = self.stage.active_cores()?;
-        ask(&self.current_cluster, (&peers, HOME_SHARD), core_report::of_current_cluster);
+        let cores = self.stage.active_cores()?;
+        ask(&self.current_cluster, (&cores, HOME_SHARD), core_report::of_current_cluster);
         in_time(&self.current_cluster).await
     }
 
@@ -151,17 +151,17 @@ impl Observer {
             lags: Arc::default(),
             partitions: Vec::new(),
         };
-        let Some((peers, cores)) = self.cores() else { return snapshot };
-        for (number, core) in (0..).zip(cores) {
-            ask(&core.report, (&peers, number), core_report::of_core);
+        let Some((cores, reports)) = self.cores() else { return snapshot };
+        for (number, core) in (0..).zip(reports) {
+            ask(&core.report, (&cores, number), core_report::of_core);
             if with_partitions {
-                ask(&core.partitions, (&peers, number), core_report::of_partitions);
+                ask(&core.partitions, (&cores, number), core_report::of_partitions);
             }
         }
-        ask(&self.cluster, (&peers, HOME_SHARD), core_report::of_cluster);
+        ask(&self.cluster, (&cores, HOME_SHARD), core_report::of_cluster);
         let before = self.lags.within(Duration::ZERO).await.unwrap_or_default();
-        self.lags.refresh(async move { lag::measure_all(&peers, &before).await.map(Arc::new) });
-        for core in cores {
+        self.lags.refresh(async move { lag::measure_all(&cores, &before).await.map(Arc::new) });
+        for core in reports {
             snapshot.cores.push(in_time(&core.report).await);
             if with_partitions {
                 snapshot.partitions.extend(in_time(&core.partitions).await);

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
-use ringlog_broker_base::peers::Peers;
+use ringlog_broker_base::cores::Cores;
 use ringlog_broker_base::security::node::NodeSecurity;
 
 use super::process;
@@ -33,7 +33,7 @@ struct State {
     since: Instant,
     recovery: Option<Duration>,
     security: Option<Arc<NodeSecurity>>,
-    cores: Option<Peers>,
+    cores: Option<Cores>,
 }
 
 impl Default for Stage {
@@ -90,19 +90,19 @@ impl Stage {
 
     /// The cores have started, and begin their recovery.
     #[doc(hidden)]
-    pub fn recover(&self, cores: &Peers) {
+    pub fn recover(&self, cores: &Cores) {
         self.state().cores = Some(cores.clone());
         self.enter(Phase::Recovering);
     }
 
     /// The cores, once they have started.
     #[doc(hidden)]
-    pub fn cores(&self) -> Option<Peers> {
+    pub fn cores(&self) -> Option<Cores> {
         self.state().cores.clone()
     }
 
     /// The cores, once they take questions. During its recovery, a core takes only the steps of the start.
-    pub(super) fn active_cores(&self) -> Option<Peers> {
+    pub(super) fn active_cores(&self) -> Option<Cores> {
         let state = self.state();
         state.recovery.and_then(|_| state.cores.clone())
     }

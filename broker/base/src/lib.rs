@@ -6,6 +6,8 @@
 
 pub mod config;
 #[doc(hidden)]
+pub mod cores;
+#[doc(hidden)]
 pub mod health;
 pub mod limits;
 #[doc(hidden)]
@@ -14,7 +16,5 @@ pub mod metadata;
 pub mod meters;
 #[doc(hidden)]
 pub mod net;
-#[doc(hidden)]
-pub mod peers;
 #[doc(hidden)]
 pub mod security;

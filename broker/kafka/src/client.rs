@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use ringlog_broker_base::config::BrokerConfig;
+use ringlog_broker_base::cores::ConnectionId;
+use ringlog_broker_base::cores::call::Offers;
 use ringlog_broker_base::net::outbox::Outbox;
 use ringlog_broker_base::net::stream::Stream;
-use ringlog_broker_base::peers::ConnectionId;
-use ringlog_broker_base::peers::call::Offers;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::throttle::Throttle;
 use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;

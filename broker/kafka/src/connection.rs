@@ -9,6 +9,7 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ringlog_broker_base::cores::ConnectionId;
 use ringlog_broker_base::limits::STALLED_AFTER;
 use ringlog_broker_base::meters::Listener;
 use ringlog_broker_base::net::client::Client as ClientOfCore;
@@ -16,7 +17,6 @@ use ringlog_broker_base::net::holder::Holder;
 use ringlog_broker_base::net::outbox::Outbox;
 use ringlog_broker_base::net::sending::send_all;
 use ringlog_broker_base::net::stream::Stream;
-use ringlog_broker_base::peers::ConnectionId;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::throttle::Throttle;
 use ringlog_kafka::messages::ApiKey;

@@ -6,8 +6,8 @@ use std::pin::Pin;
 use std::rc::Rc;
 
 use ringlog_broker_base::config::BrokerConfig;
+use ringlog_broker_base::cores::call::Offers;
 use ringlog_broker_base::net::stream::Stream;
-use ringlog_broker_base::peers::call::Offers;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_engine::shard::clients::Clients;

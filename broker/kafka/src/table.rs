@@ -4,8 +4,8 @@ use std::pin::Pin;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use ringlog_broker_base::cores::HOME_SHARD;
 use ringlog_broker_base::net::reassembly_budget::ReassemblyPermit;
-use ringlog_broker_base::peers::HOME_SHARD;
 use ringlog_broker_engine::ops::owners::log_of;
 use ringlog_kafka::kinds::ReplyBody;
 use ringlog_kafka::messages::ApiKey;
@@ -202,7 +202,7 @@ async fn answer_on(
     }
     let Call { core, caller, kind, version, .. } = call;
     let work = move |core| handler(Call { core, caller, kind, version, last_resort: Rc::default() }, request);
-    match core.shard.peers().call(there, work).await {
+    match core.shard.cores().call(there, work).await {
         Some(reply) => reply.map(Reply::from),
         None => Ok(Reply::Close("the broker is stopping".to_owned())),
     }

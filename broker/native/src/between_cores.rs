@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ringlog_broker_base::peers::call::Offers;
-use ringlog_broker_base::peers::{ConnectionId, PeerMessage, Peers};
+use ringlog_broker_base::cores::call::Offers;
+use ringlog_broker_base::cores::{ConnectionId, CoreMessage, Cores};
 use ringlog_broker_base::security::caller::Caller;
 
 /// A message about such a client.
@@ -45,7 +45,7 @@ pub enum Message {
 pub struct Inbox(pub Box<dyn Fn(Message)>);
 
 /// Sends a message to a core, and waits for room in its mailbox.
-pub async fn send(peers: &Peers, to: u32, message: Message) {
+pub async fn send(cores: &Cores, to: u32, message: Message) {
     let take = move |offers: &Offers| (offers.get::<Inbox>().0)(message);
-    peers.send(to, PeerMessage::Work(Box::new(take))).await;
+    cores.send(to, CoreMessage::Work(Box::new(take))).await;
 }

@@ -7,6 +7,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlog_broker_base::cores::ConnectionId;
 use ringlog_broker_base::limits::{DRAIN_WITHIN, STALLED_AFTER};
 use ringlog_broker_base::meters::Listener;
 use ringlog_broker_base::net::client::Client;
@@ -14,7 +15,6 @@ use ringlog_broker_base::net::holder::Holder;
 use ringlog_broker_base::net::outbox::Outbox;
 use ringlog_broker_base::net::sending::send_all;
 use ringlog_broker_base::net::stream::Stream;
-use ringlog_broker_base::peers::ConnectionId;
 use ringlog_broker_base::security::caller::{Caller, Proof};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::ErrorCode;
@@ -113,7 +113,7 @@ impl Connection {
         drop(sender);
         self.session.end();
         self.close();
-        self.forwarding.close_sessions(shard.peers()).await;
+        self.forwarding.close_sessions(shard.cores()).await;
     }
 
     /// Another core has handled a request.

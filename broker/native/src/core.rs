@@ -3,9 +3,9 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
+use ringlog_broker_base::cores::ConnectionId;
+use ringlog_broker_base::cores::call::Offers;
 use ringlog_broker_base::net::stream::Stream;
-use ringlog_broker_base::peers::ConnectionId;
-use ringlog_broker_base::peers::call::Offers;
 use ringlog_broker_engine::shard::clients::Clients;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::spawn;
@@ -24,7 +24,7 @@ pub fn add_state(offers: &mut Offers) {
 /// Serves a client on this core, after its handshake.
 pub fn serve(offers: &Offers, stream: Stream, introduced: &Introduced) {
     let (shard, clients): (Rc<Shard>, Rc<Clients>) = (offers.get(), offers.get());
-    let welcome = welcome(introduced, shard.node().number, shard.index(), shard.peers().count());
+    let welcome = welcome(introduced, shard.node().number, shard.index(), shard.cores().count());
     clients.serve(introduced.version, |id| {
         let connection = Connection::new(id, stream, introduced.caller.clone(), &shard);
         connection.session().outbox().push_pieces((!introduced.logs_in).then_some(welcome));
@@ -74,7 +74,7 @@ impl Core {
         spawn(async move {
             connection.session().outbox().wait_for_room().await;
             let taken = Message::RepliesTaken { connection: id, bytes };
-            send(shard.peers(), from, taken).await;
+            send(shard.cores(), from, taken).await;
         })
         .detach();
     }

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ringlog_broker_base::peers::ConnectionId;
+use ringlog_broker_base::cores::ConnectionId;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_engine::ops::record_checks::check_on_worker;
 use ringlog_broker_engine::shard::state::Shard;
@@ -113,11 +113,11 @@ impl ForwardedClient {
             };
             self.serve_frame(&shard, &request).await;
             let handled = Message::ForwardHandled { connection: self.id, number };
-            send(shard.peers(), self.id.home, handled).await;
+            send(shard.cores(), self.id.home, handled).await;
             if self.session.is_broken() {
                 self.requests.borrow_mut().clear();
                 self.session.outbox().drained().await;
-                return send(shard.peers(), self.id.home, Message::SessionBroken(self.id)).await;
+                return send(shard.cores(), self.id.home, Message::SessionBroken(self.id)).await;
             }
         }
     }
@@ -147,7 +147,7 @@ impl ForwardedClient {
             self.reply_bytes.set(pieces.iter().map(Bytes::len).sum());
             let pieces = std::mem::take(&mut pieces);
             let replies = Message::Replies { connection: self.id, from: shard.index(), pieces };
-            send(shard.peers(), self.id.home, replies).await;
+            send(shard.cores(), self.id.home, replies).await;
             while self.reply_bytes.get() > 0 {
                 self.replies_taken.notified().await;
             }

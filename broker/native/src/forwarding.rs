@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ringlog_broker_base::cores::{ConnectionId, Cores};
 use ringlog_broker_base::limits::FORWARD_BYTES;
 use ringlog_broker_base::net::reassembly_budget::ReassemblyPermit;
-use ringlog_broker_base::peers::{ConnectionId, Peers};
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_reactor::Notify;
 
@@ -43,13 +43,13 @@ impl Forwarding {
     }
 
     /// Sends a request to the core that must handle it. Waits until there is room.
-    pub async fn forward(&self, peers: &Peers, to: u32, frame: Bytes, permit: Option<ReassemblyPermit>) {
+    pub async fn forward(&self, cores: &Cores, to: u32, frame: Bytes, permit: Option<ReassemblyPermit>) {
         self.wait_for_room(frame.len()).await;
         let number = self.next.get();
         self.next.set(number + 1);
         self.under_way.borrow_mut().insert(number, (frame.len(), permit));
         self.linked.borrow_mut().insert(to);
-        send(peers, to, Message::Forward { from: self.from, caller: self.caller.clone(), number, frame })
+        send(cores, to, Message::Forward { from: self.from, caller: self.caller.clone(), number, frame })
             .await;
     }
 
@@ -82,9 +82,9 @@ impl Forwarding {
     }
 
     /// Ends the client's sessions on other cores.
-    pub async fn close_sessions(&self, peers: &Peers) {
-        for peer in self.linked.take() {
-            send(peers, peer, Message::ClientGone(self.from)).await;
+    pub async fn close_sessions(&self, cores: &Cores) {
+        for core in self.linked.take() {
+            send(cores, core, Message::ClientGone(self.from)).await;
         }
     }
 }

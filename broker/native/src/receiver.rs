@@ -249,7 +249,7 @@ impl<'a> Receiver<'a> {
         let bytes = if front.is_reassembled { self.partial.bytes() } else { self.input.bytes() };
         let frame = front.header.frame(bytes);
         let to = route(shard, &frame);
-        if to != shard.index() && to < shard.peers().count() {
+        if to != shard.index() && to < shard.cores().count() {
             return Ok(Some(WaitReason::Elsewhere { shard: to }));
         }
         let handled = if front.is_reassembled && front.header.kind == Kind::Produce && self.partial.is_large()
@@ -400,7 +400,7 @@ impl<'a> Receiver<'a> {
             false => (self.input.release_buffer().split_to(front.header.frame_len()), None),
         };
         let Parts { shard, forwarding, .. } = &self.parts;
-        forwarding.forward(shard.peers(), to, frame, permit).await;
+        forwarding.forward(shard.cores(), to, frame, permit).await;
         Ok(())
     }
 }

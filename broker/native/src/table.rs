@@ -1,7 +1,7 @@
 //! The table of requests: the core that must handle each kind, and the handler.
 
+use ringlog_broker_base::cores::HOME_SHARD;
 use ringlog_broker_base::metadata::topic::owner;
-use ringlog_broker_base::peers::HOME_SHARD;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::{ErrorCode, Frame, Kind};
 use ringlog_security::access::Rate;
@@ -113,7 +113,7 @@ pub fn route(shard: &Shard, frame: &Frame<'_>) -> u32 {
 fn owner_of_named(shard: &Shard, frame: &Frame<'_>) -> Option<u32> {
     let (topic, partition) = open::partition_named_in(frame)?;
     let id = shard.topics().borrow().get(&topic)?.id;
-    Some(owner(id, partition, shard.peers().count()))
+    Some(owner(id, partition, shard.cores().count()))
 }
 
 /// Calls the handler of a request, on the shard that must handle it.

@@ -7,11 +7,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ringlog_broker_base::config::Mode;
+use ringlog_broker_base::cores::call::Offers;
+use ringlog_broker_base::cores::{CoreMessage, Cores};
 use ringlog_broker_base::limits::{MAX_CONNECTIONS, MAX_CONNECTIONS_PER_ADDRESS};
 use ringlog_broker_base::meters;
 use ringlog_broker_base::net::stream::Stream;
-use ringlog_broker_base::peers::call::Offers;
-use ringlog_broker_base::peers::{PeerMessage, Peers};
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_native::{handshake, login, serve};
 use ringlog_protocol::ErrorCode;
@@ -28,7 +28,7 @@ pub(super) struct Acceptor {
     /// The number of this node.
     node: u32,
     /// The cores.
-    pub peers: Peers,
+    pub cores: Cores,
     /// Those of all ports.
     pub handshakes: Handshakes,
     /// The most clients after their handshake.
@@ -39,10 +39,10 @@ pub(super) struct Acceptor {
 
 impl Acceptor {
     /// For as many clients as there are descriptors.
-    pub fn new(node: u32, peers: &Peers, share: Share, security: &Rc<Security>) -> Rc<Acceptor> {
-        let (peers, security, handshakes) =
-            (peers.clone(), Rc::clone(security), Handshakes::new(share.handshakes));
-        Rc::new(Acceptor { node, peers, handshakes, most: share.connections, security })
+    pub fn new(node: u32, cores: &Cores, share: Share, security: &Rc<Security>) -> Rc<Acceptor> {
+        let (cores, security, handshakes) =
+            (cores.clone(), Rc::clone(security), Handshakes::new(share.handshakes));
+        Rc::new(Acceptor { node, cores, handshakes, most: share.connections, security })
     }
 
     /// Accepts Ringlog's own clients for ever.
@@ -51,11 +51,11 @@ impl Acceptor {
     }
 
     async fn introduce(self: Rc<Self>, mut stream: Stream) {
-        let Some(introduced) = handshake::receive(&mut stream, self.peers.count(), &self.security).await
+        let Some(introduced) = handshake::receive(&mut stream, self.cores.count(), &self.security).await
         else {
             return;
         };
-        let welcome = handshake::welcome(&introduced, self.node, introduced.shard, self.peers.count());
+        let welcome = handshake::welcome(&introduced, self.node, introduced.shard, self.cores.count());
         let Some(introduced) = login::admit(&stream, &self.security, introduced, welcome).await else {
             return;
         };
@@ -84,19 +84,19 @@ impl Acceptor {
                 Some(self.security.node().addresses.connect(address, most).ok_or_else(too_many)?);
         }
         let most = self.most;
-        if self.peers.connections().fetch_add(1, Ordering::Relaxed) < most {
+        if self.cores.connections().fetch_add(1, Ordering::Relaxed) < most {
             return Ok(());
         }
-        self.peers.connections().fetch_sub(1, Ordering::Relaxed);
+        self.cores.connections().fetch_sub(1, Ordering::Relaxed);
         let because = if most == MAX_CONNECTIONS { "" } else { ", because of its limit of open files" };
         Err(format!("this broker serves {most} connections at a time{because}; try again later"))
     }
 
     /// Ends a handshake. From now on the client is not dropped for a newer one.
     pub fn pass_on(&self, core: u32, stream: Stream, serve: impl FnOnce(&Offers, Stream) + Send + 'static) {
-        let (peers, parts) = (self.peers.clone(), stream.into_parts());
-        let client = PeerMessage::Work(Box::new(move |offers| serve(offers, Stream::from_parts(parts))));
-        spawn(async move { peers.send(core, client).await }).detach();
+        let (cores, parts) = (self.cores.clone(), stream.into_parts());
+        let client = CoreMessage::Work(Box::new(move |offers| serve(offers, Stream::from_parts(parts))));
+        spawn(async move { cores.send(core, client).await }).detach();
     }
 }
 

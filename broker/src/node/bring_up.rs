@@ -4,11 +4,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ringlog_broker_base::config::BrokerConfig;
+use ringlog_broker_base::cores::{CoreError, CoreMessage, Cores, HOME_SHARD, RecoveryPlan};
 use ringlog_broker_base::metadata::error::MetadataError;
 use ringlog_broker_base::metadata::load::{Metadata, ReadMetadata};
 use ringlog_broker_base::metadata::node_file::NodeFile;
 use ringlog_broker_base::metadata::this_node::{Addresses, ThisNode};
-use ringlog_broker_base::peers::{HOME_SHARD, PeerError, PeerMessage, Peers, RecoveryPlan};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{fs, memory};
 use ringlog_security::access::Access;
@@ -66,7 +66,7 @@ pub(super) async fn bring_up(
     way: Way,
     addresses: Addresses,
     open_files: usize,
-    peers: &Peers,
+    cores: &Cores,
     mut member: Option<&mut Member>,
 ) -> Result<(Metadata, Vec<RecoverySummary>), NotUp> {
     let data_dir = config.data_dir.as_path();
@@ -98,8 +98,8 @@ pub(super) async fn bring_up(
         open_files,
         folder_turn: FolderTurn::default(),
     });
-    let mut recovery = peers
-        .ask_all(|_, done| PeerMessage::Recover { plan: plan.clone(), done })
+    let mut recovery = cores
+        .ask_all(|_, done| CoreMessage::Recover { plan: plan.clone(), done })
         .await
         .map_err(failed(data_dir))?;
     recovery[HOME_SHARD as usize].spare_copies.extend(damaged_copies);
@@ -111,15 +111,15 @@ pub(super) async fn bring_up(
     if let Some(member) = member {
         member.store_start(data_dir).await.map_err(in_folder)?;
     }
-    metadata.node.note_start(generation, peers.count(), is_resumed);
+    metadata.node.note_start(generation, cores.count(), is_resumed);
     // The new generation begins with the write of the node's file. Both files are written, because an earlier
     // run may not have synced them.
     metadata.node.store(data_dir).await.map_err(in_folder)?;
     metadata.cluster.store(data_dir).await.map_err(in_folder)?;
     let keeps_journals = must_keep_journals(&recovery);
     let for_shard = |shard| (shard == HOME_SHARD).then(|| metadata.clone());
-    peers
-        .ask_all(|shard, done| PeerMessage::Activate { metadata: for_shard(shard), keeps_journals, done })
+    cores
+        .ask_all(|shard, done| CoreMessage::Activate { metadata: for_shard(shard), keeps_journals, done })
         .await
         .map_err(failed(data_dir))?;
 
@@ -144,10 +144,10 @@ fn metadata_failed(data_dir: &Path, source: MetadataError) -> NotUp {
     NotUp { error: StartError::Metadata { path: data_dir.to_path_buf(), source }, is_disk_full }
 }
 
-fn failed<E: Into<PeerError>>(data_dir: &Path) -> impl FnOnce(E) -> NotUp {
+fn failed<E: Into<CoreError>>(data_dir: &Path) -> impl FnOnce(E) -> NotUp {
     move |error| {
         let error = error.into();
-        let is_disk_full = matches!(error, PeerError::DiskFull(_));
+        let is_disk_full = matches!(error, CoreError::DiskFull(_));
         NotUp {
             error: StartError::Recovery { path: data_dir.to_path_buf(), why: error.to_string() },
             is_disk_full,

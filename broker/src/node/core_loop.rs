@@ -8,10 +8,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlog_broker_base::config::BrokerConfig;
+use ringlog_broker_base::cores::call::Offers;
+use ringlog_broker_base::cores::{CoreError, CoreMessage, Cores, HOME_SHARD, RecoveryPlan, reply_later};
 use ringlog_broker_base::metadata::topic_table::TopicTable;
 use ringlog_broker_base::net::freed_memory::give_back_when_quiet;
-use ringlog_broker_base::peers::call::Offers;
-use ringlog_broker_base::peers::{HOME_SHARD, PeerError, PeerMessage, Peers, RecoveryPlan, reply_later};
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_cluster::control::controller::Controller;
 use ringlog_broker_cluster::inside::{ByBroker, Inside};
@@ -41,25 +41,25 @@ struct Core {
 }
 
 impl Core {
-    fn handle(self: &Rc<Self>, message: PeerMessage) {
+    fn handle(self: &Rc<Self>, message: CoreMessage) {
         match message {
-            PeerMessage::Work(work) => work(&self.offers),
-            PeerMessage::Asked { question, done } => {
+            CoreMessage::Work(work) => work(&self.offers),
+            CoreMessage::Asked { question, done } => {
                 reply_later(
                     done,
                     node_requests::answer(ByBroker, self.offers.get(), self.offers.get(), question),
                 );
             }
-            PeerMessage::Topics { change, done } => {
+            CoreMessage::Topics { change, done } => {
                 let shard = self.shard.clone();
                 reply_later(done, async move { shard.change_topics(change).await });
             }
-            PeerMessage::OfCluster(message) => replication::handle(&self.shard, &self.data_dir, message),
-            PeerMessage::Stop { done } => {
+            CoreMessage::OfCluster(message) => replication::handle(&self.shard, &self.data_dir, message),
+            CoreMessage::Stop { done } => {
                 let core = self.clone();
                 reply_later(done, async move { core.stop().await });
             }
-            PeerMessage::Recover { .. } | PeerMessage::Activate { .. } | PeerMessage::End => {
+            CoreMessage::Recover { .. } | CoreMessage::Activate { .. } | CoreMessage::End => {
                 unreachable!("a node starts its shards once, and the loop ends at End")
             }
         }
@@ -67,25 +67,25 @@ impl Core {
 
     /// Refuses new records, commits and acknowledges the accepted ones, writes a checkpoint, and disconnects
     /// the clients.
-    async fn stop(&self) -> Result<(), PeerError> {
+    async fn stop(&self) -> Result<(), CoreError> {
         // It would begin to follow the next leaders of all partitions.
         drop(self.replicating.take());
         self.shard.begin_to_stop().await;
-        let stored = self.shard.store().shutdown().await.map_err(PeerError::from);
+        let stored = self.shard.store().shutdown().await.map_err(CoreError::from);
         self.clients.disconnect().await;
         stored
     }
 }
 
-/// Runs a shard: recovery, activation, and then the main loop until [`PeerMessage::End`].
+/// Runs a shard: recovery, activation, and then the main loop until [`CoreMessage::End`].
 pub async fn run(
     config: BrokerConfig,
     security: Rc<Security>,
-    peers: Peers,
-    inbox: mailbox::Receiver<PeerMessage>,
+    cores: Cores,
+    inbox: mailbox::Receiver<CoreMessage>,
 ) {
-    let Some((recovered, plan)) = await_recovery(&config, &peers, &inbox).await else { return };
-    let Some(shard) = await_activation(recovered, &plan, &config, security, peers, &inbox).await else {
+    let Some((recovered, plan)) = await_recovery(&config, &cores, &inbox).await else { return };
+    let Some(shard) = await_activation(recovered, &plan, &config, security, cores, &inbox).await else {
         return;
     };
     let (following, freeing) = (shard.clone(), shard.clone());
@@ -111,12 +111,12 @@ pub async fn run(
                     quorum.storage_failed().await;
                 }
             };
-            drop(following.peers().start(HOME_SHARD, retire).await);
+            drop(following.cores().start(HOME_SHARD, retire).await);
         }
     });
     core.replicating.set(core.shard.replicas().map(|replicas| {
-        let (store, peers) = (core.shard.store().clone(), core.shard.peers().clone());
-        spawn(replication::run(replicas.clone(), store, peers))
+        let (store, cores) = (core.shard.store().clone(), core.shard.cores().clone());
+        spawn(replication::run(replicas.clone(), store, cores))
     }));
     // Readers wait for the end of transactions whose producers do not come back.
     let coordinators = spawn(async move { transactions.start_all().await });
@@ -127,7 +127,7 @@ pub async fn run(
         give_back_when_quiet(freeing.reassembly_budget(), freeing.reply_budget()).await;
     });
     while let Some(message) = inbox.recv().await {
-        if matches!(message, PeerMessage::End) {
+        if matches!(message, CoreMessage::End) {
             break;
         }
         core.handle(message);
@@ -137,12 +137,12 @@ pub async fn run(
 
 async fn await_recovery(
     config: &BrokerConfig,
-    peers: &Peers,
-    inbox: &mailbox::Receiver<PeerMessage>,
+    cores: &Cores,
+    inbox: &mailbox::Receiver<CoreMessage>,
 ) -> Option<(Recovered, Arc<RecoveryPlan>)> {
-    let Some(PeerMessage::Recover { plan, done }) = inbox.recv().await else { return None };
+    let Some(CoreMessage::Recover { plan, done }) = inbox.recv().await else { return None };
     let partitions =
-        plan.hosted.iter().flat_map(|topic| topic.owned_by(peers.own(), peers.count())).collect::<Vec<_>>();
+        plan.hosted.iter().flat_map(|topic| topic.owned_by(cores.own(), cores.count())).collect::<Vec<_>>();
     let store = StoreConfig {
         previous: plan.previous,
         journal_file_bytes: config.storage.journal_file_bytes,
@@ -151,7 +151,7 @@ async fn await_recovery(
         direct_write_bytes: config.storage.direct_write_bytes,
         open_files: plan.open_files,
         folder_turn: plan.folder_turn.clone(),
-        ..StoreConfig::new(&config.data_dir, peers.own(), plan.generation)
+        ..StoreConfig::new(&config.data_dir, cores.own(), plan.generation)
     };
     let (answer, recovered) = match recover_in(plan.way, store, partitions).await {
         Ok((recovered, summary)) => (Ok(summary), Some((recovered, plan))),
@@ -166,10 +166,10 @@ async fn await_activation(
     plan: &RecoveryPlan,
     config: &BrokerConfig,
     security: Rc<Security>,
-    peers: Peers,
-    inbox: &mailbox::Receiver<PeerMessage>,
+    cores: Cores,
+    inbox: &mailbox::Receiver<CoreMessage>,
 ) -> Option<Rc<Shard>> {
-    let Some(PeerMessage::Activate { metadata, keeps_journals, done }) = inbox.recv().await else {
+    let Some(CoreMessage::Activate { metadata, keeps_journals, done }) = inbox.recv().await else {
         return None;
     };
     if keeps_journals {
@@ -186,11 +186,11 @@ async fn await_activation(
     plan.topics.iter().for_each(|topic| topics.insert(topic.clone()));
     let is_home = metadata.is_some();
     let controller =
-        metadata.map(|metadata| Rc::new(Controller::new(metadata, config.data_dir.clone(), peers.clone())));
+        metadata.map(|metadata| Rc::new(Controller::new(metadata, config.data_dir.clone(), cores.clone())));
     let replicas =
-        plan.membership.as_ref().map(|membership| Replicas::new(membership, peers.clone(), store.clone()));
+        plan.membership.as_ref().map(|membership| Replicas::new(membership, cores.clone(), store.clone()));
     let shard =
-        Rc::new(Shard::new(plan.this_node.clone(), security, peers, store, topics, controller, replicas));
+        Rc::new(Shard::new(plan.this_node.clone(), security, cores, store, topics, controller, replicas));
     if let Some(access) = &plan.access {
         shard.security().set_access(access.clone());
     }

@@ -7,11 +7,11 @@ use std::pin::Pin;
 use std::rc::Rc;
 
 use ringlog_broker_base::config::{BrokerConfig, KAFKA, Protocol};
+use ringlog_broker_base::cores::call::Offers;
 use ringlog_broker_base::limits::HANDSHAKE_WITHIN;
 use ringlog_broker_base::meters;
 use ringlog_broker_base::net::ports::secure_client;
 use ringlog_broker_base::net::stream::Stream;
-use ringlog_broker_base::peers::call::Offers;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_kafka as kafka;
@@ -85,10 +85,10 @@ impl Listeners {
     pub fn accept(&self, acceptor: &Rc<Acceptor>) -> Vec<Task<()>> {
         let accept = |(protocol, listener): (&'static Protocol, Rc<Listener>)| {
             let row = ROWS.iter().find(|row| row.name == protocol.name).expect("each protocol has a row");
-            let mut cores = (0..acceptor.peers.count()).cycle();
+            let mut turns = (0..acceptor.cores.count()).cycle();
             let (acceptor, shared) = (Rc::clone(acceptor), Rc::clone(acceptor));
             let introduce = move |stream| {
-                let core = cores.next().expect("a node has a shard");
+                let core = turns.next().expect("a node has a shard");
                 row.introduce(protocol, stream, core, Rc::clone(&acceptor))
             };
             spawn(async move { accept_each(&listener, &shared.handshakes, introduce).await })

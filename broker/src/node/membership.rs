@@ -5,6 +5,7 @@ use std::path::Path;
 use std::rc::Rc;
 
 use ringlog_broker_base::config::{Begin, BrokerConfig, ClusterConfig, NodeAddress};
+use ringlog_broker_base::cores::{Cores, JoinCluster, Membership};
 use ringlog_broker_base::metadata::cluster_file::ClusterFile;
 use ringlog_broker_base::metadata::error::MetadataError;
 use ringlog_broker_base::metadata::hosted_topic::HostedTopic;
@@ -16,7 +17,6 @@ use ringlog_broker_base::metadata::random_id::RandomId;
 use ringlog_broker_base::metadata::starts_file::StartsFile;
 use ringlog_broker_base::metadata::this_node::Addresses;
 use ringlog_broker_base::metadata::topic::{METADATA_TOPIC, METADATA_TOPIC_ID, Topic};
-use ringlog_broker_base::peers::{JoinCluster, Membership, Peers};
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_cluster::control::found_cluster::Founder;
 use ringlog_broker_cluster::control::topics_of_single_node;
@@ -259,7 +259,7 @@ impl Member {
     ///
     /// # Panics
     /// If the start was not [begun](Member::begin).
-    pub(super) async fn join(self, peers: &Peers, damaged: Vec<PartitionId>) -> Result<Task<()>, StartError> {
+    pub(super) async fn join(self, cores: &Cores, damaged: Vec<PartitionId>) -> Result<Task<()>, StartError> {
         let Membership { identity, introduction, .. } = self.membership.expect("the start was begun");
         let listeners = self
             .addresses
@@ -271,7 +271,7 @@ impl Member {
             generation: identity.generation,
             start_id: identity.start_id,
             listeners: listeners.map(|(name, address)| (name.to_owned(), address.to_owned())).collect(),
-            shards: peers.count(),
+            shards: cores.count(),
             rack: String::new(),
         };
         let damaged = damaged.into_iter().map(cluster_id).collect();
@@ -280,11 +280,11 @@ impl Member {
             history: introduction.history,
             founder: self.founder,
             security: self.security,
-            peers: peers.clone(),
+            cores: cores.clone(),
         };
         let accepting = spawn(peer_acceptor::accept(self.listener, host));
         let join = JoinCluster { file: self.file, starts: self.starts, info, damaged };
-        let joined = peers.join_cluster(join).await;
+        let joined = cores.join_cluster(join).await;
         drop(self.reminders);
         joined.map_err(|error| StartError::Cluster { why: error.to_string() })?;
         tracing::info!(node = identity.me.node, "joined the cluster");

@@ -2,11 +2,11 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_base::cores::{ClusterMessage, CoreMessage, Cores};
 use ringlog_broker_base::limits::{HANDSHAKE_WITHIN, MAX_PEER_HANDSHAKES};
 use ringlog_broker_base::metadata::identity::{Identity, OtherNode};
 use ringlog_broker_base::net::ports::secure_node;
 use ringlog_broker_base::net::stream::Stream;
-use ringlog_broker_base::peers::{ClusterMessage, PeerMessage, Peers};
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_cluster::control::found_cluster::Founder;
 use ringlog_broker_cluster::replica::dialer::{answer_to, check_hello};
@@ -28,7 +28,7 @@ pub struct Host {
     /// Answers nodes that have no cluster yet.
     pub founder: Rc<Founder>,
     /// The shards.
-    pub peers: Peers,
+    pub cores: Cores,
     /// Its certificates.
     pub security: Rc<Security>,
 }
@@ -82,7 +82,7 @@ impl Host {
         match check_hello(self.identity, &hello) {
             Ok(()) => {
                 let message = ClusterMessage::NewNode(stream.into_parts(), Box::new(other));
-                self.peers.send(hello.shard % self.peers.count(), PeerMessage::OfCluster(message)).await;
+                self.cores.send(hello.shard % self.cores.count(), CoreMessage::OfCluster(message)).await;
             }
             Err(reason) => {
                 // A node that tries all addresses that it knows reaches wrong ones too.

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::rc::Rc;
 
+use ringlog_broker_base::cores::{ClusterChange, ClusterMessage, CoreError, Cores, HOME_SHARD, reply_later};
 use ringlog_broker_base::limits::{DISK_FULL_FOR, DISK_RETRY_AFTER, IN_SYNC_CHECK_EVERY};
 use ringlog_broker_base::net::stream::Stream;
-use ringlog_broker_base::peers::{ClusterChange, ClusterMessage, HOME_SHARD, PeerError, Peers, reply_later};
 use ringlog_broker_cluster::inside::Inside;
 use ringlog_broker_cluster::replica::dialer;
 use ringlog_broker_cluster::replica::replicas::Replicas;
@@ -37,7 +37,7 @@ pub(super) fn handle(shard: &Rc<Shard>, data_dir: &Path, message: ClusterMessage
         ClusterMessage::Join { join, done } => {
             let (shard, data_dir) = (Rc::clone(shard), data_dir.to_path_buf());
             reply_later(done, async move {
-                shard.join(data_dir, *join).await.registered().await.map_err(PeerError::Failed)
+                shard.join(data_dir, *join).await.registered().await.map_err(CoreError::Failed)
             });
         }
         ClusterMessage::Contact { has_contact, unseen_starts } => {
@@ -56,12 +56,12 @@ pub(super) fn handle(shard: &Rc<Shard>, data_dir: &Path, message: ClusterMessage
 }
 
 /// Keeps the replicas of this shard connected and in their roles, and proposes changes of their in-sync sets.
-pub(super) async fn run(replicas: Rc<Replicas>, store: Store, peers: Peers) {
+pub(super) async fn run(replicas: Rc<Replicas>, store: Store, cores: Cores) {
     let _dialing = spawn(dialer::dial(replicas.clone()));
-    let _watching = spawn(watch_disk(store, peers.clone()));
+    let _watching = spawn(watch_disk(store, cores.clone()));
     let _changing = spawn(replicas.clone().take_roles());
     let proposing = replicas.clone();
-    let _proposing = spawn(async move { proposing.proposals.send(&peers).await });
+    let _proposing = spawn(async move { proposing.proposals.send(&cores).await });
     loop {
         sleep(IN_SYNC_CHECK_EVERY).await;
         replicas.review().await;
@@ -70,7 +70,7 @@ pub(super) async fn run(replicas: Rc<Replicas>, store: Store, peers: Peers) {
 
 /// Reports when the disk has been full for a while, and when it has space again. Some writes succeed on a
 /// full disk too, so it must have space for a few seconds.
-async fn watch_disk(store: Store, peers: Peers) {
+async fn watch_disk(store: Store, cores: Cores) {
     let (mut full_since, mut last_full, mut was_full) = (None, now(), false);
     loop {
         sleep(IN_SYNC_CHECK_EVERY).await;
@@ -83,13 +83,13 @@ async fn watch_disk(store: Store, peers: Peers) {
         let is_full = full_since.is_some_and(|since| now() - since >= DISK_FULL_FOR);
         if is_full != was_full {
             was_full = is_full;
-            let full = peers.own();
+            let full = cores.own();
             let note = async move |home: Rc<Shard>| {
                 if let Some(quorum) = home.quorum() {
                     quorum.note_disk(full, is_full);
                 }
             };
-            drop(peers.start(HOME_SHARD, note).await);
+            drop(cores.start(HOME_SHARD, note).await);
         }
     }
 }

@@ -10,11 +10,11 @@ use std::task::Poll;
 use futures_util::future::LocalBoxFuture;
 use ringlog_broker_admin::{Phase, Stage};
 use ringlog_broker_base::config::{BrokerConfig, KAFKA};
+use ringlog_broker_base::cores::{CoreMessage, Cores, HOME_SHARD};
 use ringlog_broker_base::limits::{MAILBOX_MESSAGES, MAX_SHARDS};
 use ringlog_broker_base::metadata::load::Metadata;
 use ringlog_broker_base::metadata::stopped_file::note_orderly_stop;
 use ringlog_broker_base::metadata::this_node::Addresses;
-use ringlog_broker_base::peers::{HOME_SHARD, PeerMessage, Peers};
 use ringlog_broker_base::security::node::NodeSecurity;
 use ringlog_broker_base::security::secrets::Files;
 use ringlog_broker_base::security::state::Security;
@@ -83,8 +83,8 @@ async fn lock_and_run(
     let claim = Claim::take(&data_dir).await?;
     let Some(ended) = until(pin!(claim.keep()), running).await else {
         // The cores end without a checkpoint, because the files belong to the other broker now.
-        if let Some(peers) = stage.cores() {
-            send_end(&peers).await;
+        if let Some(cores) = stage.cores() {
+            send_end(&cores).await;
         }
         return Err(NodeError::Stop(StopError::TakenOver(data_dir)));
     };
@@ -121,40 +121,40 @@ async fn run_in_folder(
     }?;
 
     let recovering = recover(&config, cpus, addresses, security, stage, member.as_mut());
-    let Up { peers, cores, share, metadata, recovery } = ports.refuse_during(recovering).await?;
+    let Up { cores, threads, share, metadata, recovery } = ports.refuse_during(recovering).await?;
     let damaged: Vec<_> = recovery.iter().flat_map(|shard| shard.quarantined.clone()).collect();
     let topics = metadata.visible_topics().count();
     let partitions = metadata.visible_topics().map(|topic| topic.partitions as usize).sum();
-    let (shards, took) = (peers.count(), now() - started_at);
+    let (shards, took) = (cores.count(), now() - started_at);
     let of_kafka = others.addresses().filter(|(protocol, _)| protocol.name == KAFKA.name);
     let kafka_addresses = of_kafka.map(|(_, address)| address).collect();
     let summary = StartSummary { address, kafka_addresses, shards, topics, partitions, took, recovery };
 
-    drop(peers.start(HOME_SHARD, checkup::run).await);
+    drop(cores.start(HOME_SHARD, checkup::run).await);
     stage.enter(Phase::Joining);
     let mut accepting = None;
     let serving = async {
         let membership = match member {
             None => None,
-            Some(member) => Some(ports.refuse_during(member.join(&peers, damaged)).await?),
+            Some(member) => Some(ports.refuse_during(member.join(&cores, damaged)).await?),
         };
         stage.enter(Phase::Serving);
         ready(summary);
-        let acceptor = Acceptor::new(metadata.node.node, &peers, share, security);
+        let acceptor = Acceptor::new(metadata.node.node, &cores, share, security);
         let (native, of_others) = (listener.clone(), others.accept(&acceptor));
         accepting = Some((membership, of_others, spawn(async move { acceptor.accept(&native).await })));
-        Err::<(), _>(reason_to_end(&peers, &config.data_dir).await)
+        Err::<(), _>(reason_to_end(&cores, &config.data_dir).await)
     };
     let refused = until(stop, serving).await.transpose();
     stage.enter(last_phase(refused.as_ref().err()));
-    leave_cluster(&peers).await;
+    leave_cluster(&cores).await;
     let has_joined = accepting.is_some();
     drop((accepting, listener, others));
-    let stopped = peers.ask_all(|_, done| PeerMessage::Stop { done }).await;
+    let stopped = cores.ask_all(|_, done| CoreMessage::Stop { done }).await;
     if has_cluster && stopped.is_ok() {
         note_orderly_stop(&config.data_dir, metadata.node.last_start(), has_joined).await;
     }
-    end_cores(&peers, cores).await;
+    end_cores(&cores, threads).await;
     refused?;
     stopped.map(drop).map_err(|error| NodeError::Stop(StopError::Failed(error.to_string())))
 }
@@ -168,7 +168,7 @@ fn last_phase(reason: Option<&NodeError>) -> Phase {
 }
 
 /// Waits until this node cannot follow its cluster any more, and returns why.
-async fn reason_to_end(peers: &Peers, data_dir: &Path) -> NodeError {
+async fn reason_to_end(cores: &Cores, data_dir: &Path) -> NodeError {
     let data_dir = data_dir.to_path_buf();
     let wait = async move |home: Rc<Shard>| {
         let quorum = home.quorum()?;
@@ -178,7 +178,7 @@ async fn reason_to_end(peers: &Peers, data_dir: &Path) -> NodeError {
             None => NodeError::Stop(StopError::DirectoryGone(data_dir.clone())),
         })
     };
-    match peers.call(HOME_SHARD, wait).await.flatten() {
+    match cores.call(HOME_SHARD, wait).await.flatten() {
         Some(reason) => reason,
         None => pending().await,
     }
@@ -186,7 +186,7 @@ async fn reason_to_end(peers: &Peers, data_dir: &Path) -> NodeError {
 
 /// A core that stops sends its clients away. They must find the next leaders then. Until those lead, the
 /// ports must stay open for clients and followers.
-async fn leave_cluster(peers: &Peers) {
+async fn leave_cluster(cores: &Cores) {
     let hand_over = async |shard: Rc<Shard>| {
         shard.replicas().expect("the node belongs to a cluster").hand_over().await;
     };
@@ -194,8 +194,8 @@ async fn leave_cluster(peers: &Peers) {
         let Some(quorum) = home.quorum() else { return };
         if quorum.can_hand_over() && !mutant("fence-before-handover") {
             let mut handing_over = Vec::new();
-            for shard in 0..home.peers().count() {
-                handing_over.push(home.peers().start(shard, hand_over).await);
+            for shard in 0..home.cores().count() {
+                handing_over.push(home.cores().start(shard, hand_over).await);
             }
             for done in handing_over {
                 done.recv().await;
@@ -203,7 +203,7 @@ async fn leave_cluster(peers: &Peers) {
         }
         quorum.leave().await;
     };
-    peers.call(HOME_SHARD, leave).await;
+    cores.call(HOME_SHARD, leave).await;
 }
 
 /// Runs `work` until it ends, or until `stop` does. In the second case, returns `None`.
@@ -231,34 +231,34 @@ fn start_cores(
     config: &BrokerConfig,
     cpus: &[Option<usize>],
     security: &Rc<Security>,
-) -> Result<(Peers, RunningCores), StartError> {
+) -> Result<(Cores, RunningCores), StartError> {
     assert!((1..=MAX_SHARDS).contains(&cpus.len()), "a node has 1 to 256 shards");
     let (mailboxes, inboxes): (Vec<_>, Vec<_>) =
         cpus.iter().map(|_| mailbox::channel(MAILBOX_MESSAGES)).unzip();
-    let peers = Peers::new(mailboxes);
+    let cores = Cores::new(mailboxes);
     let mut inboxes = inboxes.into_iter();
     let own_inbox = inboxes.next().expect("there is at least one shard");
-    let first = spawn(core_loop::run(config.clone(), security.clone(), peers.clone(), own_inbox));
+    let first = spawn(core_loop::run(config.clone(), security.clone(), cores.clone(), own_inbox));
     let mut others = Vec::new();
     for (shard, inbox) in (1..).zip(inboxes) {
-        let (shard_config, node, peers) = (config.clone(), security.node().clone(), peers.seen_from(shard));
+        let (shard_config, node, cores) = (config.clone(), security.node().clone(), cores.seen_from(shard));
         let core = core_config(config, shard, cpus[shard as usize]);
-        let launched = launch(core, move || core_loop::run(shard_config, Security::new(node), peers, inbox));
+        let launched = launch(core, move || core_loop::run(shard_config, Security::new(node), cores, inbox));
         others.push(launched.map_err(StartError::Core)?);
     }
-    Ok((peers, RunningCores { first, others }))
+    Ok((cores, RunningCores { first, others }))
 }
 
-async fn send_end(peers: &Peers) {
-    for shard in 0..peers.count() {
-        peers.send(shard, PeerMessage::End).await;
+async fn send_end(cores: &Cores) {
+    for shard in 0..cores.count() {
+        cores.send(shard, CoreMessage::End).await;
     }
 }
 
-async fn end_cores(peers: &Peers, cores: RunningCores) {
-    send_end(peers).await;
-    cores.first.await;
-    for core in cores.others {
+async fn end_cores(cores: &Cores, threads: RunningCores) {
+    send_end(cores).await;
+    threads.first.await;
+    for core in threads.others {
         if core.join().await.is_err() {
             tracing::error!("a core panicked");
         }
@@ -271,8 +271,8 @@ fn share_of(config: &BrokerConfig, shards: usize) -> Result<Share, StartError> {
 
 /// A node whose shards are active.
 struct Up {
-    peers: Peers,
-    cores: RunningCores,
+    cores: Cores,
+    threads: RunningCores,
     share: Share,
     metadata: Metadata,
     recovery: Vec<RecoverySummary>,
@@ -291,14 +291,14 @@ async fn recover(
     loop {
         let share = share_of(config, shards)?;
         let used: Vec<_> = cpus.iter().copied().cycle().take(shards).collect();
-        let (peers, cores) = start_cores(config, &used, security)?;
-        stage.recover(&peers);
-        let starting = bring_up(config, way, addresses.clone(), share.storage, &peers, member.as_deref_mut());
+        let (cores, threads) = start_cores(config, &used, security)?;
+        stage.recover(&cores);
+        let starting = bring_up(config, way, addresses.clone(), share.storage, &cores, member.as_deref_mut());
         let NotUp { error, is_disk_full } = match starting.await {
-            Ok((metadata, recovery)) => return Ok(Up { peers, cores, share, metadata, recovery }),
+            Ok((metadata, recovery)) => return Ok(Up { cores, threads, share, metadata, recovery }),
             Err(failed) => failed,
         };
-        end_cores(&peers, cores).await;
+        end_cores(&cores, threads).await;
         if !is_disk_full || way == Way::AtAnyCost {
             return Err(error);
         }

@@ -14,7 +14,7 @@ const FLOORS: &[&[&str]] = &[
     &["metadata"],
     &["security"],
     &["net"],
-    &["peers"],
+    &["cores"],
     // broker/cluster
     &["replica"],
     &["control"],
@@ -44,7 +44,7 @@ const OUTSIDE: &[(&[&str], Rooms, &str)] = &[
     ),
     (
         &["ringlog_protocol::errors", "ringlog_protocol::ErrorCode", "ringlog_protocol::ErrorReply"],
-        Rooms::AllBut(&["peers", "replica", "control", "shard", "ops", "coordinators", "kafka"]),
+        Rooms::AllBut(&["cores", "replica", "control", "shard", "ops", "coordinators", "kafka"]),
         "the errors of all protocols are in `ops/error.rs`",
     ),
     (

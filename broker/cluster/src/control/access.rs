@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use ringlog_broker_base::peers::Peers;
+use ringlog_broker_base::cores::Cores;
 use ringlog_broker_base::security::state::Security;
 use ringlog_reactor::Workers;
 use ringlog_security::access::{Access, Entries};
@@ -13,7 +13,7 @@ static READER: Workers = Workers::new("access", 1);
 const FEW_ENTRIES: usize = 50;
 
 /// Returns when each core decides by these entries.
-pub async fn publish_access(peers: &Peers, entries: Entries) {
+pub async fn publish_access(cores: &Cores, entries: Entries) {
     let (is_quick, entries) = (entries.len() <= FEW_ENTRIES, Arc::new(entries));
     let read = move || Access::read(&*entries).map(Arc::new);
     let access =
@@ -23,8 +23,8 @@ pub async fn publish_access(peers: &Peers, entries: Entries) {
                 return tracing::error!(why, "users and rules cannot be read; the earlier ones stay in use");
             }
         };
-    for core in 0..peers.count() {
+    for core in 0..cores.count() {
         let access = Arc::clone(&access);
-        peers.call(core, async |security: Rc<Security>| security.set_access(access)).await;
+        cores.call(core, async |security: Rc<Security>| security.set_access(access)).await;
     }
 }

@@ -14,8 +14,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ringlog_broker_base::cores::{ClusterChange, ClusterMessage, CoreMessage};
 use ringlog_broker_base::limits::{APPLIED_TOGETHER, DISK_RETRY_AFTER, METADATA_READ_BYTES};
-use ringlog_broker_base::peers::{ClusterChange, ClusterMessage, PeerMessage};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{now, sleep, timeout, yield_now};
 use ringlog_replication::cluster::command::{Change, Command};
@@ -230,7 +230,7 @@ impl Quorum {
         *self.moving.borrow_mut() = self.cluster().partitions.iter().filter_map(moving).collect();
         self.create_missing(&topics).await;
         let cluster = Arc::new(self.cluster().clone());
-        publish_access(&self.parts.peers, cluster.access.clone()).await;
+        publish_access(&self.parts.cores, cluster.access.clone()).await;
         self.inform_shards(ClusterChange::Install(cluster)).await;
         self.remove_surplus(&topics).await;
         self.standing.note_registered();
@@ -241,7 +241,7 @@ impl Quorum {
         let Effects { commands, topics, decisions, end, .. } = effects;
         if commands.iter().any(|command| matches!(command, Command::ChangeAccess(_))) {
             let entries = self.cluster().access.clone();
-            publish_access(&self.parts.peers, entries).await;
+            publish_access(&self.parts.cores, entries).await;
         }
         if !commands.is_empty() {
             self.create_missing(&topics).await;
@@ -260,8 +260,8 @@ impl Quorum {
     }
 
     async fn inform_shards(&self, change: ClusterChange) {
-        let informed = self.parts.peers.ask_all(|_, done| {
-            PeerMessage::OfCluster(ClusterMessage::Changed { change: change.clone(), done })
+        let informed = self.parts.cores.ask_all(|_, done| {
+            CoreMessage::OfCluster(ClusterMessage::Changed { change: change.clone(), done })
         });
         if let Err(error) = informed.await {
             tracing::debug!(%error, "a shard does not follow the cluster any more");

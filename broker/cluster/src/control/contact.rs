@@ -9,8 +9,8 @@
 //!
 //! Operators also get the newest state: two nodes that are asked one after the other never go back.
 
+use ringlog_broker_base::cores::{ClusterMessage, CoreMessage};
 use ringlog_broker_base::limits::{DECIDED_WITHIN, FENCED_AFTER, QUORUM_TICK};
-use ringlog_broker_base::peers::{ClusterMessage, PeerMessage};
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Instant, now, sleep, timeout};
 use ringlog_replication::levels::Level;
@@ -150,11 +150,11 @@ impl Quorum {
                 );
             }
         }
-        let peers = &self.parts.peers;
-        for shard in 0..peers.count() {
+        let cores = &self.parts.cores;
+        for shard in 0..cores.count() {
             let message =
                 ClusterMessage::Contact { has_contact, unseen_starts: self.parts.replicas.unseen_starts() };
-            peers.send(shard, PeerMessage::OfCluster(message)).await;
+            cores.send(shard, CoreMessage::OfCluster(message)).await;
         }
     }
 }

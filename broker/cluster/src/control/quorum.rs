@@ -16,12 +16,12 @@ use std::path::PathBuf;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
+use ringlog_broker_base::cores::Cores;
 use ringlog_broker_base::limits::DISK_RETRY_AFTER;
 use ringlog_broker_base::metadata::cluster_file::ClusterFile;
 use ringlog_broker_base::metadata::quorum_file::QuorumFile;
 use ringlog_broker_base::metadata::random_id::RandomId;
 use ringlog_broker_base::metadata::starts_file::StartsFile;
-use ringlog_broker_base::peers::Peers;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Instant, Notify, now, random_u64, sleep, spawn};
 use ringlog_replication::cluster::codec::DecodeError;
@@ -65,7 +65,7 @@ pub struct Parts {
     /// Creates and deletes the topics of this node.
     pub controller: Rc<Controller>,
     /// The shards.
-    pub peers: Peers,
+    pub cores: Cores,
 }
 
 /// This node as a voter, and what it has applied of the metadata log.

@@ -1,7 +1,7 @@
 //! Errors of changes of topics.
 
+use ringlog_broker_base::cores::CoreError;
 use ringlog_broker_base::limits::MAX_PARTITIONS;
-use ringlog_broker_base::peers::PeerError;
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
 
 use super::quorum_error::QuorumError;
@@ -67,19 +67,19 @@ pub enum TopicError {
     Storage(String),
 }
 
-impl From<PeerError> for TopicError {
-    fn from(error: PeerError) -> Self {
+impl From<CoreError> for TopicError {
+    fn from(error: CoreError) -> Self {
         match error {
-            PeerError::DiskFull(why) => TopicError::DiskFull(why),
-            PeerError::Ended(_) => TopicError::Stopping,
-            PeerError::Failed(why) => TopicError::Storage(why),
+            CoreError::DiskFull(why) => TopicError::DiskFull(why),
+            CoreError::Ended(_) => TopicError::Stopping,
+            CoreError::Failed(why) => TopicError::Storage(why),
         }
     }
 }
 
 /// A metadata file could not be written.
 pub(super) struct StoreFailure {
-    pub why: PeerError,
+    pub why: CoreError,
     /// The new file may be on disk nevertheless.
     pub replaced: bool,
 }
@@ -93,9 +93,9 @@ impl StoreFailure {
         }
         let words = format!("topic `{topic}` was not created: {why}");
         match why {
-            PeerError::DiskFull(_) => TopicError::DiskFull(words),
-            PeerError::Ended(_) => TopicError::Stopping,
-            PeerError::Failed(_) => TopicError::Storage(words),
+            CoreError::DiskFull(_) => TopicError::DiskFull(words),
+            CoreError::Ended(_) => TopicError::Stopping,
+            CoreError::Failed(_) => TopicError::Storage(words),
         }
     }
 }

@@ -34,7 +34,7 @@ impl Replicas {
         let denied = |reason: String| Err(NotAdmitted::Denied(Denial { is_final: true, reason }));
         let accepted = match self.metadata_log() {
             Some(log) => log.accepted_start(voter.data),
-            None if self.peers.own() == 0 || self.cluster().nodes.is_empty() => {
+            None if self.cores.own() == 0 || self.cluster().nodes.is_empty() => {
                 return Err(NotAdmitted::NotReady);
             }
             None => self.registered_start(*voter),

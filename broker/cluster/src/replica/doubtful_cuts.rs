@@ -41,7 +41,7 @@ impl Replicas {
     pub(super) fn note_start(&self, session: &Session) {
         let is_known =
             self.registered_start(session.peer).is_none_or(|start| start.is(session.history.present()));
-        if !is_known && !self.has_contact() && self.peers.own() == 0 {
+        if !is_known && !self.has_contact() && self.cores.own() == 0 {
             self.unseen_starts.set(self.unseen_starts.get() + 1);
         }
     }

@@ -206,7 +206,7 @@ impl Replicas {
         let AttachRequest { session, attachment, .. } = request;
         if matches!(answer, Answer::CutTo(_) | Answer::ResetAt(_))
             // Without contact, only shard 0 knows the count of unseen starts.
-            && (self.has_contact() || self.peers.own() == 0)
+            && (self.has_contact() || self.cores.own() == 0)
             && let Some(epoch) = replica.and_then(|replica| self.in_sync_since(&replica))
         {
             session.notify(&Notice::InSyncSince { partition: cluster_id(id), attachment, epoch });

@@ -5,8 +5,8 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_base::cores::CoreMessage;
 use ringlog_broker_base::limits::{DECIDED_WITHIN, PEER_RETRY_AFTER};
-use ringlog_broker_base::peers::PeerMessage;
 use ringlog_reactor::{mailbox, now, sleep, spawn, timeout};
 use ringlog_replication::cluster::state::Cluster;
 use ringlog_replication::packet::{Packet, Question};
@@ -62,14 +62,14 @@ impl Replicas {
 
     /// Lets this shard answer another node.
     pub(super) fn answer(&self, session: &Rc<Session>, number: u64, question: Question) {
-        let (peers, session) = (self.peers.clone(), Rc::clone(session));
+        let (cores, session) = (self.cores.clone(), Rc::clone(session));
         let refusal = refusal_of(&question, &self.cluster.borrow());
         spawn(async move {
             let error = match refusal {
                 Some(error) => error,
                 None => {
                     let (done, answer) = mailbox::channel(1);
-                    peers.send(peers.own(), PeerMessage::Asked { question, done }).await;
+                    cores.send(cores.own(), CoreMessage::Asked { question, done }).await;
                     answer.recv().await.unwrap_or(NOT_LEADER)
                 }
             };

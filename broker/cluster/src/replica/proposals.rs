@@ -6,8 +6,8 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
+use ringlog_broker_base::cores::Cores;
 use ringlog_broker_base::limits::PROPOSED_TOGETHER;
-use ringlog_broker_base::peers::Peers;
 use ringlog_reactor::{Notify, mailbox};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::packet::Decision;
@@ -40,7 +40,7 @@ impl Proposals {
     }
 
     /// Sends the proposals, for as long as the node runs.
-    pub async fn send(&self, peers: &Peers) {
+    pub async fn send(&self, cores: &Cores) {
         loop {
             let arrived = self.arrived.notified();
             let count = self.waiting.borrow().len().min(PROPOSED_TOGETHER);
@@ -49,7 +49,7 @@ impl Proposals {
                 arrived.await;
                 continue;
             }
-            let decisions = peers.propose(commands).await;
+            let decisions = cores.propose(commands).await;
             answers.into_iter().zip(decisions).for_each(|(answer, decision)| answer(decision));
         }
     }

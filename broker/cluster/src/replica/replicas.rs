@@ -14,11 +14,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ringlog_broker_base::cores::{Cores, Membership};
 use ringlog_broker_base::health::NodeHealth;
 use ringlog_broker_base::limits::{PEER_BEAT_EVERY, PEER_RETRY_AFTER, checkup_every};
 use ringlog_broker_base::metadata::identity::Identity;
 use ringlog_broker_base::metadata::topic::owner;
-use ringlog_broker_base::peers::{Membership, Peers};
 use ringlog_broker_base::security::node::NodeSecurity;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Instant, Notify, now};
@@ -105,7 +105,7 @@ pub struct Replicas {
     pub(super) questions: Questions<i16>,
     pub(super) backlog_questions: Questions<Vec<Option<Backlog>>>,
     pub(super) changes: RefCell<Changes>,
-    pub(super) peers: Peers,
+    pub(super) cores: Cores,
     /// What is wrong with this node and the others, and the clock by which they are judged.
     pub health: Rc<NodeHealth>,
     started_at: Instant,
@@ -126,7 +126,7 @@ pub struct Changes {
 
 impl Replicas {
     /// The replicas of this shard, before the cluster's metadata is known.
-    pub fn new(membership: &Membership, peers: Peers, store: Store) -> Rc<Replicas> {
+    pub fn new(membership: &Membership, cores: Cores, store: Store) -> Rc<Replicas> {
         let Membership { identity, first_nodes, members, introduction, security } = membership;
         Rc::new(Replicas {
             identity: *identity,
@@ -167,7 +167,7 @@ impl Replicas {
             questions: Questions::default(),
             backlog_questions: Questions::default(),
             changes: RefCell::default(),
-            peers,
+            cores,
             health: Rc::new(NodeHealth::new(identity.me.node, checkup_every(true))),
             started_at: now(),
         })
@@ -355,7 +355,7 @@ impl Replicas {
         needed.retain(exists);
         let voters = self.metadata_log().map(|log| log.voters()).unwrap_or_default();
         let voters = self.addresses.first_nodes().chain(voters).map(|node| (node, METADATA_LANE));
-        let all = needed.iter().copied().chain(voters.filter(|_| self.peers.own() == 0));
+        let all = needed.iter().copied().chain(voters.filter(|_| self.cores.own() == 0));
         all.filter(|(node, _)| *node != self.identity.me.node).collect()
     }
 

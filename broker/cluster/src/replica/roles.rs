@@ -90,7 +90,7 @@ impl Replicas {
     /// that concerns thousands of partitions, so [`Replicas::take_roles`] follows between other tasks. Only a
     /// role that ends for good ends now: the files of the partition may be removed when this returns.
     fn role_changed(self: &Rc<Self>, id: state::PartitionId) {
-        if owner(id.topic, id.index, self.peers.count()) != self.peers.own() {
+        if owner(id.topic, id.index, self.cores.count()) != self.cores.own() {
             return;
         }
         let me = self.identity.me.node;

@@ -171,7 +171,7 @@ pub async fn ask<
     let core = log_of(shard, T::TOPIC, *name).map_or(shard.index(), |(core, _)| core);
     let name = name.owned();
     let work = async move |all: Rc<Coordinators<T>>| work(all.of(&name).await?, name).await;
-    shard.peers().call(core, work).await.unwrap_or(Err(ErrorKind::NotCoordinator))
+    shard.cores().call(core, work).await.unwrap_or(Err(ErrorKind::NotCoordinator))
 }
 
 /// Creates the topic with the logs of coordinators, if this is the first client that needs it.

@@ -72,7 +72,7 @@ async fn store(shard: &Shard, batch: Bytes) -> Result<(), ErrorKind> {
             .await
             .map_err(|_| ErrorKind::NotLeader),
         None => shard
-            .peers()
+            .cores()
             .call(owner, |there| append_here(there, batch))
             .await
             .ok_or(ErrorKind::ShuttingDown)?,

@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_base::cores::CoreError;
 use ringlog_broker_base::metadata::topic_config::is_only_compacted;
-use ringlog_broker_base::peers::PeerError;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_cluster::inside::Inside;
 use ringlog_protocol::internal_topics::is_internal;
@@ -58,7 +58,7 @@ async fn delete_here(shard: Rc<Shard>, wanted: Vec<Wanted>) -> Vec<Result<i64, E
     let checked: Vec<_> = wanted.into_iter().map(|one| new_start(&shard, one)).collect();
     let valid: Vec<_> = checked.iter().flatten().cloned().collect();
     let deleted = if valid.is_empty() { Ok(()) } else { shard.store().delete_records(&valid).await };
-    let deleted = deleted.map_err(|error| PeerError::from(error).kind());
+    let deleted = deleted.map_err(|error| CoreError::from(error).kind());
     let start = |(partition, _): (Rc<Partition>, i64)| deleted.map(|()| partition.start_offset());
     checked.into_iter().map(|checked| checked.and_then(start)).collect()
 }

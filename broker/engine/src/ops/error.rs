@@ -5,7 +5,7 @@
 
 use std::fmt::Display;
 
-use ringlog_broker_base::peers::PeerError;
+use ringlog_broker_base::cores::CoreError;
 pub use ringlog_broker_cluster::control::controller::TopicError;
 pub use ringlog_broker_cluster::control::operations::OperationError;
 pub use ringlog_broker_cluster::control::quorum_error::QuorumError;
@@ -215,12 +215,12 @@ impl HasKind for OperationError {
     }
 }
 
-impl HasKind for PeerError {
+impl HasKind for CoreError {
     fn kind(&self) -> ErrorKind {
         match self {
-            PeerError::DiskFull(_) => ErrorKind::DiskFull,
-            PeerError::Ended(_) => ErrorKind::ShuttingDown,
-            PeerError::Failed(_) => ErrorKind::StorageFailed,
+            CoreError::DiskFull(_) => ErrorKind::DiskFull,
+            CoreError::Ended(_) => ErrorKind::ShuttingDown,
+            CoreError::Failed(_) => ErrorKind::StorageFailed,
         }
     }
 }

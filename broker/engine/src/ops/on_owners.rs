@@ -36,7 +36,7 @@ where
     let mut waiting = Vec::new();
     for (owner, (places, items)) in by_owner {
         let work = async move |there| work(there, items).await.into_iter().map(pack).collect::<Vec<_>>();
-        waiting.push((places, shard.peers().start(owner, work).await));
+        waiting.push((places, shard.cores().start(owner, work).await));
     }
     let mut all: Vec<Option<R>> = (0..count).map(|_| None).collect();
     let mut fill = |places: Vec<usize>, results: Vec<R>| {

@@ -49,7 +49,7 @@ pub(crate) fn not_created(shard: &Shard, is_wanted: impl Fn(&str) -> bool) -> Ve
 pub(crate) fn place(shard: &Shard, topic: &Topic, partition: i32) -> Result<(u32, PartitionId), ErrorKind> {
     let partition = u32::try_from(partition).ok().filter(|partition| *partition < topic.partitions);
     let partition = partition.ok_or(ErrorKind::UnknownTopic)?;
-    Ok((owner(topic.id, partition, shard.peers().count()), PartitionId { topic: topic.id, partition }))
+    Ok((owner(topic.id, partition, shard.cores().count()), PartitionId { topic: topic.id, partition }))
 }
 
 /// The partition of a topic that has the log for this name, and the core that owns it.
@@ -78,7 +78,7 @@ pub fn logs_on(shard: &Shard, topic: &str) -> Vec<PartitionId> {
         .iter()
         .flat_map(|topic| (0..topic.partitions).map(|partition| PartitionId { topic: topic.id, partition }));
     let is_here = |id: &PartitionId| {
-        owner(id.topic, id.partition, shard.peers().count()) == shard.index() && led(shard, *id).is_ok()
+        owner(id.topic, id.partition, shard.cores().count()) == shard.index() && led(shard, *id).is_ok()
     };
     ids.filter(is_here).collect()
 }

@@ -3,8 +3,8 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlog_broker_base::cores::CoreError;
 use ringlog_broker_base::metadata::topic::Topic;
-use ringlog_broker_base::peers::PeerError;
 use ringlog_broker_cluster::inside::Inside;
 use ringlog_protocol::messages::ReplicaState;
 use ringlog_storage::{Partition, PartitionId};
@@ -17,7 +17,7 @@ use crate::shard::state::Shard;
 pub async fn of_topic(
     shard: &Shard,
     topic: Allowed<to::DescribeTopic, Arc<Topic>>,
-) -> Result<Vec<ReplicaState>, PeerError> {
+) -> Result<Vec<ReplicaState>, CoreError> {
     on_node(shard, topic.id).await
 }
 
@@ -26,15 +26,15 @@ pub async fn of_any_topic(
     shard: &Shard,
     _: Allowed<to::DescribeCluster>,
     topic: u64,
-) -> Result<Vec<ReplicaState>, PeerError> {
+) -> Result<Vec<ReplicaState>, CoreError> {
     on_node(shard, topic).await
 }
 
-async fn on_node(shard: &Shard, topic: u64) -> Result<Vec<ReplicaState>, PeerError> {
+async fn on_node(shard: &Shard, topic: u64) -> Result<Vec<ReplicaState>, CoreError> {
     let mut replicas = Vec::new();
-    for core in 0..shard.peers().count() {
+    for core in 0..shard.cores().count() {
         let there = async move |shard: Rc<Shard>| on_shard(&shard, topic);
-        replicas.extend(shard.peers().call(core, there).await.ok_or(PeerError::Ended(core as usize))?);
+        replicas.extend(shard.cores().call(core, there).await.ok_or(CoreError::Ended(core as usize))?);
     }
     replicas.sort_by_key(|replica| replica.partition);
     Ok(replicas)

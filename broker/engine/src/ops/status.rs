@@ -120,7 +120,7 @@ fn alone(shard: &Shard, partitions: u32) -> DescribeClusterReply {
             is_draining: false,
             is_disk_full: shard.store().health() == Health::DiskFull,
             address: shard.node().addresses.of(NATIVE).to_owned(),
-            shards: shard.peers().count(),
+            shards: shard.cores().count(),
             generation: u64::try_from(leader_epoch).unwrap_or(0),
             leads: all,
             replicas: all,

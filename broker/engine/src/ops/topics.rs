@@ -3,8 +3,8 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlog_broker_base::cores::HOME_SHARD;
 use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
-use ringlog_broker_base::peers::HOME_SHARD;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::throttle::Throttle;
 use ringlog_broker_cluster::control::controller::TopicError;
@@ -103,7 +103,7 @@ pub fn list(shard: &Shard, names: Option<Vec<String>>) -> Listing {
 pub(crate) async fn create_anywhere(shard: &Shard, request: NewTopic) -> Result<(), TopicError> {
     let create =
         async move |home: Rc<Shard>| home.decider().create_topics(vec![request]).await.remove(0).map(drop);
-    shard.peers().call(HOME_SHARD, create).await.unwrap_or(Err(TopicError::Stopping))
+    shard.cores().call(HOME_SHARD, create).await.unwrap_or(Err(TopicError::Stopping))
 }
 
 /// Creates topics, on this node or in its cluster. Many take hardly longer than one. Returns the results in

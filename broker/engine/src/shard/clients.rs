@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
 
+use ringlog_broker_base::cores::ConnectionId;
 use ringlog_broker_base::limits::DRAIN_WITHIN;
 use ringlog_broker_base::meters::{Listener, Transferred};
 use ringlog_broker_base::net::client::Client;
-use ringlog_broker_base::peers::ConnectionId;
 use ringlog_reactor::{spawn, timeout};
 
 use crate::shard::state::Shard;
@@ -50,7 +50,7 @@ impl Clients {
             serving.await;
             let client = this.connected.borrow_mut().remove(&number).expect("it was inserted");
             this.departed.borrow_mut()[client.listener().index()] += client.stream().transferred();
-            this.shard.peers().connections().fetch_sub(1, Ordering::Relaxed);
+            this.shard.cores().connections().fetch_sub(1, Ordering::Relaxed);
         })
         .detach();
     }

@@ -5,6 +5,8 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::path::PathBuf;
 use std::rc::{Rc, Weak};
 
+use ringlog_broker_base::cores::call::Offers;
+use ringlog_broker_base::cores::{CoreError, Cores, JoinCluster, TopicChange};
 use ringlog_broker_base::health::NodeHealth;
 use ringlog_broker_base::limits::{END_KNOWN_WITHIN, checkup_every};
 use ringlog_broker_base::metadata::hosted_topic::HostedTopic;
@@ -13,8 +15,6 @@ use ringlog_broker_base::metadata::topic_table::TopicTable;
 use ringlog_broker_base::meters::Meters;
 use ringlog_broker_base::net::reassembly_budget::ReassemblyBudget;
 use ringlog_broker_base::net::reply_budget::ReplyBudget;
-use ringlog_broker_base::peers::call::Offers;
-use ringlog_broker_base::peers::{JoinCluster, PeerError, Peers, TopicChange};
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_cluster::control::controller::Controller;
 use ringlog_broker_cluster::control::quorum::{Parts, Quorum};
@@ -33,7 +33,7 @@ use crate::shard::joining::Joining;
 pub struct Shard {
     security: Rc<Security>,
     node: ThisNode,
-    peers: Peers,
+    cores: Cores,
     store: Store,
     topics: RefCell<TopicTable>,
     /// Produce requests that wait for stable storage.
@@ -60,7 +60,7 @@ impl Shard {
     pub fn new(
         node: ThisNode,
         security: Rc<Security>,
-        peers: Peers,
+        cores: Cores,
         store: Store,
         topics: TopicTable,
         controller: Option<Rc<Controller>>,
@@ -73,7 +73,7 @@ impl Shard {
         Shard {
             node,
             security,
-            peers,
+            cores,
             store,
             topics: RefCell::new(topics),
             disk_acks: PendingAcks::new(Ack::Disk, &meters),
@@ -113,12 +113,12 @@ impl Shard {
 
     /// This shard's number.
     pub fn index(&self) -> u32 {
-        self.peers.own()
+        self.cores.own()
     }
 
     /// The mailboxes of the node's cores.
-    pub fn peers(&self) -> &Peers {
-        &self.peers
+    pub fn cores(&self) -> &Cores {
+        &self.cores
     }
 
     /// Called once, before the first client.
@@ -126,7 +126,7 @@ impl Shard {
         self.offers.set(Rc::downgrade(offers)).expect("a core has one set of offers");
     }
 
-    /// What work for this core would get by [`Peers::call`]. `None`: the node is stopping.
+    /// What work for this core would get by [`Cores::call`]. `None`: the node is stopping.
     pub fn offered<T: 'static>(&self) -> Option<Rc<T>> {
         Some(self.offers.get()?.upgrade()?.get())
     }
@@ -185,7 +185,7 @@ impl Shard {
             replicas: self.replicas.clone().expect("the node belongs to a cluster"),
             store: self.store.clone(),
             controller: self.controller.clone().expect("the quorum is on the controller's shard"),
-            peers: self.peers.clone(),
+            cores: self.cores.clone(),
         })
         .await;
         assert!(self.quorum.set(quorum.clone()).is_ok(), "a node joins once");
@@ -289,8 +289,8 @@ impl Shard {
     }
 
     /// Executes one step of creating, changing or deleting a topic.
-    pub async fn change_topics(&self, change: TopicChange) -> Result<(), PeerError> {
-        let shards = self.peers.count();
+    pub async fn change_topics(&self, change: TopicChange) -> Result<(), CoreError> {
+        let shards = self.cores.count();
         match change {
             TopicChange::Prepare(topic) => {
                 let mut has_reset = false;
@@ -299,7 +299,7 @@ impl Shard {
                     // The node had it before, and the journal still has entries of it.
                     if partition.quarantined().is_some() {
                         let reset = self.store.reset(&partition, 0).await;
-                        reset.map_err(|error| PeerError::Failed(error.to_string()))?;
+                        reset.map_err(|error| CoreError::Failed(error.to_string()))?;
                         has_reset = true;
                     }
                 }
@@ -340,8 +340,8 @@ impl Shard {
         Ok(())
     }
 
-    async fn remove_partitions(&self, topic: &HostedTopic) -> Result<(), PeerError> {
-        let ids = || topic.ids_of(self.index(), self.peers.count());
+    async fn remove_partitions(&self, topic: &HostedTopic) -> Result<(), CoreError> {
+        let ids = || topic.ids_of(self.index(), self.cores.count());
         // No batch can be appended after the refused ones.
         self.store.close_partitions(ids());
         let closed = ids().filter_map(|id| self.store.partition(id));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlog_broker_base::peers::ConnectionId;
+use ringlog_broker_base::cores::ConnectionId;
 use ringlog_broker_engine::ops::watch::Watch;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::{Task, mailbox, spawn, timeout};

@@ -283,7 +283,7 @@ async fn wait_on_owners(client: &Client, mut watches: BTreeMap<u32, Watch>, with
         let watch = async move |core: Rc<Core>| {
             core.watches.watch(core.shard.clone(), id, watch, (within, sender));
         };
-        drop(shard.peers().start(owner, watch).await);
+        drop(shard.cores().start(owner, watch).await);
     }
     let (mut here, mut there) = (pin!(own.wait(shard)), pin!(more.recv()));
     let either = poll_fn(|cx| match here.as_mut().poll(cx) {

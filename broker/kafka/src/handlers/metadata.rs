@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlog_broker_base::cores::HOME_SHARD;
 use ringlog_broker_base::metadata::topic::{NewTopic, Topic};
-use ringlog_broker_base::peers::HOME_SHARD;
 use ringlog_broker_engine::coordinators::topic_id::{topic_of, uuid_of};
 use ringlog_broker_engine::ops::layout::Layout;
 use ringlog_broker_engine::ops::permissions::to;
@@ -102,7 +102,7 @@ async fn create_missing(call: &Call, names: BTreeSet<&str>) {
     });
     let (new, caller) = (new.collect(), Arc::clone(&call.caller));
     let create = async move |home: Rc<Shard>| create_all(&home, &caller, new).await;
-    let made = call.shard().peers().call(HOME_SHARD, create).await;
+    let made = call.shard().cores().call(HOME_SHARD, create).await;
     for (name, made) in names.into_iter().zip(made.into_iter().flatten()) {
         if let Err(error) = made {
             tracing::info!(topic = *name, %error, "a topic that a client has named was not created");

@@ -70,13 +70,13 @@ fn reply(shard: &Shard, session: &Session, wanted: Option<Vec<String>>) -> Metad
     let (is_checked, Listing { mut topics, unknown }) = (wanted.is_some(), list(shard, wanted));
     topics.retain(|topic| is_checked || may::<to::DescribeTopic>(shard, session.caller(), &topic.name));
     let topics = topics.iter().map(|topic| topic_metadata(shard, topic)).collect();
-    MetadataReply { nodes: nodes(shard), shards: shard.peers().count(), topics, unknown }
+    MetadataReply { nodes: nodes(shard), shards: shard.cores().count(), topics, unknown }
 }
 
 fn nodes(shard: &Shard) -> Vec<NodeMetadata> {
     let Some(layout) = Layout::of(shard) else {
         let (node, address) = (shard.node().number, shard.node().addresses.of(NATIVE).to_owned());
-        return vec![NodeMetadata { node, shards: shard.peers().count(), address }];
+        return vec![NodeMetadata { node, shards: shard.cores().count(), address }];
     };
     let nodes = layout.nodes().iter().map(|(&node, known)| NodeMetadata {
         node,
@@ -101,7 +101,7 @@ pub fn topic_metadata(shard: &Shard, topic: &Topic) -> TopicMetadata {
 /// The leader of a partition. A node without a cluster leads all partitions, in the same leader epoch.
 fn leader_of(shard: &Shard, topic: u64, partition: u32) -> PartitionMetadata {
     let Some(layout) = Layout::of(shard) else {
-        let at = owner(topic, partition, shard.peers().count());
+        let at = owner(topic, partition, shard.cores().count());
         let (leader, leader_epoch) = (shard.node().number, shard.leader_epoch_alone());
         return PartitionMetadata { partition, shard: at, leader, leader_epoch };
     };

@@ -1,6 +1,6 @@
 //! DescribeReplicas: the replicas of a topic on this node.
 
-use ringlog_broker_base::peers::PeerError;
+use ringlog_broker_base::cores::CoreError;
 use ringlog_broker_engine::ops::access::check;
 use ringlog_broker_engine::ops::error::ErrorKind;
 use ringlog_broker_engine::ops::replicas::{of_any_topic, of_topic};
@@ -34,7 +34,7 @@ pub fn handle(request: Request<'_>) -> Outcome {
 
 fn answer(
     request: &Request<'_>,
-    find: impl AsyncFnOnce(&Shard) -> Result<Vec<ReplicaState>, PeerError> + 'static,
+    find: impl AsyncFnOnce(&Shard) -> Result<Vec<ReplicaState>, CoreError> + 'static,
 ) -> Outcome {
     request.park(async move |shard, session, number| {
         let reply = find(&shard).await.map(|replicas| DescribeReplicasReply { replicas });

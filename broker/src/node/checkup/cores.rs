@@ -43,7 +43,7 @@ struct Answer {
 impl Cores {
     /// Asks all cores regularly, until the result is dropped.
     pub fn examine(home: &Rc<Shard>) -> Cores {
-        let all: Vec<Rc<Examined>> = (0..home.peers().count()).map(|_| Rc::default()).collect();
+        let all: Vec<Rc<Examined>> = (0..home.cores().count()).map(|_| Rc::default()).collect();
         let ask =
             |(core, examined): (u32, &Rc<Examined>)| spawn(ask(Rc::clone(home), core, Rc::clone(examined)));
         let counting = home.replicas().map(|_| spawn(count_side_files(Rc::clone(home), all.clone())));
@@ -84,7 +84,7 @@ async fn ask(home: Rc<Shard>, core: u32, examined: Rc<Examined>) {
     let mut disk = DiskWatch::default();
     loop {
         examined.asked_at.set(Some(now()));
-        let Some(mut answer) = home.peers().call(core, answer).await else { return };
+        let Some(mut answer) = home.cores().call(core, answer).await else { return };
         examined.asked_at.set(None);
         answer.symptoms.extend(disk.judge(answer.disk));
         examined.symptoms.replace(answer.symptoms);

@@ -65,7 +65,7 @@ async fn probe(home: Rc<Shard>, core: u32, node: NodeId) {
         sleep(PROBE_EVERY).await;
         if start() != first
             || !home.health().is_reporting(node)
-            || home.peers().call(core, reaches).await.flatten() != Some(false)
+            || home.cores().call(core, reaches).await.flatten() != Some(false)
         {
             return;
         }

@@ -44,7 +44,7 @@ use super::{Boxed, Prepare, SimNode, batch_of, config, ends_of};
 pub(super) const ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9092);
 const PARTITIONS: i32 = 3;
 
-pub(super) struct KafkaClient {
+pub struct KafkaClient {
     stream: TcpStream,
     replies: Replies,
     sent: i32,

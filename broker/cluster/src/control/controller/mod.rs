@@ -28,6 +28,7 @@ use super::at_once::at_once;
 use super::topic_checks::{Room, added_partitions, check_alone, check_room, partitions_of};
 use super::topic_error::StoreFailure;
 pub use super::topic_error::TopicError;
+use ringlog_broker_base::cores::{CoreError, CoreMessage, Cores, TopicChange};
 use ringlog_broker_base::limits::MAX_WAITING_CHANGES;
 use ringlog_broker_base::metadata::cluster_file::ClusterFile;
 use ringlog_broker_base::metadata::copied_file::Space;
@@ -37,13 +38,12 @@ use ringlog_broker_base::metadata::load::Metadata;
 use ringlog_broker_base::metadata::node_file::NodeFile;
 use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
 use ringlog_broker_base::metadata::topic_config::change_settings;
-use ringlog_broker_base::peers::{PeerError, PeerMessage, Peers, TopicChange};
 
 /// See the head of this file.
 pub struct Controller {
     metadata: RefCell<Metadata>,
     data_dir: PathBuf,
-    peers: Peers,
+    cores: Cores,
     busy: Cell<bool>,
     done: Notify,
     waiting: Cell<usize>,
@@ -66,11 +66,11 @@ impl Drop for Turn<'_> {
 
 impl Controller {
     /// Starts from the contents of the metadata files.
-    pub fn new(metadata: Metadata, data_dir: PathBuf, peers: Peers) -> Controller {
+    pub fn new(metadata: Metadata, data_dir: PathBuf, cores: Cores) -> Controller {
         Controller {
             metadata: RefCell::new(metadata),
             data_dir,
-            peers,
+            cores,
             busy: Cell::new(false),
             done: Notify::new(),
             waiting: Cell::new(0),
@@ -200,7 +200,7 @@ impl Controller {
     }
 
     /// Creates the partitions of topics that are not visible yet.
-    async fn prepare(&self, topics: &[NewHosted]) -> Result<(), PeerError> {
+    async fn prepare(&self, topics: &[NewHosted]) -> Result<(), CoreError> {
         let mut node = self.metadata.borrow().node.clone();
         node.hosted.extend(topics.iter().map(|(_, hosted)| (**hosted).clone()));
         self.store_node(node, Space::Free).await.map_err(|error| error.why)?;
@@ -271,7 +271,7 @@ impl Controller {
         changes.apply(&mut cluster.access);
         let entries = cluster.access.clone();
         self.store_cluster(cluster, Space::Reserved).await?;
-        publish_access(&self.peers, entries).await;
+        publish_access(&self.cores, entries).await;
         Ok(())
     }
 
@@ -368,7 +368,7 @@ impl Controller {
         }
     }
 
-    async fn remove_prepared(&self, topics: &[NewHosted]) -> Result<(), PeerError> {
+    async fn remove_prepared(&self, topics: &[NewHosted]) -> Result<(), CoreError> {
         for (topic, hosted) in topics {
             self.change_shards(TopicChange::Withdraw(Arc::clone(hosted))).await?;
             remove_topic(&self.data_dir, &topic.name, topic.id).await?;
@@ -382,8 +382,8 @@ impl Controller {
         stored.map_err(|error| error.why)
     }
 
-    async fn change_shards(&self, change: TopicChange) -> Result<(), PeerError> {
-        self.peers.ask_all(|_, done| PeerMessage::Topics { change: change.clone(), done }).await.map(|_| ())
+    async fn change_shards(&self, change: TopicChange) -> Result<(), CoreError> {
+        self.cores.ask_all(|_, done| CoreMessage::Topics { change: change.clone(), done }).await.map(|_| ())
     }
 
     /// Writes the node's file.
@@ -418,7 +418,7 @@ impl Controller {
             tracing::error!(%why, "it is not known whether the metadata is on disk: topics cannot be changed before a restart");
             *self.broken.borrow_mut() = Some(why.clone());
         }
-        let why = if error.is_disk_full() { PeerError::DiskFull(why) } else { PeerError::Failed(why) };
+        let why = if error.is_disk_full() { CoreError::DiskFull(why) } else { CoreError::Failed(why) };
         StoreFailure { why, replaced }
     }
 

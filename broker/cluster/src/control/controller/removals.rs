@@ -8,10 +8,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use ringlog_broker_base::cores::{CoreError, TopicChange};
 use ringlog_broker_base::metadata::copied_file::Space;
 use ringlog_broker_base::metadata::hosted_topic::HostedTopic;
 use ringlog_broker_base::metadata::node_file::NodeFile;
-use ringlog_broker_base::peers::{PeerError, TopicChange};
 use ringlog_reactor::marks::reached;
 use ringlog_storage::{remove_leftover_topics, remove_partitions, remove_topic};
 
@@ -147,7 +147,7 @@ impl Controller {
             node.deleting.retain(|left| !finished.contains(&left));
             self.store_node(node, Space::Reserved).await?;
         }
-        Ok(done.into_iter().collect::<Result<(), _>>().map_err(PeerError::from)?)
+        Ok(done.into_iter().collect::<Result<(), _>>().map_err(CoreError::from)?)
     }
 
     pub(super) fn deleting(&self, topic: u64) -> Vec<HostedTopic> {

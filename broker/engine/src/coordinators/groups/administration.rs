@@ -19,8 +19,8 @@ pub async fn list(shard: &Shard, caller: &Caller) -> Vec<Result<Vec<Listed>, Err
         Ok(Vec::from_iter(coordinators.all().await?.iter().flat_map(|coordinator| coordinator.list())))
     };
     let mut all = Vec::new();
-    for core in 0..shard.peers().count() {
-        all.push(shard.peers().call(core, here).await.unwrap_or(Err(ErrorKind::NotCoordinator)));
+    for core in 0..shard.cores().count() {
+        all.push(shard.cores().call(core, here).await.unwrap_or(Err(ErrorKind::NotCoordinator)));
     }
     for groups in all.iter_mut().flatten() {
         groups.retain(|group| may::<to::ListGroup>(shard, caller, &group.name));

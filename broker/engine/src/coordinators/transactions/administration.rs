@@ -24,13 +24,13 @@ async fn all_of(shard: &Shard, core: u32) -> Listed {
     let all = async |coordinators: Rc<Coordinators<TransactionCoordinator>>| -> Listed {
         Ok(coordinators.all().await?.iter().flat_map(|coordinator| coordinator.all()).collect())
     };
-    shard.peers().call(core, all).await.unwrap_or(Err(ErrorKind::CoordinatorNotAvailable))
+    shard.cores().call(core, all).await.unwrap_or(Err(ErrorKind::CoordinatorNotAvailable))
 }
 
 /// The transactions that this node coordinates and the client may see, by core.
 pub async fn list(shard: &Shard, caller: &Caller) -> Vec<Listed> {
     let mut all = Vec::new();
-    for core in 0..shard.peers().count() {
+    for core in 0..shard.cores().count() {
         all.push(all_of(shard, core).await);
     }
     for transactions in all.iter_mut().flatten() {
@@ -65,7 +65,7 @@ pub async fn end(
         let shard = Rc::clone(shard);
         spawn(async move {
             let (owner, id) = locate(&shard, &topic, partition)?;
-            let ended = shard.peers().call(owner, move |groups| end_in_partition(groups, id, marker));
+            let ended = shard.cores().call(owner, move |groups| end_in_partition(groups, id, marker));
             ended.await.unwrap_or(Err(ErrorKind::NotLeader))
         })
     };

@@ -596,7 +596,7 @@ async fn end_in(
         };
         return replicas.ask(id, question).await.map_err(error_of);
     }
-    let ended = shard.peers().call(core, move |groups| end_in_partition(groups, id, marker)).await;
+    let ended = shard.cores().call(core, move |groups| end_in_partition(groups, id, marker)).await;
     ended.unwrap_or(Err(ErrorKind::NotLeader))
 }
 

@@ -108,7 +108,7 @@ async fn ask(shard: &Shard, join: JoinTransaction) -> Result<(), ErrorKind> {
         };
         return replicas.ask(log, question).await.map_err(error_of);
     }
-    let answer = shard.peers().call(core, move |coordinators| answer(coordinators, join)).await;
+    let answer = shard.cores().call(core, move |coordinators| answer(coordinators, join)).await;
     answer.unwrap_or(Err(ErrorKind::CoordinatorNotAvailable))
 }
 

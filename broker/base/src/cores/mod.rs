@@ -34,7 +34,7 @@ pub use self::connection_id::ConnectionId;
 pub const HOME_SHARD: u32 = 0;
 
 /// Takes the reply to a message that needs one.
-pub type ReplyTo<T> = mailbox::Sender<Result<T, PeerError>>;
+pub type ReplyTo<T> = mailbox::Sender<Result<T, CoreError>>;
 
 /// Runs work in a task of its own, and sends its result. The core that has asked may have ended by then.
 pub fn reply_later<T: Send + 'static>(done: mailbox::Sender<T>, work: impl Future<Output = T> + 'static) {
@@ -43,7 +43,7 @@ pub fn reply_later<T: Send + 'static>(done: mailbox::Sender<T>, work: impl Futur
 
 /// Why a core could not do what a message asked for.
 #[derive(Clone, Debug, thiserror::Error)]
-pub enum PeerError {
+pub enum CoreError {
     /// The disk is full: the same request may succeed when there is space.
     #[error("{0}")]
     DiskFull(String),
@@ -55,36 +55,36 @@ pub enum PeerError {
     Failed(String),
 }
 
-impl PeerError {
-    fn of_shard(self, shard: usize) -> PeerError {
+impl CoreError {
+    fn of_shard(self, shard: usize) -> CoreError {
         let named = |why| format!("shard {shard}: {why}");
         match self {
-            PeerError::DiskFull(why) => PeerError::DiskFull(named(why)),
-            PeerError::Failed(why) => PeerError::Failed(named(why)),
-            PeerError::Ended(_) => self,
+            CoreError::DiskFull(why) => CoreError::DiskFull(named(why)),
+            CoreError::Failed(why) => CoreError::Failed(named(why)),
+            CoreError::Ended(_) => self,
         }
     }
 }
 
-impl From<StoreError> for PeerError {
-    fn from(error: StoreError) -> PeerError {
+impl From<StoreError> for CoreError {
+    fn from(error: StoreError) -> CoreError {
         let why = error.to_string();
-        if error.is_disk_full() { PeerError::DiskFull(why) } else { PeerError::Failed(why) }
+        if error.is_disk_full() { CoreError::DiskFull(why) } else { CoreError::Failed(why) }
     }
 }
 
-impl From<RecoveryError> for PeerError {
-    fn from(error: RecoveryError) -> PeerError {
+impl From<RecoveryError> for CoreError {
+    fn from(error: RecoveryError) -> CoreError {
         let why = error.to_string();
-        if error.is_disk_full() { PeerError::DiskFull(why) } else { PeerError::Failed(why) }
+        if error.is_disk_full() { CoreError::DiskFull(why) } else { CoreError::Failed(why) }
     }
 }
 
 /// Chooses the error to report when several shards failed. A permanent failure comes first: after `DiskFull`
 /// the client would try again, which would be wrong if another shard has failed permanently.
-fn more_severe(before: Option<PeerError>, error: PeerError) -> Option<PeerError> {
+fn more_severe(before: Option<CoreError>, error: CoreError) -> Option<CoreError> {
     match before {
-        Some(PeerError::DiskFull(_) | PeerError::Ended(_)) if matches!(error, PeerError::Failed(_)) => {
+        Some(CoreError::DiskFull(_) | CoreError::Ended(_)) if matches!(error, CoreError::Failed(_)) => {
             Some(error)
         }
         None => Some(error),
@@ -93,7 +93,7 @@ fn more_severe(before: Option<PeerError>, error: PeerError) -> Option<PeerError>
 }
 
 /// A message from one core to another.
-pub enum PeerMessage {
+pub enum CoreMessage {
     /// Recover the partitions that the receiving shard owns.
     Recover {
         /// What to recover, the same for all shards.
@@ -231,22 +231,22 @@ pub enum TopicChange {
 
 /// The mailboxes of all cores.
 #[derive(Clone)]
-pub struct Peers {
+pub struct Cores {
     own: u32,
-    mailboxes: Arc<[mailbox::Sender<PeerMessage>]>,
+    mailboxes: Arc<[mailbox::Sender<CoreMessage>]>,
     /// The number of clients on all cores.
     connections: Arc<AtomicUsize>,
 }
 
-impl Peers {
-    /// The mailboxes as shard 0 uses them; see [`Peers::seen_from`] for the other shards.
-    pub fn new(mailboxes: Vec<mailbox::Sender<PeerMessage>>) -> Peers {
-        Peers { own: 0, mailboxes: mailboxes.into(), connections: Arc::default() }
+impl Cores {
+    /// The mailboxes as shard 0 uses them; see [`Cores::seen_from`] for the other shards.
+    pub fn new(mailboxes: Vec<mailbox::Sender<CoreMessage>>) -> Cores {
+        Cores { own: 0, mailboxes: mailboxes.into(), connections: Arc::default() }
     }
 
     /// The same mailboxes, for another shard.
-    pub fn seen_from(&self, own: u32) -> Peers {
-        Peers { own, ..self.clone() }
+    pub fn seen_from(&self, own: u32) -> Cores {
+        Cores { own, ..self.clone() }
     }
 
     /// The number of clients on all cores.
@@ -266,24 +266,24 @@ impl Peers {
 
     /// Sends a message to a shard, and waits for room in its mailbox. If that core has ended, the message is
     /// dropped: the node is stopping.
-    pub async fn send(&self, shard: u32, message: PeerMessage) {
+    pub async fn send(&self, shard: u32, message: CoreMessage) {
         let _ = self.mailboxes[shard as usize].send(message).await;
     }
 
     /// Takes part in the metadata quorum. Waits until the cluster has accepted this node.
     ///
     /// # Errors If the cluster does not accept it.
-    pub async fn join_cluster(&self, join: JoinCluster) -> Result<(), PeerError> {
+    pub async fn join_cluster(&self, join: JoinCluster) -> Result<(), CoreError> {
         let (done, answer) = mailbox::channel(1);
-        self.send(0, PeerMessage::OfCluster(ClusterMessage::Join { join: Box::new(join), done })).await;
-        answer.recv().await.unwrap_or(Err(PeerError::Ended(0)))
+        self.send(0, CoreMessage::OfCluster(ClusterMessage::Join { join: Box::new(join), done })).await;
+        answer.recv().await.unwrap_or(Err(CoreError::Ended(0)))
     }
 
     /// Lets the metadata quorum decide about commands. Returns the decisions in their order; none if the node
     /// is stopping.
     pub async fn propose(&self, commands: Vec<Command>) -> Vec<Decision> {
         let (done, answer) = mailbox::channel(1);
-        self.send(0, PeerMessage::OfCluster(ClusterMessage::Propose { commands, done })).await;
+        self.send(0, CoreMessage::OfCluster(ClusterMessage::Propose { commands, done })).await;
         answer.recv().await.unwrap_or_default()
     }
 
@@ -296,7 +296,7 @@ impl Peers {
     ) -> mailbox::Receiver<F::Output> {
         let (done, result) = mailbox::channel(1);
         let work: Work = Box::new(move |offers| reply_later(done, work(offers.get())));
-        self.send(core, PeerMessage::Work(work)).await;
+        self.send(core, CoreMessage::Work(work)).await;
         result
     }
 
@@ -315,8 +315,8 @@ impl Peers {
     /// over temporary ones.
     pub async fn ask_all<T: Send + 'static>(
         &self,
-        message: impl Fn(u32, ReplyTo<T>) -> PeerMessage,
-    ) -> Result<Vec<T>, PeerError> {
+        message: impl Fn(u32, ReplyTo<T>) -> CoreMessage,
+    ) -> Result<Vec<T>, CoreError> {
         let mut waiting = Vec::new();
         for shard in 0..self.count() {
             let (done, answer) = mailbox::channel(1);
@@ -329,7 +329,7 @@ impl Peers {
             match answer.recv().await {
                 Some(Ok(answer)) => answers.push(answer),
                 Some(Err(error)) => failure = more_severe(failure, error.of_shard(shard)),
-                None => failure = more_severe(failure, PeerError::Ended(shard)),
+                None => failure = more_severe(failure, CoreError::Ended(shard)),
             }
         }
         failure.map_or(Ok(answers), Err)
@@ -344,14 +344,14 @@ mod tests {
     use super::*;
 
     /// The error that is reported if the shards reply with `answers`. A shard without an answer ends.
-    fn reported(answers: Vec<Option<PeerError>>) -> PeerError {
+    fn reported(answers: Vec<Option<CoreError>>) -> CoreError {
         Simulation::new(1).run(async {
             let (mailboxes, inboxes): (Vec<_>, Vec<_>) = answers.iter().map(|_| mailbox::channel(1)).unzip();
-            let peers = Peers::new(mailboxes);
+            let cores = Cores::new(mailboxes);
             let shards =
                 answers.into_iter().zip(inboxes).map(|(answer, inbox): (_, mailbox::Receiver<_>)| {
                     spawn(async move {
-                        let Some(PeerMessage::Stop { done }) = inbox.recv().await else {
+                        let Some(CoreMessage::Stop { done }) = inbox.recv().await else {
                             panic!("asked to stop")
                         };
                         if let Some(error) = answer {
@@ -360,20 +360,20 @@ mod tests {
                     })
                 });
             let _shards: Vec<_> = shards.collect();
-            peers.ask_all(|_, done| PeerMessage::Stop { done }).await.unwrap_err()
+            cores.ask_all(|_, done| CoreMessage::Stop { done }).await.unwrap_err()
         })
     }
 
     #[test]
     fn a_failure_that_is_final_is_told_before_one_that_may_go_well_later() {
-        let full = || Some(PeerError::DiskFull("full".into()));
-        let failed = || Some(PeerError::Failed("rotten".into()));
+        let full = || Some(CoreError::DiskFull("full".into()));
+        let failed = || Some(CoreError::Failed("rotten".into()));
         for (answers, shard) in [([full(), failed()], "shard 1"), ([failed(), full()], "shard 0")] {
-            assert!(matches!(reported(answers.into()), PeerError::Failed(why) if why.contains(shard)));
+            assert!(matches!(reported(answers.into()), CoreError::Failed(why) if why.contains(shard)));
         }
         let both_full = reported(vec![full(), full()]);
-        assert!(matches!(both_full, PeerError::DiskFull(why) if why.contains("shard 0")));
-        assert!(matches!(reported(vec![None, failed()]), PeerError::Failed(_)));
-        assert!(matches!(reported(vec![None, full()]), PeerError::Ended(0)));
+        assert!(matches!(both_full, CoreError::DiskFull(why) if why.contains("shard 0")));
+        assert!(matches!(reported(vec![None, failed()]), CoreError::Failed(_)));
+        assert!(matches!(reported(vec![None, full()]), CoreError::Ended(0)));
     }
 }
