@@ -64,7 +64,7 @@ pub struct Options {
     /// How the broker and the echo server wait: `block`, `spin`, or `spin:50us`
     #[arg(long, default_value = "block", value_name = "POLICY")]
     wait: Wait,
-    /// A Kafka on this machine, for goal 20; `scripts/peers/compare goals` starts one
+    /// A Kafka on this machine, for goal 20; `scripts/benchmarks/compare goals` starts one
     #[arg(long, value_name = "HOST:PORT", requires = "kafka_pid")]
     kafka: Option<SocketAddr>,
     /// Its process, for its CPU time
@@ -157,7 +157,7 @@ fn parse_goal(text: &str) -> Result<u32, String> {
 /// Runs the measurements, prints the table, and appends the results.
 pub fn run(options: &Options) -> Result<(), Failure> {
     if options.goal.contains(&20) && !options.wants(&[20]) {
-        return Err("goal 20 needs a Kafka: run scripts/peers/compare goals --goal 20".into());
+        return Err("goal 20 needs a Kafka: run scripts/benchmarks/compare goals --goal 20".into());
     }
     if options.goal.contains(&23) && !options.wants(&[23]) {
         return Err("goal 23 needs io_uring: run `ringlog doctor` to see why it does not work".into());

@@ -2,7 +2,7 @@
 //! run in turn, so that changes of the machine's speed affect all of them. Brokers run on the first CPU, and
 //! all clients on the second.
 //!
-//! Only results of the same ack class are compared. `scripts/peers/` starts the other brokers, or the user
+//! Only results of the same ack class are compared. `scripts/benchmarks/` starts the other brokers, or the user
 //! does, and gives their addresses. Ringlog is started here, with a new folder.
 
 mod case;

@@ -75,7 +75,9 @@ impl Table {
         self.class = class;
         print_line!("\nack class: {}", name_of(class));
         if contenders <= 2 {
-            print_line!("(no other broker in this class: give its address; scripts/peers/ can start one)");
+            print_line!(
+                "(no other broker in this class: give its address; scripts/benchmarks/ can start one)"
+            );
         }
     }
 

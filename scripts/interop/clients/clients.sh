@@ -1,9 +1,9 @@
-# Fetches and builds the clients in scripts/strangers/exchange.d. This file is sourced, not run.
+# Fetches and builds the clients in scripts/interop/clients/exchange.d. This file is sourced, not run.
 
 source scripts/kafka-jars.sh
-programs=scripts/strangers/exchange.d
-jars=$target/strangers/kafka-tools-$kafka_version
-clients=$target/strangers/exchange
+programs=scripts/interop/clients/exchange.d
+jars=$target/interop/kafka-tools-$kafka_version
+clients=$target/interop/exchange
 
 # The exit code tells callers that no test has failed.
 not_fetched() { echo "error: the clients for Python cannot be fetched" >&2; exit 77; }
@@ -13,7 +13,7 @@ prepare() { # CLIENT
   case $1 in
     java)
       need javac "a JDK, version 17 or newer"
-      fetch_jars "$jars" scripts/strangers/kafka-tools.pom.xml scripts/{peers/kafka,strangers/kafka-tools}.sha256
+      fetch_jars "$jars" scripts/interop/kafka-tools.pom.xml scripts/{benchmarks/kafka,interop/kafka-tools}.sha256
       javac -cp "$jars/*" -d "$clients/java" "$programs/Java.java" ;;
     java-*)
       need javac "a JDK, version 17 or newer"

@@ -1,7 +1,7 @@
-<!-- Kafka's own client in an earlier version, for scripts/strangers/exchange. -->
+<!-- Kafka's own client in an earlier version, for scripts/interop/clients/exchange. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>ringlog.strangers</groupId>
+  <groupId>ringlog.interop</groupId>
   <artifactId>old-java</artifactId>
   <version>1</version>
   <dependencies>

@@ -1,7 +1,7 @@
-<!-- What scripts/strangers/debezium fetches: Debezium's connector for PostgreSQL. -->
+<!-- What scripts/interop/applications/debezium fetches: Debezium's connector for PostgreSQL. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>ringlog.strangers</groupId>
+  <groupId>ringlog.interop</groupId>
   <artifactId>debezium</artifactId>
   <version>1</version>
   <packaging>pom</packaging>

@@ -1,6 +1,6 @@
 # Functions for the scripts that run Kafka Connect. This file is sourced after common.sh and kafka-jars.sh.
 
-jars=$target/strangers/kafka-tools-$kafka_version
+jars=$target/interop/kafka-tools-$kafka_version
 # More jars, with connectors.
 connectors=
 worker=127.0.0.1:$((port + 9))
@@ -31,7 +31,7 @@ END
 
 start_worker() {
   java -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp "$jars/*${connectors:+:$connectors/*}" \
-    -Dlog4j2.configurationFile=scripts/strangers/log4j2.properties \
+    -Dlog4j2.configurationFile=scripts/interop/log4j2.properties \
     org.apache.kafka.connect.cli.ConnectDistributed "$data/properties" > "$data/worker" 2>&1 &
   connect=$!
 }

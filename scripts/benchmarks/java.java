@@ -16,7 +16,7 @@ import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
-/** Drives two brokers in turn with the same producer, and compares them. See scripts/peers/java. */
+/** Drives two brokers in turn with the same producer, and compares them. See scripts/benchmarks/java. */
 class Producers {
   static final int RECORDS = 10;
   static final int PARTITIONS = 3;

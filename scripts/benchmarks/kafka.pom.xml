@@ -1,5 +1,5 @@
-<!-- What scripts/peers/kafka fetches: Kafka's server and the binding that lets it say what went wrong.
-     scripts/strangers/kafka-tools.pom.xml adds Kafka's tools. -->
+<!-- What scripts/benchmarks/kafka fetches: Kafka's server and the binding that lets it say what went wrong.
+     scripts/interop/kafka-tools.pom.xml adds Kafka's tools. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>ringlog.peers</groupId>

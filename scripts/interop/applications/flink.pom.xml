@@ -1,7 +1,7 @@
-<!-- What scripts/strangers/flink fetches: Flink, and its connector for Kafka. -->
+<!-- What scripts/interop/applications/flink fetches: Flink, and its connector for Kafka. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>ringlog.strangers</groupId>
+  <groupId>ringlog.interop</groupId>
   <artifactId>flink</artifactId>
   <version>1</version>
   <packaging>pom</packaging>

@@ -1,4 +1,4 @@
-<!-- What scripts/strangers/kafka-tools fetches: Kafka's server, its tools and those of its tests, Connect with files as
+<!-- What scripts/interop/applications/kafka-tools fetches: Kafka's server, its tools and those of its tests, Connect with files as
      source and sink, MirrorMaker, and the examples and tests of Kafka Streams. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
@@ -6,7 +6,7 @@
     <groupId>ringlog.peers</groupId>
     <artifactId>kafka</artifactId>
     <version>1</version>
-    <relativePath>../peers/kafka.pom.xml</relativePath>
+    <relativePath>../benchmarks/kafka.pom.xml</relativePath>
   </parent>
   <artifactId>kafka-tools</artifactId>
   <dependencies>
