@@ -47,7 +47,7 @@ pub mod marks {
     /// Counts nothing.
     pub const fn reached(_mark: &'static str) {}
 
-    /// No known bug is ever switched on.
+    /// No mutant is ever switched on.
     pub const fn mutant(_name: &'static str) -> bool {
         false
     }

@@ -240,8 +240,8 @@ impl Admin {
         self.offsets_within(topic, partition, at, NEXT_LEADER_WITHIN).await
     }
 
-    /// The same as [`offsets`](Admin::offsets), which waits up to ten seconds if the partition has no leader.
-    /// This waits for `patience`.
+    /// Like [`offsets`](Admin::offsets), but with another limit than ten seconds for a partition without a
+    /// leader. This waits for `patience`.
     ///
     /// # Cancel safety
     /// Cancel safe: it changes nothing.

@@ -119,7 +119,7 @@ pub(crate) enum Command {
         ask: TransactionRequest,
         reply: ReplyTo<TransactionReply, AdminError>,
     },
-    /// Finds records of a producer with a name, by their sequence numbers.
+    /// Finds records of a named producer, by their sequence numbers.
     Resolve {
         source: Source,
         /// They are not before this offset.
@@ -127,7 +127,7 @@ pub(crate) enum Command {
         records: Vec<RecordNumber>,
         reply: ReplyTo<Vec<Fate>, AdminError>,
     },
-    /// Finds the last batch of a producer with a name.
+    /// Finds the last batch of a named producer.
     LastWritten {
         topic: Arc<str>,
         topic_id: u64,

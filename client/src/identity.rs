@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ringlog_protocol::batch::ProducerStamp;
 
-/// See the head of this file.
+/// Who a producer is for the broker.
 #[derive(Clone, Debug, Default)]
 pub(crate) enum Identity {
     /// A new producer in each partition. After a gap, it goes on with a new epoch.
@@ -16,7 +16,7 @@ pub(crate) enum Identity {
     Transaction(Arc<OpenTransaction>),
 }
 
-/// Where a producer with a name goes on in a partition.
+/// Where a named producer goes on in a partition.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NamedStart {
     pub stamp: ProducerStamp,

@@ -82,7 +82,7 @@ pub(crate) const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) const DEFAULT_REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// After this time without received data, the client sends a ping.
 pub(crate) const KEEPALIVE: Duration = Duration::from_secs(10);
-/// The same in a cluster, where another broker may lead instead of one that does not answer.
+/// The time until a ping in a cluster, where another broker may lead instead of one that does not answer.
 pub(crate) const QUIET_AFTER: Duration = Duration::from_secs(1);
 /// How often the client looks for brokers that do not answer.
 pub(crate) const SILENCE_CHECKED_EVERY: Duration = Duration::from_millis(250);

@@ -22,7 +22,7 @@ pub(crate) struct RecordNumber {
     pub sequence: i32,
 }
 
-/// A producer with a name, in one partition.
+/// A named producer, in one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct Source {
     pub topic: Arc<str>,

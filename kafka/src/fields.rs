@@ -16,7 +16,7 @@ pub fn compact(from: &mut &[u8]) -> Option<Option<String>> {
     Some(compact_str(from)?.map(str::to_owned))
 }
 
-/// The same without a copy.
+/// Reads a compact string without a copy.
 pub fn compact_str<'a>(from: &mut &'a [u8]) -> Option<Option<&'a str>> {
     let Some(length) = varint(from)?.checked_sub(1) else { return Some(None) };
     str::from_utf8(take(from, length)?).ok().map(Some)
@@ -68,7 +68,7 @@ pub fn optional(from: &mut &[u8]) -> Option<Option<String>> {
     Some(optional_str(from)?.map(str::to_owned))
 }
 
-/// The same without a copy.
+/// Reads a string that may be null, without a copy.
 pub fn optional_str<'a>(from: &mut &'a [u8]) -> Option<Option<&'a str>> {
     let length = from.try_get_i16().ok()?;
     let Ok(length) = usize::try_from(length) else { return Some(None) };

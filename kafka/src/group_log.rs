@@ -22,7 +22,7 @@ pub struct Committed<Text = String> {
 }
 
 impl Committed<&str> {
-    /// The same with its own metadata.
+    /// Copies the metadata, so that the offset borrows nothing.
     pub fn into_owned(self) -> Committed {
         let Committed { topic, offset, leader_epoch, metadata, committed_ms } = self;
         Committed { topic, offset, leader_epoch, metadata: metadata.to_owned(), committed_ms }
@@ -164,7 +164,7 @@ impl Entry {
         Entry::Offset { group: group.to_owned(), topic: topic.clone(), partition: *partition, value }
     }
 
-    /// The same, if a transaction of this producer commits it when it ends.
+    /// An offset that a transaction of this producer commits when it ends.
     pub fn pending(
         group: &str,
         (producer, topic, partition): &(i64, String, i32),

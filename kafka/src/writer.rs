@@ -10,7 +10,7 @@ use crate::request::LENGTH_BYTES;
 /// One reply.
 pub(crate) struct Writer<'a> {
     pub to: &'a mut BytesMut,
-    /// As in [`Cursor`](crate::cursor::Cursor).
+    /// Lengths are compact, and there are tagged fields.
     pub is_flexible: bool,
     pub has_ids: bool,
     begin: usize,

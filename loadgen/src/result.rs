@@ -201,7 +201,7 @@ pub struct Cpu {
     pub broker_seconds: Option<f64>,
     /// Of the whole machine, including the kernel and other processes.
     pub machine_busy_seconds: f64,
-    /// The same per record; `None` without records.
+    /// The CPU time for each record; `None` without records.
     pub per_record_us: Option<CpuPerRecord>,
 }
 

@@ -15,7 +15,7 @@ pub const STAMP_BYTES: usize = 40;
 
 const MAGIC: u32 = 0x474C_4452; // "RDLG"
 
-/// See the head of this file.
+/// The data at the start of every record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
     /// The run that sent it. Several runs can share a topic, and ignore each other's records.

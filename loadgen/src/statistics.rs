@@ -12,7 +12,7 @@ pub fn interval(figure: impl FnMut(&Random) -> f64) -> (f64, f64) {
     seeded_interval(1, figure)
 }
 
-/// The same, with another seed.
+/// The interval of [`interval`], drawn with this seed.
 pub fn seeded_interval(seed: u64, mut figure: impl FnMut(&Random) -> f64) -> (f64, f64) {
     let random = Random::new(seed);
     let mut figures: Vec<f64> = (0..DRAWS).map(|_| figure(&random)).filter(|one| one.is_finite()).collect();

@@ -29,7 +29,7 @@ where
     on_core(CoreConfig { name: "client".into(), cpu: Some(CLIENT_CPU), ..CoreConfig::default() }, make)
 }
 
-/// The same on any core.
+/// Runs the client on any core.
 pub fn on_core<T, F>(config: CoreConfig, make: impl FnOnce() -> F + Send) -> Result<T, Failure>
 where
     T: Send,

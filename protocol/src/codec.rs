@@ -121,7 +121,7 @@ pub fn check_compressed(
     packed: &[u8],
     limit: usize,
 ) -> Result<Walked, RecordsError> {
-    // Kafka's Java reader accepts only independent blocks. With others, it would stop at this batch for ever.
+    // Kafka's Java reader accepts only independent blocks. With others, it would stop at this batch forever.
     if codec == Compression::Lz4 && packed.get(LZ4_FLAGS_AT).is_some_and(|flags| flags & LZ4_INDEPENDENT == 0)
     {
         return Err(RecordsError::Packed("lz4: the blocks must not depend on each other".to_owned()));

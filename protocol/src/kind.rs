@@ -72,7 +72,7 @@ kinds! {
     ListOffsets = 0x17,
     /// Adds a partition to a transaction.
     Join = 0x18,
-    /// A producer with a name goes on.
+    /// A named producer goes on.
     Resume = 0x19,
     /// The reply to `Hello`.
     Welcome = 0x81,

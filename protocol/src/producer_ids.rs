@@ -1,6 +1,6 @@
 //! The ids of idempotent producers: drawn at random, or made from a name.
 //!
-//! A producer with a name counts its records without a break: a new epoch goes on with the next sequence
+//! A named producer counts its records without a break: a new epoch goes on with the next sequence
 //! number. All others begin again at 0.
 
 use crate::partitioner::murmur2;

@@ -1,5 +1,5 @@
 //! Marks and mutants in production code, for tests in the simulation. A mark counts a rare state. A mutant is
-//! a known bug that a test can switch on. Outside of a simulation, marks do nothing.
+//! a bug that a test can switch on. Outside of a simulation, marks do nothing.
 
 use crate::core;
 
@@ -30,15 +30,15 @@ pub fn release() -> Option<u8> {
 }
 
 /// The limit `real`, or `short` in a simulation whose test has called
-/// [`Simulation::shorten_limits`](crate::sim::Simulation::shorten_limits). For limits that take a test too long
-/// to reach.
+/// [`Simulation::shorten_limits`](crate::sim::Simulation::shorten_limits). For limits that take a test too
+/// long to reach.
 pub fn shortened<T>(real: T, short: T) -> T {
     let is_short =
         core::try_with(|core| core.machine().is_some_and(|machine| machine.world().has_short_limits()));
     if is_short == Some(true) { short } else { real }
 }
 
-/// Whether this simulation has asked for the known bug `name`, by
+/// Whether this simulation has asked for the mutant `name`, by
 /// [`Simulation::set_mutant`](crate::sim::Simulation::set_mutant) or, for this machine,
 /// [`Host::set_mutant`](crate::sim::Host::set_mutant): a test that does not find it is too weak. On a real
 /// machine, the variable `RINGLOG_REAL_MUTANT` names it.

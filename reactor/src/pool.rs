@@ -20,7 +20,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use bytes::Bytes;
 use io_uring::types::BufRingEntry;
 
-/// See the head of this file.
+/// The receive buffers of one core: a ring of buffers that the kernel fills.
 pub(crate) struct Pool {
     ring: NonNull<BufRingEntry>,
     memory: NonNull<u8>,

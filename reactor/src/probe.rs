@@ -155,7 +155,8 @@ pub fn raise_nofile() -> io::Result<Limit> {
     open_files()
 }
 
-/// The same for locked memory. Since Linux 6.14, the rings of all processes of a user count towards it.
+/// Raises the soft limit of locked memory. Since Linux 6.14, the rings of all processes of a user count
+/// towards it.
 ///
 /// # Errors Those of setrlimit(2).
 pub fn raise_locked_memory() -> io::Result<Limit> {
@@ -208,7 +209,7 @@ pub struct DirectIo {
     pub works: bool,
     /// The required alignment of memory in bytes, if the file system reports it (statx(2), Linux 6.1).
     pub memory_align: Option<u32>,
-    /// The same for offsets and lengths.
+    /// The required alignment of offsets and lengths in bytes.
     pub offset_align: Option<u32>,
 }
 

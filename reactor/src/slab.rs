@@ -42,7 +42,7 @@ impl<T> Slot<T> {
     }
 }
 
-/// See the head of this file.
+/// A table of values with unique keys.
 pub(crate) struct Slab<T> {
     slots: Vec<Slot<T>>,
     free: Vec<u32>,

@@ -141,7 +141,7 @@ pub fn span(duration: Duration) -> String {
     micros(duration.as_secs_f64() * 1e6)
 }
 
-/// The same of a time given in microseconds.
+/// A time in microseconds, with three significant digits.
 pub fn micros(micros: f64) -> String {
     match micros {
         ..99.95 => format!("{micros:.1} µs"),

@@ -40,7 +40,7 @@ pub struct Reader {
     pub known: Option<Backlog>,
 }
 
-/// See the head of this file.
+/// A question or an answer about the lag of consumer groups.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub enum BacklogPacket {
     /// A number for the answer, and readers of partitions that the receiving shard leads.

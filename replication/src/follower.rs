@@ -46,7 +46,7 @@ pub enum Refusal {
     Epoch,
 }
 
-/// See the head of this file.
+/// A follower of one partition.
 #[derive(Debug)]
 pub struct Follower {
     node: u32,

@@ -53,7 +53,7 @@ struct Pending {
     sent_at_ms: Option<u64>,
 }
 
-/// See the head of this file.
+/// The in-sync set of a partition, as its leader knows it: the committed set, and the leader's proposal.
 #[derive(Debug)]
 pub struct InSyncSet {
     committed: InSyncState,

@@ -101,7 +101,7 @@ impl Follower {
     }
 }
 
-/// See the head of this file.
+/// The leader of one partition.
 #[derive(Debug)]
 pub struct Leader {
     node: u32,

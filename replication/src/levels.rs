@@ -21,7 +21,7 @@
 
 use ringlog_reactor::marks::release;
 
-/// See the head of this file.
+/// The level of a cluster: one number that says what its nodes may write and send.
 pub type Level = u8;
 
 /// The level of the first release with clusters. A new cluster has it until all its nodes have registered.

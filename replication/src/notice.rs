@@ -39,7 +39,7 @@ pub struct Symptom {
     pub words: String,
 }
 
-/// See the head of this file.
+/// What nodes say to each other about their health.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub enum Notice {
     /// The symptoms of the sender. The leader of the metadata quorum also passes on those of other nodes.

@@ -59,7 +59,7 @@ pub struct LogState {
 }
 
 impl LogState {
-    /// The same, for the state machines.
+    /// The leader epochs in the form of the state machines.
     pub fn as_log(&self) -> Log<'_> {
         let LogState { start, high_watermark, ends, ref epochs } = *self;
         Log { start, high_watermark, ends, epochs }

@@ -19,7 +19,7 @@ pub struct Hold {
     pub is_on: bool,
 }
 
-/// See the head of this file.
+/// What nodes say to each other about the level of their cluster, regularly.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct Readiness {
     /// The version of the sender's software, for people.

@@ -174,7 +174,7 @@ fn a_list_of_empty_nodes_becomes_one_cluster() {
     assert!(reached.contains("joined without a vote"), "only {reached:?} were reached");
 }
 
-/// A known bug that these runs must find.
+/// A mutant that these runs must find.
 #[cfg(feature = "mutants")]
 #[test]
 fn an_offer_that_can_be_forgotten_is_found() {

@@ -378,7 +378,7 @@ fn no_command_loses_what_is_committed() {
     assert!(RARE.iter().all(|mark| reached.contains(mark)), "of {RARE:?} only {reached:?} were reached");
 }
 
-/// Each of these known bugs must be found.
+/// Each of these mutants must be found.
 #[cfg(feature = "mutants")]
 #[test]
 fn known_bugs_are_found() {

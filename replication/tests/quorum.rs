@@ -46,7 +46,7 @@ fn voters_agree_during_faults_and_elect_a_leader_after_them() {
     assert!(missed.is_empty(), "never reached: {missed:?}");
 }
 
-/// Each of these known bugs must be found.
+/// Each of these mutants must be found.
 #[cfg(feature = "mutants")]
 #[test]
 fn known_bugs_are_found() {

@@ -82,7 +82,7 @@ impl Authority {
         self.issue_until(name, hosts, 4000)
     }
 
-    /// The same for a certificate that expires when this year begins.
+    /// A certificate that expires when this year begins, and its key.
     pub fn issue_until(&self, name: &str, hosts: &[&str], year: i32) -> String {
         self.issue_for(name, hosts, 1970..year)
     }

@@ -33,7 +33,7 @@ const ENDS_WITHIN: Duration = Duration::from_secs(120);
 /// A process that is to be killed after some polls may be idle. It is then killed after this time.
 const KILLED_WITHIN: Duration = Duration::from_millis(500);
 
-/// See the head of this file.
+/// The machine of a broker.
 pub struct Broker {
     host: Host,
     context: Rc<Context>,

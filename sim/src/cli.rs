@@ -78,7 +78,7 @@ struct RunArgs {
     /// Give every seed that incident, and leave out the faults before it: much faster
     #[arg(long, requires = "incident")]
     bare: bool,
-    /// Switch a known bug on (needs --features mutants)
+    /// Switch a mutant on (needs --features mutants)
     #[arg(long, value_name = "NAME", value_parser = parse_mutant)]
     mutant: Option<&'static Mutant>,
     /// Continue after a failure
@@ -97,7 +97,7 @@ struct RunArgs {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Switch on each known bug in turn, and print how many seeds found it
+    /// Switch on each mutant in turn, and print how many seeds found it
     Mutants {
         /// Seeds to run for each mutant, without the end
         #[arg(long, value_name = "A..B", default_value = "1..51")]

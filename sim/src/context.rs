@@ -55,7 +55,8 @@ impl SharedHistory {
     }
 }
 
-/// See the head of this file.
+/// What the workloads and the scenario of one broker, or of one cluster, share: the topics, the current life,
+/// and the history.
 #[derive(Debug)]
 pub struct Context {
     shared: Rc<SharedHistory>,

@@ -14,7 +14,7 @@
 //! - `cluster`: the same for several brokers, with `members`, `sickness` and `incidents`.
 //! - `history`, `record`: what clients saw. `check`: one checker for each invariant. `invariant`: their
 //!   names.
-//! - `controls`: show that every checker can fail. `mutants`: known bugs that the tests must find.
+//! - `controls`: show that every checker can fail. `mutants`: mutants that the tests must find.
 //!   `coverage`: rare states.
 //! - `run`, `panics`: one run. `swarm`, `tally`: many runs. `cli`, `report`, `log`, `ci`: the commands and
 //!   their output. `seeds`: past failures.

@@ -19,7 +19,7 @@ const HEALED_WITHIN: Duration = Duration::from_secs(60);
 /// The longest time between the first and the last start, if several brokers are started.
 const STARTED_WITHIN: Duration = Duration::from_secs(5);
 
-/// See the head of this file.
+/// The brokers that belong to a cluster now.
 pub struct Members {
     nodes: Vec<Rc<Scenario>>,
     /// The addresses of the first brokers for each other, in the order of their numbers. Some of them may

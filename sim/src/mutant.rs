@@ -1,4 +1,4 @@
-//! What a known bug is, and which tests must find it.
+//! What a mutant is, and which tests must find it.
 
 use crate::plan::Incident;
 use crate::plans::draw::draw;
@@ -21,11 +21,11 @@ pub struct Mutant {
 pub enum Finder {
     /// Runs of whole nodes, within fifty seeds.
     Nodes,
-    /// The same, but only runs with a cluster of several brokers.
+    /// Runs with a cluster of several brokers.
     Clusters,
     /// Only runs whose plans have services.
     Services,
-    /// The same, but only runs with this incident of a cluster.
+    /// Runs with this incident of a cluster.
     Incident(Incident),
     /// Random walks of one partition's replicas, and of the metadata quorum, in `replication/tests/`.
     Replication,
@@ -64,7 +64,7 @@ impl Mutant {
         matches!(self.finder, Finder::Nodes | Finder::Clusters | Finder::Services | Finder::Incident(_))
     }
 
-    /// The same, for other tests.
+    /// Names other tests that must find it.
     pub const fn found_by(self, finder: Finder) -> Mutant {
         Mutant { finder, ..self }
     }

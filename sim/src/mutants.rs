@@ -1,4 +1,4 @@
-//! Known bugs that can be switched on in the code. The tests must find each of them.
+//! Mutants that can be switched on in the code. The tests must find each of them.
 
 mod health;
 mod machine;

@@ -24,7 +24,7 @@ const NEVER: &[&str] = &["broker broke the protocol"];
 pub struct Order {
     /// Determines the run.
     pub seed: u64,
-    /// A known bug that is switched on.
+    /// A mutant that is switched on.
     pub mutant: Option<&'static str>,
     /// Whether to run twice and compare the traces.
     pub twice: bool,

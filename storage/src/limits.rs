@@ -121,7 +121,7 @@ pub const SCAN_READ_BYTES: usize = 1 << 20;
 pub const MAX_PRODUCERS: usize = 1 << 16;
 /// A producer is forgotten when it has not written for this time (Kafka's `producer.id.expiration.ms`).
 pub const PRODUCER_EXPIRES_AFTER_MS: i64 = 24 * 60 * 60 * 1000;
-/// The same for a producer with a name, which may go on after a crash.
+/// A named producer, which may go on after a crash, is forgotten when it has not written for this time.
 pub const NAMED_PRODUCER_EXPIRES_AFTER_MS: i64 = 7 * PRODUCER_EXPIRES_AFTER_MS;
 
 /// One read of compaction, and the most that it writes after that. Commits wait for both.

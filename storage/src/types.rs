@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-/// Identifies a partition for ever: a topic's id is never used again.
+/// Identifies a partition forever: a topic's id is never used again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PartitionId {
     /// The topic's id.

@@ -77,7 +77,7 @@ impl Model {
     }
 }
 
-/// Writes records with few keys for ever, after it has checked those of earlier lives.
+/// Writes records with few keys forever, after it has checked those of earlier lives.
 async fn write_for_ever(broker: &RefCell<common::Broker>, model: Rc<RefCell<Model>>, seed: u64) {
     let mut rng = Rng(seed * 0x9e37_79b9 + 1);
     let started = start(broker, 1).await;

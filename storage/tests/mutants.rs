@@ -1,4 +1,4 @@
-//! Tests the tests: each known bug of the storage is switched on alone, and must be found.
+//! Tests the tests: each mutant of the storage is switched on alone, and must be found.
 //!
 //! This needs the feature `mutants`. `sim/src/mutants.rs` describes each bug.
 

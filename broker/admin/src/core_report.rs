@@ -234,7 +234,7 @@ pub async fn of_cluster(home: Rc<Shard>) -> ClusterReport {
     ClusterReport { has_leader: leader.is_some(), is_leader: leader == Some(node), ..report }
 }
 
-/// The same, after this node has applied all that the quorum has committed.
+/// Describes the cluster after this node has applied all that the quorum has committed.
 pub async fn of_current_cluster(home: Rc<Shard>) -> ClusterReport {
     let is_current = match home.quorum() {
         Some(quorum) => quorum.catch_up().await,

@@ -78,7 +78,7 @@ fn login_needed() -> Refusal {
     (StatusCode::UNAUTHORIZED, why.to_owned())
 }
 
-/// The same credentials as the ports for records get them.
+/// Makes a SASL message of an `Authorization` header, so that the credentials of the other ports work.
 fn sasl_message(authorization: &str) -> Option<(Mechanism, Vec<u8>)> {
     let (scheme, rest) = authorization.trim().split_once(' ')?;
     if scheme.eq_ignore_ascii_case("bearer") {

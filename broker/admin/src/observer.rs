@@ -50,7 +50,7 @@ impl Snapshot {
     }
 }
 
-/// See the head of this file.
+/// The figures of the cores, shared among all requests.
 pub struct Observer {
     pub stage: Stage,
     pub config: Arc<BrokerConfig>,

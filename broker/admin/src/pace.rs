@@ -16,7 +16,7 @@ const STEPS: u32 = 16;
 /// The longest slice.
 const LONGEST: Duration = Duration::from_micros(500);
 
-/// See the head of this file.
+/// The time that the present slice of a walk has used.
 pub struct Pace {
     steps: u32,
     slice_ends: Instant,

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 /// A value is used for so many times as long as it took to make it, within its limits.
 const USED_FOR: u32 = 10;
 
-/// See the head of this file.
+/// A value that costs the cores some work, and that all requests share for a while.
 pub struct Refreshed<T> {
     valid_for: RangeInclusive<Duration>,
     /// The newest value, and until when it is used.

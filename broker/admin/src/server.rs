@@ -60,7 +60,7 @@ static WRITER: Workers = Workers::new(THREADS[1], 1);
 /// The bytes of pages that clients have not read yet.
 static UNREAD: Semaphore = Semaphore::const_new(MAX_ADMIN_PAGE_BYTES);
 
-/// See the head of this file.
+/// The HTTP server of the admin port.
 pub struct Server {
     observer: Observer,
     hosts: Hosts,
@@ -87,7 +87,7 @@ impl Server {
         Rc::new(Server { observer: Observer::new(stage, config), hosts, listen })
     }
 
-    /// Serves at most so many connections at a time, for ever.
+    /// Serves at most so many connections at a time, forever.
     pub async fn accept(self: Rc<Self>, listener: TcpListener, most: usize) {
         let mut open: VecDeque<JoinHandle<_>> = VecDeque::new();
         loop {

@@ -23,7 +23,7 @@ pub enum Phase {
     Stopping,
 }
 
-/// See the head of this file. Clones show the same node.
+/// How far a node is with its start or its stop, for the threads that report it. Clones show the same node.
 #[derive(Clone)]
 pub struct Stage(Arc<Mutex<State>>);
 
@@ -60,7 +60,7 @@ impl Stage {
         self.state().phase
     }
 
-    /// The same for people, with its progress. It reads a file, so it is not for a core.
+    /// The phase and its progress, for people. It reads a file, so it is not for a core.
     pub fn describe(&self) -> String {
         let (phase, seconds) = {
             let state = self.state();

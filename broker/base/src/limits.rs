@@ -110,7 +110,7 @@ pub const QUICK_BATCH_BYTES: usize = 1 << 20;
 /// The most bytes that a short check decompresses: a few milliseconds with the slowest codec.
 pub const QUICK_CHECK_BYTES: usize = 4 << 20;
 
-/// Threads for short checks: one for every two CPUs, but at most this many.
+/// Threads for short checks: one forevery two CPUs, but at most this many.
 pub const QUICK_CHECKERS: usize = 8;
 
 /// Threads for long checks. Each may need as much memory as the largest batch has after decompression.
@@ -283,7 +283,8 @@ pub const DISK_RETRY_AFTER: Duration = Duration::from_secs(1);
 /// The metadata log begins with a new snapshot when it has so many more bytes than twice the snapshot.
 pub const SNAPSHOT_AFTER_BYTES: usize = 2 << 10;
 
-/// The same for the logs of the coordinators of groups and transactions.
+/// The log of a coordinator begins with a new snapshot when it has so many more bytes than twice the
+/// snapshot.
 pub const COORDINATOR_LOG_BYTES: usize = 1 << 20;
 
 /// How long a node with a new data folder waits until the last one with its number is fenced.
@@ -292,7 +293,7 @@ pub const NUMBER_FREE_WITHIN: Duration = Duration::from_secs(10);
 /// A node that is silent for so long leads nothing any more.
 pub const FENCED_AFTER: Duration = Duration::from_millis(1_500);
 
-/// The same for a node that is heard, and that has said for so long that it hears no leader of the quorum. It
+/// A node is also fenced if it is heard, but has said for so long that it hears no leader of the quorum. It
 /// says that only after the election time-out.
 pub const LEADER_HEARD_WITHIN: Duration = Duration::from_secs(1);
 

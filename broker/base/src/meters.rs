@@ -90,7 +90,7 @@ impl AddAssign for Transferred {
     }
 }
 
-/// See the head of this file.
+/// What a core counts for metrics while it serves clients.
 #[derive(Debug, Default)]
 pub struct Meters {
     /// By listener and by the number of the kind.

@@ -21,7 +21,7 @@ pub fn allowed(call: &Call, is_asked: bool, resource: Resource<'_>) -> i32 {
     allowed.map(|operation| 1 << operation as i32).sum()
 }
 
-/// The same for a group that is described with this error. A client that may not describe it gets no bits.
+/// The bits for a group that is described with this error. A client that may not describe it gets none.
 pub fn allowed_on_group(call: &Call, is_asked: bool, group: &str, error: i16) -> i32 {
     allowed(call, is_asked && error != Code::GroupAuthorizationFailed.code(), Resource::group(group))
 }

@@ -29,7 +29,7 @@ impl Broker {
     }
 }
 
-/// See the head of this file.
+/// The brokers that Kafka's clients see: one for each node.
 pub struct Brokers {
     nodes: BTreeMap<u32, Broker>,
     /// Those that do not run. Tools ask all brokers that are named, and fail if one does not answer.
@@ -54,8 +54,9 @@ impl Brokers {
         Brokers { nodes, down }
     }
 
-    /// The same for an answer that names leaders: a node that has just stopped is still in it. If one answer
-    /// removes a broker and moves its partitions, librdkafka can lose the new leaders for up to a second.
+    /// The brokers for an answer that names leaders: a node that has just stopped is still in it. If one
+    /// answer removes a broker and moves its partitions, librdkafka can lose the new leaders for up to a
+    /// second.
     pub fn with_last_leaders(shard: &Shard) -> Brokers {
         let mut brokers = Brokers::of(shard);
         if let Some(layout) = Layout::of(shard) {
@@ -81,7 +82,7 @@ pub fn id_of(node: u32) -> BrokerId {
     BrokerId(node as i32)
 }
 
-/// The same for several nodes.
+/// The broker ids of several nodes.
 pub fn ids_of<'a>(nodes: impl IntoIterator<Item = &'a u32>) -> Vec<BrokerId> {
     nodes.into_iter().copied().map(id_of).collect()
 }

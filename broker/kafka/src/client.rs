@@ -138,7 +138,7 @@ pub struct Call {
     /// The kind of the request.
     pub kind: ApiKey,
     pub version: i16,
-    /// As in [`Client`].
+    /// Whether the client has looked for newer leaders.
     pub last_resort: Rc<LastResort>,
 }
 

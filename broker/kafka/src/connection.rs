@@ -32,7 +32,7 @@ use super::reply_queue::{ReplyQueue, Waiting};
 use super::table;
 use super::unserved::{WHO, reason_of};
 
-/// See the head of this file.
+/// One client of Kafka's protocol.
 pub struct Connection {
     client: Rc<Client>,
     this: Weak<Connection>,

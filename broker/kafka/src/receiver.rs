@@ -61,7 +61,7 @@ pub struct Received {
     pub memory: Option<ReassemblyPermit>,
 }
 
-/// See the head of this file.
+/// The receive side of a connection with Kafka's protocol.
 pub struct Receiver<'a> {
     stream: &'a Stream,
     budget: &'a Rc<ReassemblyBudget>,

@@ -64,7 +64,7 @@ pub struct Slot {
     pub outcome: Option<Result<Stored, AckError>>,
 }
 
-/// See the head of this file.
+/// The replies that a client waits for, in the order of its requests.
 pub struct ReplyQueue {
     outbox: Rc<Outbox>,
     meters: Rc<Meters>,

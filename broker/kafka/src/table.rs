@@ -52,7 +52,7 @@ enum Place {
     Controller,
     /// That of the coordinator of a group, which is the first field.
     Group,
-    /// The same, if the group is the second field.
+    /// That of the coordinator of a group, which is the second field.
     SecondGroup,
     /// That of the coordinator of a transactional id, which is the first field.
     Transaction,

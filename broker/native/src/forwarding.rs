@@ -15,7 +15,7 @@ use ringlog_reactor::Notify;
 
 use crate::between_cores::{Message, send};
 
-/// See the head of this file.
+/// Requests of a client of this core that are on their way to other cores.
 pub struct Forwarding {
     from: ConnectionId,
     caller: Arc<Caller>,

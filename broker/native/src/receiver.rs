@@ -75,7 +75,7 @@ pub struct Parts<'a> {
     pub holder: Weak<dyn Holder>,
 }
 
-/// See the head of this file.
+/// The receive side of a connection.
 pub struct Receiver<'a> {
     parts: Parts<'a>,
     input: ReceivedBytes,

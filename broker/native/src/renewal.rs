@@ -5,7 +5,7 @@ use std::cell::Cell;
 use ringlog_broker_base::security::login::Login;
 use ringlog_reactor::{Instant, Notify, now, timeout};
 
-/// See the head of this file.
+/// When the login of a connection ends, and the next one that has begun.
 #[derive(Default)]
 pub struct Renewal {
     /// The login that waits for the client's next message.

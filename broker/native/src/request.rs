@@ -16,7 +16,7 @@ use ringlog_security::access::Rate;
 
 use crate::session::Session;
 
-/// See the head of this file.
+/// One request, parsed, on the shard that must handle it.
 pub struct Request<'a> {
     pub shard: &'a Rc<Shard>,
     pub session: &'a Rc<Session>,

@@ -20,7 +20,7 @@ impl RequestKind<Native> for Kind {
     }
 }
 
-/// See the head of this file.
+/// The requests of a session that wait for their replies, with their start times.
 pub struct Timing {
     meters: Rc<Meters>,
     /// The request that is being handled, until its reply. It may be handled several times.

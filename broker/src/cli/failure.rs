@@ -46,7 +46,7 @@ impl Failure {
         move |error| Failure::said(format!("cannot {action}: {error}"))
     }
 
-    /// The same for a file that cannot be read.
+    /// For `map_err`: makes the message for a file that cannot be read.
     pub fn cannot_read(path: &Path) -> impl Fn(io::Error) -> Failure {
         move |error| Failure::said(format!("cannot read {}: {error}", path.display()))
     }

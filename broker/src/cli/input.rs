@@ -109,7 +109,7 @@ mod tests {
     use super::super::stop::Reason;
     use super::*;
 
-    /// Returns its bytes, and then blocks for ever.
+    /// Returns its bytes, and then blocks forever.
     struct Quiet(&'static [u8]);
 
     impl Read for Quiet {

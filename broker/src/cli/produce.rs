@@ -111,7 +111,7 @@ pub struct ProduceArgs {
     /// data
     #[arg(long)]
     crlf: bool,
-    /// Header for every record; may be given more than once
+    /// Header forevery record; may be given more than once
     #[arg(long, value_name = "K=V", value_parser = parse_header)]
     header: Vec<(String, String)>,
     /// When a record is acknowledged: on stable storage, in the broker's memory, or as soon as it is sent
@@ -490,7 +490,7 @@ impl Tally {
     }
 
     /// Returns the next record to wait for. If none is there, writes out the buffer first, because the input
-    /// may stay silent for ever.
+    /// may stay silent forever.
     fn next(&mut self, deliveries: &Receiver<Sent>, output: &mut Option<Output>) -> Option<Sent> {
         if let Ok(sent) = deliveries.try_recv() {
             return Some(sent);

@@ -73,7 +73,7 @@ pub fn run(data_dir: &Path, io: Backend) -> Report {
     report
 }
 
-/// The same for a broker with these settings.
+/// Makes all checks for a broker with these settings.
 pub fn run_for(config: &BrokerConfig) -> Report {
     let mut report = run(&config.data_dir, config.io);
     report.lines.extend([security::lines(config), security::file_lines(config)].concat());

@@ -45,7 +45,7 @@ impl Acceptor {
         Rc::new(Acceptor { node, cores, handshakes, most: share.connections, security })
     }
 
-    /// Accepts Ringlog's own clients for ever.
+    /// Accepts Ringlog's own clients forever.
     pub async fn accept(self: &Rc<Self>, listener: &Listener) {
         accept_each(listener, &self.handshakes, |stream| Rc::clone(self).introduce(stream)).await;
     }
@@ -135,7 +135,7 @@ impl Drop for Handshakes {
     }
 }
 
-/// Accepts connections for ever, and begins a handshake for each.
+/// Accepts connections forever, and begins a handshake for each.
 pub async fn accept_each<F: Future<Output = ()> + 'static>(
     listener: &Listener,
     handshakes: &Handshakes,

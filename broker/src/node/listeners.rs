@@ -26,7 +26,7 @@ type LoggingIn<'a> = Pin<Box<dyn Future<Output = Option<Caller>> + 'a>>;
 
 /// A protocol.
 struct Row {
-    /// As in [`Protocol`].
+    /// The name of its [`Protocol`].
     name: &'static str,
     /// The login of a client that must have one, on shard 0. `None`: it has failed.
     log_in: for<'a> fn(&'a Stream, &'a Security, Caller) -> LoggingIn<'a>,

@@ -45,8 +45,8 @@ pub(super) struct Member {
     listener: Rc<Listener>,
     /// The address for other nodes, as it was typed.
     own_address: NodeAddress,
-    /// The same for the metadata. If possible it is an IP address: nodes of the first release with clusters
-    /// understand no names.
+    /// The address for other nodes in the metadata. If possible it is an IP address: nodes of the first
+    /// release with clusters understand no names.
     peer_address: String,
     /// The addresses of some members, if this node was started with `--join`.
     members: Vec<NodeAddress>,

@@ -61,7 +61,7 @@ impl Node {
         Node::start_watched(config, Stage::default())
     }
 
-    /// The same, and the node reports each of its steps to `stage`.
+    /// Starts a node that reports each of its steps to `stage`.
     ///
     /// # Errors As [`Node::start`].
     pub fn start_watched(config: BrokerConfig, stage: Stage) -> Result<Node, StartError> {

@@ -33,7 +33,7 @@ pub struct Host {
     pub security: Rc<Security>,
 }
 
-/// Accepts nodes for ever.
+/// Accepts nodes forever.
 pub async fn accept(listener: Rc<Listener>, host: Host) {
     let host = Rc::new(host);
     let handshakes = Handshakes::new(MAX_PEER_HANDSHAKES);

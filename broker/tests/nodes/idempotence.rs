@@ -22,7 +22,7 @@ fn numbered(number: i64) -> Bytes {
     stamped(0, number * RECORDS, &vec![b'x'; if number % 3 == 2 { 200 << 10 } else { 100 }])
 }
 
-/// Sends batches for ever, from the last ones that were acknowledged on: a producer does not know whether the
+/// Sends batches forever, from the last ones that were acknowledged on: a producer does not know whether the
 /// next one is in the log.
 async fn publish_for_ever(shards: usize, acked: Rc<Cell<i64>>) {
     let node = SimNode::start(shards).await;

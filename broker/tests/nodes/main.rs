@@ -80,7 +80,7 @@ fn fails(test: &dyn Fn()) -> bool {
     std::panic::catch_unwind(std::panic::AssertUnwindSafe(test)).is_err()
 }
 
-/// The test must fail with a planted bug. Its argument plants that bug in a simulation.
+/// The test must fail with a mutant. Its argument plants that bug in a simulation.
 #[cfg(feature = "mutants")]
 fn assert_found(mutant: &'static str, test: impl Fn(Prepare<'_>)) {
     assert!(fails(&|| test(&|simulation| simulation.set_mutant(Some(mutant)))), "{mutant} was not found");
@@ -154,14 +154,14 @@ async fn start_with_topic(shards: usize, shard: Option<u32>, partitions: u32) ->
     (node, client)
 }
 
-/// The same with one shard. Also returns the handle of partition 0.
+/// A node with one shard and the topic `orders`, a client, and its handle of partition 0.
 async fn start_and_open(partitions: u32) -> (SimNode, WireClient, u32) {
     let node = SimNode::start(1).await;
     let (client, handle) = node.create_and_open(partitions).await;
     (node, client, handle)
 }
 
-/// The same with one partition, and these settings of the topic.
+/// A node whose topic `orders` has one partition and these settings, a client, and its handle.
 async fn start_with_settings(settings: &[(&str, &str)]) -> (SimNode, WireClient, u32) {
     let node = SimNode::start(1).await;
     let config = settings.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();

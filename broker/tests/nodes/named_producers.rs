@@ -29,7 +29,7 @@ struct Sent {
     lives: usize,
 }
 
-/// Writes numbers for ever. After a crash, it goes on where each partition ended.
+/// Writes numbers forever. After a crash, it goes on where each partition ended.
 async fn import_for_ever(cores: usize, sent: Rc<RefCell<Sent>>) {
     let node = SimNode::start(cores).await;
     if ends_of(node.address).await.is_none() {

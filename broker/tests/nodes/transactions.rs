@@ -226,7 +226,7 @@ fn a_transaction_whose_producer_is_gone_ends_after_a_restart() {
 /// How many records were written to be copied.
 type Written = Rc<RefCell<u32>>;
 
-/// Copies records for ever, one transaction after the other, with some that are given up.
+/// Copies records forever, one transaction after the other, with some that are given up.
 async fn copy_for_ever(cores: usize, written: Written) {
     let (_node, client) = start(cores, &[FROM, TO]).await;
     check(&client).await;

@@ -27,7 +27,7 @@ pub fn free_port() -> u16 {
     std::iter::repeat_with(next).take(12_000).find(is_free).expect("a free port")
 }
 
-/// The same on the loopback address.
+/// A free port on the loopback address.
 pub fn free_address() -> String {
     format!("127.0.0.1:{}", free_port())
 }

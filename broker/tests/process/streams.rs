@@ -120,7 +120,7 @@ fn a_log_that_is_stuck_holds_up_neither_requests_nor_the_stop() {
 
 /// Fills a pipe completely, and returns how many bytes it accepted.
 fn fill(mut writer: std::io::PipeWriter) -> usize {
-    // The kernel's default size, or one page for a user with too many pipes. A further write blocks for ever.
+    // The kernel's default size, or one page for a user with too many pipes. A further write blocks forever.
     let (sender, progress) = std::sync::mpsc::channel();
     thread::spawn(move || {
         while writer.write_all(&[b'.'; 4096]).is_ok() {

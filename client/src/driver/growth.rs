@@ -1,6 +1,6 @@
 //! Lets running producers and consumers use partitions that are added to their topics.
 //!
-//! A consumer reads new partitions only if it was built to read all. A producer with a name keeps the
+//! A consumer reads new partitions only if it was built to read all. A named producer keeps the
 //! partitions that it had at its start, because only those know how many of its records they have.
 
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ use crate::limits::{TOPIC_KNOWN_WITHIN, TOPICS_CHECKED_EVERY};
 const LARGE_TOPIC: usize = 100;
 
 impl Engine {
-    /// Looks for added partitions for ever.
+    /// Looks for added partitions forever.
     pub(super) async fn watch_topics(self: Arc<Self>) {
         for round in 1_u64.. {
             self.runtime.sleep(TOPICS_CHECKED_EVERY).await;

@@ -106,7 +106,7 @@ async fn find(
     Ok(places)
 }
 
-/// The last batch that earlier producers with a name have written to a partition. Empty if it is not among
+/// The last batch that earlier named producers have written to a partition. Empty if it is not among
 /// the last records of the log.
 pub(crate) async fn last_written(
     pool: &Arc<Pool>,

@@ -124,7 +124,7 @@ impl Pool {
         metadata
     }
 
-    /// Topics as a connected broker knows them. What is cached stays.
+    /// Topics as a connected broker knows them. Does not update the cache.
     pub async fn look_at(self: &Arc<Self>, names: Vec<String>) -> Result<Vec<TopicMetadata>, AdminError> {
         Ok(self.ask_for_metadata(None, &MetadataRequest { topics: Some(names) }).await?.topics)
     }

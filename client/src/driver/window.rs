@@ -38,7 +38,7 @@ pub(crate) enum Answer {
     NotSent,
     /// The connection ended before the reply.
     Lost,
-    /// The same, for a batch without a stamp. It cannot be sent again.
+    /// The connection ended before the reply to a batch without a stamp. It cannot be sent again.
     Unknown,
 }
 

@@ -76,7 +76,7 @@ impl Reply {
         })
     }
 
-    /// The same for replies that no record waits for. Apart from the others, because their code would make an
+    /// Decodes a reply that no record waits for. Apart from the others, because their code would make an
     /// acknowledgement slower.
     #[inline(never)]
     fn read_rare(frame: &Frame<'_>) -> Result<Self, SessionError> {

@@ -13,7 +13,7 @@ const ARENA_BYTES: usize = 256 << 10;
 /// The random streams of one seed: schedules use even numbers, records odd ones.
 const RECORD_STREAM: u64 = 1;
 
-/// See the head of this file.
+/// The source of the records of one producer.
 pub struct Maker {
     sizes: Sizes,
     payload: PayloadSource,

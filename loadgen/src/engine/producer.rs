@@ -34,7 +34,7 @@ use crate::workload::{Load, Schedule};
 /// The most records that are sent before acks are collected.
 const BURST: u32 = 32;
 
-/// See the head of this file.
+/// A producer: follows the schedule, sends records, and collects the acks.
 pub struct Producer<C: Connection> {
     index: u32,
     worker: Rc<Worker>,

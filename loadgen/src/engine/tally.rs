@@ -11,7 +11,7 @@ use crate::result::{Cpu, Interval, IntervalLatency, Latency, Phase};
 /// /proc counts in hundredths of a second, so a CPU share over a shorter time is not precise.
 const LEAST_CPU_SECONDS: f64 = 0.25;
 
-/// See the head of this file.
+/// The measurements of all workers, by second.
 pub struct Tally {
     workers: u32,
     /// When the measurement started, and how long after the start of the command that was.

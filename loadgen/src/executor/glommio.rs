@@ -13,7 +13,7 @@ use super::clock::now_ns;
 /// How long ready tasks run before glommio checks its rings. Its default of 100 ms is longer than a whole
 /// burst of records. A task that polls for a due time is always ready.
 ///
-/// If the first time slice ends before the first task has run, glommio-ng 0.12 sleeps for ever. On a busy
+/// If the first time slice ends before the first task has run, glommio-ng 0.12 sleeps forever. On a busy
 /// machine, one start in a hundred fails that way. Later, the timers of the client wake it.
 const LOOK_AT_RINGS: Duration = Duration::from_micros(50);
 

@@ -89,7 +89,7 @@ fn a_broker_that_is_killed_ends_the_run_with_what_was_measured() {
 }
 
 /// Records that were acknowledged in memory are lost with the broker. The consumers must notice that, and the
-/// run must not wait for ever.
+/// run must not wait forever.
 #[test]
 fn the_records_that_a_restart_loses_are_reported() {
     let mut broker = Broker::start();

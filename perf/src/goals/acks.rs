@@ -155,7 +155,7 @@ pub fn one_by_one(broker: &Server, topic: &str, ack: Ack) -> Result<Pipeline, Fa
     producer_of(broker.address, topic, ack)
 }
 
-/// The same for a topic that exists.
+/// A producer that sends single records to a topic that exists.
 pub fn producer_of(broker: SocketAddr, topic: &str, ack: Ack) -> Result<Pipeline, Failure> {
     let mut connection = Connection::open(broker)?;
     let handles = vec![connection.open_partition(topic, 0)?];

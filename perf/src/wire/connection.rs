@@ -34,7 +34,7 @@ impl Connection {
         Connection::on(Box::new(connect(address)?))
     }
 
-    /// The same over TLS. `authority` is the PEM certificate that has signed the broker's.
+    /// Connects over TLS. `authority` is the PEM certificate that has signed the broker's.
     pub fn open_tls(address: SocketAddr, authority: &str) -> Result<Connection, Failure> {
         let mut trusted = RootCertStore::empty();
         trusted.add(CertificateDer::from_pem_slice(authority.as_bytes())?)?;

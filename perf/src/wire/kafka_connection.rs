@@ -24,7 +24,7 @@ const FETCH: i16 = 11;
 const FETCH_WAIT_MS: i32 = 500;
 const FETCH_BYTES: i32 = 1 << 20;
 
-/// See the head of this file.
+/// A connection with Kafka's protocol on a reactor core, for Ringlog and for Kafka itself.
 pub struct KafkaConnection {
     stream: TcpStream,
     replies: Replies,

@@ -72,7 +72,7 @@ impl BatchBuilder {
         self.producer = producer;
     }
 
-    /// Sets the offset where the next batch is wanted. The broker writes the right one in any case.
+    /// Sets the expected base offset of the next batch. The broker writes the right one in any case.
     pub fn set_base_offset(&mut self, offset: i64) {
         self.base_offset = offset;
     }

@@ -34,15 +34,15 @@ pub struct Opened {
 /// mistake the last field of `Opened` for `ack`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct FirstOpened {
-    /// As in [`Opened`].
+    /// The id of the topic.
     pub topic_id: u64,
-    /// As in [`Opened`].
+    /// The first offset that may be read.
     pub start_offset: i64,
-    /// As in [`Opened`].
+    /// The offset after the last record that may be read.
     pub high_watermark: i64,
-    /// As in [`Opened`].
+    /// The largest batch that the topic takes.
     pub max_batch_bytes: u32,
-    /// As in [`Opened`].
+    /// The ack level of the topic.
     pub ack: Ack,
 }
 

@@ -52,7 +52,7 @@ pub struct Join {
     pub epoch: i16,
 }
 
-/// A producer with a name goes on in the partition whose handle is in the header. What it sent before and has
+/// A named producer goes on in the partition whose handle is in the header. What it sent before and has
 /// not arrived yet is refused from now on.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct Resume {

@@ -67,7 +67,7 @@ impl Scratch {
         (self.slices.as_ptr(), self.slices.len() as u32)
     }
 
-    /// The same for a send. A message header is used only if there are several slices.
+    /// Describes the first slices of a send. A message header is used only if there are several slices.
     pub(crate) fn outgoing(&mut self, data: &Gather) -> Outgoing {
         self.gather(data);
         if let [only] = self.slices[..]

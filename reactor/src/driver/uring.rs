@@ -37,7 +37,7 @@ const BUFFER_GROUP: u16 = 0;
 /// sends take. So a few replies should come first, but the device must not be idle during many sends.
 const SENDS_BEFORE_FILES: usize = 2;
 
-/// See the head of this file.
+/// The driver for a real io_uring.
 pub(crate) struct Uring {
     // The first field is dropped first, so the ring is freed before the memory that it may use.
     ring: IoUring,

@@ -159,7 +159,7 @@ pub async fn sync_dir(path: impl AsRef<Path>) -> io::Result<()> {
 /// Reads a whole small file.
 ///
 /// # Errors Those of open(2) and read(2), and `InvalidInput` if it is not a file, because opening a pipe
-/// could block for ever.
+/// could block forever.
 pub async fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
     let path = path.as_ref();
     match stat(path, true).await?.kind {

@@ -10,7 +10,8 @@ use std::cell::Cell;
 const EPOCH_MS: i64 = 1_700_000_000_000;
 const MILLION: i64 = 1_000_000;
 
-/// See the head of this file. `true_nanos` is always the virtual time of the world.
+/// The wall clock and the monotonic clock of one machine. `true_nanos` is always the virtual time of the
+/// world.
 #[derive(Default)]
 pub(super) struct HostClock {
     skew_ms: Cell<i64>,

@@ -318,7 +318,7 @@ impl Host {
         self.state.release.set(release);
     }
 
-    /// Switches on a known bug ([`mutant`](crate::marks::mutant)) in the code that runs on this machine, in
+    /// Switches on a mutant ([`mutant`](crate::marks::mutant)) in the code that runs on this machine, in
     /// addition to the one of the whole simulation. `None` switches it off.
     #[cfg(feature = "mutants")]
     pub fn set_mutant(&self, name: Option<&'static str>) {

@@ -20,7 +20,8 @@ use crate::slab::Key;
 /// The lowest descriptor of a file. Those below it are sockets.
 const FIRST_FILE: RawFd = FIRST_SIMULATED + (1 << 29);
 
-/// See the head of this file. Each process has its own.
+/// What one process uses of its machine: open files, locks, sockets, and the clocks. Each process has its
+/// own.
 pub(crate) struct Machine {
     world: Rc<World>,
     host: Rc<HostState>,
@@ -61,7 +62,7 @@ impl Machine {
         &self.disk
     }
 
-    /// Whether the known bug `name` is switched on for this machine or for the whole simulation.
+    /// Whether the mutant `name` is switched on for this machine or for the whole simulation.
     #[cfg(feature = "mutants")]
     pub(crate) fn has_mutant(&self, name: &'static str) -> bool {
         self.world.mutant() == Some(name) || self.host.mutant.get() == Some(name)

@@ -167,7 +167,7 @@ impl Simulation {
         self.world.shorten_limits();
     }
 
-    /// Switches on a known bug ([`mutant`](crate::marks::mutant)) in the code under test. `None` switches it
+    /// Switches on a mutant ([`mutant`](crate::marks::mutant)) in the code under test. `None` switches it
     /// off.
     #[cfg(feature = "mutants")]
     pub fn set_mutant(&self, name: Option<&'static str>) {

@@ -43,7 +43,7 @@ impl fmt::Display for End {
     }
 }
 
-/// See the head of this file.
+/// A process of a simulated machine.
 pub(super) struct Process {
     id: ProcessId,
     core: Rc<Core>,

@@ -16,7 +16,8 @@ use crate::clock::Random;
 use crate::descriptor::FIRST_SIMULATED;
 use crate::slab::Key;
 
-/// See the head of this file.
+/// What all machines of one simulation share: the clock, the random choices, the pending events, and the
+/// network.
 pub(crate) struct World {
     nanos: Cell<u64>,
     random: Random,

@@ -149,7 +149,7 @@ where
     write_for(FORMAT, kind, value)
 }
 
-/// The same for an entry that a node can read from this level on.
+/// Writes an entry that a node can read from this level on.
 pub(super) fn write_for<T>(level: Level, kind: u8, value: &T) -> Vec<u8>
 where
     T: for<'a> Serialize<HighSerializer<AlignedVec, ArenaHandle<'a>, Error>>,

@@ -3,7 +3,7 @@
 //!
 //! # Architecture invariant
 //! The effect of a command is part of the log's format. If two versions applied an entry differently, their
-//! states would differ for ever. Choices that may change between versions, such as the placement of a new
+//! states would differ forever. Choices that may change between versions, such as the placement of a new
 //! topic's replicas, are made before the command is written, and the command contains the result.
 
 pub mod apply;

@@ -141,7 +141,7 @@ impl Partition {
     }
 }
 
-/// See the head of this file.
+/// The state that all nodes of a cluster share.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cluster {
     /// What its nodes may write.

@@ -89,7 +89,7 @@ impl Leadership {
         self.replicas.get(&replica).is_some_and(|progress| progress.heard_at >= since)
     }
 
-    /// Removes observers that have not reported since then, so that the list does not grow for ever.
+    /// Removes observers that have not reported since then, so that the list does not grow forever.
     pub fn forget_lost_observers(&mut self, since: Duration, voters: &Voters) {
         self.replicas.retain(|replica, progress| voters.contains(*replica) || progress.heard_at >= since);
     }

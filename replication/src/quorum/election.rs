@@ -54,7 +54,7 @@ enum State {
     /// Leads in this epoch.
     Leader { leadership: Leadership, next_beat: Duration },
     /// Knows the leader. `heard_at` is `None` if only another voter has named this leader. This node does not
-    /// name it to others then. Otherwise voters could confirm a lost leader to each other for ever.
+    /// name it to others then. Otherwise voters could confirm a lost leader to each other forever.
     Follower { leader: Voter, heard_at: Option<Duration> },
     /// Has led this epoch, and lets other voters try first.
     Resigned,
@@ -218,7 +218,7 @@ impl Quorum {
         if let State::Leader { leadership, next_beat } = &mut self.state {
             let voters = self.membership.current();
             // The others may have elected a leader that this node cannot hear. Requests to this node would
-            // then wait for ever.
+            // then wait forever.
             if !voters.has_majority(|voter| voter == me || leadership.is_heard(voter, since)) {
                 reached("leader hears no majority");
                 return self.resign(now, draw);

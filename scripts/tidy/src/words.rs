@@ -24,6 +24,13 @@ const WORDS: &[(&str, &str)] = &[
     ("told", "returned, reported or notified"),
     ("whoever", "who, or the one that"),
 ];
+/// Phrases that comments and pages must not use, and what to write instead.
+const PHRASES: &[(&str, &str)] = &[
+    ("See the head of this file.", "one sentence that says what this is"),
+    ("for ever", "forever"),
+    ("known bug", "mutant"),
+    ("planted bug", "mutant"),
+];
 /// Functions that may be longer. Rows may leave this list, but no new ones may come.
 const LONG_FUNCTIONS: &[(&str, &str)] =
     &[("client/tests/client/support.rs", "serve"), ("storage/tests/common/random_damage.rs", "damage")];
@@ -62,11 +69,13 @@ pub fn check(tree: &Tree) -> Vec<String> {
 
 fn banned_in(line: &str) -> impl Iterator<Item = String> + '_ {
     let words = line.split(|letter: char| !letter.is_alphanumeric() && !['\'', '_'].contains(&letter));
-    words.filter_map(|word| {
+    let words = words.filter_map(|word| {
         let word = word.to_lowercase();
         let (banned, plain) = WORDS.iter().find(|(banned, _)| *banned == word)?;
-        Some(format!("not `{banned}`: {plain}"))
-    })
+        Some((*banned, *plain))
+    });
+    let phrases = PHRASES.iter().copied().filter(|(phrase, _)| line.contains(phrase));
+    words.chain(phrases).map(|(banned, plain)| format!("not `{banned}`: {plain}"))
 }
 
 /// The name, line and length of each function that is too long. With rustfmt's layout, a function ends at the
@@ -119,6 +128,11 @@ mod tests {
             findings,
             ["client/src/a.rs:1: not `anew`: again", "README.md:1: not `whoever`: who, or the one that"]
         );
+    }
+
+    #[test]
+    fn a_comment_that_only_points_elsewhere_is_found() {
+        assert_eq!(check(&Tree::of(&[("client/src/a.rs", "/// See the head of this file.\n")])).len(), 1);
     }
 
     #[test]

@@ -31,7 +31,7 @@ pub struct Server {
     credential: Credential,
     /// The header of the first message, which the last one repeats.
     header: String,
-    /// The nonce of the client, and that of both.
+    /// The nonce of the client, and the combined nonce.
     nonces: (String, String),
     messages: String,
 }

@@ -237,7 +237,7 @@ impl Connector {
         }))
     }
 
-    /// The same between the nodes of a cluster: their certificates may have any name.
+    /// For connections between the nodes of a cluster: their certificates may have any name.
     pub fn for_nodes(trusted: &Authorities, own: &Identity) -> Connector {
         let Connector(mut config) = Connector::new(trusted, Some(own));
         let verifier = NodeVerifier {

@@ -84,7 +84,7 @@ impl From<Error> for TlsError {
     }
 }
 
-/// See the head of this file.
+/// The state of one encrypted connection: bytes in, bytes out.
 #[derive(Debug)]
 pub struct Session {
     connection: Box<Connection>,

@@ -52,7 +52,7 @@ pub struct Beginning {
     pub at: Nanos,
 }
 
-/// See the head of this file.
+/// The facts that the checkers need, from one pass over a history.
 #[derive(Debug, Default)]
 pub struct Facts<'a> {
     pub sends: BTreeMap<RecordId, Send<'a>>,

@@ -90,8 +90,8 @@ pub async fn old(members: &Members, rng: &mut Rng) -> Result<(), String> {
     pulse.end().await
 }
 
-/// The same while those brokers do not run that have the newest records. The others know only that there was
-/// a later start of this disk.
+/// A broker gets an old copy of its disk while the brokers with the newest records do not run. The others
+/// know only that there was a later start of this disk.
 async fn old_without_newest(
     node: &Rc<Scenario>,
     others: &[Rc<Scenario>],

@@ -1,4 +1,4 @@
-//! Known bugs in how a node judges its health and that of others.
+//! Mutants in how a node judges its health and that of others.
 
 use crate::mutant::{Finder, Mutant, mutant};
 

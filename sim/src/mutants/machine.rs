@@ -1,4 +1,4 @@
-//! Known bugs of the admin port and of epoll.
+//! Mutants of the admin port and of epoll.
 
 use crate::mutant::{Finder, Mutant, mutant};
 

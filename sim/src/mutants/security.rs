@@ -1,4 +1,4 @@
-//! Known bugs of TLS, logins, access rules and quotas.
+//! Mutants of TLS, logins, access rules and quotas.
 
 use crate::mutant::{Finder, Mutant, mutant};
 

@@ -1,4 +1,4 @@
-//! Known bugs of the storage.
+//! Mutants of the storage.
 
 use crate::mutant::{Finder, Mutant, mutant};
 

@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use ringlog_protocol::frame_len;
 use ringlog_reactor::net::TcpStream;
 
-/// See the head of this file.
+/// A connection without the client library, which reads single frames.
 pub struct Frames {
     stream: TcpStream,
     /// Received bytes that were not returned yet.

@@ -34,7 +34,7 @@ pub struct Demand {
 /// and the first election fails, it takes longer: 3.6 s were seen.
 const SILENT: Demand = Demand { within: Duration::from_millis(4_500), value_bytes: 0 };
 
-/// See the head of this file.
+/// A client that sends a record to every partition again and again, and reads it.
 pub struct Pulse {
     client: Client,
     context: Rc<Context>,

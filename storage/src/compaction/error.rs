@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use crate::error::StoreError;
 use crate::segment::{Segment, SegmentError};
 
-/// See the head of this file. Nothing was changed.
+/// Why a partition could not be compacted. Nothing was changed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CompactionError {
     #[error(transparent)]

@@ -6,8 +6,8 @@ use std::hash::{BuildHasher, RandomState};
 /// The most keys of one pass. With their offsets, they take about 40 MB.
 const MOST_KEYS: usize = 1 << 20;
 
-/// See the head of this file. Keys are known by 128 bits of a hash with random secrets, so that two keys are
-/// not taken for the same.
+/// The newest offset of each key, in bounded memory. Keys are known by 128 bits of a hash with random
+/// secrets, so that two keys are not taken for the same.
 #[derive(Default)]
 pub(super) struct Newest {
     offsets: HashMap<u128, i64>,

@@ -29,7 +29,7 @@ const TRIES: u32 = 10;
 /// A dropped file is closed at the end of the core's turn, after the operations that were queued before.
 const CLOSED_WITHIN: Duration = Duration::from_millis(1);
 
-/// See the head of this file. Each shard has one.
+/// The file descriptors of one shard's storage. Each shard has one.
 pub(crate) struct Descriptors {
     limit: usize,
     taken: Cell<usize>,

@@ -13,7 +13,7 @@ use crate::limits::{SMALLEST_STEP_BYTES, STEP_FOR_COMMIT_OF};
 /// After this time without a commit, there are no producers.
 const QUIET_AFTER: Duration = Duration::from_millis(100);
 
-/// See the head of this file.
+/// The size of the steps of work that producers would have to wait for.
 #[derive(Default)]
 pub(crate) struct Pace {
     /// When the last commit has ended, and how long the faster ones take.

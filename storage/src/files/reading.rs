@@ -37,7 +37,7 @@ pub(crate) fn check_kind(kind: Kind) -> io::Result<()> {
     }
 }
 
-/// Opens a file through the page cache. Opening a pipe would wait for ever.
+/// Opens a file through the page cache. Opening a pipe would wait forever.
 pub(crate) async fn open_file(path: &Path, options: &OpenOptions) -> io::Result<File> {
     let kind = retried(|| fs::kind(path)).await.map_err(of_the_file_system)?;
     check_kind(kind)?;

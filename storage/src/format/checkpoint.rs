@@ -17,7 +17,7 @@ use crate::types::PartitionId;
 pub const HEADER_BYTES: usize = 48;
 /// Bytes of each partition's entry.
 pub const ENTRY_BYTES: usize = 64;
-/// The same in version 1, which had no high watermarks, epochs or producers.
+/// Bytes of each partition's entry in version 1, which had no high watermarks, epochs or producers.
 const ENTRY_BYTES_1: usize = 48;
 /// Bytes of each leader epoch, after the entries.
 pub const EPOCH_BYTES: usize = 12;

@@ -15,9 +15,9 @@ pub const ENVELOPE_BYTES: usize = 24;
 /// The first four bytes of an entry that was in the journal before it was in a segment: "RLEN". Zero means
 /// that no more entries follow in the block.
 pub const JOURNALED: u32 = u32::from_le_bytes(*b"RLEN");
-/// The same for an entry of a direct write, or one that recovery wrote to a segment: "RLEP".
+/// The first four bytes of an entry of a direct write, or of one that recovery wrote to a segment: "RLEP".
 pub const UNPROVEN: u32 = u32::from_le_bytes(*b"RLEP");
-/// The same for a direct write when everything before it was on stable storage: "RLEQ".
+/// The first four bytes of a direct write when everything before it was on stable storage: "RLEQ".
 pub const DIRECT_NEXT: u32 = u32::from_le_bytes(*b"RLEQ");
 /// The length of the batch's front that the envelope's checksum covers: the fields that the CRC does not
 /// cover, and the CRC.

@@ -371,7 +371,7 @@ impl Journal {
         }
     }
 
-    /// A known bug for tests: a partition does not wait for earlier frames that have no entries of it.
+    /// A mutant for tests: a partition does not wait for earlier frames that have no entries of it.
     fn publish_ahead(&self, index: usize) {
         let has_partition = |frame: &Writing, partition| {
             frame.partitions.iter().any(|entry| Rc::ptr_eq(&entry.partition, partition))

@@ -23,7 +23,8 @@ use crate::types::PartitionId;
 /// The time of a partition that is not in the agenda.
 pub(crate) const NEVER: i64 = i64::MAX;
 
-/// See the head of this file. It has times of the [age clock](AgeClock), because ages decide what is due.
+/// The partitions that retention has to check, and when. It has times of the [age clock](AgeClock), because
+/// ages decide what is due.
 #[derive(Default)]
 pub(crate) struct Agenda {
     due: RefCell<BTreeSet<(i64, PartitionId)>>,
@@ -43,7 +44,7 @@ impl Agenda {
         self.wall_ms.get()
     }
 
-    /// The same on the age clock, to compare it with converted times.
+    /// The time of the last round on the age clock, to compare it with converted times.
     pub(crate) fn age_ms(&self) -> i64 {
         self.age_ms.get()
     }

@@ -20,7 +20,7 @@ impl Partition {
     }
 
     /// Sets whether compaction keeps all records without a value, and all markers of transactions. A replica
-    /// that is behind may have what they delete or end. Without them, it would keep that for ever.
+    /// that is behind may have what they delete or end. Without them, it would keep that forever.
     pub fn keep_deletes(&self, keeps: bool) {
         self.upkeep.keeps_deletes.set(keeps);
     }

@@ -7,7 +7,7 @@ use ringlog_reactor::{Notified, Notify};
 
 use crate::types::PartitionId;
 
-/// See the head of this file.
+/// The partitions that compaction has to look at.
 #[derive(Default)]
 pub(crate) struct Compactable {
     ids: RefCell<BTreeSet<PartitionId>>,

@@ -8,7 +8,7 @@
 //! - The last [`REMEMBERED_BATCHES`] batches of each producer and partition are remembered. A producer has at
 //!   most that many in flight, so a batch that is sent again is always one of them.
 //! - At most [`MAX_PRODUCERS`] are remembered: those that have written last.
-//! - The numbers of a producer with a name go on in a new epoch, and it is remembered for longer.
+//! - The numbers of a named producer go on in a new epoch, and it is remembered for longer.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
@@ -91,7 +91,7 @@ pub struct ActiveProducer {
     pub transaction_from: Option<i64>,
 }
 
-/// See the head of this file.
+/// The state of idempotent producers.
 #[derive(Debug, Default)]
 pub struct Producers {
     known: BTreeMap<(PartitionId, i64), ProducerState>,

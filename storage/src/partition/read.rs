@@ -28,12 +28,12 @@ impl Partition {
         self.read_below(Partition::high_watermark, offset, max_bytes).await
     }
 
-    /// The same, up to the first record whose transaction is not decided.
+    /// Reads batches up to the first record whose transaction is not decided.
     pub async fn read_committed(&self, offset: i64, max_bytes: usize) -> Result<ReadBatches, ReadError> {
         self.read_below(Partition::last_stable_offset, offset, max_bytes).await
     }
 
-    /// The same for a follower: it may read up to the log end, even what is not on stable storage here.
+    /// Reads batches for a follower: up to the log end, even what is not on stable storage here.
     pub async fn read_for_replica(&self, offset: i64, max_bytes: usize) -> Result<ReadBatches, ReadError> {
         Ok(begun_at(offset, self.read_below(Partition::log_end, offset, max_bytes).await?))
     }
@@ -57,7 +57,7 @@ impl Partition {
         }
     }
 
-    /// The same without waiting. `None` if the batch is not in memory or must not be read: then call
+    /// Reads batches without waiting. `None` if the batch is not in memory or must not be read: then call
     /// [`Partition::read`].
     pub fn try_read_tail(&self, offset: i64, max_bytes: usize) -> Option<ReadBatches> {
         self.try_read_below(self.high_watermark(), offset, max_bytes)
@@ -89,7 +89,7 @@ impl Partition {
         }
         if offset >= until {
             // After a lasting quarantine, the log may have had more records. The reader gets an error, and
-            // does not wait for ever.
+            // does not wait forever.
             let lasting = self.quarantine.borrow().as_ref().is_some_and(|quarantine| quarantine.lasting);
             return (!lasting).then_some(());
         }

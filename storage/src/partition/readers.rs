@@ -24,8 +24,8 @@ impl Readers {
         self.0.get_or_init(Box::default).for_change.notified()
     }
 
-    /// The same, but [`Readers::advanced`] counts only after so many more bytes were appended. Tasks share
-    /// one count, so it can resolve earlier.
+    /// Resolves like [`Readers::changed`], but [`Readers::advanced`] counts only after so many more bytes
+    /// were appended. Tasks share one count, so it can resolve earlier.
     pub fn grown(&self, bytes: usize) -> Notified {
         let waiting = self.0.get_or_init(Box::default);
         waiting.missing.set(Some(waiting.missing.get().map_or(bytes, |others| others.min(bytes))));

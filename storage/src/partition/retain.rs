@@ -280,7 +280,7 @@ impl Partition {
     }
 
     /// Creates a new segment if all records in the active one are expired, or it has to be compacted.
-    /// Otherwise a partition without new records would keep its last ones for ever.
+    /// Otherwise a partition without new records would keep its last ones forever.
     pub(crate) async fn roll_if_expired(&self, now_ms: i64) -> Result<(), StoreError> {
         let Some(_working) = self.activity.enter() else { return Ok(()) };
         if self.quarantined().is_some() {

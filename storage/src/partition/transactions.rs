@@ -46,7 +46,7 @@ pub struct EndedTransaction {
     pub marker: i64,
 }
 
-/// See the head of this file.
+/// The transactions of a partition: those that are open, and those that were aborted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Transactions {
     /// The first offset of each open transaction, by its producer.

@@ -7,7 +7,7 @@ use super::Partition;
 impl Partition {
     /// The offset after the last record that a reader gets: the high watermark, without the ends of
     /// transactions that come directly before it. A reader that waits for the record before the high
-    /// watermark would wait for ever. If the log cannot be read, it is the high watermark.
+    /// watermark would wait forever. If the log cannot be read, it is the high watermark.
     pub async fn records_end(&self) -> i64 {
         /// Enough for the ends of some transactions.
         const READ_BYTES: usize = 16 << 10;

@@ -39,7 +39,7 @@ pub(crate) struct PartitionState {
     pub(crate) spec: PartitionSpec,
     /// How far its segments are synced, by the checkpoint and later segment commit records.
     pub(crate) point: PartitionPoint,
-    /// The same by the checkpoint alone.
+    /// How far its segments are synced, by the checkpoint alone.
     checkpointed: PartitionPoint,
     /// No readable checkpoint names it, and one checkpoint is lost.
     is_lost: bool,
@@ -282,7 +282,7 @@ impl PartitionState {
         self.damaged_at(path, 0, reason.into(), summary);
     }
 
-    /// The same for damage at a position in the file.
+    /// Reports corruption at a position in the file, and quarantines the partition.
     pub(crate) fn damaged_at(
         &mut self,
         path: PathBuf,

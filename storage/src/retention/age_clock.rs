@@ -24,7 +24,7 @@ const DOUBTED_FOR_MS: i64 = 60 * 60 * 1000;
 /// The number of stretches between two jumps that are remembered.
 const MOST_STRETCHES: usize = 16;
 
-/// See the head of this file. Each shard has one.
+/// A clock for the age of records that does not follow jumps of the wall clock. Each shard has one.
 #[derive(Default)]
 pub(crate) struct AgeClock {
     /// `None` before the first look.

@@ -27,8 +27,8 @@ use crate::store::inner::Inner;
 
 /// The time between two rounds.
 const EVERY: Duration = Duration::from_secs(10);
-/// The same while the disk is full, and the delay after a segment was sealed, so that a round handles several
-/// of them.
+/// The time between two rounds while the disk is full, and the delay after a segment was sealed, so that a
+/// round handles several of them.
 const SOON: Duration = Duration::from_secs(1);
 
 /// Runs until the store has failed or is closing.

@@ -46,7 +46,7 @@ impl WalkedEntry {
 }
 
 impl Segment {
-    /// Calls `see` for every entry from `position` on, where the entry at `offset` begins. Returns the
+    /// Calls `see` forevery entry from `position` on, where the entry at `offset` begins. Returns the
     /// position after the last one. A batch with a damaged body does not end the walk.
     pub(crate) async fn walk(
         &self,
@@ -74,7 +74,7 @@ impl Segment {
         Ok(cursor.position)
     }
 
-    /// The same for a segment whose end is not known. It stops at the first entry that does not follow the
+    /// Walks a segment whose end is not known. It stops at the first entry that does not follow the
     /// one before it.
     pub(crate) async fn walk_on(
         &self,

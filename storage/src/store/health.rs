@@ -59,7 +59,7 @@ impl HealthState {
         self.failure().map_or(Ok(()), Err)
     }
 
-    /// Stops all acknowledgements for ever.
+    /// Stops all acknowledgements forever.
     pub(crate) fn fail(&self, reason: String) {
         if self.failure().is_some() {
             return;

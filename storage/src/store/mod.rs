@@ -139,7 +139,7 @@ impl Store {
         self.append_checked(partition, batch, &header)
     }
 
-    /// The same as [`Store::append_checked`], for a batch in its own memory, after [`ENVELOPE_BYTES`]
+    /// Like [`Store::append_checked`], for a batch in its own memory, after [`ENVELOPE_BYTES`]
     /// reserved bytes. A large batch is not copied if the memory is aligned by [`ringlog_reactor::aligned`]
     /// and has room up to the end of a block. Then the memory is taken.
     pub fn append_owned(

@@ -1,5 +1,5 @@
 //! Short scenarios for states that random runs do not reach. The tests run them without changes, and
-//! `mutants.rs` runs them with known bugs. Each panics if the result is wrong.
+//! `mutants.rs` runs them with mutants. Each panics if the result is wrong.
 
 use std::path::Path;
 use std::rc::Rc;

@@ -11,7 +11,7 @@ use std::str::FromStr;
 use ringlog_reactor::look_up;
 use serde::{Deserialize, Serialize};
 
-/// See the head of this file.
+/// The address of a node for other nodes: a host name or an IP address, and a port.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct NodeAddress {

@@ -52,7 +52,7 @@ pub struct SecurityConfig {
     /// TLS for clients; `optional` serves plain clients on the same port [default: required with --tls-cert]
     #[arg(long, value_name = "MODE", ignore_case = true)]
     pub tls: Option<Mode>,
-    /// The same for clients of Kafka [default: as --tls]
+    /// TLS for Kafka's clients [default: as --tls]
     #[arg(long, value_name = "MODE", ignore_case = true)]
     pub kafka_tls: Option<Mode>,
     /// The authorities that sign the certificates of clients

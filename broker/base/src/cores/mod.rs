@@ -147,7 +147,7 @@ pub enum ClusterMessage {
     Contact { has_contact: bool, unseen_starts: u32 },
 }
 
-/// A change of the cluster, for every shard.
+/// A change of the cluster, forevery shard.
 #[derive(Clone, Debug)]
 pub enum ClusterChange {
     /// The whole state: the cluster has just accepted this node.

@@ -74,7 +74,7 @@ impl ClusterFile {
         self.store_in(Space::Reserved, data_dir).await
     }
 
-    /// The same without a new revision.
+    /// Writes both copies without a new revision.
     pub async fn store_in(&self, space: Space, data_dir: &Path) -> Result<(), MetadataError> {
         let format = if self.access.is_empty() { WITHOUT_ACCESS } else { CLUSTER_FILE.format };
         CopiedFile { format, ..CLUSTER_FILE }.store_in(space, data_dir, self).await

@@ -114,7 +114,7 @@ impl Metadata {
         Metadata { node, cluster }
     }
 
-    /// Compares the two files. See the head of this file.
+    /// Compares the two files.
     async fn agree(&mut self, data_dir: &Path) -> Result<(), MetadataError> {
         let Metadata { node, cluster } = self;
         if node.cluster != cluster.cluster {

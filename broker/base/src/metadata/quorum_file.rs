@@ -28,7 +28,7 @@ pub const QUORUM_FILE: CopiedFile = CopiedFile { names: ["quorum", "quorum.copy"
 /// A voter: its number, and the id of its data folder.
 type StoredVoter = (u32, RandomId);
 
-/// See the head of this file.
+/// What a node must remember as a voter of the metadata quorum: the file `quorum`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct QuorumFile {
@@ -86,7 +86,7 @@ impl QuorumFile {
         Ok(QuorumFile::read(data_dir).await?.map(|read| read.newest))
     }
 
-    /// The same, with the copy that is damaged.
+    /// Reads the file, and also returns the copy that is corrupt.
     ///
     /// # Errors
     /// If neither copy can be read.

@@ -21,7 +21,7 @@ use crate::metadata::error::MetadataError;
 /// `starts` and its copy.
 pub const STARTS_FILE: CopiedFile = CopiedFile { names: ["starts", "starts.copy"], format: 1 };
 
-/// See the head of this file.
+/// The starts of this data folder that its cluster may have accepted: the file `starts`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StartsFile {

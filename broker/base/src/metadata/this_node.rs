@@ -9,7 +9,7 @@ use crate::config::{BrokerConfig, ClusterConfig, NodeAddress, Protocol};
 use crate::metadata::load::Metadata;
 use crate::metadata::random_id::RandomId;
 
-/// See the head of this file.
+/// The number and the addresses of the running node, for its clients.
 #[derive(Clone, Debug)]
 pub struct ThisNode {
     /// Its number in the cluster.
@@ -47,8 +47,8 @@ impl Addresses {
         Addresses(all.filter(|(_, address)| !address.is_empty()).collect())
     }
 
-    /// The address of a listener. Empty if the node has no such listener, or if it is alone and listens on all
-    /// addresses of its machine: it cannot know which of them a client can reach.
+    /// The address of a listener. Empty if the node has no such listener, or if it is alone and listens on
+    /// all addresses of its machine: it cannot know which of them a client can reach.
     pub fn of(&self, listener: &str) -> &str {
         self.all().find(|(name, _)| *name == listener).map_or("", |(_, address)| address)
     }

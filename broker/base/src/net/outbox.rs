@@ -24,7 +24,7 @@ const SMALL_BUFFER_BYTES: RangeInclusive<usize> = 256..=4096;
 /// A slow reader then costs only its own bytes, and a fast reader costs no copy.
 const COPIED_BYTES: usize = 16 << 10;
 
-/// See the head of this file.
+/// The frames that wait to be sent to one client, in order.
 #[derive(Default)]
 pub struct Outbox {
     pieces: RefCell<VecDeque<Bytes>>,

@@ -8,7 +8,7 @@
 //! Invariants:
 //! - Permits for at most [`REASSEMBLY_BYTES`] exist.
 //! - Frames that are announced but not sent cannot take the memory for frames that are sent.
-//! - Frames that hold memory while they wait for more cannot block each other for ever. Frames with enough
+//! - Frames that hold memory while they wait for more cannot block each other forever. Frames with enough
 //!   memory end within `STALLED_AFTER`, and waiting frames come before new ones.
 //! - While a frame waits, connections that fill their memory more slowly than `SLOWEST_BYTES_PER_SECOND`
 //!   are disconnected.
@@ -33,7 +33,7 @@ enum Half {
     Filled,
 }
 
-/// See the head of this file.
+/// The shard's memory for the reassembly of large frames, and how it is shared.
 #[derive(Default)]
 pub struct ReassemblyBudget {
     /// By [`Half`].

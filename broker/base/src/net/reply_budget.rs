@@ -15,7 +15,7 @@ use ringlog_reactor::{Notify, timeout};
 use crate::limits::{REPLY_BYTES, SLOW_CLIENT_CHECK_EVERY};
 use crate::net::holder::{Deadlines, Holder};
 
-/// See the head of this file.
+/// The shard's memory for long replies that wait to be sent.
 #[derive(Default)]
 pub struct ReplyBudget {
     taken: Cell<usize>,

@@ -16,7 +16,7 @@ use crate::limits::{
 /// A connection counts for its address until this is dropped.
 pub type Counted = Arc<()>;
 
-/// See the head of this file.
+/// The connections and failed logins of each address.
 #[derive(Debug, Default)]
 pub struct Addresses {
     connections: Mutex<BTreeMap<IpAddr, Weak<()>>>,

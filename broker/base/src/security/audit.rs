@@ -43,7 +43,7 @@ pub struct Record {
     missing: u64,
 }
 
-/// See the head of this file.
+/// The audit records of a core that wait to be written.
 pub struct Audit {
     is_on: bool,
     queue: RefCell<Vec<Record>>,

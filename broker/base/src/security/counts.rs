@@ -7,7 +7,7 @@ use ringlog_security::access::Rate;
 
 use crate::meters::Listener;
 
-/// See the head of this file.
+/// What a core counts for metrics about the clients that it lets in, refuses and slows down.
 #[derive(Clone, Debug, Default)]
 pub struct Counts {
     /// By listener and mechanism: the logins that have succeeded, and those that have failed.

@@ -41,7 +41,7 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// For how long the login is valid. 0: for ever, or it is not complete.
+    /// For how long the login is valid. 0: forever, or it is not complete.
     pub fn lifetime_ms(&self) -> u64 {
         let expires = self.done.as_ref().and_then(|caller| caller.expires);
         expires.map_or(0, |at| ((at - now()).as_millis() as u64).max(1))

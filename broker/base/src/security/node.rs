@@ -14,7 +14,7 @@ use super::secrets::{Files, Secrets, WORKERS};
 use crate::config::{ConfigError, PeerTls, SecurityConfig};
 use crate::limits::SECRETS_READ_EVERY;
 
-/// See the head of this file.
+/// What all cores of a node share for security.
 #[derive(Debug)]
 pub struct NodeSecurity {
     pub config: SecurityConfig,

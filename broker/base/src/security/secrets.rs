@@ -27,7 +27,7 @@ pub static NODE_WORKERS: Workers = Workers::new("handshake-node", HANDSHAKE_WORK
 #[derive(Clone, PartialEq, Eq)]
 pub struct Files(BTreeMap<PathBuf, Result<Vec<u8>, String>>);
 
-/// See the head of this file.
+/// What a node reads from the files in its settings for security.
 #[derive(Clone, Debug, Default)]
 pub struct Secrets {
     /// TLS for clients.

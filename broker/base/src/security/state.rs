@@ -17,7 +17,7 @@ use super::secrets::ADMIN;
 use super::unserved::Unserved;
 use crate::config::{Mode, SecurityConfig};
 
-/// See the head of this file.
+/// What one core knows for security.
 pub struct Security {
     node: Arc<NodeSecurity>,
     /// Access rules count.

@@ -18,7 +18,7 @@ use super::caller::Caller;
 use super::state::Security;
 use crate::limits::QUOTA_WINDOW;
 
-/// See the head of this file.
+/// The quotas of one client.
 pub struct Throttle {
     security: Rc<Security>,
     pub caller: Arc<Caller>,

@@ -16,7 +16,7 @@ const AGAIN_AFTER: Duration = Duration::from_secs(3600);
 /// The most lines of a core in that time.
 const MOST: usize = 100;
 
-/// See the head of this file.
+/// The limiter of log lines about clients that cannot be served.
 #[derive(Default)]
 pub struct Unserved {
     /// The addresses and the reasons that have a line, and since when.

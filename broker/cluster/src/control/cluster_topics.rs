@@ -212,7 +212,7 @@ impl Quorum {
 }
 
 /// The number of nodes. Those that do not run now count too. Otherwise a topic could have too few replicas
-/// for ever.
+/// forever.
 fn count_nodes(cluster: &Cluster) -> usize {
     cluster.nodes.len().max(cluster.voters.len())
 }

@@ -38,7 +38,7 @@ impl Quorum {
         self.propose_all(&[command]).await[0]
     }
 
-    /// The same for many commands. Returns the decisions in their order.
+    /// Proposes many commands. Returns the decisions in their order.
     pub async fn propose_all(&self, commands: &[Command]) -> Vec<Decision> {
         let until = now() + DECIDED_WITHIN;
         let mut decisions = vec![Decision::NotLeader; commands.len()];
@@ -117,7 +117,7 @@ impl Quorum {
         self.decide_all([command].into_iter()).await[0]
     }
 
-    /// The same for many commands. Returns the decisions in their order.
+    /// Appends many commands as the leader. Returns the decisions in their order.
     pub(super) async fn decide_all(
         &self,
         commands: impl ExactSizeIterator<Item = &Command>,
@@ -141,7 +141,7 @@ impl Quorum {
         self.proposals.add(Proposal { command, encoded, answer });
     }
 
-    /// The same, before all others.
+    /// Appends a command as the leader, before all that wait.
     pub(super) fn append_first(&self, command: Command, answer: Answer) {
         let encoded = encode(&command, self.entry_level());
         self.proposals.add_first(Proposal { command, encoded, answer });
@@ -309,7 +309,7 @@ impl Quorum {
             return Err(Refusal::CannotApply);
         }
         match command {
-            // A refused entry would stay in the log, and clients may repeat such a request for ever.
+            // A refused entry would stay in the log, and clients may repeat such a request forever.
             Command::CreateTopic { name, .. } if find_topic(&self.cluster(), name).is_ok() => {
                 Err(Refusal::TopicExists)
             }

@@ -85,7 +85,7 @@ pub fn check_request(request: &NewTopic) -> Result<(), TopicError> {
     partition_config(&request.config).and_then(|_| check_new(&request.config)).map_err(TopicError::Config)
 }
 
-/// A known bug: the id after the last one that is in use, which a deleted topic may have had.
+/// A mutant: the id after the last one that is in use, which a deleted topic may have had.
 fn id_after_the_last(cluster: &ClusterFile) -> u64 {
     let last_id = cluster.topics.iter().map(|topic| topic.id).max();
     last_id.map_or(ClusterFile::first_topic_id(cluster.cluster), |id| id + 1)

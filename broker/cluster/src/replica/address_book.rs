@@ -18,7 +18,7 @@ use ringlog_replication::quorum::voter::NodeId;
 
 type Addresses = BTreeMap<NodeId, NodeAddress>;
 
-/// See the head of this file.
+/// The addresses of the other nodes, for connections between nodes.
 #[derive(Clone, Debug, Default)]
 pub struct AddressBook {
     /// The first nodes of the cluster.

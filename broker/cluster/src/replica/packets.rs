@@ -74,7 +74,7 @@ pub async fn read_first(stream: &Stream) -> io::Result<Packet> {
     }
 }
 
-/// The same for all packets with which nodes introduce themselves.
+/// Reads all packets with which nodes introduce themselves, and no byte after them.
 ///
 /// # Errors
 /// As [`PacketReader::next`].

@@ -15,7 +15,7 @@ use ringlog_replication::packet::Decision;
 /// Takes the decision about one proposal.
 pub type Answer = Box<dyn FnOnce(Decision)>;
 
-/// See the head of this file.
+/// What this shard proposes to the metadata quorum.
 #[derive(Default)]
 pub struct Proposals {
     waiting: RefCell<VecDeque<(Command, Answer)>>,

@@ -39,7 +39,7 @@ use super::role::{AttachRequest, Replica, Role, stored_id};
 use super::session::Session;
 use super::turn::Turn;
 
-/// See the head of this file.
+/// The replicas of one shard: which partitions it leads, which it follows, and how the two sides talk.
 pub struct Replicas {
     pub(super) security: Arc<NodeSecurity>,
     pub(super) identity: Identity,
@@ -116,7 +116,7 @@ pub struct Replicas {
 pub struct Changes {
     /// It has begun to lead a partition.
     pub elections: u64,
-    /// The same, although it was not in sync.
+    /// It has begun to lead a partition although it was not in sync.
     pub unclean_elections: u64,
     /// An in-sync set has got another size.
     pub in_sync_changes: u64,

@@ -36,7 +36,7 @@ pub struct Replica {
     pub in_sync_since: Cell<Option<(Epoch, u32)>>,
 }
 
-/// See the head of this file.
+/// The role of this node for one partition.
 pub enum Role {
     /// The partition has no leader.
     Idle,

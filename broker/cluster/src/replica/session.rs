@@ -48,7 +48,7 @@ pub enum Next {
     Feed(PartitionId),
 }
 
-/// See the head of this file.
+/// A connection between two nodes, after its handshake.
 pub struct Session {
     /// The other node.
     pub peer: Voter,

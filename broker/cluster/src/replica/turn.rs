@@ -3,7 +3,7 @@
 
 use ringlog_reactor::yield_now;
 
-/// See the head of this file.
+/// The length of the present turn of a task.
 #[derive(Default)]
 pub struct Turn {
     steps: u32,

@@ -32,10 +32,10 @@ const TICK: Duration = Duration::from_millis(100);
 /// How often [`Coordinators::start_all`] looks for logs that this node has begun to lead.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
-/// See the head of this file.
+/// The coordinators of a core, each with the state that one log has.
 pub struct Coordinators<T> {
     shard: Rc<Shard>,
-    /// As in [`StateLog::shorten`].
+    /// The size at which [`StateLog::shorten`] writes a snapshot.
     log_bytes: usize,
     by_log: RefCell<BTreeMap<PartitionId, Rc<Started<T>>>>,
 }
@@ -124,7 +124,7 @@ impl<T: Coordinator> Coordinators<T> {
         }
     }
 
-    /// Starts the coordinators that no client has asked for, for ever. They may have something to do.
+    /// Starts the coordinators that no client has asked for, forever. They may have something to do.
     pub async fn start_all(&self) {
         loop {
             for id in logs_on(&self.shard, T::TOPIC) {

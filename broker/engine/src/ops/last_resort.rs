@@ -11,7 +11,7 @@ use ringlog_broker_base::limits::{READ_ELSEWHERE_FOR, READ_HERE_FOR};
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Instant, now};
 
-/// When a client was last sent away. See the head of this file.
+/// When a client was last sent away.
 #[derive(Default)]
 pub struct LastResort {
     sent_away_at: Cell<Option<Instant>>,

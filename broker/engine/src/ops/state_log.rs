@@ -48,7 +48,7 @@ pub struct Appended<'a> {
     bytes: usize,
 }
 
-/// See the head of this file.
+/// The log with the state of a coordinator.
 pub struct StateLog {
     shard: Rc<Shard>,
     log: Rc<Partition>,

@@ -57,7 +57,7 @@ impl PendingAck {
     }
 }
 
-/// See the head of this file.
+/// Produce requests of one ack level that wait until their batches are committed.
 pub struct PendingAcks {
     level: Ack,
     meters: Rc<Meters>,

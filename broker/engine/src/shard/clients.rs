@@ -14,7 +14,7 @@ use ringlog_reactor::{spawn, timeout};
 
 use crate::shard::state::Shard;
 
-/// See the head of this file.
+/// The clients of a core, whatever protocol they speak.
 pub struct Clients {
     shard: Rc<Shard>,
     next: Cell<u64>,

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use ringlog_reactor::marks::mutant;
 use ringlog_storage::PartitionId;
 
-/// See the head of this file.
+/// Producers that ask whether their transaction has a partition.
 #[derive(Default)]
 pub struct Joining {
     asking: RefCell<BTreeSet<(PartitionId, i64)>>,

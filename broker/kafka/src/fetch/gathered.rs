@@ -84,7 +84,7 @@ impl Found {
     }
 }
 
-/// See the head of this file.
+/// What a fetch has found so far.
 #[derive(Default)]
 pub struct Gathered {
     /// In the order of the session.

@@ -56,7 +56,7 @@ enum Outcome {
     Sent,
     /// There are too few bytes. This core has all partitions.
     WaitHere(Watch),
-    /// The same, by the cores that own the partitions.
+    /// There are too few bytes. Each core that owns partitions gets a watch.
     Wait(BTreeMap<u32, Watch>),
 }
 

@@ -44,7 +44,7 @@ pub struct TopArgs {
     /// Measure for a second, and print all rows; the default without a terminal
     #[arg(long)]
     once: bool,
-    /// The same as JSON
+    /// Measure for a second, and print all rows as JSON
     #[arg(long)]
     json: bool,
 }

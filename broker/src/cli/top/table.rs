@@ -67,7 +67,7 @@ fn columns(view: View) -> &'static [Column] {
     }
 }
 
-/// See the head of this file.
+/// The rows of `ringlog top`, with rates from two answers of each broker.
 pub struct Table {
     view: View,
     /// The first lines: the nodes, and what is wrong.

@@ -15,7 +15,7 @@ use rustix::termios::{
 const ENTER: &[u8] = b"\x1b[?1049h\x1b[?25l\x1b[?7l";
 const LEAVE: &[u8] = b"\x1b[?7h\x1b[?25h\x1b[?1049l";
 
-/// See the head of this file.
+/// The terminal of `ringlog top`: a screen of its own, and keys without Enter.
 pub struct Terminal {
     _keys: RawMode<io::Stdin>,
 }

@@ -28,7 +28,7 @@ impl Machines {
         self.begin_in_sync().await;
     }
 
-    /// The same, and upgrades all nodes as `docs/upgrading.md` says.
+    /// Begins a cluster with the earlier release, and upgrades all nodes as `docs/upgrading.md` says.
     async fn begin_upgraded(&self) {
         self.begin_earlier().await;
         for known in self.client().await.admin().restart_plan().await.unwrap() {

@@ -249,7 +249,7 @@ impl Machines {
         self.begin_with("2").await;
     }
 
-    /// The same, and waits until all replicas are in sync.
+    /// Begins a cluster with a topic, and waits until all replicas are in sync.
     async fn begin_in_sync(&self) {
         self.begin().await;
         self.wait_until_sound("orders").await;
@@ -507,7 +507,7 @@ fn run_prepared(prepare: Prepare<'_>, seeds: u64, marks: &[&str], test: &dyn Tes
     }
 }
 
-/// Whether one of fifty runs of the test fails with a planted bug. The same run must pass without it.
+/// Whether one of fifty runs of the test fails with a mutant. The same run must pass without it.
 #[cfg(feature = "mutants")]
 fn finds(mutant: &'static str, test: impl AsyncFn(&Machines)) -> bool {
     let fails_with = |seed, mutant| fails(&|| run_with_mutant(seed, mutant, &test));

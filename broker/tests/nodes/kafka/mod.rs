@@ -84,7 +84,7 @@ impl KafkaClient {
         self.next::<R>(version).await.expect("the broker answers")
     }
 
-    /// The same for a broker that may stop meanwhile.
+    /// Asks a broker that may stop meanwhile.
     pub(super) async fn try_ask<R: Request>(&mut self, version: i16, body: &R) -> Option<R::Response> {
         self.sent += 1;
         self.stream.send(vec![request(version, self.sent, body)]).await.ok()?;
@@ -189,7 +189,7 @@ pub(super) async fn start_node(shards: usize) -> SimNode {
     SimNode::start_as(BrokerConfig { kafka: Some(KafkaConfig::on(ADDRESS)), ..config() }, shards).await
 }
 
-/// The same with two shards. A topic that a client names is created with so many partitions.
+/// Starts a node with two shards. A topic that a client names is created with so many partitions.
 async fn start_creating(new_topics: u32) -> SimNode {
     let kafka = Some(KafkaConfig { new_topics, ..KafkaConfig::on(ADDRESS) });
     SimNode::start_as(BrokerConfig { kafka, ..config() }, 2).await
@@ -210,7 +210,7 @@ fn run(seeds: u64, test: impl AsyncFn(SimNode, KafkaClient)) {
     run_with(&|_| (), seeds, test);
 }
 
-/// The same. `prepare` can change the simulation before.
+/// Runs a test with each seed. `prepare` can change the simulation before.
 fn run_with(prepare: Prepare<'_>, seeds: u64, test: impl AsyncFn(SimNode, KafkaClient)) {
     run_boxed(prepare, seeds, &|node, client| Box::pin(test(node, client)));
 }

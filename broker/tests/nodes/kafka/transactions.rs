@@ -580,7 +580,7 @@ struct Outcomes {
     aborted: BTreeSet<String>,
 }
 
-/// Commits and aborts transactions for ever, after it has checked those of earlier lives.
+/// Commits and aborts transactions forever, after it has checked those of earlier lives.
 async fn transact_for_ever(shards: usize, outcomes: Rc<RefCell<Outcomes>>) {
     let _node = start_node(shards).await;
     let mut client = KafkaClient::connect().await;

@@ -28,7 +28,7 @@ enum Promise {
     Deleted(String),
     /// The name of a topic in which only the last record of each key has to stay.
     Compacted(String),
-    /// How many records a producer with a name has written to each partition.
+    /// How many records a named producer has written to each partition.
     Producer {
         name: String,
         topic: String,
@@ -75,7 +75,7 @@ impl Promised {
     }
 }
 
-/// See the head of this file.
+/// What an earlier version has acknowledged, and whether the broker of today keeps it.
 #[derive(Clone, Default)]
 pub struct Promises {
     topics: BTreeMap<String, u32>,

@@ -148,7 +148,7 @@ async fn log_in_with(client: &mut KafkaClient, Authenticate { mechanism, token }
     client.ask(2, &SaslAuthenticateRequest::default().with_auth_bytes(token.into())).await.error_code
 }
 
-/// The test must pass. With the feature `mutants`, it must also fail with each of these planted bugs.
+/// The test must pass. With the feature `mutants`, it must also fail with each of these mutants.
 #[cfg_attr(not(feature = "mutants"), expect(unused_variables))]
 fn run(mutants: &[&'static str], test: impl AsyncFn(&Secured)) {
     run_prepared(&|_| (), &test);

@@ -1,5 +1,5 @@
-//! A service runs while its access rules come and go at random. The brokers of `ringlog-sim` have no rules,
-//! so this checks their part of its invariant 16.
+//! A service runs while its ACLs come and go at random: the part of the simulator's invariant 16 that is
+//! about permissions, on one node.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

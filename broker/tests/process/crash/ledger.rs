@@ -50,7 +50,7 @@ enum Fate {
     Lost,
 }
 
-/// See the head of this file.
+/// All sent, acknowledged and read records of one topic.
 pub struct Ledger {
     /// The topic.
     pub topic: &'static Topic,

@@ -42,7 +42,7 @@ pub(crate) fn start(
 /// Runs a driver until it ends or its executor stops.
 ///
 /// An executor that stops does not drop its waiting tasks, so an application that waits for an ack would wait
-/// for ever. But it does drop the wakers of its timers. So the waker of a timer that never fires owns the
+/// forever. But it does drop the wakers of its timers. So the waker of a timer that never fires owns the
 /// driver, and drops it.
 async fn live(driver: impl Future<Output = ()> + Send + 'static) {
     let driver: Held = Arc::new(Lock::new(Some(Box::pin(driver))));

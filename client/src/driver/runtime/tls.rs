@@ -13,7 +13,7 @@ use crate::driver::notify::Notify;
 /// So many bytes are encrypted at a time, so that they are still in the CPU's cache when they are sent.
 const ENCRYPTED_BYTES: usize = 128 << 10;
 
-/// See the head of this file.
+/// An encrypted connection.
 pub(crate) struct TlsTransport<T> {
     inner: Arc<T>,
     session: Lock<Session>,

@@ -24,7 +24,7 @@ struct Call(c_long, [usize; 6]);
 
 type Queue<T> = (flume::Sender<(Key, T)>, flume::Receiver<(Key, T)>);
 
-/// See the head of this file. The threads end when this is dropped.
+/// The threads that work on files for one core. The threads end when this is dropped.
 pub(super) struct FileThreads {
     calls: Queue<Call>,
     results: Queue<i32>,

@@ -30,7 +30,7 @@ use crate::sys;
 const EVENTS: usize = 256;
 const WOULD_BLOCK: i32 = -libc::EAGAIN;
 
-/// See the head of this file.
+/// The driver for machines that forbid io_uring.
 pub(crate) struct Epoll {
     epoll: OwnedFd,
     events: Vec<libc::epoll_event>,

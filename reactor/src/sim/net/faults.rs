@@ -99,8 +99,8 @@ impl SimNet {
         self.world.log("network", || format!("loses a connection once in {packets} packets"));
     }
 
-    /// The same only for packets from the host at `from` to the host at `to`, until the next
-    /// [`reset_one_in`](SimNet::reset_one_in).
+    /// Resets connections at random, only for packets from the host at `from` to the host at `to`, until the
+    /// next [`reset_one_in`](SimNet::reset_one_in).
     pub fn reset_one_in_between(&self, from: IpAddr, to: IpAddr, packets: u64) {
         let (from_host, to_host) = (self.world.host_at(from), self.world.host_at(to));
         self.world.net(|net| net.links.set_reset_one_in_between(from_host, to_host, packets));

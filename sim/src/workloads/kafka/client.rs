@@ -41,7 +41,7 @@ pub enum CoordinatorOf<'a> {
     Transactions(&'a str),
 }
 
-/// See the head of this file.
+/// A connection to a broker with Kafka's protocol.
 pub struct KafkaConnection<'a> {
     context: &'a Context,
     stream: TcpStream,

@@ -127,7 +127,7 @@ impl Services {
         let mut missing = BTreeSet::from_iter(jobs.iter().copied());
         let sending = spawn(self.clone().send_all(records));
         while !missing.is_empty() {
-            // After an error the member tries again, and the time limit shows if that fails for ever.
+            // After an error the member tries again, and the time limit shows if that fails forever.
             missing.remove(&member::process(self, &member::next_when_busy(member).await?));
         }
         sending.await.map_err(|error| error.to_string())?;

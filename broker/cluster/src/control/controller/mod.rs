@@ -39,7 +39,7 @@ use ringlog_broker_base::metadata::node_file::NodeFile;
 use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
 use ringlog_broker_base::metadata::topic_config::change_settings;
 
-/// See the head of this file.
+/// Creates, changes and deletes the topics of this node.
 pub struct Controller {
     metadata: RefCell<Metadata>,
     data_dir: PathBuf,

@@ -65,7 +65,7 @@ impl Phase {
     }
 }
 
-/// See the head of this file.
+/// The members of a group with Kafka's classic protocol.
 #[derive(Default)]
 pub struct ClassicGroup {
     phase: Phase,

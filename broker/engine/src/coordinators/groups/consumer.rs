@@ -33,17 +33,17 @@ use crate::ops::error::ErrorKind;
 pub const SESSION: Duration = Duration::from_secs(45);
 /// How often members send heartbeats (Kafka: 5 s).
 pub const HEARTBEAT: Duration = Duration::from_secs(3);
-/// The same while partitions move. Members learn of a change only from the reply to a heartbeat.
+/// How often members send heartbeats while partitions move. They learn of a change only from the reply.
 const HEARTBEAT_DURING_MOVES: Duration = Duration::from_millis(200);
 /// How long a member may take to give partitions back, if it does not say so (Kafka's clients: 5 minutes).
 const REBALANCE: Duration = Duration::from_secs(300);
 
 /// The epoch in the heartbeat of a member that leaves.
 const LEAVES: i32 = -1;
-/// The same for a member that comes back soon, with the name that it keeps over restarts.
+/// The epoch in the heartbeat of a static member that leaves and comes back soon.
 const PAUSES: i32 = -2;
 
-/// See the head of this file.
+/// The members of a group whose partitions the broker assigns (KIP-848).
 #[derive(Default)]
 pub struct ConsumerGroup {
     epoch: i32,
@@ -203,8 +203,8 @@ impl ConsumerGroup {
         })
     }
 
-    /// The same for a member with its id, instance and epoch that says nothing else, if nothing changes for
-    /// it. Returns the time until its next heartbeat.
+    /// Takes the heartbeat of a member with its id, instance and epoch that says nothing else, if nothing
+    /// changes for it. Returns the time until its next heartbeat.
     pub fn stay(
         &mut self,
         (id, instance, epoch): (&str, Option<&str>, i32),
@@ -560,7 +560,7 @@ impl ConsumerGroup {
         member.info = info;
     }
 
-    /// The same for its partitions.
+    /// Takes over the partitions that the log has for a member.
     pub fn restore_partitions(&mut self, id: &str, partitions: Option<MemberPartitions>) {
         if let Some((member, partitions)) = self.members.get_mut(id).zip(partitions) {
             (member.epoch, member.previous_epoch) = (partitions.epoch, partitions.previous_epoch);

@@ -44,7 +44,7 @@ const LOOK_AGAIN: Duration = Duration::from_millis(5);
 /// If they have not arrived then, the deletion is tried again after this time.
 const FORGET_AGAIN: Duration = Duration::from_secs(10);
 
-/// See the head of this file.
+/// The consumer groups whose log is on this core, and their records.
 pub struct GroupCoordinator {
     pub(super) log: StateLog,
     pub(super) groups: RefCell<BTreeMap<String, Group>>,
@@ -263,7 +263,7 @@ impl GroupCoordinator {
         self.log.write(entries.iter().map(Entry::encode).collect()).await
     }
 
-    /// The same, and then the entries take effect.
+    /// Writes entries, and applies them when they are durable.
     async fn write_and_apply(&self, entries: Vec<Entry>) -> Result<(), ErrorKind> {
         self.write(&entries).await?;
         entries.into_iter().for_each(|entry| self.apply(entry));
@@ -441,8 +441,8 @@ impl GroupCoordinator {
         self.groups.borrow().get(group).map(look)
     }
 
-    /// Looks at the next group after `before`, and returns its name too. No group has an empty name. For a walk
-    /// with pauses.
+    /// Looks at the next group after `before`, and returns its name too. No group has an empty name. For a
+    /// walk with pauses.
     pub fn look_after<T>(
         &self,
         _: ByBroker,

@@ -25,7 +25,7 @@ pub enum Members {
     Consumer(ConsumerGroup),
 }
 
-/// See the head of this file.
+/// A consumer group: its members, and the offsets that it has committed.
 pub struct Group {
     pub members: Members,
     /// The committed offsets, by topic and partition.
@@ -70,7 +70,7 @@ impl Group {
         }
     }
 
-    /// The same, for a client that wants to join.
+    /// The members of a classic group, for a client that wants to join.
     ///
     /// # Errors
     /// If there are members whose partitions the broker assigns.
@@ -95,7 +95,7 @@ impl Group {
         }
     }
 
-    /// The same, for a client that wants to join.
+    /// The members whose partitions the broker assigns, for a client that wants to join.
     ///
     /// # Errors
     /// If there are members that assign the partitions among themselves.
@@ -123,7 +123,7 @@ impl Group {
         }
     }
 
-    /// The same for offsets of a transaction. A producer that is not a member may always commit, and a member
+    /// Checks a commit in a transaction. A producer that is not a member may always commit, and a member
     /// also while the leader assigns the partitions.
     pub fn check_transaction(
         &self,

@@ -139,7 +139,7 @@ impl CommitAs<'_> {
     }
 }
 
-/// See the head of this file.
+/// A member of a classic group.
 pub struct Member {
     pub id: String,
     /// The name that it keeps over restarts.

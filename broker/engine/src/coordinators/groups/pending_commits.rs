@@ -16,7 +16,7 @@ use crate::shard::acks::{AckError, AckSink};
 /// A group, a topic, and the number of a partition.
 pub type Key<'a> = (&'a str, &'a str, i32);
 
-/// See the head of this file.
+/// The offsets that are being stored.
 #[derive(Default)]
 pub struct Arriving {
     /// How many offsets are being stored, by the hash of their key. If two keys have one hash, a client asks
@@ -37,7 +37,7 @@ impl Arriving {
         Arrival { arriving: self, hashes: keys.map(|key| self.add(key)).collect() }
     }
 
-    /// The same for one offset, until [`Arriving::remove`]. Returns its hash.
+    /// Begins to store one offset, until [`Arriving::remove`]. Returns its hash.
     pub fn add(&self, key: Key<'_>) -> u64 {
         let hash = self.hasher.hash_one(key);
         *self.counts.borrow_mut().entry(hash).or_default() += 1;

@@ -53,7 +53,7 @@ pub type Producer = (i64, i16);
 /// A partition, by the name of its topic.
 pub type Place = (String, i32);
 
-/// See the head of this file.
+/// The transactional ids whose log is on this core.
 pub struct TransactionCoordinator {
     log: StateLog,
     transactions: RefCell<BTreeMap<String, Transaction>>,
