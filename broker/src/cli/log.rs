@@ -20,7 +20,9 @@ pub fn to_stderr(serves: bool) {
     let problems = "warn,ringlog_client::failures=off,ringlog_client::connection=off";
     let default = if serves { "info" } else { problems };
     let wanted = env::var_os(VARIABLE).filter(|wanted| !wanted.is_empty());
-    let filter = wanted.as_ref().map(|wanted| EnvFilter::builder().parse(wanted.to_string_lossy()));
+    let filter = wanted
+        .as_ref()
+        .map(|wanted| EnvFilter::builder().parse(with_todays_modules(&wanted.to_string_lossy())));
     let (filter, refused) = match filter {
         Some(Ok(filter)) => (filter, None),
         Some(Err(error)) => (EnvFilter::new(default), Some(error)),
@@ -37,6 +39,21 @@ pub fn to_stderr(serves: bool) {
         let level = if serves { "info" } else { "warn" };
         tracing::warn!("{VARIABLE} is not a valid log filter ({error}); using `{level}`");
     }
+}
+
+/// Translates a filter for the modules of `ringlog_broker` that are in other crates now.
+fn with_todays_modules(filter: &str) -> String {
+    let moved = [
+        ("base::", "config health limits metadata meters net security"),
+        ("cluster::", "control replica"),
+        ("engine::", "coordinators ops shard"),
+        ("", "admin kafka native"),
+    ];
+    let modules =
+        moved.iter().flat_map(|(package, modules)| modules.split(' ').map(move |module| (package, module)));
+    modules.fold(filter.to_owned(), |filter, (package, module)| {
+        filter.replace(&format!("ringlog_broker::{module}"), &format!("ringlog_broker_{package}{module}"))
+    })
 }
 
 /// Formats the message and the fields of an event, which may have text of clients, as a part of one line.
@@ -61,5 +78,19 @@ impl Write for LogLine {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_filter_for_an_earlier_version_names_the_same_code() {
+        let earlier =
+            "ringlog_broker::replica::feed=debug,ringlog_broker::kafka=off,ringlog_broker::node=warn";
+        let today =
+            "ringlog_broker_cluster::replica::feed=debug,ringlog_broker_kafka=off,ringlog_broker::node=warn";
+        assert_eq!(with_todays_modules(earlier), today);
     }
 }
