@@ -266,6 +266,11 @@ impl AdminError {
             _ => false,
         }
     }
+
+    /// Whether the request was refused with this code.
+    pub(crate) fn has_code(&self, code: ErrorCode) -> bool {
+        matches!(self, Self::Refused(refusal) if refusal.code == code)
+    }
 }
 
 fn no_topic(topic: &str) -> String {

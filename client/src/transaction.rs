@@ -171,7 +171,7 @@ impl Transaction {
                 self.ending = self.is_open.then_some(Ending::Void);
                 Err(consumer.cause_of_loss())
             }
-            Err(TransactionError::Admin(error)) if is_fenced(&error) => {
+            Err(TransactionError::Admin(error)) if error.has_code(ErrorCode::FencedProducer) => {
                 self.ending = Some(Ending::TimedOut);
                 // Only the owner of the id can abort.
                 self.end(false).await?;
@@ -207,7 +207,7 @@ impl Transaction {
         };
         self.ending = Some(ending);
         match self.end(ending == Ending::Commit).await {
-            Err(error) if ending == Ending::Commit && is_fenced(&error) => {
+            Err(error) if ending == Ending::Commit && error.has_code(ErrorCode::FencedProducer) => {
                 ending = Ending::TimedOut;
                 self.ending = Some(ending);
                 // Only the owner of the id can abort.
@@ -274,7 +274,7 @@ impl Transaction {
             // `ending` stays: a program that aborts after this error must learn of the commit there too.
             Some(Ending::Commit) => match Box::pin(self.end(true)).await {
                 Ok(()) => Err(TransactionError::AlreadyCommitted),
-                Err(error) if is_fenced(&error) => Box::pin(self.commit()).await,
+                Err(error) if error.has_code(ErrorCode::FencedProducer) => Box::pin(self.commit()).await,
                 Err(error) => Err(error.into()),
             },
         }
@@ -293,12 +293,6 @@ impl Transaction {
         self.is_open = false;
         Ok(())
     }
-}
-
-/// Whether another process has taken the id over, or the transaction has outlasted its time-out. The broker
-/// gives both the same code.
-fn is_fenced(error: &AdminError) -> bool {
-    matches!(error, AdminError::Refused(refusal) if refusal.code == ErrorCode::FencedProducer)
 }
 
 fn timed_out() -> TransactionError {

@@ -9,7 +9,7 @@ use ringlog_protocol::messages::Position;
 
 use super::backoff::Backoff;
 use super::commits::{commit_processed, committed};
-use super::group_starts::commit_beginnings;
+use super::group_starts::{commit_beginnings, warn_of_no_start};
 use super::pool::Pool;
 use super::subscription::Source;
 use crate::event::TopicPartition;
@@ -97,7 +97,11 @@ pub(super) async fn place(pool: &Arc<Pool>, member: &Membership) {
                 if !topics.is_empty() {
                     let committing = commit_beginnings(pool, member, Vec::from_iter(topics));
                     // After a failure, this member still reads from the beginning.
-                    let _ = pool.runtime.timeout(STARTS_COMMITTED_WITHIN, committing).await;
+                    match pool.runtime.timeout(STARTS_COMMITTED_WITHIN, committing).await {
+                        Ok(Ok(())) => {}
+                        Ok(Err(error)) => warn_of_no_start(member, &error),
+                        Err(_) => warn_of_no_start(member, &"no broker has answered in time"),
+                    }
                 }
                 member.inbox.with(|queues| {
                     for (round, name) in unplaced {

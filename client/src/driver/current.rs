@@ -105,7 +105,7 @@ impl Pool {
         };
         let found = Description { connection, reply };
         // All nodes have the same ACLs, and each refusal is an audit record.
-        let is_denied = matches!(&found.reply, Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::NOT_AUTHORIZED);
+        let is_denied = found.reply.as_ref().is_err_and(|error| error.has_code(ErrorCode::NOT_AUTHORIZED));
         if found.is_current() || is_denied {
             return Ok(found);
         }

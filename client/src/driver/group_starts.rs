@@ -74,6 +74,12 @@ fn log_skipped(member: &Membership, topic: &str, skipped: i64) {
     }
 }
 
+/// The member goes on, but its group has no offsets yet that bind the next member.
+pub(super) fn warn_of_no_start(member: &Membership, error: &dyn std::fmt::Display) {
+    let group = &member.plan.group;
+    tracing::warn!(group, %error, "the start of the group is not committed, so a member that joins before the first commit may skip records");
+}
+
 /// Commits the beginning of each partition in which the group has no offset. These topics or partitions came
 /// after the member had joined. Without an offset, the next member to join would commit their ends.
 pub(super) async fn commit_beginnings(
@@ -143,13 +149,14 @@ async fn commit_first(
         let topic_ids = vec![topic_id; offsets.len()];
         let request = MemberRequest { is_first: true, topic_ids, ..member.request(action) };
         match ask_group(pool, &request, NEXT_LEADER_WITHIN, || true).await {
-            Err(AdminError::Refused(refusal))
-                if refusal.code == ErrorCode::UnknownMember && now() < until =>
-            {
+            Err(error) if error.has_code(ErrorCode::UnknownMember) && now() < until => {
                 member.beat_now().await
             }
             // The member cannot read the topic either, and says so then.
-            Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::NOT_AUTHORIZED => return Ok(()),
+            Err(error) if error.has_code(ErrorCode::NOT_AUTHORIZED) => {
+                warn_of_no_start(member, &error);
+                return Ok(());
+            }
             stored => return stored.map(drop),
         }
     }
@@ -163,7 +170,7 @@ async fn without_offset(
     mut partitions: Vec<TopicPartition>,
 ) -> Result<Vec<TopicPartition>, AdminError> {
     match commits::committed(pool, member, partitions.iter(), NEXT_LEADER_WITHIN).await {
-        Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::UnstableOffsets => partitions.clear(),
+        Err(error) if error.has_code(ErrorCode::UnstableOffsets) => partitions.clear(),
         committed => {
             let committed = committed?;
             partitions.retain(|name| !committed.contains_key(name));

@@ -33,7 +33,7 @@ async fn attend(pool: Arc<Pool>, member: Arc<Membership>, mut pause: Duration) {
             Err(error) => {
                 pool.runtime.sleep(BACKOFF_MAX).await;
                 // The application gets each lasting error, except the one after which the member joins again.
-                if is_lasting(&error) && !is_unknown(&error) {
+                if is_lasting(&error) && !error.has_code(ErrorCode::UnknownMember) {
                     LASTING_ERROR_PAUSE - BACKOFF_MAX
                 } else {
                     Duration::ZERO
@@ -41,10 +41,6 @@ async fn attend(pool: Arc<Pool>, member: Arc<Membership>, mut pause: Duration) {
             }
         };
     }
-}
-
-fn is_unknown(error: &AdminError) -> bool {
-    matches!(error, AdminError::Refused(refusal) if refusal.code == ErrorCode::UnknownMember)
 }
 
 /// Sends one heartbeat. Returns when the next one is due.
