@@ -1,7 +1,10 @@
 //! Sends each change of topics, users, ACLs and quotas to the one who decides about it.
+//!
+//! The futures are boxed. Otherwise each protocol's crate would compile the controller and the quorum again.
 
 use std::sync::Arc;
 
+use futures_util::future::LocalBoxFuture;
 use ringlog_broker_base::limits::ACCESS_CHANGES_TOGETHER;
 use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
 use ringlog_replication::cluster::command::{AccessChanges, Command};
@@ -20,12 +23,14 @@ pub enum Decider<'a> {
     Cluster(&'a Quorum),
 }
 
-impl Decider<'_> {
+impl<'a> Decider<'a> {
     /// Waits until this node has the changes that any node has confirmed, if there is a quorum.
-    pub async fn catch_up(self) {
-        if let Decider::Cluster(quorum) = self {
-            quorum.catch_up().await;
-        }
+    pub fn catch_up(self) -> LocalBoxFuture<'a, ()> {
+        Box::pin(async move {
+            if let Decider::Cluster(quorum) = self {
+                quorum.catch_up().await;
+            }
+        })
     }
 
     /// Checks that there are nodes for the replicas of a new topic.
@@ -36,42 +41,55 @@ impl Decider<'_> {
         }
     }
 
-    pub async fn create_topics(self, requests: Vec<NewTopic>) -> Vec<Result<Arc<Topic>, TopicError>> {
-        match self {
-            Decider::Alone(controller) => controller.create(requests).await,
-            Decider::Cluster(quorum) => quorum.create_topics(requests).await,
-        }
-    }
-
-    pub async fn alter_topics(self, wanted: &[Alteration]) -> Vec<Result<(), TopicError>> {
-        match self {
-            Decider::Alone(controller) => controller.alter(wanted).await,
-            Decider::Cluster(quorum) => {
-                at_once(wanted, |one| quorum.alter_topic(&one.name, &one.changes)).await
+    pub fn create_topics(
+        self,
+        requests: Vec<NewTopic>,
+    ) -> LocalBoxFuture<'a, Vec<Result<Arc<Topic>, TopicError>>> {
+        Box::pin(async move {
+            match self {
+                Decider::Alone(controller) => controller.create(requests).await,
+                Decider::Cluster(quorum) => quorum.create_topics(requests).await,
             }
-        }
+        })
     }
 
-    pub async fn grow_topics(self, wanted: &[Growth]) -> Vec<Result<(), TopicError>> {
-        match self {
-            Decider::Alone(controller) => controller.grow(wanted).await,
-            Decider::Cluster(quorum) => quorum.grow_topics(wanted).await,
-        }
+    pub fn alter_topics(self, wanted: &'a [Alteration]) -> LocalBoxFuture<'a, Vec<Result<(), TopicError>>> {
+        Box::pin(async move {
+            match self {
+                Decider::Alone(controller) => controller.alter(wanted).await,
+                Decider::Cluster(quorum) => {
+                    at_once(wanted, |one| quorum.alter_topic(&one.name, &one.changes)).await
+                }
+            }
+        })
     }
 
-    pub async fn delete_topics(self, names: &[String]) -> Vec<Result<(), TopicError>> {
-        match self {
-            Decider::Alone(controller) => controller.delete(names).await,
-            Decider::Cluster(quorum) => quorum.delete_topics(names).await,
-        }
+    pub fn grow_topics(self, wanted: &'a [Growth]) -> LocalBoxFuture<'a, Vec<Result<(), TopicError>>> {
+        Box::pin(async move {
+            match self {
+                Decider::Alone(controller) => controller.grow(wanted).await,
+                Decider::Cluster(quorum) => quorum.grow_topics(wanted).await,
+            }
+        })
+    }
+
+    pub fn delete_topics(self, names: &'a [String]) -> LocalBoxFuture<'a, Vec<Result<(), TopicError>>> {
+        Box::pin(async move {
+            match self {
+                Decider::Alone(controller) => controller.delete(names).await,
+                Decider::Cluster(quorum) => quorum.delete_topics(names).await,
+            }
+        })
     }
 
     /// Whether users, ACLs and quotas can be stored. A cluster needs a feature level for them.
-    pub async fn can_store_access(self) -> bool {
-        match self {
-            Decider::Alone(_) => true,
-            Decider::Cluster(quorum) => quorum.reaches_level(levels::SECTIONS).await,
-        }
+    pub fn can_store_access(self) -> LocalBoxFuture<'a, bool> {
+        Box::pin(async move {
+            match self {
+                Decider::Alone(_) => true,
+                Decider::Cluster(quorum) => quorum.reaches_level(levels::SECTIONS).await,
+            }
+        })
     }
 
     /// Looks at the stored users, ACLs and quotas.
@@ -82,15 +100,19 @@ impl Decider<'_> {
         }
     }
 
-    pub async fn change_access(self, changes: &[Change]) -> Result<(), TopicError> {
-        match self {
-            Decider::Alone(controller) => controller.change_access(&AccessChanges(changes.to_vec())).await,
-            Decider::Cluster(quorum) => {
-                let command = |some: &[Change]| Command::ChangeAccess(AccessChanges(some.to_vec()));
-                let commands = Vec::from_iter(changes.chunks(ACCESS_CHANGES_TOGETHER).map(command));
-                let decisions = quorum.change_all(&commands).await;
-                decisions.into_iter().try_for_each(QuorumError::check).map_err(TopicError::Quorum)
+    pub fn change_access(self, changes: &'a [Change]) -> LocalBoxFuture<'a, Result<(), TopicError>> {
+        Box::pin(async move {
+            match self {
+                Decider::Alone(controller) => {
+                    controller.change_access(&AccessChanges(changes.to_vec())).await
+                }
+                Decider::Cluster(quorum) => {
+                    let command = |some: &[Change]| Command::ChangeAccess(AccessChanges(some.to_vec()));
+                    let commands = Vec::from_iter(changes.chunks(ACCESS_CHANGES_TOGETHER).map(command));
+                    let decisions = quorum.change_all(&commands).await;
+                    decisions.into_iter().try_for_each(QuorumError::check).map_err(TopicError::Quorum)
+                }
             }
-        }
+        })
     }
 }
