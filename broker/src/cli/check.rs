@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::failure::Failure;
 use super::output::Output;
 
-/// Check a data folder that no broker uses; nothing is changed
+/// Check a data directory that no broker uses; nothing is changed
 ///
 /// Verifies every checksum and every rule of the file formats. Prints each problem with its place, the
 /// offsets it affects, and what the next start does about it. A note is harmless, such as the torn tail after
@@ -26,10 +26,10 @@ Examples:
   ringlog check --data /var/lib/ringlog
   ringlog check --data /var/lib/ringlog --json | jq .findings")]
 pub struct CheckArgs {
-    /// The data folder
-    #[arg(long, value_name = "DIR", default_value = config::DEFAULT_DATA_DIR)]
+    /// The data directory
+    #[arg(long, value_name = "DIR", default_value = config::default_data_dir())]
     data: PathBuf,
-    /// The configuration file of `ringlog serve`: check its data folder
+    /// The configuration file of `ringlog serve`: check its data directory
     #[arg(long, value_name = "FILE", conflicts_with = "data")]
     config: Option<PathBuf>,
     /// Print the report as JSON
@@ -41,7 +41,7 @@ pub struct CheckArgs {
 pub fn run(args: &CheckArgs) -> Result<(), Failure> {
     let begun = Instant::now();
     let data = match &args.config {
-        Some(path) => super::serve::settings_in(path).map(|settings| settings.data_dir),
+        Some(path) => super::serve::settings_in(Some(path)).map(|settings| settings.data_dir),
         None => {
             super::service_files::mention("check", &args.data);
             config::data_folder(args.data.clone())

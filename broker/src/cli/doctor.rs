@@ -9,7 +9,7 @@ use ringlog_reactor::Backend;
 use super::failure::Failure;
 use super::output::Output;
 
-/// Check this machine and a data folder, and measure a synced write
+/// Check this machine and a data directory, and measure a synced write
 ///
 /// Prints one line for each requirement: ok, warning or fail, and what to do. `ringlog serve` does not start
 /// while a line says fail. The measurement takes two seconds and leaves no files. Exit code 1 if a line says
@@ -22,11 +22,11 @@ Examples:
   ringlog doctor --io epoll
   ringlog doctor --config ringlog.toml")]
 pub struct DoctorArgs {
-    /// The data folder; if it does not exist, its nearest parent is checked
-    #[arg(long, value_name = "DIR", default_value = config::DEFAULT_DATA_DIR)]
+    /// The data directory; if it does not exist, its nearest parent is checked
+    #[arg(long, value_name = "DIR", default_value = config::default_data_dir())]
     data: PathBuf,
 
-    /// The configuration file of `ringlog serve`: check its data folder, and also its ports and certificates
+    /// The configuration file of `ringlog serve`: check its data directory, and also its ports and certificates
     #[arg(long, value_name = "FILE", conflicts_with = "data")]
     config: Option<PathBuf>,
 
@@ -39,15 +39,13 @@ pub struct DoctorArgs {
 pub fn run(args: &DoctorArgs) -> Result<(), Failure> {
     let data = config::data_folder(args.data.clone()).map_err(Failure::refused)?;
     let mut output = Output::open()?;
-    let report = match &args.config {
-        Some(path) => {
-            let settings = super::serve::settings_in(path).map_err(Failure::refused)?;
-            doctor::run_for(&config::BrokerConfig { io: args.io.unwrap_or(settings.io), ..settings })
-        }
-        None => {
-            super::service_files::mention("doctor", &args.data);
-            doctor::run(&data, args.io.unwrap_or(Backend::Uring))
-        }
+    let report = if args.config.is_some() || config::has_variables() {
+        let settings = super::serve::settings_in(args.config.as_deref()).map_err(Failure::refused)?;
+        let data_dir = if args.config.is_some() { settings.data_dir } else { data };
+        doctor::run_for(&config::BrokerConfig { io: args.io.unwrap_or(settings.io), data_dir, ..settings })
+    } else {
+        super::service_files::mention("doctor", &args.data);
+        doctor::run(&data, args.io.unwrap_or(Backend::Uring))
     };
     match output.print(|out| report.print(out)) {
         // The exit code is the result of the checks, even if the reader closed the output early.

@@ -135,17 +135,17 @@ fn raise_limits() {
     }
 }
 
-/// The settings of a broker that is started with this file and no flags.
-pub fn settings_in(path: &Path) -> Result<BrokerConfig, ConfigError> {
-    read_settings(Some(path), false)?.of_any_node().into_config()
+/// The settings of a broker that is started with this file, the same variables, and no flags.
+pub fn settings_in(file: Option<&Path>) -> Result<BrokerConfig, ConfigError> {
+    read_settings(file, false)?.of_any_node().into_config()
 }
 
 fn read_settings(file: Option<&Path>, ignores_unknown: bool) -> Result<Settings, ConfigError> {
     let (settings, unknown) = Settings::read(file, std::env::vars_os())?;
-    for Unknown { name, error } in unknown {
-        if !ignores_unknown {
-            return Err(error);
-        }
+    if !ignores_unknown {
+        return Unknown::refuse(unknown).map(|()| settings);
+    }
+    for Unknown { name, .. } in unknown {
         warn!(key = name, "an unknown setting is ignored");
     }
     Ok(settings)

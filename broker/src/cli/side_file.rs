@@ -53,7 +53,7 @@ Examples:
   ringlog side-file list --data /var/lib/ringlog --json | jq -r '.[].file'")]
     List {
         /// The data directory
-        #[arg(long, value_name = "DIR", default_value = config::DEFAULT_DATA_DIR)]
+        #[arg(long, value_name = "DIR", default_value = config::default_data_dir())]
         data: PathBuf,
         /// Print the list as JSON
         #[arg(long)]

@@ -291,3 +291,21 @@ fn the_port_for_kafka_can_be_chosen_and_a_taken_one_is_named() {
     let everywhere = run(ringlog().args(["serve", "--kafka-listen", "0.0.0.0:0"])).code(2);
     assert!(everywhere.last_words().contains("--kafka-advertise"), "{}", everywhere.stderr);
 }
+
+#[test]
+fn a_broker_and_the_commands_for_its_directory_read_the_same_variables() {
+    let data = folder();
+    let command = |name: &str| {
+        let mut command = ringlog();
+        command.arg(name).env("RINGLOG_SERVE_DATA", data.path()).env("RINGLOG_SERVE_CORES", "1");
+        // The image sets the short one. With that address, a new broker would refuse to start.
+        command.env("RINGLOG_LISTEN", "0.0.0.0:0").env("RINGLOG_SERVE_LISTEN", "127.0.0.1:0");
+        command
+    };
+    let broker = Broker::spawn(&mut command("serve"));
+    assert!(broker.address.ip().is_loopback());
+    assert_eq!(broker.stop_by("TERM").0, Some(0));
+    run(&mut command("check")).ok();
+    let refused = run(command("doctor").env("RINGLOG_SERVE_CORE", "1")).code(2);
+    assert!(refused.last_words().contains("`RINGLOG_SERVE_CORES`?"), "{}", refused.last_words());
+}

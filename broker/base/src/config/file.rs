@@ -105,7 +105,7 @@ impl<'de> Deserialize<'de> for FileConfig {
 /// # Errors If the file cannot be read, is not TOML, or has an unknown key or value. The error names it.
 pub fn load_file(path: &Path) -> Result<FileConfig, ConfigError> {
     let (file, unknown) = load_known_settings(path)?;
-    unknown.into_iter().next().map_or(Ok(file), |key| Err(Unknown::key(path, key).error))
+    Unknown::refuse(unknown.into_iter().map(|key| Unknown::key(path, key)).collect()).map(|()| file)
 }
 
 /// As [`load_file`], but returns the unknown keys: they may be those of a later version.

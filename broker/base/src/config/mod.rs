@@ -34,7 +34,10 @@ pub use self::security::{Mode, PeerTls, SecurityConfig};
 // For the command line.
 pub use self::storage::{StorageSizes, data_folder};
 #[doc(hidden)]
-pub use self::{settings::Settings, sources::Flags, sources::Unknown};
+pub use self::{
+    settings::Settings,
+    sources::{Flags, Unknown, default_data_dir, has_variables},
+};
 
 /// The default data folder.
 pub const DEFAULT_DATA_DIR: &str = "ringlog-data";

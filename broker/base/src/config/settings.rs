@@ -2,6 +2,9 @@
 //! configuration file, the environment variable, and the row in docs/configuration.md.
 //!
 //! A field is an `Option`, so that a source that lacks it leaves it to the other sources: see `sources.rs`.
+//!
+//! `BrokerConfig`, `SecurityConfig` and `Port` are public and have only public fields, so a new field would break
+//! programs. The first new setting needs a type around `BrokerConfig` that can grow.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -2,14 +2,18 @@
 //! those before it. Keys and variables become flags, so all three have the same parser.
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::Path;
+use std::sync::LazyLock;
 
-use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
+use clap::parser::ValueSource;
+use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, Id};
 use ringlog_reactor::small_file;
 use toml::{Table, Value};
 
+use super::DEFAULT_DATA_DIR;
 use super::error::ConfigError;
+use super::security::SecurityConfig;
 use super::settings::Settings;
 
 /// Begins the variable of each setting. Variables that begin with `RINGLOG_` alone are those of the client
@@ -19,6 +23,17 @@ const PREFIX: &str = "RINGLOG_SERVE_";
 /// The variable of a setting.
 pub(super) fn variable_of(key: &str) -> String {
     format!("{PREFIX}{}", key.to_uppercase().replace('-', "_"))
+}
+
+/// The default of `--data` for the commands that work on a broker's directory.
+pub fn default_data_dir() -> &'static OsStr {
+    static NAMED: LazyLock<Option<OsString>> = LazyLock::new(|| std::env::var_os(variable_of("data")));
+    NAMED.as_deref().filter(|path| !path.is_empty()).unwrap_or(DEFAULT_DATA_DIR.as_ref())
+}
+
+/// Whether a variable of the environment has a setting.
+pub fn has_variables() -> bool {
+    std::env::vars_os().any(|(name, value)| name.to_string_lossy().starts_with(PREFIX) && !value.is_empty())
 }
 
 /// The flags of all settings.
@@ -70,27 +85,21 @@ impl Settings {
             let keys = settings.add_table(&read_table(path)?).map_err(|message| in_file(path, message))?;
             unknown.extend(keys.into_iter().map(|key| Unknown::key(path, key)));
         }
-        let mut variables = Vec::from_iter(variables.filter(|(_, value)| !value.is_empty()));
-        // In the same order as the keys of a file.
-        variables.sort();
-        for (name, value) in variables {
-            let name = name.to_string_lossy();
-            let Some(key) = name.strip_prefix(PREFIX).map(|rest| rest.to_lowercase().replace('_', "-"))
-            else {
-                continue;
-            };
-            if flag_of(&key).is_none() {
-                let similar = similar_key(&key).map(|key| variable_of(&key));
-                let error = ConfigError::Variable {
-                    name: name.to_string(),
-                    message: format!("there is no such setting; {}", advice(similar)),
-                };
-                unknown.push(Unknown { name: name.into_owned(), error });
-                continue;
+        let variables = BTreeMap::from_iter(variables.filter(|(_, value)| !value.is_empty()));
+        for flag in flags().get_arguments() {
+            if let Some((name, value)) = flag.get_env().and_then(|name| variables.get_key_value(name)) {
+                settings.set_variable(flag.get_long().expect("it is a setting"), name, value)?;
             }
-            let invalid = |message| ConfigError::Variable { name: name.to_string(), message };
-            let text = value.to_str().ok_or_else(|| invalid("its value is not UTF-8".to_owned()))?;
-            settings.set(&key, &[text]).map_err(invalid)?;
+        }
+        // In the same order as the keys of a file.
+        for (name, value) in &variables {
+            let text = name.to_string_lossy();
+            let Some(rest) = text.strip_prefix(PREFIX) else { continue };
+            let key = rest.to_lowercase().replace('_', "-");
+            match flag_of(&key) {
+                Some(_) => settings.set_variable(&key, name, value)?,
+                None => unknown.push(Unknown::variable(text.into_owned(), &key)),
+            }
         }
         Ok((settings, unknown))
     }
@@ -98,7 +107,14 @@ impl Settings {
     /// Overrides these settings with those of a command line.
     #[must_use]
     pub fn with(mut self, flags: &Flags) -> Settings {
-        self.update(&flags.0);
+        let mut found = flags.0.clone();
+        // Clap adds the short variables to the flags, but they must not override the long ones.
+        for id in flags.0.ids().map(Id::as_str) {
+            if flags.0.value_source(id) == Some(ValueSource::EnvVariable) {
+                let _ = found.try_clear_id(id);
+            }
+        }
+        self.update(&found);
         self
     }
 
@@ -110,11 +126,18 @@ impl Settings {
         self.update_from_arg_matches(found).expect("the values were parsed with these flags");
     }
 
-    fn set(&mut self, key: &str, values: &[impl AsRef<str>]) -> Result<(), String> {
-        // A data directory with a space at its end must stay that directory.
-        let text = |value: &str| if key == "data" { value } else { value.trim() }.to_owned();
-        let words = values.iter().map(|value| format!("--{key}={}", text(value.as_ref())));
-        // The command line has these variables already.
+    fn set_variable(&mut self, key: &str, name: &OsStr, value: &OsStr) -> Result<(), ConfigError> {
+        self.set(key, &[value])
+            .map_err(|message| ConfigError::Variable { name: name.display().to_string(), message })
+    }
+
+    fn set(&mut self, key: &str, values: &[impl AsRef<OsStr>]) -> Result<(), String> {
+        let words = values.iter().map(AsRef::as_ref).map(|value| {
+            // A data directory with a space at its end must stay that directory.
+            let trimmed = value.to_str().filter(|_| key != "data").map(|text| text.trim().as_ref());
+            OsString::from_iter([format!("--{key}=").as_ref(), trimmed.unwrap_or(value)])
+        });
+        // `read` has handled the short variables.
         let found = flags().mut_args(|flag| flag.env(None)).try_get_matches_from(words).map_err(|error| {
             let text = error.to_string();
             text.trim_start_matches("error: ").split("\nUsage:").next().unwrap_or_default().trim().to_owned()
@@ -132,15 +155,32 @@ impl Settings {
                 unknown.push(key.clone());
                 continue;
             };
-            let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
-            let texts = values.iter().map(|value| text_of(&flag, value)).collect::<Result<Vec<_>, _>>();
-            texts.and_then(|texts| self.set(key, &texts)).map_err(|message| format!("`{key}`: {message}"))?;
+            texts_of(&flag, value)
+                .and_then(|texts| self.set(key, &texts))
+                .map_err(|message| format!("`{key}`: {message}"))?;
         }
         // A broker that has joined needs no addresses for its next start, and no flag has an empty list.
         if table.get("join").and_then(Value::as_array).is_some_and(Vec::is_empty) {
             self.join = Some(Vec::new());
         }
         Ok(unknown)
+    }
+}
+
+/// The values of a key. `cores = [2]` must not mean two cores, and `data = []` not the default directory.
+fn texts_of(flag: &Arg, value: &Value) -> Result<Vec<String>, String> {
+    // Earlier versions took an array with one value for each of these.
+    let is_for_security = || {
+        SecurityConfig::augment_args(Command::new(""))
+            .get_arguments()
+            .any(|other| other.get_id() == flag.get_id())
+    };
+    match value {
+        Value::Array(values) if flag.get_value_delimiter().is_some() || is_for_security() => {
+            values.iter().map(|value| text_of(flag, value)).collect()
+        }
+        Value::Array(_) => Err(format!("expected one value, not the array {value}")),
+        _ => Ok(vec![text_of(flag, value)?]),
     }
 }
 
@@ -180,6 +220,28 @@ impl Unknown {
     pub(super) fn key(path: &Path, key: String) -> Unknown {
         let error = in_file(path, format!("unknown field `{key}`; {}", advice(similar_key(&key))));
         Unknown { name: key, error }
+    }
+
+    fn variable(name: String, key: &str) -> Unknown {
+        let message =
+            format!("there is no such setting; {}", advice(similar_key(key).map(|key| variable_of(&key))));
+        Unknown { error: ConfigError::Variable { name: name.clone(), message }, name }
+    }
+
+    /// Refuses these settings.
+    ///
+    /// # Errors
+    /// If there is one. The error names them all.
+    pub fn refuse(all: Vec<Unknown>) -> Result<(), ConfigError> {
+        let mut all = all.into_iter();
+        let Some(Unknown { mut error, .. }) = all.next() else { return Ok(()) };
+        let others = Vec::from_iter(all.map(|other| other.name));
+        if let ConfigError::File { message, .. } | ConfigError::Variable { message, .. } = &mut error
+            && !others.is_empty()
+        {
+            *message += &format!(". Also unknown: `{}`", others.join("`, `"));
+        }
+        Err(error)
     }
 }
 
@@ -231,6 +293,13 @@ mod tests {
     }
 
     #[test]
+    fn the_long_variable_wins_over_the_short_one_and_that_over_the_file() {
+        let (short, long) = (("RINGLOG_LISTEN", "0.0.0.0:2"), ("RINGLOG_SERVE_LISTEN", "127.0.0.1:3"));
+        let port = |variables: &[_]| config("listen = '127.0.0.1:1'", variables, "").listen.port();
+        assert_eq!((port(&[short]), port(&[long, short])), (2, 3));
+    }
+
+    #[test]
     fn the_variables_of_clients_are_no_settings() {
         let (settings, unknown) =
             read("", &[("RINGLOG_TLS_CA", "ca.pem"), ("RINGLOG_PORT", "tcp://a:1")]).unwrap();
@@ -263,6 +332,8 @@ mod tests {
             errors[1].contains("`peer-listen`?") && errors[2].contains("`RINGLOG_SERVE_CORES`?"),
             "{errors:?}"
         );
+        let error = Unknown::refuse(unknown).unwrap_err().to_string();
+        assert!(error.ends_with("Also unknown: `peer_listen`, `RINGLOG_SERVE_CORE`"), "{error}");
     }
 
     #[test]
@@ -272,7 +343,9 @@ mod tests {
             "advertise = 7171",
             "cores = 0",
             "node = -1",
-            "io = ['uring', 'epoll']",
+            "cores = [2]",
+            "data = []",
+            "kafka-listen = ['127.0.0.1:1']",
             "tls = 'maybe'",
         ] {
             let (error, key) = (read(line, &[]).unwrap_err().to_string(), line.split(' ').next().unwrap());

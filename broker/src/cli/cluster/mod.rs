@@ -166,7 +166,7 @@ Example:
         #[arg(long)]
         accept_loss: bool,
     },
-    /// Go on with one data folder when the disks of most nodes are lost
+    /// Go on with one data directory when the disks of most nodes are lost
     #[command(after_help = "\
 A cluster needs a majority of its voters. If their disks are lost for ever, this command makes the folder that is left a \
 cluster of its own. No broker may use the folder. The command shows which records may be missing. Without --accept-loss, \
@@ -179,10 +179,10 @@ Example:
   ringlog cluster recover --data /var/lib/ringlog
   ringlog cluster recover --data /var/lib/ringlog --accept-loss")]
     Recover {
-        /// The data folder
-        #[arg(long, value_name = "DIR", default_value = config::DEFAULT_DATA_DIR)]
+        /// The data directory
+        #[arg(long, value_name = "DIR", default_value = config::default_data_dir())]
         data: PathBuf,
-        /// Make the folder a cluster, and lose the records that it lacks
+        /// Make the directory a cluster, and lose the records that it lacks
         #[arg(long)]
         accept_loss: bool,
     },
