@@ -52,7 +52,7 @@ impl Core {
             }
             CoreMessage::Topics { change, done } => {
                 let shard = self.shard.clone();
-                reply_later(done, async move { shard.change_topics(change).await });
+                reply_later(done, async move { shard.change_topics(ByBroker, change).await });
             }
             CoreMessage::OfCluster(message) => replication::handle(&self.shard, &self.data_dir, message),
             CoreMessage::Stop { done } => {

@@ -69,13 +69,20 @@ impl<A, T: Subject> Allowed<A, T> {
 }
 
 /// A value that names the resource of an action.
-pub trait Subject {
+pub trait Subject: sealed::Sealed {
     fn name(&self) -> &str;
+}
+
+mod sealed {
+    /// Only this file adds subjects: one whose name changes would make a proof fit another resource.
+    pub trait Sealed {}
 }
 
 macro_rules! subjects {
     ($($type:ty => |$value:pat_param| $name:expr;)*) => {
-        $(impl Subject for $type {
+        $(impl sealed::Sealed for $type {}
+
+        impl Subject for $type {
             fn name(&self) -> &str {
                 let $value = self;
                 $name

@@ -33,13 +33,15 @@ pub async fn change(
 /// Elects leaders and moves replicas, all at the same time. Returns the results in the order of the commands.
 ///
 /// # Panics
-/// If there is a command, and the node belongs to no cluster.
+/// If a command is of another kind, or the node belongs to no cluster.
 pub async fn change_partitions(
     shard: &Shard,
     caller: &Caller,
     _: Allowed<to::ChangeCluster>,
     commands: &[Command],
 ) -> Vec<Result<(), QuorumError>> {
+    let is_covered = |command| matches!(command, &Command::ElectPreferred { .. } | &Command::Reassign { .. });
+    assert!(commands.iter().all(is_covered), "the proof is only for elections and moves");
     let Some(quorum) = shard.quorum() else {
         assert!(commands.is_empty(), "a single node leads all its partitions");
         return Vec::new();

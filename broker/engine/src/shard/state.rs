@@ -18,7 +18,7 @@ use ringlog_broker_base::net::reply_budget::ReplyBudget;
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_cluster::control::controller::Controller;
 use ringlog_broker_cluster::control::quorum::{Parts, Quorum};
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_broker_cluster::replica::replicas::Replicas;
 use ringlog_protocol::Ack;
 use ringlog_reactor::marks::mutant;
@@ -289,7 +289,7 @@ impl Shard {
     }
 
     /// Executes one step of creating, changing or deleting a topic.
-    pub async fn change_topics(&self, change: TopicChange) -> Result<(), CoreError> {
+    pub async fn change_topics(&self, _: ByBroker, change: TopicChange) -> Result<(), CoreError> {
         let shards = self.cores.count();
         match change {
             TopicChange::Prepare(topic) => {

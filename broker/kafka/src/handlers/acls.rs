@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ringlog_broker_engine::ops::access::Allowed;
-use ringlog_broker_engine::ops::access_changes::{before_change, check_change, users_and_acls};
+use ringlog_broker_engine::ops::access_changes::{before_change, catch_up, check_change, users_and_acls};
 use ringlog_broker_engine::ops::permissions::{Action, to};
 use ringlog_kafka::messages::create_acls_request::AclCreation;
 use ringlog_kafka::messages::create_acls_response::AclCreationResult;
@@ -117,6 +117,7 @@ pub async fn create(call: &Call, asked: CreateAclsRequest) -> CreateAclsResponse
 
 /// Removes the rules that match any filter.
 pub async fn delete(call: &Call, asked: DeleteAclsRequest) -> DeleteAclsResponse {
+    catch_up(call.shard()).await;
     let (access, mut done) = match check(call) {
         Ok(allowed) => (before_change(call.shard(), allowed).await, Ok(())),
         Err(error) => (Arc::default(), Err(error)),
