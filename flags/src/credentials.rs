@@ -12,19 +12,19 @@ use ringlog_security::sasl::credential::read_secret;
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Credentials {
-    /// Use TLS, and trust the authorities in this PEM file
+    /// Use TLS, and trust the CAs in this PEM file
     #[arg(long, env = "RINGLOG_TLS_CA", value_name = "FILE", global = true, help_heading = HEADING)]
     tls_ca: Option<PathBuf>,
     /// Show the certificate in this PEM file
     #[arg(long, env = "RINGLOG_TLS_CERT", value_name = "FILE", global = true, help_heading = HEADING)]
     tls_cert: Option<PathBuf>,
-    /// Its private key [default: in the file of --tls-cert]
+    /// The private key of --tls-cert [default: in the file of --tls-cert]
     #[arg(long, env = "RINGLOG_TLS_KEY", value_name = "FILE", global = true, help_heading = HEADING)]
     tls_key: Option<PathBuf>,
     /// Log in as this user
     #[arg(long, env = "RINGLOG_USER", value_name = "NAME", global = true, help_heading = HEADING)]
     user: Option<String>,
-    /// Has the password of --user
+    /// The file with the password of --user
     #[arg(long, env = "RINGLOG_PASSWORD_FILE", value_name = "FILE", global = true, help_heading = HEADING)]
     password_file: Option<PathBuf>,
     /// How the password is proved

@@ -28,7 +28,7 @@ pub struct CompletionsArgs {
 Example:
   ringlog man ~/.local/share/man/man1")]
 pub struct ManArgs {
-    /// The folder for the pages; created if it does not exist
+    /// The directory for the pages; created if it does not exist
     #[arg(value_name = "DIR")]
     folder: PathBuf,
 }

@@ -42,11 +42,11 @@ pub enum PeerTls {
 #[command(next_help_heading = "Security (see docs/security.md)")]
 #[allow(missing_docs, reason = "it would replace the help of `serve`")]
 pub struct SecurityConfig {
-    /// The certificate of this broker for clients, with its chain, in PEM. All these files are read again
+    /// The certificate of this broker for clients, with its chain, in PEM. All files of certificates and keys are read again
     /// every 10 seconds
     #[arg(long, value_name = "FILE")]
     pub tls_cert: Option<PathBuf>,
-    /// Its private key [default: in the file of --tls-cert]
+    /// The private key of --tls-cert [default: in the file of --tls-cert]
     #[arg(long, value_name = "FILE")]
     pub tls_key: Option<PathBuf>,
     /// TLS for clients; `optional` serves plain clients on the same port [default: required with --tls-cert]
@@ -55,38 +55,38 @@ pub struct SecurityConfig {
     /// TLS for Kafka's clients [default: as --tls]
     #[arg(long, value_name = "MODE", ignore_case = true)]
     pub kafka_tls: Option<Mode>,
-    /// The authorities that sign the certificates of clients
+    /// The CAs that sign client certificates (mTLS)
     #[arg(long, value_name = "FILE")]
     pub tls_ca: Option<PathBuf>,
     /// Whether clients with TLS show a certificate [default: optional with --tls-ca]
     #[arg(long, value_name = "MODE", ignore_case = true)]
     pub tls_client_cert: Option<Mode>,
-    /// Turns the subject of such a certificate into a user, such as `RULE:CN=([^,]*).*/$1/` [default: the
+    /// Turns the subject of a client certificate into a user, such as `RULE:CN=([^,]*).*/$1/` [default: the
     /// whole subject]
     #[arg(long, value_name = "RULES")]
     pub tls_principal: Option<NameRules>,
 
-    /// The certificate of this node for the other nodes
+    /// The certificate of this broker for the other brokers
     #[arg(long, value_name = "FILE")]
     pub peer_cert: Option<PathBuf>,
-    /// Its private key [default: in the file of --peer-cert]
+    /// The private key of --peer-cert [default: in the file of --peer-cert]
     #[arg(long, value_name = "FILE")]
     pub peer_key: Option<PathBuf>,
-    /// The authority that signs the certificates of the nodes, and no others
+    /// The CA that signs the certificates of the brokers, and no others
     #[arg(long, value_name = "FILE")]
     pub peer_ca: Option<PathBuf>,
-    /// Mutual TLS between the nodes [default: require with --peer-cert]
+    /// Mutual TLS (mTLS) between the brokers [default: require with --peer-cert]
     #[arg(long, value_name = "MODE", ignore_case = true)]
     pub peer_tls: Option<PeerTls>,
 
-    /// Has the password of the first user, `admin`; the same on all nodes
+    /// The file with the password of the first user, `admin`; the same on all brokers
     #[arg(long, value_name = "FILE", env = "RINGLOG_ADMIN_PASSWORD_FILE", hide_env_values = true)]
     pub admin_password_file: Option<PathBuf>,
-    /// Logins and access rules; with `optional`, a client without a login is the user ANONYMOUS [default:
+    /// Authentication and ACLs; with `optional`, a client that does not log in is the user ANONYMOUS [default:
     /// required with --admin-password-file, --oauth-jwks or --tls-ca]
     #[arg(long, value_name = "MODE", ignore_case = true)]
     pub authentication: Option<Mode>,
-    /// The mechanisms for logins, separated by commas [default: SCRAM-SHA-256, SCRAM-SHA-512, PLAIN, and
+    /// The SASL mechanisms, separated by commas [default: SCRAM-SHA-256, SCRAM-SHA-512, PLAIN, and
     /// OAUTHBEARER with --oauth-jwks]
     #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
     pub sasl_mechanisms: Option<Vec<Mechanism>>,
@@ -102,22 +102,22 @@ pub struct SecurityConfig {
     /// The audience that tokens must name
     #[arg(long, value_name = "TEXT")]
     pub oauth_audience: Option<String>,
-    /// The claim with the groups of a user, for rules about `Group:NAME`
+    /// The claim with the groups of a user, for ACLs about `Group:NAME`
     #[arg(long, value_name = "NAME")]
     pub oauth_groups_claim: Option<String>,
     /// Users that may do everything, separated by semicolons; the user of --admin-password-file always may
     #[arg(long, value_name = "NAME;...", value_delimiter = ';', value_parser = |text: &str| Ok::<_, String>(Principal::typed(text)))]
     pub super_users: Option<Vec<String>>,
-    /// All users may use what has no access rule, also the cluster itself
+    /// All users may use what has no ACL, also the cluster itself
     #[arg(long, value_name = "on|off", num_args = 0..=1, default_missing_value = "on", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
     pub allow_if_no_rule: Option<bool>,
-    /// Record logins, refusals and changes in the topic __audit [default: on with authentication]
+    /// Record authentications, refusals and changes in the topic __audit [default: on with authentication]
     #[arg(long, value_name = "on|off", num_args = 0..=1, default_missing_value = "on", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
     pub audit: Option<bool>,
     /// The most connections from one other machine [default: 1000 with authentication]
     #[arg(long, value_name = "N")]
     pub max_connections_per_address: Option<std::num::NonZeroUsize>,
-    /// Trust the network: serve other machines without logins, and take passwords and tokens without TLS
+    /// Trust the network: serve other machines without authentication, and take passwords and tokens without TLS
     #[arg(long, env = "RINGLOG_INSECURE", hide_env_values = true, value_name = "on|off", num_args = 0..=1, default_missing_value = "on", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
     pub insecure: Option<bool>,
 }

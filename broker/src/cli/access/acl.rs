@@ -15,7 +15,7 @@ use crate::cli::broker_address::BrokerAddress;
 use crate::cli::failure::Failure;
 use crate::cli::output::Output;
 
-/// Add, list, remove and test access rules
+/// Add, list, remove and test ACLs
 #[derive(Args)]
 #[command(after_help = "\
 A client may do what a rule allows and no rule denies. A producer needs `write` on its topic. A consumer needs
@@ -41,16 +41,16 @@ pub struct AclArgs {
 
 #[derive(Subcommand)]
 enum Action {
-    /// Add a rule for each operation and resource
+    /// Add an ACL for each operation and resource
     Add(Rules),
-    /// Remove the rules that `add` makes of the same arguments; this holds for connected clients too
+    /// Remove the ACLs that `add` makes of the same arguments; this holds for connected clients too
     Remove(Rules),
-    /// List the rules
+    /// List the ACLs
     List {
         /// Only those that name this user or `Group:NAME`, or all users
         who: Option<String>,
     },
-    /// Say whether a user may do something, and which rule decides; exit code 1 if it may not
+    /// Say whether a user may do something, and which ACL decides; exit code 1 if it may not
     Test(Wish),
 }
 
@@ -72,7 +72,7 @@ struct Wish {
     /// A transactional id, or the name of a producer
     #[arg(long, value_name = "NAME", group = "resources")]
     transactional_id: Vec<String>,
-    /// The cluster itself: its nodes, users, rules and quotas
+    /// The cluster itself: its nodes, users, ACLs and quotas
     #[arg(long, group = "resources")]
     cluster: bool,
     /// Only for clients at this IP address
@@ -84,10 +84,10 @@ struct Wish {
 struct Rules {
     #[command(flatten)]
     wish: Wish,
-    /// The rule is for all names that begin like this
+    /// The ACL is for all names that begin like this
     #[arg(long, conflicts_with = "cluster")]
     prefixed: bool,
-    /// Deny it, whatever other rules allow
+    /// Deny it, whatever other ACLs allow
     #[arg(long)]
     deny: bool,
 }

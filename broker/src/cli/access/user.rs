@@ -48,7 +48,7 @@ enum Action {
         #[arg(long, value_name = "DUR", default_value = "0", value_parser = parse_duration)]
         old_valid: Duration,
     },
-    /// Remove a user; its rules stay, and its connections until their logins end
+    /// Remove a user; its ACLs stay, and its connections until they must log in again
     Remove {
         /// The user
         #[arg(value_parser = parse_name)]

@@ -39,7 +39,7 @@ const LOST_AFTER: Duration = Duration::from_secs(30);
 /// input.
 const ROUND_BYTES: usize = 256 << 20;
 
-/// Start a broker in a temporary folder, send records through it, and print throughput and latency
+/// Start a broker in a temporary directory, send records through it, and print throughput and latency
 ///
 /// Starts a broker on a free loopback port with one shard per core and creates a topic. Publishes the lines
 /// of --file, or of standard input if something comes from there, or text of Ringlog's own repository. A
@@ -55,8 +55,8 @@ pub struct DemoArgs {
     /// Publish the lines of this file
     #[arg(long, value_name = "F")]
     file: Option<PathBuf>,
-    /// Where to create the temporary folder; the results depend on its disk [default: the system's temporary
-    /// folder]
+    /// Where to create the temporary directory; the results depend on its disk [default: the system's temporary
+    /// directory]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
     /// The number of records to publish at full speed, if they are Ringlog's own text

@@ -14,7 +14,7 @@ pub struct Workspace {
 }
 
 impl Workspace {
-    /// Creates a folder in `parent`. Without `parent`, in the system's temporary folder.
+    /// Creates a folder in `parent`. Without `parent`, in the system's temporary directory.
     pub fn create(parent: Option<&Path>) -> Result<Workspace, Failure> {
         let parent = parent.map_or_else(on_a_disk, Path::to_path_buf);
         let folder =
@@ -63,7 +63,7 @@ fn remove(path: &Path) {
     }
 }
 
-/// The system's temporary folder. If that is in memory and `/var/tmp` is not, `/var/tmp`, because the demo
+/// The system's temporary directory. If that is in memory and `/var/tmp` is not, `/var/tmp`, because the demo
 /// must measure the syncs of a disk.
 fn on_a_disk() -> PathBuf {
     let is_memory = |path: &Path| probe::file_system(path).is_ok_and(|name| name == "tmpfs");

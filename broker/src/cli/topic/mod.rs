@@ -145,7 +145,7 @@ Examples:
     Delete {
         /// The topic
         name: String,
-        /// The data folder of a broker that is not running
+        /// The data directory of a broker that is not running
         #[arg(long, value_name = "DIR")]
         data: Option<PathBuf>,
         /// Succeed if there is no such topic
