@@ -10,7 +10,7 @@ use crate::packet::with_header;
 /// The kind of the archive.
 const READINESS: u8 = 3;
 
-/// An operator's decision that the level must not rise for now.
+/// An operator's decision (`cluster upgrade --hold`) that the feature level must not rise.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Archive, Serialize, Deserialize)]
 pub struct Hold {
     /// Counts the decisions. All nodes take over the newest one.

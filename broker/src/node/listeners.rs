@@ -28,9 +28,9 @@ type LoggingIn<'a> = Pin<Box<dyn Future<Output = Option<Caller>> + 'a>>;
 struct Row {
     /// The name of its [`Protocol`].
     name: &'static str,
-    /// The login of a client that must have one, on shard 0. `None`: it has failed.
+    /// Authenticates a client on shard 0, if the port requires it. Returns `None` if that fails.
     log_in: for<'a> fn(&'a Stream, &'a Security, Caller) -> LoggingIn<'a>,
-    /// What it needs on each core. Others find that by its type.
+    /// Creates the protocol's state for one core. Handlers look it up by its type.
     state: fn(&Offers, &BrokerConfig) -> Rc<dyn Any>,
     /// Serves a client on its core.
     serve: fn(&Offers, Stream, Caller),

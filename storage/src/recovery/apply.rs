@@ -162,7 +162,7 @@ fn apply_entry(
     if header.next_offset() <= partition.log_end() {
         return Ok(());
     }
-    // The first pass has checked both, but the disk may return other bytes now.
+    // The first pass has checked the offset and the checksum, but the disk may return other bytes now.
     if header.base_offset != partition.log_end() || !sound {
         return Err(changed(journal, frame, format!("the batch at offset {}", header.base_offset)));
     }

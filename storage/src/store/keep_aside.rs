@@ -51,7 +51,7 @@ struct Contents {
     records: u64,
     /// The length of the file.
     bytes: u64,
-    /// Over the checksums of the envelopes, which cover the batches.
+    /// A checksum of the envelopes' checksums, and so of all batches.
     checksum: u32,
 }
 

@@ -63,7 +63,7 @@ pub fn data_folder(path: PathBuf) -> Result<PathBuf, ConfigError> {
     }
     let Ok(rest) = path.strip_prefix("~") else { return Ok(path) };
     if path.exists() {
-        // An earlier version has taken the name as it is, and its data is there.
+        // Earlier versions did not expand `~`, so the data may be in a directory with that name.
         return Ok(path);
     }
     match std::env::var_os("HOME").filter(|home| !home.is_empty()) {

@@ -135,7 +135,7 @@ impl QuorumFile {
         self.recovered.is_some()
     }
 
-    /// That state, if there is one.
+    /// The state that `cluster recover` has saved, if any.
     ///
     /// # Errors
     /// If it cannot be read.

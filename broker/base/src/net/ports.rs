@@ -49,7 +49,7 @@ pub async fn secure_client(
     Ok(caller)
 }
 
-/// For the port of the other nodes.
+/// Accepts TLS on a connection from another node, as `--peer-tls` demands.
 pub async fn secure_node(stream: &mut Stream, security: &Security) -> Result<(), NotSecured> {
     let acceptor = security.node().secrets().for_nodes.as_ref().map(|(acceptor, _)| acceptor.clone());
     let is_required = security.config().peer_tls() == PeerTls::Require && !mutant("plain-peer-taken");

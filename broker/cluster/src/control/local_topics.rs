@@ -33,7 +33,7 @@ impl WantedTopic {
     /// Creates those of these topics that this node does not know at all.
     ///
     /// # Errors
-    /// If that is not possible now.
+    /// If the partitions cannot be removed now.
     pub async fn create_new(all: &[WantedTopic], controller: &Controller) -> Result<(), TopicError> {
         let new: Vec<_> = all
             .iter()

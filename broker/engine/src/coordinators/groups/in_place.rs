@@ -24,8 +24,7 @@ use crate::ops::permissions::to;
 pub type Offset<'a> = (Allowed<to::CommitOffset, (&'a str, i32)>, Committed<&'a str>);
 
 impl GroupCoordinator {
-    /// A member whose partitions this broker assigns shows that it runs, and nothing changes. Returns the
-    /// time until its next heartbeat.
+    /// Handles a heartbeat of the newer group protocol that changes nothing. Returns the time until the next one.
     pub fn heartbeat_in_place(
         &self,
         group: Allowed<to::UseGroup, &str>,

@@ -231,7 +231,7 @@ impl TransactionCoordinator {
         let key = (id.to_owned(), producer);
         self.joining.borrow_mut().entry(key.clone()).or_default().extend(partitions.iter().cloned());
         let turn = self.turn(id).await;
-        // Other partitions of the same request get here, too.
+        // Yield, so that the other partitions of the same request join this change.
         yield_now().await;
         let all = self.joining.borrow_mut().remove(&key).unwrap_or_default();
         let _turn = turn?;
