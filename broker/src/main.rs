@@ -9,7 +9,7 @@ use std::{panic, process, thread};
 
 use ringlog_reactor::{signal, stdio};
 
-/// Time limit for the report of a panic, which includes the search for line numbers.
+/// Time limit for the report of a panic, which may include a backtrace.
 const REPORT_WITHIN: Duration = Duration::from_secs(10);
 
 fn main() -> ExitCode {
