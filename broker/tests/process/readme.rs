@@ -17,6 +17,10 @@ const TOPICS: &str = include_str!("../../../docs/topics.md");
 const OPERATING: &str = include_str!("../../../docs/operating.md");
 const MONITORING: &str = include_str!("../../../docs/monitoring.md");
 const KAFKA: &str = include_str!("../../../docs/kafka.md");
+const CONFIGURATION: &str = include_str!("../../../docs/configuration.md");
+const GUARANTEES: &str = include_str!("../../../docs/guarantees.md");
+const FROM_KAFKA: &str = include_str!("../../../docs/from-kafka.md");
+const TROUBLESHOOTING: &str = include_str!("../../../docs/troubleshooting.md");
 const CLUSTER: &str = include_str!("../../../docs/cluster.md");
 const SECURITY: &str = include_str!("../../../docs/security.md");
 
@@ -106,6 +110,33 @@ fn those_of_the_pages_for_a_single_broker_work_after_them() {
         &output,
         &["grace 2 source=readme", "retention.bytes = 10", "\nsound, ", "\"busy_seconds_per_second\""],
     );
+}
+
+#[test]
+fn those_of_the_pages_for_reference_work_after_the_readme() {
+    let output = run(&[README, CONFIGURATION, FROM_KAFKA, TROUBLESHOOTING, GUARANTEES]);
+    has(&output, &["cleanup.policy = compact", "survives kill -9"]);
+}
+
+/// Pages whose commands need a build, root, a container runtime or minutes, and what runs them.
+const RUN_ELSEWHERE: &[(&str, &str)] = &[
+    ("installing.md", "packages/trials"),
+    ("performance.md", "perf/tests"),
+    ("releasing.md", "scripts/release"),
+    ("speed-goals.md", "perf/tests"),
+    ("testing.md", ".ci/run"),
+];
+
+#[test]
+fn each_page_with_commands_is_run() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    for page in fs::read_dir(root.join("docs")).expect("it is there").map(|entry| entry.expect("an entry")) {
+        let name = page.file_name().into_string().expect("it is text");
+        let has_commands = fs::read_to_string(page.path()).is_ok_and(|text| text.contains("\n```sh\n"));
+        let is_run_here = include_str!("readme.rs").contains(&format!("docs/{name}\")"));
+        let is_run_elsewhere = RUN_ELSEWHERE.iter().any(|(page, by)| *page == name && root.join(by).exists());
+        assert!(!has_commands || is_run_here || is_run_elsewhere, "no test runs the commands of docs/{name}");
+    }
 }
 
 #[test]

@@ -5,6 +5,9 @@ use crate::tree::Tree;
 /// The README shows how to begin. Everything else has a page of its own.
 const MAX_README_LINES: usize = 110;
 
+/// Each row of this page begins with a part of a message, in backticks.
+const TROUBLESHOOTING: &str = "docs/troubleshooting.md";
+
 /// Checks the `.md` files.
 pub fn check(tree: &Tree) -> Vec<String> {
     let mut findings = Vec::new();
@@ -16,11 +19,24 @@ pub fn check(tree: &Tree) -> Vec<String> {
             }
         }
     }
+    findings.extend(unknown_messages(tree));
     let lines = tree.text("README.md").map_or(0, |text| text.lines().count());
     if lines > MAX_README_LINES {
         findings.push(format!("README.md: {lines} lines, the limit is {MAX_README_LINES}"));
     }
     findings
+}
+
+/// Finds rows for messages that no program has any more. Kafka's clients have theirs in capital letters.
+fn unknown_messages(tree: &Tree) -> impl Iterator<Item = String> {
+    let rows = tree.text(TROUBLESHOOTING).unwrap_or_default().lines().filter(|line| line.starts_with("| `"));
+    let messages = rows.flat_map(|row| backticked(row.split('|').nth(1).unwrap_or_default()));
+    let is_in_code = |message: &str| {
+        tree.texts(".rs").any(|(path, text)| path.contains("/src/") && text.contains(message))
+    };
+    let unknown =
+        messages.filter(move |message| message.contains(char::is_lowercase) && !is_in_code(message));
+    unknown.map(|message| format!("{TROUBLESHOOTING}: no program has the message `{message}`"))
 }
 
 /// Whether the file of a link exists, and the heading after its `#`.
@@ -144,6 +160,13 @@ mod tests {
                 "README.md:6: names `#no-heading`, which does not exist"
             ]
         );
+    }
+
+    #[test]
+    fn advice_for_a_message_that_is_gone_is_found() {
+        let page = "| `is full`, `NOT_LEADER` | `a` |\n| `is empty` | |\n";
+        let tree = Tree::of(&[(TROUBLESHOOTING, page), ("broker/src/a.rs", "say!(\"the disk is full\");")]);
+        assert_eq!(check(&tree), ["docs/troubleshooting.md: no program has the message `is empty`"]);
     }
 
     #[test]
