@@ -246,6 +246,10 @@ fn of_groups() -> Vec<Row> {
         row::<ConsumerGroupDescribeRequest>(&[(Describe, GROUP), (Describe, ORDERS)], |it, _| {
             it.group_ids.push(name(GROUP))
         }),
+        // The member leaves, because a group with members would refuse the commit of the next round.
+        row::<ConsumerGroupHeartbeatRequest>(&[(Read, GROUP)], |it, _| {
+            (it.group_id, it.member_id, it.member_epoch) = (name(GROUP), "member".into(), -1);
+        }),
     ]
 }
 
