@@ -6,7 +6,7 @@ use std::process::Command;
 
 use clap::Args;
 use ringlog_broker::admin::{self, Stage};
-use ringlog_broker::config::{BrokerConfig, ConfigError, Flags, Mode, Settings, Unknown};
+use ringlog_broker::config::{BrokerConfig, ConfigError, Flags, Mode, Settings, Unknown, misnamed_variables};
 use ringlog_broker::doctor;
 use ringlog_broker::node::{Node, StartSummary, StopError};
 use ringlog_reactor::{Backend, probe, signal};
@@ -142,6 +142,9 @@ pub fn settings_in(file: Option<&Path>) -> Result<BrokerConfig, ConfigError> {
 
 fn read_settings(file: Option<&Path>, ignores_unknown: bool) -> Result<Settings, ConfigError> {
     let (settings, unknown) = Settings::read(file, std::env::vars_os())?;
+    for (name, meant) in misnamed_variables(std::env::vars_os().map(|(name, _)| name)) {
+        warn!("the variable {name} has no effect; did you mean {meant}?");
+    }
     if !ignores_unknown {
         return Unknown::refuse(unknown).map(|()| settings);
     }

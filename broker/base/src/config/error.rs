@@ -23,7 +23,9 @@ pub enum ConfigError {
         why: String,
     },
     /// `--advertise` or `--kafka-advertise` is not an address.
-    #[error("clients cannot use the address `{0}`; give HOST:PORT, such as node-1.example.com:7171")]
+    #[error(
+        "clients cannot use the address `{0}`; give HOST:PORT without a prefix such as PLAINTEXT://, as in --advertise a.example.com:7171 or --kafka-advertise a.example.com:9092"
+    )]
     Advertise(String),
     /// The data folder has no usable name.
     #[error("data folder: {0}")]

@@ -13,6 +13,7 @@ mod security;
 mod settings;
 mod sources;
 mod storage;
+mod variables;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -33,11 +34,9 @@ pub use self::protocols::{DEFAULT_KAFKA_LISTEN, KAFKA, NamedPorts, PROTOCOLS, Po
 pub use self::security::{Mode, PeerTls, SecurityConfig};
 // For the command line.
 pub use self::storage::{StorageSizes, data_folder};
+pub use self::variables::{default_data_dir, has_variables, misnamed_variables};
 #[doc(hidden)]
-pub use self::{
-    settings::Settings,
-    sources::{Flags, Unknown, default_data_dir, has_variables},
-};
+pub use self::{settings::Settings, sources::Flags, sources::Unknown};
 
 /// The default data folder.
 pub const DEFAULT_DATA_DIR: &str = "ringlog-data";

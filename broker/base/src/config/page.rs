@@ -4,7 +4,8 @@ use std::path::Path;
 
 use clap::Arg;
 
-use super::sources::{flags, variable_of};
+use super::sources::flags;
+use super::variables::variable_of;
 
 /// The page is written by hand up to this line.
 const FIRST_LINE: &str = "## Broker\n";

@@ -42,8 +42,8 @@ pub enum PeerTls {
 #[command(next_help_heading = "Security (see docs/security.md)")]
 #[allow(missing_docs, reason = "it would replace the help of `serve`")]
 pub struct SecurityConfig {
-    /// The certificate of this broker for clients, with its chain, in PEM. All files of certificates and keys are read again
-    /// every 10 seconds
+    /// The certificate of this broker for clients, with its chain, in PEM. All files of certificates and keys
+    /// are read again every 10 seconds
     #[arg(long, value_name = "FILE")]
     pub tls_cert: Option<PathBuf>,
     /// The private key of --tls-cert [default: in the file of --tls-cert]
@@ -82,8 +82,8 @@ pub struct SecurityConfig {
     /// The file with the password of the first user, `admin`; the same on all brokers
     #[arg(long, value_name = "FILE", env = "RINGLOG_ADMIN_PASSWORD_FILE", hide_env_values = true)]
     pub admin_password_file: Option<PathBuf>,
-    /// Authentication and ACLs; with `optional`, a client that does not log in is the user ANONYMOUS [default:
-    /// required with --admin-password-file, --oauth-jwks or --tls-ca]
+    /// Authentication and ACLs; with `optional`, a client that does not log in is the user ANONYMOUS
+    /// [default: required with --admin-password-file, --oauth-jwks or --tls-ca]
     #[arg(long, value_name = "MODE", ignore_case = true)]
     pub authentication: Option<Mode>,
     /// The SASL mechanisms, separated by commas [default: SCRAM-SHA-256, SCRAM-SHA-512, PLAIN, and
@@ -117,7 +117,8 @@ pub struct SecurityConfig {
     /// The most connections from one other machine [default: 1000 with authentication]
     #[arg(long, value_name = "N")]
     pub max_connections_per_address: Option<std::num::NonZeroUsize>,
-    /// Trust the network: serve other machines without authentication, and take passwords and tokens without TLS
+    /// Trust the network: serve other machines without authentication, and take passwords and tokens without
+    /// TLS
     #[arg(long, env = "RINGLOG_INSECURE", hide_env_values = true, value_name = "on|off", num_args = 0..=1, default_missing_value = "on", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
     pub insecure: Option<bool>,
 }

@@ -3,8 +3,8 @@
 //!
 //! A field is an `Option`, so that a source that lacks it leaves it to the other sources: see `sources.rs`.
 //!
-//! `BrokerConfig`, `SecurityConfig` and `Port` are public and have only public fields, so a new field would break
-//! programs. The first new setting needs a type around `BrokerConfig` that can grow.
+//! `BrokerConfig`, `SecurityConfig` and `Port` are public and have only public fields, so a new field would
+//! break programs. The first new setting needs a type around `BrokerConfig` that can grow.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -37,8 +37,8 @@ pub struct Settings {
     /// Address to listen on for Ringlog's own clients; port 0 chooses a free port [default: 127.0.0.1:7171]
     #[arg(long, value_name = "HOST:PORT", env = "RINGLOG_LISTEN", hide_env_values = true, value_parser = parse_listen)]
     pub(super) listen: Option<SocketAddr>,
-    /// The address that those clients are sent to [default: that of --listen; for 0.0.0.0 in a cluster, with the
-    /// host of this broker's address for the other brokers]
+    /// The address that those clients are sent to [default: that of --listen; for 0.0.0.0 in a cluster, with
+    /// the host of this broker's address for the other brokers]
     #[arg(long, value_name = "HOST:PORT")]
     pub(super) advertise: Option<String>,
     /// Which CPUs get a shard: `all`, a number of shards (`2`), or a list of CPUs (`0,2`, `0-3`) [default:
@@ -82,8 +82,8 @@ pub struct Settings {
     /// free]
     #[arg(long, value_name = "HOST:PORT|none", env = "RINGLOG_ADMIN_LISTEN", hide_env_values = true, value_parser = parse_optional_listen, help_heading = ADMIN_PORT)]
     pub(super) admin_listen: Option<OptionalListen>,
-    /// The host names under which the admin port shows metrics, separated by commas. IP addresses, `localhost`
-    /// and the host of --advertise always work
+    /// The host names under which the admin port shows metrics, separated by commas. IP addresses,
+    /// `localhost` and the host of --advertise always work
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', help_heading = ADMIN_PORT)]
     pub(super) admin_names: Option<Vec<String>>,
 

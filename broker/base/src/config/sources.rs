@@ -1,47 +1,25 @@
-//! Reads the settings from the configuration file, the environment and the command line. Each source overrides
-//! those before it. Keys and variables become flags, so all three have the same parser.
+//! Reads the settings from the configuration file, the environment and the command line. Each source
+//! overrides those before it. Keys and variables become flags, so all three have the same parser.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
-use std::sync::LazyLock;
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, Id};
 use ringlog_reactor::small_file;
 use toml::{Table, Value};
 
-use super::DEFAULT_DATA_DIR;
 use super::error::ConfigError;
 use super::security::SecurityConfig;
 use super::settings::Settings;
-
-/// Begins the variable of each setting. Variables that begin with `RINGLOG_` alone are those of the client
-/// commands, and those that Kubernetes sets for a service named `ringlog`.
-const PREFIX: &str = "RINGLOG_SERVE_";
-
-/// The variable of a setting.
-pub(super) fn variable_of(key: &str) -> String {
-    format!("{PREFIX}{}", key.to_uppercase().replace('-', "_"))
-}
-
-/// The default of `--data` for the commands that work on a broker's directory.
-pub fn default_data_dir() -> &'static OsStr {
-    static NAMED: LazyLock<Option<OsString>> = LazyLock::new(|| std::env::var_os(variable_of("data")));
-    NAMED.as_deref().filter(|path| !path.is_empty()).unwrap_or(DEFAULT_DATA_DIR.as_ref())
-}
-
-/// Whether a variable of the environment has a setting.
-pub fn has_variables() -> bool {
-    std::env::vars_os().any(|(name, value)| name.to_string_lossy().starts_with(PREFIX) && !value.is_empty())
-}
 
 /// The flags of all settings.
 pub(super) fn flags() -> Command {
     Settings::augment_args(Command::new("").no_binary_name(true).disable_help_flag(true))
 }
 
-fn flag_of(key: &str) -> Option<Arg> {
+pub(super) fn flag_of(key: &str) -> Option<Arg> {
     flags().get_arguments().find(|flag| flag.get_long() == Some(key)).cloned()
 }
 
@@ -85,22 +63,7 @@ impl Settings {
             let keys = settings.add_table(&read_table(path)?).map_err(|message| in_file(path, message))?;
             unknown.extend(keys.into_iter().map(|key| Unknown::key(path, key)));
         }
-        let variables = BTreeMap::from_iter(variables.filter(|(_, value)| !value.is_empty()));
-        for flag in flags().get_arguments() {
-            if let Some((name, value)) = flag.get_env().and_then(|name| variables.get_key_value(name)) {
-                settings.set_variable(flag.get_long().expect("it is a setting"), name, value)?;
-            }
-        }
-        // In the same order as the keys of a file.
-        for (name, value) in &variables {
-            let text = name.to_string_lossy();
-            let Some(rest) = text.strip_prefix(PREFIX) else { continue };
-            let key = rest.to_lowercase().replace('_', "-");
-            match flag_of(&key) {
-                Some(_) => settings.set_variable(&key, name, value)?,
-                None => unknown.push(Unknown::variable(text.into_owned(), &key)),
-            }
-        }
+        unknown.extend(settings.add_variables(variables)?);
         Ok((settings, unknown))
     }
 
@@ -126,18 +89,13 @@ impl Settings {
         self.update_from_arg_matches(found).expect("the values were parsed with these flags");
     }
 
-    fn set_variable(&mut self, key: &str, name: &OsStr, value: &OsStr) -> Result<(), ConfigError> {
-        self.set(key, &[value])
-            .map_err(|message| ConfigError::Variable { name: name.display().to_string(), message })
-    }
-
-    fn set(&mut self, key: &str, values: &[impl AsRef<OsStr>]) -> Result<(), String> {
+    pub(super) fn set(&mut self, key: &str, values: &[impl AsRef<OsStr>]) -> Result<(), String> {
         let words = values.iter().map(AsRef::as_ref).map(|value| {
             // A data directory with a space at its end must stay that directory.
             let trimmed = value.to_str().filter(|_| key != "data").map(|text| text.trim().as_ref());
             OsString::from_iter([format!("--{key}=").as_ref(), trimmed.unwrap_or(value)])
         });
-        // `read` has handled the short variables.
+        // `add_variables` handles the short variables.
         let found = flags().mut_args(|flag| flag.env(None)).try_get_matches_from(words).map_err(|error| {
             let text = error.to_string();
             text.trim_start_matches("error: ").split("\nUsage:").next().unwrap_or_default().trim().to_owned()
@@ -197,10 +155,24 @@ fn text_of(flag: &Arg, value: &Value) -> Result<String, String> {
 }
 
 pub(super) fn read_table(path: &Path) -> Result<Table, ConfigError> {
+    let not_text = |_| std::io::Error::other("it is not UTF-8; if it is UTF-16, save it again as UTF-8");
     let text = small_file::read(path, small_file::SETTINGS_BYTES)
-        .and_then(|bytes| String::from_utf8(bytes).map_err(std::io::Error::other))
+        .and_then(|bytes| String::from_utf8(bytes).map_err(not_text))
         .map_err(|source| ConfigError::Unreadable { path: path.to_path_buf(), source })?;
-    toml::from_str(&text).map_err(|error| in_file(path, error.to_string()))
+    toml::from_str(&text).map_err(|error| match text.lines().any(is_of_kafka) {
+        true => in_file(path, format!("{error}{OF_KAFKA}")),
+        false => in_file(path, error.to_string()),
+    })
+}
+
+const OF_KAFKA: &str =
+    "this looks like Kafka's server.properties; docs/from-kafka.md has Ringlog's names for its settings";
+
+/// Whether a line or a key begins as the usual settings of Kafka do. TOML ends a key at its first dot.
+fn is_of_kafka(line: &str) -> bool {
+    let first = line.split(['.', '=']).next().unwrap_or_default().trim();
+    ["advertised", "broker", "controller", "listeners", "log", "num", "offsets", "process", "zookeeper"]
+        .contains(&first)
 }
 
 pub(super) fn in_file(path: &Path, message: String) -> ConfigError {
@@ -218,14 +190,9 @@ pub struct Unknown {
 
 impl Unknown {
     pub(super) fn key(path: &Path, key: String) -> Unknown {
-        let error = in_file(path, format!("unknown field `{key}`; {}", advice(similar_key(&key))));
+        let advice = if is_of_kafka(&key) { OF_KAFKA.to_owned() } else { advice(similar_key(&key)) };
+        let error = in_file(path, format!("unknown field `{key}`; {advice}"));
         Unknown { name: key, error }
-    }
-
-    fn variable(name: String, key: &str) -> Unknown {
-        let message =
-            format!("there is no such setting; {}", advice(similar_key(key).map(|key| variable_of(&key))));
-        Unknown { error: ConfigError::Variable { name: name.clone(), message }, name }
     }
 
     /// Refuses these settings.
@@ -245,14 +212,14 @@ impl Unknown {
     }
 }
 
-fn similar_key(wrong: &str) -> Option<String> {
+pub(super) fn similar_key(wrong: &str) -> Option<String> {
     let (flags, wrong) = (flags(), wrong.trim_start_matches('-').to_lowercase().replace(['_', '.'], "-"));
     let keys = flags.get_arguments().filter(|flag| !flag.is_hide_set()).filter_map(Arg::get_long);
     let (distance, key) = keys.map(|key| (strsim::damerau_levenshtein(key, &wrong), key)).min()?;
     (distance <= 1 + key.len() / 6).then(|| key.to_owned())
 }
 
-fn advice(similar: Option<String>) -> String {
+pub(super) fn advice(similar: Option<String>) -> String {
     let guess = similar.map(|name| format!("did you mean `{name}`? ")).unwrap_or_default();
     format!(
         "{guess}`ringlog serve --help` lists the settings. For those of a later version, add --ignore-unknown-settings"
@@ -334,6 +301,13 @@ mod tests {
         );
         let error = Unknown::refuse(unknown).unwrap_err().to_string();
         assert!(error.ends_with("Also unknown: `peer_listen`, `RINGLOG_SERVE_CORE`"), "{error}");
+    }
+
+    #[test]
+    fn the_file_of_a_kafka_broker_is_recognized() {
+        let unquoted = read("broker.id=0\nlog.dirs=/var/kafka", &[]).unwrap_err();
+        let numbers = Unknown::refuse(read("num.partitions=1", &[]).unwrap().1).unwrap_err();
+        assert!([unquoted, numbers].iter().all(|error| error.to_string().contains("from-kafka.md")));
     }
 
     #[test]
