@@ -392,7 +392,7 @@ pub enum SendError {
 fn too_large_hint(limit: usize) -> String {
     match limit < MAX_BATCH_BYTES {
         true => format!(
-            "split it, compress it, or send it to a topic that was created with a larger max.message.bytes (at most {MAX_BATCH_BYTES})"
+            "split it, compress it, or raise max.message.bytes of the topic (at most {MAX_BATCH_BYTES})"
         ),
         false => "split it: no topic accepts more".to_owned(),
     }
