@@ -133,8 +133,8 @@ mod tests {
         let status = |security: &SecurityConfig, address: [u8; 4], has_tls| {
             let config = BrokerConfig { security: security.clone(), ..BrokerConfig::default() };
             let observer = Observer::new(Stage::default(), config);
-            let admitted =
-                ringlog_client::block_on(admit(&observer, Caller::new(address.into(), has_tls), None));
+            let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+            let admitted = runtime.block_on(admit(&observer, Caller::new(address.into(), has_tls), None));
             admitted.err().map(|(status, _)| status.as_u16())
         };
         let locked = SecurityConfig {
