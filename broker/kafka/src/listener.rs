@@ -1,5 +1,5 @@
-//! What the node calls for this protocol. None of it is generic or `async`, so all of the protocol is compiled
-//! in this crate.
+//! What the node calls for this protocol. None of it is generic or `async`, so all of the protocol is
+//! compiled in this crate.
 
 use std::any::Any;
 use std::pin::Pin;

@@ -105,8 +105,8 @@ impl ReplyQueue {
         !self.is_working.get() && self.requests.borrow().is_empty()
     }
 
-    /// The ticket for an offset commit that is handled at once, without a task. `None` if it could overtake an
-    /// earlier request.
+    /// The ticket for an offset commit that is handled at once, without a task. `None` if it could overtake
+    /// an earlier request.
     pub fn next_commit(&self) -> Option<u64> {
         match self.requests.borrow().back() {
             Some((Waiting::Commit { ticket, .. }, _)) => Some(ticket + 1),

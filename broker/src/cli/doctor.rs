@@ -26,7 +26,8 @@ pub struct DoctorArgs {
     #[arg(long, value_name = "DIR", default_value = config::default_data_dir())]
     data: PathBuf,
 
-    /// The configuration file of `ringlog serve`: check its data directory, and also its ports and certificates
+    /// The configuration file of `ringlog serve`: check its data directory, and also its ports and
+    /// certificates
     #[arg(long, value_name = "FILE", conflicts_with = "data")]
     config: Option<PathBuf>,
 

@@ -18,8 +18,8 @@ use crate::platform::marks::mutant;
 #[derive(Debug)]
 pub(crate) struct Rewind {
     inbox: Arc<Inbox>,
-    /// The member's count of resets when its offsets joined the transaction. If that has changed, the member is
-    /// rewound already.
+    /// The member's count of resets when its offsets joined the transaction. If that has changed, the member
+    /// is rewound already.
     resets: Option<u64>,
 }
 

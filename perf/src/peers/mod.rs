@@ -2,8 +2,8 @@
 //! run in turn, so that changes of the machine's speed affect all of them. Brokers run on the first CPU, and
 //! all clients on the second.
 //!
-//! Only results of the same ack class are compared. `scripts/benchmarks/` starts the other brokers, or the user
-//! does, and gives their addresses. Ringlog is started here, with a new folder.
+//! Only results of the same ack class are compared. `scripts/benchmarks/` starts the other brokers, or the
+//! user does, and gives their addresses. Ringlog is started here, with a new folder.
 
 mod case;
 mod class;

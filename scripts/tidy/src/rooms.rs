@@ -1,6 +1,6 @@
 //! Checks the order of the folders in the broker's crates: a file may use its own folder and those on the
-//! floors before it in this table. Folders of one floor do not use each other. `layers.rs` has the order of the
-//! crates.
+//! floors before it in this table. Folders of one floor do not use each other. `layers.rs` has the order of
+//! the crates.
 
 use crate::imports;
 use crate::tree::Tree;

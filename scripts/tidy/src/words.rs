@@ -38,7 +38,12 @@ const LONG_FUNCTIONS: &[(&str, &str)] =
 /// Checks comments, functions and pages.
 pub fn check(tree: &Tree) -> Vec<String> {
     let mut findings = Vec::new();
-    for (path, text) in tree.texts(".rs").filter(|(path, _)| *path != "scripts/tidy/src/words.rs") {
+    // The programs of `compat/` stay as they were written.
+    for (path, text) in tree
+        .texts(".rs")
+        .filter(|(path, _)| *path != "scripts/tidy/src/words.rs")
+        .filter(|(path, _)| !path.starts_with("compat/"))
+    {
         for (number, line) in (1..).zip(text.lines()) {
             if !line.trim_start().starts_with("//") {
                 continue;

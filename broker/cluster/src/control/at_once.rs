@@ -2,7 +2,8 @@
 
 use futures_util::future::join_all;
 
-/// The most operations that run at a time. Up to 30, `join_all` polls them in order and needs no wakers of its own.
+/// The most operations that run at a time. Up to 30, `join_all` polls them in order and needs no wakers of
+/// its own.
 const MOST: usize = 30;
 
 /// Runs an operation for each item, some at a time. Returns the results in the order of the items.

@@ -99,8 +99,8 @@ pub fn readable<A>(
     owners::readable(shard, *id, || is_last_resort).map(|log| id.for_part(LedPartition(log)))
 }
 
-/// A partition that one client uses for many requests. While the ACLs stay the same, the check of a request is
-/// one comparison.
+/// A partition that one client uses for many requests. While the ACLs stay the same, the check of a request
+/// is one comparison.
 pub struct OpenPartition {
     partition: LedPartition,
     rights: Rights,

@@ -55,8 +55,8 @@ pub struct DemoArgs {
     /// Publish the lines of this file
     #[arg(long, value_name = "F")]
     file: Option<PathBuf>,
-    /// Where to create the temporary directory; the results depend on its disk [default: the system's temporary
-    /// directory]
+    /// Where to create the temporary directory; the results depend on its disk [default: the system's
+    /// temporary directory]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
     /// The number of records to publish at full speed, if they are Ringlog's own text

@@ -1,5 +1,5 @@
-//! Each request of each protocol needs exactly its permissions. A protocol gives a table of its requests; this
-//! file has the test.
+//! Each request of each protocol needs exactly its permissions. A protocol gives a table of its requests;
+//! this file has the test.
 
 use std::pin::Pin;
 
@@ -45,8 +45,8 @@ pub trait Requests {
     async fn begin(secured: &Secured, round: u32) -> (Self::Client, Vec<Row<Self::Client>>);
 }
 
-/// The permissions without each one of them, and at last all. In place of the missing one, the client gets all
-/// operations on its resource that do not include it.
+/// The permissions without each one of them, and at last all. In place of the missing one, the client gets
+/// all operations on its resource that do not include it.
 fn attempts(rights: &[Right]) -> impl Iterator<Item = Vec<Right>> {
     let others = |(needed, resource): Right| {
         let all =

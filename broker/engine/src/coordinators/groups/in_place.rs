@@ -24,7 +24,8 @@ use crate::ops::permissions::to;
 pub type Offset<'a> = (Allowed<to::CommitOffset, (&'a str, i32)>, Committed<&'a str>);
 
 impl GroupCoordinator {
-    /// Handles a heartbeat of the newer group protocol that changes nothing. Returns the time until the next one.
+    /// Handles a heartbeat of the newer group protocol that changes nothing. Returns the time until the next
+    /// one.
     pub fn heartbeat_in_place(
         &self,
         group: Allowed<to::UseGroup, &str>,
