@@ -207,9 +207,10 @@ impl Node {
         if let Some(life) = self.life.as_mut().filter(|_| !self.is_log_damaged) {
             let end = life.quorum.high_watermark();
             let last = life.log.voter_entries().into_iter().rfind(|entry| entry.offset < end);
-            life.log = life
-                .log
-                .with_snapshot(end, last.map_or_else(|| life.log.voters.clone(), |entry| entry.voters));
+            // The founders are in no entry, and the file `quorum` can be ahead of the log after a start.
+            let stored = self.disk.ballot().committed;
+            let committed = last.filter(|entry| entry.offset > stored.offset).unwrap_or(stored);
+            life.log = life.log.with_snapshot(end, committed.voters);
             self.disk.install(life.log.clone());
         }
     }
