@@ -15,7 +15,7 @@ use crate::net::reply_budget::ReplyBudget;
 /// How long there must be little use before memory is returned.
 const QUIET: Duration = Duration::from_secs(5);
 
-/// Checks every [`QUIET`] whether the use of memory was above [`FREED_BYTES`] and is below it now. If so,
+/// Checks every `QUIET` whether the use of memory was above [`FREED_BYTES`] and is below it now. If so,
 /// returns freed memory.
 pub async fn give_back_when_quiet(reassembly: &ReassemblyBudget, replies: &ReplyBudget) {
     let mut is_due = false;

@@ -2,7 +2,7 @@
 //!
 //! A client can announce a frame of 8 MiB with only 16 bytes. So only one half of the memory is available for
 //! announced frames. It is given for the whole frame at once, which needs no copy. The other half is given in
-//! steps of at most [`STEP_FACTOR`] times the bytes already received. If neither is available, the frame
+//! steps of at most `STEP_FACTOR` times the bytes already received. If neither is available, the frame
 //! waits for one of them.
 //!
 //! Invariants:
