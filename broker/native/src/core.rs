@@ -5,12 +5,12 @@ use std::rc::Rc;
 use bytes::Bytes;
 use ringlog_broker_base::cores::ConnectionId;
 use ringlog_broker_base::cores::call::Offers;
+use ringlog_broker_base::cores::forwarding::{Inbox, Message};
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_engine::shard::clients::Clients;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::spawn;
 
-use crate::between_cores::{Inbox, Message, send};
 use crate::connection::Connection;
 use crate::forwarded::ForwardedClients;
 use crate::handshake::{Introduced, welcome};
@@ -74,7 +74,7 @@ impl Core {
         spawn(async move {
             connection.session().outbox().wait_for_room().await;
             let taken = Message::RepliesTaken { connection: id, bytes };
-            send(shard.cores(), from, taken).await;
+            shard.cores().forward(from, taken).await;
         })
         .detach();
     }

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ringlog_broker_base::cores::ConnectionId;
+use ringlog_broker_base::cores::forwarding::Message;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_engine::ops::record_checks::check_on_worker;
 use ringlog_broker_engine::shard::state::Shard;
@@ -19,7 +20,6 @@ use ringlog_protocol::split_frame;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Notify, Task, spawn};
 
-use crate::between_cores::{Message, send};
 use crate::request::{Handled, Request};
 use crate::session::Session;
 use crate::table::handle;
@@ -113,11 +113,11 @@ impl ForwardedClient {
             };
             self.serve_frame(&shard, &request).await;
             let handled = Message::ForwardHandled { connection: self.id, number };
-            send(shard.cores(), self.id.home, handled).await;
+            shard.cores().forward(self.id.home, handled).await;
             if self.session.is_broken() {
                 self.requests.borrow_mut().clear();
                 self.session.outbox().drained().await;
-                return send(shard.cores(), self.id.home, Message::SessionBroken(self.id)).await;
+                return shard.cores().forward(self.id.home, Message::SessionBroken(self.id)).await;
             }
         }
     }
@@ -147,7 +147,7 @@ impl ForwardedClient {
             self.reply_bytes.set(pieces.iter().map(Bytes::len).sum());
             let pieces = std::mem::take(&mut pieces);
             let replies = Message::Replies { connection: self.id, from: shard.index(), pieces };
-            send(shard.cores(), self.id.home, replies).await;
+            shard.cores().forward(self.id.home, replies).await;
             while self.reply_bytes.get() > 0 {
                 self.replies_taken.notified().await;
             }

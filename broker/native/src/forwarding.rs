@@ -7,13 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ringlog_broker_base::cores::forwarding::Message;
 use ringlog_broker_base::cores::{ConnectionId, Cores};
 use ringlog_broker_base::limits::FORWARD_BYTES;
 use ringlog_broker_base::net::reassembly_budget::ReassemblyPermit;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_reactor::Notify;
-
-use crate::between_cores::{Message, send};
 
 /// Requests of a client of this core that are on their way to other cores.
 pub struct Forwarding {
@@ -49,7 +48,8 @@ impl Forwarding {
         self.next.set(number + 1);
         self.under_way.borrow_mut().insert(number, (frame.len(), permit));
         self.linked.borrow_mut().insert(to);
-        send(cores, to, Message::Forward { from: self.from, caller: self.caller.clone(), number, frame })
+        cores
+            .forward(to, Message::Forward { from: self.from, caller: self.caller.clone(), number, frame })
             .await;
     }
 
@@ -84,7 +84,7 @@ impl Forwarding {
     /// Ends the client's sessions on other cores.
     pub async fn close_sessions(&self, cores: &Cores) {
         for core in self.linked.take() {
-            send(cores, core, Message::ClientGone(self.from)).await;
+            cores.forward(core, Message::ClientGone(self.from)).await;
         }
     }
 }

@@ -3,7 +3,6 @@
 //! Ringlog's own protocol: connections, sessions, and a handler for each request.
 #![forbid(unsafe_code)]
 
-mod between_cores;
 mod connection;
 mod core;
 #[doc(hidden)]

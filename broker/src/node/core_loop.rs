@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use ringlog_broker_base::config::BrokerConfig;
 use ringlog_broker_base::cores::call::Offers;
+use ringlog_broker_base::cores::forwarding::Inbox;
 use ringlog_broker_base::cores::{CoreError, CoreMessage, Cores, HOME_SHARD, RecoveryPlan, reply_later};
 use ringlog_broker_base::metadata::topic_table::TopicTable;
 use ringlog_broker_base::net::freed_memory::give_back_when_quiet;
@@ -35,6 +36,8 @@ struct Core {
     clients: Rc<Clients>,
     /// For the protocols, and for the other cores.
     offers: Rc<Offers>,
+    /// That of the offers, so that it is looked up only once.
+    forwarding: Rc<Inbox>,
     data_dir: PathBuf,
     /// Keeps the replicas connected and in their roles, if the node belongs to a cluster.
     replicating: Cell<Option<Task<()>>>,
@@ -43,6 +46,7 @@ struct Core {
 impl Core {
     fn handle(self: &Rc<Self>, message: CoreMessage) {
         match message {
+            CoreMessage::Forwarding(message) => (self.forwarding.0)(message),
             CoreMessage::Work(work) => work(&self.offers),
             CoreMessage::Asked { question, done } => {
                 reply_later(
@@ -101,8 +105,8 @@ pub async fn run(
     listeners::add_state(&mut offers, &config);
     let offers = Rc::new(offers);
     shard.set_offers(&offers);
-    let core =
-        Rc::new(Core { offers, shard, clients, data_dir: config.data_dir, replicating: Cell::default() });
+    let (forwarding, data_dir) = (offers.get(), config.data_dir);
+    let core = Rc::new(Core { offers, forwarding, shard, clients, data_dir, replicating: Cell::default() });
     let acks = spawn(async move {
         following.acknowledge().await;
         if following.replicas().is_some() {

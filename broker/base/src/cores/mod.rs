@@ -2,6 +2,7 @@
 
 pub mod call;
 mod connection_id;
+pub mod forwarding;
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -109,6 +110,8 @@ pub enum CoreMessage {
         done: ReplyTo<()>,
     },
 
+    /// About a client that uses partitions of another core than its own.
+    Forwarding(forwarding::Message),
     /// Do some work.
     Work(Work),
     /// One step of a change to a topic.
@@ -147,7 +150,7 @@ pub enum ClusterMessage {
     Contact { has_contact: bool, unseen_starts: u32 },
 }
 
-/// A change of the cluster, forevery shard.
+/// A change of the cluster, for all shards.
 #[derive(Clone, Debug)]
 pub enum ClusterChange {
     /// The whole state: the cluster has just accepted this node.
@@ -268,6 +271,11 @@ impl Cores {
     /// dropped: the node is stopping.
     pub async fn send(&self, shard: u32, message: CoreMessage) {
         let _ = self.mailboxes[shard as usize].send(message).await;
+    }
+
+    /// As [`send`](Cores::send), for a message about a client that uses partitions of another core.
+    pub async fn forward(&self, shard: u32, message: forwarding::Message) {
+        let _ = self.mailboxes[shard as usize].send(CoreMessage::Forwarding(message)).await;
     }
 
     /// Takes part in the metadata quorum. Waits until the cluster has accepted this node.

@@ -1,11 +1,13 @@
 //! What the cores of a node send each other about a client that uses partitions of another core.
+//!
+//! These messages are on the path of a record. So they are values, and no boxed [`Work`](super::call::Work).
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ringlog_broker_base::cores::call::Offers;
-use ringlog_broker_base::cores::{ConnectionId, CoreMessage, Cores};
-use ringlog_broker_base::security::caller::Caller;
+
+use super::connection_id::ConnectionId;
+use crate::security::caller::Caller;
 
 /// A message about such a client.
 pub enum Message {
@@ -41,11 +43,5 @@ pub enum Message {
     SessionBroken(ConnectionId),
 }
 
-/// What a core offers for these messages. `core.rs` makes it.
+/// What a core does with these messages. The crate of Ringlog's own protocol adds it to the offers.
 pub struct Inbox(pub Box<dyn Fn(Message)>);
-
-/// Sends a message to a core, and waits for room in its mailbox.
-pub async fn send(cores: &Cores, to: u32, message: Message) {
-    let take = move |offers: &Offers| (offers.get::<Inbox>().0)(message);
-    cores.send(to, CoreMessage::Work(Box::new(take))).await;
-}
