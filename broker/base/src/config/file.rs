@@ -77,7 +77,7 @@ impl FileConfig {
             peer_listen: read.peer_listen,
             advertise: read.advertise,
             kafka_listen: read.ports.listen(&KAFKA),
-            kafka_advertise: read.ports.advertised(&KAFKA).map(str::to_owned),
+            kafka_advertise: read.kafka_advertise,
             ports: read.ports,
             kafka_port_per_core: read.kafka_port_per_core,
             kafka_new_topics: read.kafka_new_topics,

@@ -25,8 +25,7 @@ pub struct Protocol {
     variable: &'static str,
     /// The address without that flag, or `none`.
     default: &'static str,
-    /// The flag with its address for clients, if that is another one.
-    advertise_flag: &'static str,
+
     /// Its flags are under this heading in the help.
     pub(super) heading: &'static str,
     /// Whether its clients use TLS.
@@ -40,7 +39,7 @@ pub const KAFKA: Protocol = Protocol {
     flag: "kafka-listen",
     variable: "RINGLOG_KAFKA_LISTEN",
     default: DEFAULT_KAFKA_LISTEN,
-    advertise_flag: "kafka-advertise",
+
     heading: "Kafka's clients (see docs/kafka.md)",
     tls: SecurityConfig::kafka_tls,
 };
@@ -63,16 +62,11 @@ pub struct Port {
 #[derive(Clone, Debug, Default)]
 pub struct NamedPorts {
     listen: BTreeMap<&'static str, OptionalListen>,
-    advertise: BTreeMap<&'static str, String>,
 }
 
 impl NamedPorts {
     pub(super) fn listen(&self, protocol: &Protocol) -> Option<OptionalListen> {
         self.listen.get(protocol.name).copied()
-    }
-
-    pub(super) fn advertised(&self, protocol: &Protocol) -> Option<&str> {
-        self.advertise.get(protocol.name).map(String::as_str)
     }
 
     /// The ports of all protocols: those named here, or else in `others`, or else the default ones.
@@ -91,21 +85,14 @@ impl NamedPorts {
 
 impl Args for NamedPorts {
     fn augment_args(command: Command) -> Command {
-        command.args(PROTOCOLS.iter().flat_map(
-            |Protocol { title, flag, variable, default, advertise_flag, heading, .. }| {
-                let if_free = if *default == "none" { "" } else { ", if it is free" };
-                let help = format!(
-                    "Address to listen on for clients of {title}, or `none` [default: {default}{if_free}]"
-                );
-                let arg = Arg::new(flag).long(flag).value_name("HOST:PORT|none").help(help);
-                let listen = arg.env(variable).hide_env_values(true).value_parser(parse_optional_listen);
-                let help =
-                    format!("The address that clients of {title} are sent to [default: that of --{flag}]");
-                let advertise =
-                    Arg::new(advertise_flag).long(advertise_flag).value_name("HOST:PORT").help(help);
-                [listen, advertise].map(|arg| arg.help_heading(heading))
-            },
-        ))
+        command.args(PROTOCOLS.iter().map(|Protocol { title, flag, variable, default, heading, .. }| {
+            let if_free = if *default == "none" { "" } else { ", if it is free" };
+            let help = format!(
+                "Address to listen on for clients of {title}, or `none` [default: {default}{if_free}]"
+            );
+            let arg = Arg::new(flag).long(flag).value_name("HOST:PORT|none").help(help);
+            arg.env(variable).hide_env_values(true).value_parser(parse_optional_listen).help_heading(heading)
+        }))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -120,10 +107,8 @@ impl FromArgMatches for NamedPorts {
     }
 
     fn update_from_arg_matches(&mut self, found: &ArgMatches) -> Result<(), clap::Error> {
-        for Protocol { name, flag, advertise_flag, .. } in PROTOCOLS {
+        for Protocol { name, flag, .. } in PROTOCOLS {
             self.listen.extend(found.get_one(flag).map(|address| (*name, *address)));
-            self.advertise
-                .extend(found.get_one::<String>(advertise_flag).map(|address| (*name, address.clone())));
         }
         Ok(())
     }

@@ -70,6 +70,9 @@ pub struct Settings {
 
     #[command(flatten)]
     pub(super) ports: NamedPorts,
+    /// The address that clients of Kafka are sent to [default: that of --kafka-listen]
+    #[arg(long, value_name = "HOST:PORT", help_heading = KAFKA.heading)]
+    pub(super) kafka_advertise: Option<String>,
     /// When a client of Kafka names a topic that does not exist, create it with N partitions [default: 0, do
     /// not create it]
     #[arg(long, value_name = "N", help_heading = KAFKA.heading, value_parser = clap::value_parser!(u32).range(..=i64::from(MAX_PARTITIONS_PER_TOPIC)))]
@@ -111,7 +114,7 @@ impl Settings {
         };
         let mut further_ports = self.ports.ports(&NamedPorts::default());
         let kafka = further_ports.extract_if(.., |port| port.protocol.name == KAFKA.name).next();
-        let kafka_advertise = self.ports.advertised(&KAFKA);
+        let kafka_advertise = self.kafka_advertise.as_deref();
         // A user who has settings for Kafka's clients needs their port.
         let has_settings = kafka_advertise.is_some()
             || self.kafka_new_topics.is_some()
