@@ -9,6 +9,7 @@ use ringlog_broker::admin::{self, Stage};
 use ringlog_broker::config::{BrokerConfig, ConfigError, Flags, Mode, Settings, Unknown, misnamed_variables};
 use ringlog_broker::doctor;
 use ringlog_broker::node::{Node, StartSummary, StopError};
+use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
 use ringlog_reactor::{Backend, probe, signal};
 use tracing::{info, warn};
 
@@ -85,6 +86,11 @@ pub fn run(args: &ServeArgs) -> Result<(), Failure> {
     }
     if config.kafka.as_ref().is_some_and(|kafka| kafka.port_per_core) {
         warn!("--kafka-port-per-core has no effect any more: the port of --kafka-listen serves all cores");
+    }
+    if config.kafka.as_ref().is_some_and(|kafka| kafka.new_topics > MAX_PARTITIONS_PER_TOPIC) {
+        warn!(
+            "kafka-new-topics is above {MAX_PARTITIONS_PER_TOPIC}, so clients cannot create topics by naming them"
+        );
     }
     let open = if config.security.authentication() == Mode::Off { ", open: no authentication" } else { "" };
     let folder = absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());

@@ -113,6 +113,11 @@ impl Settings {
                 unknown.push(key.clone());
                 continue;
             };
+            // Unlike the flag, the key has never had a limit, and such a file must still start.
+            if let ("kafka-new-topics", Some(Ok(count))) = (&**key, value.as_integer().map(u32::try_from)) {
+                self.kafka_new_topics = Some(count);
+                continue;
+            }
             texts_of(&flag, value)
                 .and_then(|texts| self.set(key, &texts))
                 .map_err(|message| format!("`{key}`: {message}"))?;
@@ -327,6 +332,11 @@ mod tests {
         }
         let error = read("", &[("RINGLOG_SERVE_NODE", "one")]).unwrap_err().to_string();
         assert!(error.starts_with("variable RINGLOG_SERVE_NODE: "), "{error}");
+    }
+
+    #[test]
+    fn a_file_with_more_partitions_than_a_topic_may_have_is_read() {
+        assert_eq!(config("kafka-new-topics = 20000", &[], "").kafka.unwrap().new_topics, 20_000);
     }
 
     #[test]
