@@ -31,14 +31,17 @@ pub struct DoctorArgs {
     #[arg(long, value_name = "FILE", conflicts_with = "data")]
     config: Option<PathBuf>,
 
-    /// The interface of the kernel that the broker is to use [default: uring]
-    #[arg(long, value_name = "uring|epoll", env = "RINGLOG_IO", hide_env_values = true)]
+    /// The interface of the kernel that the broker is to use [default: as for `ringlog serve`]
+    #[arg(long, value_name = "uring|epoll")]
     io: Option<Backend>,
 }
 
 /// Runs the checks and prints the report.
 pub fn run(args: &DoctorArgs) -> Result<(), Failure> {
     let data = config::data_folder(args.data.clone()).map_err(Failure::refused)?;
+    let of_variable = std::env::var("RINGLOG_IO").ok().filter(|text| args.io.is_none() && !text.is_empty());
+    let of_variable = of_variable.map(|text| text.parse()).transpose();
+    let of_variable = of_variable.map_err(|why| Failure::refused(format!("variable RINGLOG_IO: {why}")))?;
     let mut output = Output::open()?;
     let report = if args.config.is_some() || config::has_variables() {
         let settings = super::serve::settings_in(args.config.as_deref()).map_err(Failure::refused)?;
@@ -46,7 +49,7 @@ pub fn run(args: &DoctorArgs) -> Result<(), Failure> {
         doctor::run_for(&config::BrokerConfig { io: args.io.unwrap_or(settings.io), data_dir, ..settings })
     } else {
         super::service_files::mention("doctor", &args.data);
-        doctor::run(&data, args.io.unwrap_or(Backend::Uring))
+        doctor::run(&data, args.io.or(of_variable).unwrap_or(Backend::Uring))
     };
     match output.print(|out| report.print(out)) {
         // The exit code is the result of the checks, even if the reader closed the output early.
