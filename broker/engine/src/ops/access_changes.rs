@@ -66,13 +66,13 @@ pub async fn quotas(shard: &Shard, _: Allowed<to::ListQuotas>) -> Quotas {
     Quotas(newest(shard).await.quotas.0.clone())
 }
 
-/// The users, rules and quotas with all changes that any node has confirmed. Without a quorum, what this node
-/// knows.
 /// Waits until this node has the newest users and ACLs, so that a check sees a right that was just granted.
 pub async fn catch_up(shard: &Shard) {
     shard.decider().catch_up().await;
 }
 
+/// The users, rules and quotas with all changes that any node has confirmed. Without a quorum, what this node
+/// knows.
 async fn newest(shard: &Shard) -> Arc<Access> {
     catch_up(shard).await;
     shard.security().access().clone()
