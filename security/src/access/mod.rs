@@ -1,12 +1,14 @@
 //! Users, access rules and quotas.
 
 mod entries;
+mod host;
 mod quota;
 mod rule;
 mod rules;
 mod words;
 
 pub use entries::{Access, Change, Entries, Key};
+pub use host::Host;
 pub use quota::{Entity, Name, Quotas};
 pub use rule::{CLUSTER_NAME, Principal, Resource, Rule};
 pub use rules::{Decision, Rules};

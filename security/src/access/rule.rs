@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+use super::host::Host;
 use super::words::{Operation, Pattern, Permission, ResourceKind};
 
 /// The name of the cluster in rules, as in Kafka.
@@ -99,7 +100,7 @@ pub struct Rule {
     pub pattern: Pattern,
     /// `User:NAME`, `Group:NAME`, or `User:*` for all.
     pub principal: String,
-    /// The IP address of the client, or `*`.
+    /// The IP address of the client, a range such as `10.0.0.0/8`, or `*`.
     pub host: String,
     /// What the client does.
     pub operation: Operation,
@@ -133,12 +134,28 @@ impl Rule {
 
     /// Whether the rule is about this client. Addresses are compared, because they have several spellings.
     pub(super) fn is_for(&self, principal: &Principal, address: IpAddr) -> bool {
-        let is_address = |host: IpAddr| host.to_canonical() == address.to_canonical();
         (self.principal == "User:*" || principal.is(&self.principal))
-            && (self.host == "*" || self.host.parse().is_ok_and(is_address))
+            && (self.host == "*" || self.host.parse().is_ok_and(|host: Host| host.contains(address)))
     }
 
-    /// Checks a new rule.
+    /// Checks that the principal and the host of a new rule can be those of a client. Stored rules need not
+    /// pass this, because earlier versions have taken any text.
+    ///
+    /// # Errors
+    /// Why the rule would never decide anything.
+    pub fn check_clients(&self) -> Result<(), String> {
+        self.host.parse::<Host>()?;
+        match self.principal.split_once(':') {
+            Some(("Group", "*")) => Err("`Group:*` is no pattern; `User:*` means all clients".to_owned()),
+            Some(("User" | "Group", _)) => Ok(()),
+            _ => Err(format!(
+                "no client can have the principal `{}`: write `User:NAME` or `Group:NAME`, with a capital letter",
+                self.principal.escape_debug()
+            )),
+        }
+    }
+
+    /// Checks the form of a new or a stored rule.
     ///
     /// # Errors
     /// What is wrong with it.

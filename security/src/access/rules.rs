@@ -35,6 +35,11 @@ impl Rules {
         self.by_name.entry(rule.name.clone()).or_default().push(rule);
     }
 
+    /// Whether it has exactly this rule.
+    pub fn contains(&self, rule: &Rule) -> bool {
+        self.by_name.get(&rule.name).is_some_and(|named| named.contains(rule))
+    }
+
     /// All rules, in the order of their names.
     pub fn iter(&self) -> impl Iterator<Item = &Rule> {
         self.by_name.values().flatten()

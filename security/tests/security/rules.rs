@@ -104,3 +104,38 @@ fn fuzz_access_entries() {
             Access::read([(&key.to_owned(), &value.to_owned())]).map(drop)
         });
 }
+
+#[test]
+fn a_range_has_the_addresses_of_its_network() {
+    for (host, inside, outside) in [
+        ("10.0.0.0/8", "10.255.0.1", "11.0.0.0"),
+        ("10.1.2.3/24", "::ffff:10.1.2.255", "10.1.3.0"),
+        ("0.0.0.0/0", "192.0.2.1", "::1"),
+        ("2001:db8::/32", "2001:db8:1::1", "2001:db9::"),
+        ("::/0", "::1", "::ffff:10.0.0.1"),
+    ] {
+        let (rule, mut rules) = (Rule::allow("*", Read, Resource::topic("t")), Rules::default());
+        rules.add(Rule { host: host.into(), ..rule });
+        let matches = |address: &str| {
+            let client = (&Principal::user("bob"), address.parse().unwrap());
+            rules.decide(client, Read, Resource::topic("t")) != Decision::NoMatch
+        };
+        assert!(matches(inside) && !matches(outside), "{host}");
+    }
+}
+
+#[test]
+fn an_acl_for_no_client_is_refused_if_it_is_new_and_read_if_it_is_stored() {
+    let usual = Rule::allow("bob", Read, Resource::topic("t"));
+    let hosts = ["", "db.example", "10.0.0.*", " 10.0.0.1", "10.0.0.0/33", "::ffff:10.0.0.0/104"];
+    let hosts = hosts.map(|host| Rule { host: host.into(), ..usual.clone() });
+    let principals =
+        ["user:bob", "Role:x", "Group:*"].map(|name| Rule { principal: name.into(), ..usual.clone() });
+    for rule in hosts.into_iter().chain(principals) {
+        assert!(rule.check_clients().is_err(), "{rule}");
+        let (key, value) = Key::Rule(rule.clone()).put(&());
+        let stored = Access::read([(&key, &value.unwrap())]).unwrap().rules;
+        assert!(stored.contains(&rule) && !stored.contains(&usual), "{key}");
+    }
+    assert_eq!(usual.check_clients(), Ok(()));
+}

@@ -6,9 +6,12 @@ use ringlog_broker_base::limits::{MAX_ACCESS_BYTES, MAX_ACCESS_ENTRY_BYTES};
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::secrets::ADMIN;
 use ringlog_broker_cluster::inside::Inside;
+use ringlog_protocol::{NameError, TopicName};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::wall_clock_ms;
-use ringlog_security::access::{Access, Change, Entries, Key, Operation, Quotas, Resource};
+use ringlog_security::access::{
+    Access, Change, Entries, Key, Operation, Pattern, Quotas, Resource, ResourceKind, Rule,
+};
 use ringlog_security::sasl::credential::Credential;
 
 use super::access::{Allowed, check, decide_with_reason};
@@ -101,12 +104,34 @@ pub fn check_change(shard: &Shard, caller: &Caller, (text, value): &Change) -> R
                 .to_owned()
         }
         _ => {
-            return Access::read(value.iter().map(|value| (text, value)))
-                .map(|_| key)
-                .map_err(NotChanged::invalid);
+            Access::read(value.iter().map(|value| (text, value))).map_err(NotChanged::invalid)?;
+            // A program that has set its ACLs up with an earlier version may do so again.
+            let is_stored = |rule: &Rule| security.access().rules.contains(rule);
+            if let (Key::Rule(rule), Some(_)) = (&key, value)
+                && !is_stored(rule)
+            {
+                check_new_rule(rule).map_err(NotChanged::invalid)?;
+            }
+            return Ok(key);
         }
     };
     Err(NotChanged::invalid(why))
+}
+
+/// An ACL that can never match is refused, because one that denies would protect nothing.
+fn check_new_rule(rule: &Rule) -> Result<(), String> {
+    rule.check_clients()?;
+    let is_prefix = rule.pattern == Pattern::Prefixed;
+    match TopicName::check(&rule.name) {
+        _ if rule.resource != ResourceKind::Topic || rule.name == "*" && !is_prefix => Ok(()),
+        Err(NameError::Dots) if is_prefix => Ok(()),
+        checked => checked.map_err(|why| {
+            let name = rule.name.escape_debug();
+            format!(
+                "no topic can have the name `{name}`: {why}; `*` alone or a prefixed ACL is for many topics"
+            )
+        }),
+    }
 }
 
 fn bytes(key: &str, value: Option<&String>) -> usize {

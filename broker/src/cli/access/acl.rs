@@ -1,13 +1,11 @@
 //! `ringlog acl`: the access rules.
 
-use std::net::IpAddr;
-
 use clap::{ArgGroup, Args, Subcommand};
-use ringlog_client::access::{Operation, Pattern, Permission, Resource, Rule};
+use ringlog_client::access::{Operation, Pattern, Permission, Resource, ResourceKind, Rule};
 use ringlog_client::{Admin, block_on};
 use ringlog_protocol::{NameError, TopicName};
 use ringlog_reactor::say;
-use ringlog_security::access::Principal;
+use ringlog_security::access::{Host, Principal};
 use serde_json::json;
 
 use super::user::warn_if_unknown;
@@ -25,7 +23,7 @@ Examples:
   ringlog acl add alice write --topic orders
   ringlog acl add bob read --topic orders --group billing
   ringlog acl add Group:shop read,write,create --topic shop. --prefixed
-  ringlog acl add '*' all --topic salaries --host 10.0.0.7 --deny
+  ringlog acl add '*' all --topic salaries --host 10.0.0.0/8 --deny
   ringlog acl test bob write --topic orders
   ringlog acl list bob
   ringlog acl remove alice write --topic orders")]
@@ -43,7 +41,7 @@ pub struct AclArgs {
 enum Action {
     /// Add an ACL for each operation and resource
     Add(Rules),
-    /// Remove the ACLs that `add` makes of the same arguments; this holds for connected clients too
+    /// Remove ACLs, named as for `add` or as `list` shows them; this holds for connected clients too
     Remove(Rules),
     /// List the ACLs
     List {
@@ -75,9 +73,17 @@ struct Wish {
     /// The cluster itself: its nodes, users, ACLs and quotas
     #[arg(long, group = "resources")]
     cluster: bool,
-    /// Only for clients at this IP address
-    #[arg(long, value_name = "IP")]
-    host: Option<IpAddr>,
+    /// A resource of any kind that `list` shows, such as `delegation-token:abc`
+    #[arg(long, value_name = "KIND:NAME", group = "resources", value_parser = parse_resource)]
+    resource: Vec<(ResourceKind, String)>,
+    /// Only for clients at this IP address, or in this range
+    #[arg(long, value_name = "IP[/BITS]", default_value = "*", hide_default_value = true)]
+    host: String,
+}
+
+fn parse_resource(text: &str) -> Result<(ResourceKind, String), String> {
+    let (kind, name) = text.split_once(':').ok_or("expected KIND:NAME, such as topic:orders")?;
+    Ok((kind.parse()?, name.to_owned()))
 }
 
 #[derive(Args)]
@@ -92,31 +98,76 @@ struct Rules {
     deny: bool,
 }
 
-impl Wish {
-    fn rules(&self) -> Vec<Rule> {
-        let resources = (self.topic.iter().map(|name| Resource::topic(name.trim())))
-            .chain(self.group.iter().map(|name| Resource::group(name)))
-            .chain(self.transactional_id.iter().map(|id| Resource::transaction(id)))
-            .chain(self.cluster.then_some(Resource::CLUSTER));
-        let host = self.host.map_or("*".to_owned(), |host| host.to_string());
-        let rules = resources.flat_map(|resource| {
-            self.operations.iter().map(move |one| Rule::allow(&self.who, *one, resource))
-        });
-        rules.map(|rule| Rule { host: host.clone(), ..rule }).collect()
+impl Action {
+    /// `remove` takes any host, because other tools and earlier versions have stored any text.
+    fn check_host(&self) -> Result<(), Failure> {
+        let host = |wish: &Wish| wish.host.trim().parse::<Host>().map_err(Failure::refused);
+        match self {
+            Action::Add(new) => host(&new.wish).map(drop),
+            Action::Test(wish) if matches!(host(wish)?, Host::Range(_)) => {
+                Err(Failure::refused("a test is for one client; give --host one address of that range"))
+            }
+            Action::Test(_) | Action::Remove(_) | Action::List { .. } => Ok(()),
+        }
     }
 }
 
-impl Rules {
+impl Wish {
+    /// The ACLs with exactly the texts of the command line.
+    fn as_typed(&self) -> Vec<Rule> {
+        let resources = (self.topic.iter().map(|name| Resource::topic(name)))
+            .chain(self.group.iter().map(|name| Resource::group(name)))
+            .chain(self.transactional_id.iter().map(|id| Resource::transaction(id)))
+            .chain(self.cluster.then_some(Resource::CLUSTER))
+            .chain(self.resource.iter().map(|(kind, name)| Resource(*kind, name)));
+        let rules = resources.flat_map(|resource| {
+            self.operations.iter().map(move |one| Rule::allow(&self.who, *one, resource))
+        });
+        rules.map(|rule| Rule { principal: self.who.clone(), host: self.host.clone(), ..rule }).collect()
+    }
+
     fn rules(&self) -> Vec<Rule> {
+        self.as_typed().into_iter().map(in_usual_form).collect()
+    }
+}
+
+fn in_usual_form(rule: Rule) -> Rule {
+    let name = if rule.resource == ResourceKind::Topic { rule.name.trim().to_owned() } else { rule.name };
+    let host = rule.host.trim().parse::<Host>().map_or(rule.host.clone(), |host| host.to_string());
+    Rule { name, principal: Principal::typed(&rule.principal), host, ..rule }
+}
+
+impl Rules {
+    fn as_typed(&self) -> impl Iterator<Item = Rule> {
         let pattern = if self.prefixed { Pattern::Prefixed } else { Pattern::Literal };
         let permission = if self.deny { Permission::Deny } else { Permission::Allow };
-        self.wish.rules().into_iter().map(|rule| Rule { pattern, permission, ..rule }).collect()
+        self.wish.as_typed().into_iter().map(move |rule| Rule { pattern, permission, ..rule })
+    }
+
+    fn rules(&self) -> Vec<Rule> {
+        self.as_typed().map(in_usual_form).collect()
+    }
+
+    /// The stored ACLs that are meant. Other tools store texts such as `user:bob` or `0:0:0:0:0:0:0:1`.
+    fn find_in(&self, known: &[Rule]) -> Result<Vec<Rule>, Failure> {
+        let find = |typed: Rule| {
+            let usual = in_usual_form(typed.clone());
+            let is_same = |one: &&Rule| in_usual_form((*one).clone()) == usual;
+            let ranked = known.iter().filter(is_same).max_by_key(|one| (**one == typed, **one == usual));
+            ranked.cloned().ok_or_else(|| {
+                Failure::said(format!(
+                    "there is no rule \"{usual}\", so nothing was removed; see `ringlog acl list`"
+                ))
+            })
+        };
+        self.as_typed().map(find).collect()
     }
 
     /// A rule for `orders*` would be about no topic, and one that denies would protect nothing.
     fn check(&self) -> Result<(), Failure> {
-        let Wish { topic, group, transactional_id, .. } = &self.wish;
-        let mut names = topic.iter().chain(group).chain(transactional_id);
+        let Wish { topic, group, transactional_id, resource, .. } = &self.wish;
+        let mut names =
+            topic.iter().chain(group).chain(transactional_id).chain(resource.iter().map(|(_, name)| name));
         if let Some(name) = names.find(|name| name.ends_with('*') && (name.len() > 1 || self.prefixed)) {
             return Err(Failure::refused(format!(
                 "`{name}` is no pattern; write `*` alone, or the beginning of the names with --prefixed"
@@ -144,12 +195,14 @@ impl Rules {
 
 /// Runs the command.
 pub fn run(args: &AclArgs) -> Result<(), Failure> {
+    args.action.check_host()?;
     let (mut output, admin) = (Output::open()?, args.broker.connect()?.admin());
     let (mut rules, done) = match &args.action {
         Action::Test(wish) => return test(&admin, wish, args.json, output),
         Action::List { who } => {
             let is_named = |rule: &Rule| {
-                who.as_ref().is_none_or(|who| ["User:*", &Principal::typed(who)].contains(&&*rule.principal))
+                who.as_ref()
+                    .is_none_or(|who| ["User:*", who, &Principal::typed(who)].contains(&&*rule.principal))
             };
             (block_on(admin.rules())?.into_iter().filter(is_named).collect(), None)
         }
@@ -162,14 +215,9 @@ pub fn run(args: &AclArgs) -> Result<(), Failure> {
             (new.rules(), Some("added"))
         }
         Action::Remove(old) => {
-            let known = block_on(admin.rules())?;
-            if let Some(rule) = old.rules().iter().find(|rule| !known.contains(rule)) {
-                return Err(Failure::said(format!(
-                    "there is no rule \"{rule}\", so nothing was removed; see `ringlog acl list`"
-                )));
-            }
-            block_on(admin.remove_rules(&old.rules()))?;
-            (old.rules(), Some("removed"))
+            let found = old.find_in(&block_on(admin.rules())?)?;
+            block_on(admin.remove_rules(&found))?;
+            (found, Some("removed"))
         }
     };
     rules.sort();
@@ -219,4 +267,36 @@ fn test(admin: &Admin, wish: &Wish, is_json: bool, mut output: Output) -> Result
         output.write_table(["OPERATION", "RESOURCE", "RESULT", "REASON"], rows)?;
     }
     if answers.iter().all(|(_, (is_allowed, _))| *is_allowed) { Ok(()) } else { Err(Failure::Told(1)) }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Command, FromArgMatches};
+
+    use super::*;
+
+    fn found(line: &str, known: &[Rule]) -> Option<Vec<Rule>> {
+        let words =
+            Rules::augment_args(Command::new("").no_binary_name(true)).get_matches_from(line.split('|'));
+        Rules::from_arg_matches(&words).unwrap().find_in(known).ok()
+    }
+
+    #[test]
+    fn each_acl_that_is_listed_is_found_for_its_removal() {
+        let usual = Rule::allow("bob", Operation::Read, Resource::topic("t"));
+        let known = [
+            ("bob|read|--topic|t", usual.clone()),
+            ("user:bob|read|--topic|t", Rule { principal: "user:bob".into(), ..usual.clone() }),
+            ("Role:x|read|--topic|t", Rule { principal: "Role:x".into(), ..usual.clone() }),
+            ("User:bob|read|--topic|t ", Rule { name: "t ".into(), ..usual.clone() }),
+            ("bob|read|--topic|t|--host|db.example", Rule { host: "db.example".into(), ..usual.clone() }),
+            ("bob|read|--topic|t|--host|::1", Rule { host: "0:0:0:0:0:0:0:1".into(), ..usual.clone() }),
+            ("bob|read|--resource|user:t", Rule { resource: ResourceKind::User, ..usual }),
+        ];
+        let stored = known.clone().map(|(_, rule)| rule);
+        for (line, rule) in known {
+            assert_eq!(found(line, &stored), Some(vec![rule]), "{line}");
+        }
+        assert_eq!(found("bob|read|--topic|t|--deny", &stored), None);
+    }
 }

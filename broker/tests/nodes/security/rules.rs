@@ -11,7 +11,7 @@ use ringlog_protocol::messages::{Position, Subscribe, Subscribed};
 use ringlog_protocol::{ErrorCode, Kind};
 use ringlog_reactor::{sleep, spawn};
 use ringlog_security::access::Operation::{Read, Write};
-use ringlog_security::access::{Resource, Rule};
+use ringlog_security::access::{Permission, Resource, Rule};
 
 use super::{ORDERS, PASSWORD, kafka, run};
 use crate::kafka::in_place::commit;
@@ -144,6 +144,26 @@ fn the_list_of_topics_has_only_those_with_a_right() {
         for rights in [&[][..], &[(Read, Resource::topic("*"))]] {
             secured.allow(rights).await;
             assert_eq!(topic_count(&mut client).await, rights.len());
+        }
+    });
+}
+
+#[test]
+fn an_acl_for_a_range_decides_and_one_that_can_never_match_is_refused() {
+    run(&[], async |secured| {
+        secured.allow(&[(Write, ORDERS)]).await;
+        let (admin, mut client) = (secured.admin.admin(), kafka("alice").await);
+        let deny = Rule { permission: Permission::Deny, ..Rule::allow("alice", Write, ORDERS) };
+        for (host, code) in [("192.0.2.0/24", 0), ("0.0.0.0/0", denied().0)] {
+            admin.add_rules(&[Rule { host: host.into(), ..deny.clone() }]).await.unwrap();
+            assert_eq!(client.produce_one(0, batch_of(&["a"])).await.error_code, code, "{host}");
+        }
+        for rule in
+            [Rule { host: "localhost".into(), ..deny.clone() }, Rule { name: "orders*".into(), ..deny }]
+        {
+            let error = admin.add_rules(std::slice::from_ref(&rule)).await.unwrap_err().to_string();
+            assert!(error.contains("can have the"), "{error}");
+            admin.remove_rules(&[rule]).await.unwrap();
         }
     });
 }
