@@ -100,14 +100,14 @@ impl Authority {
         format!(r#"{{"keys":[{{"kty":"OKP","crv":"Ed25519","kid":"1","x":"{key}"}}]}}"#)
     }
 
-    /// A token with these claims. Only the algorithm `EdDSA` gives a valid one: `HS256` uses the public key
-    /// as its secret, and all others have no signature.
+    /// A token with these claims. Only the algorithms `EdDSA` and `Ed25519` give a valid one: `HS256` uses
+    /// the public key as its secret, and all others have no signature.
     pub fn token(&self, algorithm: &str, claims: &serde_json::Value) -> String {
         let header = format!(r#"{{"alg":"{algorithm}","kid":"1"}}"#);
         let signed = format!("{}.{}", BASE64.encode(header), BASE64.encode(claims.to_string()));
         let public = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, self.0.key().public_key_raw());
         let signature = match algorithm {
-            "EdDSA" => self.0.key().sign(signed.as_bytes()).expect("a signature"),
+            "EdDSA" | "Ed25519" => self.0.key().sign(signed.as_bytes()).expect("a signature"),
             "HS256" => ring::hmac::sign(&public, signed.as_bytes()).as_ref().to_vec(),
             _ => Vec::new(),
         };

@@ -18,12 +18,14 @@ pub struct Principal {
     pub user: String,
     /// The names after `Group:`, from a token.
     pub groups: Vec<String>,
+    /// The token does not name all groups. Each ACL that denies a group then holds for this client.
+    pub has_unknown_groups: bool,
 }
 
 impl Principal {
     /// A user without groups.
     pub fn user(name: impl Into<String>) -> Principal {
-        Principal { user: name.into(), groups: Vec::new() }
+        Principal { user: name.into(), groups: Vec::new(), has_unknown_groups: false }
     }
 
     /// A client without a login.
@@ -134,7 +136,10 @@ impl Rule {
 
     /// Whether the rule is about this client. Addresses are compared, because they have several spellings.
     pub(super) fn is_for(&self, principal: &Principal, address: IpAddr) -> bool {
-        (self.principal == "User:*" || principal.is(&self.principal))
+        let may_be_member = principal.has_unknown_groups
+            && self.permission == Permission::Deny
+            && self.principal.starts_with("Group:");
+        (self.principal == "User:*" || principal.is(&self.principal) || may_be_member)
             && (self.host == "*" || self.host.parse().is_ok_and(|host: Host| host.contains(address)))
     }
 

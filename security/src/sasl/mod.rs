@@ -1,6 +1,8 @@
 //! The mechanisms for logins. Names and passwords are taken byte by byte, without SASLprep, as the clients of
 //! Kafka send them.
 
+#[cfg(feature = "server")]
+mod claims;
 pub mod credential;
 #[cfg(feature = "server")]
 pub mod jwt;

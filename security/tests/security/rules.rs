@@ -14,7 +14,7 @@ pub fn rules_decide_as_a_plain_reading_of_them_does() {
     let random = &mut Random::new(1);
     let (names, operations) =
         (["a", "ab", "aä", "b", "*", "*a"], [Read, Describe, AlterConfigs, DescribeConfigs]);
-    let alice = Principal { user: "alice".into(), groups: vec!["ops".into()] };
+    let alice = Principal { groups: vec!["ops".into()], ..Principal::user("alice") };
     for _ in 0..20_000 {
         let rule = |_| Rule {
             resource: any(random, &[ResourceKind::Topic, ResourceKind::Topic, ResourceKind::Group]),
@@ -138,4 +138,16 @@ fn an_acl_for_no_client_is_refused_if_it_is_new_and_read_if_it_is_stored() {
         assert!(stored.contains(&rule) && !stored.contains(&usual), "{key}");
     }
     assert_eq!(usual.check_clients(), Ok(()));
+}
+
+#[test]
+fn unknown_groups_count_for_acls_that_deny_and_not_for_those_that_allow() {
+    let bob = Principal { has_unknown_groups: true, ..Principal::user("bob") };
+    let matches = |principal, permission| {
+        let mut rules = Rules::default();
+        rules.add(Rule { permission, ..Rule::allow(principal, Read, Resource::topic("t")) });
+        rules.decide((&bob, [1; 4].into()), Read, Resource::topic("t")) != Decision::NoMatch
+    };
+    assert!(matches("Group:ext", Permission::Deny));
+    assert!(!matches("Group:ext", Permission::Allow) && !matches("alice", Permission::Deny));
 }

@@ -91,11 +91,47 @@ pub fn only_a_valid_token_of_the_issuer_is_taken() {
         ("exp", json!(-1e300)),
         ("exp", json!(null)),
         ("nbf", json!(131)),
+        ("events", json!({"http://schemas.openid.net/event/backchannel-logout": {}})),
     ] {
         let mut claims = claims.clone();
         claims[name] = value;
         assert!(verify(issuer.token("EdDSA", &claims)).is_err(), "{claims}");
     }
+}
+
+#[test]
+fn groups_are_found_in_the_forms_of_usual_issuers() {
+    let (issuer, expected, _) = issuer();
+    let keys = KeySet::read(issuer.key_set().as_bytes()).unwrap();
+    for (name, mut claims, groups, has_unknown) in [
+        ("realm_access.roles", json!({"realm_access": {"roles": ["b", "a"]}}), "a,b", false),
+        ("kubernetes.io.namespace", json!({"kubernetes.io": {"namespace": "shop"}}), "shop", false),
+        ("https://example.com/groups", json!({"https://example.com/groups": ["a"]}), "a", false),
+        ("scope", json!({"scope": "write  read"}), "read,write", false),
+        ("groups", json!({"groups": "Domain Users"}), "Domain Users", false),
+        ("groups", json!({"groups": null}), "", false),
+        ("groups", json!({"_claim_names": {"groups": "src1"}}), "", true),
+        ("groups", json!({"hasgroups": true}), "", true),
+        ("roles", json!({"hasgroups": true, "events": {"seen": 1}}), "", false),
+        ("roles", json!({"roles": ["a"], "_claim_names": {"groups": "src1"}}), "a", false),
+        ("groups", json!({"groups": ["a", {"id": "b"}]}), "a", true),
+    ] {
+        (claims["iss"], claims["aud"], claims["sub"], claims["exp"]) =
+            ("i".into(), "a".into(), "u".into(), 9.into());
+        let expected = Expected { groups_claim: Some(name.into()), ..expected.clone() };
+        let found = keys.verify(&issuer.token("EdDSA", &claims), &expected, 0).unwrap();
+        assert_eq!((&*found.groups.join(","), found.has_unknown_groups), (groups, has_unknown), "{claims}");
+    }
+}
+
+#[test]
+fn keys_that_are_not_understood_spoil_no_other() {
+    let (issuer, expected, claims) = issuer();
+    let others = r#"[5, {"kty": "RSA", "n": 1}, {"n": null, "alg": "EdDSA", "#;
+    let keys = KeySet::read(issuer.key_set().replace("[{", others).as_bytes()).unwrap();
+    let verify = |algorithm| keys.verify(&issuer.token(algorithm, &claims), &expected, 0);
+    assert!(verify("EdDSA").is_ok() && verify("Ed25519").is_ok());
+    assert!(verify("ES512").unwrap_err().0.contains("not supported"));
 }
 
 #[test]

@@ -9,6 +9,7 @@ use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{now, sleep, wall_clock_ms};
 use ringlog_security::access::Principal;
 use ringlog_security::sasl::credential::{Credential, Hash};
+use ringlog_security::sasl::jwt::Claims;
 use ringlog_security::sasl::single::{read_bearer, read_plain};
 use ringlog_security::sasl::{Mechanism, SaslError, scram};
 
@@ -180,8 +181,9 @@ impl Login {
                 if named.is_some_and(|named| named != claims.user) {
                     return Err(SaslError("a user cannot act for another one"));
                 }
-                let principal = Principal { user: claims.user, groups: claims.groups };
-                Ok((String::new(), Some((principal, Some(Duration::from_millis(claims.valid_ms))))))
+                let Claims { user, groups, has_unknown_groups, valid_ms } = claims;
+                let principal = Principal { user, groups, has_unknown_groups };
+                Ok((String::new(), Some((principal, Some(Duration::from_millis(valid_ms))))))
             }
         }
     }

@@ -93,7 +93,7 @@ async fn test(
     };
     let principal = match rule.principal.split_once(':') {
         Some(("User", user)) => Principal::user(user),
-        Some(("Group", group)) => Principal { user: String::new(), groups: vec![group.to_owned()] },
+        Some(("Group", group)) => Principal { groups: vec![group.to_owned()], ..Principal::user("") },
         _ => return Err(NotChanged::invalid("a principal is `User:NAME` or `Group:NAME`")),
     };
     let client =
