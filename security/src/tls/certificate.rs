@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use x509_parser::asn1_rs::ToDer;
+use x509_parser::asn1_rs::{Tag, ToDer};
 use x509_parser::parse_x509_certificate;
 use x509_parser::x509::AttributeTypeAndValue;
 
@@ -40,12 +40,29 @@ pub fn subject(der: &[u8]) -> Option<String> {
 fn attribute(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
     let id = attribute.attr_type().to_id_string();
     let name = ATTRIBUTES.iter().find(|(known, _)| *known == id).map(|(_, name)| *name);
-    if let (Some(name), Ok(text)) = (name, attribute.as_str()) {
-        return Some(format!("{name}={}", escaped(text)));
+    if let (Some(name), Some(text)) = (name, text_of(attribute)) {
+        return Some(format!("{name}={}", escaped(&text)));
     }
     let hex: String =
         attribute.attr_value().to_der_vec().ok()?.iter().map(|byte| format!("{byte:02x}")).collect();
     Some(format!("{}=#{hex}", name.unwrap_or(&id)))
+}
+
+/// Older authorities write a name with `_` as T61String, and one with other letters as that or as BMPString.
+fn text_of(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
+    let value = attribute.attr_value();
+    match value.tag() {
+        // Tools put UTF-8 or Latin-1 there, whatever the standard says.
+        Tag::T61String => Some(
+            str::from_utf8(value.data)
+                .map_or_else(|_| value.data.iter().copied().map(char::from).collect(), str::to_owned),
+        ),
+        Tag::BmpString => {
+            let (pairs, []) = value.data.as_chunks() else { return None };
+            char::decode_utf16(pairs.iter().copied().map(u16::from_be_bytes)).map(Result::ok).collect()
+        }
+        _ => attribute.as_str().ok().map(str::to_owned),
+    }
 }
 
 fn escaped(text: &str) -> String {

@@ -1,4 +1,4 @@
-//! Certificates and keys from PEM files, and the settings of both sides.
+//! The certificates of one side, those that it trusts, and the settings of both sides.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,8 +6,7 @@ use std::time::Duration;
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::ring::default_provider;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -15,6 +14,8 @@ use rustls::time_provider::TimeProvider;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConfig, ServerConnection};
 
 use super::apart::{ApartVerifier, OtherPort, contains};
+use super::files::{certificates, private_key};
+use super::key::certified_key;
 use super::nodes::NodeVerifier;
 use super::session::{Session, TlsError};
 
@@ -33,23 +34,6 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(default_provider())
 }
 
-/// Editors add a byte order mark, YAML files indent, and `cat` joins files without a last line feed.
-fn clean(pem: &[u8]) -> String {
-    let text =
-        String::from_utf8_lossy(pem).replace('\u{feff}', "").replace("----------BEGIN", "-----\n-----BEGIN");
-    text.lines().flat_map(|line| [line.trim(), "\n"]).collect()
-}
-
-fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    match CertificateDer::pem_slice_iter(clean(pem).as_bytes()).collect::<Result<Vec<_>, _>>() {
-        Ok(all) if all.is_empty() => {
-            Err(TlsError("there is no certificate in PEM format (`BEGIN CERTIFICATE`)".into()))
-        }
-        Ok(all) => Ok(all),
-        Err(_) => Err(TlsError("a certificate is incomplete, or not in base64".into())),
-    }
-}
-
 /// A certificate with its chain and its private key.
 #[derive(Clone, Debug)]
 pub struct Identity(Arc<CertifiedKey>);
@@ -58,25 +42,10 @@ impl Identity {
     /// Reads the contents of two PEM files, which may be the same one.
     ///
     /// # Errors
-    /// If one cannot be read, or the key does not belong to the first certificate.
+    /// If one cannot be read, or the key does not belong to a certificate.
     pub fn from_pem(chain: &[u8], key: &[u8]) -> Result<Identity, TlsError> {
-        let (chain, key) = (certificates(chain)?, clean(key));
-        let key =
-            PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|_| match key.contains("ENCRYPTED") {
-                true => TlsError("the key has a password; remove it with `openssl pkey -in FILE`".into()),
-                false => TlsError("there is no key in PEM format (`BEGIN PRIVATE KEY`)".into()),
-            })?;
-        match CertifiedKey::from_der(chain, key, &provider()) {
-            Ok(both) => Ok(Identity(Arc::new(both))),
-            Err(rustls::Error::General(_)) => Err(TlsError(
-                "the key must be RSA with 2048 to 4096 bits, ECDSA with P-256 or P-384, or Ed25519; an EC key needs its public part, which keytool leaves out: `openssl ec -in FILE` adds it".into(),
-            )),
-            Err(rustls::Error::InvalidCertificate(_)) => Err(TlsError(
-                "the certificate is not X.509 version 3; sign it with an extension, such as subjectAltName"
-                    .into(),
-            )),
-            Err(error) => Err(error.into()),
-        }
+        let both = certified_key(certificates(chain)?, &private_key(key)?, &provider())?;
+        Ok(Identity(Arc::new(both)))
     }
 
     /// The first certificate, in DER.

@@ -8,6 +8,8 @@ pub mod certificate;
 #[cfg(feature = "server")]
 pub mod chain;
 mod config;
+mod files;
+mod key;
 #[cfg(feature = "server")]
 pub mod names;
 mod nodes;

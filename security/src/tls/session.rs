@@ -66,6 +66,12 @@ impl From<Error> for TlsError {
             Error::InvalidCertificate(CertificateError::NotValidYetContext { .. }) => {
                 "its certificate is not valid yet"
             }
+            Error::InvalidCertificate(
+                CertificateError::UnsupportedSignatureAlgorithmContext { .. }
+                | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. },
+            ) => {
+                "its certificate has a signature that is not supported, such as SHA-1, or ECDSA with SHA-512; sign it with SHA-256 or SHA-384"
+            }
             Error::InvalidCertificate(why) => return TlsError(format!("its certificate is invalid: {why}")),
             Error::NoCertificatesPresented => "it has no certificate",
             Error::AlertReceived(CertificateRequired) => "it wants a client certificate",
@@ -77,7 +83,7 @@ impl From<Error> for TlsError {
                 "it refuses this side's certificate; check its names and its authority"
             }
             Error::InvalidMessage(_) => "it sends bytes that are not TLS",
-            Error::InconsistentKeys(_) => "the key does not belong to the first certificate",
+            Error::InconsistentKeys(_) => "the key does not belong to the certificate",
             _ => return TlsError(error.to_string()),
         };
         TlsError(words.to_owned())

@@ -1,6 +1,7 @@
 //! TLS, the mechanisms and the rules, without a broker.
 
 mod chains;
+mod files;
 mod rules;
 mod sasl;
 mod tls;

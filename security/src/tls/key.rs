@@ -1,0 +1,71 @@
+//! Finds the certificate that belongs to a private key.
+
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivateSec1KeyDer};
+use rustls::server::ParsedCertificate;
+use rustls::sign::CertifiedKey;
+use rustls::{Error, RootCertStore};
+
+use super::session::TlsError;
+
+/// The key with its chain, which then begins with the certificate of the key.
+pub(super) fn certified_key(
+    mut chain: Vec<CertificateDer<'static>>,
+    key: &PrivateKeyDer<'static>,
+    provider: &CryptoProvider,
+) -> Result<CertifiedKey, TlsError> {
+    let pair = |certificate: &CertificateDer<'static>| {
+        let with = |key| CertifiedKey::from_der(vec![certificate.clone()], key, provider);
+        with(key.clone_key())
+            .or_else(|error| with_public_part(key, certificate).and_then(|key| with(key).ok()).ok_or(error))
+    };
+    let mut errors = Vec::new();
+    // A file with the root first has the chain backwards. The key of a CA further down is a mistake.
+    let backwards = chain.windows(2).take_while(|two| names(&two[1], &two[0])).count();
+    for at in 0..=backwards {
+        match pair(&chain[at]) {
+            Ok(both) => {
+                chain[..=at].reverse();
+                return Ok(CertifiedKey::new(chain, both.key));
+            }
+            Err(error) => errors.push(error),
+        }
+    }
+    let unreadable = errors.iter().position(|error| matches!(error, Error::InvalidCertificate(_)));
+    Err(match errors.swap_remove(unreadable.unwrap_or(0)) {
+        Error::General(_) => TlsError(
+            "the key must be RSA with 2048 to 4096 bits, ECDSA with P-256 or P-384, or Ed25519, and belong to the certificate".into(),
+        ),
+        Error::InvalidCertificate(_) => TlsError(
+            "the certificate is not X.509 version 3; sign it with an extension, such as subjectAltName".into(),
+        ),
+        error => error.into(),
+    })
+}
+
+/// Whether a certificate has the subject of another one in it, as it has that of its issuer.
+fn names(certificate: &CertificateDer<'_>, other: &CertificateDer<'_>) -> bool {
+    let mut read = RootCertStore::empty();
+    let Ok(()) = read.add(other.clone()) else { return false };
+    let subject = &read.roots[0].subject[..];
+    !subject.is_empty() && certificate.windows(subject.len()).any(|part| part == subject)
+}
+
+/// An EC key (RFC 5915) with the public part from a certificate. `keytool` leaves that part out. `ring` needs
+/// it, and checks that the two belong together.
+fn with_public_part(
+    key: &PrivateKeyDer<'_>,
+    certificate: &CertificateDer<'_>,
+) -> Option<PrivateKeyDer<'static>> {
+    let der = key.secret_der();
+    // The version, and then the secret of P-256 or P-384.
+    let at = der.windows(5).position(|start| matches!(start, [2, 1, 1, 4, 32 | 48]))?;
+    let (secret_bytes, point_bytes) = (der[at + 4], 1 + 2 * der[at + 4]);
+    let private = der.get(at..at + 5 + usize::from(secret_bytes))?;
+    let public = ParsedCertificate::try_from(certificate).ok()?.subject_public_key_info();
+    let point = &public[public.len().checked_sub(point_bytes.into())?..];
+    let fields = [private, &[0xA1, point_bytes + 3, 3, point_bytes + 1, 0], point].concat();
+    let length = fields.len() as u8;
+    let header: &[u8] = if length < 0x80 { &[0x30, length] } else { &[0x30, 0x81, length] };
+    Some(PrivateSec1KeyDer::from([header, &fields].concat()).into())
+}
