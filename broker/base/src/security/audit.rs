@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use ringlog_reactor::{Instant, Notify, now, timeout, wall_clock_ms};
 use serde::Serialize;
 
-use super::caller::Caller;
+use super::caller::{Caller, Proof};
 use crate::limits::{AUDIT_REPEATED_FOR, MAX_AUDIT_RECORDS};
 
 /// Clients choose the texts.
@@ -43,13 +43,17 @@ pub struct Record {
     missing: u64,
 }
 
+/// Logins and refusals with a recent record, its time, and how often they were repeated since.
+type Repeated = RefCell<BTreeMap<Event, (Instant, u64)>>;
+
 /// The audit records of a core that wait to be written.
 pub struct Audit {
     is_on: bool,
     queue: RefCell<Vec<Record>>,
     missing: Cell<u64>,
-    /// Logins and refusals with a recent record, its time, and how often they were repeated since.
-    repeated: RefCell<BTreeMap<Event, (Instant, u64)>>,
+    of_users: Repeated,
+    /// Those of clients without a login. They have less room, and cannot take that of users.
+    of_strangers: Repeated,
     added: Notify,
 }
 
@@ -72,8 +76,8 @@ impl Event {
 impl Audit {
     /// If it is not on, it records nothing.
     pub fn new(is_on: bool) -> Audit {
-        let (queue, missing, repeated, added) = Default::default();
-        Audit { is_on, queue, missing, repeated, added }
+        let (queue, missing, of_users, of_strangers, added) = Default::default();
+        Audit { is_on, queue, missing, of_users, of_strangers, added }
     }
 
     /// Records a change that is committed.
@@ -96,14 +100,17 @@ impl Audit {
         }
         let event =
             Event::new(caller, &action, &resource, refusal.map_or(("done", ""), |why| ("refused", why)));
-        let mut repeated = self.repeated.borrow_mut();
+        let (mut repeated, room) = match caller.proof {
+            Proof::None => (self.of_strangers.borrow_mut(), MAX_AUDIT_RECORDS / 4),
+            _ => (self.of_users.borrow_mut(), MAX_AUDIT_RECORDS / 2),
+        };
         if let Some((_, count)) = repeated.get_mut(&event) {
             *count += 1;
-        } else if repeated.len() < MAX_AUDIT_RECORDS / 2 {
+        } else if repeated.len() < room {
             repeated.insert(event.clone(), (now(), 0));
             self.add(event, 1);
         } else {
-            // Strangers can cause these, so they must neither fill the disk nor displace changes.
+            // Any client can cause these, so they must neither fill the disk nor displace changes.
             self.missing.set(self.missing.get() + 1);
         }
     }
@@ -122,15 +129,18 @@ impl Audit {
     pub async fn take(&self) -> Vec<Record> {
         loop {
             let is_due = |_: &Event, (since, _): &mut (Instant, u64)| now() - *since >= AUDIT_REPEATED_FOR;
-            for (event, (_, count)) in
-                self.repeated.borrow_mut().extract_if(.., is_due).filter(|(_, (_, count))| *count > 0)
-            {
-                self.add(event, count);
+            let both = [&self.of_users, &self.of_strangers];
+            for repeated in both {
+                for (event, (_, count)) in
+                    repeated.borrow_mut().extract_if(.., is_due).filter(|(_, (_, count))| *count > 0)
+                {
+                    self.add(event, count);
+                }
             }
             if !self.queue.borrow().is_empty() {
                 return self.queue.take();
             }
-            if self.repeated.borrow().is_empty() {
+            if both.iter().all(|repeated| repeated.borrow().is_empty()) {
                 self.added.notified().await;
             } else {
                 let _ = timeout(AUDIT_REPEATED_FOR / 10, self.added.notified()).await;
@@ -160,6 +170,16 @@ mod tests {
     }
 
     #[test]
+    fn failed_logins_leave_room_for_the_login_of_a_user() {
+        Simulation::new(1).run(async {
+            let (audit, stranger) = (Audit::new(true), Caller::new([1; 4].into(), false));
+            (0..MAX_AUDIT_RECORDS).for_each(|name| audit.tried(&stranger, "login", name, Some("wrong")));
+            audit.tried(&Caller { proof: Proof::Certificate, ..stranger }, "login", "certificate", None);
+            assert_eq!(audit.take().await.pop().unwrap().event.result, "done");
+        });
+    }
+
+    #[test]
     fn refusals_leave_room_for_changes_and_what_does_not_fit_is_counted() {
         Simulation::new(1).run(async {
             let (audit, caller) = (Audit::new(true), Caller::new([1; 4].into(), false));
@@ -167,7 +187,7 @@ mod tests {
             (0..MAX_AUDIT_RECORDS).for_each(|topic| audit.changed(&caller, "create", topic));
             let mut records = audit.take().await;
             let changes = records.iter().filter(|record| record.event.result == "done").count();
-            assert_eq!((records.len(), changes), (MAX_AUDIT_RECORDS, MAX_AUDIT_RECORDS / 2));
+            assert_eq!((records.len(), changes), (MAX_AUDIT_RECORDS, MAX_AUDIT_RECORDS * 3 / 4));
             audit.changed(&caller, "create", "last");
             records.extend(audit.take().await);
             let all: u64 = counts(&records).iter().map(|(count, missing)| count + missing).sum();

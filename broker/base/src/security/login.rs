@@ -128,7 +128,7 @@ impl Login {
             format!("user `{}`", short(&self.user))
         };
         security.unserved.note(&who, caller.address, &reason);
-        let claimed = Caller { principal: Principal::user(&self.user), ..caller.clone() };
+        let claimed = Caller { principal: Principal::user(&self.user), proof: Proof::None, ..caller.clone() };
         security.audit.tried(&claimed, "login", self.mechanism.name(), Some(why.0));
         self.count(security, true);
         sleep(security.node().addresses.fail(caller.address)).await;

@@ -15,6 +15,8 @@ use ringlog_reactor::{Instant, now};
 const AGAIN_AFTER: Duration = Duration::from_secs(3600);
 /// The most lines of a core in that time.
 const MOST: usize = 100;
+/// The most of them about one address. A client chooses a part of some reasons, so it could use up all.
+const MOST_OF_ADDRESS: usize = 25;
 
 /// The limiter of log lines about clients that cannot be served.
 #[derive(Default)]
@@ -35,7 +37,9 @@ impl Unserved {
         let mut logged = self.logged.borrow_mut();
         logged.retain(|_, since| now() - *since < AGAIN_AFTER);
         let key = (client, reason.to_owned());
-        logged.len() < MOST && !logged.contains_key(&key) && logged.insert(key, now()).is_none()
+        let has_room =
+            logged.len() < MOST && logged.keys().filter(|(of, _)| *of == client).count() < MOST_OF_ADDRESS;
+        has_room && !logged.contains_key(&key) && logged.insert(key, now()).is_none()
     }
 }
 
@@ -50,6 +54,16 @@ mod tests {
     use ringlog_reactor::sleep;
 
     use super::*;
+
+    #[test]
+    fn one_address_leaves_lines_for_others() {
+        Simulation::new(1).run(async {
+            let unserved = Unserved::default();
+            let lines =
+                (0..MOST).filter(|reason| unserved.is_new([1; 4].into(), &reason.to_string())).count();
+            assert!(lines == MOST_OF_ADDRESS && unserved.is_new([2; 4].into(), "TLS"));
+        });
+    }
 
     #[test]
     fn a_client_and_its_reason_have_one_line_in_an_hour() {
