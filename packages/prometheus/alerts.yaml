@@ -8,6 +8,24 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
+      - alert: RinglogAbsent
+        expr: absent(up{job=~".*ringlog.*"}) and on () absent(ringlog_build_info)
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus finds no broker"
+      - alert: RinglogNodesDown
+        expr: max by (job) (ringlog_nodes_down) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} brokers of the cluster do not run"
+      - alert: RinglogFailedLogins
+        expr: sum by (job) (rate(ringlog_logins_failed_total[5m])) > 0.2
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "More than one login in five seconds fails"
       - alert: RinglogPartitionsWithoutLeader
         expr: max by (job) (ringlog_partitions_without_leader) > 0
         for: 1m
