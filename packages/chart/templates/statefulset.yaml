@@ -65,6 +65,8 @@ spec:
             httpGet: { path: /health/live, port: admin }
             timeoutSeconds: 5
             failureThreshold: 6
+            # A broker that hangs neither gets ready for the hook below, nor stops.
+            terminationGracePeriodSeconds: 30
           readinessProbe:
             httpGet: { path: /health/ready, port: admin }
             periodSeconds: 5
