@@ -35,6 +35,7 @@ impl FromStr for Host {
         let wrong = |advice| Err(format!("no client can have the host `{}`: {advice}", text.escape_debug()));
         match (text.parse(), text.parse()) {
             _ if text == "*" => Ok(Host::Any),
+            (Ok(address), _) if IpAddr::is_unspecified(&address) => wrong("`*` means all addresses"),
             (Ok(address), _) => Ok(Host::One(address)),
             (_, Ok(IpNet::V6(range))) if range.network().to_ipv4_mapped().is_some() => {
                 wrong("write a range of IPv4 addresses as 10.0.0.0/8")

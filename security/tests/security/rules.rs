@@ -127,7 +127,7 @@ fn a_range_has_the_addresses_of_its_network() {
 #[test]
 fn an_acl_for_no_client_is_refused_if_it_is_new_and_read_if_it_is_stored() {
     let usual = Rule::allow("bob", Read, Resource::topic("t"));
-    let hosts = ["", "db.example", "10.0.0.*", " 10.0.0.1", "10.0.0.0/33", "::ffff:10.0.0.0/104"];
+    let hosts = ["", "0.0.0.0", "db.example", "10.0.0.*", " 10.0.0.1", "10.0.0.0/33", "::ffff:10.0.0.0/104"];
     let hosts = hosts.map(|host| Rule { host: host.into(), ..usual.clone() });
     let principals =
         ["user:bob", "Role:x", "Group:*"].map(|name| Rule { principal: name.into(), ..usual.clone() });
