@@ -95,6 +95,9 @@ fn acls_that_match_nothing_and_spaces_in_passwords_are_named() {
     says(admin("acl add alice,bob read --topic t --deny"), 0, "has no user `alice,bob`");
     says(admin("acl add alice read --topic a;b"), 2, "no topic can have the name");
     assert!(!admin("acl add alice read --topic t").ok().stderr.contains("warning"));
+    admin("acl add alice read --topic t --deny --host 10.0.0.0/8").ok();
+    says(admin("acl test alice read --topic t"), 0, "test that with --host");
+    admin("acl test alice read --topic t --host 10.1.2.3").code(1);
     says(
         ask(&broker, &format!("topic list --user admin --password-file {spaced}"), ""),
         1,

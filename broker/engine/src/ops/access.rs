@@ -198,7 +198,12 @@ pub(super) fn decide_with_reason(
 ) -> (bool, String) {
     let access = shard.security().access();
     let (is_allowed, reason) = decide(shard.security(), &access.rules, caller, operation, resource);
-    (is_allowed, reason.map_or_else(str::to_owned, |rule| format!("rule: {rule}")))
+    let in_words =
+        |rule: &Rule| match rule.principal.starts_with("Group:") && !caller.principal.is(&rule.principal) {
+            true => format!("rule: {rule}; the token does not name all groups of its user"),
+            false => format!("rule: {rule}"),
+        };
+    (is_allowed, reason.map_or_else(str::to_owned, in_words))
 }
 
 #[cold]

@@ -266,6 +266,12 @@ fn test(admin: &Admin, wish: &Wish, is_json: bool, mut output: Output) -> Result
         });
         output.write_table(["OPERATION", "RESOURCE", "RESULT", "REASON"], rows)?;
     }
+    let is_about =
+        |rule: &Rule| answers.iter().any(|(one, _)| rule.resource == one.resource && rule.covers(&one.name));
+    let has_host = |rule: &Rule| rule.host != "*" && is_about(rule);
+    if wish.host == "*" && block_on(admin.rules()).is_ok_and(|all| all.iter().any(has_host)) {
+        say!("ringlog: some ACLs of this resource depend on the client's address; test that with --host IP");
+    }
     if answers.iter().all(|(_, (is_allowed, _))| *is_allowed) { Ok(()) } else { Err(Failure::Told(1)) }
 }
 

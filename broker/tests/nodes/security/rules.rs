@@ -7,13 +7,15 @@ use ringlog_kafka::messages::{FindCoordinatorRequest, TopicName};
 use ringlog_protocol::batch::BatchBuilder;
 use ringlog_protocol::internal_topics::AUDIT_TOPIC;
 use ringlog_protocol::limits::MAX_FRAME_BYTES;
-use ringlog_protocol::messages::{Position, Subscribe, Subscribed};
+use ringlog_protocol::messages::{Authenticate, Position, Subscribe, Subscribed};
 use ringlog_protocol::{ErrorCode, Kind};
-use ringlog_reactor::{sleep, spawn};
+use ringlog_reactor::{sleep, spawn, wall_clock_ms};
 use ringlog_security::access::Operation::{Read, Write};
 use ringlog_security::access::{Permission, Resource, Rule};
+use ringlog_security::sasl::single::bearer;
+use serde_json::json;
 
-use super::{ORDERS, PASSWORD, kafka, run};
+use super::{FOR_CLIENTS, ORDERS, PASSWORD, kafka, log_in_with, run};
 use crate::kafka::in_place::commit;
 use crate::kafka::{KafkaClient, fetch, produce};
 use crate::{batch_of, open, topic_count};
@@ -165,5 +167,29 @@ fn an_acl_for_a_range_decides_and_one_that_can_never_match_is_refused() {
             assert!(error.contains("can have the"), "{error}");
             admin.remove_rules(&[rule]).await.unwrap();
         }
+    });
+}
+
+#[test]
+fn a_token_without_all_its_groups_is_denied_and_the_audit_says_why() {
+    run(&[], async |secured| {
+        secured.allow(&[(Write, ORDERS)]).await;
+        let deny = Rule { permission: Permission::Deny, ..Rule::allow("Group:ext", Write, ORDERS) };
+        secured.admin.admin().add_rules(&[deny]).await.unwrap();
+        for (has_more, code) in [(false, 0), (true, denied().0)] {
+            let end = wall_clock_ms() / 1000 + 60;
+            let claims =
+                json!({"sub": "alice", "iss": "issuer", "aud": "ringlog", "exp": end, "hasgroups": has_more});
+            let token = bearer(&FOR_CLIENTS.token("EdDSA", &claims)).into_bytes();
+            let mut client = KafkaClient::connect().await;
+            assert_eq!(
+                log_in_with(&mut client, Authenticate { mechanism: "OAUTHBEARER".into(), token }).await,
+                0
+            );
+            assert_eq!(client.produce_one(0, batch_of(&["a"])).await.error_code, code);
+        }
+        sleep(Duration::from_secs(2)).await;
+        let (_, lines) = read("admin", AUDIT_TOPIC).await;
+        assert!(lines.contains("does not name all groups"), "{lines}");
     });
 }
