@@ -52,7 +52,9 @@ fn other_format(file: &[u8]) -> Option<(&'static str, &'static str)> {
             "keytool -importkeystore -srckeystore FILE -destkeystore new.p12 && openssl pkcs12 -in new.p12 -nodes -out new.pem",
         ),
         ([0xFF, 0xFE, ..] | [0xFE, 0xFF, ..], _) => ("UTF-16", "iconv -f UTF-16 -t UTF-8 FILE > new.pem"),
-        (_, [INTEGER, 1, 3, ..]) => ("PKCS#12", "openssl pkcs12 -in FILE -nodes -out new.pem"),
+        (_, [INTEGER, 1, 3, ..]) => {
+            ("PKCS#12 (an old file also needs -legacy)", "openssl pkcs12 -in FILE -nodes -out new.pem")
+        }
         (_, [INTEGER, 1, 0 | 1, ..]) => ("a key in DER", "openssl pkey -inform DER -in FILE -out new.pem"),
         (_, [OBJECT_ID, ..]) => ("PKCS#7", "openssl pkcs7 -inform DER -in FILE -print_certs -out new.pem"),
         (_, [SEQUENCE, 0x81 | 0x82, ..] | [SEQUENCE, _, 0xA0, ..]) => {

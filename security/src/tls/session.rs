@@ -76,14 +76,16 @@ impl From<Error> for TlsError {
             Error::NoCertificatesPresented => "it has no certificate",
             Error::AlertReceived(CertificateRequired) => "it wants a client certificate",
             Error::AlertReceived(UnknownCA | DecryptError) => {
-                "it does not trust the authority of this side's certificate"
+                "it does not trust the authority of this side's certificate, or its kind of signature"
             }
             Error::AlertReceived(CertificateExpired) => "it says that this side's certificate has expired",
             Error::AlertReceived(AccessDenied | BadCertificate | CertificateUnknown) => {
                 "it refuses this side's certificate; check its names and its authority"
             }
             Error::InvalidMessage(_) => "it sends bytes that are not TLS",
-            Error::InconsistentKeys(_) => "the key does not belong to the certificate",
+            Error::InconsistentKeys(_) => {
+                "the key does not belong to the certificate, which must be at one end of its chain"
+            }
             _ => return TlsError(error.to_string()),
         };
         TlsError(words.to_owned())
