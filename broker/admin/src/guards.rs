@@ -54,14 +54,14 @@ fn host_of(address: &str) -> String {
 
 /// Lets a client of another machine in as the ports for records would, if it may describe the cluster.
 pub async fn admit(observer: &Observer, caller: Caller, authorization: Option<&str>) -> Result<(), Refusal> {
-    let config = &observer.config.security;
+    let listener = &caller.listener;
     if caller.address.is_loopback() && authorization.is_none() {
         return Ok(());
     }
-    if config.tls() == Mode::Required && !caller.has_tls && !caller.address.is_loopback() {
+    if listener.tls == Mode::Required && !caller.has_tls && !caller.address.is_loopback() {
         return Err((StatusCode::FORBIDDEN, "this broker requires TLS; use https".to_owned()));
     }
-    if config.authentication() == Mode::Off || mutant("admin-ignores-user") {
+    if listener.authentication == Mode::Off || mutant("admin-ignores-user") {
         return Ok(());
     }
     let message = authorization.map(|header| sasl_message(header).ok_or_else(login_needed)).transpose()?;
@@ -98,10 +98,10 @@ async fn log_in(
     let (security, has_login) = (home.security(), message.is_some());
     if let Some((mechanism, message)) = message {
         let refused = |why: String| (StatusCode::UNAUTHORIZED, why);
-        let mut login = Login::begin(security, "admin", &caller, mechanism.name()).map_err(refused)?;
+        let mut login = Login::begin(security, &caller, mechanism.name()).map_err(refused)?;
         let done = login.step(security, &caller, &message).await.and_then(|answer| answer.done);
         caller = done.ok_or_else(|| refused(FAILED.to_owned()))?;
-    } else if security.needs_login(&caller) {
+    } else if caller.needs_login() {
         return Err(login_needed());
     }
     let checked = access::check::<to::DescribeCluster, _>(&home, &caller, ()).map(drop);
@@ -112,7 +112,7 @@ async fn log_in(
 
 #[cfg(test)]
 mod tests {
-    use ringlog_broker_base::config::{BrokerConfig, SecurityConfig};
+    use ringlog_broker_base::config::{BrokerConfig, NodeConfig, SecurityConfig};
 
     use super::*;
     use crate::Stage;
@@ -132,9 +132,11 @@ mod tests {
     fn other_machines_get_nothing_from_a_locked_broker_that_cannot_check_them() {
         let status = |security: &SecurityConfig, address: [u8; 4], has_tls| {
             let config = BrokerConfig { security: security.clone(), ..BrokerConfig::default() };
+            let listener = NodeConfig::from(config.clone()).admin_listener().into();
             let observer = Observer::new(Stage::default(), config);
             let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-            let admitted = runtime.block_on(admit(&observer, Caller::new(address.into(), has_tls), None));
+            let admitted =
+                runtime.block_on(admit(&observer, Caller::new(listener, address.into(), has_tls), None));
             admitted.err().map(|(status, _)| status.as_u16())
         };
         let locked = SecurityConfig {

@@ -38,13 +38,20 @@ use self::guards::Hosts;
 use self::server::Server;
 pub use self::server::{LISTEN_HEADER, THREADS};
 pub use self::stage::{Phase, Stage};
-use ringlog_broker_base::config::{AdminConfig, BrokerConfig};
+use ringlog_broker_base::config::{AdminConfig, BrokerConfig, NodeConfig};
 use ringlog_broker_base::limits::MAX_ADMIN_CONNECTIONS;
 
 /// Opens the admin port, if the settings have one, and takes its descriptors from those of the node. If that
 /// fails, the log says why, and the node runs without it.
 pub fn start(config: &mut BrokerConfig, stage: &Stage) {
-    let Some(admin) = config.admin.clone() else { return };
+    let mut all = NodeConfig::from(config.clone());
+    start_with(&mut all, stage);
+    *config = all.broker;
+}
+
+/// Opens the admin port as [`start`] does, for a node with settings of later versions.
+pub fn start_with(config: &mut NodeConfig, stage: &Stage) {
+    let Some(admin) = config.broker.admin.clone() else { return };
     if let Err(error) = try_start(&admin, config, stage) {
         tracing::warn!(
             "no health checks and no metrics: cannot listen on {}: {}; choose another address with --admin-listen HOST:PORT",
@@ -59,7 +66,8 @@ pub fn start(config: &mut BrokerConfig, stage: &Stage) {
     }
 }
 
-fn try_start(admin: &AdminConfig, config: &mut BrokerConfig, stage: &Stage) -> io::Result<()> {
+fn try_start(admin: &AdminConfig, all: &mut NodeConfig, stage: &Stage) -> io::Result<()> {
+    let (settings, config) = (all.clone(), &mut all.broker);
     let listener = TcpListener::bind(admin.listen)?;
     listener.set_nonblocking(true)?;
     let address = listener.local_addr()?;
@@ -73,7 +81,7 @@ fn try_start(admin: &AdminConfig, config: &mut BrokerConfig, stage: &Stage) -> i
         tokio::net::TcpListener::from_std(listener)?
     };
     let hosts = Hosts::new(admin.names.iter().chain(&config.advertise));
-    let (stage, settings) = (stage.clone(), config.clone());
+    let stage = stage.clone();
     std::thread::Builder::new().name(THREADS[0].to_owned()).spawn(move || {
         let server = Server::new(stage, settings, hosts);
         tokio::task::LocalSet::new().block_on(&runtime, server.accept(listener, connections));

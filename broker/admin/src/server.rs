@@ -6,6 +6,7 @@
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,7 +18,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
-use ringlog_broker_base::config::BrokerConfig;
+use ringlog_broker_base::config::{ListenerConfig, NodeConfig};
 use ringlog_broker_base::limits::{ADMIN_REPLY_WITHIN, MAX_ADMIN_PAGE_BYTES, MAX_ADMIN_REQUEST_BYTES};
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_reactor::Workers;
@@ -64,6 +65,7 @@ static UNREAD: Semaphore = Semaphore::const_new(MAX_ADMIN_PAGE_BYTES);
 pub struct Server {
     observer: Observer,
     hosts: Hosts,
+    listener: Arc<ListenerConfig>,
     /// The value of [`LISTEN_HEADER`].
     listen: HeaderValue,
 }
@@ -82,9 +84,10 @@ impl AsRef<[u8]> for Unread {
 
 impl Server {
     /// For the node that reports to `stage`.
-    pub fn new(stage: Stage, config: BrokerConfig, hosts: Hosts) -> Rc<Server> {
+    pub fn new(stage: Stage, config: NodeConfig, hosts: Hosts) -> Rc<Server> {
+        let (listener, config) = (Arc::new(config.admin_listener()), config.broker);
         let listen = HeaderValue::try_from(config.listen.to_string()).expect("an address is ASCII");
-        Rc::new(Server { observer: Observer::new(stage, config), hosts, listen })
+        Rc::new(Server { observer: Observer::new(stage, config), hosts, listener, listen })
     }
 
     /// Serves at most so many connections at a time, forever.
@@ -112,13 +115,13 @@ impl Server {
         let (address, mut first) = (socket.peer_addr()?.ip(), [0]);
         socket.peek(&mut first).await?;
         let acceptor =
-            self.observer.stage.security().and_then(|security| security.secrets().for_clients.clone());
+            self.observer.stage.security().and_then(|security| security.secrets().acceptor(&self.listener));
         match acceptor.filter(|_| first == [TLS_HANDSHAKE]) {
             Some(acceptor) => {
                 let stream = TlsAcceptor::from(acceptor.settings()).accept(socket).await?;
-                self.serve(stream, Caller::new(address, true)).await;
+                self.serve(stream, Caller::new(Arc::clone(&self.listener), address, true)).await;
             }
-            None => self.serve(socket, Caller::new(address, false)).await,
+            None => self.serve(socket, Caller::new(Arc::clone(&self.listener), address, false)).await,
         }
         Ok(())
     }

@@ -12,6 +12,12 @@ use ringlog_replication::quorum::election::ELECTION_TIMEOUT;
 /// `Overloaded`.
 pub const MAX_CONNECTIONS: usize = 20_000;
 
+/// Listeners with a name, besides the first one of each protocol.
+pub const MAX_NAMED_LISTENERS: usize = 16;
+
+/// A node with such listeners waits so long for a new cluster to get the level that can store their addresses.
+pub const LISTENERS_STORED_WITHIN: Duration = Duration::from_secs(15);
+
 /// Handshakes at the same time.
 pub const MAX_HANDSHAKES: usize = 1_024;
 

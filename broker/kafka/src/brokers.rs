@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ringlog_broker_base::config::ListenerConfig;
 use ringlog_broker_engine::ops::layout::Layout;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::StrBytes;
 use ringlog_kafka::messages::BrokerId;
 use ringlog_kafka::reply::text;
-use ringlog_replication::cluster::state::KAFKA;
 
 /// A broker that Kafka's clients can reach.
 #[derive(Clone, Debug)]
@@ -37,18 +37,19 @@ pub struct Brokers {
 }
 
 impl Brokers {
-    /// The brokers of all nodes that listen for Kafka's clients.
-    pub fn of(shard: &Shard) -> Brokers {
+    /// The brokers of all nodes that have this listener, with its addresses.
+    pub fn of(shard: &Shard, listener: &ListenerConfig) -> Brokers {
+        let listener = &listener.key();
         let (own, mut down) = (shard.node().number, BTreeSet::new());
         let entry = |node: u32, address: &str| Some((node, Broker::at(node, address)?));
         let nodes = match Layout::of(shard) {
-            None => entry(own, shard.node().addresses.of(KAFKA)).into_iter().collect(),
+            None => entry(own, shard.node().addresses.of(listener)).into_iter().collect(),
             Some(layout) => {
                 // Without contact, this node does not know who runs, and its clients need the others.
                 let is_down = |node: &&u32| **node != own && !layout.is_active(**node) && shard.has_contact();
                 down.extend(layout.nodes().keys().filter(is_down));
                 let nodes = layout.nodes().iter();
-                nodes.filter_map(|(node, known)| entry(*node, known.info.address(KAFKA))).collect()
+                nodes.filter_map(|(node, known)| entry(*node, known.info.address(listener))).collect()
             }
         };
         Brokers { nodes, down }
@@ -57,8 +58,8 @@ impl Brokers {
     /// The brokers for an answer that names leaders: a node that has just stopped is still in it. If one
     /// answer removes a broker and moves its partitions, librdkafka can lose the new leaders for up to a
     /// second.
-    pub fn with_last_leaders(shard: &Shard) -> Brokers {
-        let mut brokers = Brokers::of(shard);
+    pub fn with_last_leaders(shard: &Shard, listener: &ListenerConfig) -> Brokers {
+        let mut brokers = Brokers::of(shard, listener);
         if let Some(layout) = Layout::of(shard) {
             brokers.down.retain(|node| !layout.has_just_left(*node));
         }
@@ -71,7 +72,12 @@ impl Brokers {
         nodes.map(|(_, broker)| broker.clone())
     }
 
-    /// The broker of a node. `None` if that does not listen for Kafka's clients.
+    /// Whether a node has the listener.
+    pub fn has(&self, node: u32) -> bool {
+        self.nodes.contains_key(&node)
+    }
+
+    /// The broker of a node. `None` if that lacks the listener.
     pub fn find(&self, node: u32) -> Option<Broker> {
         self.nodes.get(&node).cloned()
     }

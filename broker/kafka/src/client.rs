@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use ringlog_broker_base::config::BrokerConfig;
+use ringlog_broker_base::config::NodeConfig;
 use ringlog_broker_base::cores::ConnectionId;
 use ringlog_broker_base::cores::call::Offers;
 use ringlog_broker_base::net::outbox::Outbox;
@@ -61,7 +61,7 @@ pub struct Core {
 
 impl Core {
     /// A core without clients.
-    pub fn new(offers: &Offers, config: &BrokerConfig, served: Vec<Served>) -> Rc<Core> {
+    pub fn new(offers: &Offers, config: &NodeConfig, served: Vec<Served>) -> Rc<Core> {
         Rc::new(Core {
             shard: offers.get(),
             groups: offers.get(),
@@ -71,8 +71,8 @@ impl Core {
             gathered: RefCell::default(),
             commits: RefCell::default(),
             served,
-            data_dir: config.data_dir.clone(),
-            new_topics: config.kafka.as_ref().map_or(0, |kafka| kafka.new_topics),
+            data_dir: config.broker.data_dir.clone(),
+            new_topics: config.kafka_new_topics,
         })
     }
 

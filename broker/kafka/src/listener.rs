@@ -5,7 +5,7 @@ use std::any::Any;
 use std::pin::Pin;
 use std::rc::Rc;
 
-use ringlog_broker_base::config::BrokerConfig;
+use ringlog_broker_base::config::NodeConfig;
 use ringlog_broker_base::cores::call::Offers;
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::Caller;
@@ -27,7 +27,7 @@ pub fn log_in<'a>(
 }
 
 /// What this protocol adds to the offers of a core.
-pub fn state(offers: &Offers, config: &BrokerConfig) -> Rc<dyn Any> {
+pub fn state(offers: &Offers, config: &NodeConfig) -> Rc<dyn Any> {
     Core::new(offers, config, served())
 }
 

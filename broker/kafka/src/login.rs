@@ -24,7 +24,6 @@ use ringlog_security::sasl::Mechanism;
 use super::errors::{Refusal, refused};
 use super::handlers::versions;
 use super::receiver::Ending;
-use super::reply::LISTENER;
 use super::unserved::{Served, WHO, reason_of};
 
 /// What a connection does with the bytes of a request.
@@ -141,7 +140,7 @@ impl<'a> Dialogue<'a> {
 
     /// Checks that the client may send any other request now.
     pub fn admit(&mut self, caller: &Caller) -> Result<(), Ending> {
-        if self.security.needs_login(caller) {
+        if caller.needs_login() {
             return Err(Ending::Login(
                 "it does not log in; set `security.protocol` to SASL_SSL or SASL_PLAINTEXT",
             ));
@@ -159,10 +158,10 @@ impl<'a> Dialogue<'a> {
     /// After an error the connection stays open: franz-go tries its next mechanism on it.
     fn begin(&mut self, asked: &SaslHandshakeRequest, caller: &Caller) -> SaslHandshakeResponse {
         let may_renew = matches!(caller.proof, Proof::Login(_)) && !mutant("renewal-not-reset");
-        let is_possible = self.security.config().authentication() != Mode::Off
+        let is_possible = caller.listener.authentication != Mode::Off
             && matches!(self.state, State::Idle)
             && (may_renew || !self.has_served);
-        let error = match Login::begin(self.security, LISTENER.name(), caller, &asked.mechanism) {
+        let error = match Login::begin(self.security, caller, &asked.mechanism) {
             _ if !is_possible => Code::IllegalSaslState.code(),
             Err(_) => Code::UnsupportedSaslMechanism.code(),
             Ok(login) => {

@@ -87,7 +87,7 @@ impl Connection {
     /// Serves the client until it disconnects, breaks the protocol, or is disconnected.
     pub async fn serve(self: Rc<Self>, shard: Rc<Shard>) {
         let sender = ringlog_reactor::spawn(self.clone().send());
-        assert!(!shard.security().needs_login(self.session.caller()), "a client is served after its login");
+        assert!(!self.session.caller().needs_login(), "a client is served after its login");
         let has_login = matches!(self.session.caller().proof, Proof::Login(_));
         let _expiring = has_login.then(|| ringlog_reactor::spawn(self.clone().expire()));
         let receiver = Receiver::new(Parts {

@@ -79,7 +79,7 @@ impl ForwardedClients {
         }
         reached("requests forwarded to another core");
         let caller = if mutant("principal-not-forwarded") {
-            Arc::new(Caller::new(caller.address, false))
+            Arc::new(Caller::new(Arc::clone(&caller.listener), caller.address, false))
         } else {
             caller
         };

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use ringlog_broker_base::config::ListenerConfig;
 use ringlog_broker_base::limits::HANDSHAKE_WITHIN;
 use ringlog_broker_base::net::ports::{NotSecured, secure_client};
 use ringlog_broker_base::net::stream::Stream;
@@ -43,8 +44,13 @@ pub fn handle_another(request: Request<'_>) -> Outcome {
 }
 
 /// Waits for a client's `Hello`. If it is late or invalid, sends an error and returns `None`.
-pub async fn receive(stream: &mut Stream, shards: u32, security: &Security) -> Option<Introduced> {
-    let secured = secure_client(stream, security.config().tls(), security).await;
+pub async fn receive(
+    stream: &mut Stream,
+    listener: &Arc<ListenerConfig>,
+    shards: u32,
+    security: &Security,
+) -> Option<Introduced> {
+    let secured = secure_client(stream, listener, security).await;
     if secured == Err(NotSecured::Failed) {
         return None;
     }

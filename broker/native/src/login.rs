@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ringlog_broker_base::limits::HANDSHAKE_WITHIN;
-use ringlog_broker_base::meters::Listener;
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::{Caller, Proof};
 use ringlog_broker_base::security::login::{FAILED, Login};
@@ -43,7 +42,7 @@ pub async fn admit(
             Ok(Err(error)) => error,
             Err(_) => required(),
         }
-    } else if security.needs_login(&introduced.caller) {
+    } else if introduced.caller.needs_login() {
         security.unserved.note("a client", introduced.caller.address, "it does not log in");
         required()
     } else {
@@ -90,10 +89,8 @@ async fn answer(
     (request, asked): (u32, Authenticate),
 ) -> Result<(Bytes, Option<Caller>), HelloError> {
     let failed = |why: String| (ErrorCode::AuthenticationFailed, why);
-    let mut login = begun
-        .take()
-        .map_or_else(|| Login::begin(security, Listener::NATIVE.name(), caller, &asked.mechanism), Ok)
-        .map_err(failed)?;
+    let mut login =
+        begun.take().map_or_else(|| Login::begin(security, caller, &asked.mechanism), Ok).map_err(failed)?;
     let answer = login.step(security, caller, &asked.token).await.ok_or_else(|| failed(FAILED.to_owned()))?;
     let body = Authenticated {
         lifetime_ms: answer.lifetime_ms(),

@@ -41,7 +41,7 @@ pub struct CheckArgs {
 pub fn run(args: &CheckArgs) -> Result<(), Failure> {
     let begun = Instant::now();
     let data = match &args.config {
-        Some(path) => super::serve::settings_in(Some(path)).map(|settings| settings.data_dir),
+        Some(path) => super::serve::settings_in(Some(path)).map(|settings| settings.broker.data_dir),
         None => {
             super::service_files::mention("check", &args.data);
             config::data_folder(args.data.clone())

@@ -44,9 +44,12 @@ pub fn run(args: &DoctorArgs) -> Result<(), Failure> {
     let of_variable = of_variable.map_err(|why| Failure::refused(format!("variable RINGLOG_IO: {why}")))?;
     let mut output = Output::open()?;
     let report = if args.config.is_some() || config::has_variables() {
-        let settings = super::serve::settings_in(args.config.as_deref()).map_err(Failure::refused)?;
-        let data_dir = if args.config.is_some() { settings.data_dir } else { data };
-        doctor::run_for(&config::BrokerConfig { io: args.io.unwrap_or(settings.io), data_dir, ..settings })
+        let mut settings = super::serve::settings_in(args.config.as_deref()).map_err(Failure::refused)?;
+        if args.config.is_none() {
+            settings.broker.data_dir = data;
+        }
+        settings.broker.io = args.io.unwrap_or(settings.broker.io);
+        doctor::run_for_node(&settings)
     } else {
         super::service_files::mention("doctor", &args.data);
         doctor::run(&data, args.io.or(of_variable).unwrap_or(Backend::Uring))

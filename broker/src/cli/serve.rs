@@ -6,7 +6,7 @@ use std::process::Command;
 
 use clap::Args;
 use ringlog_broker::admin::{self, Stage};
-use ringlog_broker::config::{BrokerConfig, ConfigError, Flags, Mode, Settings, Unknown, misnamed_variables};
+use ringlog_broker::config::{ConfigError, Flags, NodeConfig, Settings, Unknown, misnamed_variables};
 use ringlog_broker::doctor;
 use ringlog_broker::node::{Node, StartSummary, StopError};
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
@@ -77,22 +77,20 @@ pub fn run(args: &ServeArgs) -> Result<(), Failure> {
     raise_limits();
     let settings =
         read_settings(args.config.as_deref(), args.ignore_unknown_settings).map_err(Failure::said)?;
-    let mut config = settings.with(&args.settings).into_config().map_err(Failure::refused)?;
+    let mut all = settings.with(&args.settings).into_config().map_err(Failure::refused)?;
+    let config = &all.broker;
     doctor::refuse_if_unfit(&config.data_dir, config.io).map_err(Failure::said)?;
     service_files::warn_of_root(&config.data_dir, args.config.as_deref());
-    config.security.check().map_err(Failure::refused)?;
-    for line in doctor::refuse_if_open(&config).map_err(Failure::refused)? {
+    all.check().map_err(Failure::refused)?;
+    for line in doctor::refuse_if_node_is_open(&all).map_err(Failure::refused)? {
         warn!("{}: {}", line.detail, line.advice.unwrap_or_default());
     }
-    if config.kafka.as_ref().is_some_and(|kafka| kafka.port_per_core) {
-        warn!("--kafka-port-per-core has no effect any more: the port of --kafka-listen serves all cores");
-    }
-    if config.kafka.as_ref().is_some_and(|kafka| kafka.new_topics > MAX_PARTITIONS_PER_TOPIC) {
+    if all.kafka_new_topics > MAX_PARTITIONS_PER_TOPIC {
         warn!(
             "kafka-new-topics is above {MAX_PARTITIONS_PER_TOPIC}, so clients cannot create topics by naming them"
         );
     }
-    let open = if config.security.authentication() == Mode::Off { ", open: no authentication" } else { "" };
+    let open = if all.has_authentication() { "" } else { ", open: no authentication" };
     let folder = absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     info!("the data folder is {}", folder.display());
     if config.io == Backend::Epoll {
@@ -100,8 +98,8 @@ pub fn run(args: &ServeArgs) -> Result<(), Failure> {
     }
     let stage = Stage::default();
     service_manager::ask_for_time(&stage);
-    admin::start(&mut config, &stage);
-    let node = Node::start_watched(config, stage).map_err(Failure::said)?;
+    admin::start_with(&mut all, &stage);
+    let node = Node::start_with(all, stage).map_err(Failure::said)?;
     match args.ready_line_ends_with_time {
         true => info!("ready: {}", with_kafka_second(node.summary())),
         false => info!("ready: {}{open}", node.summary()),
@@ -142,7 +140,7 @@ fn raise_limits() {
 }
 
 /// The settings of a broker that is started with this file, the same variables, and no flags.
-pub fn settings_in(file: Option<&Path>) -> Result<BrokerConfig, ConfigError> {
+pub fn settings_in(file: Option<&Path>) -> Result<NodeConfig, ConfigError> {
     read_settings(file, false)?.of_any_node().into_config()
 }
 

@@ -15,7 +15,7 @@ use std::fmt;
 use std::io::{self, Write};
 use std::path::Path;
 
-use ringlog_broker_base::config::BrokerConfig;
+use ringlog_broker_base::config::{BrokerConfig, NodeConfig};
 use ringlog_reactor::Backend;
 
 pub use line::{Line, Status};
@@ -75,7 +75,12 @@ pub fn run(data_dir: &Path, io: Backend) -> Report {
 
 /// Makes all checks for a broker with these settings.
 pub fn run_for(config: &BrokerConfig) -> Report {
-    let mut report = run(&config.data_dir, config.io);
+    run_for_node(&config.clone().into())
+}
+
+/// Makes all checks for a broker with settings of later versions.
+pub fn run_for_node(config: &NodeConfig) -> Report {
+    let mut report = run(&config.broker.data_dir, config.broker.io);
     report.lines.extend([security::lines(config), security::file_lines(config)].concat());
     report
 }
@@ -84,7 +89,14 @@ pub fn run_for(config: &BrokerConfig) -> Report {
 ///
 /// # Errors If a new folder would be open to other machines.
 pub fn refuse_if_open(config: &BrokerConfig) -> Result<Vec<Line>, Unfit> {
-    let lines = security::lines(config).into_iter().chain(security::folder_line(&config.data_dir));
+    refuse_if_node_is_open(&config.clone().into())
+}
+
+/// Checks who can reach a broker with settings of later versions, and returns the warnings.
+///
+/// # Errors If a new folder would be open to other machines.
+pub fn refuse_if_node_is_open(config: &NodeConfig) -> Result<Vec<Line>, Unfit> {
+    let lines = security::lines(config).into_iter().chain(security::folder_line(&config.broker.data_dir));
     let (failures, warnings): (Vec<_>, _) =
         lines.filter(|line| line.status != Status::Ok).partition(|line| line.status == Status::Fail);
     if failures.is_empty() { Ok(warnings) } else { Err(Unfit { failures }) }

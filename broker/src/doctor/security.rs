@@ -3,57 +3,82 @@
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use ringlog_broker_base::config::{BrokerConfig, Mode, NodeAddress, PeerTls};
+use ringlog_broker_base::config::{ListenerConfig, Mode, NodeAddress, NodeConfig, PeerTls};
 use ringlog_broker_base::metadata::node_file::NODE_FILE;
 use ringlog_broker_base::metadata::quorum_file::QUORUM_FILE;
-use ringlog_broker_base::metadata::this_node::Addresses;
 use ringlog_broker_base::security::node::NodeSecurity;
 use ringlog_reactor::CoreConfig;
 
 use super::line::Line;
 
 /// The lines about the ports. Only a new folder is refused: one with data must start as it did before.
-pub fn lines(config: &BrokerConfig) -> Vec<Line> {
-    let security = &config.security;
-    let mut files = [&NODE_FILE, &QUORUM_FILE].into_iter().flat_map(|file| file.paths(&config.data_dir));
-    let is_accepted = security.insecure == Some(true) || files.any(|path| path.exists());
-    let open = |what, detail: String, cure: &str| match is_accepted {
-        true => Line::warning(what, detail, format!("set {cure}; see docs/security.md")),
-        false => Line::fail(what, detail, format!("set {cure}, or say --insecure; see docs/security.md")),
-    };
-    let others = config.ports().map(|port| (port.address, (port.protocol.tls)(security)));
-    let ports = [(config.listen, security.tls())].into_iter().chain(others);
-    let public = ports.filter(|(address, _)| !address.ip().to_canonical().is_loopback());
-    let mut lines =
-        vec![match (public.min_by_key(|(_, tls)| *tls == Mode::Required), security.authentication()) {
-            (None, _) => Line::ok("clients", "only this machine reaches their ports"),
-            (Some((address, _)), Mode::Off) => open(
-                "clients",
-                format!("every program that reaches {address} may read, write and delete"),
-                "--admin-password-file",
-            ),
-            (Some((address, Mode::Required)), Mode::Optional) => Line::warning(
-                "clients",
-                format!("a program that reaches {address} without a login has the rights of ANONYMOUS"),
-                "set --authentication required when all clients log in",
-            ),
-            (Some((_, Mode::Required)), _) => Line::ok("clients", "TLS, logins and access rules"),
-            (Some((address, _)), _) => Line::warning(
-                "clients",
-                format!("the network can read connections to {address}"),
-                "set --tls-cert, and --tls required",
-            ),
-        }];
-    lines.extend(config.cluster.as_ref().map(|cluster| match security.peer_tls() {
+pub fn lines(config: &NodeConfig) -> Vec<Line> {
+    let (security, data_dir) = (&config.broker.security, &config.broker.data_dir);
+    let mut files = [&NODE_FILE, &QUORUM_FILE].into_iter().flat_map(|file| file.paths(data_dir));
+    let has_data = files.any(|path| path.exists());
+    let (named, first): (Vec<_>, Vec<_>) =
+        config.all_listeners().into_iter().filter(is_public).partition(|listener| listener.name.is_some());
+    // The first listeners of the protocols differ only in TLS, so the worst one stands for all.
+    let first = first.into_iter().min_by_key(|listener| listener.tls == Mode::Required);
+    let mut lines = Vec::from_iter(first.iter().chain(&named).map(|one| clients_line(config, one, has_data)));
+    if lines.is_empty() {
+        lines.push(Line::ok("clients", "only this machine reaches their ports"));
+    }
+    lines.extend(config.broker.cluster.as_ref().map(|cluster| match security.peer_tls() {
         PeerTls::Require => Line::ok("nodes", "mutual TLS"),
         _ if is_loopback(&cluster.listen) => Line::ok("nodes", "only this machine reaches their port"),
-        _ => open(
+        _ => open_line(
             "nodes",
             format!("every program that reaches {} can act as a node", cluster.listen),
             "--peer-cert and --peer-ca, with --peer-tls require",
+            has_data || security.insecure == Some(true),
         ),
     }));
     lines
+}
+
+fn is_public(listener: &ListenerConfig) -> bool {
+    !listener.listen.ip().to_canonical().is_loopback()
+}
+
+fn open_line(what: &'static str, detail: String, cure: &str, is_accepted: bool) -> Line {
+    match is_accepted {
+        true => Line::warning(what, detail, format!("set {cure}; see docs/security.md")),
+        false => Line::fail(what, detail, format!("set {cure}, or say --insecure; see docs/security.md")),
+    }
+}
+
+/// The line about a listener that other machines reach.
+fn clients_line(config: &NodeConfig, listener: &ListenerConfig, has_data: bool) -> Line {
+    let address = listener.listen;
+    let anonymous = format!("a program that reaches {address} without a login has the rights of ANONYMOUS");
+    let cure = |of_first, of_named| match listener.name {
+        None => format!("set {of_first}"),
+        Some(_) => format!("give {listener} {of_named}"),
+    };
+    match (listener.tls, listener.authentication) {
+        (_, Mode::Off) if !config.has_authentication() => open_line(
+            "clients",
+            format!("every program that reaches {address} may read, write and delete"),
+            if config.broker.security.admin_password_file.is_some() && listener.name.is_some() {
+                "authentication=required for that listener"
+            } else {
+                "--admin-password-file"
+            },
+            has_data || listener.is_insecure,
+        ),
+        (Mode::Required, Mode::Optional) | (_, Mode::Off) => {
+            let cure = cure("--authentication required", "authentication=required");
+            Line::warning("clients", anonymous, format!("{cure} when all clients log in"))
+        }
+        (Mode::Required, _) if listener.name.is_none() => Line::ok("clients", "TLS, logins and access rules"),
+        (Mode::Required, _) => Line::ok("clients", format!("TLS, logins and access rules on {listener}")),
+        _ => Line::warning(
+            "clients",
+            format!("the network can read connections to {address}"),
+            cure("--tls-cert, and --tls required", "a tls-cert, and tls=required"),
+        ),
+    }
 }
 
 fn is_loopback(address: &NodeAddress) -> bool {
@@ -71,14 +96,11 @@ pub fn folder_line(data_dir: &Path) -> Option<Line> {
 }
 
 /// Reads the certificates and secrets, as a start does.
-pub fn file_lines(config: &BrokerConfig) -> Vec<Line> {
+pub fn file_lines(config: &NodeConfig) -> Vec<Line> {
     const WHAT: &str = "certificates";
-    let hosts =
-        Addresses::new(config, config.listen, config.ports().map(|port| (port.protocol, port.address)))
-            .hosts();
-    match ringlog_reactor::run(CoreConfig::default(), NodeSecurity::load(&config.security)) {
+    match ringlog_reactor::run(CoreConfig::default(), NodeSecurity::load(config)) {
         Ok(Ok((node, _))) => {
-            let warnings = node.secrets().warnings(&hosts).into_iter();
+            let warnings = node.secrets().warnings(config).into_iter();
             warnings
                 .map(|words| Line::warning(WHAT, words, "a running broker reads a new file by itself"))
                 .collect()

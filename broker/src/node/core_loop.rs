@@ -27,7 +27,7 @@ use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::{Task, mailbox, spawn};
 use ringlog_storage::{Recovered, StoreConfig, recover_in};
 
-use super::{listeners, replication};
+use super::{protocols, replication};
 
 /// A shard and its clients.
 struct Core {
@@ -102,7 +102,7 @@ pub async fn run(
         Coordinators::<GroupCoordinator>::new(&shard, log_bytes),
         transactions.clone(),
     ]);
-    listeners::add_state(&mut offers, &config);
+    protocols::add_state(&mut offers, &shard.security().node().config);
     let offers = Rc::new(offers);
     shard.set_offers(&offers);
     let (forwarding, data_dir) = (offers.get(), config.data_dir);

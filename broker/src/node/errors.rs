@@ -78,6 +78,18 @@ pub enum StartError {
         /// Why.
         source: std::io::Error,
     },
+    /// The address of a listener with a name cannot be used.
+    #[error(
+        "cannot listen on {address} for {listener}: {source}; give it another address with listen=HOST:PORT"
+    )]
+    ListenByName {
+        /// The listener, for people.
+        listener: String,
+        /// The address.
+        address: SocketAddr,
+        /// Why.
+        source: std::io::Error,
+    },
     /// A signal ended the start, before the other nodes of the cluster were there.
     #[error("stopped before the other nodes of the cluster were there")]
     Interrupted,

@@ -19,6 +19,7 @@ mod lost_directory;
 mod membership;
 mod mount;
 mod peer_acceptor;
+mod protocols;
 mod refusing;
 mod replication;
 mod resumed;
@@ -39,7 +40,7 @@ pub use summary::StartSummary;
 pub use {resumed::begin_generation, start::run};
 
 use ringlog_broker_admin::Stage;
-use ringlog_broker_base::config::{BrokerConfig, StorageSizes};
+use ringlog_broker_base::config::{BrokerConfig, NodeConfig, StorageSizes};
 use ringlog_broker_base::limits::SIGNAL_CHECKED_EVERY;
 use start::core_config;
 
@@ -65,6 +66,14 @@ impl Node {
     ///
     /// # Errors As [`Node::start`].
     pub fn start_watched(config: BrokerConfig, stage: Stage) -> Result<Node, StartError> {
+        Node::start_with(config.into(), stage)
+    }
+
+    /// Starts a node with settings of later versions, such as further listeners.
+    ///
+    /// # Errors As [`Node::start`].
+    pub fn start_with(mut all: NodeConfig, stage: Stage) -> Result<Node, StartError> {
+        let config = all.broker.clone();
         if let Some(mount_point) = mount::missing_mount(&config.data_dir) {
             return Err(StartError::NotMounted { path: config.data_dir, mount_point });
         }
@@ -75,6 +84,7 @@ impl Node {
         let limit = probe::open_files().map_err(StartError::Core)?.soft;
         let open_files = config.open_files.min(usize::try_from(limit).unwrap_or(usize::MAX));
         let config = BrokerConfig { open_files, storage, ..config };
+        all.broker = config.clone();
         let has_cluster = config.cluster.is_some();
         let is_shared = claim::is_shared(&config.data_dir);
         let (ready, started) = mpsc::channel();
@@ -85,7 +95,7 @@ impl Node {
             .spawn(move || {
                 let ready = move |summary| drop(ready.send(summary));
                 let stopped = async move { stopped.recv().await.unwrap_or_default() };
-                let main = run(config.clone(), cpus, is_shared, stage, ready, stopped);
+                let main = run(all, cpus, is_shared, stage, ready, stopped);
                 ringlog_reactor::run(core.clone(), main).map_err(StartError::Core)??;
                 // A broker on another machine may be starting on a shared folder already.
                 if !is_shared {
@@ -172,6 +182,20 @@ fn join(thread: JoinHandle<Result<(), NodeError>>) -> Result<(), NodeError> {
 /// # Panics If the number of shards is zero or above the maximum.
 pub async fn serve(
     config: BrokerConfig,
+    shards: usize,
+    ready: impl FnOnce(StartSummary),
+    stop: impl Future<Output = ()>,
+) -> Result<(), NodeError> {
+    serve_with(config.into(), shards, ready, stop).await
+}
+
+/// Runs a node as [`serve`] does, with settings of later versions.
+///
+/// # Errors If it cannot start, or does not stop cleanly.
+///
+/// # Panics If the number of shards is zero or above the maximum.
+pub async fn serve_with(
+    config: NodeConfig,
     shards: usize,
     ready: impl FnOnce(StartSummary),
     stop: impl Future<Output = ()>,

@@ -4,26 +4,25 @@
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::Poll;
 
+use ringlog_broker_base::config::ListenerConfig;
 use ringlog_broker_base::limits::MAX_HANDSHAKES;
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_native::handshake;
 use ringlog_protocol::ErrorCode;
-use ringlog_reactor::net::Listener;
+use ringlog_replication::cluster::state::NATIVE;
 
 use super::acceptor::{Handshakes, accept_each};
-use super::listeners::Listeners;
+use super::listeners::OpenPort;
 
 const STARTING: &str = "this node starts, or waits for its cluster; ask another one, or try again";
 
 /// The ports for clients.
 pub(super) struct Ports<'a> {
-    /// For Ringlog's protocol.
-    pub native: &'a Rc<Listener>,
-    /// For the other protocols.
-    pub others: &'a Listeners,
+    pub all: &'a [OpenPort],
     /// A node without a cluster lets its clients wait, because no other one can serve them.
     pub has_cluster: bool,
     /// Clients with TLS get their answer too.
@@ -35,13 +34,9 @@ impl Ports<'_> {
     pub async fn refuse_during<T>(&self, work: impl Future<Output = T>) -> T {
         let (mut work, handshakes) = (pin!(work), Handshakes::new(MAX_HANDSHAKES));
         let mut refusing: Vec<Pin<Box<dyn Future<Output = ()> + '_>>> = Vec::new();
-        if self.has_cluster {
-            let refuse = |stream| refuse(stream, Rc::clone(self.security));
-            refusing.push(Box::pin(accept_each(self.native, &handshakes, refuse)));
-            // They may have no error for this. Clients go to the next broker when the connection is closed.
-            refusing.extend(
-                self.others.all().map(|port| Box::pin(accept_each(port, &handshakes, |_| async {})) as _),
-            );
+        for OpenPort { socket, listener } in self.all.iter().filter(|_| self.has_cluster) {
+            let refuse = |stream| refuse(stream, Arc::clone(listener), Rc::clone(self.security));
+            refusing.push(Box::pin(accept_each(socket, &handshakes, refuse)));
         }
         poll_fn(|cx| {
             if let Poll::Ready(done) = work.as_mut().poll(cx) {
@@ -57,8 +52,11 @@ impl Ports<'_> {
     }
 }
 
-async fn refuse(mut stream: Stream, security: Rc<Security>) {
-    if let Some(introduced) = handshake::receive(&mut stream, 1, &security).await {
+/// Other protocols may have no error for this. Their clients go to the next broker when the connection is closed.
+async fn refuse(mut stream: Stream, listener: Arc<ListenerConfig>, security: Rc<Security>) {
+    if listener.protocol == NATIVE
+        && let Some(introduced) = handshake::receive(&mut stream, &listener, 1, &security).await
+    {
         handshake::refuse(&stream, introduced.request, (ErrorCode::NoQuorum, STARTING.to_owned())).await;
     }
 }

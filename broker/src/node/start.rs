@@ -9,7 +9,7 @@ use std::task::Poll;
 
 use futures_util::future::LocalBoxFuture;
 use ringlog_broker_admin::{Phase, Stage};
-use ringlog_broker_base::config::{BrokerConfig, KAFKA};
+use ringlog_broker_base::config::{BrokerConfig, KAFKA, NodeConfig};
 use ringlog_broker_base::cores::{CoreMessage, Cores, HOME_SHARD};
 use ringlog_broker_base::limits::{MAILBOX_MESSAGES, MAX_SHARDS};
 use ringlog_broker_base::metadata::load::Metadata;
@@ -30,8 +30,7 @@ use super::claim::Claim;
 use super::descriptors::Share;
 use super::errors::{NodeError, StartError, StopError};
 use super::folder::lock_folder;
-use super::listen::listen;
-use super::listeners::Listeners;
+use super::listeners::{self, OpenPort};
 use super::membership::{Member, find_cluster};
 use super::refusing::Ports;
 use super::summary::StartSummary;
@@ -40,7 +39,7 @@ use super::{checkup, core_loop, lost_directory};
 /// Runs a node. The current core becomes shard 0 and launches the other cores. Works on a real machine and in
 /// the simulation. `is_shared`: other machines may have mounted the data folder.
 pub async fn run(
-    config: BrokerConfig,
+    config: NodeConfig,
     cpus: Vec<Option<usize>>,
     is_shared: bool,
     stage: Stage,
@@ -53,7 +52,7 @@ pub async fn run(
 /// The crate that awaits a future compiles it. Behind a box, and without type parameters, a node is compiled
 /// once in this crate, and not again for each caller.
 fn run_boxed<'a>(
-    config: BrokerConfig,
+    config: NodeConfig,
     cpus: Vec<Option<usize>>,
     is_shared: bool,
     stage: Stage,
@@ -64,15 +63,18 @@ fn run_boxed<'a>(
 }
 
 async fn lock_and_run(
-    config: BrokerConfig,
+    config: NodeConfig,
     cpus: Vec<Option<usize>>,
     is_shared: bool,
     stage: Stage,
     ready: impl FnOnce(StartSummary),
     stop: impl Future<Output = ()>,
 ) -> Result<(), NodeError> {
+    let security = NodeSecurity::load(&config).await.map_err(StartError::from)?;
+    // Each listener with a name takes a descriptor.
+    let open_files = config.broker.open_files.saturating_sub(config.listeners.len());
+    let config = BrokerConfig { open_files, ..config.broker };
     share_of(&config, cpus.len())?;
-    let security = NodeSecurity::load(&config.security).await.map_err(StartError::from)?;
     stage.set_security(&security.0);
     let data_dir = config.data_dir.clone();
     let _lock = lock_folder(&data_dir).await?;
@@ -102,16 +104,13 @@ async fn run_in_folder(
     stop: impl Future<Output = ()>,
 ) -> Result<(), NodeError> {
     let started_at = now();
-    let listener = listen(config.listen)
-        .await
-        .map(Rc::new)
-        .map_err(|source| StartError::Listen { address: config.listen, source })?;
-    let address = listener.local_addr();
-    let others = Listeners::open(&config).await?;
-    let addresses = Addresses::new(&config, address, others.addresses());
-    let _reloading = spawn(security.clone().reload(files, addresses.hosts()));
+    let open: Rc<[OpenPort]> = listeners::open(&security.config, cpus.len()).await?.into();
+    let address = open[0].socket.local_addr();
+    let numbers = open.iter().map(|port| (&*port.listener, port.socket.local_addr().port()));
+    let addresses = Addresses::new(&security.config, numbers);
+    let _reloading = spawn(security.clone().reload(files));
     let (security, has_cluster) = (&Security::new(security), config.cluster.is_some());
-    let ports = Ports { native: &listener, others: &others, has_cluster, security };
+    let ports = Ports { all: &open, has_cluster, security };
     let mut stop = pin!(stop);
     let finding = ports.refuse_during(find_cluster(&config, addresses.clone(), security));
     let mut member = match config.cluster {
@@ -126,8 +125,8 @@ async fn run_in_folder(
     let topics = metadata.visible_topics().count();
     let partitions = metadata.visible_topics().map(|topic| topic.partitions as usize).sum();
     let (shards, took) = (cores.count(), now() - started_at);
-    let of_kafka = others.addresses().filter(|(protocol, _)| protocol.name == KAFKA.name);
-    let kafka_addresses = of_kafka.map(|(_, address)| address).collect();
+    let of_kafka = open.iter().filter(|port| port.listener.protocol == KAFKA.name);
+    let kafka_addresses = of_kafka.map(|port| port.socket.local_addr()).collect();
     let summary = StartSummary { address, kafka_addresses, shards, topics, partitions, took, recovery };
 
     drop(cores.start(HOME_SHARD, checkup::run).await);
@@ -141,15 +140,14 @@ async fn run_in_folder(
         stage.enter(Phase::Serving);
         ready(summary);
         let acceptor = Acceptor::new(metadata.node.node, &cores, share, security);
-        let (native, of_others) = (listener.clone(), others.accept(&acceptor));
-        accepting = Some((membership, of_others, spawn(async move { acceptor.accept(&native).await })));
+        accepting = Some((membership, acceptor.accept(&open)));
         Err::<(), _>(reason_to_end(&cores, &config.data_dir).await)
     };
     let refused = until(stop, serving).await.transpose();
     stage.enter(last_phase(refused.as_ref().err()));
     leave_cluster(&cores).await;
     let has_joined = accepting.is_some();
-    drop((accepting, listener, others));
+    drop((accepting, open));
     let stopped = cores.ask_all(|_, done| CoreMessage::Stop { done }).await;
     if has_cluster && stopped.is_ok() {
         note_orderly_stop(&config.data_dir, metadata.node.last_start(), has_joined).await;

@@ -13,7 +13,7 @@ use ringlog_storage::{Damage, RecoverySummary};
 pub struct StartSummary {
     /// The address for clients.
     pub address: SocketAddr,
-    /// The address for clients of Kafka, if there is one.
+    /// The addresses for clients of Kafka. That of `--kafka-listen` is the first one.
     pub kafka_addresses: Vec<SocketAddr>,
     /// The number of shards.
     pub shards: u32,

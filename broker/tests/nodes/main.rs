@@ -34,9 +34,9 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlog_broker::config::{BrokerConfig, StorageSizes};
+use ringlog_broker::config::{BrokerConfig, NodeConfig, StorageSizes};
 use ringlog_broker::limits::{HANDSHAKE_WITHIN, MAX_SUBSCRIPTIONS, STALLED_AFTER};
-use ringlog_broker::node::{NodeError, serve};
+use ringlog_broker::node::{NodeError, serve, serve_with};
 use ringlog_client::{Acked, Client, ConsumedRecord, DeliveryError};
 use ringlog_protocol::batch::{BatchBuilder, split_batches};
 use ringlog_protocol::limits::HEADER_BYTES;
@@ -98,11 +98,11 @@ impl SimNode {
         SimNode::start_as(config(), shards).await
     }
 
-    async fn start_as(config: BrokerConfig, shards: usize) -> SimNode {
+    async fn start_as(config: impl Into<NodeConfig>, shards: usize) -> SimNode {
         let (ready, started) = mailbox::channel(1);
         let (stop, stopped) = mailbox::channel::<()>(1);
-        let running = spawn(serve(
-            config,
+        let running = spawn(serve_with(
+            config.into(),
             shards,
             move |summary| assert!(ready.try_send(summary.address).is_ok()),
             async move {

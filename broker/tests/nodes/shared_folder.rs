@@ -19,7 +19,8 @@ fn start(machine: &Host) -> Rc<RefCell<String>> {
     let own = state.clone();
     machine.start(async move || {
         let ready = |_| *own.borrow_mut() = "ready".into();
-        let ended = run(config(), vec![None; 2], true, Default::default(), ready, sleep(60 * SECOND)).await;
+        let ended =
+            run(config().into(), vec![None; 2], true, Default::default(), ready, sleep(60 * SECOND)).await;
         own.replace(ended.map_or_else(|error| error.to_string(), |()| "stopped".into()));
     });
     state

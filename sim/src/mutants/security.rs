@@ -49,6 +49,10 @@ pub const MUTANTS: &[Mutant] = &[
     .found_by(Finder::Broker),
     mutant("served-before-login", "a client is served without the required login", LOGIN)
         .found_by(Finder::Broker),
+    mutant("certificate-replaces-login", "a certificate is enough where a password is required too", LOGIN)
+        .found_by(Finder::Broker),
+    mutant("listeners-lost-at-founding", "a new cluster does not know the further listeners", "7 liveness")
+        .found_by(Finder::Broker),
     mutant("renewal-changes-user", "a client becomes another user when it renews its login", LOGIN)
         .found_by(Finder::Broker),
     mutant("renewal-not-reset", "a client of Kafka cannot renew its login", "7 liveness")

@@ -24,7 +24,7 @@ pub enum ConfigError {
     },
     /// `--advertise` or `--kafka-advertise` is not an address.
     #[error(
-        "clients cannot use the address `{0}`; give HOST:PORT without a prefix such as PLAINTEXT://, as in --advertise a.example.com:7171 or --kafka-advertise a.example.com:9092"
+        "clients cannot use the address `{0}`; give HOST:PORT without a prefix such as PLAINTEXT://, as in --advertise a.example.com:7171 or --kafka-advertise a.example.com:9092. 0.0.0.0 is no host, and a second address needs --listener"
     )]
     Advertise(String),
     /// The data folder has no usable name.
@@ -39,6 +39,9 @@ pub enum ConfigError {
     /// The settings for TLS and logins do not fit together, or one of their files cannot be used.
     #[error("{0}")]
     Security(String),
+    /// The settings of a listener do not fit together, or to those of another one.
+    #[error("{0}")]
+    Listener(String),
     /// Clients of Kafka connect to the address that the broker names, so it must know one.
     #[error(
         "Kafka's clients cannot connect to {0}; name an address that they can reach with --kafka-advertise HOST:PORT"

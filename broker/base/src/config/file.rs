@@ -7,9 +7,9 @@ use ringlog_reactor::{Backend, WaitPolicy};
 use serde::{Deserialize, Deserializer};
 use toml::Table;
 
+use super::addresses::OptionalListen;
 use super::cores::Cores;
 use super::error::ConfigError;
-use super::listeners::OptionalListen;
 use super::node_address::NodeAddress;
 use super::protocols::{KAFKA, NamedPorts};
 use super::security::SecurityConfig;
@@ -45,7 +45,7 @@ pub struct FileConfig {
     pub ports: NamedPorts,
     /// `kafka-advertise = "a.example.com:9092"`
     pub kafka_advertise: Option<String>,
-    /// `kafka-port-per-core = true`, which has no effect
+    /// `kafka-port-per-core = true`
     pub kafka_port_per_core: Option<bool>,
     /// `kafka-new-topics = 4`
     pub kafka_new_topics: Option<u32>,

@@ -1,10 +1,13 @@
 //! The configuration of a broker: `settings.rs` declares the settings, and `sources.rs` reads them.
 
+mod addresses;
 mod cluster;
 mod cores;
 mod error;
 mod file;
-mod listeners;
+mod listener;
+mod named_listener;
+mod node;
 mod node_address;
 #[cfg(test)]
 mod page;
@@ -13,6 +16,7 @@ mod security;
 mod settings;
 mod sources;
 mod storage;
+mod trust;
 mod variables;
 
 use std::net::SocketAddr;
@@ -20,23 +24,31 @@ use std::path::PathBuf;
 
 use ringlog_reactor::{Backend, WaitPolicy};
 
+pub use self::addresses::{
+    AdminConfig, KafkaConfig, OptionalListen, parse_advertise, parse_listen, parse_optional_listen,
+};
 pub use self::cluster::{Begin, ClusterConfig};
 pub use self::cores::{Cores, parse_wait};
 pub use self::error::ConfigError;
 pub use self::file::{FileConfig, load_file, load_known_settings};
-pub use self::listeners::{
-    AdminConfig, KafkaConfig, OptionalListen, parse_advertise, parse_listen, parse_optional_listen,
-};
 // Their names in earlier versions.
-pub use self::listeners::{OptionalListen as KafkaListen, parse_optional_listen as parse_kafka_listen};
+pub use self::addresses::{OptionalListen as KafkaListen, parse_optional_listen as parse_kafka_listen};
+pub use self::named_listener::NamedListener;
+pub use self::node::NodeConfig;
 pub use self::node_address::NodeAddress;
 pub use self::protocols::{DEFAULT_KAFKA_LISTEN, KAFKA, NamedPorts, PROTOCOLS, Port, Protocol};
 pub use self::security::{Mode, PeerTls, SecurityConfig};
+pub use self::trust::TrustConfig;
 // For the command line.
 pub use self::storage::{StorageSizes, data_folder};
 pub use self::variables::{default_data_dir, has_variables, misnamed_variables};
 #[doc(hidden)]
-pub use self::{settings::Settings, sources::Flags, sources::Unknown};
+pub use self::{
+    listener::{ADMIN_PORT, CertificateFiles, ListenerConfig},
+    settings::Settings,
+    sources::Flags,
+    sources::Unknown,
+};
 
 /// The default data folder.
 pub const DEFAULT_DATA_DIR: &str = "ringlog-data";
@@ -48,7 +60,7 @@ pub const DEFAULT_ADMIN_LISTEN: &str = "127.0.0.1:9644";
 /// partitions.
 pub const DEFAULT_OPEN_FILES: usize = 131_072;
 
-/// Everything a node needs to start.
+/// The settings of a node, as of version 0.2. [`NodeConfig`] has the later ones too.
 #[derive(Clone, Debug)]
 pub struct BrokerConfig {
     /// The folder that holds metadata, journals and segments.
@@ -216,7 +228,9 @@ mod tests {
         assert_eq!(parse_advertise("a.example", 7171).unwrap(), "a.example:7171");
         assert_eq!(parse_advertise(" a.example:1 ", 7171).unwrap(), "a.example:1");
         assert_eq!(parse_advertise("[::1]:5", 7171).unwrap(), "[::1]:5");
-        for wrong in ["", "http://a:1", "a b", "a:x", "a:0"] {
+        for wrong in
+            ["", "http://a:1", "a b", "a:x", "a:0", "0.0.0.0", "[::]:1", "224.0.0.1:1", "255.255.255.255"]
+        {
             assert!(parse_advertise(wrong, 7171).is_err(), "{wrong:?} was taken");
         }
         assert!(parse_advertise("a", 0).is_err(), "the port is not known yet");

@@ -1,13 +1,12 @@
-//! The protocols for clients besides Ringlog's own. A row gives one the settings with its
-//! addresses, and its label in metrics. `node/listeners.rs` says how it
-//! is served.
+//! The protocols for clients besides Ringlog's own. A row gives one the settings with its addresses, and its
+//! label in metrics. `node/protocols.rs` says how it is served.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 
-use super::listeners::{OptionalListen, parse_optional_listen};
+use super::addresses::{OptionalListen, parse_optional_listen};
 use super::security::{Mode, SecurityConfig};
 
 /// The default address for Kafka's clients.
@@ -25,7 +24,6 @@ pub struct Protocol {
     variable: &'static str,
     /// The address without that flag, or `none`.
     default: &'static str,
-
     /// Its flags are under this heading in the help.
     pub(super) heading: &'static str,
     /// Whether its clients use TLS.
@@ -39,7 +37,6 @@ pub const KAFKA: Protocol = Protocol {
     flag: "kafka-listen",
     variable: "RINGLOG_KAFKA_LISTEN",
     default: DEFAULT_KAFKA_LISTEN,
-
     heading: "Kafka's clients (see docs/kafka.md)",
     tls: SecurityConfig::kafka_tls,
 };

@@ -162,8 +162,13 @@ impl SecurityConfig {
         self.authentication.unwrap_or(if self.has_first_user() { Mode::Required } else { Mode::Off })
     }
 
+    /// Whether clients can log in with tokens.
+    pub fn has_tokens(&self) -> bool {
+        self.oauth_jwks.is_some()
+    }
+
     fn has_first_user(&self) -> bool {
-        self.admin_password_file.is_some() || self.oauth_jwks.is_some() || self.tls_client_cert() != Mode::Off
+        self.admin_password_file.is_some() || self.has_tokens() || self.tls_client_cert() != Mode::Off
     }
 
     /// Checks that the settings fit together.

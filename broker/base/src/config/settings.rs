@@ -3,8 +3,8 @@
 //!
 //! A field is an `Option`, so that a source that lacks it leaves it to the other sources: see `sources.rs`.
 //!
-//! `BrokerConfig`, `SecurityConfig` and `Port` are public and have only public fields, so a new field would
-//! break programs. The first new setting needs a type around `BrokerConfig` that can grow.
+//! `BrokerConfig`, `SecurityConfig` and `Port` have only public fields, so a new field would break programs. A
+//! new setting belongs into `NodeConfig`.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -13,16 +13,19 @@ use clap::Args;
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
 use ringlog_reactor::{Backend, WaitPolicy};
 
+use super::addresses::{
+    AdminConfig, KafkaConfig, OptionalListen, parse_advertise, parse_listen, parse_optional_listen,
+};
 use super::cluster::ClusterConfig;
 use super::cores::{Cores, parse_wait};
 use super::error::ConfigError;
-use super::listeners::{
-    AdminConfig, KafkaConfig, OptionalListen, parse_advertise, parse_listen, parse_optional_listen,
-};
+use super::named_listener::NamedListener;
+use super::node::NodeConfig;
 use super::node_address::NodeAddress;
 use super::protocols::{KAFKA, NamedPorts};
 use super::security::SecurityConfig;
 use super::storage::data_folder;
+use super::trust::TrustConfig;
 use super::{BrokerConfig, DEFAULT_ADMIN_LISTEN};
 
 const CLUSTER: &str = "Cluster (see docs/cluster.md)";
@@ -41,6 +44,11 @@ pub struct Settings {
     /// the host of this broker's address for the other brokers]
     #[arg(long, value_name = "HOST:PORT")]
     pub(super) advertise: Option<String>,
+    /// A further listener with its own address, TLS and authentication, such as
+    /// `name=outside,protocol=kafka,listen=0.0.0.0:19092,advertise=localhost:19092`. Several are separated by
+    /// semicolons; docs/listeners.md has all keys
+    #[arg(long, value_name = "KEY=VALUE,...", value_delimiter = ';')]
+    pub(super) listener: Option<Vec<NamedListener>>,
     /// Which CPUs get a shard: `all`, a number of shards (`2`), or a list of CPUs (`0,2`, `0-3`) [default:
     /// all]
     #[arg(long, value_name = "N|all|LIST")]
@@ -77,7 +85,7 @@ pub struct Settings {
     /// not create it]
     #[arg(long, value_name = "N", help_heading = KAFKA.heading, value_parser = clap::value_parser!(u32).range(..=i64::from(MAX_PARTITIONS_PER_TOPIC)))]
     pub(super) kafka_new_topics: Option<u32>,
-    /// It has no effect
+    /// Also listen on the next ports, as version 0.1 did
     #[arg(long, hide = true, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub(super) kafka_port_per_core: Option<bool>,
 
@@ -92,6 +100,8 @@ pub struct Settings {
 
     #[command(flatten)]
     pub(super) security: SecurityConfig,
+    #[command(flatten)]
+    pub(super) trust: TrustConfig,
 }
 
 impl Settings {
@@ -106,7 +116,7 @@ impl Settings {
     ///
     /// # Errors
     /// If the settings do not fit together.
-    pub fn into_config(self) -> Result<BrokerConfig, ConfigError> {
+    pub fn into_config(self) -> Result<NodeConfig, ConfigError> {
         let default = BrokerConfig::default();
         let cluster = match self.join {
             Some(nodes) => Some(ClusterConfig::joining(nodes, self.node, self.peer_listen)?),
@@ -117,7 +127,7 @@ impl Settings {
         let kafka_advertise = self.kafka_advertise.as_deref();
         // A user who has settings for Kafka's clients needs their port.
         let has_settings = kafka_advertise.is_some()
-            || self.kafka_new_topics.is_some()
+            || self.kafka_new_topics.is_some() && self.listener.is_none()
             || self.kafka_port_per_core.is_some();
         let kafka_is_optional = kafka.is_some_and(|port| port.is_optional) && !has_settings;
         let advertise =
@@ -137,7 +147,7 @@ impl Settings {
             }
             OptionalListen::Off => None,
         };
-        Ok(BrokerConfig {
+        let broker = BrokerConfig {
             data_dir: data_folder(self.data.unwrap_or(default.data_dir))?,
             listen,
             cores: self.cores.unwrap_or(default.cores),
@@ -151,6 +161,9 @@ impl Settings {
             admin,
             security: self.security,
             ..default
-        })
+        };
+        let (listeners, kafka_new_topics) =
+            (self.listener.unwrap_or_default(), self.kafka_new_topics.unwrap_or(0));
+        Ok(NodeConfig { broker, listeners, trust: self.trust, kafka_new_topics })
     }
 }

@@ -152,11 +152,26 @@ fn text_of(flag: &Arg, value: &Value) -> Result<String, String> {
     let form = flag.get_value_names().and_then(<[_]>::first).map_or("", |name| name.as_str());
     match value {
         Value::String(text) => Ok(text.clone()),
+        Value::Table(table) if form.starts_with("KEY=") => pairs_of(table),
         _ if form == "DIR" || form.starts_with("HOST") => {
             Err(format!("expected \"{form}\" in quotes, not {value}"))
         }
         _ => Ok(value.to_string()),
     }
+}
+
+/// The keys of a table such as `[[listener]]`, as the value of its flag.
+fn pairs_of(table: &Table) -> Result<String, String> {
+    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let pair = |(key, value): (&String, &Value)| {
+        let values =
+            value.as_array().map_or(vec![text(value)], |all| all.iter().map(text).collect()).join(",");
+        match values.contains([';', '=']) {
+            true => Err(format!("`{key}` cannot have `;` or `=`")),
+            false => Ok(format!("{key}={values}")),
+        }
+    };
+    Ok(table.iter().map(pair).collect::<Result<Vec<_>, _>>()?.join(","))
 }
 
 pub(super) fn read_table(path: &Path) -> Result<Table, ConfigError> {
@@ -232,9 +247,9 @@ pub(super) fn advice(similar: Option<String>) -> String {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
-    use crate::config::{Begin, BrokerConfig, Cores, DEFAULT_KAFKA_LISTEN, Mode};
+    use crate::config::{Begin, BrokerConfig, Cores, DEFAULT_KAFKA_LISTEN, Mode, NodeConfig};
 
     fn read(file: &str, variables: &[(&str, &str)]) -> Result<(Settings, Vec<Unknown>), ConfigError> {
         let path = tempfile::NamedTempFile::new().unwrap().into_temp_path();
@@ -243,6 +258,10 @@ mod tests {
     }
 
     fn config(file: &str, variables: &[(&str, &str)], line: &str) -> BrokerConfig {
+        node_config(file, variables, line).broker
+    }
+
+    pub fn node_config(file: &str, variables: &[(&str, &str)], line: &str) -> NodeConfig {
         let line = Flags(flags().mut_args(|flag| flag.env(None)).get_matches_from(line.split_whitespace()));
         read(file, variables).unwrap().0.with(&line).into_config().unwrap()
     }

@@ -1,6 +1,7 @@
 //! What a port does first with a new connection: it finds out whether it has TLS, and whether it may.
 
 use std::io::ErrorKind;
+use std::sync::Arc;
 
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{Workers, timeout};
@@ -8,7 +9,7 @@ use ringlog_security::access::Principal;
 use ringlog_security::tls::Acceptor;
 
 use super::stream::Stream;
-use crate::config::{Mode, PeerTls};
+use crate::config::{ListenerConfig, Mode, PeerTls};
 use crate::limits::HANDSHAKE_WITHIN;
 use crate::security::caller::{Caller, Proof};
 use crate::security::secrets::{NODE_WORKERS, WORKERS};
@@ -27,12 +28,12 @@ pub enum NotSecured {
 /// For a port of clients. Returns the client as its certificate names it.
 pub async fn secure_client(
     stream: &mut Stream,
-    mode: Mode,
+    listener: &Arc<ListenerConfig>,
     security: &Security,
 ) -> Result<Caller, NotSecured> {
-    let acceptor = security.node().secrets().for_clients.clone().filter(|_| mode != Mode::Off);
-    secure(stream, acceptor, mode == Mode::Required, ("a client", &WORKERS, security)).await?;
-    let caller = Caller::new(stream.peer_addr().ip(), stream.has_tls());
+    let acceptor = security.node().secrets().acceptor(listener).filter(|_| listener.tls != Mode::Off);
+    secure(stream, acceptor, listener.tls == Mode::Required, ("a client", &WORKERS, security)).await?;
+    let caller = Caller::new(Arc::clone(listener), stream.peer_addr().ip(), stream.has_tls());
     let Some(subject) = stream.subject() else { return Ok(caller) };
     let user = security
         .config()
@@ -80,14 +81,14 @@ async fn secure(
 
 #[cfg(test)]
 mod tests {
-    use std::sync::{Arc, RwLock};
+    use std::sync::RwLock;
 
     use ringlog_reactor::net::Listener;
     use ringlog_reactor::{CoreConfig, spawn, yield_now};
     use ringlog_security::testing::Authority;
 
     use super::*;
-    use crate::config::SecurityConfig;
+    use crate::config::{BrokerConfig, SecurityConfig};
     use crate::limits::HANDSHAKE_WORKERS;
     use crate::security::node::NodeSecurity;
 
@@ -99,7 +100,8 @@ mod tests {
             std::fs::write(folder.path().join(name), text).unwrap();
             Some(folder.path().join(name))
         });
-        let config = SecurityConfig { peer_cert, peer_ca, ..SecurityConfig::default() };
+        let security = SecurityConfig { peer_cert, peer_ca, ..SecurityConfig::default() };
+        let config = BrokerConfig { security, ..BrokerConfig::default() }.into();
         let gate = Arc::new(RwLock::new(()));
         let _closed = gate.write().unwrap();
         let test = async {

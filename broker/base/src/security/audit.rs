@@ -162,7 +162,7 @@ mod tests {
     #[test]
     fn repetitions_are_one_more_record() {
         Simulation::new(1).run(async {
-            let (audit, caller) = (Audit::new(true), Caller::new([1; 4].into(), false));
+            let (audit, caller) = (Audit::new(true), Caller::new(Default::default(), [1; 4].into(), false));
             (0..5).for_each(|_| audit.tried(&caller, "read", "orders", Some("no rule")));
             assert_eq!(counts(&audit.take().await), [(1, 0)]);
             assert_eq!(counts(&audit.take().await), [(4, 0)]);
@@ -172,7 +172,7 @@ mod tests {
     #[test]
     fn failed_logins_leave_room_for_the_login_of_a_user() {
         Simulation::new(1).run(async {
-            let (audit, stranger) = (Audit::new(true), Caller::new([1; 4].into(), false));
+            let (audit, stranger) = (Audit::new(true), Caller::new(Default::default(), [1; 4].into(), false));
             (0..MAX_AUDIT_RECORDS).for_each(|name| audit.tried(&stranger, "login", name, Some("wrong")));
             audit.tried(&Caller { proof: Proof::Certificate, ..stranger }, "login", "certificate", None);
             assert_eq!(audit.take().await.pop().unwrap().event.result, "done");
@@ -182,7 +182,7 @@ mod tests {
     #[test]
     fn refusals_leave_room_for_changes_and_what_does_not_fit_is_counted() {
         Simulation::new(1).run(async {
-            let (audit, caller) = (Audit::new(true), Caller::new([1; 4].into(), false));
+            let (audit, caller) = (Audit::new(true), Caller::new(Default::default(), [1; 4].into(), false));
             (0..MAX_AUDIT_RECORDS).for_each(|topic| audit.tried(&caller, "read", topic, Some("no rule")));
             (0..MAX_AUDIT_RECORDS).for_each(|topic| audit.changed(&caller, "create", topic));
             let mut records = audit.take().await;

@@ -1,10 +1,14 @@
 //! Who sends a request.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use ringlog_reactor::Instant;
+use ringlog_reactor::marks::mutant;
 use ringlog_security::access::Principal;
 use ringlog_security::sasl::Mechanism;
+
+use crate::config::{ListenerConfig, Mode};
 
 /// A client, as all cores know it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,6 +23,8 @@ pub struct Caller {
     pub has_tls: bool,
     /// Its machine.
     pub address: IpAddr,
+    /// Where it has connected.
+    pub listener: Arc<ListenerConfig>,
     /// Its name for itself.
     pub client: String,
 }
@@ -33,9 +39,27 @@ pub enum Proof {
 
 impl Caller {
     /// A client that has just connected.
-    pub fn new(address: IpAddr, has_tls: bool) -> Caller {
+    pub fn new(listener: Arc<ListenerConfig>, address: IpAddr, has_tls: bool) -> Caller {
         let (principal, address) = (Principal::anonymous(), address.to_canonical());
-        Caller { principal, proof: Proof::None, expires: None, has_tls, address, client: String::new() }
+        Caller {
+            principal,
+            proof: Proof::None,
+            expires: None,
+            has_tls,
+            address,
+            listener,
+            client: String::new(),
+        }
+    }
+
+    /// Whether it must log in before its first request.
+    pub fn needs_login(&self) -> bool {
+        let lacks_proof = match self.proof {
+            Proof::Login(_) => false,
+            Proof::Certificate => self.listener.requires_sasl && !mutant("certificate-replaces-login"),
+            Proof::None => true,
+        };
+        lacks_proof && self.listener.authentication == Mode::Required && !mutant("served-before-login")
     }
 
     /// Its address as Kafka writes it: `/127.0.0.1`.

@@ -16,7 +16,7 @@ use ringlog_reactor::wall_clock_ms;
 use ringlog_security::tls::chain::{self, Link};
 use ringlog_security::tls::{Acceptor, Authorities, Connector, Identity, as_client};
 
-use crate::config::Mode;
+use crate::config::{CertificateFiles, ListenerConfig, Mode};
 use crate::limits::CERTIFICATE_WARNING_DAYS;
 
 const DAY_MS: i64 = 86_400_000;
@@ -31,6 +31,9 @@ pub struct Own {
     refusal: Option<String>,
 }
 
+/// By a certificate for clients: the hosts that it must have.
+pub type Hosts = BTreeMap<CertificateFiles, Vec<String>>;
+
 /// The CAs of one port, and their file.
 #[derive(Clone, Debug)]
 pub struct Trusted(pub PathBuf, pub Authorities);
@@ -38,8 +41,8 @@ pub struct Trusted(pub PathBuf, pub Authorities);
 /// The contents of the files for both ports.
 #[derive(Clone, Debug, Default)]
 pub struct Certificates {
-    /// `--tls-cert`.
-    pub for_clients: Option<Own>,
+    /// `--tls-cert`, and the certificates that listeners have of their own.
+    pub for_clients: BTreeMap<CertificateFiles, Own>,
     /// `--tls-ca`.
     of_clients: Option<Trusted>,
     /// `--peer-cert` and `--peer-ca`.
@@ -165,12 +168,12 @@ impl Certificates {
         self.of_clients = Some(trusted);
     }
 
-    /// TLS for clients. `mode` says whether they show a certificate.
-    pub fn clients_port(&self, mode: Mode) -> Option<Acceptor> {
+    /// TLS for the clients of a listener.
+    pub fn clients_port(&self, listener: &ListenerConfig) -> Option<Acceptor> {
+        let (own, mode) = (self.for_clients.get(listener.certificate.as_ref()?)?, listener.tls_client_cert);
         let of_nodes = self.of_nodes.as_ref().map(|(_, trusted)| &trusted.1);
         let trusted = self.of_clients.as_ref().filter(|_| mode != Mode::Off);
         let trusted = trusted.map(|trusted| trusted.1.apart_from(of_nodes));
-        let own = self.for_clients.as_ref()?;
         Some(Acceptor::new(&own.identity, trusted.as_ref().map(|trusted| (trusted, mode == Mode::Required))))
     }
 
@@ -202,7 +205,7 @@ impl Certificates {
     }
 
     fn own(&self) -> impl Iterator<Item = &Own> {
-        self.for_clients.iter().chain(self.of_nodes.iter().map(|(own, _)| own))
+        self.for_clients.values().chain(self.of_nodes.iter().map(|(own, _)| own))
     }
 
     fn trusted(&self) -> impl Iterator<Item = &Trusted> {
@@ -221,15 +224,15 @@ impl Certificates {
         ends
     }
 
-    /// What an operator should change. `hosts` are those that the node names to its clients.
-    pub fn warnings(&self, hosts: &[String]) -> Vec<String> {
+    /// What an operator should change.
+    pub fn warnings(&self, hosts: &Hosts) -> Vec<String> {
         let mut of_own = Vec::new();
         for own in self.own() {
             let chain = own.chain().into_iter().enumerate();
             of_own.extend(chain.filter_map(|(at, link)| Some((own, which(at, &link) + &expiry(&link)?))));
         }
-        if let Some(own) = &self.for_clients {
-            let faults = own.faults(&own.chain(), hosts).into_iter().chain(own.refusal.clone());
+        for (files, own) in &self.for_clients {
+            let faults = own.faults(&own.chain(), &hosts[files]).into_iter().chain(own.refusal.clone());
             of_own.extend(faults.map(|fault| (own, fault)));
         }
         let mut warnings = Vec::new();

@@ -26,8 +26,6 @@ const NO_WORKER: SaslError = SaslError("the broker could not check it");
 /// A login that has begun.
 pub struct Login {
     pub mechanism: Mechanism,
-    /// The port of the client, for metrics.
-    listener: &'static str,
     /// Who the client says it is.
     user: String,
     scram: Option<Box<scram::Server>>,
@@ -51,32 +49,30 @@ impl Answer {
 
 /// The mechanisms for a client. Those that send the secret itself need a connection that others cannot read.
 pub fn offered(security: &Security, caller: &Caller) -> Vec<Mechanism> {
-    let config = security.config();
-    let is_private = caller.has_tls || caller.address.is_loopback() || config.insecure == Some(true);
-    let mut all = config.sasl_mechanisms.clone().unwrap_or(Mechanism::ALL.into());
+    let listener = &caller.listener;
+    let is_private = caller.has_tls || caller.address.is_loopback() || listener.is_insecure;
+    let mut all = listener.mechanisms.clone();
     all.retain(|mechanism| match mechanism {
-        _ if config.authentication() == Mode::Off => false,
+        _ if listener.authentication == Mode::Off => false,
         Mechanism::Scram(_) => true,
         Mechanism::Plain => is_private,
-        Mechanism::OauthBearer => is_private && config.oauth_jwks.is_some(),
+        Mechanism::OauthBearer => is_private && security.config().has_tokens(),
     });
     all
 }
 
 impl Login {
     /// Begins a login. The error says which mechanisms there are, and is in the log too.
-    pub fn begin(
-        security: &Security,
-        listener: &'static str,
-        caller: &Caller,
-        name: &str,
-    ) -> Result<Login, String> {
+    pub fn begin(security: &Security, caller: &Caller, name: &str) -> Result<Login, String> {
         let offered = offered(security, caller);
         if let Some(&mechanism) = offered.iter().find(|one| one.name() == name) {
-            return Ok(Login { mechanism, listener, user: String::new(), scram: None });
+            return Ok(Login { mechanism, user: String::new(), scram: None });
         }
         let offered = offered.iter().map(|one| one.name()).collect::<Vec<_>>().join(", ");
-        let why = match security.config().authentication() {
+        let why = match caller.listener.authentication {
+            Mode::Off if security.is_enforced() => {
+                "this listener has no logins; connect without SASL".to_owned()
+            }
             Mode::Off => {
                 "the broker has no logins; connect without SASL, or give the broker --admin-password-file"
                     .to_owned()
@@ -111,13 +107,14 @@ impl Login {
             .map(|lifetime| now() + lifetime.min(Duration::from_hours(24 * 365)));
         let caller = Caller { principal, proof, expires, ..caller.clone() };
         security.audit.tried(&caller, "login", self.mechanism.name(), None);
-        self.count(security, false);
+        self.count(security, &caller, false);
         Some(Answer { token, done: Some(caller) })
     }
 
-    fn count(&self, security: &Security, has_failed: bool) {
+    fn count(&self, security: &Security, caller: &Caller, has_failed: bool) {
         let logins = &mut security.counts.borrow_mut().logins;
-        logins.entry((self.listener, self.mechanism.name())).or_default()[usize::from(has_failed)] += 1;
+        logins.entry((caller.listener.protocol, self.mechanism.name())).or_default()
+            [usize::from(has_failed)] += 1;
     }
 
     async fn fail(&self, security: &Security, caller: &Caller, why: SaslError) -> Option<Answer> {
@@ -130,7 +127,7 @@ impl Login {
         security.unserved.note(&who, caller.address, &reason);
         let claimed = Caller { principal: Principal::user(&self.user), proof: Proof::None, ..caller.clone() };
         security.audit.tried(&claimed, "login", self.mechanism.name(), Some(why.0));
-        self.count(security, true);
+        self.count(security, caller, true);
         sleep(security.node().addresses.fail(caller.address)).await;
         None
     }

@@ -11,13 +11,13 @@ use super::addresses::Addresses;
 use super::buckets::Buckets;
 use super::refused_nodes::RefusedNodes;
 use super::secrets::{Files, Secrets, WORKERS};
-use crate::config::{ConfigError, PeerTls, SecurityConfig};
+use crate::config::{ConfigError, NodeConfig, PeerTls};
 use crate::limits::SECRETS_READ_EVERY;
 
 /// What all cores of a node share for security.
 #[derive(Debug)]
 pub struct NodeSecurity {
-    pub config: SecurityConfig,
+    pub config: NodeConfig,
     /// Connections and failed logins.
     pub addresses: Addresses,
     /// The use of quotas.
@@ -32,10 +32,10 @@ pub struct NodeSecurity {
 
 impl NodeSecurity {
     /// Checks the settings, and reads their files.
-    pub async fn load(config: &SecurityConfig) -> Result<(Arc<NodeSecurity>, Files), ConfigError> {
+    pub async fn load(config: &NodeConfig) -> Result<(Arc<NodeSecurity>, Files), ConfigError> {
         config.check()?;
         let (files, mut secrets) = (Files::read(config).await, Secrets::default());
-        if let Some(error) = secrets.update(config, &files, &[]).into_iter().next() {
+        if let Some(error) = secrets.update(config, &files).into_iter().next() {
             return Err(ConfigError::Security(error));
         }
         let node = NodeSecurity {
@@ -57,15 +57,14 @@ impl NodeSecurity {
     /// For connections to other nodes. `None`: they are plain.
     pub fn connector(&self) -> Option<Connector> {
         let (_, connector) = self.secrets().for_nodes.clone()?;
-        (self.config.peer_tls() >= PeerTls::Prefer).then_some(connector)
+        (self.config.broker.security.peer_tls() >= PeerTls::Prefer).then_some(connector)
     }
 
-    /// Uses changed files for new connections, for as long as the node runs. `hosts` are those that the node
-    /// names to its clients.
-    pub async fn reload(self: Arc<Self>, mut known: Files, hosts: Vec<String>) {
+    /// Uses changed files for new connections, for as long as the node runs.
+    pub async fn reload(self: Arc<Self>, mut known: Files) {
         let (mut errors, mut logged) = (Vec::<String>::new(), Vec::new());
         loop {
-            let warnings = self.secrets().warnings(&hosts);
+            let warnings = self.secrets().warnings(&self.config);
             warnings.iter().filter(|one| !logged.contains(*one)).for_each(|one| tracing::warn!("{one}"));
             logged = warnings;
             sleep(SECRETS_READ_EVERY).await;
@@ -74,9 +73,9 @@ impl NodeSecurity {
             if files == known && errors.is_empty() {
                 continue;
             }
-            let (mut secrets, hosts) = (Secrets::clone(&self.secrets()), hosts.clone());
+            let mut secrets = Secrets::clone(&self.secrets());
             let Ok(updated) =
-                WORKERS.run(move || (secrets.update(&node.config, &files, &hosts), files, secrets)).await
+                WORKERS.run(move || (secrets.update(&node.config, &files), files, secrets)).await
             else {
                 continue;
             };

@@ -10,8 +10,8 @@ use ringlog_security::sasl::credential::{Credential, Hash, read_secret};
 use ringlog_security::sasl::jwt::{Expected, KeySet};
 use ringlog_security::tls::{Acceptor, Authorities, Connector, Identity};
 
-use super::certificates::{Certificates, Own, Trusted};
-use crate::config::{Mode, PeerTls, SecurityConfig};
+use super::certificates::{Certificates, Hosts, Own, Trusted};
+use crate::config::{CertificateFiles, ListenerConfig, Mode, NodeConfig, PeerTls, SecurityConfig};
 use crate::limits::HANDSHAKE_WORKERS;
 
 /// The user whose password is in a file, so that no rule and no lost quorum can lock it out.
@@ -30,8 +30,8 @@ pub struct Files(BTreeMap<PathBuf, Result<Vec<u8>, String>>);
 /// What a node reads from the files in its settings for security.
 #[derive(Clone, Debug, Default)]
 pub struct Secrets {
-    /// TLS for clients.
-    pub for_clients: Option<Acceptor>,
+    /// TLS for clients, by the key of their listener.
+    for_clients: BTreeMap<String, Acceptor>,
     /// TLS for the other nodes.
     pub for_nodes: Option<(Acceptor, Connector)>,
     /// The credentials of the first user.
@@ -44,12 +44,13 @@ pub struct Secrets {
 
 impl Files {
     /// Reads all files that the settings name.
-    pub async fn read(config: &SecurityConfig) -> Files {
-        let for_clients = [&config.tls_cert, &config.tls_key, &config.tls_ca];
+    pub async fn read(config: &NodeConfig) -> Files {
+        let (own, config) = (own_certificates(config), &config.broker.security);
+        let own = own.keys().flat_map(|(certificate, key)| [certificate, key]);
         let for_nodes = [&config.peer_cert, &config.peer_key, &config.peer_ca];
-        let for_logins = [&config.admin_password_file, &config.oauth_jwks];
+        let for_logins = [&config.tls_ca, &config.admin_password_file, &config.oauth_jwks];
         let mut files = BTreeMap::new();
-        for path in for_clients.into_iter().chain(for_nodes).chain(for_logins).flatten() {
+        for path in own.chain(for_nodes.into_iter().chain(for_logins).flatten()) {
             let read =
                 fs::read(path).await.map_err(|error| format!("cannot read {}: {error}", path.display()));
             files.insert(path.clone(), read);
@@ -87,39 +88,50 @@ impl Files {
 type ReadPort<'a> = &'a dyn Fn(&mut Certificates) -> Result<(), String>;
 
 impl Secrets {
+    /// TLS for the clients of a listener, if it has a certificate.
+    pub fn acceptor(&self, listener: &ListenerConfig) -> Option<Acceptor> {
+        self.for_clients.get(&listener.key()).cloned()
+    }
+
     /// The files with certificates and CAs, and the earliest end in each, in Unix milliseconds.
     pub fn expirations(&self) -> impl Iterator<Item = (&Path, i64)> {
         self.certificates.expirations().into_iter()
     }
 
-    /// What an operator should change. `hosts` are those that the node names to its clients.
-    pub fn warnings(&self, hosts: &[String]) -> Vec<String> {
-        self.certificates.warnings(hosts)
+    /// What an operator should change.
+    pub fn warnings(&self, config: &NodeConfig) -> Vec<String> {
+        self.certificates.warnings(&own_certificates(config))
     }
 
     /// Takes what can be used of the files, and returns what is wrong with the others. For those, the earlier
-    /// contents stay. `hosts` are those that the node names to its clients.
-    pub fn update(&mut self, config: &SecurityConfig, files: &Files, hosts: &[String]) -> Vec<String> {
-        let own: ReadPort<'_> = &|new| read_for_clients(new, config, files, hosts);
+    /// contents stay.
+    pub fn update(&mut self, config: &NodeConfig, files: &Files) -> Vec<String> {
+        let (security, mut errors) = (&config.broker.security, Vec::new());
+        for (own, hosts) in own_certificates(config) {
+            errors.extend(
+                self.update_ports(config, &[&|new| read_for_clients(new, &own, files, &hosts)]).err(),
+            );
+        }
         let clients: ReadPort<'_> = &|new| read_of_clients(new, config, files);
-        let nodes: ReadPort<'_> = &|new| read_for_nodes(new, config, files);
-        let mut errors = Vec::from_iter(self.update_ports(config, &[own]).err());
+        let nodes: ReadPort<'_> = &|new| read_for_nodes(new, security, files);
+
         // The new CAs of one port may fit only those that the other port gets at the same time.
         if self.update_ports(config, &[clients, nodes]).is_err() {
             errors.extend(
                 [clients, nodes].into_iter().filter_map(|one| self.update_ports(config, &[one]).err()),
             );
         }
-        errors.extend(self.update_admin(config, files).err());
-        errors.extend(self.update_tokens(config, files).err());
+        errors.extend(self.update_admin(security, files).err());
+        errors.extend(self.update_tokens(security, files).err());
         errors
     }
 
-    fn update_ports(&mut self, config: &SecurityConfig, ports: &[ReadPort<'_>]) -> Result<(), String> {
+    fn update_ports(&mut self, config: &NodeConfig, ports: &[ReadPort<'_>]) -> Result<(), String> {
         let mut new = self.certificates.clone();
         ports.iter().try_for_each(|read| read(&mut new))?;
         self.for_nodes = new.nodes_port(&self.certificates)?;
-        self.for_clients = new.clients_port(config.tls_client_cert());
+        let listeners = config.all_listeners().into_iter().chain([config.admin_listener()]);
+        self.for_clients = listeners.filter_map(|one| Some((one.key(), new.clients_port(&one)?))).collect();
         self.certificates = new;
         Ok(())
     }
@@ -142,25 +154,38 @@ impl Secrets {
     }
 }
 
+/// The certificates for clients, each with the hosts to which its listeners send them.
+fn own_certificates(config: &NodeConfig) -> Hosts {
+    let mut all = Hosts::new();
+    for listener in config.all_listeners() {
+        let Some(files) = listener.certificate.clone() else { continue };
+        let address =
+            config.address_of(&listener, listener.listen.port()).filter(|_| listener.tls != Mode::Off);
+        let host = address.and_then(|address| Some(address.rsplit_once(':')?.0.to_owned()));
+        all.entry(files).or_default().extend(host);
+    }
+    all
+}
+
 fn read_for_clients(
     new: &mut Certificates,
-    config: &SecurityConfig,
+    paths: &CertificateFiles,
     files: &Files,
     hosts: &[String],
 ) -> Result<(), String> {
-    let Some(path) = &config.tls_cert else { return Ok(()) };
-    let own = files.own(path, config.tls_key.as_deref())?;
-    if let Some(earlier) = &new.for_clients {
+    let own = files.own(&paths.0, Some(&paths.1))?;
+    if let Some(earlier) = new.for_clients.get(paths) {
         own.check_renewal(earlier, hosts)?;
     }
-    new.for_clients = Some(own);
+    new.for_clients.insert(paths.clone(), own);
     Ok(())
 }
 
-fn read_of_clients(new: &mut Certificates, config: &SecurityConfig, files: &Files) -> Result<(), String> {
-    match config.tls_ca.as_deref().map(|path| files.trusted(path)) {
+fn read_of_clients(new: &mut Certificates, config: &NodeConfig, files: &Files) -> Result<(), String> {
+    let is_used = config.all_listeners().iter().any(|listener| listener.tls_client_cert != Mode::Off);
+    match config.broker.security.tls_ca.as_deref().map(|path| files.trusted(path)) {
         Some(Ok(trusted)) => new.trust_for_clients(trusted),
-        Some(Err(error)) if config.tls_client_cert() != Mode::Off => return Err(error),
+        Some(Err(error)) if is_used => return Err(error),
         _ => {}
     }
     Ok(())

@@ -5,17 +5,15 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use ringlog_reactor::marks::mutant;
 use ringlog_security::access::Access;
 use ringlog_security::sasl::credential::{Credential, Hash};
 
 use super::audit::Audit;
-use super::caller::{Caller, Proof};
 use super::counts::Counts;
 use super::node::NodeSecurity;
 use super::secrets::ADMIN;
 use super::unserved::Unserved;
-use crate::config::{Mode, SecurityConfig};
+use crate::config::SecurityConfig;
 
 /// What one core knows for security.
 pub struct Security {
@@ -37,8 +35,8 @@ pub struct Security {
 impl Security {
     /// For a core of this node.
     pub fn new(node: Arc<NodeSecurity>) -> Rc<Security> {
-        let is_enforced = node.config.authentication() != Mode::Off;
-        let audit = Audit::new(node.config.audit.unwrap_or(is_enforced));
+        let is_enforced = node.config.has_authentication();
+        let audit = Audit::new(node.config.broker.security.audit.unwrap_or(is_enforced));
         let (has_quotas, access, version, unserved, counts) = Default::default();
         Rc::new(Security { node, is_enforced, has_quotas, access, version, audit, unserved, counts })
     }
@@ -46,13 +44,6 @@ impl Security {
     /// What all cores share.
     pub fn node(&self) -> &Arc<NodeSecurity> {
         &self.node
-    }
-
-    /// Whether the client must log in before its first request.
-    pub fn needs_login(&self, caller: &Caller) -> bool {
-        self.config().authentication() == Mode::Required
-            && caller.proof == Proof::None
-            && !mutant("served-before-login")
     }
 
     /// The credentials of a user. Empty if there is no such user.
@@ -91,6 +82,6 @@ impl Security {
     }
 
     pub fn config(&self) -> &SecurityConfig {
-        &self.node.config
+        &self.node.config.broker.security
     }
 }

@@ -160,7 +160,7 @@ impl Quorum {
     /// How long this leader waits until the level rises. `None` if something holds it back.
     pub fn rises_in(&self) -> Option<Duration> {
         let since = self.next_level.note_free(self.next_level_if_free().is_ok())?;
-        let is_due = self.is_new() || self.next_level.is_asked();
+        let is_due = self.is_new() || self.awaits_level() || self.next_level.is_asked();
         let wait = shortened(LEVEL_RISES_AFTER, LEVEL_RISES_AFTER_IN_TESTS);
         Some(if is_due { Duration::ZERO } else { wait.saturating_sub(now() - since) })
     }

@@ -8,14 +8,15 @@
 //! Tested by `a_start_with_the_number_of_a_running_node_is_refused_and_changes_nothing`.
 
 use ringlog_broker_base::limits::{
-    DISK_RETRY_AFTER, NUMBER_FREE_WITHIN, PEER_RETRY_AFTER, SAY_WAITING_EVERY,
+    DISK_RETRY_AFTER, LISTENERS_STORED_WITHIN, NUMBER_FREE_WITHIN, PEER_RETRY_AFTER, SAY_WAITING_EVERY,
 };
 use ringlog_broker_base::metadata::stopped_file::follows_orderly_stop;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{now, sleep};
 use ringlog_replication::cluster::command::{Command, Refusal};
-use ringlog_replication::cluster::state::NodeInfo;
+use ringlog_replication::cluster::state::{KAFKA, NATIVE, NODES, NodeInfo};
 use ringlog_replication::introduction::Start;
+use ringlog_replication::levels;
 use ringlog_replication::packet::Decision;
 use ringlog_replication::quorum::message::Event;
 use ringlog_replication::quorum::voter::{NodeId, Voter};
@@ -50,6 +51,7 @@ impl Quorum {
     pub(super) async fn register(&self) -> bool {
         let node = self.me().node;
         self.leader_known().await;
+        self.level_for_listeners().await;
         let stopped_in_order = follows_orderly_stop(&self.parts.data_dir, self.parts.info.generation).await;
         let mut taken_since = None;
         while !self.standing.is_registered() {
@@ -86,7 +88,35 @@ impl Quorum {
             }
         }
         self.remember(Some(true)).await;
+        if self
+            .cluster()
+            .nodes
+            .get(&node)
+            .is_some_and(|known| known.info.listeners != self.parts.info.listeners)
+        {
+            tracing::warn!(
+                "the cluster has level 1, and cannot store the addresses of --listener; start this node again when `ringlog cluster upgrade` shows level 2"
+            );
+        }
         true
+    }
+
+    /// Whether this node has listeners with names, and its cluster is new and cannot store their addresses yet.
+    pub(super) fn awaits_level(&self) -> bool {
+        let is_named = |key: &String| ![NATIVE, KAFKA, NODES].contains(&key.as_str());
+        let cluster = self.cluster();
+        cluster.level < levels::SECTIONS
+            && cluster.nodes.is_empty()
+            && self.parts.info.listeners.keys().any(is_named)
+            && !mutant("listeners-lost-at-founding")
+    }
+
+    /// A start registers only once, so the level must rise before that.
+    async fn level_for_listeners(&self) {
+        let until = now() + LISTENERS_STORED_WITHIN;
+        while self.awaits_level() && now() < until {
+            sleep(PEER_RETRY_AFTER).await;
+        }
     }
 
     /// Whether the quorum is led by another process with the number of this node. Nothing can be proposed to

@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use ringlog_broker_base::config::ListenerConfig;
 use ringlog_broker_cluster::control::quorum::Quorum;
 use ringlog_broker_cluster::inside::Inside;
 use ringlog_protocol::messages::{ClusterNode, DescribeClusterReply, PartitionReplicas};
 use ringlog_reactor::marks::mutant;
-use ringlog_replication::cluster::state::{Cluster, NATIVE, Node};
+use ringlog_replication::cluster::state::{Cluster, Node};
 use ringlog_storage::Health;
 
 use super::access::Allowed;
@@ -17,9 +18,11 @@ use super::topics::FindError;
 use crate::shard::state::Shard;
 
 /// The newest state. Without a leader of the metadata quorum, that is unknown: then the result names none,
-/// and the nodes that this one hears are running. Every client may see the nodes.
+/// and the nodes that this one hears are running. Every client may see the nodes, with their addresses for
+/// its `listener`.
 pub async fn status(
     shard: &Shard,
+    listener: &ListenerConfig,
     topic: Option<Allowed<to::DescribeTopic, String>>,
 ) -> Result<DescribeClusterReply, FindError> {
     let is_current = match shard.quorum() {
@@ -30,9 +33,10 @@ pub async fn status(
         named(shard, &name).ok_or_else(|| FindError::UnknownTopic(name.into_inner()))
     };
     let topic = topic.map(find).transpose()?;
+    let listener = &listener.key();
     Ok(match shard.quorum() {
-        Some(quorum) => describe_cluster(quorum, is_current, topic.map(|topic| topic.id)).await,
-        None => alone(shard, topic.map_or(0, |topic| topic.partitions)),
+        Some(quorum) => describe_cluster(quorum, listener, is_current, topic.map(|topic| topic.id)).await,
+        None => alone(shard, listener, topic.map_or(0, |topic| topic.partitions)),
     })
 }
 
@@ -44,7 +48,12 @@ struct Share {
     out_of_sync: u32,
 }
 
-async fn describe_cluster(quorum: &Quorum, is_current: bool, topic: Option<u64>) -> DescribeClusterReply {
+async fn describe_cluster(
+    quorum: &Quorum,
+    listener: &str,
+    is_current: bool,
+    topic: Option<u64>,
+) -> DescribeClusterReply {
     let mut shares: BTreeMap<u32, Share> = BTreeMap::new();
     quorum
         .walk(|_, _, partition| {
@@ -59,7 +68,10 @@ async fn describe_cluster(quorum: &Quorum, is_current: bool, topic: Option<u64>)
     let cluster = quorum.cluster();
     let nodes = cluster.nodes.iter().map(|(&node, known)| {
         let is_running = if is_current { !known.is_fenced } else { quorum.hears(node) };
-        ClusterNode { is_running, ..describe(node, known, shares.get(&node).copied().unwrap_or_default()) }
+        ClusterNode {
+            is_running,
+            ..describe(node, known, listener, shares.get(&node).copied().unwrap_or_default())
+        }
     });
     DescribeClusterReply {
         controller: quorum.leader().1.filter(|_| is_current).unwrap_or(0),
@@ -69,13 +81,18 @@ async fn describe_cluster(quorum: &Quorum, is_current: bool, topic: Option<u64>)
     }
 }
 
-fn describe(node: u32, known: &Node, Share { leads, replicas, out_of_sync }: Share) -> ClusterNode {
+fn describe(
+    node: u32,
+    known: &Node,
+    listener: &str,
+    Share { leads, replicas, out_of_sync }: Share,
+) -> ClusterNode {
     ClusterNode {
         node,
         is_running: !known.is_fenced,
         is_draining: known.is_draining,
         is_disk_full: known.is_disk_full,
-        address: known.info.address(NATIVE).to_owned(),
+        address: known.info.address(listener).to_owned(),
         shards: known.info.shards,
         generation: known.info.generation,
         leads,
@@ -98,7 +115,7 @@ fn replicas(cluster: &Cluster, topic: u64) -> Vec<PartitionReplicas> {
 }
 
 /// A node without a cluster leads everything.
-fn alone(shard: &Shard, partitions: u32) -> DescribeClusterReply {
+fn alone(shard: &Shard, listener: &str, partitions: u32) -> DescribeClusterReply {
     let node = shard.node().number;
     let leader_epoch = shard.store().leader_epoch();
     let all = shard.topics().borrow().iter().map(|topic| topic.partitions).sum();
@@ -119,7 +136,7 @@ fn alone(shard: &Shard, partitions: u32) -> DescribeClusterReply {
             is_running: true,
             is_draining: false,
             is_disk_full: shard.store().health() == Health::DiskFull,
-            address: shard.node().addresses.of(NATIVE).to_owned(),
+            address: shard.node().addresses.of(listener).to_owned(),
             shards: shard.cores().count(),
             generation: u64::try_from(leader_epoch).unwrap_or(0),
             leads: all,

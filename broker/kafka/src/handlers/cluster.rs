@@ -34,7 +34,7 @@ pub async fn describe(call: &Call, asked: DescribeClusterRequest) -> DescribeClu
         let code = if is_known { Code::MismatchedEndpointType } else { Code::UnsupportedEndpointType };
         refused!(response, code)
     } else {
-        let brokers = Brokers::of(call.shard());
+        let brokers = Brokers::of(call.shard(), &call.caller.listener);
         let brokers = brokers.all().map(|Broker { id, host, port }| {
             DescribeClusterBroker::default().with_broker_id(id).with_host(host).with_port(port)
         });

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ringlog_broker_base::config::Mode;
+use ringlog_broker_base::config::{ListenerConfig, Mode};
 use ringlog_broker_base::limits::{MAX_METADATA_BYTES, MAX_TRANSACTION_MS, OFFSETS_KEPT_MS};
 use ringlog_broker_base::metadata::topic::{Alteration, Topic};
 use ringlog_broker_base::metadata::topic_config::{
@@ -18,6 +18,7 @@ use ringlog_broker_engine::ops::error::TopicError;
 use ringlog_broker_engine::ops::layout::{Layout, default_min_in_sync};
 use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::ops::topics;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::messages::describe_configs_request::DescribeConfigsResource;
 use ringlog_kafka::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
@@ -117,6 +118,18 @@ fn settings_of(core: &Core, resource: &DescribeConfigsResource) -> Result<Vec<De
     Ok(settings)
 }
 
+/// In Kafka's form. A listener without a name has that of its security protocol.
+fn advertised_listeners(shard: &Shard) -> String {
+    let describe = |listener: ListenerConfig| {
+        let address = shard.node().addresses.of(&listener.key());
+        let login = if listener.authentication == Mode::Off { "" } else { "SASL_" };
+        let transport = if listener.tls == Mode::Off { "PLAINTEXT" } else { "SSL" };
+        let name = listener.name.map_or(format!("{login}{transport}"), |name| name.to_uppercase());
+        (listener.protocol == KAFKA && !address.is_empty()).then(|| format!("{name}://{address}"))
+    };
+    Vec::from_iter(shard.security().node().config.all_listeners().into_iter().filter_map(describe)).join(",")
+}
+
 /// What tools look for: whether topics can be created and deleted, and how new ones are.
 fn settings_of_broker(core: &Core) -> Vec<Described> {
     let setting = |key, value: String| Described { key, value, is_set: false };
@@ -125,13 +138,9 @@ fn settings_of_broker(core: &Core) -> Vec<Described> {
         let found = of_topics.iter().find(|setting| setting.key == topic_key);
         found.expect("a setting of topics").value.clone()
     };
-    let config = core.shard.security().config();
-    let login = if config.authentication() == Mode::Off { "" } else { "SASL_" };
-    let transport = if config.kafka_tls() == Mode::Off { "PLAINTEXT" } else { "SSL" };
-    let listener = format!("{login}{transport}://{}", core.shard.node().addresses.of(KAFKA));
     let replicas = Layout::of(&core.shard).map_or(1, |layout| layout.default_replicas() as u32);
     vec![
-        Described { key: "advertised.listeners", value: listener, is_set: true },
+        Described { key: "advertised.listeners", value: advertised_listeners(&core.shard), is_set: true },
         setting("auto.create.topics.enable", (core.new_topics > 0).to_string()),
         setting("broker.id", own_id(&core.shard).to_string()),
         setting("compression.type", default("compression.type")),

@@ -8,7 +8,6 @@ use ringlog_broker_engine::coordinators::registry::create_logs;
 use ringlog_broker_engine::ops::layout::Layout;
 use ringlog_broker_engine::ops::owners::log_of;
 use ringlog_broker_engine::ops::permissions::to;
-use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::messages::find_coordinator_response::Coordinator;
 use ringlog_kafka::messages::join_group_response::JoinGroupResponseMember;
 use ringlog_kafka::messages::leave_group_response::MemberResponse;
@@ -47,7 +46,7 @@ pub async fn find_coordinator(call: &Call, asked: FindCoordinatorRequest) -> Fin
             GROUPS_TOPIC => call.check::<to::DescribeGroup, _>(name).map(drop)?,
             _ => call.check::<to::DescribeTransaction, _>(name).map(drop)?,
         }
-        node_of(call.shard(), topic, name)
+        node_of(call, topic, name)
     };
     let response = FindCoordinatorResponse::default();
     if call.version >= 4 {
@@ -68,14 +67,15 @@ pub async fn find_coordinator(call: &Call, asked: FindCoordinatorRequest) -> Fin
     }
 }
 
-fn node_of(shard: &Shard, topic: &str, name: &str) -> Result<Broker, Code> {
+fn node_of(call: &Call, topic: &str, name: &str) -> Result<Broker, Code> {
+    let shard = call.shard();
     let (_, log) = log_of(shard, topic, name).map_err(|_| Code::CoordinatorNotAvailable)?;
     let id = PartitionId { topic: log.topic, index: log.partition };
     let leader = match Layout::of(shard) {
         None => Some(shard.node().number),
         Some(layout) => layout.partition(id).and_then(|known| layout.leader_for_clients(known)),
     };
-    let found = leader.and_then(|leader| Brokers::of(shard).find(leader));
+    let found = leader.and_then(|leader| Brokers::of(shard, &call.caller.listener).find(leader));
     found.ok_or(Code::CoordinatorNotAvailable)
 }
 

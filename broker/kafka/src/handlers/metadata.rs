@@ -37,10 +37,16 @@ pub async fn answer(call: &Call, asked: MetadataRequest) -> MetadataResponse {
         create_missing(call, names.map(|name| name.as_str()).collect()).await;
     }
     let is_last_resort = call.is_last_resort();
-    let (brokers, table) = (Brokers::with_last_leaders(shard), shard.topics().borrow());
+    let (brokers, table) =
+        (Brokers::with_last_leaders(shard, &call.caller.listener), shard.topics().borrow());
     let known = |topic: &Topic| {
         let on_topic = allowed(call, asked.include_topic_authorized_operations, Resource::topic(&topic.name));
-        describe(shard, topic, is_last_resort).with_topic_authorized_operations(on_topic)
+        let mut described = describe(shard, topic, is_last_resort);
+        described
+            .partitions
+            .iter_mut()
+            .for_each(|partition| hide_unreachable(partition, &brokers, call.version));
+        described.with_topic_authorized_operations(on_topic)
     };
     let topics = match asked.topics {
         // In version 0, an empty list means all topics.
@@ -78,6 +84,14 @@ pub async fn answer(call: &Call, asked: MetadataRequest) -> MetadataResponse {
         .with_controller_id(own_id(shard))
         .with_topics(topics)
         .with_cluster_authorized_operations(on_cluster)
+}
+
+/// A leader may lack the client's listener, as while a rolling restart adds that.
+fn hide_unreachable(partition: &mut MetadataResponsePartition, brokers: &Brokers, version: i16) {
+    if u32::try_from(*partition.leader_id).is_ok_and(|leader| !brokers.has(leader)) {
+        let code = if version >= 6 { Code::ListenerNotFound } else { Code::LeaderNotAvailable };
+        (partition.error_code, partition.leader_id) = (code.code(), BrokerId(-1));
+    }
 }
 
 fn is_denied(call: &Call, name: &str, creates: bool) -> bool {

@@ -29,7 +29,7 @@ use ringlog_replication::cluster::command::Refusal as Refused;
 use ringlog_replication::cluster::state::PartitionId;
 
 use super::configs::{source, trimmed, value_of};
-use crate::brokers::{Brokers, node_of};
+use crate::brokers::{node_of, own_id};
 use crate::client::Call;
 use crate::errors::{Refusal, invalid, refusal, refused};
 
@@ -86,8 +86,7 @@ fn check_nodes<'a>(
     shard: &Shard,
     mut partitions: impl Iterator<Item = &'a Vec<BrokerId>>,
 ) -> Result<(), Refusal> {
-    let brokers: Vec<BrokerId> = Brokers::of(shard).all().map(|broker| broker.id).collect();
-    let is_own = |nodes: &Vec<BrokerId>| matches!(nodes[..], [node] if brokers.contains(&node));
+    let is_own = |nodes: &Vec<BrokerId>| nodes[..] == [own_id(shard)];
     match partitions.all(is_own) {
         true => Ok(()),
         false => Err(bad_assignment("this broker is alone, so it has the only replica of each partition")),

@@ -96,8 +96,10 @@ async fn test(
         Some(("Group", group)) => Principal { groups: vec![group.to_owned()], ..Principal::user("") },
         _ => return Err(NotChanged::invalid("a principal is `User:NAME` or `Group:NAME`")),
     };
-    let client =
-        Caller { principal, ..Caller::new(rule.host.parse().unwrap_or(Ipv4Addr::UNSPECIFIED.into()), false) };
+    let client = Caller {
+        principal,
+        ..Caller::new(Default::default(), rule.host.parse().unwrap_or(Ipv4Addr::UNSPECIFIED.into()), false)
+    };
     let (is_allowed, reason) =
         explain(shard, allowed, &client, rule.operation, Resource(rule.resource, &rule.name)).await;
     Ok(AccessReply { entries: Vec::new(), reason, is_allowed })

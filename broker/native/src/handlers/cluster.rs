@@ -25,6 +25,10 @@ pub fn handle_describe(request: Request<'_>) -> Outcome {
     let DescribeCluster { topic } = request.message()?;
     let topic = topic.map(|name| request.require(name)).transpose()?;
     request.detach(async move |shard, session, number| {
-        session.answer_long(Kind::DescribeClusterReply, number, status(&shard, topic).await);
+        session.answer_long(
+            Kind::DescribeClusterReply,
+            number,
+            status(&shard, &session.caller().listener, topic).await,
+        );
     })
 }

@@ -16,7 +16,7 @@ use ringlog_protocol::messages::{
     MetadataReply, MetadataRequest, NodeMetadata, PartitionMetadata, TopicMetadata,
 };
 use ringlog_protocol::{ErrorCode, Kind};
-use ringlog_replication::cluster::state::{NATIVE, PartitionId};
+use ringlog_replication::cluster::state::PartitionId;
 
 use crate::request::{Handled, Outcome, Request};
 use crate::session::Session;
@@ -46,7 +46,7 @@ pub fn handle(request: Request<'_>) -> Outcome {
 }
 
 fn answer(shard: &Rc<Shard>, session: &Rc<Session>, number: u32, wanted: Option<Vec<String>>) {
-    let addresses: usize = nodes(shard).iter().map(|node| 32 + node.address.len()).sum();
+    let addresses: usize = nodes(shard, session).iter().map(|node| 32 + node.address.len()).sum();
     let most = addresses + most_bytes(shard, wanted.as_deref());
     if most <= SHORT_REPLY_BYTES {
         return session.reply_long(Kind::MetadataReply, number, &reply(shard, session, wanted));
@@ -70,18 +70,19 @@ fn reply(shard: &Shard, session: &Session, wanted: Option<Vec<String>>) -> Metad
     let (is_checked, Listing { mut topics, unknown }) = (wanted.is_some(), list(shard, wanted));
     topics.retain(|topic| is_checked || may::<to::DescribeTopic>(shard, session.caller(), &topic.name));
     let topics = topics.iter().map(|topic| topic_metadata(shard, topic)).collect();
-    MetadataReply { nodes: nodes(shard), shards: shard.cores().count(), topics, unknown }
+    MetadataReply { nodes: nodes(shard, session), shards: shard.cores().count(), topics, unknown }
 }
 
-fn nodes(shard: &Shard) -> Vec<NodeMetadata> {
+fn nodes(shard: &Shard, session: &Session) -> Vec<NodeMetadata> {
+    let listener = &session.caller().listener.key();
     let Some(layout) = Layout::of(shard) else {
-        let (node, address) = (shard.node().number, shard.node().addresses.of(NATIVE).to_owned());
+        let (node, address) = (shard.node().number, shard.node().addresses.of(listener).to_owned());
         return vec![NodeMetadata { node, shards: shard.cores().count(), address }];
     };
     let nodes = layout.nodes().iter().map(|(&node, known)| NodeMetadata {
         node,
         shards: known.info.shards,
-        address: known.info.address(NATIVE).to_owned(),
+        address: known.info.address(listener).to_owned(),
     });
     nodes.collect()
 }

@@ -12,6 +12,7 @@ mod full_starts;
 mod growing;
 mod kafka;
 mod levels;
+mod listeners;
 mod lost_majority;
 mod many_partitions;
 mod new_topics;

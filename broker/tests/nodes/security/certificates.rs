@@ -4,15 +4,14 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
-use ringlog_broker::config::SecurityConfig;
+use ringlog_broker::config::{BrokerConfig, SecurityConfig};
 use ringlog_broker::limits::SECRETS_READ_EVERY;
 use ringlog_broker_base::security::node::NodeSecurity;
-use ringlog_reactor::sim::Simulation;
 use ringlog_reactor::{fs, sleep, spawn, wall_clock_ms};
 use ringlog_security::testing::{Authority, Flaw};
 use ringlog_security::tls::{Acceptor, Authorities, Connector, Identity};
 
-use super::Prepare;
+use super::simulate;
 
 const ALWAYS: Range<i32> = 1970..4000;
 const HOST: &[&str] = &["localhost"];
@@ -28,9 +27,11 @@ impl Node {
             fs::replace(name, text.as_bytes()).await.unwrap();
         }
         let [tls_cert, tls_ca, peer_cert, peer_ca] = names.map(|name| Some(name.into()));
-        let config = SecurityConfig { tls_cert, tls_ca, peer_cert, peer_ca, ..SecurityConfig::default() };
+        let security = SecurityConfig { tls_cert, tls_ca, peer_cert, peer_ca, ..SecurityConfig::default() };
+        let config =
+            BrokerConfig { security, advertise: Some("localhost:1".into()), ..crate::config() }.into();
         let (node, files) = NodeSecurity::load(&config).await.map_err(|error| error.to_string())?;
-        spawn(Arc::clone(&node).reload(files, vec![HOST[0].to_owned()])).detach();
+        spawn(Arc::clone(&node).reload(files)).detach();
         Ok(Node(node))
     }
 
@@ -47,7 +48,7 @@ impl Node {
         let connector = Connector::new(&Authorities::from_pem(root.pem().as_bytes()).unwrap(), Some(&shown));
         let secrets = self.0.secrets();
         let (acceptor, dialer) = secrets.for_nodes.as_ref().unwrap();
-        let as_client = connector.try_with(secrets.for_clients.as_ref().unwrap());
+        let as_client = connector.try_with(&secrets.acceptor(&self.0.config.all_listeners()[0]).unwrap());
         [as_client, connector.try_with(acceptor), dialer.try_with(&Acceptor::new(&shown, None))]
             .map(|outcome| outcome.is_ok())
     }
@@ -60,27 +61,15 @@ impl Node {
     }
 
     fn warnings(&self) -> String {
-        self.0.secrets().warnings(&[]).join("\n")
+        self.0.secrets().warnings(&self.0.config).join("\n")
     }
-}
-
-#[cfg_attr(not(feature = "mutants"), expect(unused_variables))]
-fn run(mutants: &[&'static str], test: impl AsyncFn(&Simulation)) {
-    let run_prepared = |prepare: Prepare<'_>| {
-        let simulation = Simulation::new(0);
-        prepare(&simulation);
-        simulation.run(test(&simulation));
-    };
-    run_prepared(&|_| ());
-    #[cfg(feature = "mutants")]
-    mutants.iter().for_each(|mutant| crate::assert_found(mutant, |plant| run_prepared(plant)));
 }
 
 #[test]
 fn a_certificate_of_a_client_is_no_node_after_any_reload() {
     const CLIENT: [bool; 3] = [true, false, false];
     const NODE: [bool; 3] = [false, true, true];
-    run(&["certificate-for-both-ports"], async |_| {
+    simulate(&["certificate-for-both-ports"], async |_| {
         let [root, apps, next, nodes] = ["root", "apps", "next", "nodes"].map(Authority::new);
         let [apps_ca, next_ca, nodes_ca] = [&apps, &next, &nodes].map(|ca| ca.signed_by(&root, ALWAYS));
         let (shop, broker) = (apps.issue("shop", HOST) + &apps_ca, root.issue("broker", HOST));
@@ -107,7 +96,7 @@ fn a_certificate_of_a_client_is_no_node_after_any_reload() {
 
 #[test]
 fn a_renewal_is_taken_only_when_clients_would_accept_it() {
-    run(&["refused-renewal-taken", "only-first-certificate-counts"], async |simulation| {
+    simulate(&["refused-renewal-taken", "only-first-certificate-counts"], async |simulation| {
         let [root, middle, nodes] = ["root", "middle", "nodes"].map(Authority::new);
         let next_year = 1972 + (wall_clock_ms() / YEAR_MS) as i32;
         let (ca, past) = (middle.signed_by(&root, 1970..3000), middle.signed_by(&root, 1970..1971));
@@ -134,7 +123,7 @@ fn a_renewal_is_taken_only_when_clients_would_accept_it() {
 
 #[test]
 fn the_end_of_an_intermediate_or_a_ca_is_found() {
-    run(&["only-first-certificate-counts"], async |simulation| {
+    simulate(&["only-first-certificate-counts"], async |simulation| {
         let [root, middle, apps, nodes] = ["root", "middle", "apps", "nodes"].map(Authority::new);
         let [middle_ca, apps_ca] = [&middle, &apps].map(|ca| ca.signed_by(&root, 1970..2100));
         let broker = middle.issue("broker", HOST) + &middle_ca;
@@ -153,7 +142,7 @@ fn the_end_of_an_intermediate_or_a_ca_is_found() {
 
 #[test]
 fn a_chain_that_clients_refuse_is_found() {
-    run(&["chain-not-verified"], async |_| {
+    simulate(&["chain-not-verified"], async |_| {
         let [root, middle, next, nodes] = ["root", "middle", "next", "nodes"].map(Authority::new);
         let (good, own) = (middle.issue("broker", HOST), nodes.issue("node", HOST));
         let good = good + &middle.signed_by(&root, 1970..3000);
@@ -180,7 +169,7 @@ fn a_chain_that_clients_refuse_is_found() {
 
 #[test]
 fn a_root_that_may_have_cross_signed_clients_gets_a_warning_whose_advice_works() {
-    run(&[], async |_| {
+    simulate(&[], async |_| {
         let [root, second, apps, nodes] = ["root", "second", "apps", "nodes"].map(Authority::new);
         let (nodes_ca, shop) = (nodes.signed_by(&root, ALWAYS), apps.issue("shop", HOST));
         let (broker, own) = (root.issue("broker", HOST), nodes.issue("node", HOST) + &nodes_ca);
@@ -195,7 +184,7 @@ fn a_root_that_may_have_cross_signed_clients_gets_a_warning_whose_advice_works()
 
 #[test]
 fn each_refused_change_is_logged_once() {
-    run(&[], async |simulation| {
+    simulate(&[], async |simulation| {
         let [root, nodes] = ["root", "nodes"].map(Authority::new);
         let (broker, own) = (root.issue("broker", HOST), nodes.issue("node", HOST));
         let node = Node::start([&broker, &root.pem(), &own, &nodes.pem()]).await.unwrap();

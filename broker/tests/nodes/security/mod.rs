@@ -5,6 +5,7 @@ mod connecting;
 mod defaults;
 mod hidden_topics;
 mod kafka_requests;
+mod listeners;
 mod logins;
 mod members;
 mod native_requests;
@@ -161,4 +162,17 @@ fn run_prepared(prepare: Prepare<'_>, test: &dyn Test<Secured>) {
     prepare(&simulation);
     let whole = async { test.run(&Secured::start(simulation.disk()).await).await };
     simulation.run(timeout(5 * LIFETIME, whole)).expect("it ends");
+}
+
+/// Runs a test that starts its own nodes. It must pass, and fail with each of the mutants.
+#[cfg_attr(not(feature = "mutants"), expect(unused_variables))]
+fn simulate(mutants: &[&'static str], test: impl AsyncFn(&Simulation)) {
+    let run_prepared = |prepare: Prepare<'_>| {
+        let simulation = Simulation::new(0);
+        prepare(&simulation);
+        simulation.run(test(&simulation));
+    };
+    run_prepared(&|_| ());
+    #[cfg(feature = "mutants")]
+    mutants.iter().for_each(|mutant| crate::assert_found(mutant, |plant| run_prepared(plant)));
 }

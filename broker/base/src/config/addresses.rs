@@ -1,6 +1,6 @@
 //! The addresses on which a node listens for clients, and those that it names to them.
 
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
 
 use ringlog_reactor::say;
 
@@ -14,7 +14,7 @@ pub struct KafkaConfig {
     pub listen: SocketAddr,
     /// The address for clients in the metadata, if it is not the one to listen on.
     pub advertise: Option<String>,
-    /// It has no effect: one port serves all cores.
+    /// Also listen on the next ports, one for each further core, for clients that were set up for version 0.1.
     pub port_per_core: bool,
     /// A topic is created with so many partitions when a client first names it. Zero: it is not.
     pub new_topics: u32,
@@ -103,11 +103,18 @@ pub fn parse_listen(text: &str) -> Result<SocketAddr, ConfigError> {
 /// Reads an address that clients are to use. Without a port, it has the one that the broker listens on.
 ///
 /// # Errors
-/// [`ConfigError::Advertise`] if it is neither HOST:PORT nor a host.
+/// [`ConfigError::Advertise`] if it is neither HOST:PORT nor a host, or no client can connect to it.
 pub fn parse_advertise(text: &str, port: u16) -> Result<String, ConfigError> {
     let address = text.parse::<NodeAddress>().or_else(|_| format!("{}:{port}", text.trim()).parse());
     match address {
-        Ok(address) if address.port() > 0 => Ok(address.to_string()),
+        Ok(address) if address.port() > 0 && address.ip().is_none_or(is_of_one_machine) => {
+            Ok(address.to_string())
+        }
         _ => Err(ConfigError::Advertise(text.to_owned())),
     }
+}
+
+fn is_of_one_machine(ip: IpAddr) -> bool {
+    let ip = ip.to_canonical();
+    !ip.is_unspecified() && !ip.is_multicast() && ip != Ipv4Addr::BROADCAST
 }

@@ -1,0 +1,277 @@
+//! All settings of a node, and the listeners that follow from them.
+
+use std::net::SocketAddr;
+
+use ringlog_replication::cluster::state::NATIVE;
+use ringlog_security::sasl::Mechanism;
+
+use super::BrokerConfig;
+use super::cluster::ClusterConfig;
+use super::error::ConfigError;
+use super::listener::{ADMIN_PORT, ListenerConfig};
+use super::named_listener::NamedListener;
+use super::protocols::Protocol;
+use super::security::Mode;
+use super::trust::TrustConfig;
+use crate::limits::MAX_NAMED_LISTENERS;
+
+/// All settings of a node. Programs build a [`BrokerConfig`] field by field, so that cannot grow; later
+/// settings are here. `NodeConfig::from` makes one with their defaults.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct NodeConfig {
+    /// The settings of version 0.2.
+    pub broker: BrokerConfig,
+    /// Listeners besides the first one of each protocol.
+    pub listeners: Vec<NamedListener>,
+    /// What counts as the proof of who a client is.
+    pub trust: TrustConfig,
+    /// As [`KafkaConfig::new_topics`](super::KafkaConfig::new_topics), also for a node whose listeners for
+    /// Kafka's clients all have names.
+    pub kafka_new_topics: u32,
+}
+
+impl From<BrokerConfig> for NodeConfig {
+    fn from(broker: BrokerConfig) -> NodeConfig {
+        let kafka_new_topics = broker.kafka.as_ref().map_or(0, |kafka| kafka.new_topics);
+        NodeConfig { broker, kafka_new_topics, ..NodeConfig::default() }
+    }
+}
+
+#[doc(hidden)]
+impl NodeConfig {
+    /// The first listener of a protocol, without its addresses. `None`: Ringlog's own.
+    fn first_listener(&self, protocol: Option<&'static Protocol>) -> ListenerConfig {
+        let security = &self.broker.security;
+        let with_key =
+            |file: &std::path::PathBuf| (file.clone(), security.tls_key.as_ref().unwrap_or(file).clone());
+        ListenerConfig {
+            protocol: protocol.map_or(NATIVE, |protocol| protocol.name),
+            tls: protocol.map_or(security.tls(), |protocol| (protocol.tls)(security)),
+            certificate: security.tls_cert.as_ref().map(with_key),
+            tls_client_cert: security.tls_client_cert(),
+            authentication: security.authentication(),
+            requires_sasl: self.trust.require_sasl == Some(true),
+            mechanisms: security.sasl_mechanisms.clone().unwrap_or(Mechanism::ALL.into()),
+            is_insecure: security.insecure == Some(true),
+            ..ListenerConfig::default()
+        }
+    }
+
+    /// The listeners for clients. The first one is that of `--listen`.
+    pub fn all_listeners(&self) -> Vec<ListenerConfig> {
+        let first = |protocol, listen, advertise: Option<&str>| ListenerConfig {
+            listen,
+            advertise: advertise.map(str::to_owned),
+            ..self.first_listener(protocol)
+        };
+        let mut all = vec![first(None, self.broker.listen, self.broker.advertise.as_deref())];
+        for port in self.broker.ports() {
+            // A listener with a name may take the default port of its protocol.
+            if !port.is_optional || !self.listeners.iter().any(|named| collide(named.listen, port.address)) {
+                all.push(first(Some(port.protocol), port.address, self.broker.advertised(port.protocol)));
+            }
+        }
+        all.extend(self.listeners.iter().map(|named| self.first_listener(named.protocol).with(named)));
+        all
+    }
+
+    /// How clients of the admin port get in: as on the port of `--listen`, and never around the ACLs.
+    pub fn admin_listener(&self) -> ListenerConfig {
+        let mut listener = ListenerConfig { protocol: ADMIN_PORT, ..self.first_listener(None) };
+        if listener.authentication == Mode::Off && self.has_authentication() {
+            listener.authentication = Mode::Optional;
+        }
+        listener.certificate = self.all_listeners().into_iter().find_map(|one| one.certificate);
+        listener
+    }
+
+    /// Whether a listener has authentication. ACLs then hold on all of them.
+    pub fn has_authentication(&self) -> bool {
+        self.all_listeners().iter().any(|listener| listener.authentication != Mode::Off)
+    }
+
+    /// The address for the clients of a listener that has this port, if the node knows one.
+    pub fn address_of(&self, listener: &ListenerConfig, port: u16) -> Option<String> {
+        listener.address_for_clients(port, self.broker.cluster.as_ref().map(ClusterConfig::peer_address))
+    }
+
+    /// The ports that are not for clients, with their flags.
+    pub fn other_ports(&self) -> impl Iterator<Item = (&'static str, SocketAddr)> {
+        let for_nodes = self.broker.cluster.as_ref().map(|cluster| {
+            let ip = cluster.listen.ip().unwrap_or([0; 4].into());
+            ("--peer-listen", SocketAddr::new(ip, cluster.listen.port()))
+        });
+        self.broker.admin.iter().map(|admin| ("--admin-listen", admin.listen)).chain(for_nodes)
+    }
+
+    /// Checks that the settings fit together.
+    ///
+    /// # Errors
+    /// [`ConfigError::Security`] or [`ConfigError::Listener`] names what is missing.
+    pub fn check(&self) -> Result<(), ConfigError> {
+        if self.listeners.len() > MAX_NAMED_LISTENERS {
+            return Err(ConfigError::Listener(format!(
+                "a broker has at most {MAX_NAMED_LISTENERS} of --listener"
+            )));
+        }
+        let (all, mut security) = (self.all_listeners(), self.broker.security.clone());
+        if [security.tls(), security.kafka_tls()] == [Mode::Off; 2] && security.tls_key.is_none() {
+            // `--tls-ca` may be only for listeners with a certificate of their own.
+            security.tls_cert = self.admin_listener().certificate.map(|(file, _)| file);
+        }
+        security.check()?;
+        if let Some(named) = self.listeners.iter().find(|one| one.tls_key.is_some() && one.tls_cert.is_none())
+        {
+            return Err(ConfigError::Listener(format!(
+                "the listener `{}` has tls-key and no tls-cert",
+                named.name
+            )));
+        }
+        for (at, listener) in all.iter().enumerate() {
+            if let Some(fault) = self.fault_of(listener).or_else(|| self.conflict_of(listener, &all[..at])) {
+                return Err(ConfigError::Listener(format!("{listener} {fault}")));
+            }
+        }
+        Ok(())
+    }
+
+    fn fault_of(&self, listener: &ListenerConfig) -> Option<String> {
+        let security = &self.broker.security;
+        let has_sasl = security.admin_password_file.is_some() || security.has_tokens();
+        let has_certificates = security.tls_ca.is_some() && listener.tls_client_cert != Mode::Off;
+        let only_tokens = listener.name.is_some() && listener.mechanisms == [Mechanism::OauthBearer];
+        let needs = [
+            (listener.tls != Mode::Off, listener.certificate.is_some(), "has TLS, and needs tls-cert"),
+            (
+                listener.tls_client_cert != Mode::Off,
+                has_certificates,
+                "has client certificates, and needs --tls-ca",
+            ),
+            (
+                listener.authentication != Mode::Off,
+                has_sasl || security.tls_ca.is_some(),
+                "has authentication, and needs --admin-password-file, --oauth-issuer or --tls-ca",
+            ),
+            (only_tokens, security.has_tokens(), "has only OAUTHBEARER, and needs --oauth-issuer"),
+            (
+                listener.requires_sasl,
+                has_sasl && listener.authentication == Mode::Required,
+                "has require-sasl, and needs authentication `required`, with --admin-password-file or --oauth-issuer",
+            ),
+            (
+                // Ringlog's own clients keep the address by which they have reached a node.
+                listener.name.is_some()
+                    && listener.protocol != NATIVE
+                    && listener.listen.ip().is_unspecified(),
+                listener.advertise.is_some(),
+                "listens on all addresses; name one that its clients can reach with advertise=HOST:PORT",
+            ),
+        ];
+        needs
+            .into_iter()
+            .find(|(is_wanted, is_given, _)| *is_wanted && !is_given)
+            .map(|(.., words)| words.into())
+    }
+
+    /// The first listeners are not compared with each other: binding their ports has errors of its own.
+    fn conflict_of(&self, listener: &ListenerConfig, earlier: &[ListenerConfig]) -> Option<String> {
+        listener.name.as_ref()?;
+        if earlier.iter().any(|other| other.key() == listener.key()) {
+            return Some("is there twice; give one of them another name".to_owned());
+        }
+        let others = self.other_ports().map(|(flag, address)| (flag.to_owned(), address));
+        let mut others = earlier.iter().map(|other| (other.to_string(), other.listen)).chain(others);
+        let (other, address) = others.find(|(_, address)| collide(*address, listener.listen))?;
+        Some(format!("has port {}, as {other} does; give each a port of its own", address.port()))
+    }
+}
+
+/// Whether two sockets cannot listen on these addresses. One on `[::]` also has the addresses of IPv4.
+fn collide(one: SocketAddr, other: SocketAddr) -> bool {
+    let covers = |wide: SocketAddr, narrow: SocketAddr| {
+        wide.ip().is_unspecified() && (wide.is_ipv6() || narrow.is_ipv4())
+    };
+    one.port() != 0
+        && one.port() == other.port()
+        && (one.ip() == other.ip() || covers(one, other) || covers(other, one))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::config::sources::tests::node_config;
+
+    use super::*;
+
+    const A: &str = "--listener name=a,protocol=kafka,listen=127.0.0.1:1";
+
+    fn error_of(line: &str) -> String {
+        node_config("", &[], line).check().err().map(|error| error.to_string()).unwrap_or_default()
+    }
+
+    #[test]
+    fn listeners_that_cannot_work_are_refused() {
+        for (line, words) in [
+            (format!("{A} --listen 0.0.0.0:1"), "has port 1, as --listen does"),
+            (format!("{A} --kafka-listen [::]:1 --kafka-advertise a"), "as --kafka-listen does"),
+            (format!("{A} --admin-listen 127.0.0.1:1"), "as --admin-listen does"),
+            (format!("{A} --node 1 --cluster host:1"), "as --peer-listen does"),
+            (format!("{A};name=b,protocol=ringlog,listen=0.0.0.0:1"), "as the listener `a` (kafka) does"),
+            (format!("{A};name=A,protocol=kafka,listen=127.0.0.1:2"), "twice"),
+            (format!("{A},tls=required"), "needs tls-cert"),
+            (format!("{A},tls-key=k"), "no tls-cert"),
+            (format!("{A},tls-cert=c,tls-client-cert=required"), "needs --tls-ca"),
+            (format!("{A},authentication=optional"), "has authentication"),
+            (format!("{A},sasl-mechanisms=OAUTHBEARER --admin-password-file p"), "only OAUTHBEARER"),
+            (format!("{A},require-sasl=on --tls-cert c --tls-ca a"), "has require-sasl"),
+            ("--require-sasl --admin-password-file p --authentication optional".into(), "has require-sasl"),
+            ("--listener name=a,protocol=kafka,listen=0.0.0.0:1".into(), "advertise="),
+            (format!("{A} ").repeat(MAX_NAMED_LISTENERS + 1), "at most"),
+            (format!("{A},tls-cert=c --tls-key k"), "TLS needs --tls-cert"),
+        ] {
+            assert!(error_of(&line).contains(words), "{line}: {}", error_of(&line));
+        }
+    }
+
+    #[test]
+    fn listeners_that_can_work_are_taken() {
+        for line in [
+            format!("{A};name=a,protocol=ringlog,listen=127.0.0.2:1"),
+            format!("{A},tls-cert=c --tls-ca a"),
+            format!("{A},authentication=off --require-sasl --admin-password-file p"),
+            "--listener name=a,protocol=ringlog,listen=0.0.0.0:1 --listen [::1]:1".into(),
+            "--listener name=a,protocol=ringlog,listen=0.0.0.0:0 --listen 0.0.0.0:0".into(),
+            "--listener name=a,protocol=kafka,listen=0.0.0.0:9092,advertise=a".into(),
+            Vec::from_iter(
+                (1..=MAX_NAMED_LISTENERS)
+                    .map(|n| format!("--listener name={n},protocol=ringlog,listen=[::]:0")),
+            )
+            .join(" "),
+        ] {
+            assert_eq!(error_of(&line), "", "{line}");
+        }
+    }
+
+    #[test]
+    fn a_listener_has_the_settings_of_its_protocol_unless_it_has_its_own() {
+        let file = "tls-cert = 'c'\nkafka-tls = 'off'\nadmin-password-file = 'p'\nauthentication = 'off'\n\
+                    [[listener]]\nname = 'a'\nprotocol = 'kafka'\nlisten = '127.0.0.1:1'\n\
+                    [[listener]]\nname = 'b'\nprotocol = 'kafka'\nlisten = '127.0.0.1:2'\ntls-cert = 'b'\n\
+                    authentication = 'required'\nrequire-sasl = true\nsasl-mechanisms = ['PLAIN', 'SCRAM-SHA-512']";
+        let config = node_config(file, &[], "");
+        let all = config.all_listeners();
+        let found = all.iter().map(|one| (one.key(), one.tls, one.requires_sasl, one.mechanisms.len()));
+        let expected = [
+            ("native", Mode::Required, false, 4),
+            ("kafka", Mode::Off, false, 4),
+            ("kafka.a", Mode::Off, false, 4),
+            ("kafka.b", Mode::Required, true, 2),
+        ];
+        assert!(
+            found.eq(expected.map(|(key, tls, sasl, count)| (key.to_owned(), tls, sasl, count))),
+            "{all:?}"
+        );
+        assert_eq!(all[3].certificate, Some(("b".into(), "b".into())));
+        assert_eq!(config.admin_listener().authentication, Mode::Optional, "ACLs hold there too");
+    }
+}
