@@ -8,8 +8,10 @@ use base64::engine::general_purpose::STANDARD;
 use hyper::StatusCode;
 use ringlog_broker_base::config::Mode;
 use ringlog_broker_base::cores::HOME_SHARD;
-use ringlog_broker_base::security::caller::Caller;
-use ringlog_broker_base::security::login::{FAILED, Login};
+use ringlog_broker_base::net::ports::with_certificate;
+use ringlog_broker_base::security::caller::{Caller, Proof};
+use ringlog_broker_base::security::login::{FAILED, Login, NOT_NOW, Refused};
+use ringlog_broker_base::security::state::NO_LOGIN;
 use ringlog_broker_engine::ops::access;
 use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::shard::state::Shard;
@@ -21,6 +23,14 @@ use super::observer::Observer;
 
 /// Why a request is not answered.
 pub type Refusal = (StatusCode, String);
+
+/// A client of this port.
+#[derive(Clone)]
+pub struct Visitor {
+    pub caller: Caller,
+    /// Its verified certificate, in DER.
+    pub certificate: Option<Vec<u8>>,
+}
 
 /// The host names of this port. A web page can give its own name the address of this machine, and a browser
 /// would then let it read the answers (DNS rebinding).
@@ -53,12 +63,16 @@ fn host_of(address: &str) -> String {
 }
 
 /// Lets a client of another machine in as the ports for records would, if it may describe the cluster.
-pub async fn admit(observer: &Observer, caller: Caller, authorization: Option<&str>) -> Result<(), Refusal> {
+pub async fn admit(
+    observer: &Observer,
+    Visitor { caller, certificate }: Visitor,
+    authorization: Option<&str>,
+) -> Result<(), Refusal> {
     let listener = &caller.listener;
-    if caller.address.is_loopback() && authorization.is_none() {
+    if caller.is_local && authorization.is_none() {
         return Ok(());
     }
-    if listener.tls == Mode::Required && !caller.has_tls && !caller.address.is_loopback() {
+    if listener.tls == Mode::Required && !caller.has_tls && !caller.is_local {
         return Err((StatusCode::FORBIDDEN, "this broker requires TLS; use https".to_owned()));
     }
     if listener.authentication == Mode::Off || mutant("admin-ignores-user") {
@@ -70,7 +84,10 @@ pub async fn admit(observer: &Observer, caller: Caller, authorization: Option<&s
         (StatusCode::SERVICE_UNAVAILABLE, why)
     };
     let cores = observer.stage.active_cores().ok_or_else(not_now)?;
-    cores.call(HOME_SHARD, move |home| log_in(home, caller, message)).await.ok_or_else(not_now)?
+    cores
+        .call(HOME_SHARD, move |home| log_in(home, Visitor { caller, certificate }, message))
+        .await
+        .ok_or_else(not_now)?
 }
 
 fn login_needed() -> Refusal {
@@ -92,18 +109,27 @@ fn sasl_message(authorization: &str) -> Option<(Mechanism, Vec<u8>)> {
 /// Runs on a core, so that failures are slowed down, counted and audited like all others.
 async fn log_in(
     home: Rc<Shard>,
-    mut caller: Caller,
+    Visitor { mut caller, certificate }: Visitor,
     message: Option<(Mechanism, Vec<u8>)>,
 ) -> Result<(), Refusal> {
-    let (security, has_login) = (home.security(), message.is_some());
+    let security = home.security();
+    if let Some(certificate) = certificate {
+        caller = with_certificate(caller, &certificate, security).ok_or_else(login_needed)?;
+    }
     if let Some((mechanism, message)) = message {
         let refused = |why: String| (StatusCode::UNAUTHORIZED, why);
         let mut login = Login::begin(security, &caller, mechanism.name()).map_err(refused)?;
-        let done = login.step(security, &caller, &message).await.and_then(|answer| answer.done);
-        caller = done.ok_or_else(|| refused(FAILED.to_owned()))?;
+        caller = match login.step(security, &caller, &message).await.map(|answer| answer.done) {
+            Ok(Some(known)) => known,
+            Err(Refused::Undecided) => return Err((StatusCode::SERVICE_UNAVAILABLE, NOT_NOW.to_owned())),
+            Ok(None) | Err(Refused::Failed) => return Err(refused(FAILED.to_owned())),
+        };
     } else if caller.needs_login() {
+        // Browsers and some tools first ask without a login, so this is no failure for metrics.
+        security.audit.tried(&caller, "login", NO_LOGIN, Some("it does not log in at the admin port"));
         return Err(login_needed());
     }
+    let has_login = caller.proof != Proof::None;
     let checked = access::check::<to::DescribeCluster, _>(&home, &caller, ()).map(drop);
     checked.map_err(
         |denied| if has_login { (StatusCode::FORBIDDEN, denied.to_string()) } else { login_needed() },
@@ -135,8 +161,11 @@ mod tests {
             let listener = NodeConfig::from(config.clone()).admin_listener().into();
             let observer = Observer::new(Stage::default(), config);
             let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-            let admitted =
-                runtime.block_on(admit(&observer, Caller::new(listener, address.into(), has_tls), None));
+            let admitted = runtime.block_on(admit(
+                &observer,
+                Visitor { caller: Caller::new(listener, address.into(), has_tls), certificate: None },
+                None,
+            ));
             admitted.err().map(|(status, _)| status.as_u16())
         };
         let locked = SecurityConfig {

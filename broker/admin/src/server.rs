@@ -3,7 +3,6 @@
 //! Invariant: clients that are slow, or read nothing, hold a bounded number of pages for a bounded time.
 //! Tested by `wrong_requests_and_idle_connections_do_not_keep_probes_out`.
 
-use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -19,8 +18,12 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use ringlog_broker_base::config::{ListenerConfig, NodeConfig};
+use ringlog_broker_base::cores::HOME_SHARD;
 use ringlog_broker_base::limits::{ADMIN_REPLY_WITHIN, MAX_ADMIN_PAGE_BYTES, MAX_ADMIN_REQUEST_BYTES};
+use ringlog_broker_base::net::ports::refuse_handshake;
+use ringlog_broker_base::security::by_machine::ByMachine;
 use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_base::security::state::Security;
 use ringlog_reactor::Workers;
 use serde_json::json;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -31,7 +34,7 @@ use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
 use super::exposition::{self, Format};
-use super::guards::{self, Hosts, Refusal};
+use super::guards::{self, Hosts, Refusal, Visitor};
 use super::observer::{Observer, Snapshot};
 use super::stage::Stage;
 use super::top::{self, View};
@@ -92,20 +95,20 @@ impl Server {
 
     /// Serves at most so many connections at a time, forever.
     pub async fn accept(self: Rc<Self>, listener: TcpListener, most: usize) {
-        let mut open: VecDeque<JoinHandle<_>> = VecDeque::new();
+        let mut open: ByMachine<JoinHandle<_>> = ByMachine::default();
         loop {
-            let Ok((socket, _)) = listener.accept().await else {
+            let Ok((socket, from)) = listener.accept().await else {
                 sleep(ACCEPT_AGAIN_AFTER).await;
                 continue;
             };
             open.retain(|connection| !connection.is_finished());
             if open.len() >= most
-                && let Some(oldest) = open.pop_front()
+                && let Some(oldest) = open.take_oldest_of_largest()
             {
                 oldest.abort();
                 let _its_descriptor_is_free = oldest.await;
             }
-            open.push_back(spawn_local(timeout(ADMIN_REPLY_WITHIN, Rc::clone(&self).connect(socket))));
+            open.add(from.ip(), spawn_local(timeout(ADMIN_REPLY_WITHIN, Rc::clone(&self).connect(socket))));
             assert!(open.len() <= most, "the connections are bounded, and each has one page");
         }
     }
@@ -116,17 +119,31 @@ impl Server {
         socket.peek(&mut first).await?;
         let acceptor =
             self.observer.stage.security().and_then(|security| security.secrets().acceptor(&self.listener));
-        match acceptor.filter(|_| first == [TLS_HANDSHAKE]) {
-            Some(acceptor) => {
-                let stream = TlsAcceptor::from(acceptor.settings()).accept(socket).await?;
-                self.serve(stream, Caller::new(Arc::clone(&self.listener), address, true)).await;
+        let Some(acceptor) = acceptor.filter(|_| first == [TLS_HANDSHAKE]) else {
+            let caller = Caller::new(Arc::clone(&self.listener), address, false);
+            self.serve(socket, Visitor { caller, certificate: None }).await;
+            return Ok(());
+        };
+        let (caller, (settings, explain)) =
+            (Caller::new(Arc::clone(&self.listener), address, true), acceptor.settings());
+        match TlsAcceptor::from(settings).accept(socket).await {
+            Ok(stream) => {
+                let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+                let certificate = chain.first().map(|leaf| leaf.to_vec());
+                self.serve(stream, Visitor { caller, certificate }).await;
             }
-            None => self.serve(socket, Caller::new(Arc::clone(&self.listener), address, false)).await,
+            Err(error) => {
+                if let Some((error, cores)) = explain(&error).zip(self.observer.stage.active_cores()) {
+                    let note =
+                        async move |core: Rc<Security>| refuse_handshake("a client", &caller, &error, &core);
+                    cores.call(HOME_SHARD, note).await;
+                }
+            }
         }
         Ok(())
     }
 
-    async fn serve(&self, stream: impl AsyncRead + AsyncWrite + Unpin, caller: Caller) {
+    async fn serve(&self, stream: impl AsyncRead + AsyncWrite + Unpin, caller: Visitor) {
         let answer = |request| {
             let caller = caller.clone();
             async move {
@@ -144,7 +161,7 @@ impl Server {
     async fn answer(
         &self,
         request: &Request<Incoming>,
-        caller: Caller,
+        caller: Visitor,
     ) -> Result<Response<Full<Bytes>>, Refusal> {
         if ![Method::GET, Method::HEAD].contains(request.method()) {
             return Err((StatusCode::METHOD_NOT_ALLOWED, "this port only answers GET and HEAD".to_owned()));

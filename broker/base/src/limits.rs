@@ -18,8 +18,14 @@ pub const MAX_NAMED_LISTENERS: usize = 16;
 /// A node with such listeners waits so long for a new cluster to get the level that can store their addresses.
 pub const LISTENERS_STORED_WITHIN: Duration = Duration::from_secs(15);
 
-/// Handshakes at the same time.
+/// Handshakes at the same time, on a node that has all the connections that it may have.
 pub const MAX_HANDSHAKES: usize = 1_024;
+
+/// Handshakes may also use so many descriptors of connections that the node does not have, as after its start.
+pub const MAX_FURTHER_HANDSHAKES: usize = 10_000;
+
+/// A client whose address has too many connections has so long to get that as its answer.
+pub const REFUSED_WITHIN: Duration = Duration::from_secs(1);
 
 /// Bytes that may wait to be sent on one connection. Above this, the broker reads no more of its requests.
 pub const OUTBOX_BYTES: usize = 1 << 20;
@@ -59,6 +65,15 @@ pub const QUICK_FAILURES: u64 = 5;
 
 /// The longest of these pauses. After five seconds, clients would report a time-out and not the failure.
 pub const MAX_LOGIN_PAUSE: Duration = Duration::from_secs(4);
+
+/// One machine may try one password of one user in this time.
+pub const GUESS_EVERY: Duration = Duration::from_millis(500);
+
+/// It may be ahead of that by so many.
+pub const QUICK_GUESSES: u32 = 10;
+
+/// The most pairs of a machine and a user whose wrong passwords are counted.
+pub const MAX_GUESSED_USERS: usize = 10_000;
 
 /// The failed logins of an address are forgotten after so long without one.
 pub const FAILURES_KEPT_FOR: Duration = Duration::from_secs(60);
@@ -441,7 +456,7 @@ pub const SIDE_FILES_COUNTED_EVERY: Duration = Duration::from_secs(2);
 
 // The admin port.
 
-/// The most connections at a time. A new one replaces the oldest, so that idle ones keep no probe out.
+/// The most connections at a time. A new one replaces the oldest of the machine with the most.
 pub const MAX_ADMIN_CONNECTIONS: usize = 64;
 /// The most bytes of a request. It has no body.
 pub const MAX_ADMIN_REQUEST_BYTES: usize = 64 << 10;

@@ -25,12 +25,11 @@ use ringlog_reactor::{spawn, timeout, turn_began};
 use super::client::{Client, Core};
 use super::in_place::{self, Taken};
 use super::login::{Dialogue, Step};
-use super::long_produce;
 use super::receiver::{Ending, Next, Received, Receiver};
 use super::reply::{LISTENER, Reply};
 use super::reply_queue::{ReplyQueue, Waiting};
-use super::table;
-use super::unserved::{WHO, reason_of};
+use super::unserved::note;
+use super::{long_produce, table};
 
 /// One client of Kafka's protocol.
 pub struct Connection {
@@ -94,13 +93,8 @@ impl Connection {
         let mut answerer = spawn(answer(Rc::clone(&self.client)));
         if let Err(ending) = self.receive().await {
             tracing::debug!(connection = self.client.id.number, %ending, "connection ended");
-            if let Some(reason) = reason_of(&ending, &self.client.core.served) {
-                self.client.core.shard.security().unserved.note(
-                    WHO,
-                    self.client.stream.peer_addr().ip(),
-                    &reason,
-                );
-            }
+            let Client { core, caller, .. } = &*self.client;
+            note(&ending, &core.served, &caller.borrow(), core.shard.security());
         }
         self.client.replies.end();
         let finish = async {

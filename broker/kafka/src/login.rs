@@ -8,7 +8,7 @@ use bytes::{Buf, Bytes};
 use ringlog_broker_base::config::Mode;
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::{Caller, Proof};
-use ringlog_broker_base::security::login::{FAILED, Login, offered};
+use ringlog_broker_base::security::login::{FAILED, Login, Refused, offered};
 use ringlog_broker_base::security::state::Security;
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::{
@@ -24,7 +24,7 @@ use ringlog_security::sasl::Mechanism;
 use super::errors::{Refusal, refused};
 use super::handlers::versions;
 use super::receiver::Ending;
-use super::unserved::{Served, WHO, reason_of};
+use super::unserved::{Served, note};
 
 /// What a connection does with the bytes of a request.
 pub enum Step {
@@ -79,7 +79,7 @@ pub async fn log_in(
         }
     };
     exchange.await.unwrap_or_else(|ending| {
-        reason_of(&ending, &served).inspect(|reason| security.unserved.note(WHO, caller.address, reason));
+        note(&ending, &served, &caller, security);
         None
     })
 }
@@ -93,7 +93,7 @@ impl<'a> Dialogue<'a> {
     /// Takes a request without its length.
     pub async fn take(&mut self, bytes: Bytes, caller: &Caller) -> Result<Step, Ending> {
         if self.is_raw {
-            let (reply, done) = self.authenticate(&bytes, caller).await.ok_or(Ending::Login(FAILED))?;
+            let (reply, done) = self.authenticate(&bytes, caller).await.map_err(|_| Ending::LoginRefused)?;
             self.is_raw = done.is_none();
             let token = reply.auth_bytes;
             return Ok(Step::Reply([&(token.len() as i32).to_be_bytes(), &token[..]].concat().into(), done));
@@ -122,8 +122,10 @@ impl<'a> Dialogue<'a> {
                 let client = request.client.as_deref().unwrap_or_default().to_owned();
                 let asked: SaslAuthenticateRequest = request.body()?;
                 match self.authenticate(&asked.auth_bytes, &Caller { client, ..caller.clone() }).await {
-                    Some((reply, done)) => Step::Reply(encode(version, correlation, &reply)?, done),
-                    None => {
+                    Ok((reply, done)) => Step::Reply(encode(version, correlation, &reply)?, done),
+                    // Clients try it again if the connection is closed without an answer.
+                    Err(Refused::Undecided) => return Err(Ending::LoginRefused),
+                    Err(Refused::Failed) => {
                         let reply = refused!(SaslAuthenticateResponse::default(), Refusal::new(code, FAILED));
                         Step::Last(encode(version, correlation, &reply)?)
                     }
@@ -177,16 +179,23 @@ impl<'a> Dialogue<'a> {
         &mut self,
         token: &[u8],
         caller: &Caller,
-    ) -> Option<(SaslAuthenticateResponse, Option<Caller>)> {
-        let State::Begun(mut login) = std::mem::replace(&mut self.state, State::Refused) else { return None };
+    ) -> Result<(SaslAuthenticateResponse, Option<Caller>), Refused> {
+        let State::Begun(mut login) = std::mem::replace(&mut self.state, State::Refused) else {
+            return Err(Refused::Failed);
+        };
         let reply = SaslAuthenticateResponse::default().with_error_message(None);
         let token = if token.len() <= MAX_LOGIN_BYTES { token } else { &[] };
-        let Some(answer) = login.step(self.security, caller, token).await else {
-            let reply = reply.with_auth_bytes(Bytes::from_static(br#"{"status":"invalid_token"}"#));
-            return (login.mechanism == Mechanism::OauthBearer).then_some((reply, None));
+        let answer = match login.step(self.security, caller, token).await {
+            Err(Refused::Failed) if login.mechanism == Mechanism::OauthBearer => {
+                return Ok((
+                    reply.with_auth_bytes(Bytes::from_static(br#"{"status":"invalid_token"}"#)),
+                    None,
+                ));
+            }
+            answer => answer?,
         };
         self.state = if answer.done.is_some() { State::Idle } else { State::Begun(login) };
         let reply = reply.with_session_lifetime_ms(answer.lifetime_ms() as i64);
-        Some((reply.with_auth_bytes(answer.token.into()), answer.done))
+        Ok((reply.with_auth_bytes(answer.token.into()), answer.done))
     }
 }

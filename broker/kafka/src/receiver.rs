@@ -29,6 +29,9 @@ pub enum Ending {
     /// The client has no valid login.
     #[error("{0}")]
     Login(&'static str),
+    /// The log has the reason.
+    #[error("its login was refused")]
+    LoginRefused,
     /// The socket failed.
     #[error("{0}")]
     Io(#[from] std::io::Error),

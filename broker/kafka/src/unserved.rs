@@ -1,5 +1,8 @@
 //! Why a client of Kafka's protocol cannot be served, in words for the log.
 
+use ringlog_broker_base::net::proxy;
+use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_base::security::state::{NO_LOGIN, Security};
 use ringlog_broker_base::security::unserved::short;
 use ringlog_kafka::messages::ApiKey;
 use ringlog_kafka::request::RequestError;
@@ -10,10 +13,23 @@ use super::receiver::Ending;
 pub type Served = (ApiKey, i16, i16);
 
 /// How the log names such a client.
-pub const WHO: &str = "a client of Kafka's protocol";
+const WHO: &str = "a client of Kafka's protocol";
+
+/// Logs why a connection ends. If the client may not get in, that also has an audit record and a count.
+pub fn note(ending: &Ending, served: &[Served], caller: &Caller, security: &Security) {
+    match ending {
+        Ending::Login(why) => security.refuse(WHO, caller, NO_LOGIN, why),
+        Ending::Length(length) if proxy::begins_with_header(&length.to_be_bytes()) => {
+            security.refuse(WHO, caller, NO_LOGIN, proxy::FROM_STRANGER);
+        }
+        _ => reason_of(ending, served)
+            .iter()
+            .for_each(|reason| security.unserved.note(WHO, caller.address, reason)),
+    }
+}
 
 /// Why a connection ends, if the client should be another one or have other settings.
-pub fn reason_of(ending: &Ending, served: &[Served]) -> Option<String> {
+fn reason_of(ending: &Ending, served: &[Served]) -> Option<String> {
     match ending {
         Ending::Length(length) => Some(match length.to_be_bytes() {
             // The first bytes of TLS: a handshake, and the major version.
@@ -33,8 +49,7 @@ pub fn reason_of(ending: &Ending, served: &[Served]) -> Option<String> {
             Some(format!("{}{name}", unknown(*key, *version, served)))
         }
         Ending::Request(error) => Some(error.to_string()),
-        Ending::Login(why) => Some((*why).to_owned()),
-        Ending::Io(_) | Ending::Stalled | Ending::Gone => None,
+        Ending::Login(_) | Ending::LoginRefused | Ending::Io(_) | Ending::Stalled | Ending::Gone => None,
     }
 }
 

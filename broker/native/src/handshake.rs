@@ -4,12 +4,12 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use ringlog_broker_base::config::ListenerConfig;
 use ringlog_broker_base::limits::HANDSHAKE_WITHIN;
 use ringlog_broker_base::net::ports::{NotSecured, secure_client};
+use ringlog_broker_base::net::proxy;
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::Caller;
-use ringlog_broker_base::security::state::Security;
+use ringlog_broker_base::security::state::{NO_LOGIN, Security};
 use ringlog_protocol::limits::{MAX_BATCH_BYTES, MAX_FRAME_BYTES, MAX_HANDSHAKE_BYTES};
 use ringlog_protocol::messages::{HELLO_MAGIC, Hello, Welcome};
 use ringlog_protocol::{
@@ -46,15 +46,15 @@ pub fn handle_another(request: Request<'_>) -> Outcome {
 /// Waits for a client's `Hello`. If it is late or invalid, sends an error and returns `None`.
 pub async fn receive(
     stream: &mut Stream,
-    listener: &Arc<ListenerConfig>,
+    caller: Caller,
     shards: u32,
     security: &Security,
 ) -> Option<Introduced> {
-    let secured = secure_client(stream, listener, security).await;
+    let secured = secure_client(stream, caller.clone(), security).await;
     if secured == Err(NotSecured::Failed) {
         return None;
     }
-    let (request, error) = match timeout(HANDSHAKE_WITHIN, read_hello(stream, security)).await {
+    let (request, error) = match timeout(HANDSHAKE_WITHIN, read_hello(stream, &caller, security)).await {
         Ok(Ok(Some((request, hello)))) => match (secured, agree(&hello, shards)) {
             (Ok(caller), Ok((version, shard))) => {
                 let logs_in = version >= SECURITY_VERSION && hello.credentials.is_some();
@@ -77,6 +77,13 @@ pub async fn receive(
     None
 }
 
+/// Answers the `Hello` of a client with an error.
+pub async fn turn_away(mut stream: Stream, caller: Caller, security: &Security, error: HelloError) {
+    if let Some(introduced) = receive(&mut stream, caller, 1, security).await {
+        refuse(&stream, introduced.request, error).await;
+    }
+}
+
 /// Sends an error to a client that is not served, and closes the connection.
 pub async fn refuse(stream: &Stream, request: u32, (code, message): HelloError) {
     let refusal = encode_error(request, 0, code, &message).freeze();
@@ -89,15 +96,23 @@ pub type HelloError = (ErrorCode, String);
 
 /// Reads exactly one frame. The client must wait for `Welcome`, so no bytes of a later frame are lost when
 /// the socket moves to another core.
-async fn read_hello(stream: &Stream, security: &Security) -> Result<Option<(u32, Hello)>, HelloError> {
+async fn read_hello(
+    stream: &Stream,
+    caller: &Caller,
+    security: &Security,
+) -> Result<Option<(u32, Hello)>, HelloError> {
     let mut received = BytesMut::new();
     let invalid = |error: FrameError| (error.code(), error.to_string());
-    let note = |reason| security.unserved.note("a client", stream.peer_addr().ip(), reason);
+    let note = |reason| security.unserved.note("a client", caller.address, reason);
     loop {
         if is_of_kafka(&received) {
             note(
                 "a client of Kafka connects to the port of Ringlog's clients; its port is that of --kafka-listen",
             );
+            return Ok(None);
+        }
+        if proxy::begins_with_header(&received) {
+            security.refuse("a client", caller, NO_LOGIN, proxy::FROM_STRANGER);
             return Ok(None);
         }
         if begins_with_tls(&received) {

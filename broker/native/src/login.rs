@@ -8,8 +8,8 @@ use bytes::Bytes;
 use ringlog_broker_base::limits::HANDSHAKE_WITHIN;
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::{Caller, Proof};
-use ringlog_broker_base::security::login::{FAILED, Login};
-use ringlog_broker_base::security::state::Security;
+use ringlog_broker_base::security::login::{FAILED, Login, NOT_NOW, Refused};
+use ringlog_broker_base::security::state::{NO_LOGIN, Security};
 use ringlog_protocol::limits::HEADER_BYTES;
 use ringlog_protocol::messages::{Authenticate, Authenticated};
 use ringlog_protocol::{ErrorCode, FrameHeader, Kind, try_encode};
@@ -43,7 +43,7 @@ pub async fn admit(
             Err(_) => required(),
         }
     } else if introduced.caller.needs_login() {
-        security.unserved.note("a client", introduced.caller.address, "it does not log in");
+        security.refuse("a client", &introduced.caller, NO_LOGIN, "it does not log in");
         required()
     } else {
         return Some(introduced);
@@ -91,7 +91,10 @@ async fn answer(
     let failed = |why: String| (ErrorCode::AuthenticationFailed, why);
     let mut login =
         begun.take().map_or_else(|| Login::begin(security, caller, &asked.mechanism), Ok).map_err(failed)?;
-    let answer = login.step(security, caller, &asked.token).await.ok_or_else(|| failed(FAILED.to_owned()))?;
+    let answer = login.step(security, caller, &asked.token).await.map_err(|why| match why {
+        Refused::Failed => failed(FAILED.to_owned()),
+        Refused::Undecided => (ErrorCode::Overloaded, NOT_NOW.to_owned()),
+    })?;
     let body = Authenticated {
         lifetime_ms: answer.lifetime_ms(),
         is_done: answer.done.is_some(),

@@ -26,7 +26,9 @@ pub fn lines(config: &NodeConfig) -> Vec<Line> {
     }
     lines.extend(config.broker.cluster.as_ref().map(|cluster| match security.peer_tls() {
         PeerTls::Require => Line::ok("nodes", "mutual TLS"),
-        _ if is_loopback(&cluster.listen) => Line::ok("nodes", "only this machine reaches their port"),
+        _ if is_loopback(&cluster.listen) && config.trust.trust_loopback != Some(false) => {
+            Line::ok("nodes", "only this machine reaches their port")
+        }
         _ => open_line(
             "nodes",
             format!("every program that reaches {} can act as a node", cluster.listen),
@@ -39,6 +41,8 @@ pub fn lines(config: &NodeConfig) -> Vec<Line> {
 
 fn is_public(listener: &ListenerConfig) -> bool {
     !listener.listen.ip().to_canonical().is_loopback()
+        || !listener.trusts_loopback
+        || !listener.proxy_from.is_empty()
 }
 
 fn open_line(what: &'static str, detail: String, cure: &str, is_accepted: bool) -> Line {

@@ -1,32 +1,29 @@
 //! Accepts connections on shard 0, and passes each client to its core after the handshake.
 
-use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
+use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use ringlog_broker_base::config::{ListenerConfig, Mode};
 use ringlog_broker_base::cores::call::Offers;
 use ringlog_broker_base::cores::{CoreMessage, Cores};
-use ringlog_broker_base::limits::{HANDSHAKE_WITHIN, MAX_CONNECTIONS, MAX_CONNECTIONS_PER_ADDRESS};
+use ringlog_broker_base::limits::{
+    HANDSHAKE_WITHIN, MAX_CONNECTIONS, MAX_CONNECTIONS_PER_ADDRESS, MAX_FURTHER_HANDSHAKES, REFUSED_WITHIN,
+};
 use ringlog_broker_base::meters;
-use ringlog_broker_base::net::ports::secure_client;
+use ringlog_broker_base::net::ports::{identify, secure_client};
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_native::{handshake, login, serve};
 use ringlog_protocol::ErrorCode;
-use ringlog_reactor::net::Listener;
-use ringlog_reactor::{Task, sleep, spawn, timeout, yield_now};
+use ringlog_reactor::{Task, spawn, timeout};
 
+use super::handshakes::Handshakes;
 use super::listeners::OpenPort;
 use super::protocols::{Row, row_of};
 use crate::node::descriptors::Share;
-
-/// Pause after a failed accept.
-const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
 /// What the ports for clients share.
 pub(super) struct Acceptor {
@@ -47,8 +44,10 @@ pub(super) struct Acceptor {
 impl Acceptor {
     /// For as many clients as there are descriptors.
     pub fn new(node: u32, cores: &Cores, share: Share, security: &Rc<Security>) -> Rc<Acceptor> {
-        let (cores, security, handshakes) =
-            (cores.clone(), Rc::clone(security), Handshakes::new(share.handshakes));
+        let counted = cores.clone();
+        let unused = move || share.connections.saturating_sub(counted.connections().load(Ordering::Relaxed));
+        let handshakes = Handshakes::new(move || share.handshakes + unused().min(MAX_FURTHER_HANDSHAKES));
+        let (cores, security) = (cores.clone(), Rc::clone(security));
         Rc::new(Acceptor {
             node,
             cores,
@@ -66,25 +65,32 @@ impl Acceptor {
             spawn(async move {
                 let OpenPort { socket, listener } = &ports[at];
                 let introduce = |stream| Rc::clone(&this).introduce(Arc::clone(listener), stream);
-                accept_each(socket, &this.handshakes, introduce).await;
+                this.handshakes.accept_each(socket, introduce).await;
             })
         };
         (0..ports.len()).map(accept).collect()
     }
 
-    async fn introduce(self: Rc<Self>, listener: Arc<ListenerConfig>, stream: Stream) {
-        match row_of(listener.protocol) {
-            None => self.introduce_native(&listener, stream).await,
-            Some(row) => self.introduce_other(row, &listener, stream).await,
+    async fn introduce(self: Rc<Self>, listener: Arc<ListenerConfig>, mut stream: Stream) {
+        let Some(caller) = identify(&mut stream, &listener, &self.security).await else { return };
+        match (self.count_address(&caller, &mut stream), row_of(listener.protocol)) {
+            (Ok(()), None) => self.introduce_native(caller, stream).await,
+            (Ok(()), Some(row)) => self.introduce_other(row, caller, stream).await,
+            (Err(why), None) => {
+                let refusing =
+                    handshake::turn_away(stream, caller, &self.security, (ErrorCode::Overloaded, why));
+                let _ = timeout(REFUSED_WITHIN, refusing).await;
+            }
+            (Err(_), Some(_)) => {}
         }
     }
 
     /// The protocol may have no error for a client that is refused. It tries again when its connection is
     /// closed.
-    async fn introduce_other(&self, row: &'static Row, listener: &Arc<ListenerConfig>, mut stream: Stream) {
+    async fn introduce_other(&self, row: &'static Row, caller: Caller, mut stream: Stream) {
         let (security, core) = (&self.security, self.next_core.get());
         self.next_core.set((core + 1) % self.cores.count());
-        let Ok(mut caller) = secure_client(&mut stream, listener, security).await else { return };
+        let Ok(mut caller) = secure_client(&mut stream, caller, security).await else { return };
         if caller.needs_login() {
             let Ok(Some(known)) = timeout(HANDSHAKE_WITHIN, (row.log_in)(&stream, security, caller)).await
             else {
@@ -92,15 +98,14 @@ impl Acceptor {
             };
             caller = known;
         }
-        if let Err(why) = self.count_client(meters::Listener::named(row.name), &caller, &mut stream) {
-            return security.unserved.note("a client", caller.address, &why);
+        if self.count_client(&caller).is_ok() {
+            self.pass_on(core, stream, move |offers, stream| (row.serve)(offers, stream, caller));
         }
-        self.pass_on(core, stream, move |offers, stream| (row.serve)(offers, stream, caller));
     }
 
-    async fn introduce_native(&self, listener: &Arc<ListenerConfig>, mut stream: Stream) {
+    async fn introduce_native(&self, caller: Caller, mut stream: Stream) {
         let Some(introduced) =
-            handshake::receive(&mut stream, listener, self.cores.count(), &self.security).await
+            handshake::receive(&mut stream, caller, self.cores.count(), &self.security).await
         else {
             return;
         };
@@ -108,42 +113,50 @@ impl Acceptor {
         let Some(introduced) = login::admit(&stream, &self.security, introduced, welcome).await else {
             return;
         };
-        match self.count_client(meters::Listener::NATIVE, &introduced.caller, &mut stream) {
+        match self.count_client(&introduced.caller) {
             Ok(()) => self
                 .pass_on(introduced.shard, stream, move |offers, stream| serve(offers, stream, &introduced)),
             Err(why) => handshake::refuse(&stream, introduced.request, (ErrorCode::Overloaded, why)).await,
         }
     }
 
-    /// Counts a client before it moves to its core, because it has a descriptor on its way too.
-    fn count_client(
-        &self,
-        listener: meters::Listener,
-        caller: &Caller,
-        stream: &mut Stream,
-    ) -> Result<(), String> {
-        self.make_room(caller, stream)
-            .inspect_err(|_| self.security.counts.borrow_mut().refused[listener.index()] += 1)
+    /// Counts a connection for its address from its first moment, so that a login is not needed to reach the
+    /// limit.
+    fn count_address(&self, caller: &Caller, stream: &mut Stream) -> Result<(), String> {
+        let usual = (caller.listener.authentication != Mode::Off).then_some(MAX_CONNECTIONS_PER_ADDRESS);
+        let most = self.security.config().max_connections_per_address.map(usize::from).or(usual);
+        let Some(most) = most.filter(|_| !caller.is_local) else { return Ok(()) };
+        stream.counted = self.security.node().addresses.connect(caller.address, most);
+        match stream.counted {
+            Some(_) => Ok(()),
+            None => self.refuse(
+                caller,
+                format!("one address may have {most} connections (--max-connections-per-address)"),
+            ),
+        }
     }
 
-    fn make_room(&self, caller: &Caller, stream: &mut Stream) -> Result<(), String> {
-        let (config, address) = (self.security.config(), caller.address);
-        let usual = (caller.listener.authentication != Mode::Off).then_some(MAX_CONNECTIONS_PER_ADDRESS);
-        if let Some(most) = config.max_connections_per_address.map(usize::from).or(usual)
-            && !address.is_loopback()
-        {
-            let too_many =
-                || format!("one address may have {most} connections (--max-connections-per-address)");
-            stream.counted =
-                Some(self.security.node().addresses.connect(address, most).ok_or_else(too_many)?);
-        }
+    /// Counts a client before it moves to its core, because it has a descriptor on its way too.
+    fn count_client(&self, caller: &Caller) -> Result<(), String> {
         let most = self.most;
         if self.cores.connections().fetch_add(1, Ordering::Relaxed) < most {
             return Ok(());
         }
         self.cores.connections().fetch_sub(1, Ordering::Relaxed);
         let because = if most == MAX_CONNECTIONS { "" } else { ", because of its limit of open files" };
-        Err(format!("this broker serves {most} connections at a time{because}; try again later"))
+        self.refuse(
+            caller,
+            format!("this broker serves {most} connections at a time{because}; try again later"),
+        )
+    }
+
+    fn refuse(&self, caller: &Caller, why: String) -> Result<(), String> {
+        let listener = row_of(caller.listener.protocol)
+            .map_or(meters::Listener::NATIVE, |row| meters::Listener::named(row.name));
+        self.security.counts.borrow_mut().refused[listener.index()] += 1;
+        self.security.unserved.note("a client", caller.address, &why);
+        self.security.audit.tried(caller, "connect", caller.listener.key(), Some(&why));
+        Err(why)
     }
 
     /// Ends a handshake. From now on the client is not dropped for a newer one.
@@ -151,69 +164,5 @@ impl Acceptor {
         let (cores, parts) = (self.cores.clone(), stream.into_parts());
         let client = CoreMessage::Work(Box::new(move |offers| serve(offers, Stream::from_parts(parts))));
         spawn(async move { cores.send(core, client).await }).detach();
-    }
-}
-
-/// The handshakes of some ports. If there are too many, the oldest one is dropped for a new one, so
-/// connections that send nothing cannot keep out others.
-pub struct Handshakes {
-    running: RefCell<VecDeque<Task<()>>>,
-    most: usize,
-}
-
-impl Handshakes {
-    /// At most so many at a time.
-    pub fn new(most: usize) -> Handshakes {
-        Handshakes { running: RefCell::default(), most }
-    }
-
-    async fn begin(&self, handshake: impl Future<Output = ()> + 'static) {
-        if self.running.borrow().len() >= self.most {
-            // Those that wait for nothing end in their first turn.
-            yield_now().await;
-            self.running.borrow_mut().retain(|handshake| !handshake.is_finished());
-        }
-        let mut running = self.running.borrow_mut();
-        if running.len() >= self.most {
-            running.pop_front();
-        }
-        // In a box, because a finished task keeps the memory of its future.
-        running.push_back(spawn(Box::pin(handshake)));
-    }
-}
-
-impl Drop for Handshakes {
-    /// Those that have begun still get their answer.
-    fn drop(&mut self) {
-        self.running.take().into_iter().for_each(Task::detach);
-    }
-}
-
-/// Accepts connections forever, and begins a handshake for each.
-pub async fn accept_each<F: Future<Output = ()> + 'static>(
-    listener: &Listener,
-    handshakes: &Handshakes,
-    mut handshake: impl FnMut(Stream) -> F,
-) {
-    let mut complained = false;
-    loop {
-        match listener.accept().await {
-            Ok((socket, _)) => {
-                complained = false;
-                handshakes.begin(handshake(socket.into())).await;
-            }
-            // The listener skips connections that failed themselves. Other errors last: descriptors or memory
-            // are exhausted, or a firewall rule forbids it.
-            Err(error) => {
-                if !complained {
-                    tracing::warn!(
-                        %error,
-                        "cannot accept a connection; it is tried again (for `Too many open files`, raise that limit)"
-                    );
-                    complained = true;
-                }
-                sleep(ACCEPT_AGAIN_AFTER).await;
-            }
-        }
     }
 }

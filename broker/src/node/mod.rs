@@ -13,6 +13,7 @@ mod claim;
 mod core_loop;
 mod errors;
 mod folder;
+mod handshakes;
 mod listen;
 mod listeners;
 mod lost_directory;

@@ -7,7 +7,8 @@ use ringlog_broker_base::limits::{HANDSHAKE_WITHIN, MAX_PEER_HANDSHAKES};
 use ringlog_broker_base::metadata::identity::{Identity, OtherNode};
 use ringlog_broker_base::net::ports::secure_node;
 use ringlog_broker_base::net::stream::Stream;
-use ringlog_broker_base::security::state::Security;
+use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_base::security::state::{NO_LOGIN, Security};
 use ringlog_broker_cluster::control::found_cluster::Founder;
 use ringlog_broker_cluster::replica::dialer::{answer_to, check_hello};
 use ringlog_broker_cluster::replica::packets::{read_first, read_opening};
@@ -17,7 +18,7 @@ use ringlog_replication::introduction::{Denial, History, INTRODUCED, Introductio
 use ringlog_replication::levels;
 use ringlog_replication::packet::{Hello, Packet};
 
-use super::acceptor::{Handshakes, accept_each};
+use super::handshakes::Handshakes;
 
 /// Who this node is, for those that connect to it.
 pub struct Host {
@@ -36,8 +37,8 @@ pub struct Host {
 /// Accepts nodes forever.
 pub async fn accept(listener: Rc<Listener>, host: Host) {
     let host = Rc::new(host);
-    let handshakes = Handshakes::new(MAX_PEER_HANDSHAKES);
-    accept_each(&listener, &handshakes, |stream| Rc::clone(&host).introduce(stream)).await;
+    let handshakes = Handshakes::new(|| MAX_PEER_HANDSHAKES);
+    handshakes.accept_each(&listener, |stream| Rc::clone(&host).introduce(stream)).await;
 }
 
 impl Host {
@@ -54,7 +55,12 @@ impl Host {
             }
             Ok(Err(error)) if error.kind() == std::io::ErrorKind::InvalidData && !stream.has_tls() => {
                 let reason = "it is no node, or it uses TLS and this node has no --peer-cert";
-                self.security.unserved.note("another node", stream.peer_addr().ip(), reason);
+                self.security.refuse(
+                    "another node",
+                    &Caller::node(stream.peer_addr().ip()),
+                    NO_LOGIN,
+                    reason,
+                );
             }
             Ok(Ok(_) | Err(_)) | Err(_) => {
                 tracing::debug!("a connection to the port for nodes did not begin as that of a node");

@@ -9,13 +9,14 @@ use std::task::Poll;
 
 use ringlog_broker_base::config::ListenerConfig;
 use ringlog_broker_base::limits::MAX_HANDSHAKES;
+use ringlog_broker_base::net::ports::identify;
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_native::handshake;
 use ringlog_protocol::ErrorCode;
 use ringlog_replication::cluster::state::NATIVE;
 
-use super::acceptor::{Handshakes, accept_each};
+use super::handshakes::Handshakes;
 use super::listeners::OpenPort;
 
 const STARTING: &str = "this node starts, or waits for its cluster; ask another one, or try again";
@@ -32,11 +33,11 @@ pub(super) struct Ports<'a> {
 impl Ports<'_> {
     /// Does a part of the start, and refuses clients until it is done.
     pub async fn refuse_during<T>(&self, work: impl Future<Output = T>) -> T {
-        let (mut work, handshakes) = (pin!(work), Handshakes::new(MAX_HANDSHAKES));
+        let (mut work, handshakes) = (pin!(work), Handshakes::new(|| MAX_HANDSHAKES));
         let mut refusing: Vec<Pin<Box<dyn Future<Output = ()> + '_>>> = Vec::new();
         for OpenPort { socket, listener } in self.all.iter().filter(|_| self.has_cluster) {
             let refuse = |stream| refuse(stream, Arc::clone(listener), Rc::clone(self.security));
-            refusing.push(Box::pin(accept_each(socket, &handshakes, refuse)));
+            refusing.push(Box::pin(handshakes.accept_each(socket, refuse)));
         }
         poll_fn(|cx| {
             if let Poll::Ready(done) = work.as_mut().poll(cx) {
@@ -55,8 +56,8 @@ impl Ports<'_> {
 /// Other protocols may have no error for this. Their clients go to the next broker when the connection is closed.
 async fn refuse(mut stream: Stream, listener: Arc<ListenerConfig>, security: Rc<Security>) {
     if listener.protocol == NATIVE
-        && let Some(introduced) = handshake::receive(&mut stream, &listener, 1, &security).await
+        && let Some(caller) = identify(&mut stream, &listener, &security).await
     {
-        handshake::refuse(&stream, introduced.request, (ErrorCode::NoQuorum, STARTING.to_owned())).await;
+        handshake::turn_away(stream, caller, &security, (ErrorCode::NoQuorum, STARTING.to_owned())).await;
     }
 }

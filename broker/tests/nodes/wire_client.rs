@@ -58,7 +58,7 @@ impl WireClient {
         WireClient::introduce_on(stream, hello).await
     }
 
-    async fn introduce_on(stream: TcpStream, hello: Hello) -> Result<WireClient, ErrorCode> {
+    pub async fn introduce_on(stream: TcpStream, hello: Hello) -> Result<WireClient, ErrorCode> {
         let frame = try_encode(Kind::Hello, 0, 0, 0, &hello).expect("a hello is short").freeze();
         stream.send(vec![frame]).await.expect("the broker reads");
         let mut received = FrameReader::default();

@@ -119,10 +119,35 @@ impl Credential {
         Credential { rounds, salt: Secret(salt.to_vec()), keys }
     }
 
-    /// For a user that does not exist. It has the same salt at each try, like one that does.
-    pub fn of_unknown(hash: Hash, user: &str, secret: &[u8]) -> Credential {
-        let is_random = crate::platform::marks::mutant("random-salt-for-unknown");
-        Credential::without_keys(if is_random { random_text() } else { letters(&hash.hmac(secret, user)) })
+    /// For a user that does not exist. It has the same salt at each try, like one that does. Tools differ in
+    /// their salts and rounds, so it has the form of the credential that `like` picks for a number.
+    pub fn of_unknown<'a>(
+        hash: Hash,
+        user: &str,
+        secret: &[u8],
+        like: impl FnOnce(usize) -> Option<&'a Credential>,
+    ) -> Credential {
+        if crate::platform::marks::mutant("random-salt-for-unknown") {
+            return Credential::without_keys(random_text());
+        }
+        let seed = hash.hmac(secret, user);
+        let usual = Credential::without_keys(letters(&seed));
+        // These bytes are the same for both hash functions, and no client sees them.
+        let choice = Hash::Sha512.hmac(secret, user);
+        let Some(like) = like(u16::from_be_bytes([choice[62], choice[63]]).into()) else { return usual };
+        let mut salt = Hash::Sha512.hmac(&seed, "salt");
+        salt.truncate(like.salt.0.len());
+        let is_letter = |byte: &u8| byte.is_ascii_digit() || byte.is_ascii_lowercase();
+        let salt = match &like.salt.0[..] {
+            // Java's tools write 130 random bits in base 36. With 26 letters, the first two are almost fixed.
+            [b'1', rest @ ..] if rest.len() == 25 && rest.iter().all(is_letter) => {
+                [&[b'1', b"0123456789abcdefghijklmn"[usize::from(seed[31] % 24)]], &usual.salt.0[1..]]
+                    .concat()
+            }
+            text if text.len() == 25 && text.iter().all(is_letter) => usual.salt.0,
+            _ => salt,
+        };
+        Credential { rounds: like.rounds, salt: Secret(salt), keys: Vec::new() }
     }
 
     fn without_keys(salt: String) -> Credential {

@@ -9,13 +9,11 @@
 
 use std::sync::Arc;
 
-use crate::platform::marks::mutant;
-use rustls::client::danger::HandshakeSignatureValid;
 use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
-use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
-};
+use rustls::server::danger::ClientCertVerifier;
+use rustls::{CertificateError, Error, RootCertStore};
+
+use crate::platform::marks::mutant;
 
 /// Whether the store has this CA. One that was issued again, or cross-signed, keeps its name and its key.
 pub(super) fn contains(store: &RootCertStore, ca: &TrustAnchor<'_>) -> bool {
@@ -56,57 +54,5 @@ impl OtherPort {
             true => Err(CertificateError::ApplicationVerificationFailure.into()),
             false => Ok(()),
         }
-    }
-}
-
-/// Verifies the side that connects, and refuses the certificates of the other port.
-#[derive(Debug)]
-pub(super) struct ApartVerifier {
-    pub usual: Arc<dyn ClientCertVerifier>,
-    pub trusted: Arc<RootCertStore>,
-    pub other_port: Arc<OtherPort>,
-}
-
-impl ClientCertVerifier for ApartVerifier {
-    fn verify_client_cert(
-        &self,
-        leaf: &CertificateDer<'_>,
-        chain: &[CertificateDer<'_>],
-        now: UnixTime,
-    ) -> Result<ClientCertVerified, Error> {
-        let verified = self.usual.verify_client_cert(leaf, chain, now)?;
-        let verify = |rest: &[CertificateDer<'_>]| self.usual.verify_client_cert(leaf, rest, now).is_ok();
-        self.other_port.check(&self.trusted, (leaf, chain, now), verify)?;
-        Ok(verified)
-    }
-
-    fn client_auth_mandatory(&self) -> bool {
-        self.usual.client_auth_mandatory()
-    }
-
-    fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.usual.root_hint_subjects()
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        leaf: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.usual.verify_tls12_signature(message, leaf, signature)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        leaf: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.usual.verify_tls13_signature(message, leaf, signature)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.usual.supported_verify_schemes()
     }
 }

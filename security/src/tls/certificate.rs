@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 
+use ring::digest::{SHA256, digest};
 use x509_parser::asn1_rs::{Tag, ToDer};
 use x509_parser::parse_x509_certificate;
 use x509_parser::x509::AttributeTypeAndValue;
@@ -19,10 +20,18 @@ const ATTRIBUTES: [(&str, &str); 9] = [
     ("0.9.2342.19200300.100.1.25", "DC"),
 ];
 
+/// The SHA-256 of a certificate.
+pub type Thumbprint = [u8; 32];
+
 /// When a certificate is valid, in Unix milliseconds.
 pub fn validity_ms(der: &[u8]) -> Option<RangeInclusive<i64>> {
     let validity = parse_x509_certificate(der).ok()?.1.validity().clone();
     Some(validity.not_before.timestamp() * 1000..=validity.not_after.timestamp() * 1000)
+}
+
+/// The hash by which a token names the certificate that it is bound to (RFC 8705).
+pub fn thumbprint(der: &[u8]) -> Thumbprint {
+    digest(&SHA256, der).as_ref().try_into().expect("SHA-256 has 32 bytes")
 }
 
 /// The subject as Java prints it (RFC 2253, the last part first), so that rules of Kafka fit.

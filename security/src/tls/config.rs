@@ -1,5 +1,6 @@
 //! The certificates of one side, those that it trusts, and the settings of both sides.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,13 +8,13 @@ use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::time_provider::TimeProvider;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConfig, ServerConnection};
 
-use super::apart::{ApartVerifier, OtherPort, contains};
+use super::apart::{OtherPort, contains};
+use super::clients::{ClientVerifier, Shown};
 use super::files::{certificates, private_key};
 use super::key::certified_key;
 use super::nodes::NodeVerifier;
@@ -91,7 +92,7 @@ impl Authorities {
     fn of(certificates: Vec<CertificateDer<'static>>) -> Result<Authorities, TlsError> {
         let mut store = RootCertStore::empty();
         match store.add_parsable_certificates(certificates.iter().cloned()) {
-            (0, _) => Err(TlsError("no certificate of an authority can be read".into())),
+            (0, _) => Err(TlsError::new("no certificate of an authority can be read")),
             _ => Ok(Authorities { store: Arc::new(store), certificates, other_port: None }),
         }
     }
@@ -105,7 +106,7 @@ impl Authorities {
         let mut found = rustls_native_certs::load_native_certs();
         // That crate passes over a file with a byte order mark, and over an empty one.
         if let Some(path) = std::env::var_os("SSL_CERT_FILE") {
-            let file = std::fs::read(&path).map_err(|error| TlsError(error.to_string()));
+            let file = std::fs::read(&path).map_err(|error| TlsError::new(error.to_string()));
             match file.and_then(|file| certificates(&file)) {
                 Ok(mut named) => {
                     named.retain(|one| !found.certs.contains(one));
@@ -116,7 +117,7 @@ impl Authorities {
         }
         Authorities::of(found.certs).map_err(|_| {
             let cause = found.errors.first().map(|error| format!(" ({error})")).unwrap_or_default();
-            TlsError(format!(
+            TlsError::new(format!(
                 "the system has no authorities{cause}; install `ca-certificates`, or set SSL_CERT_FILE"
             ))
         })
@@ -145,47 +146,60 @@ impl Authorities {
         Authorities { other_port, ..self.clone() }
     }
 
-    fn client_verifier(&self, is_required: bool) -> Arc<dyn ClientCertVerifier> {
+    fn client_verifier(&self, is_required: bool) -> ClientVerifier {
         let usual = WebPkiClientVerifier::builder_with_provider(Arc::clone(&self.store), provider());
         let usual = if is_required { usual } else { usual.allow_unauthenticated() };
         let usual = usual.build().expect("there is an authority");
-        match self.other_port.clone() {
-            Some(other_port) => {
-                Arc::new(ApartVerifier { usual, trusted: Arc::clone(&self.store), other_port })
-            }
-            None => usual,
-        }
+        let (trusted, other_port) = (Arc::clone(&self.store), self.other_port.clone());
+        ClientVerifier { usual, trusted, other_port, shown: Shown::default() }
     }
 }
 
 /// The side that accepts connections.
 #[derive(Clone, Debug)]
-pub struct Acceptor(Arc<ServerConfig>);
+pub struct Acceptor {
+    provider: Arc<CryptoProvider>,
+    own: Arc<SingleCertAndKey>,
+    verifier: Option<ClientVerifier>,
+}
 
 impl Acceptor {
     /// `clients` has the authorities for certificates of clients, and whether each client needs one.
     pub fn new(own: &Identity, clients: Option<(&Authorities, bool)>) -> Acceptor {
-        let verifier = clients.map_or_else(WebPkiClientVerifier::no_client_auth, |(trusted, is_required)| {
-            trusted.client_verifier(is_required)
-        });
-        let mut config = ServerConfig::builder_with_details(provider(), Arc::new(Clock))
+        let verifier = clients.map(|(trusted, is_required)| trusted.client_verifier(is_required));
+        Acceptor { provider: provider(), own: own.resolver(), verifier }
+    }
+
+    fn settings_with(&self, shown: Shown) -> Arc<ServerConfig> {
+        let verifier = match self.verifier.clone() {
+            Some(verifier) => Arc::new(ClientVerifier { shown, ..verifier }),
+            None => WebPkiClientVerifier::no_client_auth(),
+        };
+        let mut config = ServerConfig::builder_with_details(Arc::clone(&self.provider), Arc::new(Clock))
             .with_safe_default_protocol_versions()
             .expect("the provider has both versions")
             .with_client_cert_verifier(verifier)
-            .with_cert_resolver(own.resolver());
+            .with_cert_resolver(Arc::clone(&self.own) as _);
         // A resumed session would not check whether the certificate of its client has expired since.
         (config.session_storage, config.send_tls13_tickets) = (Arc::new(NoServerSessionStorage {}), 0);
-        Acceptor(Arc::new(config))
+        Arc::new(config)
     }
 
-    /// For a server on another runtime.
-    pub fn settings(&self) -> Arc<ServerConfig> {
-        Arc::clone(&self.0)
+    /// The settings for one connection of a server on another runtime. The function explains an error of its
+    /// handshake, if that is one of TLS.
+    pub fn settings(&self) -> (Arc<ServerConfig>, impl Fn(&io::Error) -> Option<TlsError> + use<>) {
+        let shown = Shown::default();
+        let settings = self.settings_with(Arc::clone(&shown));
+        (settings, move |error: &io::Error| {
+            Some(TlsError::from(error.get_ref()?.downcast_ref::<rustls::Error>()?.clone()).after(&shown))
+        })
     }
 
     /// Begins a connection.
     pub fn accept(&self) -> Session {
-        Session::new(ServerConnection::new(Arc::clone(&self.0)).expect("the settings are valid").into())
+        let shown = Shown::default();
+        let connection = ServerConnection::new(self.settings_with(Arc::clone(&shown)));
+        Session::new(connection.expect("the settings are valid").into(), Some(shown))
     }
 }
 
@@ -239,11 +253,11 @@ impl Connector {
     /// # Errors
     /// If no certificate can have this name.
     pub fn connect(&self, host: &str) -> Result<Session, TlsError> {
-        Ok(Session::new(ClientConnection::new(Arc::clone(&self.0), server_name(host)?)?.into()))
+        Ok(Session::new(ClientConnection::new(Arc::clone(&self.0), server_name(host)?)?.into(), None))
     }
 }
 
 fn server_name(host: &str) -> Result<ServerName<'static>, TlsError> {
     let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
-    name.map_err(|_| TlsError(format!("no certificate can have the name `{host}`")))
+    name.map_err(|_| TlsError::new(format!("no certificate can have the name `{host}`")))
 }

@@ -21,14 +21,14 @@ pub(super) fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, 
     match CertificateDer::pem_slice_iter(clean(file).as_bytes()).collect::<Result<Vec<_>, _>>() {
         Ok(all) if all.is_empty() => Err(missing("certificate", "BEGIN CERTIFICATE", file)),
         Ok(all) => Ok(all),
-        Err(_) => Err(TlsError("a certificate is incomplete, or not in base64".into())),
+        Err(_) => Err(TlsError::new("a certificate is incomplete, or not in base64")),
     }
 }
 
 pub(super) fn private_key(file: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
     let text = clean(file);
     PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|_| match text.contains("ENCRYPTED") {
-        true => TlsError("the key has a password; remove it with `openssl pkey -in FILE`".into()),
+        true => TlsError::new("the key has a password; remove it with `openssl pkey -in FILE`"),
         false => missing("key", "BEGIN PRIVATE KEY", file),
     })
 }
@@ -36,7 +36,7 @@ pub(super) fn private_key(file: &[u8]) -> Result<PrivateKeyDer<'static>, TlsErro
 fn missing(what: &str, first_line: &str, file: &[u8]) -> TlsError {
     let advice =
         other_format(file).map(|(format, command)| format!("; it is {format}, which `{command}` converts"));
-    TlsError(format!("there is no {what} in PEM format (`{first_line}`){}", advice.unwrap_or_default()))
+    TlsError::new(format!("there is no {what} in PEM format (`{first_line}`){}", advice.unwrap_or_default()))
 }
 
 /// The name of the format, and the command that converts it.

@@ -33,11 +33,11 @@ pub(super) fn certified_key(
     }
     let unreadable = errors.iter().position(|error| matches!(error, Error::InvalidCertificate(_)));
     Err(match errors.swap_remove(unreadable.unwrap_or(0)) {
-        Error::General(_) => TlsError(
-            "the key must be RSA with 2048 to 4096 bits, ECDSA with P-256 or P-384, or Ed25519, and belong to the certificate".into(),
+        Error::General(_) => TlsError::new(
+            "the key must be RSA with 2048 to 4096 bits, ECDSA with P-256 or P-384, or Ed25519, and belong to the certificate",
         ),
-        Error::InvalidCertificate(_) => TlsError(
-            "the certificate is not X.509 version 3; sign it with an extension, such as subjectAltName".into(),
+        Error::InvalidCertificate(_) => TlsError::new(
+            "the certificate is not X.509 version 3; sign it with an extension, such as subjectAltName",
         ),
         error => error.into(),
     })

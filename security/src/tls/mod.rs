@@ -7,6 +7,7 @@ pub mod as_client;
 pub mod certificate;
 #[cfg(feature = "server")]
 pub mod chain;
+mod clients;
 mod config;
 mod files;
 mod key;

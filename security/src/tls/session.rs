@@ -5,6 +5,8 @@ use std::io::{BufRead, IoSlice, Write};
 use bytes::Bytes;
 use rustls::{AlertDescription, CertificateError, Connection, Error};
 
+use super::clients::Shown;
+
 /// A record begins with its type, a version and its length.
 const HEADER_BYTES: usize = 5;
 
@@ -16,10 +18,27 @@ pub fn begins_with_tls(first: &[u8]) -> bool {
 
 /// A certificate or a key cannot be used, or a connection has failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct TlsError(pub(crate) String);
+#[error("{words}")]
+pub struct TlsError {
+    words: String,
+    shown: Option<Vec<u8>>,
+}
 
 impl TlsError {
+    pub(super) fn new(words: impl Into<String>) -> TlsError {
+        TlsError { words: words.into(), shown: None }
+    }
+
+    pub(super) fn after(self, shown: &Shown) -> TlsError {
+        TlsError { shown: shown.get().cloned(), ..self }
+    }
+
+    /// The certificate that a client has shown in the handshake that has failed, in DER. It is not verified.
+    #[doc(hidden)]
+    pub fn shown(&self) -> Option<&[u8]> {
+        self.shown.as_deref()
+    }
+
     /// Always false: a certificate or a key must change first.
     pub fn is_retryable(&self) -> bool {
         false
@@ -72,7 +91,9 @@ impl From<Error> for TlsError {
             ) => {
                 "its certificate has a signature that is not supported, such as SHA-1, or ECDSA with SHA-512; sign it with SHA-256 or SHA-384"
             }
-            Error::InvalidCertificate(why) => return TlsError(format!("its certificate is invalid: {why}")),
+            Error::InvalidCertificate(why) => {
+                return TlsError::new(format!("its certificate is invalid: {why}"));
+            }
             Error::NoCertificatesPresented => "it has no certificate",
             Error::AlertReceived(CertificateRequired) => "it wants a client certificate",
             Error::AlertReceived(UnknownCA | DecryptError) => {
@@ -86,9 +107,9 @@ impl From<Error> for TlsError {
             Error::InconsistentKeys(_) => {
                 "the key does not belong to the certificate, which must be at one end of its chain"
             }
-            _ => return TlsError(error.to_string()),
+            _ => return TlsError::new(error.to_string()),
         };
-        TlsError(words.to_owned())
+        TlsError::new(words)
     }
 }
 
@@ -99,13 +120,15 @@ pub struct Session {
     is_closed: bool,
     /// How many bytes of the present record were received, and its length after the header.
     record: (usize, usize),
+    /// Only on the side that accepts.
+    shown: Option<Shown>,
 }
 
 impl Session {
-    pub(super) fn new(mut connection: Connection) -> Session {
+    pub(super) fn new(mut connection: Connection, shown: Option<Shown>) -> Session {
         // Callers take the output after each call.
         connection.set_buffer_limit(None);
-        Session { connection: Box::new(connection), is_closed: false, record: (0, 0) }
+        Session { connection: Box::new(connection), is_closed: false, record: (0, 0), shown }
     }
 
     /// Whether the handshake needs more bytes of the other side.
@@ -135,8 +158,9 @@ impl Session {
     pub fn decrypt(&mut self, mut received: &[u8], mut plain: impl FnMut(&[u8])) -> Result<(), TlsError> {
         self.follow_records(received);
         while !received.is_empty() && !self.is_closed {
-            self.connection.read_tls(&mut received).map_err(|error| TlsError(error.to_string()))?;
-            self.is_closed = self.connection.process_new_packets()?.peer_has_closed();
+            self.connection.read_tls(&mut received).map_err(|error| TlsError::new(error.to_string()))?;
+            let state = self.connection.process_new_packets();
+            self.is_closed = state.map_err(|error| self.explain(error))?.peer_has_closed();
             let mut reader = self.connection.reader();
             while let Ok(text @ [_, ..]) = reader.fill_buf() {
                 let length = text.len();
@@ -145,6 +169,10 @@ impl Session {
             }
         }
         Ok(())
+    }
+
+    fn explain(&self, error: Error) -> TlsError {
+        self.shown.iter().fold(error.into(), TlsError::after)
     }
 
     /// `rustls` does not say whether it holds half a record.

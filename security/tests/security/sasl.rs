@@ -1,5 +1,7 @@
 //! The mechanisms for logins.
 
+use std::collections::BTreeSet;
+
 use ringlog_fuzz::Target;
 use ringlog_security::sasl::credential::{Credential, Hash};
 use ringlog_security::sasl::jwt::{Expected, KeySet};
@@ -37,13 +39,36 @@ fn a_replaced_password_is_valid_until_its_time() {
 
 #[test]
 pub fn an_unknown_user_looks_like_a_known_one() {
-    let (unknown, known) =
-        (|name| Credential::of_unknown(Hash::Sha256, name, b"s"), Credential::new(Hash::Sha256, b"p"));
+    let (unknown, known) = (
+        |name| Credential::of_unknown(Hash::Sha256, name, b"s", |_| None),
+        Credential::new(Hash::Sha256, b"p"),
+    );
     assert_eq!(unknown("a"), unknown("a"));
     assert_ne!(unknown("a"), unknown("b"));
     assert_eq!((unknown("a").salt.0.len(), unknown("a").rounds), (known.salt.0.len(), known.rounds));
     let (server, proof, _) = exchange(Hash::Sha256, &unknown("a"), "");
     assert!(server.finish(proof.as_bytes(), 0).is_err());
+}
+
+#[test]
+fn an_unknown_user_has_the_rounds_and_the_form_of_salt_of_a_user_of_any_tool() {
+    let of_java = ["1d8k0x3n5q7w9e2r4t6y8u0i1o", "d8k0x3n5q7w9e2r4t6y8u0i1o"].map(str::as_bytes);
+    let known = [of_java[0], of_java[1], &[200; 26], &[200; 25], &[b'1'; 20]]
+        .map(|salt| Credential::from_salted(Hash::Sha256, b"", salt, 5000 + salt.len() as u32));
+    let form = |one: &Credential| {
+        let is_text = one.salt.0.len() > 20 && one.salt.0.iter().all(u8::is_ascii_alphanumeric);
+        (
+            one.rounds,
+            one.salt.0.len(),
+            is_text,
+            is_text && one.salt.0.len() == 26 && one.salt.0[..] < b"1o"[..],
+        )
+    };
+    let unknown =
+        |name: u32| Credential::of_unknown(Hash::Sha256, &name.to_string(), b"s", |at| known.get(at % 5));
+    let forms = BTreeSet::from_iter((0..200).map(|name| form(&unknown(name))));
+    assert_eq!(forms, known.iter().map(form).collect());
+    assert_eq!(BTreeSet::from_iter((0..200).map(|name| unknown(name).salt.0)).len(), 200);
 }
 
 #[test]

@@ -53,6 +53,16 @@ pub const MUTANTS: &[Mutant] = &[
         .found_by(Finder::Broker),
     mutant("listeners-lost-at-founding", "a new cluster does not know the further listeners", "7 liveness")
         .found_by(Finder::Broker),
+    mutant("any-proxy-trusted", "any client can name its own address", RULES).found_by(Finder::Broker),
+    mutant("loopback-always-trusted", "a client of a sidecar counts as a program of this machine", LOGIN)
+        .found_by(Finder::Broker),
+    mutant("guesses-unlimited", "passwords can be tried at any rate", LOGIN).found_by(Finder::Broker),
+    mutant("one-queue-of-handshakes", "idle connections end the login of another machine", "7 liveness")
+        .found_by(Finder::Broker),
+    mutant("one-queue-for-workers", "a login waits for all those of another machine", "7 liveness")
+        .found_by(Finder::Broker),
+    mutant("refusal-unrecorded", "a refused connection has no audit record", "the audit topic is true")
+        .found_by(Finder::Broker),
     mutant("renewal-changes-user", "a client becomes another user when it renews its login", LOGIN)
         .found_by(Finder::Broker),
     mutant("renewal-not-reset", "a client of Kafka cannot renew its login", "7 liveness")

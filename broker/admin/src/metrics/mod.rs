@@ -92,9 +92,9 @@ pub const OF_NODE: &[Metric<Snapshot>] = table! {
         });
     counter connections_refused_total [listener] "Clients that were refused because there were too many."
         |all, to| each_listener(all, to, |core, listener| core.security.refused[listener.index()]);
-    counter logins_total [listener mechanism] "Logins with a password or a token, and their renewals."
+    counter logins_total [listener mechanism] "Logins with a password, a token or a certificate, and their renewals."
         |all, to| each_login(all, to, 0);
-    counter logins_failed_total [listener mechanism] "Logins that have failed."
+    counter logins_failed_total [listener mechanism] "Logins and certificates that were refused. With the mechanism none: connections that were refused before that."
         |all, to| each_login(all, to, 1);
     counter throttled_seconds_total [direction] "Time that clients have waited for a quota."
         sums::throttled;

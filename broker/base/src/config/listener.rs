@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 use ringlog_replication::cluster::state::NATIVE;
+use ringlog_security::access::Host;
 use ringlog_security::sasl::Mechanism;
 
 use super::named_listener::NamedListener;
@@ -42,6 +43,10 @@ pub struct ListenerConfig {
     pub mechanisms: Vec<Mechanism>,
     /// Its network is trusted with passwords and tokens.
     pub is_insecure: bool,
+    /// The proxies, which name their clients.
+    pub proxy_from: Vec<Host>,
+    /// A client at a loopback address is a program of this machine.
+    pub trusts_loopback: bool,
 }
 
 impl Default for ListenerConfig {
@@ -59,6 +64,8 @@ impl Default for ListenerConfig {
             requires_sasl: false,
             mechanisms: Vec::new(),
             is_insecure: false,
+            proxy_from: Vec::new(),
+            trusts_loopback: false,
         }
     }
 }
@@ -80,6 +87,7 @@ impl ListenerConfig {
                 .require_sasl
                 .unwrap_or(self.requires_sasl && authentication == Mode::Required),
             mechanisms: named.sasl_mechanisms.clone().unwrap_or(self.mechanisms),
+            proxy_from: named.proxy_from.clone().unwrap_or(self.proxy_from),
             is_insecure: named.insecure.unwrap_or(self.is_insecure),
             ..self
         }

@@ -6,14 +6,16 @@ use std::str::FromStr;
 
 use clap::ValueEnum;
 use ringlog_replication::cluster::state::NATIVE;
+use ringlog_security::access::Host;
 use ringlog_security::sasl::Mechanism;
 
 use super::addresses::{parse_advertise, parse_listen};
 use super::protocols::{PROTOCOLS, Protocol};
 use super::security::Mode;
+use super::trust::parse_proxy;
 
 const KEYS: &str = "name, protocol, listen, advertise, tls, tls-cert, tls-key, tls-client-cert, authentication, \
-                    require-sasl, sasl-mechanisms, insecure";
+                    require-sasl, sasl-mechanisms, proxy-from, insecure";
 const EXAMPLE: &str = "name=outside,protocol=kafka,listen=0.0.0.0:19092,advertise=a.example.com:19092";
 /// A name is in the metadata of the cluster, and in log lines.
 const NAME_BYTES: usize = 32;
@@ -34,6 +36,7 @@ pub struct NamedListener {
     pub(super) authentication: Option<Mode>,
     pub(super) require_sasl: Option<bool>,
     pub(super) sasl_mechanisms: Option<Vec<Mechanism>>,
+    pub(super) proxy_from: Option<Vec<Host>>,
     pub(super) insecure: Option<bool>,
 }
 
@@ -108,6 +111,9 @@ impl FromStr for NamedListener {
             authentication: pairs.one("authentication", parse_mode)?,
             require_sasl: pairs.one("require-sasl", parse_switch)?,
             sasl_mechanisms: pairs.list("sasl-mechanisms", str::parse)?,
+            proxy_from: pairs
+                .list("proxy-from", parse_proxy_or_none)?
+                .map(|all| all.into_iter().flatten().collect()),
             insecure: pairs.one("insecure", parse_switch)?,
         })
     }
@@ -130,6 +136,10 @@ fn parse_protocol(text: &str) -> Result<Option<&'static Protocol>, String> {
         let others = Vec::from_iter(PROTOCOLS.iter().map(|protocol| protocol.name)).join(", ");
         format!("expected ringlog or {others}; the keys `tls` and `authentication` say how it is secured")
     })
+}
+
+fn parse_proxy_or_none(text: &str) -> Result<Option<Host>, &'static str> {
+    (!text.eq_ignore_ascii_case("none")).then(|| parse_proxy(text)).transpose()
 }
 
 fn parse_mode(text: &str) -> Result<Mode, &'static str> {
@@ -168,6 +178,7 @@ mod tests {
             ("name=a,protocol=kafka,listen=[::]:1,name=b", "semicolon"),
             ("name=a,protocol=kafka,listen=[::]:1,tls", "one value"),
             ("name=a,protocol=kafka,listen=[::]:1,ssl=on", "no key `ssl`"),
+            ("name=a,protocol=kafka,listen=[::]:1,proxy-from=*", "address of a proxy"),
             ("name=a,protocol=kafka,listen=[::]:1,insecure=maybe", "on or off"),
             ("name=a,protocol=kafka,listen=[::]:1,advertise=0.0.0.0:1", "clients cannot use"),
         ] {

@@ -53,6 +53,8 @@ impl NodeConfig {
             authentication: security.authentication(),
             requires_sasl: self.trust.require_sasl == Some(true),
             mechanisms: security.sasl_mechanisms.clone().unwrap_or(Mechanism::ALL.into()),
+            proxy_from: self.trust.proxy_from.clone().unwrap_or_default(),
+            trusts_loopback: self.trust.trust_loopback != Some(false),
             is_insecure: security.insecure == Some(true),
             ..ListenerConfig::default()
         }
@@ -78,7 +80,14 @@ impl NodeConfig {
 
     /// How clients of the admin port get in: as on the port of `--listen`, and never around the ACLs.
     pub fn admin_listener(&self) -> ListenerConfig {
-        let mut listener = ListenerConfig { protocol: ADMIN_PORT, ..self.first_listener(None) };
+        let mut listener =
+            ListenerConfig { protocol: ADMIN_PORT, proxy_from: Vec::new(), ..self.first_listener(None) };
+        // HTTP has no SCRAM: a password arrives as it does with PLAIN.
+        if listener.mechanisms.iter().any(|one| matches!(one, Mechanism::Scram(_)))
+            && !listener.mechanisms.contains(&Mechanism::Plain)
+        {
+            listener.mechanisms.push(Mechanism::Plain);
+        }
         if listener.authentication == Mode::Off && self.has_authentication() {
             listener.authentication = Mode::Optional;
         }

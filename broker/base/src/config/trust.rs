@@ -2,6 +2,7 @@
 
 use clap::Args;
 use clap::builder::BoolishValueParser;
+use ringlog_security::access::Host;
 
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Security (see docs/security.md)")]
@@ -11,4 +12,17 @@ pub struct TrustConfig {
     /// A client certificate does not replace the login. With `--tls-client-cert required`, clients need both
     #[arg(long, value_name = "on|off", num_args = 0..=1, default_missing_value = "on", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
     pub require_sasl: Option<bool>,
+    /// Clients at these addresses are proxies, which begin with a header of the PROXY protocol; separated by
+    /// commas [default: none]
+    #[arg(long, value_name = "IP[/BITS],...", value_delimiter = ',', value_parser = parse_proxy)]
+    pub proxy_from: Option<Vec<Host>>,
+    /// Clients at a loopback address are programs of this machine: they get metrics without a login, and may
+    /// send passwords without TLS. Switch it off if a sidecar passes others on [default: on]
+    #[arg(long, value_name = "on|off", num_args = 0..=1, default_missing_value = "on", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    pub trust_loopback: Option<bool>,
+}
+
+pub(super) fn parse_proxy(text: &str) -> Result<Host, &'static str> {
+    let host = text.trim().parse().ok().filter(|host| *host != Host::Any);
+    host.ok_or("expected the IP address of a proxy, or a range such as 10.0.0.0/24; names are not looked up")
 }

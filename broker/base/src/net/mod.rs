@@ -7,6 +7,7 @@ pub mod holder;
 pub mod lent;
 pub mod outbox;
 pub mod ports;
+pub mod proxy;
 pub mod reassembly;
 pub mod reassembly_budget;
 pub mod reply_budget;

@@ -1,19 +1,22 @@
-//! What a port does first with a new connection: it finds out whether it has TLS, and whether it may.
+//! What a port does first with a new connection: it finds out whose it is, whether it has TLS, and whether it
+//! may.
 
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
 use ringlog_reactor::marks::mutant;
-use ringlog_reactor::{Workers, timeout};
+use ringlog_reactor::timeout;
 use ringlog_security::access::Principal;
-use ringlog_security::tls::Acceptor;
+use ringlog_security::tls::certificate::{subject, thumbprint};
+use ringlog_security::tls::{Acceptor, TlsError, begins_with_tls};
 
+use super::proxy;
 use super::stream::Stream;
+use super::tls::{Computed, Failed};
 use crate::config::{ListenerConfig, Mode, PeerTls};
 use crate::limits::HANDSHAKE_WITHIN;
 use crate::security::caller::{Caller, Proof};
-use crate::security::secrets::{NODE_WORKERS, WORKERS};
-use crate::security::state::Security;
+use crate::security::state::{CERTIFICATE, NO_LOGIN, Security};
 use crate::security::unserved::short;
 
 /// Why a connection is not served. The log has the reason.
@@ -25,58 +28,134 @@ pub enum NotSecured {
     Failed,
 }
 
-/// For a port of clients. Returns the client as its certificate names it.
-pub async fn secure_client(
+/// The client of a new connection. If that comes from a proxy, it is the one that the proxy names.
+pub async fn identify(
     stream: &mut Stream,
     listener: &Arc<ListenerConfig>,
     security: &Security,
+) -> Option<Caller> {
+    let direct = Caller::new(Arc::clone(listener), stream.peer_addr().ip(), false);
+    let is_proxy =
+        listener.proxy_from.iter().any(|proxy| proxy.contains(direct.address) || mutant("any-proxy-trusted"));
+    if !is_proxy {
+        return Some(direct);
+    }
+    if let Err(error) = timeout(HANDSHAKE_WITHIN, proxy::read_header(stream)).await.ok()? {
+        if error.kind() == ErrorKind::InvalidData {
+            security.refuse("a client", &direct, NO_LOGIN, &error.to_string());
+        }
+        return None;
+    }
+    // The loopback address of the proxy's machine is not that of this one.
+    Some(Caller { is_local: false, ..Caller::new(direct.listener, stream.peer_addr().ip(), false) })
+}
+
+/// For a port of clients. Returns the client as its certificate names it.
+pub async fn secure_client(
+    stream: &mut Stream,
+    caller: Caller,
+    security: &Security,
 ) -> Result<Caller, NotSecured> {
-    let acceptor = security.node().secrets().acceptor(listener).filter(|_| listener.tls != Mode::Off);
-    secure(stream, acceptor, listener.tls == Mode::Required, ("a client", &WORKERS, security)).await?;
-    let caller = Caller::new(Arc::clone(listener), stream.peer_addr().ip(), stream.has_tls());
-    let Some(subject) = stream.subject() else { return Ok(caller) };
-    let user = security
-        .config()
-        .tls_principal
-        .as_ref()
-        .map_or(Some(subject.clone()), |rules| rules.user_of(&subject));
-    let Some(user) = user.filter(|user| !user.is_empty()) else {
-        let reason = format!("--tls-principal has no user for the subject `{}`", short(&subject));
-        security.unserved.note("a client", caller.address, &reason);
-        return Err(NotSecured::Failed);
-    };
-    let caller = Caller { principal: Principal::user(user), proof: Proof::Certificate, ..caller };
-    security.audit.tried(&caller, "login", "certificate", None);
-    Ok(caller)
+    let (mode, computed) = (caller.listener.tls, Computed::InTurn(&security.turns, caller.address));
+    let acceptor = security.node().secrets().acceptor(&caller.listener).filter(|_| mode != Mode::Off);
+    secure(stream, acceptor, mode == Mode::Required, computed, ("a client", &caller, security)).await?;
+    let caller = Caller { has_tls: stream.has_tls(), ..caller };
+    match stream.certificate() {
+        Some(certificate) => with_certificate(caller, &certificate, security).ok_or(NotSecured::Failed),
+        None => Ok(caller),
+    }
+}
+
+/// The client that has shown this verified certificate. `None`: it is refused.
+pub fn with_certificate(caller: Caller, certificate: &[u8], security: &Security) -> Option<Caller> {
+    let caller = Caller { thumbprint: Some(thumbprint(certificate)), ..caller };
+    let subject = subject(certificate).unwrap_or_default();
+    let rules = security.config().tls_principal.as_ref();
+    let user = rules.map_or(Some(subject.clone()), |rules| rules.user_of(&subject));
+    match user.filter(|user| !user.is_empty()) {
+        Some(user) => {
+            let caller = Caller { principal: Principal::user(user), proof: Proof::Certificate, ..caller };
+            security.admit(&caller, CERTIFICATE);
+            Some(caller)
+        }
+        // SPIFFE's certificates have only a URI, and one key store may be shared by all clients (KIP-684).
+        None if caller.needs_login() => Some(caller),
+        None => {
+            let reason = match subject.is_empty() {
+                true => {
+                    "its certificate has no subject, so it needs a listener that requires a login".to_owned()
+                }
+                false => format!("--tls-principal has no user for the subject `{}`", short(&subject)),
+            };
+            let claimed = Caller { principal: Principal::user(subject), ..caller };
+            security.refuse("a client", &claimed, CERTIFICATE, &reason);
+            None
+        }
+    }
 }
 
 /// Accepts TLS on a connection from another node, as `--peer-tls` demands.
 pub async fn secure_node(stream: &mut Stream, security: &Security) -> Result<(), NotSecured> {
     let acceptor = security.node().secrets().for_nodes.as_ref().map(|(acceptor, _)| acceptor.clone());
     let is_required = security.config().peer_tls() == PeerTls::Require && !mutant("plain-peer-taken");
-    let workers = if mutant("nodes-wait-for-logins") { &WORKERS } else { &NODE_WORKERS };
-    secure(stream, acceptor, is_required, ("another node", workers, security)).await
+    let node = Caller::node(stream.peer_addr().ip());
+    let computed = match mutant("nodes-wait-for-logins") {
+        true => Computed::InTurn(&security.turns, node.address),
+        false => Computed::ForNodes,
+    };
+    secure(stream, acceptor, is_required, computed, ("another node", &node, security)).await
 }
 
 async fn secure(
     stream: &mut Stream,
     acceptor: Option<Acceptor>,
     is_required: bool,
-    (who, workers, security): (&str, &Workers, &Security),
+    computed: Computed<'_>,
+    (who, caller, security): (&str, &Caller, &Security),
 ) -> Result<(), NotSecured> {
     let Some(acceptor) = acceptor else {
         assert!(!is_required, "a node with TLS does not start without its certificate");
         return Ok(());
     };
-    let (why, reason) = match timeout(HANDSHAKE_WITHIN, stream.detect_tls(acceptor, workers)).await {
-        Ok(Ok(())) if stream.has_tls() || !is_required => return Ok(()),
-        Ok(Ok(())) => (NotSecured::Plain, "it does not use TLS, which this port requires".to_owned()),
-        Ok(Err(error)) if error.kind() == ErrorKind::InvalidData => (NotSecured::Failed, error.to_string()),
-        // Health checks connect and leave.
-        Ok(Err(_)) | Err(_) => return Err(NotSecured::Failed),
+    let detect = async {
+        let first = stream.peek(3).await?;
+        if begins_with_tls(&first) {
+            stream.accept_tls(acceptor, computed).await?;
+        }
+        io::Result::Ok(first)
     };
-    security.unserved.note(who, stream.peer_addr().ip(), &reason);
+    let (why, reason) = match timeout(HANDSHAKE_WITHIN, detect).await {
+        Ok(Ok(first)) if proxy::begins_with_header(&first) => (NotSecured::Failed, proxy::FROM_STRANGER),
+        Ok(Ok(_)) if stream.has_tls() || !is_required => return Ok(()),
+        Ok(Ok(_)) => (NotSecured::Plain, "it does not use TLS, which this port requires"),
+        Ok(Err(error)) => {
+            // Health checks connect and leave, without an error of TLS.
+            if let Some(error) = error.get_ref().and_then(|error| error.downcast_ref::<Failed>()) {
+                refuse_handshake(who, caller, &error.0, security);
+            }
+            return Err(NotSecured::Failed);
+        }
+        Err(_) => return Err(NotSecured::Failed),
+    };
+    security.refuse(who, caller, NO_LOGIN, reason);
     Err(why)
+}
+
+/// Notes a handshake that has failed, with the subject of the certificate if one was shown.
+pub fn refuse_handshake(who: &str, caller: &Caller, error: &TlsError, security: &Security) {
+    let reason = format!("TLS: {error}");
+    match error.shown().map(|certificate| subject(certificate).unwrap_or_default()) {
+        Some(subject) => {
+            let reason = format!("{reason} (subject `{}`)", short(&subject));
+            security.refuse(
+                who,
+                &Caller { principal: Principal::user(subject), ..caller.clone() },
+                CERTIFICATE,
+                &reason,
+            );
+        }
+        None => security.refuse(who, caller, NO_LOGIN, &reason),
+    }
 }
 
 #[cfg(test)]
@@ -91,6 +170,7 @@ mod tests {
     use crate::config::{BrokerConfig, SecurityConfig};
     use crate::limits::HANDSHAKE_WORKERS;
     use crate::security::node::NodeSecurity;
+    use crate::security::secrets::WORKERS;
 
     /// A simulation has no worker threads.
     #[test]

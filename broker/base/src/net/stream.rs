@@ -4,16 +4,15 @@ use std::cell::Cell;
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use ringlog_reactor::Workers;
 use ringlog_reactor::net::{RecvBuf, SocketParts, TcpStream};
-use ringlog_security::tls::{Acceptor, Connector, begins_with_tls};
+use ringlog_security::tls::{Acceptor, Connector};
 
-use super::tls::Tls;
+use super::tls::{Computed, Tls};
 use crate::meters::Transferred;
 use crate::security::addresses::Counted;
-use crate::security::secrets::NODE_WORKERS;
 
 /// Its methods are those of [`TcpStream`], with the same rules.
 #[derive(Clone)]
@@ -22,16 +21,18 @@ pub struct Stream {
     tls: Option<Rc<Tls>>,
     /// Its part of the connections that its address may have.
     pub counted: Option<Counted>,
+    /// The client that a proxy has named.
+    proxied: Option<Arc<SocketAddr>>,
     /// On this core.
     transferred: Rc<Cell<Transferred>>,
 }
 
 /// A stream that moves to another core.
-pub struct StreamParts(SocketParts, Option<Tls>, Option<Counted>);
+pub struct StreamParts(SocketParts, Option<Tls>, Option<Counted>, Option<Arc<SocketAddr>>);
 
 impl From<TcpStream> for Stream {
     fn from(socket: TcpStream) -> Stream {
-        Stream { socket, tls: None, counted: None, transferred: Rc::default() }
+        Stream { socket, tls: None, counted: None, proxied: None, transferred: Rc::default() }
     }
 }
 
@@ -41,26 +42,32 @@ impl Stream {
         let mut stream = Stream::from(TcpStream::connect(address).await?);
         if let Some(connector) = tls {
             let begin = move || connector.connect(&address.ip().to_string());
-            stream.tls = Some(Rc::new(Tls::handshake(&stream.socket, &NODE_WORKERS, begin).await?));
+            stream.tls = Some(Rc::new(Tls::handshake(&stream.socket, Computed::ForNodes, begin).await?));
         }
         Ok(stream)
     }
 
-    /// Waits for the first bytes, and does the handshake if they are those of TLS. `InvalidData`: it has
-    /// failed.
-    pub async fn detect_tls(&mut self, acceptor: Acceptor, workers: &Workers) -> io::Result<()> {
-        let first = self.read_exactly(3).await?;
-        self.socket.unread(&first);
-        if begins_with_tls(&first) {
-            self.tls =
-                Some(Rc::new(Tls::handshake(&self.socket, workers, move || Ok(acceptor.accept())).await?));
-        }
+    /// Waits for the first bytes, and leaves them to be read.
+    pub(super) async fn peek(&self, bytes: usize) -> io::Result<BytesMut> {
+        self.read_exactly(bytes).await.inspect(|first| self.socket.unread(first))
+    }
+
+    /// Ends the header of a proxy, which may name a client. `rest` was received after it.
+    pub(super) fn continue_as(&mut self, client: Option<SocketAddr>, rest: &[u8]) {
+        self.socket.unread(rest);
+        self.proxied = client.map(Arc::new);
+    }
+
+    /// Does the handshake as the side that accepts.
+    pub(super) async fn accept_tls(&mut self, acceptor: Acceptor, computed: Computed<'_>) -> io::Result<()> {
+        self.tls =
+            Some(Rc::new(Tls::handshake(&self.socket, computed, move || Ok(acceptor.accept())).await?));
         Ok(())
     }
 
-    /// The subject of the other side's verified certificate.
-    pub fn subject(&self) -> Option<String> {
-        self.tls.as_ref()?.subject()
+    /// The other side's verified certificate, in DER.
+    pub fn certificate(&self) -> Option<Vec<u8>> {
+        self.tls.as_ref()?.certificate()
     }
 
     pub fn has_tls(&self) -> bool {
@@ -80,8 +87,9 @@ impl Stream {
         Ok(received)
     }
 
+    /// The other side, or the client that it has named as a proxy.
     pub fn peer_addr(&self) -> SocketAddr {
-        self.socket.peer_addr()
+        self.proxied.as_deref().copied().unwrap_or_else(|| self.socket.peer_addr())
     }
 
     /// The bytes since the stream came to this core.
@@ -149,14 +157,15 @@ impl Stream {
 
     pub fn into_parts(self) -> StreamParts {
         let tls = self.tls.map(|tls| Rc::into_inner(tls).expect("a stream that moves has no clones"));
-        StreamParts(self.socket.into_parts(), tls, self.counted)
+        StreamParts(self.socket.into_parts(), tls, self.counted, self.proxied)
     }
 
-    pub fn from_parts(StreamParts(socket, tls, counted): StreamParts) -> Stream {
+    pub fn from_parts(StreamParts(socket, tls, counted, proxied): StreamParts) -> Stream {
         Stream {
             socket: TcpStream::from_parts(socket),
             tls: tls.map(Rc::new),
             counted,
+            proxied,
             transferred: Rc::default(),
         }
     }

@@ -5,18 +5,23 @@
 
 use std::cell::RefCell;
 use std::io;
+use std::net::IpAddr;
 
 use bytes::{Bytes, BytesMut};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::net::{RecvBuf, TcpStream};
-use ringlog_reactor::{Instant, Workers, now, timeout};
-use ringlog_security::tls::certificate::subject;
+use ringlog_reactor::{Instant, now, timeout};
 use ringlog_security::tls::{Session, TlsError};
 
 use crate::limits::{ENCRYPTED_BYTES, STALLED_AFTER};
+use crate::security::secrets::{NODE_WORKERS, WORKERS};
+use crate::security::turns::Turns;
 
 /// The most bytes of a single receive.
 const RECEIVE_BYTES: usize = 4 << 10;
+
+/// A request for another key share (HelloRetryRequest) is shorter, and an answer with a certificate is longer.
+const RETRY_BYTES: usize = 200;
 
 /// The state of an encrypted connection.
 pub struct Tls {
@@ -25,22 +30,58 @@ pub struct Tls {
     plain: RefCell<BytesMut>,
 }
 
+/// The error of TLS in an `io::Error`.
+#[derive(Debug, thiserror::Error)]
+#[error("TLS: {0}")]
+pub struct Failed(pub TlsError);
+
 fn failed(error: TlsError) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("TLS: {error}"))
+    io::Error::new(io::ErrorKind::InvalidData, Failed(error))
+}
+
+/// Where the steps of a handshake are computed.
+#[derive(Clone, Copy)]
+pub enum Computed<'a> {
+    /// On the threads for nodes.
+    ForNodes,
+    /// On those for clients, when it is the turn of this address.
+    InTurn(&'a Turns, IpAddr),
+}
+
+impl Computed<'_> {
+    /// Only the step with the signature waits for a turn, so a handshake that has cost one also ends.
+    async fn run<T: Send + 'static>(
+        self,
+        has_signed: bool,
+        step: impl FnOnce() -> T + Send + 'static,
+    ) -> io::Result<T> {
+        match self {
+            Computed::ForNodes => NODE_WORKERS.run(step).await,
+            Computed::InTurn(..) if has_signed => WORKERS.run(step).await,
+            Computed::InTurn(turns, address) => turns.run(address, step).await,
+        }
+    }
 }
 
 impl Tls {
     /// Does the handshake of either side. The caller sets the time limit.
     pub async fn handshake(
         socket: &TcpStream,
-        workers: &Workers,
+        computed: Computed<'_>,
         begin: impl FnOnce() -> Result<Session, TlsError> + Send + 'static,
     ) -> io::Result<Tls> {
-        let (mut session, mut plain, mut outcome) =
-            (workers.run(begin).await?.map_err(failed)?, BytesMut::new(), Ok(()));
+        let (mut plain, mut outcome, mut has_signed) = (BytesMut::new(), Ok(()), false);
+        let mut session = match computed {
+            Computed::ForNodes => NODE_WORKERS.run(begin).await?,
+            // The side that accepts computes nothing before the first bytes.
+            Computed::InTurn(..) => begin(),
+        }
+        .map_err(failed)?;
         loop {
             // After an error, this is the alert that names it to the other side.
-            let sent = socket.send(vec![session.take_output()]).await;
+            let output = session.take_output();
+            has_signed |= output.len() > RETRY_BYTES;
+            let sent = socket.send(vec![output]).await;
             outcome.map_err(failed).and(sent)?;
             if !session.is_handshaking() {
                 if mutant("bytes-lost-at-handover") {
@@ -55,13 +96,13 @@ impl Tls {
             }
             let step =
                 move || (session.decrypt(&received, |text| plain.extend_from_slice(text)), session, plain);
-            (outcome, session, plain) = workers.run(step).await?;
+            (outcome, session, plain) = computed.run(has_signed, step).await?;
         }
     }
 
-    /// The subject of the other side's verified certificate.
-    pub fn subject(&self) -> Option<String> {
-        subject(self.session.borrow().peer_certificate()?)
+    /// The other side's verified certificate, in DER.
+    pub fn certificate(&self) -> Option<Vec<u8>> {
+        self.session.borrow().peer_certificate().map(<[u8]>::to_vec)
     }
 
     /// The next bytes; none if the other side sends no more. Only if `may_arm`, a receive may stay running.

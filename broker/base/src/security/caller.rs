@@ -5,8 +5,10 @@ use std::sync::Arc;
 
 use ringlog_reactor::Instant;
 use ringlog_reactor::marks::mutant;
+use ringlog_replication::cluster::state::NODES;
 use ringlog_security::access::Principal;
 use ringlog_security::sasl::Mechanism;
+use ringlog_security::tls::certificate::Thumbprint;
 
 use crate::config::{ListenerConfig, Mode};
 
@@ -23,6 +25,10 @@ pub struct Caller {
     pub has_tls: bool,
     /// Its machine.
     pub address: IpAddr,
+    /// It is a program of this machine, as far as the listener trusts its address.
+    pub is_local: bool,
+    /// That of its verified certificate.
+    pub thumbprint: Option<Thumbprint>,
     /// Where it has connected.
     pub listener: Arc<ListenerConfig>,
     /// Its name for itself.
@@ -41,15 +47,24 @@ impl Caller {
     /// A client that has just connected.
     pub fn new(listener: Arc<ListenerConfig>, address: IpAddr, has_tls: bool) -> Caller {
         let (principal, address) = (Principal::anonymous(), address.to_canonical());
+        let is_local =
+            address.is_loopback() && (listener.trusts_loopback || mutant("loopback-always-trusted"));
         Caller {
             principal,
             proof: Proof::None,
             expires: None,
             has_tls,
             address,
+            is_local,
+            thumbprint: None,
             listener,
             client: String::new(),
         }
+    }
+
+    /// A program that has connected to the port for nodes.
+    pub fn node(address: IpAddr) -> Caller {
+        Caller::new(Arc::new(ListenerConfig { protocol: NODES, ..ListenerConfig::default() }), address, false)
     }
 
     /// Whether it must log in before its first request.

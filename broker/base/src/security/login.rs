@@ -8,20 +8,37 @@ use std::time::Duration;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{now, sleep, wall_clock_ms};
 use ringlog_security::access::Principal;
-use ringlog_security::sasl::credential::{Credential, Hash};
+use ringlog_security::sasl::credential::Hash;
 use ringlog_security::sasl::jwt::Claims;
 use ringlog_security::sasl::single::{read_bearer, read_plain};
 use ringlog_security::sasl::{Mechanism, SaslError, scram};
 
 use super::caller::{Caller, Proof};
-use super::secrets::WORKERS;
-use super::state::Security;
+use super::guesses::Guess;
+use super::state::{NO_LOGIN, Security};
 use super::unserved::short;
 use crate::config::Mode;
 
 /// All that a client learns of a failed login.
 pub const FAILED: &str = "authentication failed: the user, the password or the token is not valid";
+/// What a client learns of a login that the broker does not decide.
+pub const NOT_NOW: &str = "the login cannot be checked now; try it again later";
 const NO_WORKER: SaslError = SaslError("the broker could not check it");
+const TOO_MANY: SaslError = SaslError("this machine has sent too many wrong passwords for the user");
+const WRONG_PASSWORD: SaslError = SaslError("the user is unknown, or the password is wrong");
+const OTHER_HASH: SaslError = SaslError("the user has a password only for the other mechanism of SCRAM");
+
+/// Why a login has ended. The connection must end too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Refused {
+    /// It has [`FAILED`].
+    Failed,
+    /// It may be right: [`NOT_NOW`]. Clients give up after a failure, so this must not look like one.
+    Undecided,
+}
+
+/// The broker's message. At the end, also who the client is, and for how long its token is valid.
+type Verified = Result<(String, Option<(Principal, Option<Duration>)>), SaslError>;
 
 /// A login that has begun.
 pub struct Login {
@@ -29,6 +46,8 @@ pub struct Login {
     /// Who the client says it is.
     user: String,
     scram: Option<Box<scram::Server>>,
+    /// A refusal waits at least so long.
+    least_pause: Duration,
 }
 
 /// The answer to a message of the client.
@@ -50,7 +69,7 @@ impl Answer {
 /// The mechanisms for a client. Those that send the secret itself need a connection that others cannot read.
 pub fn offered(security: &Security, caller: &Caller) -> Vec<Mechanism> {
     let listener = &caller.listener;
-    let is_private = caller.has_tls || caller.address.is_loopback() || listener.is_insecure;
+    let is_private = caller.has_tls || caller.is_local || listener.is_insecure;
     let mut all = listener.mechanisms.clone();
     all.retain(|mechanism| match mechanism {
         _ if listener.authentication == Mode::Off => false,
@@ -66,7 +85,7 @@ impl Login {
     pub fn begin(security: &Security, caller: &Caller, name: &str) -> Result<Login, String> {
         let offered = offered(security, caller);
         if let Some(&mechanism) = offered.iter().find(|one| one.name() == name) {
-            return Ok(Login { mechanism, user: String::new(), scram: None });
+            return Ok(Login { mechanism, user: String::new(), scram: None, least_pause: Duration::ZERO });
         }
         let offered = offered.iter().map(|one| one.name()).collect::<Vec<_>>().join(", ");
         let why = match caller.listener.authentication {
@@ -81,15 +100,27 @@ impl Login {
             _ => format!("without TLS the broker offers {offered}"),
         };
         let why = format!("the client wants to log in with `{}`, but {why}", short(name));
-        security.unserved.note("a client", caller.address, &why);
+        security.refuse("a client", caller, NO_LOGIN, &why);
         Err(why)
     }
 
-    /// Answers the next message. `None`, after a pause: the login has failed, and the connection must end.
-    pub async fn step(&mut self, security: &Security, caller: &Caller, token: &[u8]) -> Option<Answer> {
-        let (token, principal, valid_for) = match self.verify(security, token).await {
+    /// Answers the next message. A refusal comes after a pause.
+    pub async fn step(
+        &mut self,
+        security: &Security,
+        caller: &Caller,
+        token: &[u8],
+    ) -> Result<Answer, Refused> {
+        let mut verified = self.verify(security, caller, token).await;
+        match self.wait_of(security, caller, &verified) {
+            None => verified = Err(TOO_MANY),
+            Some(wait) if wait.is_zero() => {}
+            Some(wait) if verified.is_ok() => sleep(wait).await,
+            Some(wait) => self.least_pause = wait,
+        }
+        let (token, principal, valid_for) = match verified {
             Ok((token, Some((principal, valid_for)))) => (token.into_bytes(), principal, valid_for),
-            Ok((token, None)) => return Some(Answer { token: token.into_bytes(), done: None }),
+            Ok((token, None)) => return Ok(Answer { token: token.into_bytes(), done: None }),
             Err(why) => return self.fail(security, caller, why).await,
         };
         let proof = Proof::Login(self.mechanism);
@@ -106,18 +137,27 @@ impl Login {
             .min()
             .map(|lifetime| now() + lifetime.min(Duration::from_hours(24 * 365)));
         let caller = Caller { principal, proof, expires, ..caller.clone() };
-        security.audit.tried(&caller, "login", self.mechanism.name(), None);
-        self.count(security, &caller, false);
-        Some(Answer { token, done: Some(caller) })
+        security.admit(&caller, self.mechanism.name());
+        Ok(Answer { token, done: Some(caller) })
     }
 
-    fn count(&self, security: &Security, caller: &Caller, has_failed: bool) {
-        let logins = &mut security.counts.borrow_mut().logins;
-        logins.entry((caller.listener.protocol, self.mechanism.name())).or_default()
-            [usize::from(has_failed)] += 1;
+    /// How long the answer to a password waits, whether it is right or wrong. `None`: it gets none.
+    fn wait_of(&self, security: &Security, caller: &Caller, verified: &Verified) -> Option<Duration> {
+        // A wrong password ends the connection, so a client that renews its login has only one guess.
+        let is_renewal = matches!(caller.proof, Proof::Login(_));
+        if self.user.is_empty()
+            || matches!(verified, Ok((_, None)))
+            || is_renewal
+            || mutant("guesses-unlimited")
+        {
+            return Some(Duration::ZERO);
+        }
+        let (address, user, is_right) = (caller.address, &*self.user, verified.is_ok());
+        let user_exists = !security.credentials(user).is_empty();
+        security.node().guesses.count(Guess { address, user, user_exists, is_right })
     }
 
-    async fn fail(&self, security: &Security, caller: &Caller, why: SaslError) -> Option<Answer> {
+    async fn fail(&self, security: &Security, caller: &Caller, why: SaslError) -> Result<Answer, Refused> {
         let reason = format!("its login with {} has failed: {why}", self.mechanism.name());
         let who = if self.user.is_empty() {
             "a client".to_owned()
@@ -126,23 +166,14 @@ impl Login {
         };
         security.unserved.note(&who, caller.address, &reason);
         let claimed = Caller { principal: Principal::user(&self.user), proof: Proof::None, ..caller.clone() };
-        security.audit.tried(&claimed, "login", self.mechanism.name(), Some(why.0));
-        self.count(security, caller, true);
-        sleep(security.node().addresses.fail(caller.address)).await;
-        None
+        security.record(&claimed, self.mechanism.name(), Some(why.0));
+        sleep(security.node().addresses.fail(caller.address).max(self.least_pause)).await;
+        Err(if [NO_WORKER, TOO_MANY].contains(&why) { Refused::Undecided } else { Refused::Failed })
     }
 
-    /// Returns the broker's message. At the end, also who the client is, and for how long its token is valid.
-    async fn verify(
-        &mut self,
-        security: &Security,
-        token: &[u8],
-    ) -> Result<(String, Option<(Principal, Option<Duration>)>), SaslError> {
+    async fn verify(&mut self, security: &Security, caller: &Caller, token: &[u8]) -> Verified {
         let now_ms = wall_clock_ms();
-        let unknown = |hash, user: &str| {
-            let secret = security.node().cluster_id.get().expect("clients log in after the start");
-            Credential::of_unknown(hash, user, secret.as_bytes())
-        };
+        let unknown = |hash, user: &str| security.credential_of_unknown(hash, user);
         match (self.mechanism, self.scram.take()) {
             (Mechanism::Scram(hash), None) => {
                 let find =
@@ -151,28 +182,34 @@ impl Login {
                 (self.user, self.scram) = (server.user.clone(), Some(Box::new(server)));
                 Ok((challenge, None))
             }
-            (Mechanism::Scram(_), Some(server)) => {
-                Ok((server.finish(token, now_ms)?, Some((Principal::user(server.user), None))))
+            (Mechanism::Scram(hash), Some(server)) => {
+                let known = security.credentials(&server.user);
+                let lacks_hash = !known.is_empty() && !known.contains_key(&hash);
+                let last =
+                    server.finish(token, now_ms).map_err(|why| if lacks_hash { OTHER_HASH } else { why })?;
+                Ok((last, Some((Principal::user(server.user), None))))
             }
             (Mechanism::Plain, _) => {
                 let (user, password) = read_plain(token)?;
                 user.clone_into(&mut self.user);
                 let (mut known, password) = (security.credentials(user), password.to_vec());
-                // Always both, so that the time does not show which ones the user has.
+                // Both for a wrong password, so that the time does not show which ones the user has.
                 let both = Hash::ALL.map(|hash| (hash, known.remove(&hash).unwrap_or(unknown(hash, user))));
-                let check =
-                    move || both.map(|(hash, credential)| credential.has_password(hash, &password, now_ms));
-                match WORKERS.run(check).await.map_err(|_| NO_WORKER)?.contains(&true) {
+                let check = move || {
+                    both.iter().any(|(hash, credential)| credential.has_password(*hash, &password, now_ms))
+                };
+                match security.turns.run(caller.address, check).await.map_err(|_| NO_WORKER)? {
                     true => Ok((String::new(), Some((Principal::user(user), None)))),
-                    false => Err(SaslError("the user is unknown, or the password is wrong")),
+                    false => Err(WRONG_PASSWORD),
                 }
             }
             (Mechanism::OauthBearer, _) => {
                 let (token, named) = read_bearer(token)?;
                 let (issuer, token) =
                     (security.node().secrets().tokens.clone().expect("it was offered"), token.to_owned());
-                let claims = WORKERS
-                    .run(move || issuer.0.verify(&token, &issuer.1, now_ms))
+                let claims = security
+                    .turns
+                    .run(caller.address, move || issuer.0.verify(&token, &issuer.1, now_ms))
                     .await
                     .map_err(|_| NO_WORKER)??;
                 if named.is_some_and(|named| named != claims.user) {

@@ -3,13 +3,16 @@
 pub mod addresses;
 pub mod audit;
 mod buckets;
+pub mod by_machine;
 pub mod caller;
 mod certificates;
 pub mod counts;
+mod guesses;
 pub mod login;
 pub mod node;
 pub mod refused_nodes;
 pub mod secrets;
 pub mod state;
 pub mod throttle;
+pub mod turns;
 pub mod unserved;

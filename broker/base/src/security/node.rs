@@ -9,6 +9,7 @@ use ringlog_security::tls::Connector;
 
 use super::addresses::Addresses;
 use super::buckets::Buckets;
+use super::guesses::Guesses;
 use super::refused_nodes::RefusedNodes;
 use super::secrets::{Files, Secrets, WORKERS};
 use crate::config::{ConfigError, NodeConfig, PeerTls};
@@ -20,6 +21,8 @@ pub struct NodeSecurity {
     pub config: NodeConfig,
     /// Connections and failed logins.
     pub addresses: Addresses,
+    /// Wrong passwords.
+    pub(super) guesses: Guesses,
     /// The use of quotas.
     pub buckets: Buckets,
     /// The nodes that call this one, and are refused.
@@ -41,6 +44,7 @@ impl NodeSecurity {
         let node = NodeSecurity {
             config: config.clone(),
             addresses: Addresses::default(),
+            guesses: Guesses::default(),
             buckets: Buckets::default(),
             refused_nodes: RefusedNodes::default(),
             cluster_id: OnceLock::new(),

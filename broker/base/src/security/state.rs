@@ -5,15 +5,24 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlog_reactor::marks::mutant;
+use ringlog_replication::cluster::state::NODES;
 use ringlog_security::access::Access;
 use ringlog_security::sasl::credential::{Credential, Hash};
 
 use super::audit::Audit;
+use super::caller::Caller;
 use super::counts::Counts;
 use super::node::NodeSecurity;
 use super::secrets::ADMIN;
+use super::turns::Turns;
 use super::unserved::Unserved;
 use crate::config::SecurityConfig;
+
+/// In audit records and metrics, the mechanism of a client that is known by its certificate.
+pub const CERTIFICATE: &str = "certificate";
+/// In audit records and metrics, the mechanism of a client that is refused before it has shown who it is.
+pub const NO_LOGIN: &str = "none";
 
 /// What one core knows for security.
 pub struct Security {
@@ -26,8 +35,12 @@ pub struct Security {
     version: Cell<u64>,
     /// What waits to be written into the audit topic.
     pub audit: Audit,
-    /// The connections that could not be served.
+    /// The clients that could not be served.
     pub unserved: Unserved,
+    /// The connections to the port for nodes that could not be served. Clients cannot use up their lines.
+    unserved_nodes: Unserved,
+    /// Who waits for the workers.
+    pub turns: Turns,
     /// For metrics.
     pub counts: RefCell<Counts>,
 }
@@ -37,13 +50,54 @@ impl Security {
     pub fn new(node: Arc<NodeSecurity>) -> Rc<Security> {
         let is_enforced = node.config.has_authentication();
         let audit = Audit::new(node.config.broker.security.audit.unwrap_or(is_enforced));
-        let (has_quotas, access, version, unserved, counts) = Default::default();
-        Rc::new(Security { node, is_enforced, has_quotas, access, version, audit, unserved, counts })
+        let (has_quotas, access, version, unserved, unserved_nodes, turns, counts) = Default::default();
+        Rc::new(Security {
+            node,
+            is_enforced,
+            has_quotas,
+            access,
+            version,
+            audit,
+            unserved,
+            unserved_nodes,
+            turns,
+            counts,
+        })
     }
 
     /// What all cores share.
     pub fn node(&self) -> &Arc<NodeSecurity> {
         &self.node
+    }
+
+    /// Records and counts that a client has shown who it is.
+    pub fn admit(&self, caller: &Caller, mechanism: &'static str) {
+        self.record(caller, mechanism, None);
+    }
+
+    /// Logs, records and counts that a connection is refused. `who` is its name in the log.
+    pub fn refuse(&self, who: &str, caller: &Caller, mechanism: &'static str, reason: &str) {
+        let lines = if caller.listener.protocol == NODES { &self.unserved_nodes } else { &self.unserved };
+        lines.note(who, caller.address, reason);
+        self.record(caller, mechanism, Some(reason));
+    }
+
+    pub(super) fn record(&self, caller: &Caller, mechanism: &'static str, refusal: Option<&str>) {
+        if refusal.is_some() && mutant("refusal-unrecorded") {
+            return;
+        }
+        self.audit.tried(caller, "login", mechanism, refusal);
+        let logins = &mut self.counts.borrow_mut().logins;
+        logins.entry((caller.listener.protocol, mechanism)).or_default()[usize::from(refusal.is_some())] += 1;
+    }
+
+    /// A credential that no password fits. It looks like that of some user, so that a client cannot find out
+    /// which users exist.
+    pub(super) fn credential_of_unknown(&self, hash: Hash, user: &str) -> Credential {
+        let secret = self.node.cluster_id.get().expect("clients log in after the start");
+        let users = &self.access.borrow().users;
+        let like = |choice: usize| users.values().nth(choice.checked_rem(users.len())?)?.get(&hash);
+        Credential::of_unknown(hash, user, secret.as_bytes(), like)
     }
 
     /// The credentials of a user. Empty if there is no such user.

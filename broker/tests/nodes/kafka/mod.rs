@@ -57,8 +57,11 @@ impl KafkaClient {
     }
 
     pub(super) async fn connect_to(address: SocketAddr) -> std::io::Result<KafkaClient> {
-        let stream = TcpStream::connect(address).await?;
-        Ok(KafkaClient { stream, replies: Replies::default(), sent: 0, answered: 0 })
+        TcpStream::connect(address).await.map(KafkaClient::on)
+    }
+
+    pub(super) fn on(stream: TcpStream) -> KafkaClient {
+        KafkaClient { stream, replies: Replies::default(), sent: 0, answered: 0 }
     }
 
     pub(super) async fn send<R: Request>(&mut self, version: i16, body: &R) {

@@ -14,6 +14,7 @@ mod permissions;
 mod quotas;
 mod rules;
 mod services;
+mod strangers;
 mod tls;
 
 use std::sync::LazyLock;
