@@ -102,7 +102,13 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} is over ten minutes late in {{ $labels.topic }}"
       - alert: RinglogCertificateExpires
-        expr: ringlog_certificate_expires_seconds - time() < 14 * 86400
+        expr: ringlog_certificate_expires_seconds - time() < 14 * 86400 unless ringlog_certificate_expires_seconds - time() > ringlog_certificate_lifetime_seconds / 5
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.file }} on {{ $labels.instance }} expires within two weeks"
+          summary: "{{ $labels.file }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+      - alert: RinglogOldTokenKeys
+        expr: time() - ringlog_oauth_keys_fetched_seconds > 1800
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot fetch the keys of the issuer of tokens"

@@ -94,6 +94,14 @@ impl Authority {
         certificate.signed_by(&key, &self.0).expect("a certificate").pem() + &key.serialize_pem()
     }
 
+    /// A certificate and its key that are valid for the first days of a year.
+    pub fn issue_for_days(&self, name: &str, hosts: &[&str], year: i32, days: u8) -> String {
+        let (mut certificate, key) = unsigned(name, hosts);
+        (certificate.not_before, certificate.not_after) =
+            (rcgen::date_time_ymd(year, 1, 1), rcgen::date_time_ymd(year, 1, 1 + days));
+        certificate.signed_by(&key, &self.0).expect("a certificate").pem() + &key.serialize_pem()
+    }
+
     /// Its public key as a JWKS file.
     pub fn key_set(&self) -> String {
         let key = BASE64.encode(self.0.key().public_key_raw());
@@ -103,7 +111,12 @@ impl Authority {
     /// A token with these claims. Only the algorithms `EdDSA` and `Ed25519` give a valid one: `HS256` uses
     /// the public key as its secret, and all others have no signature.
     pub fn token(&self, algorithm: &str, claims: &serde_json::Value) -> String {
-        let header = format!(r#"{{"alg":"{algorithm}","kid":"1"}}"#);
+        self.token_with_key("1", algorithm, claims)
+    }
+
+    /// A token that names its key by this id.
+    pub fn token_with_key(&self, id: &str, algorithm: &str, claims: &serde_json::Value) -> String {
+        let header = format!(r#"{{"alg":"{algorithm}","kid":"{id}"}}"#);
         let signed = format!("{}.{}", BASE64.encode(header), BASE64.encode(claims.to_string()));
         let public = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, self.0.key().public_key_raw());
         let signature = match algorithm {

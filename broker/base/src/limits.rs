@@ -57,6 +57,21 @@ pub const HANDSHAKE_WORKERS: usize = 4;
 /// How often the files with certificates and other secrets are read again.
 pub const SECRETS_READ_EVERY: Duration = Duration::from_secs(10);
 
+/// How often the keys of an issuer are fetched again from its URL. After an error it is [`SECRETS_READ_EVERY`].
+pub const KEYS_FETCHED_EVERY: Duration = Duration::from_secs(300);
+
+/// Tokens with unknown keys cause at most one fetch in this time.
+pub const KEYS_ASKED_EVERY: Duration = Duration::from_secs(3);
+
+/// Such a token waits so long for the keys. After five seconds, clients would report a time-out.
+pub const KEYS_AWAITED_FOR: Duration = Duration::from_secs(4);
+
+/// Time limit for one request to an issuer.
+pub const ISSUER_ANSWERS_WITHIN: Duration = Duration::from_secs(10);
+
+/// The longest answer of an issuer.
+pub const MAX_ISSUER_BYTES: u64 = 1 << 20;
+
 /// A failed login is answered after this time, as in Kafka.
 pub const FAILED_LOGIN_PAUSE: Duration = Duration::from_millis(100);
 
@@ -104,7 +119,7 @@ pub const AUDIT_REPEATED_FOR: Duration = Duration::from_secs(10);
 /// has changed, or its client has gone.
 pub const QUOTA_WINDOW: Duration = Duration::from_secs(1);
 
-/// The log warns so many days before a certificate expires.
+/// The log warns so many days before a certificate expires, or in the last quarter of its lifetime if that is shorter.
 pub const CERTIFICATE_WARNING_DAYS: i64 = 30;
 
 /// Memory that each connection may use to reassemble frames without a permit. Larger frames need a permit

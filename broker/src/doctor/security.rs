@@ -3,7 +3,7 @@
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use ringlog_broker_base::config::{ListenerConfig, Mode, NodeAddress, NodeConfig, PeerTls};
+use ringlog_broker_base::config::{ConfigError, ListenerConfig, Mode, NodeAddress, NodeConfig, PeerTls};
 use ringlog_broker_base::metadata::node_file::NODE_FILE;
 use ringlog_broker_base::metadata::quorum_file::QUORUM_FILE;
 use ringlog_broker_base::security::node::NodeSecurity;
@@ -99,14 +99,27 @@ pub fn folder_line(data_dir: &Path) -> Option<Line> {
         .then(|| Line::warning("permissions", "all users of this machine can read the data folder", advice))
 }
 
-/// Reads the certificates and secrets, as a start does.
+/// Reads the certificates and secrets, and fetches the keys for tokens, as a start does.
 pub fn file_lines(config: &NodeConfig) -> Vec<Line> {
     const WHAT: &str = "certificates";
-    match ringlog_reactor::run(CoreConfig::default(), NodeSecurity::load(config)) {
-        Ok(Ok((node, _))) => {
+    let load = async {
+        let (node, _) = NodeSecurity::load(config).await?;
+        Ok::<_, ConfigError>((node.fetch_keys().await, node))
+    };
+    match ringlog_reactor::run(CoreConfig::default(), load) {
+        Ok(Ok((fetched, node))) => {
+            let of_issuer = node.issuer.as_ref().map(|_| match fetched {
+                Ok(()) => Line::ok("tokens", "the keys of the issuer can be fetched"),
+                Err(why) => Line::warning(
+                    "tokens",
+                    why,
+                    "a broker starts, and takes tokens as soon as it has the keys",
+                ),
+            });
             let warnings = node.secrets().warnings(config).into_iter();
             warnings
                 .map(|words| Line::warning(WHAT, words, "a running broker reads a new file by itself"))
+                .chain(of_issuer)
                 .collect()
         }
         Ok(Err(error)) => vec![Line::fail(WHAT, error, "see docs/security.md")],

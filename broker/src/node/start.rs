@@ -108,7 +108,7 @@ async fn run_in_folder(
     let address = open[0].socket.local_addr();
     let numbers = open.iter().map(|port| (&*port.listener, port.socket.local_addr().port()));
     let addresses = Addresses::new(&security.config, numbers);
-    let _reloading = spawn(security.clone().reload(files));
+    let _reloading = [spawn(security.clone().reload(files)), spawn(security.clone().follow_issuer())];
     let (security, has_cluster) = (&Security::new(security), config.cluster.is_some());
     let ports = Ports { all: &open, has_cluster, security };
     let mut stop = pin!(stop);

@@ -16,6 +16,7 @@ mod demo;
 mod faults;
 mod groups;
 mod helpers;
+mod issuer;
 mod kafka;
 mod large;
 mod mistakes;

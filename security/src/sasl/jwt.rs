@@ -1,25 +1,30 @@
-//! Checks signed tokens (RFC 7515 and 7519) with the public keys of a JWKS file (RFC 7517).
+//! Checks signed tokens (RFC 7515 and 7519) with the public keys of a JWKS (RFC 7517).
 //!
 //! Only algorithms with a public key are known, so neither `none` nor an HMAC made with that key is valid. No
 //! claim is read before the signature is verified.
 
-use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use ring::signature::{self as algorithms, RsaPublicKeyComponents, UnparsedPublicKey};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::claims::{groups_in, strings};
+use super::claims::decode;
 use super::mechanism::SaslError;
 use crate::platform::marks::mutant;
+use crate::tls::curves::verify_es512;
 
-/// The clocks of the issuer and of the broker may differ by so much.
-const TOLERANCE_MS: i64 = 30_000;
+pub use super::claims::{Claims, Expected};
+
+const NO_KEY: &str = "it has no public key for signatures";
+/// The first byte of a point with both coordinates.
+const UNCOMPRESSED: u8 = 4;
 const MALFORMED: SaslError = SaslError("the token is not a signed JWT");
-
-const ALGORITHMS: [&str; 9] =
-    ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "EdDSA"];
-const UNKNOWN_ALGORITHM: &str =
-    "the algorithm of the token is not supported; let the issuer sign with RSA, ES256, ES384 or Ed25519";
+const UNKNOWN_ALGORITHM: SaslError =
+    SaslError("the algorithm of the token is not supported; let the issuer sign with RSA, ECDSA or Ed25519");
+/// The issuer may have a new key.
+pub const UNKNOWN_KEY: SaslError = SaslError("the key of the token is not in the JWKS");
+/// No key of the set has signed the token.
+pub const WRONG_SIGNATURE: SaslError =
+    SaslError("the signature of the token is wrong, or its algorithm is not that of the key");
 
 /// The public keys of an issuer.
 #[derive(Debug)]
@@ -53,37 +58,9 @@ struct Header {
     crit: Option<Value>,
 }
 
-/// What a token must say.
-#[derive(Clone, Debug)]
-pub struct Expected {
-    /// Its `iss`.
-    pub issuer: String,
-    /// One of its `aud`.
-    pub audience: String,
-    /// The claim with the groups of the user. Dots lead into objects, as in `realm_access.roles`.
-    pub groups_claim: Option<String>,
-}
-
-/// What a valid token says.
-#[derive(Debug, PartialEq, Eq)]
-pub struct Claims {
-    /// Its `sub`.
-    pub user: String,
-    /// The groups of the user, sorted.
-    pub groups: Vec<String>,
-    /// The user may have further groups, which the token does not name.
-    pub has_unknown_groups: bool,
-    /// For how long it is valid, at least one second.
-    pub valid_ms: u64,
-}
-
 /// RFC 9864 has given EdDSA with this curve a name of its own.
 fn usual_name(algorithm: &str) -> &str {
     if algorithm == "Ed25519" { "EdDSA" } else { algorithm }
-}
-
-fn decode(text: &str) -> Option<Vec<u8>> {
-    BASE64_URL_SAFE_NO_PAD.decode(text.trim_end_matches('=')).ok()
 }
 
 fn json<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, SaslError> {
@@ -91,20 +68,25 @@ fn json<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, SaslError> {
 }
 
 impl KeySet {
-    /// Reads the contents of a JWKS file.
+    /// Reads a JWKS.
     ///
     /// # Errors
     /// If it has no public key for signatures.
     pub fn read(file: &[u8]) -> Result<KeySet, String> {
+        KeySet::read_or_empty(file)
+            .and_then(|set| if set.keys.is_empty() { Err(NO_KEY.to_owned()) } else { Ok(set) })
+    }
+
+    /// Reads a JWKS that replaces another one. With an empty list, an issuer withdraws all its keys.
+    ///
+    /// # Errors
+    /// If it has keys, and none of them is a public key for signatures.
+    pub fn read_or_empty(file: &[u8]) -> Result<KeySet, String> {
         let file = file.strip_prefix("\u{feff}".as_bytes()).unwrap_or(file);
         let Jwks { keys } =
             serde_json::from_slice(file).map_err(|error| format!("it is no JWKS: {error}"))?;
-        let keys: Vec<Key> = keys.into_iter().filter_map(Key::read).collect();
-        if keys.is_empty() {
-            Err("it has no public key for signatures".to_owned())
-        } else {
-            Ok(KeySet { keys })
-        }
+        let (is_empty, keys) = (keys.is_empty(), Vec::from_iter(keys.into_iter().filter_map(Key::read)));
+        if keys.is_empty() && !is_empty { Err(NO_KEY.to_owned()) } else { Ok(KeySet { keys }) }
     }
 
     /// Checks a token.
@@ -112,40 +94,52 @@ impl KeySet {
     /// # Errors
     /// Why it is not valid now.
     pub fn verify(&self, token: &str, expected: &Expected, now_ms: i64) -> Result<Claims, SaslError> {
-        let must = |holds: bool, otherwise| if holds { Ok(()) } else { Err(SaslError(otherwise)) };
         let (signed, signature) = token.rsplit_once('.').ok_or(MALFORMED)?;
         let (header, claims) = signed.split_once('.').ok_or(MALFORMED)?;
         let (header, signature) = (json::<Header>(header)?, decode(signature).ok_or(MALFORMED)?);
-        must(header.crit.is_none(), "the token has a critical extension")?;
+        if header.crit.is_some() {
+            return Err(SaslError("the token has a critical extension"));
+        }
+        let algorithm = Algorithm::named(&header.alg).ok_or(UNKNOWN_ALGORITHM)?;
         let mut keys =
             self.keys.iter().filter(|key| header.kid.is_none() || key.kid == header.kid).peekable();
-        must(keys.peek().is_some(), "the key of the token is not in the JWKS file")?;
-        let is_signed = keys.any(|key| key.verify(&header.alg, signed.as_bytes(), &signature).is_some());
-        must(is_signed || ALGORITHMS.contains(&usual_name(&header.alg)), UNKNOWN_ALGORITHM)?;
-        must(is_signed, "the signature of the token is wrong, or its algorithm is not that of the key")?;
+        keys.peek().ok_or(UNKNOWN_KEY)?;
+        let is_for_it =
+            |key: &&Key| key.alg.as_ref().is_none_or(|own| usual_name(own) == usual_name(&header.alg));
+        keys.filter(is_for_it)
+            .find_map(|key| key.verify(algorithm, signed.as_bytes(), &signature))
+            .ok_or(WRONG_SIGNATURE)?;
+        expected.check(&json(claims)?, now_ms)
+    }
+}
 
-        let claims: Value = json(claims)?;
-        let in_ms = |name: &str| claims[name].as_f64().map(|at| ((at * 1e3) as i64).saturating_sub(now_ms));
-        must(claims["iss"] == *expected.issuer, "the token has another issuer")?;
-        let has_audience = strings(&claims["aud"]).contains(&expected.audience);
-        must(has_audience || mutant("audience-unchecked"), "the token is for another audience")?;
-        let valid_ms = in_ms("exp").ok_or(SaslError("the token has no `exp`"))?;
-        must(valid_ms > -TOLERANCE_MS, "the token has expired")?;
-        must(in_ms("nbf").is_none_or(|begins| begins <= TOLERANCE_MS), "the token is not valid yet")?;
-        let user = claims["sub"].as_str().filter(|user| !user.is_empty());
-        // RFC 8417: an issuer signs logouts and other events with the same key, and for the same audience.
-        let is_event =
-            claims["events"].as_object().is_some_and(|all| all.keys().any(|uri| uri.contains(':')));
-        must(!is_event, "the token reports an event, such as a logout, and is no login")?;
-        let (mut groups, has_unknown_groups) =
-            expected.groups_claim.as_ref().map(|name| groups_in(&claims, name)).unwrap_or_default();
-        // Issuers do not promise an order, and a renewal compares them.
-        groups.sort();
-        Ok(Claims {
-            user: user.ok_or(SaslError("the token has no `sub`"))?.to_owned(),
-            groups,
-            has_unknown_groups,
-            valid_ms: valid_ms.max(1_000) as u64,
+/// How a token is signed.
+#[derive(Clone, Copy)]
+enum Algorithm {
+    Rsa(&'static algorithms::RsaParameters),
+    /// With the name of its curve.
+    Ecdsa(&'static str, &'static algorithms::EcdsaVerificationAlgorithm),
+    Es512,
+    Ed25519,
+    /// Only for a mutant.
+    Hmac,
+}
+
+impl Algorithm {
+    fn named(name: &str) -> Option<Algorithm> {
+        Some(match usual_name(name) {
+            "RS256" => Algorithm::Rsa(&algorithms::RSA_PKCS1_2048_8192_SHA256),
+            "RS384" => Algorithm::Rsa(&algorithms::RSA_PKCS1_2048_8192_SHA384),
+            "RS512" => Algorithm::Rsa(&algorithms::RSA_PKCS1_2048_8192_SHA512),
+            "PS256" => Algorithm::Rsa(&algorithms::RSA_PSS_2048_8192_SHA256),
+            "PS384" => Algorithm::Rsa(&algorithms::RSA_PSS_2048_8192_SHA384),
+            "PS512" => Algorithm::Rsa(&algorithms::RSA_PSS_2048_8192_SHA512),
+            "ES256" => Algorithm::Ecdsa("P-256", &algorithms::ECDSA_P256_SHA256_FIXED),
+            "ES384" => Algorithm::Ecdsa("P-384", &algorithms::ECDSA_P384_SHA384_FIXED),
+            "ES512" => Algorithm::Es512,
+            "EdDSA" => Algorithm::Ed25519,
+            "HS256" if mutant("hmac-with-public-key") => Algorithm::Hmac,
+            _ => return None,
         })
     }
 }
@@ -159,34 +153,32 @@ impl Key {
         (["RSA", "EC", "OKP"].contains(&&*key.kty) && is_for_signatures).then_some(key)
     }
 
-    fn verify(&self, algorithm: &str, signed: &[u8], signature: &[u8]) -> Option<()> {
-        let rsa = |parameters| {
-            // Some issuers write a sign byte.
-            let number =
-                |text| Some(decode(text)?.into_iter().skip_while(|byte| *byte == 0).collect::<Vec<_>>());
-            RsaPublicKeyComponents { n: number(&self.n)?, e: number(&self.e)? }
-                .verify(parameters, signed, signature)
-                .ok()
+    fn verify(&self, algorithm: Algorithm, signed: &[u8], signature: &[u8]) -> Option<()> {
+        // Some issuers write a sign byte, and some leave out zeros at the start of a coordinate.
+        let number = |text| Some(Vec::from_iter(decode(text)?.into_iter().skip_while(|byte| *byte == 0)));
+        let point = || {
+            let padded = |number: Vec<u8>| {
+                Some([vec![0; (signature.len() / 2).checked_sub(number.len())?], number].concat())
+            };
+            Some([vec![UNCOMPRESSED], padded(number(&self.x)?)?, padded(number(&self.y)?)?].concat())
         };
-        let curve = |algorithm: &'static dyn algorithms::VerificationAlgorithm, form: &[u8]| {
-            let point = [form, &decode(&self.x)?, &decode(&self.y)?].concat();
-            UnparsedPublicKey::new(algorithm, point).verify(signed, signature).ok()
-        };
-        match (usual_name(algorithm), &*self.kty, &*self.crv) {
-            ("HS256", ..) if mutant("hmac-with-public-key") => {
+        match (algorithm, &*self.kty, &*self.crv) {
+            (Algorithm::Rsa(parameters), "RSA", _) => {
+                RsaPublicKeyComponents { n: number(&self.n)?, e: number(&self.e)? }
+                    .verify(parameters, signed, signature)
+                    .ok()
+            }
+            (Algorithm::Ecdsa(curve, algorithm), "EC", own) if own == curve => {
+                UnparsedPublicKey::new(algorithm, point()?).verify(signed, signature).ok()
+            }
+            (Algorithm::Es512, "EC", "P-521") => verify_es512(&point()?, signed, signature),
+            (Algorithm::Ed25519, "OKP", "Ed25519") => {
+                UnparsedPublicKey::new(&algorithms::ED25519, decode(&self.x)?).verify(signed, signature).ok()
+            }
+            (Algorithm::Hmac, ..) => {
                 let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, &decode(&self.x)?);
                 ring::hmac::verify(&key, signed, signature).ok()
             }
-            _ if self.alg.as_ref().is_some_and(|own| usual_name(own) != usual_name(algorithm)) => None,
-            ("RS256", "RSA", _) => rsa(&algorithms::RSA_PKCS1_2048_8192_SHA256),
-            ("RS384", "RSA", _) => rsa(&algorithms::RSA_PKCS1_2048_8192_SHA384),
-            ("RS512", "RSA", _) => rsa(&algorithms::RSA_PKCS1_2048_8192_SHA512),
-            ("PS256", "RSA", _) => rsa(&algorithms::RSA_PSS_2048_8192_SHA256),
-            ("PS384", "RSA", _) => rsa(&algorithms::RSA_PSS_2048_8192_SHA384),
-            ("PS512", "RSA", _) => rsa(&algorithms::RSA_PSS_2048_8192_SHA512),
-            ("ES256", "EC", "P-256") => curve(&algorithms::ECDSA_P256_SHA256_FIXED, &[4]),
-            ("ES384", "EC", "P-384") => curve(&algorithms::ECDSA_P384_SHA384_FIXED, &[4]),
-            ("EdDSA", "OKP", "Ed25519") => curve(&algorithms::ED25519, &[]),
             _ => None,
         }
     }

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use rustls::RootCertStore;
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::{
     AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm, TrustAnchor,
     UnixTime,
@@ -14,6 +13,7 @@ use rustls::pki_types::{
 use rustls::server::ParsedCertificate;
 
 use super::chain::Link;
+use super::provider::provider;
 use super::{Identity, TlsError};
 
 /// In DER: `NULL` as the algorithm, which no real key has, and a key of one byte.
@@ -49,7 +49,7 @@ pub fn verify(own: &Identity, last: &Link, now_ms: i64) -> Result<(), TlsError> 
         subject_public_key_info: PLACEHOLDER_KEY.into(),
         name_constraints: None,
     };
-    let real = default_provider().signature_verification_algorithms.all;
+    let real = provider().signature_verification_algorithms.all;
     let unchecked: Vec<_> = real.iter().map(|one| ByPlaceholder(one.signature_alg_id())).collect();
     let mut algorithms: Vec<&dyn SignatureVerificationAlgorithm> = real.to_vec();
     algorithms.extend(unchecked.iter().map(|one| one as &dyn SignatureVerificationAlgorithm));

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -18,6 +17,7 @@ use super::clients::{ClientVerifier, Shown};
 use super::files::{certificates, private_key};
 use super::key::certified_key;
 use super::nodes::NodeVerifier;
+use super::provider::provider;
 use super::session::{Session, TlsError};
 
 /// The reactor's wall clock, which a simulation controls.
@@ -29,10 +29,6 @@ impl TimeProvider for Clock {
         let ms = u64::try_from(crate::platform::wall_clock_ms()).ok()?;
         Some(UnixTime::since_unix_epoch(Duration::from_millis(ms)))
     }
-}
-
-fn provider() -> Arc<CryptoProvider> {
-    Arc::new(default_provider())
 }
 
 /// A certificate with its chain and its private key.

@@ -8,6 +8,9 @@ use rustls::{Error, RootCertStore};
 
 use super::session::TlsError;
 
+/// In an EC key: the version, and the tag of the secret.
+const BEFORE_SECRET: [u8; 4] = [2, 1, 1, 4];
+
 /// The key with its chain, which then begins with the certificate of the key.
 pub(super) fn certified_key(
     mut chain: Vec<CertificateDer<'static>>,
@@ -34,7 +37,7 @@ pub(super) fn certified_key(
     let unreadable = errors.iter().position(|error| matches!(error, Error::InvalidCertificate(_)));
     Err(match errors.swap_remove(unreadable.unwrap_or(0)) {
         Error::General(_) => TlsError::new(
-            "the key must be RSA with 2048 to 4096 bits, ECDSA with P-256 or P-384, or Ed25519, and belong to the certificate",
+            "the key must be RSA with 2048 to 4096 bits, ECDSA with P-256, P-384 or P-521, or Ed25519, and belong to the certificate",
         ),
         Error::InvalidCertificate(_) => TlsError::new(
             "the certificate is not X.509 version 3; sign it with an extension, such as subjectAltName",
@@ -51,20 +54,31 @@ fn names(certificate: &CertificateDer<'_>, other: &CertificateDer<'_>) -> bool {
     !subject.is_empty() && certificate.windows(subject.len()).any(|part| part == subject)
 }
 
+/// The secret of an EC key, if it has one of these lengths.
+pub(super) fn ec_secret<'a>(der: &'a [u8], lengths: &[u8]) -> Option<&'a [u8]> {
+    let at = der.windows(5).position(|start| start[..4] == BEFORE_SECRET && lengths.contains(&start[4]))?;
+    der[at + 5..].get(..usize::from(der[at + 4]))
+}
+
 /// An EC key (RFC 5915) with the public part from a certificate. `keytool` leaves that part out. `ring` needs
 /// it, and checks that the two belong together.
 fn with_public_part(
     key: &PrivateKeyDer<'_>,
     certificate: &CertificateDer<'_>,
 ) -> Option<PrivateKeyDer<'static>> {
-    let der = key.secret_der();
-    // The version, and then the secret of P-256 or P-384.
-    let at = der.windows(5).position(|start| matches!(start, [2, 1, 1, 4, 32 | 48]))?;
-    let (secret_bytes, point_bytes) = (der[at + 4], 1 + 2 * der[at + 4]);
-    let private = der.get(at..at + 5 + usize::from(secret_bytes))?;
+    // That of P-256 or P-384.
+    let secret = ec_secret(key.secret_der(), &[32, 48])?;
+    let point_bytes = 1 + 2 * secret.len() as u8;
     let public = ParsedCertificate::try_from(certificate).ok()?.subject_public_key_info();
     let point = &public[public.len().checked_sub(point_bytes.into())?..];
-    let fields = [private, &[0xA1, point_bytes + 3, 3, point_bytes + 1, 0], point].concat();
+    let fields = [
+        &BEFORE_SECRET[..],
+        &[secret.len() as u8],
+        secret,
+        &[0xA1, point_bytes + 3, 3, point_bytes + 1, 0],
+        point,
+    ]
+    .concat();
     let length = fields.len() as u8;
     let header: &[u8] = if length < 0x80 { &[0x30, length] } else { &[0x30, 0x81, length] };
     Some(PrivateSec1KeyDer::from([header, &fields].concat()).into())

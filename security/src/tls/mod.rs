@@ -9,12 +9,16 @@ pub mod certificate;
 pub mod chain;
 mod clients;
 mod config;
+#[cfg(feature = "more-curves")]
+pub(crate) mod curves;
 mod files;
 mod key;
 #[cfg(feature = "server")]
 pub mod names;
 mod nodes;
+mod provider;
 mod session;
 
 pub use config::{Acceptor, Authorities, Connector, Identity};
+pub use provider::provider;
 pub use session::{Session, TlsError, begins_with_tls};

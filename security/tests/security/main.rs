@@ -2,6 +2,7 @@
 
 mod chains;
 mod files;
+mod other_tools;
 mod rules;
 mod sasl;
 mod tls;

@@ -89,7 +89,12 @@ fn what_the_mechanisms_do_not_have_is_refused() {
 }
 
 fn issuer() -> (Authority, Expected, Value) {
-    let expected = Expected { issuer: "i".into(), audience: "a".into(), groups_claim: Some("groups".into()) };
+    let expected = Expected {
+        issuer: "i".into(),
+        audience: "a".into(),
+        groups_claim: Some("groups".into()),
+        ..Expected::default()
+    };
     (
         Authority::new("i"),
         expected,
@@ -116,6 +121,15 @@ pub fn only_a_valid_token_of_the_issuer_is_taken() {
         ("exp", json!(-1e300)),
         ("exp", json!(null)),
         ("nbf", json!(131)),
+        ("aud", json!(null)),
+        ("typ", json!("ID")),
+        ("typ", json!("Refresh")),
+        ("typ", json!("Offline")),
+        ("token_use", json!("id")),
+        ("at_hash", json!("a")),
+        ("c_hash", json!("a")),
+        ("cnf", json!({"jkt": "a"})),
+        ("cnf", json!({"x5t#S256": "short"})),
         ("events", json!({"http://schemas.openid.net/event/backchannel-logout": {}})),
     ] {
         let mut claims = claims.clone();
@@ -150,13 +164,45 @@ fn groups_are_found_in_the_forms_of_usual_issuers() {
 }
 
 #[test]
+fn the_user_and_the_audience_are_found_in_the_forms_of_usual_issuers() {
+    let (issuer, expected, _) = issuer();
+    let keys = KeySet::read(issuer.key_set().as_bytes()).unwrap();
+    let of_kubernetes = json!({"aud": ["a"], "kubernetes.io": {"serviceaccount": {"name": "shop"}}});
+    for (names, audience, mut claims, user) in [
+        (
+            "preferred_username,azp",
+            "azp",
+            json!({"azp": "a", "preferred_username": "bob", "typ": "Bearer"}),
+            Some("bob"),
+        ),
+        ("upn,appid", "aud", json!({"aud": "a", "upn": "", "appid": "7c1f", "idtyp": "app"}), Some("7c1f")),
+        ("kubernetes.io.serviceaccount.name", "aud", of_kubernetes, Some("shop")),
+        (
+            "email",
+            "aud",
+            json!({"aud": "a", "email": "b@example.com", "at_hash": "x"}),
+            Some("b@example.com"),
+        ),
+        ("email", "aud", json!({"aud": "a", "sub": "bob"}), None),
+        ("sub", "client_id", json!({"aud": "a", "client_id": "b", "sub": "bob"}), None),
+    ] {
+        (claims["iss"], claims["exp"]) = ("i".into(), 9.into());
+        let (user_claims, audience_claim) =
+            (names.split(',').map(str::to_owned).collect(), Some(audience.into()));
+        let expected = Expected { user_claims, audience_claim, takes_id_tokens: true, ..expected.clone() };
+        let found = keys.verify(&issuer.token("EdDSA", &claims), &expected, 0);
+        assert_eq!(found.as_ref().ok().map(|found| &*found.user), user, "{claims}");
+    }
+}
+
+#[test]
 fn keys_that_are_not_understood_spoil_no_other() {
     let (issuer, expected, claims) = issuer();
     let others = r#"[5, {"kty": "RSA", "n": 1}, {"n": null, "alg": "EdDSA", "#;
     let keys = KeySet::read(issuer.key_set().replace("[{", others).as_bytes()).unwrap();
     let verify = |algorithm| keys.verify(&issuer.token(algorithm, &claims), &expected, 0);
     assert!(verify("EdDSA").is_ok() && verify("Ed25519").is_ok());
-    assert!(verify("ES512").unwrap_err().0.contains("not supported"));
+    assert!(verify("ES256K").unwrap_err().0.contains("not supported"));
 }
 
 #[test]

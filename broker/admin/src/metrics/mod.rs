@@ -44,7 +44,7 @@ pub const OF_NODE: &[Metric<Snapshot>] = table! {
     gauge core_disk_full [core] "1 if the core refuses records because the disk is full."
         |all, to| each_core(all, to, |core| u8::from(core.health == Health::DiskFull));
     gauge quorum_has_leader [] "1 if this node hears a leader of the metadata quorum, or has no cluster."
-        |all, to| cluster(all, to, |cluster| cluster.has_leader.into());
+        sums::has_leader;
     gauge quorum_is_leader [] "1 if this node is that leader."
         |all, to| cluster(all, to, |cluster| cluster.is_leader.into());
     gauge nodes_active [] "Nodes of the cluster that run."
@@ -164,7 +164,11 @@ pub const OF_NODE: &[Metric<Snapshot>] = table! {
     gauge process_open_fds [] "Its open files and sockets."
         |_, to| optional(to, process::open_descriptors());
     gauge certificate_expires_seconds [file] "The earliest end in a file with a certificate chain or with CAs, in Unix time."
-        sums::certificates;
+        |all, to| sums::certificates(all, to, |_, end| end);
+    gauge certificate_lifetime_seconds [file] "The whole lifetime of that certificate."
+        |all, to| sums::certificates(all, to, |start, end| end - start);
+    gauge oauth_keys_fetched_seconds [] "When the keys for tokens were last fetched from their URL, in Unix time. 0: not since the start."
+        sums::keys_fetched;
 };
 
 /// Those of `/metrics/partitions`.

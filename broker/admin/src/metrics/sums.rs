@@ -14,6 +14,7 @@ use crate::core_report::{ClusterReport, CoreReport, PartitionReport};
 use crate::exposition::Series;
 use crate::lag::{GroupLag, TopicLag};
 use crate::observer::Snapshot;
+use crate::stage::Phase;
 
 /// A topic, over all cores.
 #[derive(Default)]
@@ -155,9 +156,28 @@ pub fn peer_connections(all: &Snapshot, to: &mut Series<'_>) {
     sums.into_iter().for_each(|(node, count)| to.add(&[node], count));
 }
 
-pub fn certificates(all: &Snapshot, to: &mut Series<'_>) {
+/// `in_ms` gets the start and the end of the certificate that ends first.
+pub fn certificates(all: &Snapshot, to: &mut Series<'_>, in_ms: fn(i64, i64) -> i64) {
     let Some(secrets) = all.stage.security().map(|security| security.secrets()) else { return };
-    secrets.expirations().for_each(|(file, at_ms)| to.add(&[&file.display()], at_ms / 1000));
+    secrets
+        .expirations()
+        .for_each(|(file, valid)| to.add(&[&file.display()], in_ms(*valid.start(), *valid.end()) / 1000));
+}
+
+pub fn keys_fetched(all: &Snapshot, to: &mut Series<'_>) {
+    let issuer = all.stage.security().and_then(|security| security.issuer.clone());
+    issuer.into_iter().for_each(|issuer| to.add(&[], issuer.fetched_ms().unwrap_or(0) / 1000));
+}
+
+/// A new node that waits for the others has no core that could report it.
+pub fn has_leader(all: &Snapshot, to: &mut Series<'_>) {
+    let waits = all.config.cluster.is_some() && all.stage.phase() == Phase::Starting;
+    all.cluster
+        .iter()
+        .map(|cluster| cluster.has_leader)
+        .chain(waits.then_some(false))
+        .take(1)
+        .for_each(|has| to.add(&[], u8::from(has)));
 }
 
 pub fn each_partition<V: Display>(all: &Snapshot, to: &mut Series<'_>, value: fn(&PartitionReport) -> V) {

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use ringlog_replication::cluster::state::NATIVE;
 use ringlog_security::sasl::Mechanism;
+use ringlog_security::sasl::jwt::Expected;
 
 use super::BrokerConfig;
 use super::cluster::ClusterConfig;
@@ -100,6 +101,19 @@ impl NodeConfig {
         self.all_listeners().iter().any(|listener| listener.authentication != Mode::Off)
     }
 
+    /// What tokens must say.
+    pub fn expected_claims(&self) -> Expected {
+        let (security, trust) = (self.broker.security.clone(), self.trust.clone());
+        Expected {
+            issuer: security.oauth_issuer.unwrap_or_default(),
+            audience: security.oauth_audience.unwrap_or_default(),
+            audience_claim: trust.oauth_audience_claim,
+            user_claims: trust.oauth_user_claim.unwrap_or_default(),
+            groups_claim: security.oauth_groups_claim,
+            takes_id_tokens: trust.oauth_id_tokens == Some(true),
+        }
+    }
+
     /// The address for the clients of a listener that has this port, if the node knows one.
     pub fn address_of(&self, listener: &ListenerConfig, port: u16) -> Option<String> {
         listener.address_for_clients(port, self.broker.cluster.as_ref().map(ClusterConfig::peer_address))
@@ -130,6 +144,11 @@ impl NodeConfig {
             security.tls_cert = self.admin_listener().certificate.map(|(file, _)| file);
         }
         security.check()?;
+        let TrustConfig { oauth_user_claim: user, oauth_audience_claim: audience, oauth_ca, .. } =
+            &self.trust;
+        if (user.is_some() || audience.is_some() || oauth_ca.is_some()) && !security.has_tokens() {
+            return Err(ConfigError::Security("tokens need --oauth-issuer and --oauth-audience".to_owned()));
+        }
         if let Some(named) = self.listeners.iter().find(|one| one.tls_key.is_some() && one.tls_cert.is_none())
         {
             return Err(ConfigError::Listener(format!(
@@ -228,6 +247,10 @@ mod tests {
             (format!("{A};name=b,protocol=ringlog,listen=0.0.0.0:1"), "as the listener `a` (kafka) does"),
             (format!("{A};name=A,protocol=kafka,listen=127.0.0.1:2"), "twice"),
             (format!("{A},tls=required"), "needs tls-cert"),
+            ("--oauth-user-claim a".into(), "tokens need"),
+            ("--oauth-audience-claim a".into(), "tokens need"),
+            ("--oauth-ca a".into(), "tokens need"),
+            ("--oauth-issuer a --oauth-audience a".into(), "tokens need"),
             (format!("{A},tls-key=k"), "no tls-cert"),
             (format!("{A},tls-cert=c,tls-client-cert=required"), "needs --tls-ca"),
             (format!("{A},authentication=optional"), "has authentication"),

@@ -83,18 +83,18 @@ pub struct SecurityConfig {
     #[arg(long, value_name = "FILE", env = "RINGLOG_ADMIN_PASSWORD_FILE", hide_env_values = true)]
     pub admin_password_file: Option<PathBuf>,
     /// Authentication and ACLs; with `optional`, a client that does not log in is the user ANONYMOUS
-    /// [default: required with --admin-password-file, --oauth-jwks or --tls-ca]
+    /// [default: required with --admin-password-file, --oauth-issuer or --tls-ca]
     #[arg(long, value_name = "MODE", ignore_case = true)]
     pub authentication: Option<Mode>,
     /// The SASL mechanisms, separated by commas [default: SCRAM-SHA-256, SCRAM-SHA-512, PLAIN, and
-    /// OAUTHBEARER with --oauth-jwks]
+    /// OAUTHBEARER with --oauth-issuer]
     #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
     pub sasl_mechanisms: Option<Vec<Mechanism>>,
     /// Clients must log in again after this time, on the same connection [default: when their token expires]
     #[arg(long, value_name = "DUR", value_parser = parse_duration)]
     pub sasl_max_lifetime: Option<Duration>,
-    /// The public keys with which tokens are signed, as JWKS
-    #[arg(long, value_name = "FILE")]
+    /// The public keys with which tokens are signed, as JWKS [default: those that the URL of --oauth-issuer names]
+    #[arg(long, value_name = "FILE|URL")]
     pub oauth_jwks: Option<PathBuf>,
     /// The issuer that tokens must name
     #[arg(long, value_name = "TEXT")]
@@ -164,7 +164,12 @@ impl SecurityConfig {
 
     /// Whether clients can log in with tokens.
     pub fn has_tokens(&self) -> bool {
-        self.oauth_jwks.is_some()
+        self.oauth_jwks.is_some() || self.oauth_issuer.as_deref().is_some_and(is_url)
+    }
+
+    /// [`oauth_jwks`](SecurityConfig::oauth_jwks), if it is a URL and no file.
+    pub fn oauth_jwks_url(&self) -> Option<&str> {
+        self.oauth_jwks.as_ref()?.to_str().filter(|text| is_url(text))
     }
 
     fn has_first_user(&self) -> bool {
@@ -179,7 +184,7 @@ impl SecurityConfig {
         let wants_tls = [self.tls(), self.kafka_tls(), self.tls_client_cert()] != [Mode::Off; 3];
         let wants_peer_tls =
             self.peer_tls() != PeerTls::Off || self.peer_key.is_some() || self.peer_ca.is_some();
-        let oauth = [self.oauth_jwks.is_some(), self.oauth_issuer.is_some(), self.oauth_audience.is_some()];
+        let oauth = [self.has_tokens(), self.oauth_issuer.is_some(), self.oauth_audience.is_some()];
         let wants_tokens = self.sasl_mechanisms.iter().flatten().any(|one| *one == Mechanism::OauthBearer);
         let needs = [
             (wants_tls || self.tls_key.is_some(), self.tls_cert.is_some(), "TLS needs --tls-cert"),
@@ -189,7 +194,7 @@ impl SecurityConfig {
             (
                 wants_tokens || oauth.contains(&true),
                 oauth == [true; 3],
-                "tokens need --oauth-jwks, --oauth-issuer and --oauth-audience",
+                "tokens need --oauth-jwks, --oauth-issuer and --oauth-audience; an issuer that is a URL names its keys itself",
             ),
             (
                 self.authentication() != Mode::Off,
@@ -200,4 +205,10 @@ impl SecurityConfig {
         let missing = needs.into_iter().find(|(is_wanted, is_given, _)| *is_wanted && !is_given);
         missing.map_or(Ok(()), |(.., words)| Err(ConfigError::Security(words.to_owned())))
     }
+}
+
+fn is_url(text: &str) -> bool {
+    text.trim()
+        .split_once("://")
+        .is_some_and(|(scheme, _)| ["http", "https"].contains(&&*scheme.to_lowercase()))
 }

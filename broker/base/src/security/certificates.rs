@@ -8,7 +8,9 @@
 //! Tested by `a_certificate_of_a_client_is_no_node_after_any_reload` and
 //! `a_renewal_is_taken_only_when_clients_would_accept_it`.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use ringlog_reactor::marks::mutant;
@@ -19,7 +21,8 @@ use ringlog_security::tls::{Acceptor, Authorities, Connector, Identity, as_clien
 use crate::config::{CertificateFiles, ListenerConfig, Mode};
 use crate::limits::CERTIFICATE_WARNING_DAYS;
 
-const DAY_MS: i64 = 86_400_000;
+const HOUR_MS: i64 = 3_600_000;
+const DAY_MS: i64 = 24 * HOUR_MS;
 const EXPIRED: &str = "has expired; replace the file";
 
 /// The certificate of this node for one port, and its file.
@@ -142,14 +145,15 @@ fn which(at: usize, link: &Link) -> String {
     if at == 0 { String::new() } else { format!("depends on `{}`, which ", link.subject) }
 }
 
-/// The words for a certificate that has expired, or will soon.
+/// The words for a certificate that has expired, or will soon. Tools renew one after two thirds of its lifetime,
+/// which may be a day.
 fn expiry(link: &Link) -> Option<String> {
-    match (link.validity_ms.end() - wall_clock_ms()).div_euclid(DAY_MS) {
+    let (start, end) = (*link.validity_ms.start(), *link.validity_ms.end());
+    match end - wall_clock_ms() {
         ..0 => Some(EXPIRED.to_owned()),
-        days @ 0..CERTIFICATE_WARNING_DAYS => {
-            Some(format!("expires within {} d; replace the file", days + 1))
-        }
-        _ => None,
+        left if left >= (CERTIFICATE_WARNING_DAYS * DAY_MS).min((end - start) / 4) => None,
+        left @ ..DAY_MS => Some(format!("expires within {} h; replace the file", left / HOUR_MS + 1)),
+        left => Some(format!("expires within {} d; replace the file", left / DAY_MS + 1)),
     }
 }
 
@@ -212,16 +216,17 @@ impl Certificates {
         self.of_clients.iter().chain(self.of_nodes.iter().map(|(_, trusted)| trusted))
     }
 
-    /// The earliest end in each file, in Unix milliseconds.
-    pub fn expirations(&self) -> BTreeMap<&Path, i64> {
+    /// For each file, when the certificate with the earliest end is valid, in Unix milliseconds.
+    pub fn expirations(&self) -> BTreeMap<&Path, RangeInclusive<i64>> {
         let own = self.own().map(|own| (own.path.as_path(), own.chain()));
-        let mut ends: BTreeMap<&Path, i64> = BTreeMap::new();
-        for (path, links) in own.chain(self.trusted().map(|trusted| (trusted.0.as_path(), trusted.links()))) {
-            for end in links.iter().map(|link| *link.validity_ms.end()) {
-                ends.entry(path).and_modify(|earliest| *earliest = end.min(*earliest)).or_insert(end);
-            }
-        }
-        ends
+        let trusted = self.trusted().map(|trusted| (trusted.0.as_path(), trusted.links()));
+        let all = own
+            .chain(trusted)
+            .flat_map(|(path, links)| links.into_iter().map(move |link| (path, link.validity_ms)));
+        let mut all = Vec::from_iter(all);
+        // Of equal keys, the map keeps the last one.
+        all.sort_by_key(|(_, validity)| Reverse(*validity.end()));
+        all.into_iter().collect()
     }
 
     /// What an operator should change.

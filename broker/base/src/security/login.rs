@@ -9,13 +9,14 @@ use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{now, sleep, wall_clock_ms};
 use ringlog_security::access::Principal;
 use ringlog_security::sasl::credential::Hash;
-use ringlog_security::sasl::jwt::Claims;
-use ringlog_security::sasl::single::{read_bearer, read_plain};
+use ringlog_security::sasl::single::read_plain;
 use ringlog_security::sasl::{Mechanism, SaslError, scram};
 
 use super::caller::{Caller, Proof};
 use super::guesses::Guess;
 use super::state::{NO_LOGIN, Security};
+use super::token::{self, NO_KEYS};
+use super::turns::NO_WORKER;
 use super::unserved::short;
 use crate::config::Mode;
 
@@ -23,7 +24,6 @@ use crate::config::Mode;
 pub const FAILED: &str = "authentication failed: the user, the password or the token is not valid";
 /// What a client learns of a login that the broker does not decide.
 pub const NOT_NOW: &str = "the login cannot be checked now; try it again later";
-const NO_WORKER: SaslError = SaslError("the broker could not check it");
 const TOO_MANY: SaslError = SaslError("this machine has sent too many wrong passwords for the user");
 const WRONG_PASSWORD: SaslError = SaslError("the user is unknown, or the password is wrong");
 const OTHER_HASH: SaslError = SaslError("the user has a password only for the other mechanism of SCRAM");
@@ -168,7 +168,7 @@ impl Login {
         let claimed = Caller { principal: Principal::user(&self.user), proof: Proof::None, ..caller.clone() };
         security.record(&claimed, self.mechanism.name(), Some(why.0));
         sleep(security.node().addresses.fail(caller.address).max(self.least_pause)).await;
-        Err(if [NO_WORKER, TOO_MANY].contains(&why) { Refused::Undecided } else { Refused::Failed })
+        Err(if [NO_WORKER, NO_KEYS, TOO_MANY].contains(&why) { Refused::Undecided } else { Refused::Failed })
     }
 
     async fn verify(&mut self, security: &Security, caller: &Caller, token: &[u8]) -> Verified {
@@ -204,20 +204,8 @@ impl Login {
                 }
             }
             (Mechanism::OauthBearer, _) => {
-                let (token, named) = read_bearer(token)?;
-                let (issuer, token) =
-                    (security.node().secrets().tokens.clone().expect("it was offered"), token.to_owned());
-                let claims = security
-                    .turns
-                    .run(caller.address, move || issuer.0.verify(&token, &issuer.1, now_ms))
-                    .await
-                    .map_err(|_| NO_WORKER)??;
-                if named.is_some_and(|named| named != claims.user) {
-                    return Err(SaslError("a user cannot act for another one"));
-                }
-                let Claims { user, groups, has_unknown_groups, valid_ms } = claims;
-                let principal = Principal { user, groups, has_unknown_groups };
-                Ok((String::new(), Some((principal, Some(Duration::from_millis(valid_ms))))))
+                let (principal, valid_for) = token::verify(security, caller, token).await?;
+                Ok((String::new(), Some((principal, Some(valid_for)))))
             }
         }
     }

@@ -5,15 +5,18 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::sleep;
+use ringlog_security::sasl::jwt::{Expected, KeySet};
 use ringlog_security::tls::Connector;
 
 use super::addresses::Addresses;
 use super::buckets::Buckets;
 use super::guesses::Guesses;
+use super::issuer::Issuer;
+use super::key_source::KeySource;
 use super::refused_nodes::RefusedNodes;
 use super::secrets::{Files, Secrets, WORKERS};
 use crate::config::{ConfigError, NodeConfig, PeerTls};
-use crate::limits::SECRETS_READ_EVERY;
+use crate::limits::{KEYS_FETCHED_EVERY, SECRETS_READ_EVERY};
 
 /// What all cores of a node share for security.
 #[derive(Debug)]
@@ -30,6 +33,10 @@ pub struct NodeSecurity {
     /// From it come the salts of unknown users. It is the same on all nodes and at each start, and clients
     /// learn it only after their login.
     pub cluster_id: OnceLock<String>,
+    /// What tokens must say.
+    pub(super) expected: Expected,
+    /// Their issuer, if it has its keys at a URL.
+    pub issuer: Option<Arc<Issuer>>,
     secrets: Mutex<Arc<Secrets>>,
 }
 
@@ -48,6 +55,8 @@ impl NodeSecurity {
             buckets: Buckets::default(),
             refused_nodes: RefusedNodes::default(),
             cluster_id: OnceLock::new(),
+            expected: config.expected_claims(),
+            issuer: KeySource::of(&config.broker.security).map_err(ConfigError::Security)?.map(Issuer::new),
             secrets: Mutex::new(Arc::new(secrets)),
         };
         Ok((Arc::new(node), files))
@@ -56,6 +65,37 @@ impl NodeSecurity {
     /// The newest usable contents of the files.
     pub fn secrets(&self) -> Arc<Secrets> {
         Arc::clone(&self.secrets.lock().expect("no holder panics"))
+    }
+
+    /// The newest keys for tokens. `None`: the issuer has not answered since the start.
+    pub(super) fn token_keys(&self) -> Option<Arc<KeySet>> {
+        self.issuer.as_ref().map_or_else(|| self.secrets().token_keys.clone(), |issuer| issuer.keys())
+    }
+
+    /// Fetches the keys of the issuer, if it has them at a URL.
+    pub async fn fetch_keys(&self) -> Result<(), String> {
+        match &self.issuer {
+            Some(issuer) => issuer.refresh(self.secrets().issuer_ca.as_ref()).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Keeps the keys of the issuer fresh, for as long as the node runs. A start does not wait for them.
+    pub async fn follow_issuer(self: Arc<Self>) {
+        let mut logged = None;
+        while self.issuer.is_some() {
+            let outcome = self.fetch_keys().await;
+            match &outcome {
+                _ if logged.as_ref() == Some(&outcome) => {}
+                Ok(()) => tracing::info!("the keys for tokens were fetched"),
+                Err(why) if self.token_keys().is_some() => {
+                    tracing::warn!("{why}; the earlier keys for tokens stay in use")
+                }
+                Err(why) => tracing::warn!("{why}; no token can be checked until that works"),
+            }
+            sleep(if outcome.is_ok() { KEYS_FETCHED_EVERY } else { SECRETS_READ_EVERY }).await;
+            logged = Some(outcome);
+        }
     }
 
     /// For connections to other nodes. `None`: they are plain.

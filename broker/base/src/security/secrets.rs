@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ringlog_reactor::{Workers, fs};
 use ringlog_security::sasl::credential::{Credential, Hash, read_secret};
-use ringlog_security::sasl::jwt::{Expected, KeySet};
+use ringlog_security::sasl::jwt::KeySet;
 use ringlog_security::tls::{Acceptor, Authorities, Connector, Identity};
 
 use super::certificates::{Certificates, Hosts, Own, Trusted};
@@ -36,8 +37,10 @@ pub struct Secrets {
     pub for_nodes: Option<(Acceptor, Connector)>,
     /// The credentials of the first user.
     pub admin: BTreeMap<Hash, Credential>,
-    /// The keys for tokens, and what tokens must say.
-    pub tokens: Option<Arc<(KeySet, Expected)>>,
+    /// The keys for tokens, if they are in a file.
+    pub(super) token_keys: Option<Arc<KeySet>>,
+    /// `--oauth-ca`.
+    pub(super) issuer_ca: Option<Authorities>,
     /// What both ports were set up from.
     certificates: Certificates,
 }
@@ -45,12 +48,14 @@ pub struct Secrets {
 impl Files {
     /// Reads all files that the settings name.
     pub async fn read(config: &NodeConfig) -> Files {
-        let (own, config) = (own_certificates(config), &config.broker.security);
-        let own = own.keys().flat_map(|(certificate, key)| [certificate, key]);
+        let (own, issuer_ca, config) =
+            (own_certificates(config), &config.trust.oauth_ca, &config.broker.security);
+        let jwks = jwks_file(config);
+        let for_clients = own.keys().flat_map(|(certificate, key)| [certificate, key]);
         let for_nodes = [&config.peer_cert, &config.peer_key, &config.peer_ca];
-        let for_logins = [&config.tls_ca, &config.admin_password_file, &config.oauth_jwks];
+        let for_logins = [&config.tls_ca, &config.admin_password_file, &jwks, issuer_ca];
         let mut files = BTreeMap::new();
-        for path in own.chain(for_nodes.into_iter().chain(for_logins).flatten()) {
+        for path in for_clients.chain(for_nodes.into_iter().chain(for_logins).flatten()) {
             let read =
                 fs::read(path).await.map_err(|error| format!("cannot read {}: {error}", path.display()));
             files.insert(path.clone(), read);
@@ -93,8 +98,8 @@ impl Secrets {
         self.for_clients.get(&listener.key()).cloned()
     }
 
-    /// The files with certificates and CAs, and the earliest end in each, in Unix milliseconds.
-    pub fn expirations(&self) -> impl Iterator<Item = (&Path, i64)> {
+    /// The files with certificates and CAs, and when the one that ends first is valid, in Unix milliseconds.
+    pub fn expirations(&self) -> impl Iterator<Item = (&Path, RangeInclusive<i64>)> {
         self.certificates.expirations().into_iter()
     }
 
@@ -122,7 +127,7 @@ impl Secrets {
             );
         }
         errors.extend(self.update_admin(security, files).err());
-        errors.extend(self.update_tokens(security, files).err());
+        errors.extend(self.update_tokens(config, files).err());
         errors
     }
 
@@ -143,15 +148,20 @@ impl Secrets {
         Ok(())
     }
 
-    fn update_tokens(&mut self, config: &SecurityConfig, files: &Files) -> Result<(), String> {
-        if let (Some(path), Some(issuer), Some(audience)) =
-            (&config.oauth_jwks, config.oauth_issuer.clone(), config.oauth_audience.clone())
-        {
-            let expected = Expected { issuer, audience, groups_claim: config.oauth_groups_claim.clone() };
-            self.tokens = Some(Arc::new((files.parse(path, KeySet::read)?, expected)));
+    fn update_tokens(&mut self, config: &NodeConfig, files: &Files) -> Result<(), String> {
+        if let Some(path) = &config.trust.oauth_ca {
+            self.issuer_ca = Some(files.parse(path, Authorities::from_pem)?);
+        }
+        if let Some(path) = jwks_file(&config.broker.security) {
+            let read = if self.token_keys.is_some() { KeySet::read_or_empty } else { KeySet::read };
+            self.token_keys = Some(Arc::new(files.parse(&path, read)?));
         }
         Ok(())
     }
+}
+
+fn jwks_file(config: &SecurityConfig) -> Option<PathBuf> {
+    config.oauth_jwks.clone().filter(|_| config.oauth_jwks_url().is_none())
 }
 
 /// The certificates for clients, each with the hosts to which its listeners send them.

@@ -11,11 +11,14 @@ use std::rc::Rc;
 
 use ringlog_reactor::Notify;
 use ringlog_reactor::marks::mutant;
+use ringlog_security::sasl::SaslError;
 
 use super::by_machine::{ByMachine, Ticket};
 use super::secrets::WORKERS;
 use crate::limits::HANDSHAKE_WORKERS;
 
+/// Why a login is not decided if [`Turns::run`] fails.
+pub(super) const NO_WORKER: SaslError = SaslError("the broker could not check it");
 /// A worker finds its next work without waiting for the core.
 const AT_A_TIME: usize = 2 * HANDSHAKE_WORKERS;
 

@@ -56,8 +56,8 @@ impl Node {
     /// The year in which the first certificate of a file expires.
     fn end_of(&self, file: &str) -> i64 {
         let secrets = self.0.secrets();
-        let (_, end_ms) = secrets.expirations().find(|(path, _)| *path == Path::new(file)).unwrap();
-        1970 + (end_ms + YEAR_MS / 2) / YEAR_MS
+        let (_, validity_ms) = secrets.expirations().find(|(path, _)| *path == Path::new(file)).unwrap();
+        1970 + (validity_ms.end() + YEAR_MS / 2) / YEAR_MS
     }
 
     fn warnings(&self) -> String {
@@ -192,6 +192,26 @@ fn each_refused_change_is_logged_once() {
             node.replace(&[("/nodes", wrong)]).await;
             node.replace(&[]).await;
             assert_eq!(simulation.reached()["changed secrets refused"], count);
+        }
+    });
+}
+
+#[test]
+fn a_certificate_with_a_short_lifetime_has_its_warning_only_near_its_end() {
+    simulate(&[], async |simulation| {
+        let [root, apps, nodes] = ["root", "apps", "nodes"].map(Authority::new);
+        let broker = root.issue_for_days("broker", HOST, 2100, 8);
+        let node =
+            Node::start([&broker, &apps.pem(), &nodes.issue("node", HOST), &nodes.pem()]).await.unwrap();
+        let end_ms = *node.0.secrets().expirations().next().unwrap().1.end();
+        for (hours, words) in [(49, ""), (47, "expires within 2 d"), (5, "expires within 6 h")] {
+            simulation.set_clock_skew(0);
+            simulation.set_clock_skew(end_ms - wall_clock_ms() - hours * 3_600_000 - 1000);
+            assert!(
+                node.warnings().contains(words) && node.warnings().is_empty() == words.is_empty(),
+                "{}",
+                node.warnings()
+            );
         }
     });
 }

@@ -16,6 +16,7 @@ mod rules;
 mod services;
 mod strangers;
 mod tls;
+mod tokens;
 
 use std::sync::LazyLock;
 use std::time::Duration;

@@ -189,12 +189,11 @@ fn a_login_does_not_wait_for_all_those_of_another_machine() {
         let log_in_from =
             |address| spawn(async move { try_password(kafka_at(address).await, "admin", PASSWORD).await });
         let mut flood = Vec::from_iter((0..100).map(|_| log_in_from("192.0.2.7")));
-        sleep(Duration::from_millis(2)).await;
         let other = log_in_from("192.0.2.8");
-        sleep(Duration::from_millis(2)).await;
         flood.extend((0..100).map(|_| log_in_from("192.0.2.7")));
         assert_eq!(other.await, Some(0));
-        assert!(flood.iter().filter(|login| login.is_finished()).count() < 50);
+        let before = flood.iter().filter(|login| login.is_finished()).count();
+        assert!(before < 50, "{before}");
     });
 }
 
