@@ -206,6 +206,39 @@ pub struct MemberInfo {
     pub rebalance_ms: i32,
     /// How it wants the partitions to be assigned.
     pub assignor: Option<String>,
+    /// It speaks the classic protocol. It has no `assignor` then.
+    pub classic: Option<ClassicInfo>,
+}
+
+/// What is known of a member with the classic protocol in a group whose partitions the broker assigns.
+///
+/// It is stored as the member's assignor, as in `classic,45000,range`. Kafka has a tagged field for it, but
+/// version 0.2 could not read the group then. It ignores an assignor that it does not know.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClassicInfo {
+    /// How long it may be silent, in milliseconds.
+    pub session_ms: i32,
+    /// The names of its assignors, the best one first.
+    pub protocols: Vec<String>,
+}
+
+impl ClassicInfo {
+    /// Names with a comma cannot be stored, and are left out.
+    pub fn new<'a>(session_ms: i32, protocols: impl Iterator<Item = &'a str>) -> ClassicInfo {
+        ClassicInfo {
+            session_ms,
+            protocols: protocols.filter(|name| !name.contains(',')).map(str::to_owned).collect(),
+        }
+    }
+
+    fn as_assignor(&self) -> String {
+        format!("classic,{},{}", self.session_ms, self.protocols.join(","))
+    }
+
+    fn of_assignor(text: &str) -> Option<ClassicInfo> {
+        let (session_ms, protocols) = text.strip_prefix("classic,")?.split_once(',')?;
+        Some(ClassicInfo::new(session_ms.parse().ok()?, protocols.split(',')))
+    }
 }
 
 /// Partitions, by the id of their topic.
@@ -438,7 +471,8 @@ fn encode_member(member: &MemberInfo) -> Vec<u8> {
     member.topics.iter().for_each(|topic| put_compact(&mut value, Some(topic)));
     put_compact(&mut value, member.pattern.as_deref());
     value.put_i32(member.rebalance_ms);
-    put_compact(&mut value, member.assignor.as_deref());
+    let classic = member.classic.as_ref().map(ClassicInfo::as_assignor);
+    put_compact(&mut value, classic.as_ref().or(member.assignor.as_ref()).map(String::as_str));
     value.put_u8(NO_TAGS);
     value
 }
@@ -448,7 +482,7 @@ fn decode_member(mut value: &[u8]) -> Option<MemberInfo> {
     if value.try_get_i16().ok()? != FIRST_VERSION {
         return None;
     }
-    let member = MemberInfo {
+    let mut member = MemberInfo {
         instance: compact(value)?,
         rack: compact(value)?,
         client: compact(value)??,
@@ -457,7 +491,10 @@ fn decode_member(mut value: &[u8]) -> Option<MemberInfo> {
         pattern: compact(value)?,
         rebalance_ms: value.try_get_i32().ok()?,
         assignor: compact(value)?,
+        classic: None,
     };
+    member.classic = member.assignor.as_deref().and_then(ClassicInfo::of_assignor);
+    member.assignor.take_if(|_| member.classic.is_some());
     (*value == [NO_TAGS]).then_some(member)
 }
 
@@ -550,6 +587,7 @@ mod tests {
             pattern: Some("o.*".to_owned()),
             rebalance_ms: 60_000,
             assignor: None,
+            classic: Some(ClassicInfo::new(45_000, ["range", "a,b", "sticky"].into_iter())),
         };
         let partitions = MemberPartitions {
             epoch: 4,

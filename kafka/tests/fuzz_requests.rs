@@ -61,7 +61,8 @@ fn fuzz_logs_of_coordinators() {
         transaction_log::decode(&key, Some(&value)).map(drop).ok_or("no transaction".to_owned())
     });
     let assignments = golden("assignment").map(|(_, _, bytes)| bytes[0].to_vec());
-    Target::new("assignment")
-        .seeds(assignments)
-        .run(|bytes| assignment::read(bytes).map(drop).ok_or("no assignment".to_owned()));
+    Target::new("assignment").seeds(assignments).run(|bytes| {
+        let subscription = assignment::read_subscription_and_owned(bytes).map(drop);
+        assignment::read(bytes).map(drop).or(subscription).ok_or("no assignment".to_owned())
+    });
 }

@@ -56,4 +56,9 @@ pub const MUTANTS: &[Mutant] = &[
     row("internal-topics-never-shrink", "a node cannot be emptied because of internal topics", LIVENESS),
     row("remove-does-not-wait", "a node is not removed while the voters change", LIVENESS),
     row("placed-on-full-nodes", "replicas go to nodes without space", LIVENESS),
+    row(
+        "conversion-frees-partitions",
+        "a group that changes its protocol forgets who reads what",
+        "a partition has one reader",
+    ),
 ];

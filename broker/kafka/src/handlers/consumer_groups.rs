@@ -52,6 +52,7 @@ pub async fn heartbeat(call: &Call, asked: ConsumerGroupHeartbeatRequest) -> Con
         pattern: asked.subscribed_topic_regex.as_ref().map(string),
         assignor: asked.server_assignor.as_ref().map(string),
         owned,
+        classic: None,
     };
     let heard = async {
         let (coordinator, group) = call.group(&asked.group_id).await?;
@@ -144,8 +145,7 @@ fn describe_group(shard: &Shard, group: Described, version: i16) -> DescribedGro
             .with_rack_id(member.rack.as_deref().map(text))
             .with_assignment(partitions(&member.partitions))
             .with_target_assignment(partitions(&member.target));
-        // The member has the newer protocol.
-        if version >= 1 { response.with_member_type(1) } else { response }
+        if version >= 1 { response.with_member_type(i8::from(!member.is_classic)) } else { response }
     };
     DescribedGroup::default()
         .with_group_state(text(group.state))

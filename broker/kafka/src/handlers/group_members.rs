@@ -84,9 +84,10 @@ fn node_of(call: &Call, topic: &str, name: &str) -> Result<Broker, Code> {
 pub async fn join(call: &Call, asked: JoinGroupRequest) -> JoinGroupResponse {
     let (version, (group, join)) = (call.version, read_join(call, asked));
     let joined = match call.group(&group).await {
-        Ok((coordinator, group)) => {
-            coordinator.join(group, join).await.map_err(|(kind, member)| (code_of(kind), member))
-        }
+        Ok((coordinator, group)) => coordinator
+            .join(group, &call.caller, join)
+            .await
+            .map_err(|(kind, member)| (code_of(kind), member)),
         Err(code) => Err((code, join.member)),
     };
     match joined {

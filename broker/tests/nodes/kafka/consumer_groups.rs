@@ -16,21 +16,21 @@ use super::groups::{self, commit_of, offset_query};
 use super::*;
 
 /// Which member reads each partition now, as far as the members know.
-type Readers = Rc<RefCell<BTreeMap<i32, String>>>;
+pub(super) type Readers = Rc<RefCell<BTreeMap<i32, String>>>;
 
-struct Member {
-    client: KafkaClient,
+pub(super) struct Member {
+    pub client: KafkaClient,
     id: String,
     instance: Option<&'static str>,
     epoch: i32,
     topic: Option<ringlog_kafka::Uuid>,
-    owned: BTreeSet<i32>,
+    pub owned: BTreeSet<i32>,
     has_new: bool,
     readers: Readers,
 }
 
 impl Member {
-    async fn new(id: &str, instance: Option<&'static str>, readers: &Readers) -> Member {
+    pub async fn new(id: &str, instance: Option<&'static str>, readers: &Readers) -> Member {
         let find = FindCoordinatorRequest::default().with_coordinator_keys(vec![text("readers")]);
         let mut client = KafkaClient::connect().await;
         while client.ask(4, &find).await.coordinators[0].error_code != 0 {
@@ -48,13 +48,13 @@ impl Member {
         }
     }
 
-    fn release(&mut self, kept: &BTreeSet<i32>) {
+    pub fn release(&mut self, kept: &BTreeSet<i32>) {
         self.readers.borrow_mut().retain(|partition, reader| *reader != self.id || kept.contains(partition));
         self.owned.retain(|partition| kept.contains(partition));
     }
 
     /// Sends a heartbeat, and reads the partitions in the reply.
-    async fn beat(&mut self, epoch: i32) -> Result<(), i16> {
+    pub async fn beat(&mut self, epoch: i32) -> Result<(), i16> {
         let joins = epoch == 0;
         let partitions = self.topic.map(|topic| {
             TopicPartitions::default()
@@ -95,7 +95,7 @@ impl Member {
     }
 
     /// Sends heartbeats, and joins again if it must.
-    async fn attend(&mut self) {
+    pub async fn attend(&mut self) {
         match self.beat(self.epoch).await {
             Ok(()) => {}
             Err(code) if code == Code::UnknownMemberId.code() || code == Code::FencedMemberEpoch.code() => {

@@ -6,6 +6,7 @@ mod fetches;
 pub(super) mod groups;
 pub(super) mod in_place;
 mod incomplete_batches;
+mod mixed_groups;
 pub(super) mod transactions;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

@@ -101,6 +101,23 @@ impl ClassicGroup {
         self.phase = if self.members.is_empty() { Phase::Empty } else { Phase::Stable };
     }
 
+    /// A group whose members have their partitions from the broker. They join again, and elect a leader.
+    pub(super) fn without_leader(generation: Generation, now: Instant) -> ClassicGroup {
+        let mut group = ClassicGroup::default();
+        group.restore(generation, now);
+        group.begin_joining(now);
+        group
+    }
+
+    pub(super) fn members(&self) -> &[Member] {
+        &self.members
+    }
+
+    /// The group has got the other protocol. Members that wait for a reply join again there.
+    pub(super) fn end(&mut self) {
+        self.members.iter_mut().for_each(|member| member.refuse_waiting(ErrorKind::RebalanceInProgress));
+    }
+
     /// What it does now.
     pub fn phase(&self) -> Phase {
         self.phase
@@ -141,6 +158,7 @@ impl ClassicGroup {
             instance: member.instance.clone(),
             client: member.client.clone(),
             host: member.host.clone(),
+            is_classic: true,
             classic: (member.wants(&self.protocol), member.assignment.clone()),
             partitions: assignment::read(&member.assignment).unwrap_or_default(),
             ..DescribedMember::default()
@@ -186,20 +204,15 @@ impl ClassicGroup {
 
     fn take_in(&mut self, join: Join, now: Instant) -> Result<Admitted, (ErrorKind, String)> {
         let away = |code| Err((code, join.member.clone()));
-        if !SESSION.contains(&join.session) {
-            return away(ErrorKind::InvalidSessionTimeout);
-        }
-        if join.client.len() + ID_SUFFIX_BYTES > MAX_STRING_BYTES {
-            return away(ErrorKind::InvalidRequest);
+        if let Err(code) = check_join(&join) {
+            return away(code);
         }
         // A member with a name of its own may come with a new id.
         let is_instance = |member: &Member| member.is_instance(join.instance.as_deref());
         let others = self.members.iter().filter(|member| member.id != join.member && !is_instance(member));
         let of_others: usize = others.map(|member| bytes_of(&member.protocols)).sum();
-        match bytes_of(&join.protocols) {
-            MAX_SUBSCRIPTION_BYTES.. => return away(ErrorKind::InvalidRequest),
-            bytes if of_others + bytes > MAX_WISHES_BYTES => return away(ErrorKind::GroupTooLarge),
-            _ => {}
+        if of_others + bytes_of(&join.protocols) > MAX_WISHES_BYTES {
+            return away(ErrorKind::GroupTooLarge);
         }
         if join.protocol_type.is_empty() || join.protocols.is_empty() || !self.suits(&join) {
             return away(ErrorKind::OtherGroupProtocol);
@@ -557,7 +570,17 @@ enum Admitted {
     WhenStored(Joined),
 }
 
-fn new_id(client: &str) -> String {
+/// Checks the limits that do not depend on the group.
+pub(super) fn check_join(join: &Join) -> Result<(), ErrorKind> {
+    if !SESSION.contains(&join.session) {
+        return Err(ErrorKind::InvalidSessionTimeout);
+    }
+    let fits = join.client.len() + ID_SUFFIX_BYTES <= MAX_STRING_BYTES
+        && bytes_of(&join.protocols) < MAX_SUBSCRIPTION_BYTES;
+    if fits { Ok(()) } else { Err(ErrorKind::InvalidRequest) }
+}
+
+pub(super) fn new_id(client: &str) -> String {
     format!("{client}-{:016x}{:016x}", random_u64(), random_u64())
 }
 

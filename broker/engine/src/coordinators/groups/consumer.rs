@@ -17,6 +17,7 @@ use ringlog_broker_base::limits::{MAX_MEMBERS, MAX_PATTERN_BYTES, MAX_SUBSCRIPTI
 use ringlog_broker_base::metadata::topic_table::TopicTable;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_kafka::Uuid;
+use ringlog_kafka::assignment::PartitionsByName;
 use ringlog_kafka::group_log::{Entry, MemberInfo, MemberPartitions, PartitionsByTopic};
 use ringlog_kafka::shape::MAX_STRING_BYTES;
 use ringlog_reactor::Instant;
@@ -47,18 +48,18 @@ const PAUSES: i32 = -2;
 #[derive(Default)]
 pub struct ConsumerGroup {
     epoch: i32,
-    members: BTreeMap<String, Member>,
+    pub(super) members: BTreeMap<String, Member>,
     /// The topics that the members want, and the numbers of their partitions, at the last assignment.
     topics: BTreeMap<u64, u32>,
     assignor: Assignor,
-    changes: Changes,
+    pub(super) changes: Changes,
 }
 
 /// What has changed since it was stored.
 #[derive(Debug, Default)]
 pub struct Changes {
     epoch: bool,
-    members: BTreeSet<String>,
+    pub(super) members: BTreeSet<String>,
 }
 
 impl Changes {
@@ -69,31 +70,36 @@ impl Changes {
 }
 
 #[derive(Default)]
-struct Member {
-    info: MemberInfo,
-    pattern: Option<Regex>,
+pub(super) struct Member {
+    pub(super) info: MemberInfo,
+    pub(super) pattern: Option<Regex>,
     /// Topics of the group that it may not see, so its pattern does not match them.
-    hidden: BTreeSet<u64>,
-    epoch: i32,
-    previous_epoch: i32,
-    assigned: BTreeSet<PartitionId>,
+    pub(super) hidden: BTreeSet<u64>,
+    pub(super) epoch: i32,
+    pub(super) previous_epoch: i32,
+    pub(super) assigned: BTreeSet<PartitionId>,
     /// The epochs with which it got them. Those from before a restart of the coordinator are not known.
-    since: BTreeMap<PartitionId, i32>,
+    pub(super) since: BTreeMap<PartitionId, i32>,
     /// It may still read them, until it says that it does not.
-    revoking: BTreeSet<PartitionId>,
-    target: BTreeSet<PartitionId>,
+    pub(super) revoking: BTreeSet<PartitionId>,
+    pub(super) target: BTreeSet<PartitionId>,
     /// It is lost if it is silent until then. `None` after a restart of the coordinator, until the next tick.
-    alive_until: Option<Instant>,
-    /// It is lost if it has not given back its partitions then.
-    revoke_until: Option<Instant>,
+    pub(super) alive_until: Option<Instant>,
+    /// It is lost if it has not given back its partitions then, or with the classic protocol not joined again.
+    pub(super) revoke_until: Option<Instant>,
 }
 
 impl Member {
-    fn is_settled(&self, epoch: i32) -> bool {
+    pub(super) fn is_settled(&self, epoch: i32) -> bool {
         self.epoch == epoch && self.revoking.is_empty() && self.assigned == self.target
     }
 
-    fn rebalance(&self) -> Duration {
+    /// How long it may be silent.
+    pub(super) fn session(&self) -> Duration {
+        self.info.classic.as_ref().map_or(SESSION, |classic| Duration::from_millis(classic.session_ms as u64))
+    }
+
+    pub(super) fn rebalance(&self) -> Duration {
         match self.info.rebalance_ms {
             ms @ 1.. => Duration::from_millis(ms as u64),
             _ => REBALANCE,
@@ -139,14 +145,8 @@ impl ConsumerGroup {
         self.members.values().all(|member| member.epoch == PAUSES || member.is_settled(self.epoch))
     }
 
-    /// Describes the members. A deleted topic has no name any more.
+    /// Describes the members.
     pub fn describe(&self, topics: &TopicTable) -> Vec<DescribedMember> {
-        let by_name = |partitions: &BTreeSet<PartitionId>| {
-            let named = by_topic(partitions)
-                .into_iter()
-                .filter_map(|(topic, numbers)| Some((topics.find(topic_of(topic)?)?.name.clone(), numbers)));
-            named.collect()
-        };
         let describe = |(id, member): (&String, &Member)| DescribedMember {
             id: id.clone(),
             instance: member.info.instance.clone(),
@@ -156,8 +156,9 @@ impl ConsumerGroup {
             epoch: member.epoch,
             topics: member.info.topics.clone(),
             pattern: member.info.pattern.clone(),
-            partitions: by_name(&member.assigned),
-            target: by_name(&member.target),
+            is_classic: member.info.classic.is_some(),
+            partitions: by_name(&member.assigned, topics),
+            target: by_name(&member.target, topics),
             ..DescribedMember::default()
         };
         self.members.iter().map(describe).collect()
@@ -249,7 +250,8 @@ impl ConsumerGroup {
                 match member.epoch {
                     _ if *epoch > 0 => return Err(ErrorKind::FencedInstance),
                     PAUSES => {}
-                    _ if heartbeat.takes_over => {}
+                    // A member with the classic protocol does not say that it stops.
+                    _ if heartbeat.takes_over || member.info.classic.is_some() => {}
                     _ => return Err(ErrorKind::UnreleasedInstance),
                 }
                 // It gets the partitions that it had before its restart.
@@ -291,9 +293,9 @@ impl ConsumerGroup {
                 return Err(code);
             }
         };
-        member.alive_until = Some(now + SESSION);
-        let Heartbeat { member: id, instance, rack, client, host, rebalance, topics, assignor, .. } =
-            heartbeat;
+        let Heartbeat {
+            member: id, instance, rack, client, host, rebalance, topics, assignor, classic, ..
+        } = heartbeat;
         let before = &member.info;
         let mut info = MemberInfo {
             // Null means that it is as before. Some clients say these only when they join.
@@ -304,23 +306,24 @@ impl ConsumerGroup {
             topics: topics.unwrap_or_else(|| before.topics.clone()),
             pattern: before.pattern.clone(),
             rebalance_ms: rebalance.map_or(before.rebalance_ms, |time| time.as_millis() as i32),
-            assignor: assignor.or(before.assignor.clone()),
+            assignor: assignor.or(before.assignor.clone()).filter(|_| classic.is_none()),
+            classic,
         };
         if let Some((text, regex)) = pattern {
             (info.pattern, member.pattern) = (text, regex);
         }
-        if info == *before && !is_new {
-            return Ok(false);
-        }
-        let wants = |info: &MemberInfo| (info.topics.clone(), info.pattern.clone(), info.assignor.clone());
-        let has_other_wishes = is_new || wants(&info) != wants(before);
+        let has_changed = is_new || info != *before;
+        let has_other_wishes = is_new
+            || (&info.topics, &info.pattern, &info.assignor)
+                != (&before.topics, &before.pattern, &before.assignor);
         member.info = info;
-        self.changes.members.insert(id);
+        member.alive_until = Some(now + member.session());
+        self.changes.members.extend(has_changed.then_some(id));
         Ok(has_other_wishes)
     }
 
     /// Assigns all partitions again. The epoch grows if that changes anything, or if it `must`.
-    fn assign(&mut self, table: &TopicTable, must: bool) {
+    pub(super) fn assign(&mut self, table: &TopicTable, must: bool) {
         let wanted = self.wanted(table);
         self.topics = partition_counts(&wanted, table);
         self.assignor = self.choose_assignor();
@@ -453,7 +456,8 @@ impl ConsumerGroup {
     pub fn tick(&mut self, topics: &TopicTable, now: Instant) {
         let mut lost = Vec::new();
         for (id, member) in &mut self.members {
-            let alive_until = *member.alive_until.get_or_insert(now + SESSION);
+            let session = member.session();
+            let alive_until = *member.alive_until.get_or_insert(now + session);
             if !member.revoking.is_empty() && member.revoke_until.is_none() {
                 // The coordinator has started since.
                 member.revoke_until = Some(now + member.rebalance());
@@ -497,8 +501,9 @@ impl ConsumerGroup {
 
     /// Checks whether a member may read offsets.
     pub fn check_epoch(&self, member: &str, epoch: i32) -> Result<(), ErrorKind> {
-        match self.members.get(member).ok_or(ErrorKind::UnknownMember)?.epoch {
-            known if known == epoch => Ok(()),
+        match self.members.get(member).ok_or(ErrorKind::UnknownMember)? {
+            known if known.epoch == epoch => Ok(()),
+            known if known.info.classic.is_some() => Err(ErrorKind::EarlierGeneration),
             _ => Err(ErrorKind::StaleMember),
         }
     }
@@ -603,6 +608,12 @@ pub fn by_topic(partitions: &BTreeSet<PartitionId>) -> PartitionsByTopic {
     let partitions: Vec<_> = partitions.iter().collect();
     let topics = partitions.chunk_by(|a, b| a.topic == b.topic);
     topics.map(|of| (uuid_of(of[0].topic), of.iter().map(|id| id.partition as i32).collect())).collect()
+}
+
+/// Partitions by the name of their topic. A deleted topic has no name any more.
+pub(super) fn by_name(partitions: &BTreeSet<PartitionId>, table: &TopicTable) -> PartitionsByName {
+    let named = |(topic, numbers)| Some((table.find(topic_of(topic)?)?.name.clone(), numbers));
+    by_topic(partitions).into_iter().filter_map(named).collect()
 }
 
 /// The ids of partitions. Those of topics from other clusters do not exist here.

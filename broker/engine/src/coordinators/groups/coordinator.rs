@@ -224,6 +224,11 @@ impl GroupCoordinator {
                     }
                     if members.has_changes() {
                         changed.push(name.clone());
+                    } else if !self.storing.borrow().contains(name)
+                        && let Some(classic) = members.to_classic(&topics, now())
+                    {
+                        // Its next generation replaces what the log has.
+                        group.members = Members::Classic(classic);
                     }
                 }
             }
@@ -281,19 +286,24 @@ impl GroupCoordinator {
 
     // What clients ask.
 
-    /// A client joins a group.
-    pub async fn join(&self, group: Allowed<to::UseGroup, &str>, join: Join) -> JoinReply {
-        let group = *group;
+    /// A client with the classic protocol joins a group.
+    pub async fn join(&self, group: Allowed<to::UseGroup, &str>, caller: &Caller, join: Join) -> JoinReply {
+        let (group, may_see) = (*group, |topic: &str| may::<to::DescribeTopic>(self.shard(), caller, topic));
         let (reply, joined) = mailbox::channel(1);
         let member = join.member.clone();
         self.has_changed(group);
         let refusal = |code| (code, member.clone());
         self.check_room(group).map_err(refusal)?;
-        let to_store = {
-            let mut groups = self.groups.borrow_mut();
-            let members = groups.entry(group.to_owned()).or_default().joined_by_classic().map_err(refusal)?;
-            members.join(join, now(), reply)
-        };
+        let (by_broker, to_store) =
+            match self.groups.borrow_mut().entry(group.to_owned()).or_default().joined_by_classic() {
+                Members::Classic(members) => (None, members.join(join, now(), reply)),
+                Members::Consumer(members) => {
+                    (Some(members.classic_join(join, &self.shard().topics().borrow(), now(), may_see)?), None)
+                }
+            };
+        if let Some(joined) = by_broker {
+            return self.store_changes(group).await.map(|()| joined).map_err(refusal);
+        }
         if let Some((joined, generation)) = to_store {
             return self.write_generation(group, generation).await.map(|()| joined).map_err(refusal);
         }
@@ -308,6 +318,13 @@ impl GroupCoordinator {
         assignments: Vec<(String, Bytes)>,
     ) -> SyncReply {
         let group = *group;
+        let client = CommitAs { member, instance, generation };
+        let by_broker = |members: &mut ConsumerGroup| {
+            members.classic_sync(client, &self.shard().topics().borrow(), now())
+        };
+        if let Some(assigned) = self.with_consumers(group, by_broker) {
+            return self.store_changes(group).await.and(assigned);
+        }
         let (reply, assigned) = mailbox::channel(1);
         let sync =
             |members: &mut ClassicGroup| Ok(members.sync(member, instance, generation, assignments, reply));
@@ -321,7 +338,7 @@ impl GroupCoordinator {
         assigned.recv().await.unwrap_or(Err(ErrorKind::NotCoordinator))
     }
 
-    /// A member of a classic group shows that it runs.
+    /// A member with the classic protocol shows that it runs.
     ///
     /// # Errors
     /// If it must join again.
@@ -330,7 +347,10 @@ impl GroupCoordinator {
         group: Allowed<to::UseGroup, &str>,
         (member, instance, generation): (&str, Option<&str>, i32),
     ) -> Result<(), ErrorKind> {
-        self.with(*group, |members| members.heartbeat(member, instance, generation, now()))
+        let client = CommitAs { member, instance, generation };
+        self.with_consumers(*group, |members| members.classic_heartbeat(client, now())).unwrap_or_else(|| {
+            self.with(*group, |members| members.heartbeat(member, instance, generation, now()))
+        })
     }
 
     /// Changes the members of a classic group that must exist.
@@ -368,12 +388,12 @@ impl GroupCoordinator {
         }
         let heard = {
             let mut groups = self.groups.borrow_mut();
-            let is_new = !groups.contains_key(group);
+            let (is_new, table) = (!groups.contains_key(group), self.shard().topics().borrow());
             let members = match joins {
-                true => groups.entry(group.to_owned()).or_default().joined_by_consumer()?,
+                true => groups.entry(group.to_owned()).or_default().joined_by_consumer(&table)?,
                 false => groups.get_mut(group).ok_or(ErrorKind::UnknownMember)?.consumers()?,
             };
-            let heard = members.heartbeat(heartbeat, &self.log.shard().topics().borrow(), now(), may_see);
+            let heard = members.heartbeat(heartbeat, &table, now(), may_see);
             if heard.is_err() && is_new {
                 // A client that may not join makes no group.
                 groups.remove(group);
@@ -481,8 +501,9 @@ impl GroupCoordinator {
         let mut groups = self.groups.borrow_mut();
         let Some(group) = groups.get_mut(group) else { return client.check_without_group() };
         group.check_commit(client, partitions)?;
-        if let Members::Classic(members) = &mut group.members {
-            members.has_committed(client.member, now());
+        match &mut group.members {
+            Members::Classic(members) => members.has_committed(client.member, now()),
+            Members::Consumer(members) => members.classic_has_committed(client.member, now()),
         }
         Ok(())
     }

@@ -42,6 +42,8 @@ pub struct DescribedMember {
     pub host: String,
     /// Where it runs, if it says so.
     pub rack: Option<String>,
+    /// It speaks the classic protocol.
+    pub is_classic: bool,
     /// In a classic group: what it wants, and its partitions, in the format of its protocol.
     pub classic: (Bytes, Bytes),
     /// Otherwise: its epoch, and the names and the pattern of the topics that it wants.

@@ -10,14 +10,11 @@ use ringlog_storage::PartitionId;
 use super::classic::{ClassicGroup, Phase};
 use super::consumer::ConsumerGroup;
 use super::described::Described;
-use super::member::CommitAs;
+use super::member::{CONSUMER, CommitAs};
 use crate::coordinators::topic_id::topic_of;
 use crate::ops::error::ErrorKind;
 
-/// The kind of the members whose partitions the broker assigns.
-const CONSUMER: &str = "consumer";
-
-/// The members of a group. A group without members can get members of the other protocol.
+/// The members of a group. `mixed.rs` says how a group changes its protocol.
 pub enum Members {
     /// They assign the partitions among themselves.
     Classic(ClassicGroup),
@@ -70,18 +67,14 @@ impl Group {
         }
     }
 
-    /// The members of a classic group, for a client that wants to join.
-    ///
-    /// # Errors
-    /// If there are members whose partitions the broker assigns.
-    pub fn joined_by_classic(&mut self) -> Result<&mut ClassicGroup, ErrorKind> {
-        if let Members::Consumer(group) = &self.members {
-            if group.has_members() {
-                return Err(ErrorKind::OtherGroupProtocol);
-            }
+    /// The members, for a client with the classic protocol that wants to join. An empty group gets that protocol.
+    pub fn joined_by_classic(&mut self) -> &mut Members {
+        if let Members::Consumer(group) = &self.members
+            && !group.has_members()
+        {
             self.members = Members::Classic(ClassicGroup::after(group.epoch()));
         }
-        self.classic()
+        &mut self.members
     }
 
     /// The members, if the broker assigns their partitions.
@@ -95,16 +88,16 @@ impl Group {
         }
     }
 
-    /// The members whose partitions the broker assigns, for a client that wants to join.
+    /// The members whose partitions the broker assigns, for a client that wants to join. A classic group gets
+    /// that protocol.
     ///
     /// # Errors
-    /// If there are members that assign the partitions among themselves.
-    pub fn joined_by_consumer(&mut self) -> Result<&mut ConsumerGroup, ErrorKind> {
-        if let Members::Classic(group) = &self.members {
-            if group.has_members() {
-                return Err(ErrorKind::OtherGroupProtocol);
-            }
-            self.members = Members::Consumer(ConsumerGroup::after(group.generation()));
+    /// If the broker cannot assign for its members.
+    pub fn joined_by_consumer(&mut self, topics: &TopicTable) -> Result<&mut ConsumerGroup, ErrorKind> {
+        if let Members::Classic(old) = &mut self.members {
+            let new = ConsumerGroup::from_classic(old, topics).ok_or(ErrorKind::OtherGroupProtocol)?;
+            old.end();
+            self.members = Members::Consumer(new);
         }
         self.consumers()
     }
@@ -264,7 +257,7 @@ mod tests {
                 owned: Some(of(owned).into_iter().collect()),
                 ..Heartbeat::default()
             };
-            group.joined_by_consumer().unwrap().heartbeat(beat, &table, now(), |_| true).unwrap();
+            group.joined_by_consumer(&table).unwrap().heartbeat(beat, &table, now(), |_| true).unwrap();
         }
         let commit = |epoch, partition| group.check_commit(commit_as("a", epoch), &of(&[partition]));
         assert_eq!((commit(2, 0), commit(1, 0)), (Ok(()), Ok(())));
@@ -275,7 +268,7 @@ mod tests {
     fn a_transaction_commits_offsets_while_the_leader_assigns_the_partitions() {
         let (mut group, begun) = (Group::default(), now());
         let (reply, joined) = mailbox::channel(1);
-        let members = group.joined_by_classic().unwrap();
+        let members = group.classic().unwrap();
         assert!(members.join(Join::first(), begun, reply).is_none());
         members.tick(begun + Duration::from_secs(1));
         let joined = joined.try_recv().expect("a reply").expect("it has joined");
@@ -306,7 +299,7 @@ mod tests {
             topics: Some(vec!["read".to_owned()]),
             ..Heartbeat::default()
         };
-        group.joined_by_consumer().unwrap().heartbeat(joins, &table, now(), |_| true).unwrap();
+        group.joined_by_consumer(&table).unwrap().heartbeat(joins, &table, now(), |_| true).unwrap();
         assert_eq!(expired(&group), [("left".to_owned(), 0)]);
         group.members = Members::Classic(ClassicGroup::default());
         group.idle_since_ms = Some(20);

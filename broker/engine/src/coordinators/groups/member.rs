@@ -4,11 +4,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ringlog_kafka::group_log::StoredMember;
+use ringlog_kafka::group_log::{ClassicInfo, StoredMember};
 use ringlog_reactor::{Instant, mailbox};
 use ringlog_storage::PartitionId;
 
 use crate::ops::error::ErrorKind;
+
+/// The kind of the members that read topics. Only their partitions can be assigned by the broker.
+pub const CONSUMER: &str = "consumer";
 
 /// A client that wants to join a group.
 #[derive(Clone, Debug)]
@@ -105,6 +108,8 @@ pub struct Heartbeat {
     pub assignor: Option<String>,
     /// The partitions that it reads.
     pub owned: Option<BTreeSet<PartitionId>>,
+    /// This is the join of a member with the classic protocol.
+    pub classic: Option<ClassicInfo>,
 }
 
 /// The reply to a heartbeat.
@@ -118,7 +123,7 @@ pub struct Heard {
     pub partitions: Option<BTreeSet<PartitionId>>,
 }
 
-/// Who commits offsets.
+/// Who commits offsets, or sends another request as a member.
 #[derive(Clone, Copy, Debug)]
 pub struct CommitAs<'a> {
     /// The id of the member; empty if the client is none.

@@ -9,4 +9,5 @@ pub mod described;
 pub mod group;
 pub mod in_place;
 pub mod member;
+mod mixed;
 pub mod pending_commits;
