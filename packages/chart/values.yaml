@@ -25,7 +25,12 @@ secrets:
   # their own, and trust only that one: `peer-ca: /secrets/peer-tls/tls.crt` in settings.
   peerTls: ""
   # For clients: tls.crt and tls.key, for the name of the service and those of the pods.
+  # Prometheus needs it too, because it sends its password.
   tls: ""
+  # For clients outside of Kubernetes, if they need another certificate: tls.crt and tls.key, for outside.hosts.
+  outsideTls: ""
+  # The CA of the issuer of tokens, in the key ca.crt. The image trusts no CA by itself.
+  oauthCa: ""
 # Every pod that reaches the brokers may read, write and delete.
 insecure: false
 
@@ -33,6 +38,21 @@ insecure: false
 kafka: true
 # More keys of the configuration file, such as `kafka-new-topics: 4`. They override those of the chart.
 settings: {}
+
+# Clients outside of Kubernetes. Each pod gets a service NAME-0-outside, and so on.
+outside:
+  # NodePort, LoadBalancer, or ClusterIP for `kubectl port-forward`. Empty: there are no such clients.
+  type: ""
+  # The host at which these clients reach the service of each pod, or one host for all.
+  hosts: []
+  # The ports of the first pod. Each further pod has the next ones.
+  ports:
+    ringlog: 31171
+    kafka: 31092
+  # Of the services.
+  annotations: {}
+  # More keys of the listener, such as `proxy-from: [10.0.5.0/24]`; see docs/listeners.md.
+  settings: {}
 
 storage:
   size: 20Gi
@@ -45,8 +65,10 @@ resources:
     cpu: 2
     memory: 2Gi
 
-# How long a pod that is to stop waits until all replicas are in sync. After that time it stops in any case.
+# How long a pod that is to stop waits until all replicas are in sync.
 stopWaitSeconds: 300
+# How long it waits after that, while the cluster would lose its majority without it.
+majorityWaitSeconds: 86400
 
 clusterDomain: cluster.local
 podAnnotations: {}

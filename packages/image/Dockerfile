@@ -11,7 +11,8 @@ USER 65532:65532
 VOLUME /data
 # So every command finds the data at its default place, ./ringlog-data, whatever its arguments are.
 WORKDIR /data
-ENV PATH=/usr/bin RINGLOG_LISTEN=0.0.0.0:7171
+# A configuration file wins over this address.
+ENV PATH=/usr/bin RINGLOG_DEFAULT_LISTEN=0.0.0.0:7171
 EXPOSE 7171 9092 9644
 HEALTHCHECK --interval=10s CMD ["ringlog", "health", "live"]
 ENTRYPOINT ["ringlog"]

@@ -93,6 +93,8 @@ pub struct ClusterReport {
     /// Without a leader of the quorum, the counts of partitions are old.
     pub has_leader: bool,
     pub is_leader: bool,
+    /// The quorum has a majority, could have one without this node, and would lose it now.
+    pub is_needed: bool,
     /// While this node waits to join: which voters are missing, and why.
     pub missing_voters: Option<String>,
 }
@@ -231,7 +233,8 @@ pub async fn of_cluster(home: Rc<Shard>) -> ClusterReport {
     };
     report.fenced = cluster.nodes.keys().copied().filter(|node| !runs(*node)).collect();
     report.active_nodes = (cluster.nodes.len() - report.fenced.len()) as u64;
-    ClusterReport { has_leader: leader.is_some(), is_leader: leader == Some(node), ..report }
+    let is_needed = leader.is_some() && quorum.needs_me();
+    ClusterReport { has_leader: leader.is_some(), is_needed, is_leader: leader == Some(node), ..report }
 }
 
 /// Describes the cluster after this node has applied all that the quorum has committed.

@@ -1,4 +1,4 @@
-//! The three health checks. An error is the reason, for people.
+//! The health checks. An error is the reason, for people.
 
 use ringlog_broker_base::limits::{CORE_ANSWERS_WITHIN, CORE_HANGS_AFTER};
 use ringlog_reactor::marks::mutant;
@@ -41,6 +41,19 @@ pub async fn cluster(observer: &Observer) -> Result<(), String> {
     let report = observer.current_cluster().await.ok_or("the state of the cluster is not known in time")?;
     let faults = faults(&report);
     if faults.is_empty() { Ok(()) } else { Err(faults.join("; ")) }
+}
+
+/// Whether this node can stop without taking the majority of its cluster with it. One that does not answer is
+/// of no use to the others.
+pub async fn majority(observer: &Observer) -> Result<(), String> {
+    match observer.current_cluster().await.filter(|report| report.is_needed) {
+        Some(report) => {
+            Err([vec!["the cluster would lose its majority without this node".to_owned()], faults(&report)]
+                .concat()
+                .join("; "))
+        }
+        None => Ok(()),
+    }
 }
 
 /// What is wrong with a cluster, the worst first.

@@ -44,6 +44,7 @@ const INDEX: &str = "Ringlog
 /health/live         the process works, also during a recovery
 /health/ready        it serves clients
 /health/cluster      all nodes run, and all replicas are in sync
+/health/majority     the cluster does not lose its majority if this node stops
 /metrics             for Prometheus
 /metrics/partitions  the same for each partition
 /api/v1/top/topics   for `ringlog top`; also partitions, groups, clients, cores
@@ -176,6 +177,7 @@ impl Server {
             "/health/live" => return self.verdict(health::live(&self.observer).await),
             "/health/ready" => return self.verdict(health::ready(&self.observer).await),
             "/health/cluster" => return self.verdict(health::cluster(&self.observer).await),
+            "/health/majority" => return self.verdict(health::majority(&self.observer).await),
             "/metrics/partitions" => metrics::OF_PARTITIONS,
             _ if path == "/metrics" || view.is_some() => metrics::OF_NODE,
             _ => return Err((StatusCode::NOT_FOUND, "there is no such page; / lists them".to_owned())),

@@ -1,6 +1,7 @@
 //! `ringlog health`: asks the admin port, for images without a shell and for scripts.
 
 use std::io::Write;
+use std::net::ToSocketAddrs;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -17,6 +18,8 @@ use super::output::Output;
 const AGAIN_AFTER: Duration = Duration::from_millis(200);
 /// While it waits, it says why after this time, and again.
 const REPORT_EVERY: Duration = Duration::from_secs(5);
+/// A name is gone when so many lookups have failed, one after the other.
+const LOOKUPS: u32 = 6;
 
 /// Check whether a broker is alive or ready, or its cluster is whole
 ///
@@ -38,6 +41,13 @@ pub struct HealthArgs {
     /// Ask again until the answer is good, for at most this time
     #[arg(long, value_name = "DUR", default_value = "0", value_parser = parse_duration)]
     wait: Duration,
+    /// If the answer is still bad then, wait for at most this time while the cluster would lose its majority
+    /// without this broker
+    #[arg(long, value_name = "DUR", default_value = "0", value_parser = parse_duration)]
+    keep_majority: Duration,
+    /// End the wait of --keep-majority when this host name has no address any more
+    #[arg(long, value_name = "NAME")]
+    while_resolves: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -48,6 +58,8 @@ enum Check {
     Ready,
     /// It is ready, all nodes run, and all replicas are in sync
     Cluster,
+    /// The cluster does not lose its majority if it stops
+    Majority,
 }
 
 #[derive(Deserialize)]
@@ -63,7 +75,10 @@ pub fn run(args: &HealthArgs) -> Result<(), Failure> {
     let Verdict { reason } = loop {
         match port.get(&path) {
             Ok(verdict) => break verdict,
-            Err(why) if began.elapsed() >= args.wait => return Err(Failure::said(why)),
+            Err(why) if began.elapsed() >= args.wait => {
+                keep_majority(args, &port);
+                return Err(Failure::said(why));
+            }
             Err(why) if reported.elapsed() >= REPORT_EVERY => {
                 say!("ringlog: waiting: {why}");
                 reported = Instant::now();
@@ -72,4 +87,23 @@ pub fn run(args: &HealthArgs) -> Result<(), Failure> {
         }
     };
     Output::open()?.print(|out| writeln!(out, "ok: {reason}"))
+}
+
+/// For a hook that runs before a broker is stopped, whatever the hook returns.
+fn keep_majority(args: &HealthArgs, port: &AdminPort) {
+    let began = Instant::now();
+    // One lookup may fail although the name exists.
+    let mut failed_lookups = 0;
+    while began.elapsed() < args.keep_majority && failed_lookups < LOOKUPS {
+        // A broker that does not answer is of no use to the others.
+        let (Err(why), Ok(Verdict { .. })) =
+            (port.get::<Verdict>("/health/majority"), port.get("/health/live"))
+        else {
+            return;
+        };
+        say!("ringlog: waiting: {why}");
+        let is_gone = args.while_resolves.as_deref().is_some_and(|name| (name, 0).to_socket_addrs().is_err());
+        failed_lookups = if is_gone { failed_lookups + 1 } else { 0 };
+        sleep(REPORT_EVERY);
+    }
 }

@@ -3,7 +3,7 @@
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{env, io, thread};
 
 use ringlog_broker::admin::{Phase, Stage};
@@ -12,6 +12,8 @@ const SOCKET: &str = "NOTIFY_SOCKET";
 const EVERY: Duration = Duration::from_secs(1);
 /// What each report asks for.
 const MORE_TIME: Duration = Duration::from_secs(30);
+/// A stop asks for no more than this, so that systemd ends one that hangs. The next start recovers its journals.
+const STOPPED_WITHIN: Duration = Duration::from_secs(300);
 
 /// Reports the progress of the start and of the stop, and asks for more time while they go on. A recovery may
 /// take longer than the start limit, and a new cluster waits for its other nodes.
@@ -21,23 +23,31 @@ pub fn ask_for_time(stage: &Stage) {
     }
     let stage = stage.clone();
     let report = move || {
-        let mut before = Phase::Starting;
+        let (mut before, mut since) = (Phase::Starting, Instant::now());
         loop {
-            let (phase, status, micros) = (stage.phase(), stage.describe(), MORE_TIME.as_micros());
-            match phase {
-                Phase::Serving if before == phase => {}
-                Phase::Serving => send(&format!("STATUS={status}")),
-                Phase::Stopping => {
-                    send(&format!("STOPPING=1\nSTATUS={status}\nEXTEND_TIMEOUT_USEC={micros}"))
-                }
-                _ => send(&format!("STATUS={status}\nEXTEND_TIMEOUT_USEC={micros}")),
+            let phase = stage.phase();
+            let is_new = std::mem::replace(&mut before, phase) != phase;
+            if is_new {
+                since = Instant::now();
             }
-            before = phase;
+            if is_new || phase != Phase::Serving {
+                send(&report_of(phase, &stage.describe(), since.elapsed()));
+            }
             thread::sleep(EVERY);
         }
     };
     if let Err(error) = thread::Builder::new().name("systemd".to_owned()).spawn(report) {
         tracing::warn!("cannot ask systemd for time to start: {error}");
+    }
+}
+
+fn report_of(phase: Phase, status: &str, lasts: Duration) -> String {
+    let more_time = format!("\nEXTEND_TIMEOUT_USEC={}", MORE_TIME.as_micros());
+    match phase {
+        Phase::Serving => format!("STATUS={status}"),
+        Phase::Stopping if lasts + MORE_TIME > STOPPED_WITHIN => format!("STOPPING=1\nSTATUS={status}"),
+        Phase::Stopping => format!("STOPPING=1\nSTATUS={status}{more_time}"),
+        _ => format!("STATUS={status}{more_time}"),
     }
 }
 
@@ -59,5 +69,17 @@ fn send(message: &str) {
     };
     if let Err(error) = send() {
         tracing::debug!("cannot report to systemd at {}: {error}", name.display());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_start_asks_for_time_without_a_limit() {
+        let asks = |phase, lasts| report_of(phase, "", lasts).contains("EXTEND_TIMEOUT_USEC");
+        assert!(asks(Phase::Recovering, 100 * STOPPED_WITHIN) && asks(Phase::Stopping, MORE_TIME));
+        assert!(!asks(Phase::Stopping, STOPPED_WITHIN));
     }
 }

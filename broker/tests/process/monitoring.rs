@@ -284,3 +284,23 @@ fn completions_and_man_pages_name_the_commands() {
     let page = fs::read_to_string(pages.path().join("man1/ringlog-topic-create.1")).expect("it was written");
     assert!(page.contains("partitions"), "{page}");
 }
+
+#[test]
+fn a_hook_waits_while_the_cluster_needs_its_broker_for_the_majority() {
+    let mut cluster = Cluster::start();
+    let admin = cluster.admins[0].clone();
+    let health = |arguments: &[&str]| {
+        let mut command = ringlog();
+        command.args(["health", "--admin", &admin]).args(arguments);
+        command
+    };
+    run(&mut health(&["majority", "--wait", "1m"])).ok();
+    drop(cluster.brokers[2].take());
+    patiently(|wait| (thread::sleep(wait), get(&admin, "/health/majority").0 == 503).1.then_some(()))
+        .expect("it is needed");
+    let mut hook =
+        Running::spawn(&mut health(&["cluster", "--keep-majority", "1h", "--while-resolves", "localhost"]));
+    hook.child.stderr.as_mut().expect("it is piped").read_exact(&mut [0]).expect("it says why it waits");
+    cluster.brokers[2] = Some(Running::spawn(&mut cluster.serve(3)));
+    assert!(hook.finish().stderr.contains("would lose its majority"));
+}

@@ -19,6 +19,14 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 
+{{/* The ports of a pod for clients outside of Kubernetes, by their protocol. */}}
+{{- define "ringlog.outsidePorts" -}}
+ringlog: 17171
+{{- if .Values.kafka }}
+kafka: 19092
+{{- end }}
+{{- end }}
+
 {{/* The configuration file of one pod. Takes a list: the root, and the pod's ordinal. */}}
 {{- define "ringlog.settings" -}}
 {{- $root := first . }}
@@ -57,6 +65,28 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 {{- if $values.secrets.tls }}
   {{- $file = merge $file (dict "tls-cert" "/secrets/tls/tls.crt" "tls-key" "/secrets/tls/tls.key") }}
+{{- end }}
+{{- if $values.secrets.oauthCa }}
+{{- $file = set $file "oauth-ca" "/secrets/oauth-ca/ca.crt" }}
+{{- end }}
+
+{{- $outside := $values.outside | default dict }}
+{{- if and $outside.type $outside.hosts }}
+{{- $far := index $outside.hosts (mod $ordinal (len $outside.hosts)) }}
+{{- $listeners := list }}
+{{- range $protocol, $port := include "ringlog.outsidePorts" $root | fromYaml }}
+{{- $keys := dict "name" "outside" "protocol" $protocol "listen" (printf "0.0.0.0:%d" (int $port)) }}
+{{- $keys = set $keys "advertise" (printf "%s:%d" $far (add (get $outside.ports $protocol) $ordinal)) }}
+{{- if $values.secrets.outsideTls }}
+{{- $keys = merge $keys (dict "tls-cert" "/secrets/outside-tls/tls.crt" "tls-key" "/secrets/outside-tls/tls.key") }}
+{{- end }}
+{{- $pairs := list }}
+{{- range $key, $value := mergeOverwrite $keys $outside.settings }}
+{{- $pairs = append $pairs (printf "%s=%s" $key (join "," $value)) }}
+{{- end }}
+{{- $listeners = append $listeners (join "," $pairs) }}
+{{- end }}
+{{- $file = set $file "listener" $listeners }}
 {{- end }}
 
 {{- /* These values are the same in JSON and TOML. toToml would write the number 4 as 4.0. */}}

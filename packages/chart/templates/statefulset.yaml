@@ -15,7 +15,7 @@ spec:
       labels: {{- include "ringlog.labels" . | nindent 8 }}
       annotations:
         # Other settings restart the pods. Another number of pods does not.
-        checksum/settings: {{ include "ringlog.settings" (list . 0) | sha256sum | quote }}
+        checksum/settings: {{ print (include "ringlog.settings" (list . 0)) (join "," (.Values.outside).hosts) | sha256sum | quote }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -24,7 +24,7 @@ spec:
       # They would be variables such as RINGLOG_PORT, among those that the broker reads.
       enableServiceLinks: false
       # After the wait, a broker needs time to write its journals into segments.
-      terminationGracePeriodSeconds: {{ add .Values.stopWaitSeconds 300 }}
+      terminationGracePeriodSeconds: {{ add .Values.stopWaitSeconds .Values.majorityWaitSeconds 300 }}
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -73,10 +73,17 @@ spec:
             timeoutSeconds: 5
           lifecycle:
             # In an update, the pod before this one can be ready and still lack records. SIGTERM then hands the
-            # partitions over.
+            # partitions over. An update also goes on while an earlier pod is down, and asks no disruption budget. After
+            # `helm uninstall` the service is gone, and the majority does not matter.
             preStop:
               exec:
-                command: [ringlog, health, cluster, --wait, {{ .Values.stopWaitSeconds }}s]
+                command:
+                  - ringlog
+                  - health
+                  - cluster
+                  - --wait={{ int .Values.stopWaitSeconds }}s
+                  - --keep-majority={{ int .Values.majorityWaitSeconds }}s
+                  - --while-resolves={{ include "ringlog.domain" . }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           securityContext:
             allowPrivilegeEscalation: false

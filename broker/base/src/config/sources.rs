@@ -59,6 +59,8 @@ impl Settings {
         variables: impl Iterator<Item = (OsString, OsString)>,
     ) -> Result<(Settings, Vec<Unknown>), ConfigError> {
         let (mut settings, mut unknown) = (Settings::default(), Vec::new());
+        let variables = BTreeMap::from_iter(variables);
+        settings.add_defaults(&variables)?;
         if let Some(path) = file {
             let keys = settings.add_table(&read_table(path)?).map_err(|message| in_file(path, message))?;
             unknown.extend(keys.into_iter().map(|key| Unknown::key(path, key)));
@@ -288,6 +290,12 @@ pub(super) mod tests {
         let (short, long) = (("RINGLOG_LISTEN", "0.0.0.0:2"), ("RINGLOG_SERVE_LISTEN", "127.0.0.1:3"));
         let port = |variables: &[_]| config("listen = '127.0.0.1:1'", variables, "").listen.port();
         assert_eq!((port(&[short]), port(&[long, short])), (2, 3));
+    }
+
+    #[test]
+    fn the_file_wins_over_the_default_of_an_image() {
+        let port = |file| config(file, &[("RINGLOG_DEFAULT_LISTEN", "0.0.0.0:2")], "").listen.port();
+        assert_eq!((port(""), port("listen = '127.0.0.1:1'")), (2, 1));
     }
 
     #[test]

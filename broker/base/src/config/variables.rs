@@ -61,13 +61,20 @@ fn key_of(name: &OsStr, value: &OsStr) -> Option<String> {
 }
 
 impl Settings {
+    /// Adds what an image sets. A variable of a setting would win over the user's configuration file.
+    pub(super) fn add_defaults(&mut self, all: &BTreeMap<OsString, OsString>) -> Result<(), ConfigError> {
+        const NAME: &str = "RINGLOG_DEFAULT_LISTEN";
+        let Some(value) = all.get(OsStr::new(NAME)).filter(|value| !value.is_empty()) else { return Ok(()) };
+        self.set("listen", &[value])
+            .map_err(|message| ConfigError::Variable { name: NAME.to_owned(), message })
+    }
+
     /// Adds the settings of the environment. Returns its unknown variables.
     pub(super) fn add_variables(
         &mut self,
-        all: impl Iterator<Item = (OsString, OsString)>,
+        all: BTreeMap<OsString, OsString>,
     ) -> Result<Vec<Unknown>, ConfigError> {
-        // Sorted as the keys of a file are.
-        let (all, mut unknown) = (BTreeMap::from_iter(all), Vec::new());
+        let mut unknown = Vec::new();
         for flag in flags().get_arguments() {
             if let Some(value) =
                 flag.get_env().and_then(|short| all.get(short)).filter(|value| !value.is_empty())

@@ -91,6 +91,12 @@ impl Quorum {
         self.machine.borrow().voters().has_majority(is_well)
     }
 
+    /// Whether the quorum is large enough to lose a node, and cannot lose this one now.
+    pub fn needs_me(&self) -> bool {
+        let may_lose_one = self.machine.borrow().voters().has_majority(|voter| voter != self.me());
+        may_lose_one && !self.has_majority_without_me()
+    }
+
     /// Lets other nodes lead all that this one leads. It follows them at once.
     pub fn hand_over(&self) {
         self.standing.set_hands_over(true);
