@@ -1,5 +1,7 @@
 //! `ringlog acl`: the access rules.
 
+use std::net::IpAddr;
+
 use clap::{ArgGroup, Args, Subcommand};
 use ringlog_client::access::{Operation, Pattern, Permission, Resource, ResourceKind, Rule};
 use ringlog_client::{Admin, block_on};
@@ -76,7 +78,7 @@ struct Wish {
     /// A resource of any kind that `list` shows, such as `delegation-token:abc`
     #[arg(long, value_name = "KIND:NAME", group = "resources", value_parser = parse_resource)]
     resource: Vec<(ResourceKind, String)>,
-    /// Only for clients at this IP address, or in this range
+    /// Only for clients at this IP address; for `add` and `remove` also a range
     #[arg(long, value_name = "IP[/BITS]", default_value = "*", hide_default_value = true)]
     host: String,
 }
@@ -99,13 +101,12 @@ struct Rules {
 }
 
 impl Action {
-    /// `remove` takes any host, because other tools and earlier versions have stored any text.
+    /// `remove` takes any host that is stored, because other tools and earlier versions have stored any text.
     fn check_host(&self) -> Result<(), Failure> {
-        let host = |wish: &Wish| wish.host.trim().parse::<Host>().map_err(Failure::refused);
         match self {
-            Action::Add(new) => host(&new.wish).map(drop),
-            Action::Test(wish) if matches!(host(wish)?, Host::Range(_)) => {
-                Err(Failure::refused("a test is for one client; give --host one address of that range"))
+            Action::Add(new) => new.wish.host().map(drop),
+            Action::Test(wish) if wish.host.trim().parse::<IpAddr>().is_err() && wish.host.trim() != "*" => {
+                Err(Failure::refused("a test is for one client; give --host one IP address"))
             }
             Action::Test(_) | Action::Remove(_) | Action::List { .. } => Ok(()),
         }
@@ -113,6 +114,10 @@ impl Action {
 }
 
 impl Wish {
+    fn host(&self) -> Result<Host, Failure> {
+        self.host.trim().parse().map_err(Failure::refused)
+    }
+
     /// The ACLs with exactly the texts of the command line.
     fn as_typed(&self) -> Vec<Rule> {
         let resources = (self.topic.iter().map(|name| Resource::topic(name)))
@@ -152,12 +157,13 @@ impl Rules {
     fn find_in(&self, known: &[Rule]) -> Result<Vec<Rule>, Failure> {
         let find = |typed: Rule| {
             let usual = in_usual_form(typed.clone());
-            let is_same = |one: &&Rule| in_usual_form((*one).clone()) == usual;
+            let is_named = |one: &Rule| [&typed.principal, &usual.principal].contains(&&one.principal);
+            let is_same = |one: &&Rule| is_named(one) && in_usual_form((*one).clone()) == usual;
             let ranked = known.iter().filter(is_same).max_by_key(|one| (**one == typed, **one == usual));
             ranked.cloned().ok_or_else(|| {
-                Failure::said(format!(
-                    "there is no rule \"{usual}\", so nothing was removed; see `ringlog acl list`"
-                ))
+                let missing =
+                    format!("there is no rule \"{usual}\", so nothing was removed; see `ringlog acl list`");
+                self.wish.host().err().unwrap_or_else(|| Failure::said(missing))
             })
         };
         self.as_typed().map(find).collect()
@@ -304,5 +310,6 @@ mod tests {
             assert_eq!(found(line, &stored), Some(vec![rule]), "{line}");
         }
         assert_eq!(found("bob|read|--topic|t|--deny", &stored), None);
+        assert_eq!(found("bob|read|--topic|t", &stored[1..2]), None, "`user:bob` is not that user");
     }
 }
