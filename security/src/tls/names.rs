@@ -35,8 +35,9 @@ impl FromStr for NameRules {
                 .captures(text)
                 .ok_or_else(|| format!("expected DEFAULT or RULE:PATTERN/REPLACEMENT/[L|U] at `{text}`"))?;
             let part = |number, default| found.get(number).map_or(default, |part| part.as_str());
-            let pattern =
-                Regex::new(&format!("^(?:{})$", part(1, "(?s).*"))).map_err(|error| error.to_string())?;
+            let pattern = Regex::new(&format!("^(?:{})$", part(1, "(?s).*"))).map_err(|error| {
+                format!("{error}\nthe syntax is that of Rust and not of Java; see docs/security.md")
+            })?;
             // For Java, `$1_a` is the first group and `_a`.
             let replacement = regex(r"\$(\d+)").replace_all(part(2, "$0"), "$${$1}").replace(r"\/", "/");
             let case = match part(3, "") {

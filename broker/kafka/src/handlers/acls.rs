@@ -22,6 +22,7 @@ use ringlog_security::access::{Key, Operation, Pattern, Permission, ResourceKind
 use crate::client::Call;
 use crate::errors::{Refusal, invalid, refusal, refused};
 
+const UNKNOWN: i8 = 0;
 /// In a filter: any value.
 const ANY: i8 = 1;
 /// As the pattern of a filter: all rules that are about a resource with this name.
@@ -34,6 +35,16 @@ fn check<A: Action>(call: &Call) -> Result<Allowed<A>, Refusal> {
         return Err(Refusal::new(Code::SecurityDisabled, "No Authorizer is configured."));
     }
     Ok(call.check(())?)
+}
+
+/// A filter with UNKNOWN would match nothing, and its client would conclude that there are no ACLs.
+fn check_filter(filter: &DeleteAclsFilter) -> Result<(), Refusal> {
+    match [filter.resource_type_filter, filter.pattern_type_filter, filter.operation, filter.permission_type]
+        .contains(&UNKNOWN)
+    {
+        true => Err(invalid("a filter cannot have UNKNOWN; use ANY")),
+        false => Ok(()),
+    }
 }
 
 fn matches(filter: &DeleteAclsFilter, rule: &Rule) -> bool {
@@ -65,6 +76,9 @@ pub async fn describe(call: &Call, asked: DescribeAclsRequest) -> DescribeAclsRe
         .with_host_filter(asked.host_filter)
         .with_operation(asked.operation)
         .with_permission_type(asked.permission_type);
+    if let Err(error) = check_filter(&filter) {
+        return refused!(DescribeAclsResponse::default(), error);
+    }
     let (access, mut by_resource) =
         (users_and_acls(call.shard(), allowed).await, BTreeMap::<_, Vec<_>>::new());
     for rule in access.rules.iter().filter(|rule| matches(&filter, rule)) {
@@ -139,7 +153,7 @@ pub async fn delete(call: &Call, asked: DeleteAclsRequest) -> DeleteAclsResponse
             .with_operation(rule.operation as i8)
             .with_permission_type(rule.permission as i8)
     };
-    let results = asked.filters.iter().map(|filter| match done.clone() {
+    let results = asked.filters.iter().map(|filter| match done.clone().and(check_filter(filter)) {
         Ok(()) => DeleteAclsFilterResult::default()
             .with_error_message(None)
             .with_matching_acls(matching(filter).map(describe).collect()),
@@ -181,6 +195,7 @@ mod tests {
             .with_operation(ANY)
             .with_permission_type(ANY);
         assert_eq!(found(any.clone()), [0, 1, 2, 3, 4, 5]);
+        assert!(check_filter(&any).is_ok() && check_filter(&any.clone().with_operation(UNKNOWN)).is_err());
         for (pattern, expected) in [(ANY, &[0, 1][..]), (MATCH, &[0, 1, 3, 4]), (prefixed as i8, &[1])] {
             let named = any.clone().with_resource_name_filter(Some("ab".into()));
             assert_eq!(found(named.with_pattern_type_filter(pattern)), expected);

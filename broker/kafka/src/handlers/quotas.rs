@@ -12,7 +12,7 @@ use ringlog_kafka::messages::{
     alter_client_quotas_response as altered,
 };
 use ringlog_kafka::reply::text;
-use ringlog_security::access::{Change, Entity, Key, Name};
+use ringlog_security::access::{Change, Entity, Key, Name, Rate};
 
 use crate::client::Call;
 use crate::errors::{Refusal, invalid, number_and_message, refusal, refused};
@@ -42,7 +42,8 @@ pub async fn describe(call: &Call, asked: DescribeClientQuotasRequest) -> Descri
         Err(denied) => return refused!(response.with_entries(None), denied),
     };
     let (all, mut found) = (quotas(call.shard(), allowed).await, BTreeMap::<_, Vec<_>>::new());
-    for ((entity, rate), limit) in &all.0 {
+    // Kafka's tools refuse to change or delete a quota whose name they do not know.
+    for ((entity, rate), limit) in all.0.iter().filter(|((_, rate), _)| *rate != Rate::Requests) {
         let parts = parts(entity);
         let has = |filter: &ComponentData| match filter.match_type {
             EXACT => parts.contains(&(&filter.entity_type, filter._match.as_deref())),
