@@ -67,7 +67,15 @@ fn one_cycle(seed: u64) {
             acked.len()
         );
         let served = serve(&broker, name, end, acked, &report);
-        assert_eq!(served, partition["records"], "of {name} as much is served as was told");
+        let counted = partition["records"].as_u64().expect("a count") as usize;
+        // The checker counts no entry that is at the place of another one. A reader may still find it there.
+        let is_misplaced = |finding: &Value| {
+            finding["partition"] == name && finding["what"].as_str().unwrap().ends_with("out of order")
+        };
+        assert!(
+            served == counted || served > counted && found(&report, is_misplaced),
+            "{name}: {served} served, {counted} counted"
+        );
     }
     let (code, said) = broker.stop_by("TERM");
     assert_eq!(code, Some(0), "{said}");
