@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpStream};
 
 use ringlog_protocol::messages::{CreateTopic, CreateTopicReply, DeleteTopic, Hello, Open, Opened, Welcome};
 use ringlog_protocol::{Ack, Body, FrameHeader, FrameReader, Kind, try_encode};
-use rustls::crypto::ring::default_provider;
+use ringlog_security::tls::provider;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
@@ -38,7 +38,7 @@ impl Connection {
     pub fn open_tls(address: SocketAddr, authority: &str) -> Result<Connection, Failure> {
         let mut trusted = RootCertStore::empty();
         trusted.add(CertificateDer::from_pem_slice(authority.as_bytes())?)?;
-        let config = ClientConfig::builder_with_provider(default_provider().into())
+        let config = ClientConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()?
             .with_root_certificates(trusted)
             .with_no_client_auth();
