@@ -9,17 +9,18 @@ use std::time::Duration;
 
 use ringlog_broker::check::{self, CheckError, Weight};
 use ringlog_broker::config::{
-    BrokerConfig, ClusterConfig, KafkaConfig, Mode, NodeAddress, SecurityConfig, StorageSizes,
+    BrokerConfig, ClusterConfig, KafkaConfig, NodeAddress, SecurityConfig, StorageSizes,
 };
 use ringlog_broker::descriptors::{self, Share};
 use ringlog_broker::node::{self, StartSummary};
 use ringlog_reactor::sim::Host;
-use ringlog_reactor::{Notify, fs, marks, timeout};
+use ringlog_reactor::{Notify, marks, timeout};
 use ringlog_storage::PartitionId;
 
 use crate::context::Context;
 use crate::evidence::Evidence;
 use crate::plan::{Death, KilledStart, Sizes};
+use crate::secured;
 
 /// The data folder of every broker.
 pub const DATA_DIR: &str = "/data";
@@ -44,7 +45,7 @@ pub struct Broker {
     open_files: Cell<usize>,
     cluster: RefCell<Option<ClusterConfig>>,
     shards: Cell<usize>,
-    has_acls: bool,
+    security: SecurityConfig,
 }
 
 /// State that the broker's process shares with the scenario.
@@ -93,13 +94,13 @@ impl Broker {
             open_files,
             cluster: RefCell::new(cluster),
             shards: Cell::new(0),
-            has_acls: false,
+            security: SecurityConfig::default(),
         }
     }
 
-    /// With `has_acls`, the broker enforces ACLs. Clients need no login, and a resource without ACLs is open.
-    pub fn with_acls(self, has_acls: bool) -> Broker {
-        Broker { has_acls, ..self }
+    /// The broker has these settings for security.
+    pub fn with_security(self, security: SecurityConfig) -> Broker {
+        Broker { security, ..self }
     }
 
     /// The machine.
@@ -154,7 +155,7 @@ impl Broker {
             open_files,
             cluster: self.cluster.borrow().clone(),
             kafka: Some(KafkaConfig::on(SocketAddr::new(self.host.ip(), KAFKA_PORT))),
-            security: if self.has_acls { open_with_acls() } else { SecurityConfig::default() },
+            security: self.security.clone(),
             ..BrokerConfig::default()
         };
         let life = Rc::new(Life::default());
@@ -297,23 +298,9 @@ impl Broker {
     }
 }
 
-fn open_with_acls() -> SecurityConfig {
-    SecurityConfig {
-        admin_password_file: Some("/admin.password".into()),
-        authentication: Some(Mode::Optional),
-        allow_if_no_rule: Some(true),
-        ..SecurityConfig::default()
-    }
-}
-
 /// The main function of the broker's process.
 async fn live(config: BrokerConfig, shards: usize, life: Rc<Life>) {
-    // The disk may be a new one. If the file cannot be written, the start fails and says why.
-    if let Some(path) = &config.security.admin_password_file
-        && fs::read(path).await.is_err()
-    {
-        let _ = fs::replace(path, b"no client uses it").await;
-    }
+    secured::write_files(&config.security, &config.listen.ip().to_string()).await;
     let (ready, stop) = (Rc::clone(&life), Rc::clone(&life));
     let result = node::serve(
         config,

@@ -65,6 +65,7 @@ const NOW_AND_THEN: &[&str] = &[
     "partition given back by a member of a group",
     "partition revoked from a service",
     "right denied to a service",
+    "service connected with a certificate",
     "service got an error for dropped deliveries",
     "transaction aborted with an offset on its way",
     "batches numbered again after a gap",

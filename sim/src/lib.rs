@@ -46,6 +46,7 @@ pub mod record;
 mod report;
 pub mod run;
 mod scenario;
+mod secured;
 mod seeds;
 mod segments;
 mod sickness;

@@ -12,6 +12,7 @@ use crate::broker::{Broker, PORT};
 use crate::context::{Context, SharedHistory};
 use crate::history::Node;
 use crate::plan::{NodePlan, Plan};
+use crate::secured;
 
 /// The longest duration of a fault that ends by itself.
 pub const FAULT_WITHIN: Duration = Duration::from_secs(8);
@@ -70,7 +71,8 @@ impl Scenario {
         let disk = SimDisk::new(plan.seed ^ u64::from(node) << 32 ^ u64::from(machine) << 48);
         let name = if machine == 0 { format!("broker-{node}") } else { format!("broker-{node}-{machine}") };
         let host = world.host(&name, address_of(node, BROKER + machine), disk);
-        let broker = Broker::new(host, Rc::clone(context), plan.sizes, cluster).with_acls(plan.acls);
+        let broker = Broker::new(host, Rc::clone(context), plan.sizes, cluster)
+            .with_security(secured::config_of(plan));
         let (world, context, plan) = (Rc::clone(world), Rc::clone(context), Rc::clone(plan));
         let (clients, cuts) = (clients.to_vec(), RefCell::default());
         Rc::new(Scenario { world, context, plan, node, broker, clients, cuts })

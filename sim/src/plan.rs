@@ -47,6 +47,8 @@ pub struct Plan {
     pub services: bool,
     /// Whether the brokers enforce ACLs, and those of the services come and go.
     pub acls: bool,
+    /// Whether they also have TLS, among each other and for the clients of the library, which log in.
+    pub logins: bool,
     /// How many client machines each broker has.
     pub clients: usize,
     /// Whether client machines are killed sometimes.
@@ -394,7 +396,7 @@ impl fmt::Display for Plan {
         writeln!(f, "  sickness   {:?}", self.sickness)?;
         write!(
             f,
-            "  and        clients {}, killed {}; topics deleted {} ({} in a life); operator {}; malformed clients {}; without the library {}, of Kafka {}; compaction {}; services {}, with ACLs {}; pauses {}; clock jumps {}",
+            "  and        clients {}, killed {}; topics deleted {} ({} in a life); operator {}; malformed clients {}; without the library {}, of Kafka {}; compaction {}; services {}, with ACLs {}, with logins {}; pauses {}; clock jumps {}",
             self.clients,
             self.kill_clients,
             self.admin,
@@ -406,6 +408,7 @@ impl fmt::Display for Plan {
             self.compaction,
             self.services,
             self.acls,
+            self.logins,
             self.pauses,
             self.clock_jumps
         )

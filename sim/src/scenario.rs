@@ -3,24 +3,22 @@
 
 use std::rc::Rc;
 
-use ringlog_client::{Ack, Record};
-use ringlog_reactor::marks;
-use ringlog_reactor::{spawn, timeout, wall_clock_ms};
+use ringlog_client::{Ack, Client, Record};
+use ringlog_reactor::{marks, spawn, timeout, wall_clock_ms};
 
 use crate::broker::{Broker, Started};
-use crate::check;
-use crate::faults;
 use crate::history::{Event, Outcome, Trust};
 use crate::machines::Scenario;
 use crate::plan::{Death, KilledStart, LifePlan, TopicPlan};
 use crate::random::Rng;
 use crate::record::{self, RecordId, Stamp};
-use crate::segments;
 use crate::workloads::census::{self, Counted};
 use crate::workloads::services::Services;
 use crate::workloads::{
-    admin, compaction, connect, consumer, dump, kafka, malformed_client, producer, transactions, wire,
+    admin, compaction, connect, connect_as, consumer, dump, kafka, malformed_client, producer, transactions,
+    wire,
 };
+use crate::{check, faults, secured, segments};
 
 impl Scenario {
     /// Runs the scenario of a single broker. Returns false if it ended early.
@@ -149,7 +147,8 @@ impl Scenario {
         let mut rng = Rng::new(plan.seed ^ ringlog_reactor::random_u64());
         let (machines, machine) = (self.clients.len(), number);
         self.clients[number].start(move || async move {
-            let client = connect(&context.addresses()).await;
+            let builder = if plan.logins { secured::admin() } else { Client::builder() };
+            let client = connect_as(builder, &context.addresses()).await;
             let mine = |index: usize| index % machines == number;
             let consumers = plan.consumers.iter().enumerate().filter(|(index, _)| mine(*index));
             for (_, one) in consumers {
@@ -197,7 +196,7 @@ impl Scenario {
                     machine,
                     has_acls: plan.acls,
                 };
-                spawn(services.run(rng.split(14))).detach();
+                spawn(services.run(plan.logins, rng.split(14))).detach();
             }
             if plan.malformed_clients {
                 spawn(malformed_client::run(context.clone(), rng.split(3))).detach();

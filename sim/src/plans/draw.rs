@@ -64,6 +64,8 @@ pub fn draw(seed: u64) -> Plan {
     let has_earlier = plan.lives_mut().any(|life| life.is_earlier);
     let may_have_acls = plan.services && !has_earlier && !plan.disk.full && !plan.disk.no_descriptors;
     plan.acls = may_have_acls && Rng::new(seed ^ 0xAC_15).once_in(2);
+    // A flipped bit in a certificate would end the start.
+    plan.logins = plan.acls && plan.damage.is_none() && Rng::new(seed ^ 0x7_15).once_in(2);
     fit_journals(&mut plan);
     plan
 }
@@ -169,6 +171,7 @@ fn draw_sound(seed: u64) -> Plan {
         compaction: false,
         services: false,
         acls: false,
+        logins: false,
         clients: rng.within(1..3) as usize,
         kill_clients: rng.once_in(6),
         network: if faults_of_network { network(&mut rng) } else { NetworkPlan::default() },

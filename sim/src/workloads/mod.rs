@@ -20,7 +20,7 @@ pub mod wire;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use ringlog_client::{Client, ConnectError};
+use ringlog_client::{Client, ClientBuilder, ConnectError};
 
 /// How long a client waits for a connection and for a reply.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -28,9 +28,14 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Connects to one of these brokers, and tries until that succeeds.
 pub async fn connect(addresses: &[SocketAddr]) -> Client {
+    connect_as(Client::builder(), addresses).await
+}
+
+/// Connects as [`connect`] does, with these settings.
+pub async fn connect_as(builder: ClientBuilder, addresses: &[SocketAddr]) -> Client {
     let addresses: Vec<String> = addresses.iter().map(SocketAddr::to_string).collect();
     loop {
-        let builder = Client::builder().connect_timeout(CONNECT_TIMEOUT).request_timeout(REQUEST_TIMEOUT);
+        let builder = builder.clone().connect_timeout(CONNECT_TIMEOUT).request_timeout(REQUEST_TIMEOUT);
         match builder.connect(&addresses).await {
             Ok(client) => return client,
             Err(error) if error.is_retryable() => {}

@@ -14,15 +14,23 @@ use std::time::Duration;
 
 use ringlog_client::{GroupConsumer, Record};
 use ringlog_reactor::{marks, sleep, spawn, timeout};
+use shared::{PARTITIONS, RETRY_AFTER, ROUND, any_time};
 
 use crate::history::{Event, Job};
 use crate::random::Rng;
+use crate::secured;
+use crate::workloads::connect_as;
+
 pub use shared::{JOBS, Services};
-use shared::{PARTITIONS, RETRY_AFTER, ROUND, any_time};
 
 impl Services {
-    /// Works in every life, until all workloads must end.
-    pub async fn run(self, mut rng: Rng) {
+    /// Works in every life, until all workloads must end. With `logs_in`, the services get a client of their
+    /// own.
+    pub async fn run(mut self, logs_in: bool, mut rng: Rng) {
+        if logs_in {
+            self.client = connect_as(secured::service(), &self.context.addresses()).await;
+            marks::reached("service connected with a certificate");
+        }
         self.context.in_every_life(async |_| self.round(&mut rng).await).await;
     }
 
