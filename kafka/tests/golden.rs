@@ -222,6 +222,7 @@ fn full_entries() -> Vec<Entry> {
         pattern: Some(string(9)),
         rebalance_ms: int(10),
         assignor: Some(string(11)),
+        classic: None,
     };
     let assigned = vec![(uuid(5), vec![int(6), int(7)]), (uuid(8), vec![int(9)])];
     let revoking = vec![(uuid(10), vec![int(11), int(12)]), (uuid(13), vec![int(14)])];

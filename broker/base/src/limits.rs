@@ -15,13 +15,15 @@ pub const MAX_CONNECTIONS: usize = 20_000;
 /// Listeners with a name, besides the first one of each protocol.
 pub const MAX_NAMED_LISTENERS: usize = 16;
 
-/// A node with such listeners waits so long for a new cluster to get the level that can store their addresses.
+/// A node with such listeners waits so long for a new cluster to get the level that can store their
+/// addresses.
 pub const LISTENERS_STORED_WITHIN: Duration = Duration::from_secs(15);
 
 /// Handshakes at the same time, on a node that has all the connections that it may have.
 pub const MAX_HANDSHAKES: usize = 1_024;
 
-/// Handshakes may also use so many descriptors of connections that the node does not have, as after its start.
+/// Handshakes may also use so many descriptors of connections that the node does not have, as after its
+/// start.
 pub const MAX_FURTHER_HANDSHAKES: usize = 10_000;
 
 /// A client whose address has too many connections has so long to get that as its answer.
@@ -57,7 +59,8 @@ pub const HANDSHAKE_WORKERS: usize = 4;
 /// How often the files with certificates and other secrets are read again.
 pub const SECRETS_READ_EVERY: Duration = Duration::from_secs(10);
 
-/// How often the keys of an issuer are fetched again from its URL. After an error it is [`SECRETS_READ_EVERY`].
+/// How often the keys of an issuer are fetched again from its URL. After an error it is
+/// [`SECRETS_READ_EVERY`].
 pub const KEYS_FETCHED_EVERY: Duration = Duration::from_secs(300);
 
 /// Tokens with unknown keys cause at most one fetch in this time.
@@ -119,7 +122,8 @@ pub const AUDIT_REPEATED_FOR: Duration = Duration::from_secs(10);
 /// has changed, or its client has gone.
 pub const QUOTA_WINDOW: Duration = Duration::from_secs(1);
 
-/// The log warns so many days before a certificate expires, or in the last quarter of its lifetime if that is shorter.
+/// The log warns so many days before a certificate expires, or in the last quarter of its lifetime if that is
+/// shorter.
 pub const CERTIFICATE_WARNING_DAYS: i64 = 30;
 
 /// Memory that each connection may use to reassemble frames without a permit. Larger frames need a permit

@@ -12,7 +12,8 @@ const SOCKET: &str = "NOTIFY_SOCKET";
 const EVERY: Duration = Duration::from_secs(1);
 /// What each report asks for.
 const MORE_TIME: Duration = Duration::from_secs(30);
-/// A stop asks for no more than this, so that systemd ends one that hangs. The next start recovers its journals.
+/// A stop asks for no more than this, so that systemd ends one that hangs. The next start recovers its
+/// journals.
 const STOPPED_WITHIN: Duration = Duration::from_secs(300);
 
 /// Reports the progress of the start and of the stop, and asks for more time while they go on. A recovery may

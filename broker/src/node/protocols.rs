@@ -1,5 +1,5 @@
-//! How clients are served that do not speak Ringlog's own protocol. Each protocol of `config/protocols.rs` has
-//! a row.
+//! How clients are served that do not speak Ringlog's own protocol. Each protocol of `config/protocols.rs`
+//! has a row.
 
 use std::any::Any;
 use std::pin::Pin;

@@ -53,7 +53,8 @@ impl Ports<'_> {
     }
 }
 
-/// Other protocols may have no error for this. Their clients go to the next broker when the connection is closed.
+/// Other protocols may have no error for this. Their clients go to the next broker when the connection is
+/// closed.
 async fn refuse(mut stream: Stream, listener: Arc<ListenerConfig>, security: Rc<Security>) {
     if listener.protocol == NATIVE
         && let Some(caller) = identify(&mut stream, &listener, &security).await

@@ -63,7 +63,8 @@ impl Expected {
         Ok(Claims { user, groups, has_unknown_groups, valid_ms: valid_ms.max(1_000) as u64, bound_to })
     }
 
-    /// An issuer signs all kinds of tokens with the same key, and often for the same audience (RFC 8725, 3.12).
+    /// An issuer signs all kinds of tokens with the same key, and often for the same audience (RFC 8725,
+    /// 3.12).
     fn check_kind(&self, claims: &Value) -> Result<(), SaslError> {
         // Keycloak has the kind in `typ`, and Cognito in `token_use`.
         let is = |kind: &str| {

@@ -1,4 +1,5 @@
-//! Keys, certificates and signatures that `openssl` and `keytool` make. Without the tool, a test does nothing.
+//! Keys, certificates and signatures that `openssl` and `keytool` make. Without the tool, a test does
+//! nothing.
 
 use std::process::Command;
 

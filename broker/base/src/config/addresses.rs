@@ -14,7 +14,8 @@ pub struct KafkaConfig {
     pub listen: SocketAddr,
     /// The address for clients in the metadata, if it is not the one to listen on.
     pub advertise: Option<String>,
-    /// Also listen on the next ports, one for each further core, for clients that were set up for version 0.1.
+    /// Also listen on the next ports, one for each further core, for clients that were set up for version
+    /// 0.1.
     pub port_per_core: bool,
     /// A topic is created with so many partitions when a client first names it. Zero: it is not.
     pub new_topics: u32,

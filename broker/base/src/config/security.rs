@@ -93,7 +93,8 @@ pub struct SecurityConfig {
     /// Clients must log in again after this time, on the same connection [default: when their token expires]
     #[arg(long, value_name = "DUR", value_parser = parse_duration)]
     pub sasl_max_lifetime: Option<Duration>,
-    /// The public keys with which tokens are signed, as JWKS [default: those that the URL of --oauth-issuer names]
+    /// The public keys with which tokens are signed, as JWKS [default: those that the URL of --oauth-issuer
+    /// names]
     #[arg(long, value_name = "FILE|URL")]
     pub oauth_jwks: Option<PathBuf>,
     /// The issuer that tokens must name

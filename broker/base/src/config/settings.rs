@@ -3,8 +3,8 @@
 //!
 //! A field is an `Option`, so that a source that lacks it leaves it to the other sources: see `sources.rs`.
 //!
-//! `BrokerConfig`, `SecurityConfig` and `Port` have only public fields, so a new field would break programs. A
-//! new setting belongs into `NodeConfig`.
+//! `BrokerConfig`, `SecurityConfig` and `Port` have only public fields, so a new field would break programs.
+//! A new setting belongs into `NodeConfig`.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -11,7 +11,8 @@ use ringlog_security::access::Host;
 #[allow(missing_docs, reason = "it would replace the help of `serve`")]
 #[non_exhaustive]
 pub struct TrustConfig {
-    /// The claim with the user. Of several, separated by commas, the first one counts that a token has [default: sub]
+    /// The claim with the user. Of several, separated by commas, the first one counts that a token has
+    /// [default: sub]
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', value_parser = parse_claim)]
     pub oauth_user_claim: Option<Vec<String>>,
     /// The claim with the audience, such as `azp` or `client_id` for tokens without `aud` [default: aud]

@@ -20,7 +20,8 @@ use crate::security::turns::Turns;
 /// The most bytes of a single receive.
 const RECEIVE_BYTES: usize = 4 << 10;
 
-/// A request for another key share (HelloRetryRequest) is shorter, and an answer with a certificate is longer.
+/// A request for another key share (HelloRetryRequest) is shorter, and an answer with a certificate is
+/// longer.
 const RETRY_BYTES: usize = 200;
 
 /// The state of an encrypted connection.

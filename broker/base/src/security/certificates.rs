@@ -145,8 +145,8 @@ fn which(at: usize, link: &Link) -> String {
     if at == 0 { String::new() } else { format!("depends on `{}`, which ", link.subject) }
 }
 
-/// The words for a certificate that has expired, or will soon. Tools renew one after two thirds of its lifetime,
-/// which may be a day.
+/// The words for a certificate that has expired, or will soon. Tools renew one after two thirds of its
+/// lifetime, which may be a day.
 fn expiry(link: &Link) -> Option<String> {
     let (start, end) = (*link.validity_ms.start(), *link.validity_ms.end());
     match end - wall_clock_ms() {

@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! - Keys are replaced only by a valid set. So tokens work while the issuer does not.
-//! - One fetch runs at a time, on a thread of its own, and clients can cause only one in [`KEYS_ASKED_EVERY`].
+//! - One fetch runs at a time, on a thread of its own, and clients can cause only one in
+//!   [`KEYS_ASKED_EVERY`].
 //!
 //! Tested by `the_last_keys_hold_while_the_issuer_fails` and `a_new_key_is_fetched_for_its_first_token`.
 

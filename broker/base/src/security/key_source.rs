@@ -69,8 +69,8 @@ impl KeySource {
         Ok(Some(KeySource { url, discovered_for, is_insecure }))
     }
 
-    /// Fetches the keys. `trusted` has the CAs for HTTPS, if they are not those of the system. Each of the at most
-    /// two requests ends `within` this time.
+    /// Fetches the keys. `trusted` has the CAs for HTTPS, if they are not those of the system. Each of the at
+    /// most two requests ends `within` this time.
     pub fn fetch(&self, trusted: Option<&Authorities>, within: Duration) -> Result<KeySet, String> {
         let get = |url: &Uri| get(url, trusted, within).map_err(|why| format!("cannot fetch {url}: {why}"));
         let mut url = self.url.clone();

@@ -101,7 +101,8 @@ impl Quorum {
         true
     }
 
-    /// Whether this node has listeners with names, and its cluster is new and cannot store their addresses yet.
+    /// Whether this node has listeners with names, and its cluster is new and cannot store their addresses
+    /// yet.
     pub(super) fn awaits_level(&self) -> bool {
         let is_named = |key: &String| ![NATIVE, KAFKA, NODES].contains(&key.as_str());
         let cluster = self.cluster();

@@ -85,7 +85,8 @@ pub(super) struct Member {
     pub(super) target: BTreeSet<PartitionId>,
     /// It is lost if it is silent until then. `None` after a restart of the coordinator, until the next tick.
     pub(super) alive_until: Option<Instant>,
-    /// It is lost if it has not given back its partitions then, or with the classic protocol not joined again.
+    /// It is lost if it has not given back its partitions then, or with the classic protocol not joined
+    /// again.
     pub(super) revoke_until: Option<Instant>,
 }
 

@@ -67,7 +67,8 @@ impl Group {
         }
     }
 
-    /// The members, for a client with the classic protocol that wants to join. An empty group gets that protocol.
+    /// The members, for a client with the classic protocol that wants to join. An empty group gets that
+    /// protocol.
     pub fn joined_by_classic(&mut self) -> &mut Members {
         if let Members::Consumer(group) = &self.members
             && !group.has_members()

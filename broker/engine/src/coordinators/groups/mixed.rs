@@ -37,7 +37,8 @@ fn info_of(session: Duration, protocols: &[(String, bytes::Bytes)]) -> ClassicIn
 }
 
 /// A member of a classic group as one whose partitions the broker assigns. Those that it only says it has are
-/// in `revoking`. `None`: it is no consumer, or its assignor gives it more than partitions, as in Kafka Streams.
+/// in `revoking`. `None`: it is no consumer, or its assignor gives it more than partitions, as in Kafka
+/// Streams.
 fn converted(old: &member::Member, epoch: i32, table: &TopicTable) -> Option<Member> {
     let (assignor, wish) = old.protocols.first()?;
     let (topics, owned) = assignment::read_subscription_and_owned(wish)?;
