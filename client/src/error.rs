@@ -129,7 +129,9 @@ pub enum ConnectError {
         reason: Arc<str>,
     },
     /// The address belongs to another node of this cluster, or to another cluster.
-    #[error("{address} is node {found}, but the partition's leader is node {wanted}")]
+    #[error(
+        "{address} is node {found}, but the partition's leader is node {wanted}; that one may advertise a wrong address, or lack this listener"
+    )]
     OtherNode {
         /// The address that was tried.
         address: Arc<str>,

@@ -31,6 +31,7 @@ pub enum Cause {
     MetadataLate,
     Recovering,
     SideFiles,
+    ListenerMissing,
     /// It runs, and says nothing about itself.
     Unknown,
 }
@@ -52,6 +53,7 @@ impl Cause {
             Cause::Recovering => ("recovering", Severity::Weak),
             Cause::Unknown => ("unknown", Severity::Note),
             Cause::SideFiles => ("side_files", Severity::Note),
+            Cause::ListenerMissing => ("listener_missing", Severity::Note),
         }
     }
 

@@ -266,8 +266,12 @@ impl Pool {
         let mut nodes = self.nodes.lock();
         // A node that is missing in the metadata has left the cluster.
         nodes.retain(|number, _| advertised.is_empty() || advertised.iter().any(|node| node.node == *number));
-        for node in advertised.iter().filter(|node| !node.address.is_empty()) {
-            nodes.entry(node.node).or_default().advertised = Some(node.address.as_str().into());
+        for node in advertised {
+            // A node without an address may have one of those that the application gave.
+            let known = nodes.entry(node.node).or_default();
+            if !node.address.is_empty() {
+                known.advertised = Some(node.address.as_str().into());
+            }
         }
     }
 }

@@ -108,7 +108,10 @@ pub fn parse_listen(text: &str) -> Result<SocketAddr, ConfigError> {
 pub fn parse_advertise(text: &str, port: u16) -> Result<String, ConfigError> {
     let address = text.parse::<NodeAddress>().or_else(|_| format!("{}:{port}", text.trim()).parse());
     match address {
-        Ok(address) if address.port() > 0 && address.ip().is_none_or(is_of_one_machine) => {
+        // Resolvers read the name `0` as 0.0.0.0.
+        Ok(address)
+            if address.port() > 0 && address.host() != "0" && address.ip().is_none_or(is_of_one_machine) =>
+        {
             Ok(address.to_string())
         }
         _ => Err(ConfigError::Advertise(text.to_owned())),

@@ -24,7 +24,7 @@ pub enum ConfigError {
     },
     /// `--advertise` or `--kafka-advertise` is not an address.
     #[error(
-        "clients cannot use the address `{0}`; give HOST:PORT without a prefix such as PLAINTEXT://, as in --advertise a.example.com:7171 or --kafka-advertise a.example.com:9092. 0.0.0.0 is no host, and a second address needs --listener"
+        "clients cannot use the address `{0}`; give HOST:PORT without a prefix such as PLAINTEXT://, as in --advertise a.example.com:7171 or --kafka-advertise a.example.com:9092. IPv6 needs brackets, 0.0.0.0 is no host, and a second address needs --listener"
     )]
     Advertise(String),
     /// The data folder has no usable name.

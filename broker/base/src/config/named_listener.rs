@@ -181,6 +181,7 @@ mod tests {
             ("name=a,protocol=kafka,listen=[::]:1,proxy-from=*", "address of a proxy"),
             ("name=a,protocol=kafka,listen=[::]:1,insecure=maybe", "on or off"),
             ("name=a,protocol=kafka,listen=[::]:1,advertise=0.0.0.0:1", "clients cannot use"),
+            ("name=a,protocol=kafka,listen=[::]:1,advertise=0:1", "clients cannot use"),
         ] {
             let error = text.parse::<NamedListener>().unwrap_err();
             assert!(error.contains(words), "{text}: {error}");

@@ -208,6 +208,15 @@ impl NodeConfig {
         if earlier.iter().any(|other| other.key() == listener.key()) {
             return Some("is there twice; give one of them another name".to_owned());
         }
+        if let Some(address) = &listener.advertise
+            && let Some(other) = earlier
+                .iter()
+                .find(|other| self.address_of(other, other.listen.port()).as_ref() == Some(address))
+        {
+            return Some(format!(
+                "advertises {address}, as {other} does; its clients would be sent to that one"
+            ));
+        }
         let others = self.other_ports().map(|(flag, address)| (flag.to_owned(), address));
         let mut others = earlier.iter().map(|other| (other.to_string(), other.listen)).chain(others);
         let (other, address) = others.find(|(_, address)| collide(*address, listener.listen))?;
@@ -246,6 +255,10 @@ mod tests {
             (format!("{A} --node 1 --cluster host:1"), "as --peer-listen does"),
             (format!("{A};name=b,protocol=ringlog,listen=0.0.0.0:1"), "as the listener `a` (kafka) does"),
             (format!("{A};name=A,protocol=kafka,listen=127.0.0.1:2"), "twice"),
+            (
+                format!("{A},advertise=127.0.0.1:2 --kafka-listen 127.0.0.1:2"),
+                "advertises 127.0.0.1:2, as --kafka-listen",
+            ),
             (format!("{A},tls=required"), "needs tls-cert"),
             ("--oauth-user-claim a".into(), "tokens need"),
             ("--oauth-audience-claim a".into(), "tokens need"),
@@ -305,5 +318,11 @@ mod tests {
         );
         assert_eq!(all[3].certificate, Some(("b".into(), "b".into())));
         assert_eq!(config.admin_listener().authentication, Mode::Optional, "ACLs hold there too");
+    }
+
+    #[test]
+    fn names_of_claims_are_read_without_their_spaces() {
+        let config = node_config("", &[("RINGLOG_SERVE_OAUTH_USER_CLAIM", "upn, sub")], "");
+        assert_eq!(config.trust.oauth_user_claim.unwrap(), ["upn", "sub"]);
     }
 }

@@ -123,6 +123,19 @@ impl Quorum {
         )
     }
 
+    /// The symptom of a named listener that another running node has, and this one lacks.
+    pub fn missing_listener(&self, me: u32) -> Option<Symptom> {
+        let cluster = self.cluster();
+        let own = &cluster.nodes.get(&me)?.info.listeners;
+        let running = cluster.nodes.iter().filter(|(_, node)| !node.is_fenced);
+        let all = running.flat_map(|(number, node)| node.info.listeners.keys().map(move |key| (number, key)));
+        let mut lacking = all.filter(|(_, key)| !own.contains_key(*key));
+        let (other, (_, name)) = lacking.find_map(|(number, key)| Some((number, key.split_once('.')?)))?;
+        Some(Cause::ListenerMissing.symptom(format!(
+            "it lacks a listener `{name}` that node {other} has, so the clients of that one cannot reach its partitions"
+        )))
+    }
+
     /// How far this node has applied the metadata log, and how far it knows it to be committed.
     pub fn metadata_progress(&self) -> (Offset, Offset) {
         (self.applied.get(), self.log.high_watermark())

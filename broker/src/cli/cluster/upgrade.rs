@@ -121,5 +121,10 @@ pub fn may_stop(admin: &Admin, node: u32) -> Result<(), Failure> {
             found.hidden
         );
     }
+    for other in
+        block_on(admin.cluster(None))?.nodes.iter().filter(|it| it.is_running && it.address.is_empty())
+    {
+        say!("node {} lacks this listener, so it counts as stopped; ask at the port of --listen", other.node);
+    }
     Err(Failure::Told(1))
 }

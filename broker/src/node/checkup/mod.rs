@@ -32,6 +32,7 @@ pub(super) async fn run(home: Rc<Shard>) {
         let mut symptoms = cores.symptoms(&home);
         if let Some(quorum) = home.quorum() {
             symptoms.extend(quorum.full_disk().into_iter().chain(quorum.missing_replicas()));
+            symptoms.extend(quorum.missing_listener(home.node().number));
             let other_cluster = home.security().node().refused_nodes.other_cluster();
             symptoms.extend(other_cluster.map(|words| Cause::OtherCluster.symptom(words)));
             symptoms.extend(late_metadata(&home, quorum, &mut applying));

@@ -65,5 +65,11 @@ fn a_leader_that_lacks_the_listener_is_not_named() {
             let (error, leader) = (orders.partitions[0].error_code, *orders.partitions[0].leader_id);
             assert_eq!((metadata.brokers.len(), error, leader), (1, code.code(), -1));
         }
+        let symptoms = machines.client().await.admin().health().await.unwrap().symptoms;
+        let lacking = symptoms.iter().filter(|one| one.cause == "listener_missing" && !one.is_fault);
+        assert!(lacking.map(|one| one.node).eq([2, 3]), "{symptoms:?}");
+        let outside = Client::connect([format!("{}:2002", ip_of(1))]).await.unwrap();
+        let error = outside.admin().offsets("orders", 0, Position::End.into()).await.unwrap_err().to_string();
+        assert!(error.contains("lack this listener"), "{error}");
     });
 }
