@@ -34,6 +34,11 @@ impl Bucket {
         let _ = self.paid_until.fetch_update(Relaxed, Relaxed, |until| Some(until.saturating_sub(cost)));
     }
 
+    /// What its clients may use in one [`QUOTA_WINDOW`].
+    pub fn portion(&self) -> usize {
+        (self.per_second * QUOTA_WINDOW.as_secs_f64()).ceil() as usize
+    }
+
     fn nanos_for(&self, amount: usize) -> u64 {
         (amount as f64 * 1e9 / self.per_second) as u64
     }
@@ -62,5 +67,30 @@ impl Buckets {
         }
         let new = || Arc::new(Bucket { per_second, created: now(), paid_until: AtomicU64::new(0) });
         Arc::clone(all.entry((clients, rate, per_second.to_bits())).or_insert_with(new))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ringlog_reactor::sim::Simulation;
+    use ringlog_security::access::Name;
+
+    use super::*;
+
+    #[test]
+    fn a_bucket_is_kept_while_it_has_a_client_or_a_debt() {
+        Simulation::new(1).run(async {
+            let buckets = Buckets::default();
+            let of = |user: usize| {
+                buckets.of(Entity { user: Name::Is(user.to_string()), client: Name::Any }, Rate::Produce, 1.0)
+            };
+            let used = of(0);
+            of(1).charge(30);
+            of(1).refund(10);
+            (2..1000).for_each(|user| drop(of(user)));
+            assert!(buckets.0.lock().unwrap().0.len() < 200);
+            assert!(Arc::ptr_eq(&used, &of(0)));
+            assert_eq!(of(1).debt() + QUOTA_WINDOW, Duration::from_secs(20));
+        });
     }
 }

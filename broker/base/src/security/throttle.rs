@@ -60,6 +60,11 @@ impl Throttle {
         rates.into_iter().all(|rate| self.with(rate, |_| ()).is_none())
     }
 
+    /// How much one request should take at most, because the other clients of its quota wait for that.
+    pub fn portion(&self, rate: Rate) -> usize {
+        self.with(rate, Bucket::portion).unwrap_or(usize::MAX)
+    }
+
     /// Counts bytes, requests or partitions.
     pub fn charge(&self, rate: Rate, amount: usize) {
         self.with(rate, |bucket| {

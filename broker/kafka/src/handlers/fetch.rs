@@ -82,7 +82,8 @@ pub async fn answer(client: &Client, request: Request) -> Result<Reply, RequestE
         throttle.wait(Rate::Consume).await;
     }
     let asked = Fetch::of(&request).ok_or_else(|| RequestError::Field("it is no valid fetch".to_owned()))?;
-    Ok(match begin(client, &asked, if is_over() { 0 } else { FETCH_BYTES }) {
+    let allowed_bytes = if is_over() { 0 } else { throttle.portion(Rate::Consume).min(FETCH_BYTES) };
+    Ok(match begin(client, &asked, allowed_bytes) {
         Some(fetching) => finish(client, fetching, None).await,
         None => Reply::Sent,
     })

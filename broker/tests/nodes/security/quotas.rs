@@ -48,3 +48,20 @@ fn a_reader_over_its_quota_gets_no_records() {
         }
     });
 }
+
+#[test]
+fn a_fetch_takes_one_second_of_a_quota_so_that_other_readers_get_their_turn() {
+    run(&[], async |secured| {
+        secured.allow(&[(Read, ORDERS)]).await;
+        let (mut admin, batch) = (kafka("admin").await, large_batch(0, 1_000));
+        for partition in [0, 1].repeat(50) {
+            admin.produce_one(partition, batch.clone()).await;
+        }
+        let each = Entity { user: Name::Default, client: Name::Any };
+        secured.admin.admin().set_quotas(&each, &[(Rate::Consume, Some(10_000.0))]).await.unwrap();
+        let reply = kafka("alice").await.ask(11, &fetch(1, &[0, 0])).await;
+        let partitions = reply.responses.iter().flat_map(|topic| &topic.partitions);
+        let bytes: usize = partitions.map(|found| found.records.as_ref().map_or(0, |all| all.len())).sum();
+        assert!(bytes.abs_diff(10_000) <= batch.len(), "{bytes}");
+    });
+}
