@@ -78,7 +78,7 @@ pub(super) struct Member {
     pub(super) epoch: i32,
     pub(super) previous_epoch: i32,
     pub(super) assigned: BTreeSet<PartitionId>,
-    /// The epochs with which it got them. Those from before a restart of the coordinator are not known.
+    /// The epochs with which it got them. After a restart of the coordinator, its epoch at that time.
     pub(super) since: BTreeMap<PartitionId, i32>,
     /// It may still read them, until it says that it does not.
     pub(super) revoking: BTreeSet<PartitionId>,
@@ -573,6 +573,7 @@ impl ConsumerGroup {
             member.assigned = ids_of(&partitions.assigned);
             member.revoking = ids_of(&partitions.revoking);
             member.target = member.assigned.clone();
+            member.since = member.assigned.iter().map(|partition| (*partition, member.epoch)).collect();
         }
     }
 }
@@ -738,5 +739,8 @@ mod tests {
         assert_eq!(restored.all_entries("g"), group.all_entries("g"));
         let heard = hear(&mut restored, beat("b", 2, owned([])));
         assert_eq!(heard.partitions, None, "the other member may still read them");
+        assert_eq!(hear(&mut restored, beat("a", 1, owned(0..2))).epoch, 2);
+        let commit = |partition| restored.check_commit("a", 1, &[PartitionId { topic: 1, partition }]);
+        assert_eq!((commit(0), commit(3)), (Ok(()), Err(ErrorKind::StaleMember)));
     }
 }
