@@ -49,6 +49,9 @@ outside:
   ports:
     ringlog: 31171
     kafka: 31092
+  # With `Local`, ACLs and limits see the addresses of the clients, and not those of Kubernetes' nodes. A NodePort
+  # then answers only on the machine of its pod.
+  externalTrafficPolicy: ""
   # Of the services.
   annotations: {}
   # More keys of the listener, such as `proxy-from: [10.0.5.0/24]`; see docs/listeners.md.

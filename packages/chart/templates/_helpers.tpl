@@ -70,10 +70,15 @@ kafka: 19092
 {{- $file = set $file "oauth-ca" "/secrets/oauth-ca/ca.crt" }}
 {{- end }}
 
+{{- $settings := deepCopy ($values.settings | default dict) }}
 {{- $outside := $values.outside | default dict }}
 {{- if and $outside.type $outside.hosts }}
 {{- $far := index $outside.hosts (mod $ordinal (len $outside.hosts)) }}
-{{- $listeners := list }}
+{{- if and (contains ":" $far) (not (hasPrefix "[" $far)) }}
+{{- $far = printf "[%s]" $far }}
+{{- end }}
+{{- $listeners := get $settings "listener" | default list }}
+{{- $listeners = ternary (list $listeners) $listeners (kindIs "string" $listeners) }}
 {{- range $protocol, $port := include "ringlog.outsidePorts" $root | fromYaml }}
 {{- $keys := dict "name" "outside" "protocol" $protocol "listen" (printf "0.0.0.0:%d" (int $port)) }}
 {{- $keys = set $keys "advertise" (printf "%s:%d" $far (add (get $outside.ports $protocol) $ordinal)) }}
@@ -86,11 +91,11 @@ kafka: 19092
 {{- end }}
 {{- $listeners = append $listeners (join "," $pairs) }}
 {{- end }}
-{{- $file = set $file "listener" $listeners }}
+{{- $settings = set $settings "listener" $listeners }}
 {{- end }}
 
 {{- /* These values are the same in JSON and TOML. toToml would write the number 4 as 4.0. */}}
-{{- range $key, $value := mergeOverwrite $file $values.settings }}
+{{- range $key, $value := mergeOverwrite $file $settings }}
 {{ $key }} = {{ toJson $value }}
 {{- end }}
 {{- end }}

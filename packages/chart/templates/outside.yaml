@@ -3,6 +3,13 @@
 {{- if not (has (len $outside.hosts) (list 1 (int .Values.replicas))) }}
 {{- fail "outside.hosts needs one host for all brokers, or one for each" }}
 {{- end }}
+{{- if and (eq $outside.type "LoadBalancer") (ne (len $outside.hosts) (int .Values.replicas)) }}
+{{- fail "with LoadBalancer, outside.hosts needs a host for each broker" }}
+{{- end }}
+{{- $distance := sub $outside.ports.kafka $outside.ports.ringlog }}
+{{- if lt (max $distance (sub 0 $distance)) (int64 .Values.replicas) }}
+{{- fail "outside.ports overlap: each broker takes one further port of each protocol" }}
+{{- end }}
 {{- range $ordinal := until (int .Values.replicas) }}
 ---
 # A client must reach the broker that leads its partition, so each pod has a service of its own.
@@ -16,6 +23,9 @@ metadata:
   {{- end }}
 spec:
   type: {{ $outside.type }}
+  {{- with $outside.externalTrafficPolicy }}
+  externalTrafficPolicy: {{ . }}
+  {{- end }}
   # A pod that waits in its preStop hook still leads partitions.
   publishNotReadyAddresses: true
   selector:
