@@ -41,7 +41,7 @@ pub struct HealthArgs {
     /// Ask again until the answer is good, for at most this time
     #[arg(long, value_name = "DUR", default_value = "0", value_parser = parse_duration)]
     wait: Duration,
-    /// If the answer is still bad then, wait for at most this time while the cluster would lose its majority
+    /// Then wait for at most this time while the cluster would lose its majority
     /// without this broker
     #[arg(long, value_name = "DUR", default_value = "0", value_parser = parse_duration)]
     keep_majority: Duration,
@@ -72,13 +72,10 @@ pub fn run(args: &HealthArgs) -> Result<(), Failure> {
     let path = format!("/health/{:?}", args.check).to_lowercase();
     let port = args.admin.clone().map_or_else(AdminPort::by_default, AdminPort::named);
     let (began, mut reported) = (Instant::now(), Instant::now());
-    let Verdict { reason } = loop {
+    let verdict = loop {
         match port.get(&path) {
-            Ok(verdict) => break verdict,
-            Err(why) if began.elapsed() >= args.wait => {
-                keep_majority(args, &port);
-                return Err(Failure::said(why));
-            }
+            Ok(verdict) => break Ok(verdict),
+            Err(why) if began.elapsed() >= args.wait => break Err(Failure::said(why)),
             Err(why) if reported.elapsed() >= REPORT_EVERY => {
                 say!("ringlog: waiting: {why}");
                 reported = Instant::now();
@@ -86,6 +83,9 @@ pub fn run(args: &HealthArgs) -> Result<(), Failure> {
             Err(_) => sleep(AGAIN_AFTER),
         }
     };
+    // The quorum misses a node some seconds before the cluster calls it down, so a good answer is not enough.
+    keep_majority(args, &port);
+    let Verdict { reason } = verdict?;
     Output::open()?.print(|out| writeln!(out, "ok: {reason}"))
 }
 
