@@ -89,6 +89,11 @@ impl KeySet {
         if keys.is_empty() && !is_empty { Err(NO_KEY.to_owned()) } else { Ok(KeySet { keys }) }
     }
 
+    /// Whether no token can be valid.
+    pub fn is_empty(&self) -> bool {
+        self.keys.is_empty()
+    }
+
     /// Checks a token.
     ///
     /// # Errors

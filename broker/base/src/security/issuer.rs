@@ -85,9 +85,21 @@ impl Issuer {
         })
     }
 
+    /// The log gets each change of the outcome, also of a fetch that a client has caused.
     fn end(&self, began: Instant, at_ms: i64, fetched: Result<KeySet, String>) {
         let mut state = self.state();
+        let was_empty = state.keys.as_ref().is_some_and(|(keys, _)| keys.is_empty());
+        let is_empty = fetched.as_ref().map_or(was_empty, KeySet::is_empty);
         let outcome = fetched.map(|keys| state.keys = Some((Arc::new(keys), at_ms)));
+        match &outcome {
+            _ if is_empty == was_empty && state.ended.as_ref().is_some_and(|(_, last)| *last == outcome) => {}
+            Ok(()) if is_empty => tracing::warn!("the issuer has no keys, so no token is valid"),
+            Ok(()) => tracing::info!("the keys for tokens were fetched"),
+            Err(why) if state.keys.is_some() => {
+                tracing::warn!("{why}; the earlier keys for tokens stay in use")
+            }
+            Err(why) => tracing::warn!("{why}; no token can be checked until that works"),
+        }
         (state.next, state.ended) = (Some(began + KEYS_ASKED_EVERY), Some((began, outcome)));
     }
 }

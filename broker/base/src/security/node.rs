@@ -82,19 +82,9 @@ impl NodeSecurity {
 
     /// Keeps the keys of the issuer fresh, for as long as the node runs. A start does not wait for them.
     pub async fn follow_issuer(self: Arc<Self>) {
-        let mut logged = None;
         while self.issuer.is_some() {
             let outcome = self.fetch_keys().await;
-            match &outcome {
-                _ if logged.as_ref() == Some(&outcome) => {}
-                Ok(()) => tracing::info!("the keys for tokens were fetched"),
-                Err(why) if self.token_keys().is_some() => {
-                    tracing::warn!("{why}; the earlier keys for tokens stay in use")
-                }
-                Err(why) => tracing::warn!("{why}; no token can be checked until that works"),
-            }
             sleep(if outcome.is_ok() { KEYS_FETCHED_EVERY } else { SECRETS_READ_EVERY }).await;
-            logged = Some(outcome);
         }
     }
 
