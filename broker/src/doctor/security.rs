@@ -77,6 +77,11 @@ fn clients_line(config: &NodeConfig, listener: &ListenerConfig, has_data: bool) 
         }
         (Mode::Required, _) if listener.name.is_none() => Line::ok("clients", "TLS, logins and access rules"),
         (Mode::Required, _) => Line::ok("clients", format!("TLS, logins and access rules on {listener}")),
+        _ if listener.is_insecure && !listener.proxy_from.is_empty() => Line::warning(
+            "clients",
+            format!("the network can read connections to {address}"),
+            "let only the proxies reach it, on a network that you trust",
+        ),
         _ => Line::warning(
             "clients",
             format!("the network can read connections to {address}"),

@@ -98,6 +98,9 @@ fn acls_that_match_nothing_and_spaces_in_passwords_are_named() {
     admin("acl add alice read --topic t --deny --host 10.0.0.0/8").ok();
     says(admin("acl test alice read --topic t"), 0, "test that with --host");
     admin("acl test alice read --topic t --host 10.1.2.3").code(1);
+    admin("acl add Group:ext read --topic t --deny").ok();
+    says(admin("acl test alice read --topic t"), 0, "such as Group:ext");
+    says(admin("acl test Group:ext read --topic t"), 1, "");
     says(
         ask(&broker, &format!("topic list --user admin --password-file {spaced}"), ""),
         1,

@@ -46,11 +46,14 @@ impl Expected {
     /// Checks the claims of a token whose signature is right.
     pub(super) fn check(&self, claims: &Value, now_ms: i64) -> Result<Claims, SaslError> {
         let in_ms = |name: &str| claims[name].as_f64().map(|at| ((at * 1e3) as i64).saturating_sub(now_ms));
-        must(claims["iss"] == *self.issuer, "the token has another issuer")?;
+        must(claims["iss"] == *self.issuer, "the token has another issuer than --oauth-issuer")?;
         let audiences = find(claims, self.audience_claim.as_deref().unwrap_or("aud"))
             .ok_or(SaslError("the token names no audience; see --oauth-audience-claim"))?;
         let has_audience = strings(audiences).contains(&self.audience);
-        must(has_audience || mutant("audience-unchecked"), "the token is for another audience")?;
+        must(
+            has_audience || mutant("audience-unchecked"),
+            "the token is for another audience than --oauth-audience",
+        )?;
         let valid_ms = in_ms("exp").ok_or(SaslError("the token has no `exp`"))?;
         must(valid_ms > -TOLERANCE_MS, "the token has expired")?;
         must(in_ms("nbf").is_none_or(|begins| begins <= TOLERANCE_MS), "the token is not valid yet")?;
@@ -87,7 +90,9 @@ impl Expected {
         let user =
             |name: &str| Some(find(claims, name)?.as_str().filter(|user| !user.is_empty())?.to_owned());
         match &self.user_claims[..] {
-            [] => user("sub").ok_or(SaslError("the token has no `sub`; see --oauth-user-claim")),
+            [] => {
+                user("sub").ok_or(SaslError("the token has no `sub` that is a text; see --oauth-user-claim"))
+            }
             names => names
                 .iter()
                 .find_map(|name| user(name))

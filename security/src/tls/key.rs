@@ -37,7 +37,7 @@ pub(super) fn certified_key(
     let unreadable = errors.iter().position(|error| matches!(error, Error::InvalidCertificate(_)));
     Err(match errors.swap_remove(unreadable.unwrap_or(0)) {
         Error::General(_) => TlsError::new(
-            "the key must be RSA with 2048 to 4096 bits, ECDSA with P-256, P-384 or P-521, or Ed25519, and belong to the certificate",
+            "the key must be RSA with 2048 to 4096 bits (not of the type RSA-PSS), ECDSA with P-256, P-384 or P-521, or Ed25519, and belong to the certificate",
         ),
         Error::InvalidCertificate(_) => TlsError::new(
             "the certificate is not X.509 version 3; sign it with an extension, such as subjectAltName",

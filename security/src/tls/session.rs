@@ -89,7 +89,7 @@ impl From<Error> for TlsError {
                 CertificateError::UnsupportedSignatureAlgorithmContext { .. }
                 | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. },
             ) => {
-                "its certificate has a signature that is not supported, such as SHA-1; sign it with SHA-256. For P-521, or ECDSA with SHA-512, a program needs the feature `tls-more-curves` of ringlog-client"
+                "its certificate has a signature that is not supported, such as SHA-1, or RSA-PSS with a salt longer than the hash; sign it with SHA-256 and the default padding. For P-521, or ECDSA with SHA-512, a program needs the feature `tls-more-curves` of ringlog-client"
             }
             Error::InvalidCertificate(why) => {
                 return TlsError::new(format!("its certificate is invalid: {why}"));

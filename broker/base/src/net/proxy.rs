@@ -19,6 +19,8 @@ pub const FROM_STRANGER: &str =
     "it sends a header of the PROXY protocol, and its address is not in --proxy-from";
 const MISSING: &str = "its address is in --proxy-from, and it sends no valid header of the PROXY protocol; switch that on in the proxy";
 
+const TOO_LONG: &str = "its header of the PROXY protocol has more than 4 KiB";
+
 /// Whether these are the first bytes of a header. No client of a broker begins like this.
 pub fn begins_with_header(first: &[u8]) -> bool {
     first.starts_with(b"PRO") || first.starts_with(b"\r\n\r")
@@ -32,6 +34,7 @@ fn parse(received: &[u8]) -> io::Result<Option<Header>> {
     match ProxyHeader::parse(received, ParseConfig { include_tlvs: false, ..ParseConfig::default() }) {
         Ok((header, bytes)) => Ok(Some((header.proxied_address().map(|both| both.source), bytes))),
         Err(Error::BufferTooShort) if received.len() < HEADER_BYTES => Ok(None),
+        Err(Error::BufferTooShort) => Err(io::Error::new(io::ErrorKind::InvalidData, TOO_LONG)),
         Err(_) => Err(io::Error::new(io::ErrorKind::InvalidData, MISSING)),
     }
 }
@@ -83,6 +86,7 @@ mod tests {
         for wrong in [&b"\0\0\0\x10"[..], b"\x16\x03\x01", b"PROXY TCP4 a b 1 2\r\n", &endless] {
             assert!(parse(wrong).is_err(), "{:?}", &wrong[..3]);
         }
+        assert_eq!(parse(&endless).unwrap_err().to_string(), TOO_LONG);
     }
 
     #[test]

@@ -90,7 +90,7 @@ impl Own {
         }
         faults.extend(hosts.iter().filter(|host| !self.identity.has_name(host)).map(|host| {
             format!(
-                "is not for {host}, where clients are sent; add that name, or set --advertise and --kafka-advertise"
+                "is not for {host}, where clients are sent; add that name, or set --advertise and --kafka-advertise, or the `advertise` of its listener"
             )
         }));
         faults

@@ -111,6 +111,9 @@ fn get(url: &Uri, trusted: Option<&Authorities>, within: Duration) -> Result<Vec
         .build()
         .into();
     let mut answer = agent.get(url).call().map_err(explain)?;
+    if answer.status().is_redirection() {
+        return Err("it redirects, which is followed only with https; give the final URL".to_owned());
+    }
     if !answer.status().is_success() {
         return Err(format!("it answers with the status {}", answer.status().as_u16()));
     }

@@ -43,7 +43,7 @@ pub(super) async fn verify(
         return Err(SaslError("the token is bound to a certificate that the client has not shown"));
     }
     if is_reserved(security, &user) {
-        return Err(SaslError("the name of its user has another meaning for the broker"));
+        return Err(SaslError("its user is `ANONYMOUS`, or `admin` without an entry in --super-users"));
     }
     Ok((Principal { user, groups, has_unknown_groups }, Duration::from_millis(valid_ms)))
 }

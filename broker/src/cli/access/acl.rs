@@ -275,8 +275,16 @@ fn test(admin: &Admin, wish: &Wish, is_json: bool, mut output: Output) -> Result
     let is_about =
         |rule: &Rule| answers.iter().any(|(one, _)| rule.resource == one.resource && rule.covers(&one.name));
     let has_host = |rule: &Rule| rule.host != "*" && is_about(rule);
-    if wish.host == "*" && block_on(admin.rules()).is_ok_and(|all| all.iter().any(has_host)) {
+    let rules = block_on(admin.rules()).unwrap_or_default();
+    if wish.host == "*" && rules.iter().any(has_host) {
         say!("ringlog: some ACLs of this resource depend on the client's address; test that with --host IP");
+    }
+    let is_of_group = |rule: &&Rule| rule.principal.starts_with("Group:") && is_about(rule);
+    if let Some(rule) = rules.iter().find(is_of_group).filter(|_| !wish.who.starts_with("Group:")) {
+        say!(
+            "ringlog: the groups of a token count too; test those by their names, such as {}",
+            rule.principal
+        );
     }
     if answers.iter().all(|(_, (is_allowed, _))| *is_allowed) { Ok(()) } else { Err(Failure::Told(1)) }
 }
