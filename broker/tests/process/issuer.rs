@@ -11,7 +11,8 @@ use ringlog_security::testing::Authority;
 use ringlog_security::tls::{Acceptor, Identity};
 use serde_json::json;
 
-use super::helpers::{Broker, folder, ringlog, run};
+use super::helpers::{Broker, folder, patiently, ringlog, run};
+use super::monitoring::{admin_of, get, value};
 
 /// What the issuer does when it is asked for its keys.
 #[derive(Clone)]
@@ -113,7 +114,11 @@ fn a_new_key_is_fetched_for_its_first_token() {
     let (data, [old, new, foreign]) = (folder(), ["old", "new", "foreign"].map(Key::new));
     let issuer = Issuer::start(old.alone(), None);
     let broker = issuer.broker(data.path(), &[]);
-    assert_eq!(issuer.log_in(broker.address, &old), Ok(()));
+    let has_keys = |_| {
+        value(&get(&admin_of(&broker), "/metrics").1, "oauth_keys_fetched_seconds").filter(|at| *at > 1e9)
+    };
+    patiently(has_keys).expect("the first keys are fetched without a client");
+    assert_eq!((issuer.log_in(broker.address, &old), issuer.keys.lock().unwrap().1), (Ok(()), 1));
     issuer.set(new.alone());
     assert_eq!(issuer.log_in(broker.address, &new), Ok(()));
     let before = issuer.keys.lock().unwrap().1;
@@ -125,6 +130,9 @@ fn a_new_key_is_fetched_for_its_first_token() {
     assert!(issuer.keys.lock().unwrap().1 - before < 10, "the clients share their fetches");
     issuer.set(Keys::Are(r#"{"keys": []}"#.into()));
     assert_eq!([&foreign, &new].map(|key| issuer.log_in(broker.address, key)), [Err(false); 2]);
+    let log = broker.said.clone() + &broker.stop_by("TERM").1;
+    assert_eq!(["were fetched", "has no keys"].map(|line| log.matches(line).count()), [1, 1], "{log}");
+    assert!(log.contains("a client is not served: its login with OAUTHBEARER has failed"), "{log}");
 }
 
 #[test]
@@ -141,7 +149,11 @@ fn the_last_keys_hold_while_the_issuer_fails() {
     }
     let before = broker.said.clone();
     let (code, after) = broker.stop_by("TERM");
-    assert!(code == Some(0) && (before + &after).contains("its answer is longer than"), "{after}");
+    let log = before + &after;
+    assert_eq!(code, Some(0));
+    for line in ["longer than", "no token can be checked", "were fetched", "earlier keys for tokens stay"] {
+        assert!(log.contains(line), "{line} in {log}");
+    }
 }
 
 #[test]
@@ -158,12 +170,14 @@ fn keys_come_only_from_a_server_that_is_trusted() {
         let flags = ["--oauth-ca", file.to_str().unwrap(), "--oauth-jwks", &format!("{}/certs", issuer.url)];
         let broker = issuer.broker(&files.path().join(name), &flags);
         assert_eq!(issuer.log_in(broker.address, &key), outcome);
+        let log = broker.said.clone() + &broker.stop_by("TERM").1;
+        assert_eq!(log.contains("name that CA with --oauth-ca"), outcome.is_err(), "{log}");
     }
 }
 
 #[test]
 fn the_doctor_names_what_is_wrong_with_an_issuer() {
-    let (files, issuer) = (folder(), Issuer::start(Key::new("1").alone(), None));
+    let (files, [issuer, proxy]) = (folder(), ["1", "2"].map(|id| Issuer::start(Key::new(id).alone(), None)));
     for (url, words) in [
         (issuer.url.clone(), "the keys of the issuer can be fetched"),
         (format!("{}/", issuer.url), "correct --oauth-issuer"),
@@ -174,6 +188,8 @@ fn the_doctor_names_what_is_wrong_with_an_issuer() {
     ] {
         let mut doctor = ringlog();
         doctor.args(["doctor", "--data"]).arg(files.path());
+        // A proxy is not used for an issuer on this machine. This one has no answer for it.
+        doctor.env("ALL_PROXY", &proxy.url).env_remove("NO_PROXY").env_remove("no_proxy");
         let ran = run(doctor.env("RINGLOG_SERVE_OAUTH_ISSUER", url).env("RINGLOG_SERVE_OAUTH_AUDIENCE", "a"));
         assert!(ran.text().contains(words), "{}", ran.text());
     }

@@ -27,17 +27,17 @@ fn exchange(admin: &str, line: &str, headers: &str) -> Option<(u16, String)> {
     Some((answer.get(9..12)?.parse().ok()?, answer.split_once("\r\n\r\n")?.1.to_owned()))
 }
 
-fn get(admin: &str, path: &str) -> (u16, String) {
+pub fn get(admin: &str, path: &str) -> (u16, String) {
     exchange(admin, &format!("GET {path}"), &format!("Host: {admin}\r\n")).expect("it answers")
 }
 
-fn admin_of(broker: &Broker) -> String {
+pub fn admin_of(broker: &Broker) -> String {
     let address = broker.said.split("http://").nth(1).and_then(|rest| rest.split('/').next());
     address.expect("the log names the admin port").to_owned()
 }
 
 /// The value of a series, added up over the pages that have it.
-fn value(pages: &str, series: &str) -> Option<f64> {
+pub fn value(pages: &str, series: &str) -> Option<f64> {
     let values = pages
         .lines()
         .filter_map(|line| line.strip_prefix("ringlog_")?.strip_prefix(series)?.strip_prefix(' '));
@@ -221,6 +221,19 @@ fn a_login_on_the_admin_port_needs_its_password_and_the_right_to_describe_the_cl
     as_admin(&["acl", "add", "scraper", "describe", "--cluster"]);
     assert_eq!(status("scraper:a long secret"), 200);
     scrape_until(&[admin], &[("logins_failed_total{listener=\"admin\",mechanism=\"PLAIN\"}", Some(1.0))]);
+}
+
+#[test]
+fn without_trust_in_loopback_the_admin_port_needs_a_login_for_all_but_its_probes() {
+    let data = folder();
+    let password = data.path().join("password");
+    fs::write(&password, "a long secret").expect("a file can be written");
+    let password = password.to_str().expect("it is text");
+    let flags = ["--cores", "1", "--admin-password-file", password, "--trust-loopback", "off"];
+    let broker = Broker::start_with(&data.path().join("data"), &flags);
+    let (status, words) = get(&admin_of(&broker), "/metrics");
+    assert!(status == 401 && words.contains("requires a login"), "{status} {words}");
+    assert_eq!(get(&admin_of(&broker), "/health/live").0, 200);
 }
 
 #[test]

@@ -48,7 +48,7 @@ impl OtherPort {
         verify: impl FnOnce(&[CertificateDer<'_>]) -> bool,
     ) -> Result<(), Error> {
         let rest = without(chain, &self.authorities);
-        let needs_other_ca = rest.len() < chain.len() && !verify(&rest);
+        let needs_other_ca = rest != chain && !verify(&rest);
         let is_valid_there = self.verifier.verify_client_cert(leaf, &without(chain, own), now).is_ok();
         match (needs_other_ca || is_valid_there) && !mutant("certificate-for-both-ports") {
             true => Err(CertificateError::ApplicationVerificationFailure.into()),

@@ -9,7 +9,7 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::ParsedExtension;
 use x509_parser::parse_x509_certificate;
 
-use super::certificate::subject;
+use super::certificate::{subject, validity_ms};
 
 /// One certificate of a chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,10 +42,10 @@ impl Link {
     pub fn read(der: &[u8]) -> Option<Link> {
         let (_, certificate) = parse_x509_certificate(der).ok()?;
         let (name, issuer) = names(&certificate);
-        let (validity, usage) = (certificate.validity(), certificate.extended_key_usage().ok().flatten());
+        let usage = certificate.extended_key_usage().ok().flatten();
         Some(Link {
             subject: subject(der).unwrap_or_default(),
-            validity_ms: validity.not_before.timestamp() * 1000..=validity.not_after.timestamp() * 1000,
+            validity_ms: validity_ms(der)?,
             is_root: name.fits(&issuer),
             is_for_servers: usage.is_none_or(|usage| usage.value.server_auth || usage.value.any),
             name,

@@ -61,6 +61,7 @@ fn a_file_in_another_format_gets_the_command_that_converts_it() {
         (b"\xFE\xED\xFE\xED\0\0\0\x02", "keytool -importkeystore"),
         (b"\x30\x82\x0A\x12\x02\x01\x03", "openssl pkcs12"),
         (b"\x30\x80\x02\x01\x03", "openssl pkcs12"),
+        (b"\x30\x2E\x02\x01\x00", "openssl pkey"),
         (b"\x30\x82\x03\x12\x06\x09", "openssl pkcs7 -inform DER"),
         (b"-----BEGIN PKCS7-----\nMA==\n-----END PKCS7-----\n", "openssl pkcs7 -in FILE"),
         (b"\xFF\xFE-\0", "iconv"),
@@ -69,6 +70,8 @@ fn a_file_in_another_format_gets_the_command_that_converts_it() {
         assert!(error.contains(command), "{command}: {error}");
     }
     assert!(!Authorities::from_pem(b"0 is text").unwrap_err().to_string().contains("converts"));
+    let error = Authorities::from_pem(pem("CERTIFICATE", b"none").as_bytes()).unwrap_err();
+    assert!(error.to_string().contains("can be read"), "{error}");
 }
 
 #[test]
@@ -76,6 +79,7 @@ fn subjects_in_older_string_types_are_text() {
     for (value, expected) in [
         (DnValue::TeletexString("order_service".try_into().unwrap()), "CN=order_service"),
         (DnValue::BmpString("Büro,1".try_into().unwrap()), r"CN=Büro\,1"),
+        (DnValue::Utf8String("admin\0x".into()), r"CN=admin\00x"),
     ] {
         let mut unsigned = CertificateParams::default();
         unsigned.distinguished_name.push(DnType::CommonName, value);

@@ -1,6 +1,7 @@
 //! Keys, certificates and signatures that `openssl` and `keytool` make. Without the tool, a test does
 //! nothing.
 
+use std::io::{Read, Write};
 use std::process::Command;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
@@ -69,6 +70,27 @@ fn certificates_of_openssl_are_taken_unless_they_are_signed_with_sha1() {
         tools.certificate("ca", ca, "");
         assert!(tools.shake_hands().is_err(), "another key of {ca} has not signed it");
     }
+}
+
+#[test]
+fn a_server_names_the_cas_from_which_a_client_chooses_its_certificate() {
+    let Some(tools) = Tools::with("openssl") else { return };
+    tools.certificate("ca", "P-256", "");
+    let own = Identity::from_pem(&tools.run("cat ca.pem"), &tools.run("cat ca.key")).unwrap();
+    let trusted = Authorities::from_pem(&tools.run("cat ca.pem")).unwrap();
+    let mut session = Acceptor::new(&own, Some((&trusted, false))).accept();
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let script = format!("openssl s_client -connect {} < /dev/null || true", listener.local_addr().unwrap());
+    let server = std::thread::spawn(move || {
+        let (mut socket, mut bytes) = (listener.accept().unwrap().0, [0; 4096]);
+        while let Ok(count @ 1..) = socket.read(&mut bytes) {
+            let _closed =
+                (session.decrypt(&bytes[..count], |_| ()), socket.write_all(&session.take_output()));
+        }
+    });
+    let said = String::from_utf8_lossy(&tools.run(&script)).replace(' ', "");
+    assert!(said.contains("AcceptableclientcertificateCAnames\nCN=ca"), "{said}");
+    server.join().unwrap();
 }
 
 #[test]

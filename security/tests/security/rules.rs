@@ -95,6 +95,45 @@ fn entries_are_written_as_the_page_says() {
 }
 
 #[test]
+fn entries_that_cannot_work_are_refused() {
+    let credential = Credential::from_salted(Hash::Sha256, b"x", b"salt", 4096);
+    let user = |name: &str| Key::User(name.into(), Hash::Sha256).put(&credential);
+    let rule = |principal: &str, resource| {
+        Key::Rule(Rule { principal: principal.into(), ..Rule::allow("a", Read, resource) }).put(&())
+    };
+    let quota = Key::Quota(Entity { user: Name::Default, client: Name::Any }, Rate::Produce);
+    for ((key, value), words) in [
+        (user(""), "needs a name"),
+        (user("a\nb"), "control characters"),
+        (rule("User:a", Resource::topic("")), "needs a name"),
+        (rule("User:a", Resource(ResourceKind::Cluster, "other")), "name of the cluster"),
+        (rule("User:", Resource::topic("t")), "principal"),
+        (quota.put(&0.0), "above 0"),
+    ] {
+        let error = Access::read([(&key, &value.unwrap())]).err().unwrap_or_default();
+        assert!(error.contains(words), "{key}: {error}");
+    }
+}
+
+#[test]
+fn principals_are_read_as_people_type_them() {
+    for (typed, principal) in
+        [(" a ", "User:a"), ("user: a", "User:a"), ("GROUP:a", "Group:a"), ("spiffe://a", "User:spiffe://a")]
+    {
+        assert_eq!(Principal::typed(typed), principal);
+    }
+}
+
+#[test]
+fn the_text_of_an_acl_or_a_quota_shows_what_limits_it() {
+    let usual = Rule::allow("a", Read, Resource::topic("t"));
+    let limited = Rule { pattern: Pattern::Prefixed, host: "10.0.0.1".into(), ..usual.clone() };
+    assert_eq!(limited.to_string(), format!("{usual} (prefixed) from 10.0.0.1"));
+    let names = [Name::Is("a".into()), Name::Default, Name::Any].map(|name| name.to_string());
+    assert_eq!(names, ["a", "(default)", "(any)"]);
+}
+
+#[test]
 fn fuzz_access_entries() {
     Target::new("access-entries")
         .seeds(entries().map(|(key, value)| format!("{key}\n{}", value.unwrap())))

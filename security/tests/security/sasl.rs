@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ringlog_fuzz::Target;
-use ringlog_security::sasl::credential::{Credential, Hash};
+use ringlog_security::sasl::credential::{Credential, Hash, Secret, read_secret};
 use ringlog_security::sasl::jwt::{Expected, KeySet};
 use ringlog_security::sasl::scram::{Client, Server};
 use ringlog_security::sasl::single::{bearer, read_bearer, read_plain};
@@ -72,6 +72,35 @@ fn an_unknown_user_has_the_rounds_and_the_form_of_salt_of_a_user_of_any_tool() {
 }
 
 #[test]
+fn salts_have_all_the_letters_that_those_of_java_have() {
+    let of_java = Credential::from_salted(Hash::Sha256, b"", b"1d8k0x3n5q7w9e2r4t6y8u0i1o", 4096);
+    let salts = (0..1000)
+        .map(|name| Credential::of_unknown(Hash::Sha256, &name.to_string(), b"s", |_| Some(&of_java)).salt.0);
+    let salts = Vec::from_iter(salts);
+    let letters_at = |at: usize| BTreeSet::from_iter(salts.iter().map(|salt| salt[at])).len();
+    assert_eq!([0, 1, 2, 25].map(letters_at), [1, 24, 36, 36]);
+}
+
+#[test]
+fn a_proof_for_another_header_is_refused() {
+    let (client, credential) = (Client::new(Hash::Sha256, "a"), Credential::new(Hash::Sha256, b"p"));
+    for (header, is_valid) in [("n,,", true), ("y,,", false), ("n,a=a,", false)] {
+        let first = client.first().replacen("n,,", header, 1);
+        let (server, challenge) =
+            Server::begin(Hash::Sha256, first.as_bytes(), |_| credential.clone()).unwrap();
+        let (proof, _) = client.prove(challenge.as_bytes(), b"p").unwrap();
+        assert_eq!(server.finish(proof.as_bytes(), 0).is_ok(), is_valid, "{header}");
+    }
+}
+
+#[test]
+fn a_secret_is_one_line_and_is_never_printed() {
+    assert_eq!(read_secret("\u{feff}a b\r\n".as_bytes()), Ok("a b"));
+    assert_eq!(read_secret(b"a\nb"), Err("it has more than one line"));
+    assert_eq!(format!("{:?}", Secret(b"a".to_vec())), "[secret]");
+}
+
+#[test]
 fn what_the_mechanisms_do_not_have_is_refused() {
     for first in [
         "p=tls-unique,,n=a,r=1",
@@ -117,7 +146,7 @@ pub fn only_a_valid_token_of_the_issuer_is_taken() {
         ("iss", json!("j")),
         ("aud", json!("b")),
         ("sub", json!("")),
-        ("exp", json!(69)),
+        ("exp", json!(70)),
         ("exp", json!(-1e300)),
         ("exp", json!(null)),
         ("nbf", json!(131)),
@@ -203,6 +232,18 @@ fn keys_that_are_not_understood_spoil_no_other() {
     let verify = |algorithm| keys.verify(&issuer.token(algorithm, &claims), &expected, 0);
     assert!(verify("EdDSA").is_ok() && verify("Ed25519").is_ok());
     assert!(verify("ES256K").unwrap_err().0.contains("not supported"));
+}
+
+#[test]
+fn a_key_for_encryption_or_a_shared_secret_checks_no_token() {
+    let keys = Authority::new("i").key_set();
+    assert_eq!(
+        [keys.as_bytes(), br#"{"keys":[]}"#].map(|set| KeySet::read_or_empty(set).unwrap().is_empty()),
+        [false, true]
+    );
+    for other in [keys.replace("[{", r#"[{"use": "enc", "#), keys.replace("OKP", "oct")] {
+        assert!(KeySet::read(other.as_bytes()).is_err(), "{other}");
+    }
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use ringlog_fuzz::{Random, Target, mutate};
-use ringlog_security::testing::Authority;
+use ringlog_security::testing::{Authority, Flaw};
 use ringlog_security::tls::certificate::subject;
 use ringlog_security::tls::names::NameRules;
 use ringlog_security::tls::{Acceptor, Authorities, Connector, Identity, Session, TlsError, begins_with_tls};
@@ -46,6 +46,43 @@ fn a_certificate_must_be_valid_trusted_and_for_the_host() {
         );
     }
     assert!(connect(&Connector::new(&trusted(&ours), None), &mutual).is_err());
+}
+
+/// The errors of the server and of the client, when the server refuses this certificate.
+fn refusals(server: &Authority, shown: Option<&str>) -> [String; 2] {
+    let acceptor = Acceptor::new(&identity(&server.issue("a", &["broker"])), Some((&trusted(server), true)));
+    let connector = Connector::new(&trusted(server), shown.map(identity).as_ref());
+    let (mut client, mut server) = (connector.connect("broker").unwrap(), acceptor.accept());
+    server.decrypt(&client.take_output(), |_| ()).unwrap();
+    client.decrypt(&server.take_output(), |_| ()).unwrap();
+    let refusal = server.decrypt(&client.take_output(), |_| ()).unwrap_err();
+    assert!(!refusal.is_retryable());
+    [refusal, client.decrypt(&server.take_output(), |_| ()).unwrap_err()].map(|error| error.to_string())
+}
+
+#[test]
+fn both_sides_say_why_a_certificate_is_refused() {
+    let [ours, middle] = ["ours", "middle"].map(Authority::new);
+    let below = |flaw| middle.issue("a", &["a"]) + &middle.with_flaw(&ours, flaw);
+    let (mut of_ca, key) = (rcgen::CertificateParams::default(), rcgen::KeyPair::generate().unwrap());
+    of_ca.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    for (shown, of_server, of_client) in [
+        (None, "it has no certificate", "it wants a client certificate"),
+        (Some(middle.issue("a", &[])), "trusted authority", "does not trust the authority"),
+        (Some(ours.issue_until("a", &[], 2000)), "has expired", "this side's certificate has expired"),
+        (Some(ours.issue_for("a", &[], 3000..3001)), "is not valid yet", "this side's certificate"),
+        (Some(below(Flaw::NoCa)), "(CA:FALSE)", "refuses this side's certificate"),
+        (Some(below(Flaw::OtherNames)), "name constraints", "refuses this side's certificate"),
+        (Some(of_ca.self_signed(&key).unwrap().pem() + &key.serialize_pem()), "(CA:TRUE)", "refuses"),
+    ] {
+        let [server, client] = refusals(&ours, shown.as_deref());
+        assert!(server.contains(of_server) && client.contains(of_client), "{server}; {client}");
+    }
+    let own = identity(&(middle.issue("a", &["broker"]) + &middle.with_flaw(&ours, Flaw::OnlyClients)));
+    let error = connect(&Connector::new(&trusted(&ours), None), &Acceptor::new(&own, None)).unwrap_err();
+    assert!(error.to_string().starts_with("its certificate is invalid: "), "{error}");
+    let error = Acceptor::new(&own, None).accept().decrypt(b"GET / HTTP/1.1", |_| ()).unwrap_err();
+    assert_eq!(error.to_string(), "it sends bytes that are not TLS");
 }
 
 #[test]

@@ -77,4 +77,25 @@ mod tests {
             assert_eq!(addresses.fail(a), FAILED_LOGIN_PAUSE);
         });
     }
+
+    #[test]
+    fn addresses_without_a_connection_are_forgotten_and_the_others_are_not() {
+        let (addresses, stays) = (Addresses::default(), [1; 4].into());
+        let _open = addresses.connect(stays, 1);
+        for number in 0..3 * MAX_CONNECTIONS as u32 {
+            addresses.connect(number.to_be_bytes().into(), 1);
+        }
+        assert!(addresses.connections.lock().unwrap().len() <= MAX_CONNECTIONS + 1);
+        assert!(addresses.connect(stays, 1).is_none());
+    }
+
+    #[test]
+    fn when_too_many_addresses_fail_new_ones_get_the_longest_pause() {
+        Simulation::new(1).run(async {
+            let addresses = Addresses::default();
+            let fail = |number: usize| addresses.fail((number as u32).to_be_bytes().into());
+            assert_eq!((0..MAX_FAILING_ADDRESSES).map(fail).max(), Some(FAILED_LOGIN_PAUSE));
+            assert_eq!([MAX_FAILING_ADDRESSES, 0].map(fail), [MAX_LOGIN_PAUSE, FAILED_LOGIN_PAUSE]);
+        });
+    }
 }

@@ -180,6 +180,16 @@ mod tests {
     }
 
     #[test]
+    fn refusals_of_users_take_at_most_half_of_the_room() {
+        Simulation::new(1).run(async {
+            let (audit, stranger) = (Audit::new(true), Caller::new(Default::default(), [1; 4].into(), false));
+            let user = Caller { proof: Proof::Certificate, ..stranger };
+            (0..MAX_AUDIT_RECORDS).for_each(|topic| audit.tried(&user, "read", topic, Some("no rule")));
+            assert_eq!(audit.take().await.len(), MAX_AUDIT_RECORDS / 2);
+        });
+    }
+
+    #[test]
     fn refusals_leave_room_for_changes_and_what_does_not_fit_is_counted() {
         Simulation::new(1).run(async {
             let (audit, caller) = (Audit::new(true), Caller::new(Default::default(), [1; 4].into(), false));

@@ -88,7 +88,7 @@ mod tests {
             of(1).charge(30);
             of(1).refund(10);
             (2..1000).for_each(|user| drop(of(user)));
-            assert!(buckets.0.lock().unwrap().0.len() < 200);
+            assert!((3..200).contains(&buckets.0.lock().unwrap().0.len()));
             assert!(Arc::ptr_eq(&used, &of(0)));
             assert_eq!(of(1).debt() + QUOTA_WINDOW, Duration::from_secs(20));
         });

@@ -87,3 +87,15 @@ impl Caller {
         host.strip_prefix('/').and_then(|address| address.parse().ok()) == Some(self.address)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_is_written_as_kafka_writes_it() {
+        let caller = Caller::node([10, 0, 0, 1].into());
+        assert_eq!((&*caller.host(), caller.listener.protocol), ("/10.0.0.1", NODES));
+        assert!(caller.has_host("/10.0.0.1") && !caller.has_host("/10.0.0.2"));
+    }
+}

@@ -84,10 +84,14 @@ impl KeySource {
                     short(&found.issuer)
                 ));
             }
-            url =
-                parse_url(&found.jwks_uri, |keys| self.is_insecure || is_local(keys) && is_local(&self.url))?;
+            url = self.keys_at(&found.jwks_uri)?;
         }
         KeySet::read_or_empty(&get(&url)?).map_err(|why| format!("{url}: {why}"))
+    }
+
+    /// The URL that the issuer has named. An issuer elsewhere cannot send the broker to a plain local port.
+    fn keys_at(&self, named: &str) -> Result<Uri, String> {
+        parse_url(named, |keys| self.is_insecure || is_local(keys) && is_local(&self.url))
     }
 }
 
@@ -129,5 +133,25 @@ fn explain(error: ureq::Error) -> String {
             "its certificate is not signed by a trusted CA; name that CA with --oauth-ca".to_owned()
         }
         error => error.to_string().chars().filter(|letter| !letter.is_control()).take(300).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_local_issuer_may_name_keys_without_tls_and_only_local_ones() {
+        let of =
+            |url: &str| KeySource { url: url.parse().unwrap(), discovered_for: None, is_insecure: false };
+        let (local, remote) = (of("http://127.0.0.1/"), of("https://login.example/"));
+        assert!(local.keys_at("http://localhost/keys").is_ok());
+        assert!(local.keys_at("http://login.example/keys").is_err());
+        assert!(remote.keys_at("http://localhost/keys").is_err());
+    }
+
+    #[test]
+    fn the_text_of_an_error_cannot_spoil_the_log() {
+        assert_eq!(explain(ureq::Error::BadUri("a\nb".into())), "bad uri: ab");
     }
 }

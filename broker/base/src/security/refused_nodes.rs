@@ -97,9 +97,21 @@ mod tests {
                     sleep(PEER_RETRY_AFTER).await;
                 }
                 assert_eq!((lines, refused.other_cluster().is_some()), (expected, is_of_other_cluster));
+                assert!(refused.other_cluster().is_none_or(|advice| advice.contains("node 2 at 1.1.1.1")));
                 sleep(GONE_AFTER).await;
                 assert_eq!(refused.other_cluster(), None);
             }
+        });
+    }
+
+    #[test]
+    fn callers_beyond_the_limit_get_no_line_and_the_known_ones_still_do() {
+        Simulation::new(1).run(async {
+            let refused = RefusedNodes::default();
+            let note = |node: usize| refused.note(node as u32, [1; 4].into(), "a reason", true);
+            assert_eq!((0..=MAX_PEER_HANDSHAKES).filter(|node| note(*node)).count(), MAX_PEER_HANDSHAKES);
+            sleep(PEER_SILENT_AFTER).await;
+            assert!(note(0));
         });
     }
 }

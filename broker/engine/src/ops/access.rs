@@ -259,3 +259,35 @@ impl Rights {
         Ok(Allowed(&self.topic, PhantomData))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use ringlog_broker_base::config::{BrokerConfig, Mode, SecurityConfig};
+    use ringlog_broker_base::security::node::NodeSecurity;
+    use ringlog_reactor::fs;
+    use ringlog_reactor::sim::Simulation;
+
+    use super::*;
+
+    #[test]
+    fn a_resource_without_a_rule_is_open_only_when_the_rules_are_known() {
+        Simulation::new(1).run(async {
+            fs::replace("/password", b"a long password").await.unwrap();
+            let security = SecurityConfig {
+                admin_password_file: Some("/password".into()),
+                authentication: Some(Mode::Optional),
+                allow_if_no_rule: Some(true),
+                ..SecurityConfig::default()
+            };
+            let config = BrokerConfig { security, ..BrokerConfig::default() }.into();
+            let security = Security::new(NodeSecurity::load(&config).await.unwrap().0);
+            let (caller, mut rules) = (Caller::new(Arc::default(), [1; 4].into(), false), Rules::default());
+            rules.add(Rule::allow("bob", Operation::Read, Resource::topic("ruled")));
+            let may_read =
+                |topic| decide(&security, &rules, &caller, Operation::Read, Resource::topic(topic)).0;
+            assert!(!may_read("other"));
+            security.set_access(Arc::default());
+            assert_eq!(["other", "ruled", AUDIT_TOPIC].map(may_read), [true, false, false]);
+        });
+    }
+}

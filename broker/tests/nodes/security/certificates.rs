@@ -122,6 +122,44 @@ fn a_renewal_is_taken_only_when_clients_would_accept_it() {
 }
 
 #[test]
+fn an_expired_certificate_stops_a_start_and_the_start_of_a_root_in_its_file_does_not_count() {
+    simulate(&[], async |_| {
+        let [root, nodes] = ["root", "nodes"].map(Authority::new);
+        let (own, expired) = (nodes.issue("node", HOST), root.issue_until("broker", HOST, 1971));
+        let refused = Node::start([&expired, &root.pem(), &own, &nodes.pem()]).await.err().unwrap();
+        assert!(refused.contains("the certificate in /broker has expired"), "{refused}");
+        let broker = root.issue("broker", HOST) + &root.signed_by(&root, 3000..3001);
+        let node = Node::start([&broker, &root.pem(), &own, &nodes.pem()]).await.unwrap();
+        assert!(!node.warnings().contains("/broker"), "{}", node.warnings());
+        let broker = nodes.issue("broker", HOST) + &nodes.signed_by(&root, 3000..3001);
+        let node = Node::start([&broker, &root.pem(), &own, &nodes.pem()]).await.unwrap();
+        assert!(node.warnings().contains("`CN=nodes`, which is not valid yet"), "{}", node.warnings());
+    });
+}
+
+#[test]
+fn any_renewal_is_better_than_an_expired_certificate() {
+    simulate(&[], async |simulation| {
+        let [root, nodes] = ["root", "nodes"].map(Authority::new);
+        let (broker, own) = (root.issue_until("broker", HOST, 2100), nodes.issue("node", HOST));
+        let node = Node::start([&broker, &root.pem(), &own, &nodes.pem()]).await.unwrap();
+        simulation.set_clock_skew(140 * YEAR_MS);
+        node.replace(&[("/broker", &root.issue_until("broker", &["elsewhere"], 2900))]).await;
+        assert_eq!(node.end_of("/broker"), 2900);
+    });
+}
+
+#[test]
+fn cas_for_clients_that_cannot_be_read_stop_a_start() {
+    simulate(&[], async |_| {
+        let [root, nodes] = ["root", "nodes"].map(Authority::new);
+        let (broker, own) = (root.issue("broker", HOST), nodes.issue("node", HOST));
+        let refused = Node::start([&broker, "half a file", &own, &nodes.pem()]).await.err().unwrap();
+        assert!(refused.contains("/clients"), "{refused}");
+    });
+}
+
+#[test]
 fn the_end_of_an_intermediate_or_a_ca_is_found() {
     simulate(&["only-first-certificate-counts"], async |simulation| {
         let [root, middle, apps, nodes] = ["root", "middle", "apps", "nodes"].map(Authority::new);

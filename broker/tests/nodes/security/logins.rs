@@ -3,11 +3,15 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use ringlog_broker::config::{Mode, SecurityConfig};
 use ringlog_broker::limits::{FAILED_LOGIN_PAUSE, SECRETS_READ_EVERY};
 use ringlog_broker_base::security::login::FAILED;
 use ringlog_client::{Client, ConnectError, Login, Record, Tls};
 use ringlog_kafka::Code;
-use ringlog_kafka::messages::MetadataRequest;
+use ringlog_kafka::messages::alter_user_scram_credentials_request::ScramCredentialDeletion;
+use ringlog_kafka::messages::{
+    AlterUserScramCredentialsRequest, MetadataRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
+};
 use ringlog_protocol::messages::{Authenticate, Authenticated};
 use ringlog_protocol::{ErrorCode, Kind};
 use ringlog_reactor::{fs, now, sleep, wall_clock_ms};
@@ -15,9 +19,13 @@ use ringlog_security::access::Operation::Write;
 use ringlog_security::access::Rule;
 use ringlog_security::sasl::single::bearer;
 use ringlog_security::testing::Authority;
+use serde_json::json;
 
+use super::listeners::start;
+use super::strangers::audited;
 use super::{
-    FOR_CLIENTS, LIFETIME, ORDERS, PASSWORD, Secured, client_of, kafka, log_in, log_in_with, plain, run,
+    FOR_CLIENTS, LIFETIME, ORDERS, PASSWORD, Secured, client_of, kafka, log_in, log_in_with, plain, required,
+    run, simulate,
 };
 use crate::batch_of;
 use crate::kafka::KafkaClient;
@@ -62,6 +70,52 @@ fn all_wrong_logins_get_the_same_words() {
             let error = connect(secured, login).await.map(drop).unwrap_err();
             assert!(!error.is_retryable() && error.to_string().contains(FAILED), "{error}");
         }
+    });
+}
+
+#[test]
+fn the_audit_names_the_user_that_was_claimed_and_the_cause() {
+    run(&[], async |secured| {
+        let sha512 = ScramCredentialDeletion::default().with_name("alice".into()).with_mechanism(2);
+        kafka("admin")
+            .await
+            .ask(0, &AlterUserScramCredentialsRequest::default().with_deletions(vec![sha512]))
+            .await;
+        for login in [
+            Login::password_sha512("alice", PASSWORD),
+            Login::password("alice", "wrong"),
+            Login::password("bob", PASSWORD),
+        ] {
+            connect(secured, login).await.map(drop).unwrap_err();
+        }
+        let records = audited(&secured.node, "refused").await;
+        for record in [
+            "User:alice 127.0.0.1 SCRAM-SHA-512: the user has a password only for the other",
+            "User:alice 127.0.0.1 SCRAM-SHA-256: the user is unknown",
+            "User:bob 127.0.0.1 SCRAM-SHA-256: the user is unknown",
+        ] {
+            assert!(records.contains(record), "{record} in {records}");
+        }
+    });
+}
+
+#[test]
+fn a_login_lasts_as_long_as_its_token_also_for_months() {
+    simulate(&[], async |_| {
+        let (jwks, issuer) = (Some("/keys/tokens".into()), Some("issuer".to_owned()));
+        let security = SecurityConfig {
+            oauth_jwks: jwks,
+            oauth_issuer: issuer.clone(),
+            oauth_audience: issuer,
+            ..required()
+        };
+        let _node = start(SecurityConfig { tls: Some(Mode::Optional), ..security }, &[]).await;
+        let claims = json!({"iss": "issuer", "aud": "issuer", "sub": "a", "exp": 1_u64 << 40});
+        let mut client = KafkaClient::connect().await;
+        client.ask(1, &SaslHandshakeRequest::default().with_mechanism("OAUTHBEARER".into())).await;
+        let token = bearer(&FOR_CLIENTS.token("EdDSA", &claims));
+        let reply = client.ask(2, &SaslAuthenticateRequest::default().with_auth_bytes(token.into())).await;
+        assert_eq!((reply.session_lifetime_ms as u64).div_ceil(24 * 3_600_000), 365);
     });
 }
 
@@ -140,7 +194,8 @@ fn a_login_that_was_not_renewed_is_found() {
             sleep(LIFETIME * 2 / 3).await;
             client.ask(9, &MetadataRequest::default()).await;
             assert_eq!(log_in(&mut client, "alice").await, 0);
-            native.ask::<_, Authenticated>(Kind::Authenticate, 0, &plain("alice")).await;
+            let (_, answer) = native.ask::<_, Authenticated>(Kind::Authenticate, 0, &plain("alice")).await;
+            assert_eq!(answer.lifetime_ms.div_ceil(1000), LIFETIME.as_secs());
         }
         let renewed = now();
         native.read_to_end().await;

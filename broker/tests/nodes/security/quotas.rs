@@ -30,6 +30,18 @@ fn a_user_over_its_quota_is_found_at_its_next_request_on_any_core() {
 }
 
 #[test]
+fn a_user_that_has_made_many_partitions_waits_for_its_next_topic() {
+    run(&[], async |secured| {
+        let (admin, each) = (secured.admin.admin(), Entity { user: Name::Default, client: Name::Any });
+        admin.set_quotas(&each, &[(Rate::Mutations, Some(1.0))]).await.unwrap();
+        admin.create_topic("many").partitions(10).send().await.unwrap();
+        let begun = now();
+        admin.create_topic("one").send().await.unwrap();
+        assert!((now() - begun).as_secs() >= 8);
+    });
+}
+
+#[test]
 fn a_reader_over_its_quota_gets_no_records() {
     run(&[], async |secured| {
         secured.allow(&[(Read, ORDERS)]).await;

@@ -3,19 +3,19 @@
 use std::time::Duration;
 
 use ringlog_kafka::Code;
-use ringlog_kafka::messages::{FindCoordinatorRequest, TopicName};
+use ringlog_kafka::messages::{FindCoordinatorRequest, InitProducerIdRequest, TopicName, TransactionalId};
 use ringlog_protocol::batch::BatchBuilder;
 use ringlog_protocol::internal_topics::AUDIT_TOPIC;
 use ringlog_protocol::limits::MAX_FRAME_BYTES;
 use ringlog_protocol::messages::{Authenticate, Position, Subscribe, Subscribed};
 use ringlog_protocol::{ErrorCode, Kind};
 use ringlog_reactor::{sleep, spawn, wall_clock_ms};
-use ringlog_security::access::Operation::{Read, Write};
-use ringlog_security::access::{Permission, Resource, Rule};
+use ringlog_security::access::Operation::{Create, Read, Write};
+use ringlog_security::access::{Pattern, Permission, Resource, Rule};
 use ringlog_security::sasl::single::bearer;
 use serde_json::json;
 
-use super::{FOR_CLIENTS, ORDERS, PASSWORD, kafka, log_in_with, run};
+use super::{CLUSTER, FOR_CLIENTS, ORDERS, PASSWORD, client_of, kafka, log_in_with, run};
 use crate::kafka::in_place::commit;
 use crate::kafka::{KafkaClient, fetch, produce};
 use crate::{batch_of, open, topic_count};
@@ -140,6 +140,49 @@ fn only_what_has_happened_is_found_in_the_audit_topic() {
 }
 
 #[test]
+fn only_its_whole_name_gives_a_right_for_the_audit_topic() {
+    run(&[], async |secured| {
+        secured.allow(&[(Create, CLUSTER), (Read, Resource::topic(AUDIT_TOPIC))]).await;
+        sleep(Duration::from_secs(2)).await;
+        assert_eq!(read("alice", AUDIT_TOPIC).await.0, 0);
+        let alice = client_of("alice").connect([secured.node.address.to_string()]).await.unwrap().admin();
+        alice.create_topic("other").send().await.unwrap();
+        let error = alice.create_topic(AUDIT_TOPIC).send().await.unwrap_err().to_string();
+        assert!(error.contains("has no right to create"), "{error}");
+    });
+}
+
+#[test]
+fn a_producer_gets_an_id_if_there_is_a_topic_to_which_it_may_write() {
+    run(&[], async |secured| {
+        let rule =
+            |user, pattern, permission| Rule { pattern, permission, ..Rule::allow(user, Write, ORDERS) };
+        let denial = rule("alice", Pattern::Literal, Permission::Deny);
+        for (rules, gets_id) in [
+            (vec![rule("*", Pattern::Literal, Permission::Allow)], true),
+            (vec![rule("bob", Pattern::Literal, Permission::Allow)], false),
+            (vec![rule("alice", Pattern::Literal, Permission::Allow), denial.clone()], false),
+            (vec![rule("alice", Pattern::Prefixed, Permission::Allow), denial], true),
+            (vec![rule("alice", Pattern::Prefixed, Permission::Deny)], false),
+        ] {
+            secured.allow(&[]).await;
+            secured.admin.admin().add_rules(&rules).await.unwrap();
+            let asked = InitProducerIdRequest::default().with_transactional_id(None);
+            assert_eq!(kafka("alice").await.ask(0, &asked).await.error_code == 0, gets_id, "{rules:?}");
+        }
+    });
+}
+
+#[test]
+fn a_transaction_without_the_right_gets_the_error_of_its_id() {
+    run(&[], async |_| {
+        let asked = InitProducerIdRequest::default().with_transactional_id(Some(TransactionalId("a".into())));
+        let reply = kafka("alice").await.ask(0, &asked.with_transaction_timeout_ms(10_000)).await;
+        assert_eq!(reply.error_code, Code::TransactionalIdAuthorizationFailed.code());
+    });
+}
+
+#[test]
 fn the_list_of_topics_has_only_those_with_a_right() {
     run(&[], async |secured| {
         let mut client = secured.native("alice").await;
@@ -191,5 +234,8 @@ fn a_token_without_all_its_groups_is_denied_and_the_audit_says_why() {
         sleep(Duration::from_secs(2)).await;
         let (_, lines) = read("admin", AUDIT_TOPIC).await;
         assert!(lines.contains("does not name all groups"), "{lines}");
+        let (_, reason) =
+            secured.admin.admin().test_access(&Rule::allow("alice", Write, ORDERS)).await.unwrap();
+        assert!(!reason.contains("groups"), "{reason}");
     });
 }

@@ -16,9 +16,10 @@ use ringlog_reactor::net::TcpStream;
 use ringlog_reactor::sim::SimDisk;
 use ringlog_reactor::{now, sleep, spawn, timeout};
 use ringlog_security::testing::Authority;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::listeners::{at, refusal, start};
+
 use super::{FOR_CLIENTS, PASSWORD, client_of, log_in, required, simulate, write_secrets};
 use crate::kafka::{ADDRESS, KafkaClient};
 use crate::wire_client::WireClient;
@@ -51,7 +52,7 @@ async fn mechanisms_of(mut client: KafkaClient) -> usize {
 }
 
 /// The records of the audit topic with this result, as `PRINCIPAL ADDRESS RESOURCE: REASON`.
-async fn audited(node: &SimNode, result: &str) -> String {
+pub(super) async fn audited(node: &SimNode, result: &str) -> String {
     let admin = client_of("admin").connect([node.address.to_string()]).await.unwrap();
     sleep(5 * SECOND).await;
     let (mut consumer, mut lines) =
@@ -118,6 +119,25 @@ fn a_password_itself_is_taken_only_with_tls_or_from_this_machine() {
             assert_eq!(mechanisms_of(kafka_at("127.0.0.1").await).await, 2, "that is the proxy's machine");
             node.stop().await;
         }
+    });
+}
+
+#[test]
+fn tls_is_enough_for_a_token_from_any_machine() {
+    simulate(&[], async |_| {
+        write_secrets("127.0.0.1").await;
+        let security = SecurityConfig {
+            oauth_jwks: Some("/keys/tokens".into()),
+            oauth_issuer: Some("issuer".into()),
+            oauth_audience: Some("ringlog".into()),
+            ..required()
+        };
+        let mut all = NodeConfig::from(BrokerConfig { security, ..config() });
+        all.trust.trust_loopback = Some(false);
+        let node = SimNode::start_as(all, 1).await;
+        let claims = json!({"iss": "issuer", "aud": "ringlog", "sub": "a", "exp": 1_u64 << 40});
+        let login = Login::token(move || Ok(FOR_CLIENTS.token("EdDSA", &claims)));
+        assert_eq!(refusal(client_of("alice").login(login), node.address.port()).await, "");
     });
 }
 
@@ -254,7 +274,7 @@ fn each_refusal_has_an_audit_record_with_the_subject_that_was_shown() {
             (
                 Client::builder().tls(tls()).login(Login::token(|| Ok("a".to_owned()))),
                 port,
-                "none: the client wants to log in with `OAUTHBEARER`",
+                "none: the client wants to log in with `OAUTHBEARER`, but the broker offers",
             ),
         ] {
             assert_ne!(refusal(client, port).await, "");
