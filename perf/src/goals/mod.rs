@@ -12,6 +12,7 @@ mod groups;
 mod idle;
 mod kafka;
 mod load;
+mod logins;
 mod many_clients;
 mod neighbours;
 mod partitions;
@@ -31,6 +32,7 @@ use serde::Serialize;
 
 use self::against_kafka::{AgainstKafka, Work};
 use self::case::Case;
+use self::logins::{LoginsCase, Passwords};
 use self::neighbours::NeighbourCase;
 use self::rounds::{Outcome, Verdict};
 use self::world::{Broker, Scale, World};
@@ -49,7 +51,7 @@ pub struct Options {
     /// Folder on the disk to measure; a temporary folder is created in it and removed at the end
     #[arg(long, default_value = ".", value_name = "DIR")]
     dir: PathBuf,
-    /// Measure only these goals, 1 to 12 and 16 to 24; 0 is the measurement with 32 producers, without a goal
+    /// Measure only these goals, 1 to 12 and 16 to 25; 0 is the measurement with 32 producers, without a goal
     #[arg(long, value_name = "N,...", value_delimiter = ',', value_parser = parse_goal)]
     goal: Vec<u32>,
     /// Number of rounds A B B A; each has two pairs [default: 10]
@@ -144,13 +146,15 @@ const CASES: &[(&[u32], Start)] = &[
     (&[22], |world| Ok(Box::new(NeighbourCase::with_scraper(world)?))),
     (&[23], |world| Ok(Box::new(epoll::EpollCase::start(world)?))),
     (&[24], |world| Ok(Box::new(groups::GroupCase::start(world)?))),
+    (&[25], |world| Ok(Box::new(LoginsCase::start(world, Passwords::Right)?))),
+    (&[25], |world| Ok(Box::new(LoginsCase::start(world, Passwords::Wrong)?))),
     (&[0], |world| Ok(Box::new(producers::ProducersCase::start(world)?))),
 ];
 
 fn parse_goal(text: &str) -> Result<u32, String> {
     match text.parse() {
-        Ok(goal @ (0..=12 | 16..=24)) => Ok(goal),
-        _ => Err("goals are 0 to 12, and 16 to 24".to_owned()),
+        Ok(goal @ (0..=12 | 16..=25)) => Ok(goal),
+        _ => Err("goals are 0 to 12, and 16 to 25".to_owned()),
     }
 }
 
@@ -201,6 +205,10 @@ pub fn run(options: &Options) -> Result<(), Failure> {
     if options.wants(&[21]) {
         progress("goal 21: connecting many clients");
         others.extend(many_clients::measure(&world)?);
+    }
+    if options.wants(&[25]) {
+        progress("goal 25: many clients return together");
+        others.push(logins::measure_return(&world)?);
     }
     progress("");
     print(&outcomes, &others);

@@ -8,7 +8,7 @@ use super::world::World;
 use crate::cpus::{Busy, on_client_cpu};
 use crate::failure::Failure;
 use crate::process::Server;
-use crate::wire::{Connection, Pipeline, Until, batch_of, large_batch};
+use crate::wire::{Connection, Pipeline, TlsClient, Until, batch_of, large_batch};
 
 const CPU: &str = "one at a time, CPU µs per record";
 const BULK: &str = "1 MiB batches, MB/s";
@@ -67,7 +67,7 @@ impl Case for TlsCase<'_> {
     }
 
     fn subject(&mut self) -> Result<Sample, Failure> {
-        self.run(Connection::open_tls(self.broker.address, &self.authority.pem())?)
+        self.run(Connection::open_tls(self.broker.address, &TlsClient::new(&self.authority.pem(), None)?)?)
     }
 
     fn needs_steady_disk(&self) -> bool {

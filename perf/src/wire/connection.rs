@@ -3,15 +3,14 @@
 use std::io::{IoSlice, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
-use ringlog_protocol::messages::{CreateTopic, CreateTopicReply, DeleteTopic, Hello, Open, Opened, Welcome};
+use ringlog_protocol::messages::{
+    Authenticate, Authenticated, CreateTopic, CreateTopicReply, DeleteTopic, Hello, Open, Opened, Welcome,
+};
 use ringlog_protocol::{Ack, Body, FrameHeader, FrameReader, Kind, try_encode};
-use ringlog_security::tls::provider;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
-use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 use super::SILENCE;
 use super::frames::take_reply;
+use super::tls::TlsClient;
 use crate::failure::Failure;
 
 const READ_BYTES: usize = 64 << 10;
@@ -31,28 +30,40 @@ pub struct Connection {
 impl Connection {
     /// Connects, and does the handshake.
     pub fn open(address: SocketAddr) -> Result<Connection, Failure> {
-        Connection::on(Box::new(connect(address)?))
+        Connection::on(Box::new(connect(address)?), None)
     }
 
-    /// Connects over TLS. `authority` is the PEM certificate that has signed the broker's.
-    pub fn open_tls(address: SocketAddr, authority: &str) -> Result<Connection, Failure> {
-        let mut trusted = RootCertStore::empty();
-        trusted.add(CertificateDer::from_pem_slice(authority.as_bytes())?)?;
-        let config = ClientConfig::builder_with_provider(provider())
-            .with_safe_default_protocol_versions()?
-            .with_root_certificates(trusted)
-            .with_no_client_auth();
-        let session = ClientConnection::new(config.into(), address.ip().into())?;
-        Connection::on(Box::new(StreamOwned::new(session, connect(address)?)))
+    /// Connects over TLS.
+    pub fn open_tls(address: SocketAddr, tls: &TlsClient) -> Result<Connection, Failure> {
+        Connection::on(Box::new(tls.connect(address)?), None)
     }
 
-    fn on(stream: Box<dyn Stream>) -> Result<Connection, Failure> {
+    /// Connects over TLS, and announces a login.
+    pub fn for_login(address: SocketAddr, tls: &TlsClient) -> Result<Connection, Failure> {
+        Connection::on(Box::new(tls.connect(address)?), Some(Vec::new()))
+    }
+
+    fn on(stream: Box<dyn Stream>, credentials: Option<Vec<u8>>) -> Result<Connection, Failure> {
         // These request numbers must differ from those that a pipeline gives to its batches.
         let request = 1 << 30;
         let mut connection =
             Connection { stream, received: FrameReader::default(), chunk: vec![0; READ_BYTES], request };
-        connection.ask::<_, Welcome>(Kind::Hello, 0, &Hello::new("ringlog-perf", None))?;
+        connection.ask::<_, Welcome>(
+            Kind::Hello,
+            0,
+            &Hello { credentials, ..Hello::new("ringlog-perf", None) },
+        )?;
         Ok(connection)
+    }
+
+    /// Logs in with PLAIN.
+    pub fn log_in(&mut self, user: &str, password: &str) -> Result<(), Failure> {
+        self.ask::<_, Authenticated>(Kind::Authenticate, 0, &plain(user, password)).map(drop)
+    }
+
+    /// Sends a login with PLAIN, and does not wait for the answer.
+    pub fn begin_login(&mut self, user: &str, password: &str) -> Result<(), Failure> {
+        self.tell(Kind::Authenticate, 0, &plain(user, password)).map(drop)
     }
 
     /// Creates a topic with this ack level.
@@ -129,7 +140,11 @@ impl Connection {
     }
 }
 
-fn connect(address: SocketAddr) -> Result<TcpStream, Failure> {
+fn plain(user: &str, password: &str) -> Authenticate {
+    Authenticate { mechanism: "PLAIN".to_owned(), token: format!("\0{user}\0{password}").into_bytes() }
+}
+
+pub(super) fn connect(address: SocketAddr) -> Result<TcpStream, Failure> {
     let stream = TcpStream::connect(address)?;
     stream.set_nodelay(true)?;
     stream.set_read_timeout(Some(SILENCE))?;

@@ -9,6 +9,7 @@ mod many;
 mod open_loop;
 mod pipeline;
 mod subscriber;
+mod tls;
 
 use std::time::Duration;
 
@@ -20,6 +21,7 @@ pub use many::{ManyProducers, run_many};
 pub use open_loop::{OpenLoop, run_open_loop};
 pub use pipeline::{Done, Pipeline, Until};
 pub use subscriber::Subscriber;
+pub use tls::TlsClient;
 
 /// If the broker does not respond for this long, the measurement fails.
 const SILENCE: Duration = Duration::from_secs(20);
