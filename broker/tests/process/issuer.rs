@@ -129,7 +129,10 @@ fn a_new_key_is_fetched_for_its_first_token() {
     });
     assert!(issuer.keys.lock().unwrap().1 - before < 10, "the clients share their fetches");
     issuer.set(Keys::Are(r#"{"keys": []}"#.into()));
-    assert_eq!([&foreign, &new].map(|key| issuer.log_in(broker.address, key)), [Err(false); 2]);
+    // On a busy machine, a login may end before the fetch that it has caused.
+    patiently(|_| (issuer.log_in(broker.address, &foreign) == Err(false)).then_some(()))
+        .expect("it is refused");
+    assert_eq!(issuer.log_in(broker.address, &new), Err(false));
     let log = broker.said.clone() + &broker.stop_by("TERM").1;
     assert_eq!(["were fetched", "has no keys"].map(|line| log.matches(line).count()), [1, 1], "{log}");
     assert!(log.contains("a client is not served: its login with OAUTHBEARER has failed"), "{log}");

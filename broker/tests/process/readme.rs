@@ -121,6 +121,7 @@ fn those_of_the_pages_for_reference_work_after_the_readme() {
 /// Pages whose commands need a build, root, a container runtime or minutes, and what runs them.
 const RUN_ELSEWHERE: &[(&str, &str)] = &[
     ("installing.md", "packages/trials"),
+    ("listeners.md", "scripts/interop/clients/two-networks"),
     ("performance.md", "perf/tests"),
     ("releasing.md", "scripts/release"),
     ("speed-goals.md", "perf/tests"),
