@@ -1,15 +1,15 @@
 //! A blocking connection to a broker, which can create topics and open partitions.
 
 use std::io::{IoSlice, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 
 use ringlog_protocol::messages::{
     Authenticate, Authenticated, CreateTopic, CreateTopicReply, DeleteTopic, Hello, Open, Opened, Welcome,
 };
 use ringlog_protocol::{Ack, Body, FrameHeader, FrameReader, Kind, try_encode};
 
-use super::SILENCE;
 use super::frames::take_reply;
+use super::socket::connect;
 use super::tls::TlsClient;
 use crate::failure::Failure;
 
@@ -142,12 +142,4 @@ impl Connection {
 
 fn plain(user: &str, password: &str) -> Authenticate {
     Authenticate { mechanism: "PLAIN".to_owned(), token: format!("\0{user}\0{password}").into_bytes() }
-}
-
-pub(super) fn connect(address: SocketAddr) -> Result<TcpStream, Failure> {
-    let stream = TcpStream::connect(address)?;
-    stream.set_nodelay(true)?;
-    stream.set_read_timeout(Some(SILENCE))?;
-    stream.set_write_timeout(Some(SILENCE))?;
-    Ok(stream)
 }

@@ -8,6 +8,7 @@ mod kafka_connection;
 mod many;
 mod open_loop;
 mod pipeline;
+mod socket;
 mod subscriber;
 mod tls;
 

@@ -9,14 +9,15 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
-use super::connection::connect;
+use super::socket::connect;
 use crate::failure::Failure;
 
 /// Makes connections, each with a full handshake.
 pub struct TlsClient(Arc<ClientConfig>);
 
 impl TlsClient {
-    /// `authority` has signed the broker's certificate, and `own` is a certificate with its key. Both are PEM.
+    /// `authority` has signed the broker's certificate, and `own` is a certificate with its key. Both are
+    /// PEM.
     pub fn new(authority: &str, own: Option<&str>) -> Result<TlsClient, Failure> {
         let mut trusted = RootCertStore::empty();
         trusted.add(CertificateDer::from_pem_slice(authority.as_bytes())?)?;
