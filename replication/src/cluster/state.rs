@@ -29,6 +29,14 @@ pub struct PartitionId {
     pub index: u32,
 }
 
+impl PartitionId {
+    /// The shard that owns it on a node with so many shards. Neighbouring partitions are on different shards,
+    /// and so are the first partitions of different topics.
+    pub fn shard(self, shards: u32) -> u32 {
+        ((self.topic + u64::from(self.index)) % u64::from(shards)) as u32
+    }
+}
+
 /// The name of the listener for clients of Ringlog's own protocol.
 pub const NATIVE: &str = "native";
 /// The name of the listener for clients of Kafka's protocol.

@@ -92,10 +92,9 @@ pub fn check_settings(name: &str, config: &BTreeMap<String, String>) -> Result<(
     partition_config(config).map(drop).map_err(unreadable)
 }
 
-/// The shard that owns a partition. Neighbouring partitions are on different shards, and so are the first
-/// partitions of different topics.
+/// The shard that owns a partition.
 pub fn owner(topic_id: u64, partition: u32, shards: u32) -> u32 {
-    ((topic_id + u64::from(partition)) % u64::from(shards)) as u32
+    ringlog_replication::cluster::state::PartitionId { topic: topic_id, index: partition }.shard(shards)
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use ringlog_broker_base::metadata::topic_config::{
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_reactor::{now, sleep, timeout, yield_now};
 use ringlog_replication::cluster::command::{Command, Refusal};
-use ringlog_replication::cluster::placement::{PlacementError, can_move_to, place};
+use ringlog_replication::cluster::placement::{PlacementError, can_move_to, place, place_from};
 use ringlog_replication::cluster::state::{self, Cluster, TopicId, TopicSettings};
 use ringlog_replication::levels;
 use ringlog_replication::quorum::membership::MAX_VOTERS;
@@ -241,13 +241,17 @@ pub(super) fn find_topic<'a>(
     found.map(|(id, topic)| (*id, topic)).ok_or_else(|| TopicError::Unknown(name.to_owned()))
 }
 
-/// Chooses the nodes of new partitions.
+/// Chooses the nodes of a new topic.
 fn place_new(cluster: &Cluster, partitions: u32, replicas: usize) -> Result<Vec<Vec<NodeId>>, TopicError> {
     check_room(cluster.partitions.len(), partitions)?;
-    place(cluster, partitions, replicas).map_err(|error| match error {
-        PlacementError::NotEnoughNodes { known } => TopicError::TooFewNodes { wanted: replicas, known },
+    place(cluster, partitions, replicas).map_err(|error| not_placed(error, replicas))
+}
+
+fn not_placed(error: PlacementError, wanted: usize) -> TopicError {
+    match error {
+        PlacementError::NotEnoughNodes { known } => TopicError::TooFewNodes { wanted, known },
         PlacementError::AllDraining => TopicError::AllDrained,
-    })
+    }
 }
 
 /// The command that adds partitions to a topic.
@@ -256,12 +260,12 @@ fn plan_growth(cluster: &Cluster, wanted: &Growth) -> Result<Command, TopicError
     let (topic, _) = find_topic(cluster, name)?;
     let present = cluster.partitions_of(topic).count() as u32;
     let added = added_partitions(name, present, *partitions)?;
+    check_room(cluster.partitions.len(), added)?;
+    let (first, count) =
+        (state::PartitionId { topic, index: present }, fewest_replicas(cluster, topic) as usize);
     let replicas = match nodes.is_empty() {
-        true => place_new(cluster, added, fewest_replicas(cluster, topic) as usize)?,
-        false => {
-            check_room(cluster.partitions.len(), added)?;
-            nodes.clone()
-        }
+        true => place_from(cluster, first, added, count).map_err(|error| not_placed(error, count))?,
+        false => nodes.clone(),
     };
     Ok(Command::GrowTopic { topic, present, replicas })
 }

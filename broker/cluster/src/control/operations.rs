@@ -163,28 +163,31 @@ impl Quorum {
 
     async fn balance(&self) -> Result<u32, OperationError> {
         let moves = placement::balance(&self.cluster());
-        self.begin_moves(moves, None).await?;
-        Ok(self.count(|known| self.is_moving(known, None)))
+        // A change of the preferred leader is complete at once, and further ones may wait for the next
+        // request.
+        let begun = self.begin_moves(moves, None).await?;
+        Ok(self.count(|known| self.is_moving(known, None)).max(begun))
     }
 
-    /// Begins some of these moves. At most [`MAX_MOVES`] partitions move at the same time, so that the copies
-    /// do not slow down the other partitions.
-    async fn begin_moves(&self, moves: Vec<Move>, leaving: Option<NodeId>) -> Result<(), OperationError> {
+    /// Begins some of these moves, and returns their number. At most [`MAX_MOVES`] partitions move at the
+    /// same time, so that the copies do not slow down the other partitions.
+    async fn begin_moves(&self, moves: Vec<Move>, leaving: Option<NodeId>) -> Result<u32, OperationError> {
         let moving = self.count(|known| self.is_moving(known, leaving));
         let can_move = |planned: &Move| {
             let cluster = self.cluster();
             let known = cluster.partitions.get(&planned.partition);
             known.is_some_and(|known| known.leader.is_some() && !self.is_moving(known, leaving))
         };
-        let free = MAX_MOVES.saturating_sub(moving as usize);
+        let (free, mut begun) = (MAX_MOVES.saturating_sub(moving as usize), 0);
         for Move { partition, replicas } in moves.into_iter().filter(can_move).take(free) {
             match self.change(Command::Reassign { partition, replicas }).await {
+                Ok(()) => begun += 1,
                 // It was deleted since.
-                Ok(()) | Err(QuorumError::Refused(Refusal::UnknownPartition)) => {}
+                Err(QuorumError::Refused(Refusal::UnknownPartition)) => {}
                 Err(error) => return Err(error.into()),
             }
         }
-        Ok(())
+        Ok(begun)
     }
 
     /// Whether a move of the partition goes on. It does not while one of the new nodes is offline or full,

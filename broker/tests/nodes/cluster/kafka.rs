@@ -181,7 +181,8 @@ fn the_leaders_of_many_new_topics_are_on_all_nodes() {
         let found = client.metadata().await.topics;
         for node in 1..=NODES as i32 {
             let leads = found.iter().filter(|topic| topic.partitions[0].leader_id.0 == node).count();
-            assert!((15..=25).contains(&leads), "node {node} leads {leads}");
+            // The nodes have five shards together.
+            assert!(leads.abs_diff(12 * shards_of(node as u32)) <= 2, "node {node} leads {leads}");
         }
         let deleted = client.ask(5, &DeleteTopicsRequest::default().with_topic_names(names)).await.responses;
         assert!(deleted.iter().all(|topic| topic.error_code == 0), "{deleted:?}");

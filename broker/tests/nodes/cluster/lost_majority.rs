@@ -138,6 +138,9 @@ fn what_the_folder_lacks_is_named_and_begins_empty() {
         machines.restart(left);
         machines.wait_for_second_start(left).await;
         machines.wait_until_sound("orders").await;
+        let nodes = machines.client().await.admin().cluster(None).await.unwrap().nodes;
+        let own = nodes[left as usize - 1].replicas as usize;
+        assert!((2..12).contains(&own));
         machines.kill(left);
         machines.wait_until("orders", |described| described.partitions[0].in_sync.len() == 2).await;
         assert_eq!(open.produce("lost").await, 1);
@@ -146,7 +149,11 @@ fn what_the_folder_lacks_is_named_and_begins_empty() {
         // The node has not learned that it is out of sync.
         let found = machines.recover(left, false).await;
         let count = |copy| found.partitions.iter().filter(|known| known.copy == copy).count();
-        assert_eq!((count(RemainingCopy::Complete), count(RemainingCopy::Missing)), (5, 8), "{found:?}");
+        assert_eq!(
+            (count(RemainingCopy::Complete), count(RemainingCopy::Missing)),
+            (own, 13 - own),
+            "{found:?}"
+        );
 
         let disk = machines.hosts[&left].disk();
         for (path, bytes) in disk.files() {

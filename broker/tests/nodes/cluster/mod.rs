@@ -106,6 +106,10 @@ fn all_but(node: u32) -> impl Iterator<Item = u32> {
     (1..=NODES).filter(move |other| *other != node)
 }
 
+fn shards_of(node: u32) -> usize {
+    1 + node as usize % 2
+}
+
 fn other_than(node: u32) -> u32 {
     all_but(node).next().expect("there are three")
 }
@@ -145,7 +149,7 @@ impl Machines {
     }
 
     fn start_as(&self, node: u32, config: BrokerConfig) {
-        let shards = 1 + node as usize % 2;
+        let shards = shards_of(node);
         self.hosts[&node].start(move || async move {
             let stopped = serve(config, shards, |_| {}, std::future::pending()).await;
             panic!("node {node} stopped: {stopped:?}");

@@ -63,7 +63,8 @@ fn a_new_node_takes_over_replicas_and_an_old_one_is_removed() {
         machines.start(LATER);
         machines.wait_until("many", |described| runs(described, LATER)).await;
         machines.change(&ChangeCluster::Balance).await;
-        machines.wait_until("many", |described| described.nodes[3].replicas >= 9).await;
+        // It has one of six shards, and there are 39 replicas.
+        machines.wait_until("many", |described| described.nodes[3].replicas >= 6).await;
         assert_eq!(machines.open().await.produce("kept").await, 0);
         machines.change(&ChangeCluster::Empty { node: 1 }).await;
         machines.wait_until("many", |described| described.nodes[0].replicas == 0).await;
@@ -75,6 +76,28 @@ fn a_new_node_takes_over_replicas_and_an_old_one_is_removed() {
         let mut open = machines.open().await;
         assert_eq!(open.produce("more").await, 1);
         assert_eq!(open.read(2).await.len(), 2);
+    });
+}
+
+#[test]
+fn balance_spreads_the_leaders_if_each_node_has_each_partition() {
+    run(2, &[], async |machines| {
+        machines.begin().await;
+        machines.create("many", 99, "2").await;
+        for partition in 0..99 {
+            machines
+                .change(&ChangeCluster::Reassign { topic: "many".into(), partition, nodes: vec![2, 1, 3] })
+                .await;
+        }
+        machines.wait_until("many", |described| described.nodes[1].leads >= 99).await;
+        machines.change(&ChangeCluster::Balance).await;
+        let are_spread = |described: &DescribeClusterReply| {
+            described
+                .nodes
+                .iter()
+                .all(|known| (known.leads as usize).abs_diff(20 * shards_of(known.node)) <= 2)
+        };
+        machines.wait_until("many", are_spread).await;
     });
 }
 
