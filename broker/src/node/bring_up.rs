@@ -88,7 +88,7 @@ pub(super) async fn bring_up(
     let founded = membership.as_ref().map(|membership| membership.identity.cluster);
     let plan = Arc::new(RecoveryPlan {
         generation,
-        way,
+        way: way.for_shards(cores.count(), previous),
         previous,
         this_node: ThisNode::new(&metadata, founded, addresses),
         access: Access::read(&metadata.cluster.access).ok().filter(|_| membership.is_none()).map(Arc::new),

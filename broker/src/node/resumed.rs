@@ -33,7 +33,7 @@ async fn try_to_begin(config: &BrokerConfig) -> Result<(), Box<dyn std::error::E
             ..StoreConfig::new(data_dir, shard, generation)
         };
         let partitions = node.hosted.iter().flat_map(|topic| topic.owned_by(shard, node.shards)).collect();
-        let (recovered, summary) = recover_in(Way::InFreeSpace, store, partitions).await?;
+        let (recovered, summary) = recover_in(Way::FromOwnJournal, store, partitions).await?;
         if summary.journal_damaged {
             return Err("a journal is corrupt; see `ringlog check`".into());
         }

@@ -163,3 +163,33 @@ fn old_metadata_is_refused_if_both_copies_are_and_the_newest_one_starts() {
     put_back("/data/metadata.copy", &newest);
     assert_eq!(life(29).run(log_ends(2)), Some([2, 2]));
 }
+
+#[test]
+fn after_a_crash_a_shard_reads_as_much_with_many_shards_as_alone() {
+    let read_by_each = |shards: usize| {
+        let storage = StorageSizes { journal_file_bytes: 256 << 10, ..StorageSizes::default() };
+        let (config, simulation) = (BrokerConfig { storage, ..config() }, Simulation::new(1));
+        simulation.run(async {
+            let node = SimNode::start_as(config.clone(), shards).await;
+            let (mut client, _) = node.create_and_open(shards as u32).await;
+            for partition in 0..shards as u32 {
+                let handle = open(&mut client, partition).await;
+                append(&mut client, handle, batch_of(&["a"])).await;
+            }
+            sleep(Duration::from_secs(1)).await;
+        });
+        simulation.crash();
+        let (again, before) = (Simulation::with_disk(2, simulation.disk()), simulation.disk().bytes_read());
+        again.run(async {
+            let node = SimNode::start_as(config, shards).await;
+            let (read, mut client) = (again.disk().bytes_read() - before, node.connect().await);
+            for partition in 0..shards as u32 {
+                let handle = open(&mut client, partition).await;
+                assert_eq!(append(&mut client, handle, batch_of(&["b"])).await, 1);
+            }
+            read / shards as u64
+        })
+    };
+    let [alone, of_16, of_64] = [1, 16, 64].map(read_by_each);
+    assert!(alone >= 256 << 10 && of_16.max(of_64) * 10 <= alone * 12, "{alone}, {of_16}, {of_64}");
+}

@@ -65,17 +65,19 @@ pub(super) async fn find(
 ) -> Result<Journals, RecoveryError> {
     let mut found = Journals { journals: Vec::new(), checkpoint_lost: false, last_written_ms: None };
     let Some(previous) = config.previous else { return Ok(found) };
-    for shard in (0..previous.shards).filter(|shard| only.is_none_or(|only| only == *shard)) {
-        if shard != config.shard && mutant("other-journals-unread") {
-            continue;
-        }
+    for shard in 0..previous.shards {
         let dir = layout::shard_dir(&config.data_dir, previous.generation, shard);
-        let ReadCheckpoint { best, agree, damaged } =
-            checkpoint_file::read(&dir, previous.generation, shard).await?;
+        // The checkpoint of an idle shard can be much older than the end of the last run.
         for copy in layout::checkpoint_files(&dir) {
             let written_ms = fs::times(copy).await.ok().map(|times| times.modified_ms);
             found.last_written_ms = found.last_written_ms.max(written_ms);
         }
+        if only.is_some_and(|only| only != shard) || shard != config.shard && mutant("other-journals-unread")
+        {
+            continue;
+        }
+        let ReadCheckpoint { best, agree, damaged } =
+            checkpoint_file::read(&dir, previous.generation, shard).await?;
         let damaged = damaged.into_iter();
         let damaged = damaged.map(|(path, reason)| Damage { path, offset: 0, partition: None, reason });
         match best {

@@ -33,7 +33,7 @@ use std::rc::Rc;
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::random_u64;
 
-use crate::config::{PartitionSpec, StoreConfig};
+use crate::config::{PartitionSpec, PreviousGeneration, StoreConfig};
 use crate::error::{RecoveryError, StoreError};
 use crate::files::folders::make_durable;
 use crate::files::layout;
@@ -62,6 +62,18 @@ pub enum Way {
     InOldJournals,
     /// A new generation begins, with the space of reserves and of journal files: see [`recover`].
     AtAnyCost,
+    /// Instead of the first way, if the node has as many shards as it had. A journal then has only partitions
+    /// of its own shard, so no other one is read unless this shard finds damage.
+    FromOwnJournal,
+}
+
+impl Way {
+    /// The same way with less reading, if the number of shards allows that.
+    #[must_use]
+    pub fn for_shards(self, shards: u32, previous: Option<PreviousGeneration>) -> Way {
+        let is_unchanged = previous.is_some_and(|previous| previous.shards == shards);
+        if self == Way::InFreeSpace && is_unchanged { Way::FromOwnJournal } else { self }
+    }
 }
 
 /// Recovers this shard's partitions in one way: see [`recover`]. If the disk is full, the next way can be
@@ -72,7 +84,7 @@ pub async fn recover_in(
     partitions: Vec<PartitionSpec>,
 ) -> Result<(Recovered, RecoverySummary), RecoveryError> {
     match way {
-        Way::InFreeSpace => recover_once(config, partitions, false).await,
+        Way::InFreeSpace | Way::FromOwnJournal => recover_once(config, partitions, way).await,
         Way::InOldJournals => resume::resume(config, partitions).await,
         Way::AtAnyCost => recover(config, partitions).await,
     }
@@ -91,11 +103,11 @@ pub async fn recover(
     config: StoreConfig,
     partitions: Vec<PartitionSpec>,
 ) -> Result<(Recovered, RecoverySummary), RecoveryError> {
-    match recover_once(config.clone(), partitions.clone(), false).await {
+    match recover_once(config.clone(), partitions.clone(), Way::InFreeSpace).await {
         Err(error) if error.is_disk_full() => {
             reached("start on a full disk");
             give_up_reserves(&config).await;
-            recover_once(config, partitions, true).await
+            recover_once(config, partitions, Way::AtAnyCost).await
         }
         done => done,
     }
@@ -112,18 +124,20 @@ async fn give_up_reserves(config: &StoreConfig) {
     }
 }
 
-/// With `short_of_space`, it removes files at once that are otherwise removed later.
+/// With [`Way::AtAnyCost`], it removes files at once that are otherwise removed later.
 async fn recover_once(
     config: StoreConfig,
     partitions: Vec<PartitionSpec>,
-    short_of_space: bool,
+    way: Way,
 ) -> Result<(Recovered, RecoverySummary), RecoveryError> {
     let config = config.bounded();
     let shared = Shared::new(&config);
     shared.agenda.read_clock();
     let mut summary = RecoverySummary::default();
-    let Survey { journals, mut states, plan } =
-        survey(&config, partitions, &shared, &mut summary, false).await?;
+    let Survey { journals, mut states, plan } = match way {
+        Way::FromOwnJournal => survey::survey_own(&config, partitions, &shared, &mut summary).await?,
+        _ => survey(&config, partitions, &shared, &mut summary, false).await?,
+    };
     if let Some(written_ms) = journals.last_written_ms {
         shared.agenda.clock().last_known(written_ms);
     }
@@ -137,7 +151,7 @@ async fn recover_once(
         tracing::info!(%topic, partition, "its files are whole again: the quarantine of an earlier start ends");
     }
     let mut unsynced = partition_state::put_aside(&states).await?;
-    if short_of_space {
+    if way == Way::AtAnyCost {
         // The journal is complete for these partitions, so it has everything that was acknowledged in these
         // files.
         unsynced.extend(partition_state::take_below_start(&mut states));

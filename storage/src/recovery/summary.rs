@@ -37,7 +37,8 @@ pub struct RecoverySummary {
     pub replayed_bytes: u64,
     /// Segment commit records that covered more than the checkpoint.
     pub segment_commits: u64,
-    /// Bytes of incomplete frames at the ends of all journals. They were never acknowledged, and are cut off.
+    /// Bytes of incomplete frames at the ends of the journals that were read. They were never acknowledged,
+    /// and are cut off.
     pub torn_tail_bytes: u64,
     /// All damage.
     pub damage: Vec<Damage>,

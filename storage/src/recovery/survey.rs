@@ -29,6 +29,26 @@ pub(crate) async fn survey(
     survey_of(journals, config, partitions, shared, summary, thorough).await
 }
 
+/// A [`survey`] with only this shard's journal, if that shows no damage.
+///
+/// The end of a quarantine also depends on frames of earlier generations, which may have had other numbers of
+/// shards. So they can be in the files of any journal.
+pub(super) async fn survey_own(
+    config: &StoreConfig,
+    partitions: Vec<PartitionSpec>,
+    shared: &Shared,
+    summary: &mut RecoverySummary,
+) -> Result<Survey, RecoveryError> {
+    let journals = journals::find(config, Some(config.shard), summary).await?;
+    let own = survey_of(journals, config, partitions, shared, summary, false).await?;
+    if summary.damage.is_empty() && !own.states.values().any(|state| state.was_quarantined) {
+        return Ok(own);
+    }
+    *summary = RecoverySummary::default();
+    let partitions = own.states.into_values().map(|state| state.spec).collect();
+    survey(config, partitions, shared, summary, false).await
+}
+
 /// A [`survey`] with only these journals.
 pub(super) async fn survey_of(
     journals: Journals,

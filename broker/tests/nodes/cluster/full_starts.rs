@@ -1,5 +1,7 @@
 //! Nodes start on full disks, learn what they may remove, and free the space.
 
+use std::path::PathBuf;
+
 use super::*;
 
 const RESUMED: &str = "start goes on in the old journals";
@@ -94,7 +96,14 @@ fn starts_on_full_disks_lose_nothing_whenever_the_power_fails() {
             for node in 1..=NODES {
                 machines.hosts[&node].power_off();
                 machines.avoid(node);
-                machines.leave(node, 0);
+                // A reserve is lost if the power fails while it is used, and other programs take its space.
+                // After the second one, a start needs a little space.
+                let is_reserve = |(path, bytes): &(PathBuf, u64)| {
+                    ["/data/reserve", "/data/reserve-2"].iter().any(|name| path.as_os_str() == *name)
+                        && *bytes >= 64 << 10
+                };
+                let has_reserve = machines.hosts[&node].disk().files().iter().any(is_reserve);
+                machines.leave(node, if has_reserve { 0 } else { 300 << 10 });
             }
             machines.start_all();
             sleep(Duration::from_micros(random_u64() % (200_000 >> (random_u64() % 7)))).await;

@@ -62,6 +62,7 @@ impl Disk {
         }
         let len = self.faults.short_read(len, at.direct);
         let there = self.file(at.inode)?.len().saturating_sub(offset).min(len as u64);
+        self.bytes_read += there;
         if let Some((byte, bit)) = self.faults.rot(there) {
             self.file(at.inode)?.flip_bit(offset + byte, bit);
             self.faults.lied(format!("has a bit rot at {}", offset + byte));

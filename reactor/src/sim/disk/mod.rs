@@ -153,6 +153,11 @@ impl SimDisk {
         SimDisk { state: Rc::new(RefCell::new(copy)) }
     }
 
+    /// How many bytes all reads have returned.
+    pub fn bytes_read(&self) -> u64 {
+        self.state.borrow().bytes_read
+    }
+
     pub(super) fn with<R>(&self, f: impl FnOnce(&mut Disk) -> R) -> R {
         f(&mut self.state.borrow_mut())
     }

@@ -61,6 +61,8 @@ pub(in super::super) struct Disk {
     pub(in super::super) now_ms: i64,
     /// The length of all files that have a path.
     pub(super) used_bytes: u64,
+    /// What all reads have returned.
+    pub(super) bytes_read: u64,
     /// The limit for `used_bytes`.
     pub(super) limit_bytes: Option<u64>,
     /// What cannot be opened, the error, and whether it is only for writes.
@@ -79,6 +81,7 @@ impl Disk {
             faults: Faults::new(seed),
             now_ms: 0,
             used_bytes: 0,
+            bytes_read: 0,
             limit_bytes: None,
             forbidden: BTreeMap::new(),
         }
