@@ -12,6 +12,15 @@ use ringlog_replication::quorum::election::ELECTION_TIMEOUT;
 /// `Overloaded`.
 pub const MAX_CONNECTIONS: usize = 20_000;
 
+/// With more shards, the limits of connections grow in proportion, because a client connects to each shard
+/// that it uses.
+pub const SHARDS_FOR_MAX_CONNECTIONS: usize = 8;
+
+/// One of those limits, for a node with so many shards.
+pub const fn connections_for(limit: usize, shards: usize) -> usize {
+    if shards > SHARDS_FOR_MAX_CONNECTIONS { limit * shards / SHARDS_FOR_MAX_CONNECTIONS } else { limit }
+}
+
 /// Listeners with a name, besides the first one of each protocol.
 pub const MAX_NAMED_LISTENERS: usize = 16;
 

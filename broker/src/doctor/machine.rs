@@ -229,7 +229,7 @@ mod tests {
         assert!(warning.status == Status::Warning && warning.detail.contains("16 shards need"), "{warning}");
         assert_eq!(line(1_024).status, Status::Warning);
         let ok = line(1 << 20);
-        assert!(ok.status == Status::Ok && ok.detail.contains("20000 connections"), "{ok}");
+        assert!(ok.status == Status::Ok && ok.detail.contains("40000 connections"), "{ok}");
     }
 
     #[test]

@@ -10,6 +10,7 @@ use ringlog_broker_base::cores::call::Offers;
 use ringlog_broker_base::cores::{CoreMessage, Cores};
 use ringlog_broker_base::limits::{
     HANDSHAKE_WITHIN, MAX_CONNECTIONS, MAX_CONNECTIONS_PER_ADDRESS, MAX_FURTHER_HANDSHAKES, REFUSED_WITHIN,
+    connections_for,
 };
 use ringlog_broker_base::meters;
 use ringlog_broker_base::net::ports::{identify, secure_client};
@@ -120,10 +121,15 @@ impl Acceptor {
         }
     }
 
+    fn for_all_shards(&self, limit: usize) -> usize {
+        connections_for(limit, self.cores.count() as usize)
+    }
+
     /// Counts a connection for its address from its first moment, so that a login is not needed to reach the
     /// limit.
     fn count_address(&self, caller: &Caller, stream: &mut Stream) -> Result<(), String> {
-        let usual = (caller.listener.authentication != Mode::Off).then_some(MAX_CONNECTIONS_PER_ADDRESS);
+        let usual = (caller.listener.authentication != Mode::Off)
+            .then(|| self.for_all_shards(MAX_CONNECTIONS_PER_ADDRESS));
         let most = self.security.config().max_connections_per_address.map(usize::from).or(usual);
         let Some(most) = most.filter(|_| !caller.is_local) else { return Ok(()) };
         stream.counted = self.security.node().addresses.connect(caller.address, most);
@@ -143,7 +149,11 @@ impl Acceptor {
             return Ok(());
         }
         self.cores.connections().fetch_sub(1, Ordering::Relaxed);
-        let because = if most == MAX_CONNECTIONS { "" } else { ", because of its limit of open files" };
+        let because = if most == self.for_all_shards(MAX_CONNECTIONS) {
+            ""
+        } else {
+            ", because of its limit of open files"
+        };
         self.refuse(
             caller,
             format!("this broker serves {most} connections at a time{because}; try again later"),

@@ -6,7 +6,7 @@
 //! - Every limit that leaves each of them its minimum works, with lower speed. A lower limit is refused at
 //!   the start.
 
-use ringlog_broker_base::limits::{MAX_CONNECTIONS, MAX_HANDSHAKES};
+use ringlog_broker_base::limits::{MAX_CONNECTIONS, MAX_HANDSHAKES, connections_for};
 use ringlog_storage::limits::MIN_OPEN_FILES;
 
 /// The standard streams, the lock, the listening socket, and the ring, event and signals of the thread that
@@ -77,7 +77,7 @@ impl Share {
         let most = rest - shards * MIN_OPEN_FILES;
         let clients = (rest / 2).max(MIN_CLIENTS).min(most);
         let handshakes = (clients / 8).clamp(MIN_HANDSHAKES, MAX_HANDSHAKES);
-        let connections = (clients - 2 * handshakes).min(MAX_CONNECTIONS);
+        let connections = (clients - 2 * handshakes).min(connections_for(MAX_CONNECTIONS, shards));
         let share = Share { connections, handshakes, storage: 0 };
         let share = Share { storage: (rest - share.clients()) / shards, ..share };
         assert!(share.clients() + shards * share.storage <= rest, "all parts together are within the limit");
@@ -86,7 +86,7 @@ impl Share {
     }
 }
 
-/// Enough for all clients and partitions of a busy broker.
+/// Enough for all clients and partitions of a busy broker with up to eight shards.
 pub const ENOUGH_FILES: usize = 65_536;
 
 #[cfg(test)]
@@ -105,9 +105,19 @@ mod tests {
                     let all = fixed(shards, journal_files) + share.clients() + shards * storage;
                     assert!(all <= limit, "{share:?} of {limit}");
                     assert!(storage >= MIN_OPEN_FILES && connections >= 16 && handshakes >= 4, "{share:?}");
-                    assert!(connections <= MAX_CONNECTIONS && handshakes <= MAX_HANDSHAKES, "{share:?}");
+                    let most = connections_for(MAX_CONNECTIONS, shards);
+                    assert!(connections <= most && handshakes <= MAX_HANDSHAKES, "{share:?}");
                 }
             }
+        }
+    }
+
+    #[test]
+    fn two_thousand_clients_can_use_all_shards_with_the_limit_of_the_unit() {
+        let unit = include_str!("../../../packages/debian/ringlog.service");
+        let limit = unit.lines().find_map(|line| line.strip_prefix("LimitNOFILE=")?.parse().ok()).unwrap();
+        for shards in [1, 8, 9, 64, 96] {
+            assert!(Share::of(limit, shards, 4).unwrap().connections >= 2_000 * shards, "{shards}");
         }
     }
 

@@ -115,7 +115,7 @@ pub struct SecurityConfig {
     /// Record authentications, refusals and changes in the topic __audit [default: on with authentication]
     #[arg(long, value_name = "on|off", num_args = 0..=1, default_missing_value = "on", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
     pub audit: Option<bool>,
-    /// The most connections from one other machine [default: 1000 with authentication]
+    /// The most connections from one other machine [default: with authentication 1000, or 125 for each core]
     #[arg(long, value_name = "N")]
     pub max_connections_per_address: Option<std::num::NonZeroUsize>,
     /// Trust the network: serve other machines without authentication, and take passwords and tokens without

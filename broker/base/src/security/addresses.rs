@@ -19,7 +19,8 @@ pub type Counted = Arc<()>;
 /// The connections and failed logins of each address.
 #[derive(Debug, Default)]
 pub struct Addresses {
-    connections: Mutex<BTreeMap<IpAddr, Weak<()>>>,
+    /// Also the number of addresses after those without a connection were last removed.
+    connections: Mutex<(BTreeMap<IpAddr, Weak<()>>, usize)>,
     /// Their number, and the time of the last one.
     failures: Mutex<BTreeMap<IpAddr, (u64, Instant)>>,
 }
@@ -27,9 +28,10 @@ pub struct Addresses {
 impl Addresses {
     /// Counts a connection, unless the address has `most` already.
     pub fn connect(&self, address: IpAddr, most: usize) -> Option<Counted> {
-        let mut connections = self.connections.lock().expect("no holder panics");
-        if connections.len() > 2 * MAX_CONNECTIONS {
+        let (connections, kept) = &mut *self.connections.lock().expect("no holder panics");
+        if connections.len() > *kept + MAX_CONNECTIONS {
             connections.retain(|_, open| open.strong_count() > 0);
+            *kept = connections.len();
         }
         let open = connections.entry(address).or_default();
         let counted = open.upgrade().unwrap_or_default();
@@ -85,7 +87,7 @@ mod tests {
         for number in 0..3 * MAX_CONNECTIONS as u32 {
             addresses.connect(number.to_be_bytes().into(), 1);
         }
-        assert!(addresses.connections.lock().unwrap().len() <= MAX_CONNECTIONS + 1);
+        assert!(addresses.connections.lock().unwrap().0.len() <= MAX_CONNECTIONS + 2);
         assert!(addresses.connect(stays, 1).is_none());
     }
 
