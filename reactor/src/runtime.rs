@@ -83,8 +83,11 @@ const POLLS_PER_READING: usize = 16;
 /// How often a busy core yields its CPU. A core that polls without work yields in every round. The kernel's
 /// workers, which complete synced writes, may be bound to the same CPU. The scheduler would interrupt a busy
 /// thread for them only at its next tick, after up to 4 ms. If no other thread waits, a yield costs one
-/// system call. The time alone decides, because it is not known whether the last wait has slept.
+/// system call.
 const YIELD_EVERY: Duration = Duration::from_micros(100);
+/// A wait of this length has slept, so those workers have had the CPU. A yield after it would only delay what
+/// has arrived, by a whole time slice if another thread computes on this CPU.
+const SLEPT_AFTER: Duration = Duration::from_micros(20);
 
 /// Makes this thread a core until `main` ends, and returns its output. Before it returns, the remaining tasks
 /// are dropped, and operations in flight run to their end.
@@ -128,7 +131,7 @@ pub fn run<F: Future>(config: CoreConfig, main: F) -> io::Result<F::Output> {
         } else {
             core.activity().borrow_mut().waits += 1;
             idle(core, config.wait, &mut share)?;
-            now()
+            share.after_wait(worked_until, now())
         };
         if let Some(before) = core.turn_began().replace(Some(began)) {
             core.activity().borrow_mut().busy += worked_until - before;
@@ -166,6 +169,14 @@ impl CpuShare {
         if now - self.given >= YIELD_EVERY {
             self.give_now();
         }
+    }
+
+    /// Counts a wait that has slept as a yield, and returns its end. A core that polls has yielded meanwhile.
+    fn after_wait(&mut self, began: Instant, ended: Instant) -> Instant {
+        if ended - began >= SLEPT_AFTER {
+            self.given = ended;
+        }
+        ended
     }
 
     fn give_now(&mut self) {
@@ -267,7 +278,7 @@ where
     M: FnOnce() -> F + Send + 'static,
     F: Future<Output = ()> + 'static,
 {
-    if core::try_with(Core::is_simulated) == Some(true) {
+    if crate::sim::is_active() {
         let (ended, end) = flume::bounded(1);
         spawn(async move {
             make().await;

@@ -52,6 +52,11 @@ use world::World;
 /// The address of the machine that [`Simulation::run`] runs its main future on.
 pub const MAIN_IP: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 255, 255, 254));
 
+/// Whether the calling task runs in a simulation.
+pub fn is_active() -> bool {
+    crate::core::try_with(crate::core::Core::is_simulated) == Some(true)
+}
+
 /// See the head of this module.
 pub struct Simulation {
     world: Rc<World>,
