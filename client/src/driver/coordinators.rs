@@ -33,11 +33,12 @@ pub(crate) async fn ask_group(
 pub(crate) async fn transact(
     pool: &Arc<Pool>,
     request: &TransactionRequest,
+    is_wanted: impl Fn() -> bool,
 ) -> Result<TransactionReply, AdminError> {
     let log = (TRANSACTIONS_TOPIC, request.id.as_str());
     let send =
         |connection: Arc<Connection>| async move { connection.ask(Kind::Transaction, 0, request).await };
-    match ask(pool, log, send, COORDINATOR_WITHIN, || true).await? {
+    match ask(pool, log, send, COORDINATOR_WITHIN, is_wanted).await? {
         Reply::Transaction(reply) => Ok(reply),
         other => Err(unexpected_reply(&other).into()),
     }

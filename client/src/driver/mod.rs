@@ -40,6 +40,7 @@ pub(crate) mod runtime;
 mod shared;
 mod silence;
 mod subscription;
+mod takeovers;
 mod topics;
 mod window;
 
@@ -49,6 +50,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+
+use ringlog_protocol::messages::{TransactionAction, TransactionReply, TransactionRequest};
 
 use crate::accumulator::{Accumulator, ProducerSettings};
 use crate::command::{Command, CommandReceiver, CommandSender, Endpoint};
@@ -68,6 +71,7 @@ use notify::Notify;
 use partition_sender::PartitionSender;
 use pool::Pool;
 use runtime::{Driver, Runtime, Task};
+use takeovers::Takeovers;
 
 /// Starts a driver. It ends when the last clone of the returned sender is dropped.
 pub(crate) fn start(
@@ -102,6 +106,7 @@ struct Engine {
     dirty: Lock<Vec<u32>>,
     /// Notified when an endpoint is removed.
     removed: Notify,
+    takeovers: Takeovers,
 }
 
 enum EndpointEntry {
@@ -130,6 +135,7 @@ impl Engine {
             doorbell: Arc::clone(&commands.doorbell),
             dirty: Lock::default(),
             removed: Notify::new(),
+            takeovers: Takeovers::default(),
         });
         let answering = Arc::clone(&engine);
         let doorbell = Arc::clone(&commands.doorbell);
@@ -198,7 +204,9 @@ impl Engine {
             Command::Health { reply } => drop(reply.send(control::health(pool).await)),
             Command::Upgrade { action, reply } => drop(reply.send(control::upgrade(pool, action).await)),
             Command::Access { ask, reply } => drop(reply.send(control::access(pool, &ask).await)),
-            Command::Transact { ask, reply } => drop(reply.send(coordinators::transact(pool, &ask).await)),
+            Command::Transact { ask, reply } => {
+                drop(reply.send(self.transact(&ask, || !reply.is_disconnected()).await))
+            }
             Command::Resolve { source, after, records, reply } => {
                 drop(reply.send(named::resolve(pool, &source, after, &records).await));
             }
@@ -218,6 +226,21 @@ impl Engine {
         }
     }
 
+    async fn transact(
+        &self,
+        ask: &TransactionRequest,
+        is_wanted: impl Fn() -> bool,
+    ) -> Result<TransactionReply, AdminError> {
+        match ask.action {
+            TransactionAction::Begin { .. } => {
+                self.takeovers
+                    .in_turn(ask.id.clone(), coordinators::transact(&self.pool, ask, is_wanted))
+                    .await
+            }
+            _ => coordinators::transact(&self.pool, ask, || true).await,
+        }
+    }
+
     async fn open_producer(
         &self,
         topic: Arc<str>,
@@ -226,7 +249,8 @@ impl Engine {
         commands: CommandSender,
     ) -> Result<Endpoint<Accumulator>, OpenError> {
         if let Some(name) = name {
-            settings.identity = named::begin(&self.pool, &topic, name).await?;
+            let key = format!("{topic}/{name}");
+            settings.identity = self.takeovers.in_turn(key, named::begin(&self.pool, &topic, name)).await?;
         }
         // Each transaction builds its producers when it sends, which waits for a broker like its commit.
         // A producer for many topics does so too, for as long as its record may take.
