@@ -26,10 +26,11 @@ use ringlog_protocol::partitioner::partition_for_key;
 use crate::budget::{Admission, Admitted, SharedBudget, Waiting};
 use crate::delivery::{Delivery, Outcome};
 use crate::doorbell::Shared;
-use crate::error::{DeliveryError, SendError};
+use crate::error::{DeliveryError, ErrorCode, SendError};
 use crate::failures::{FailedBatch, Failures};
 use crate::identity::Identity;
 use crate::in_order::InOrder;
+use crate::limits::{MODEST_BATCH_BYTES, SENT_AT_ONCE_BYTES};
 use crate::platform::Instant;
 use crate::record::Record;
 use crate::statistics::Counters;
@@ -72,7 +73,10 @@ struct State {
     partitions: Vec<Queue>,
     dirty: Vec<u32>,
     rung: bool,
-    /// Upper limit of `usual_bytes`, so that one large record does not make all later batches start large.
+    /// The largest batch of several records: the setting, or less if the topic's limit was lowered.
+    batch_bytes: usize,
+    /// Upper limit of `usual_bytes`, so that one large record does not make all later batches start large,
+    /// and many partitions do not reserve much more than the budget.
     most_usual_bytes: usize,
     /// The partition for records without a key, until its open batch is closed.
     sticky: u32,
@@ -190,7 +194,9 @@ impl Accumulator {
                 .collect(),
             dirty: Vec::new(),
             rung: false,
-            most_usual_bytes: settings.batch_bytes,
+            batch_bytes,
+            most_usual_bytes: batch_bytes
+                .min((settings.buffer_bytes / partitions.max(1) as usize).max(MODEST_BATCH_BYTES)),
             sticky: sticky % partitions.max(1),
             used_bytes: 0,
             admitted: 0,
@@ -223,6 +229,19 @@ impl Accumulator {
         let mut state = self.lock();
         let count = state.partitions.len().max(partitions as usize);
         state.partitions.resize_with(count, Queue::default);
+    }
+
+    /// The topic has this limit for batches now.
+    pub fn limit_batches(&self, bytes: usize) {
+        self.lock().batch_bytes = self.settings.batch_bytes.min(bytes);
+    }
+
+    /// Whether the client's only batch is a small one of this producer. With others in flight, more records
+    /// will probably follow, and can share a system call.
+    pub fn is_worth_sending_at_once(&self) -> bool {
+        self.counters.unfinished_batches.load(Ordering::Relaxed) == 1
+            && self.settings.compression == Compression::None
+            && (1..=SENT_AT_ONCE_BYTES).contains(&self.lock().used_bytes)
     }
 
     /// Admits a record if there is room and no other sender waits.
@@ -297,7 +316,7 @@ impl Accumulator {
         let open = state.partitions[partition as usize].open.as_ref();
         let growth = open.filter(|open| open.takes(record.wanted_offset())).and_then(|open| {
             let joined_bytes = measure(&open.builder, timestamp_ms, &record);
-            (joined_bytes <= self.settings.batch_bytes).then(|| joined_bytes - open.builder.len())
+            (joined_bytes <= state.batch_bytes).then(|| joined_bytes - open.builder.len())
         });
         // A batch of several records is within `batch_bytes` before compression. A single large record may be
         // within the limit only after compression.
@@ -321,6 +340,7 @@ impl Accumulator {
             state.close_open(partition);
             let room = state.partitions[partition as usize].usual_bytes;
             state.open_new(partition, alone.with_room(room), record.wanted_offset());
+            self.counters.unfinished_batches.fetch_add(1, Ordering::Relaxed);
         }
         let queue = &mut state.partitions[partition as usize];
         queue.next_sequence = queue.next_sequence.wrapping_add(1) & i32::MAX;
@@ -465,6 +485,11 @@ impl Accumulator {
     #[cold]
     fn batch_failed(&self, batch: &Batch, error: DeliveryError) {
         self.is_outdated.fetch_or(matches!(error, DeliveryError::TopicRecreated { .. }), Ordering::Relaxed);
+        if matches!(&error, DeliveryError::Refused(refusal) if refusal.code == ErrorCode::BatchTooLarge) {
+            // The topic's limit was lowered, and the driver has not seen the new one yet.
+            let mut state = self.lock();
+            state.batch_bytes = state.batch_bytes.min(MODEST_BATCH_BYTES);
+        }
         let (topic, partition) = (Arc::clone(&self.topic), batch.outcome.partition());
         let failed = FailedBatch { topic, partition, records: batch.records, error };
         let unseen = self.settings.failures.add(&failed, &self.counters);
@@ -476,6 +501,7 @@ impl Accumulator {
         let mut state = self.lock();
         debug_assert!(state.used_bytes >= batch.charge, "each batch is charged once");
         state.used_bytes -= batch.charge;
+        self.counters.unfinished_batches.fetch_sub(1, Ordering::Relaxed);
         state.progress.finish(batch.sequence);
         let admitted = state.waiting.first_waker();
         let State { progress, flushing, .. } = &mut *state;

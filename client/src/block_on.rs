@@ -1,19 +1,55 @@
-//! Runs a future from blocking code. The calling thread is parked until the future's waker unparks it.
+//! Runs a future from blocking code. While the future is pending, the calling thread waits for the sockets
+//! of the client that it has used last, or it is parked.
 
+use std::cell::RefCell;
 use std::future::Future;
 use std::pin::pin;
-use std::sync::Arc;
+
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
+use crate::driver::lock::Lock;
+use crate::driver::runtime::EventLoop;
 use crate::platform::{Instant, now};
+
+thread_local! {
+    static LAST_USED: RefCell<Weak<EventLoop>> = const { RefCell::new(Weak::new()) };
+}
+
+/// This thread uses a client with this event loop.
+pub(crate) fn remember(event_loop: &Arc<EventLoop>) {
+    // It fails only while the thread ends.
+    let _ = LAST_USED.try_with(|last| {
+        if !std::ptr::eq(last.borrow().as_ptr(), &**event_loop) {
+            last.replace(Arc::downgrade(event_loop));
+        }
+    });
+}
 
 /// Wakes the waiting thread. The flag separates this wake-up from others that unpark the thread.
 struct Unparker {
     thread: Thread,
     woken: AtomicBool,
+    waits_in: Lock<Option<Arc<EventLoop>>>,
+}
+
+impl Unparker {
+    /// Waits for a wake-up, for at most `limit`. It may return earlier.
+    fn sleep(&self, limit: Option<Duration>) {
+        if let Some(event_loop) = LAST_USED.try_with(|last| last.borrow().upgrade()).ok().flatten() {
+            *self.waits_in.lock() = Some(Arc::clone(&event_loop));
+            let has_waited = event_loop.wait(limit, || self.woken.load(Ordering::SeqCst));
+            *self.waits_in.lock() = None;
+            if has_waited {
+                return;
+            }
+        }
+        // A wake-up since the check of the flag is not lost: `unpark` makes the next `park` return at once.
+        limit.map_or_else(thread::park, thread::park_timeout);
+    }
 }
 
 impl Wake for Unparker {
@@ -22,12 +58,14 @@ impl Wake for Unparker {
     }
 
     fn wake_by_ref(self: &Arc<Self>) {
-        self.woken.store(true, Ordering::Release);
+        self.woken.store(true, Ordering::SeqCst);
         self.thread.unpark();
+        self.waits_in.lock().iter().for_each(|event_loop| event_loop.interrupt());
     }
 }
 
-/// Runs `future` to its end on the calling thread, which sleeps while the future is pending.
+/// Runs `future` to its end on the calling thread, which sleeps while the future is pending, or receives for
+/// the client that it has used last.
 ///
 /// This works forevery future of this crate, without a runtime. Do not call it inside an async task: it
 /// blocks the whole thread of that task.
@@ -42,7 +80,11 @@ pub fn block_on_timeout<F: Future>(timeout: Duration, future: F) -> Option<F::Ou
 }
 
 fn wait<F: Future>(future: F, timeout: Option<Duration>) -> Option<F::Output> {
-    let unparker = Arc::new(Unparker { thread: thread::current(), woken: AtomicBool::new(false) });
+    let unparker = Arc::new(Unparker {
+        thread: thread::current(),
+        woken: AtomicBool::new(false),
+        waits_in: Lock::default(),
+    });
     let waker = Waker::from(Arc::clone(&unparker));
     let mut context = Context::from_waker(&waker);
     let mut future = pin!(future);
@@ -52,11 +94,9 @@ fn wait<F: Future>(future: F, timeout: Option<Duration>) -> Option<F::Output> {
         if let Poll::Ready(output) = future.as_mut().poll(&mut context) {
             return Some(output);
         }
-        // A wake-up between the check of the flag and the park is not lost: `unpark` makes the next `park`
-        // return at once.
         while !unparker.woken.swap(false, Ordering::Acquire) {
             let Some(timeout) = timeout else {
-                thread::park();
+                unparker.sleep(None);
                 continue;
             };
             let now = now();
@@ -64,7 +104,7 @@ fn wait<F: Future>(future: F, timeout: Option<Duration>) -> Option<F::Output> {
             if deadline <= now {
                 return None;
             }
-            thread::park_timeout(deadline - now);
+            unparker.sleep(Some(deadline - now));
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::connection::{ConnectionEvent, Connections, Listener};
 use crate::consumer::ConsumerBuilder;
 use crate::driver;
 use crate::driver::config::DriverConfig;
-use crate::driver::runtime::Driver;
+use crate::driver::runtime::{Driver, Place};
 use crate::error::{AdminError, ConnectError};
 use crate::group::GroupBuilder;
 use crate::limits;
@@ -55,6 +55,26 @@ impl Client {
     /// What this client and its clones have done so far, for the application's metrics.
     pub fn statistics(&self) -> Statistics {
         self.counters.lock().clone()
+    }
+
+    /// With [`Driver::Polled`]: sends what waits, and handles replies and time-outs. If there is nothing to
+    /// do, it waits for at most `timeout`, rounded up to milliseconds. With other drivers it returns at once.
+    ///
+    /// ```no_run
+    /// # use std::time::Duration;
+    /// # use ringlog_client::{Client, Driver, Record, block_on};
+    /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let client = block_on(Client::builder().driver(Driver::Polled).connect(["127.0.0.1:7171"]))?;
+    /// let producer = block_on(client.producer("orders").build())?;
+    /// let delivery = producer.try_send(Record::new("first"))?;
+    /// while delivery.try_result().is_none() {
+    ///     client.poll(Duration::ZERO);
+    /// }
+    /// # Ok(()) }
+    /// ```
+    #[cfg(all(target_os = "linux", not(ringlog_portable)))]
+    pub fn poll(&self, timeout: Duration) {
+        self.commands.event_loop.iter().for_each(|event_loop| event_loop.poll_for(timeout));
     }
 
     /// Prepares a producer for a topic.
@@ -289,6 +309,10 @@ impl ClientBuilder {
         }
         let mut client_id = self.client_id;
         client_id.truncate(client_id.floor_char_boundary(limits::MAX_CLIENT_ID_BYTES));
+        let has_callbacks = self.listener.is_some() || self.report.is_some();
+        #[cfg(feature = "tls")]
+        let has_callbacks =
+            has_callbacks || self.login.as_ref().is_some_and(crate::security::Login::has_callback);
         let counters = Counters::new(self.report);
         let config = DriverConfig {
             addresses,
@@ -302,7 +326,7 @@ impl ClientBuilder {
             #[cfg(feature = "tls")]
             login: self.login,
         };
-        let commands = driver::start(self.driver, self.spin, config)?;
+        let commands = driver::start(Place { driver: self.driver, spin: self.spin, has_callbacks }, config)?;
         commands.request(|reply| Command::Connect { patience: self.wait_for_broker, reply }).await?;
         Ok(Client { commands, counters })
     }

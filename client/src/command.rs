@@ -20,7 +20,9 @@ use ringlog_protocol::messages::{
 };
 
 use crate::accumulator::{Accumulator, ProducerSettings};
+use crate::block_on;
 use crate::doorbell::{Doorbell, EndpointId, Shared};
+use crate::driver::runtime::EventLoop;
 use crate::error::{AdminError, ConnectError, OpenError};
 use crate::identity::NamedStart;
 use crate::inbox::Inbox;
@@ -197,13 +199,16 @@ pub(crate) struct CommandSender {
     doorbell: Arc<Doorbell>,
     /// The id of the process that has the driver.
     process: u32,
+    /// With this, the application's threads can run the driver.
+    pub event_loop: Option<Arc<EventLoop>>,
 }
 
 impl CommandSender {
     pub fn new() -> (Self, CommandReceiver) {
         let (queue, receiver) = mailbox::channel(limits::COMMAND_QUEUE);
         let doorbell = Arc::new(Doorbell::default());
-        let sender = Self { queue, doorbell: Arc::clone(&doorbell), process: std::process::id() };
+        let sender =
+            Self { queue, doorbell: Arc::clone(&doorbell), process: std::process::id(), event_loop: None };
         (sender, CommandReceiver { queue: receiver, doorbell })
     }
 
@@ -216,6 +221,7 @@ impl CommandSender {
         if !self.has_driver() {
             return None;
         }
+        self.remember();
         let (reply, answer) = flume::bounded(1);
         self.queue.send(command(reply)).await.ok()?;
         answer.recv_async().await.ok()
@@ -235,6 +241,17 @@ impl CommandSender {
     /// Asks the driver to check an endpoint's shared state. False: the driver has ended.
     pub fn ring(&self, id: EndpointId) -> bool {
         self.has_driver() && self.doorbell.ring(id)
+    }
+
+    /// As `ring`, and this thread does the driver's work if it can.
+    pub fn ring_and_run(&self, id: EndpointId) -> bool {
+        let Some(event_loop) = &self.event_loop else { return self.ring(id) };
+        self.has_driver() && event_loop.run_at_once(|| self.doorbell.ring(id))
+    }
+
+    /// The next `block_on` of this thread probably waits for this client.
+    pub fn remember(&self) {
+        self.event_loop.iter().for_each(block_on::remember);
     }
 }
 

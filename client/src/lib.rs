@@ -20,8 +20,8 @@
 //! # }
 //! ```
 //!
-//! All futures work under any runtime, and with [`block_on`] without one, because a client has a thread of
-//! its own for its connections. A service with a runtime can run the connections there instead, which saves
+//! All futures work under any runtime, and with [`block_on`] without one, because a client has a background
+//! thread for its connections. A service with a runtime can run the connections there instead, which saves
 //! the switch between threads: see [`Driver`].
 //!
 //! # Map

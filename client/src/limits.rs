@@ -22,12 +22,25 @@ pub(crate) const MAX_CREDENTIAL_FILE_BYTES: usize = 4 << 20;
 /// The most commands that wait for the driver; further callers wait until there is room.
 pub(crate) const COMMAND_QUEUE: usize = 256;
 
+/// How often a thread of the application polls the driver in a row, before it leaves the rest to the
+/// background thread.
+#[cfg(all(target_os = "linux", not(ringlog_portable)))]
+pub(crate) const CALLER_ROUNDS: usize = 4;
+/// The same for that thread, before it serves its other clients.
+#[cfg(all(target_os = "linux", not(ringlog_portable)))]
+pub(crate) const THREAD_ROUNDS: usize = 16;
+
 /// The most partitions of one connection, for producers and consumers together. For more partitions of a
 /// shard the client makes another connection.
 pub(crate) const PARTITIONS_PER_CONNECTION: usize = MAX_SUBSCRIPTIONS;
 
-/// How large a batch grows before it is closed.
-pub(crate) const DEFAULT_BATCH_BYTES: usize = 64 << 10;
+/// How large a batch grows before it is closed. From half of this on, the broker writes it only once.
+pub(crate) const DEFAULT_BATCH_BYTES: usize = 512 << 10;
+/// The memory with which a new batch may start, however many partitions share the producer's budget. It is
+/// also the size of batches after the broker has refused a larger one.
+pub(crate) const MODEST_BATCH_BYTES: usize = 64 << 10;
+/// The largest record that the application's thread sends itself. A larger one would hold up its other tasks.
+pub(crate) const SENT_AT_ONCE_BYTES: usize = 16 << 10;
 /// The most bytes that a producer's unacknowledged records may take.
 pub(crate) const DEFAULT_BUFFER_BYTES: usize = 32 << 20;
 /// The most batches of one partition in flight.

@@ -74,8 +74,8 @@ impl ProducerBuilder {
         self
     }
 
-    /// The largest batch, in bytes before compression; default 64 KiB. A larger record gets a batch of its
-    /// own.
+    /// The largest batch, in bytes before compression; default 512 KiB, or the topic's limit if that is
+    /// lower. A batch grows only while it cannot be sent. A larger record gets a batch of its own.
     pub fn batch_bytes(mut self, bytes: usize) -> Self {
         self.settings.batch_bytes = bytes;
         self
@@ -158,6 +158,9 @@ impl ProducerBuilder {
         self.check()?;
         if self.settings.ack != Ack::None {
             self.settings.max_in_flight = self.settings.max_in_flight.min(limits::MAX_NUMBERED_IN_FLIGHT);
+        }
+        if let Some(event_loop) = self.commands.event_loop.as_ref().filter(|_| self.on_failure.is_some()) {
+            event_loop.keep_callers_out();
         }
         self.settings.failures = Failures::new(self.on_failure.take());
         Ok(self)
@@ -378,7 +381,12 @@ impl Producer {
 impl Endpoint<Accumulator> {
     /// Rings the driver's doorbell if `ring` is true.
     fn ring_if(&self, ring: bool) -> Result<(), SendError> {
-        if !ring || self.commands.ring(self.id) {
+        self.commands.remember();
+        let rings = || match self.shared.is_worth_sending_at_once() {
+            true => self.commands.ring_and_run(self.id),
+            false => self.commands.ring(self.id),
+        };
+        if !ring || rings() {
             return Ok(());
         }
         self.shared.abandon();

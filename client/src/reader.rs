@@ -134,6 +134,7 @@ impl Reader {
             Poll::Ready(taken) => Poll::Ready(self.open(&taken?).map_err(Interruption::Error)),
             Poll::Pending => {
                 self.pace.rest();
+                self.endpoint.commands.remember();
                 Poll::Pending
             }
         }

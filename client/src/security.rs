@@ -104,6 +104,11 @@ impl Login {
         self.0.verbatim.as_ref().filter(|_| is_verbatim).unwrap_or(&self.0.usual)
     }
 
+    /// Whether the driver calls code of the application for it.
+    pub(crate) fn has_callback(&self) -> bool {
+        matches!(self.0.usual, Method::Token(_))
+    }
+
     pub(crate) fn is_verbatim(&self) -> bool {
         self.0.is_verbatim.load(Ordering::Relaxed)
     }

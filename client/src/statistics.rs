@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -64,13 +65,15 @@ pub(crate) type Callback = Arc<dyn Fn(&Statistics) + Send + Sync + UnwindSafe + 
 #[derive(Clone, Default)]
 pub(crate) struct Counters {
     counted: Arc<Mutex<Statistics>>,
+    /// The batches of all producers that have no result yet.
+    pub unfinished_batches: Arc<AtomicUsize>,
     /// The application's callback, and the time between its calls.
     pub report: Option<(Duration, Callback)>,
 }
 
 impl Counters {
     pub fn new(report: Option<(Duration, Callback)>) -> Counters {
-        Counters { counted: Arc::default(), report }
+        Counters { report, ..Counters::default() }
     }
 
     pub fn lock(&self) -> MutexGuard<'_, Statistics> {

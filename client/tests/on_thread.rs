@@ -1,6 +1,9 @@
 //! The client on its own thread, against a test broker over real sockets.
 #![forbid(unsafe_code)]
 
+#[cfg(all(target_os = "linux", not(ringlog_portable)))]
+#[path = "client/callers.rs"]
+mod callers;
 #[path = "client/consuming.rs"]
 mod consuming;
 #[path = "client/producing.rs"]

@@ -169,3 +169,36 @@ fn a_flush_that_is_given_up_leaves_nothing_behind() {
     take(&accumulator).complete(Ok(0));
     assert!(Pin::new(&mut stays).poll(&mut context).is_ready());
 }
+
+#[test]
+fn only_the_single_small_batch_of_a_client_is_sent_at_once() {
+    let accumulator = accumulator(100_000, Duration::ZERO);
+    assert!(admit(&accumulator, 100) && accumulator.is_worth_sending_at_once());
+    let first = take(&accumulator);
+    assert!(admit(&accumulator, 100) && !accumulator.is_worth_sending_at_once());
+    first.complete(Ok(0));
+    assert!(accumulator.is_worth_sending_at_once());
+}
+
+#[test]
+fn batches_follow_a_lower_limit_of_the_topic() {
+    let accumulator = accumulator(100_000, Duration::ZERO);
+    for (limit, records) in [(300, 2), (5_000, 8)] {
+        accumulator.limit_batches(limit);
+        assert!((0..=records).all(|_| admit(&accumulator, 100)));
+        assert_eq!([take(&accumulator).records, take(&accumulator).records], [records, 1]);
+    }
+}
+
+#[test]
+fn many_partitions_reserve_no_more_than_modest_batches() {
+    let settings = accumulator(1, Duration::ZERO).settings.clone();
+    let settings = ProducerSettings { batch_bytes: 512 << 10, buffer_bytes: 32 << 20, ..settings };
+    let reserved = |partitions| {
+        let topic = Arc::from("orders");
+        Accumulator::new(topic, 1, partitions, settings.clone(), 1 << 20, 0, Counters::default())
+            .lock()
+            .most_usual_bytes
+    };
+    assert_eq!([1, 128, 10_000].map(reserved), [512 << 10, 256 << 10, MODEST_BATCH_BYTES]);
+}

@@ -1,4 +1,5 @@
-//! Lets running producers and consumers use partitions that are added to their topics.
+//! Lets running producers and consumers use partitions that are added to their topics, and lets producers
+//! follow their topics' limits for batches.
 //!
 //! A consumer reads new partitions only if it was built to read all. A named producer keeps the
 //! partitions that it had at its start, because only those know how many of its records they have.
@@ -11,6 +12,7 @@ use ringlog_protocol::messages::TopicMetadata;
 use super::consumers::ConsumerEntry;
 use super::{EndpointEntry, Engine, ProducerEntry};
 use crate::limits::{TOPIC_KNOWN_WITHIN, TOPICS_CHECKED_EVERY};
+use crate::topic_rules::max_batch_bytes;
 
 /// A topic with so many partitions is looked up half as often as a small one, because its metadata is larger.
 const LARGE_TOPIC: usize = 100;
@@ -26,6 +28,7 @@ impl Engine {
             }
             // After an error, the next round asks again.
             let found = self.pool.look_at(known.keys().cloned().collect()).await.unwrap_or_default();
+            found.iter().for_each(|topic| self.limit_batches(topic));
             let has_grown = |topic: &TopicMetadata| known.get(&topic.name) < Some(&topic.partitions.len());
             let grown: Vec<String> = found.into_iter().filter(has_grown).map(|topic| topic.name).collect();
             if !grown.is_empty() {
@@ -55,6 +58,16 @@ impl Engine {
             }
         }
         topics
+    }
+
+    fn limit_batches(&self, topic: &TopicMetadata) {
+        for endpoint in self.endpoints.lock().values() {
+            if let EndpointEntry::Producer(producer) = endpoint
+                && producer.shared.topic_id == topic.id
+            {
+                producer.shared.limit_batches(max_batch_bytes(topic));
+            }
+        }
     }
 
     fn grow(&self, topic: &TopicMetadata) {

@@ -6,7 +6,7 @@
 //! (`pool`, `connection`). What a connection receives completes those batches, or goes into a consumer's
 //! inbox (`subscription`). `runtime` is the thread or runtime that all this runs on.
 //!
-//! Only `runtime` knows where the driver runs: on a thread of its own with a reactor core, or as one task of
+//! Only `runtime` knows where the driver runs: in an event loop of its own, or as one task of
 //! the application's tokio runtime or glommio executor. The driver's own tasks (`tasks`) run inside that
 //! task, and share one of its timers (`timers`). For each connection, an I/O task moves bytes between a
 //! socket and a `Connection`.
@@ -70,18 +70,14 @@ use next_leader::{NextLeader, is_temporary};
 use notify::Notify;
 use partition_sender::PartitionSender;
 use pool::Pool;
-use runtime::{Driver, Runtime, Task};
+use runtime::{Place, Runtime, Task};
 use takeovers::Takeovers;
 
 /// Starts a driver. It ends when the last clone of the returned sender is dropped.
-pub(crate) fn start(
-    driver: Driver,
-    spin: Duration,
-    config: DriverConfig,
-) -> Result<CommandSender, ConnectError> {
-    let (commands, receiver) = CommandSender::new();
+pub(crate) fn start(place: Place, config: DriverConfig) -> Result<CommandSender, ConnectError> {
+    let (mut commands, receiver) = CommandSender::new();
     let serve = |runtime| async move { Engine::run(&runtime, config, receiver).await };
-    runtime::start(driver, spin, serve)?;
+    commands.event_loop = runtime::start(place, serve)?;
     Ok(commands)
 }
 

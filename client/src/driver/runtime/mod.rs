@@ -2,14 +2,15 @@
 //!
 //! All tasks of a driver run inside one task of that runtime (`tasks`) and share one of its timers
 //! (`timers`). For each connection an I/O task moves bytes between a socket of that runtime and a
-//! [`Transport`]. With the reactor and with glommio, I/O tasks and sockets must stay on their thread;
+//! [`Transport`]. In a simulation and with glommio, I/O tasks and sockets must stay on their thread;
 //! everything else may move between threads.
 
+#[cfg(all(target_os = "linux", not(ringlog_portable)))]
+mod event_loop;
 #[cfg(feature = "glommio")]
 mod glommio;
 #[cfg(all(target_os = "linux", not(ringlog_portable)))]
 mod reactor;
-#[cfg(any(feature = "tokio", feature = "glommio", not(target_os = "linux"), ringlog_portable))]
 mod sockets;
 mod tasks;
 mod timers;
@@ -31,21 +32,27 @@ use std::time::Duration;
 use crate::error::ConnectError;
 use crate::platform::{Instant, now};
 #[cfg(all(target_os = "linux", not(ringlog_portable)))]
-use reactor as own_thread;
+pub(crate) use event_loop::EventLoop;
+#[cfg(all(target_os = "linux", not(ringlog_portable)))]
+use event_loop::Sharing;
 pub(crate) use tasks::Task;
 use tasks::Tasks;
 use timers::{Sleep, Timers};
 #[cfg(any(not(target_os = "linux"), ringlog_portable))]
-use tokio_thread as own_thread;
+pub(crate) use tokio_thread::EventLoop;
 pub(crate) use transport::{Ended, Transport};
 
 /// Where a client's connections run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Driver {
-    /// On a background thread of the client. This works under every runtime and without one. It costs two
-    /// thread wake-ups for each record whose ack is awaited. On Linux the thread uses io_uring, or epoll
-    /// where that is forbidden, as in most containers. On macOS and Windows it runs a tokio runtime.
+    /// On a background thread. This works under every runtime and without one.
+    ///
+    /// On Linux, the application's threads save switches to that thread. If the client has no other record in
+    /// flight, `send` writes a small one to the socket itself, and a thread in [`block_on`](crate::block_on)
+    /// or [`Delivery::wait`](crate::Delivery::wait) reads the replies. Clients share their threads when there
+    /// are more clients than CPUs. With a callback or [`spin`](crate::ClientBuilder::spin), the background
+    /// thread does all the work. On macOS and Windows it always does, on a tokio runtime.
     #[default]
     Thread,
     /// As a task of the tokio runtime in which `connect` is called, without another thread.
@@ -65,40 +72,73 @@ pub enum Driver {
     /// aborts the program, because glommio offers no other check.
     #[cfg(feature = "glommio")]
     Glommio,
+    /// Only in the calls of the application, without another thread; on Linux. This is for a service with an
+    /// event loop of its own on each core.
+    ///
+    /// The client works in [`Client::poll`](crate::Client::poll), and in [`block_on`](crate::block_on) if it
+    /// is the last client that the thread has used. So give each thread one client, and connect it with
+    /// `block_on`. Between these calls nothing is received, no heartbeat is sent, and records may wait. Close
+    /// its producers: records that are left when the client is dropped fail.
+    #[cfg(all(target_os = "linux", not(ringlog_portable)))]
+    Polled,
 }
 
-/// Starts a driver: runs the future that `serve` returns on the chosen runtime.
+/// Where a driver runs, and what decides about its thread.
+#[derive(Clone, Copy)]
+#[cfg_attr(any(not(target_os = "linux"), ringlog_portable), expect(dead_code))]
+pub(crate) struct Place {
+    pub driver: Driver,
+    pub spin: Duration,
+    /// The driver calls code of the application.
+    pub has_callbacks: bool,
+}
+
+/// Starts a driver: runs the future that `serve` returns on the chosen runtime. Returns its event loop, if it
+/// has one.
 pub(crate) fn start<F>(
-    driver: Driver,
-    spin: Duration,
+    place: Place,
     serve: impl FnOnce(Arc<Runtime>) -> F,
-) -> Result<(), ConnectError>
+) -> Result<Option<Arc<EventLoop>>, ConnectError>
 where
     F: Future<Output = ()> + Send + 'static,
 {
-    let kind = match driver {
-        Driver::Thread => RuntimeKind::OwnThread,
-        #[cfg(feature = "tokio")]
-        Driver::Tokio => RuntimeKind::Tokio,
-        #[cfg(feature = "glommio")]
-        Driver::Glommio => RuntimeKind::Glommio,
+    let (tasks, timers) = (Arc::<Tasks>::default(), Arc::<Timers>::default());
+    let main = |kind| {
+        let runtime = Arc::new(Runtime { kind, tasks: Arc::clone(&tasks), timers: Arc::clone(&timers) });
+        Arc::clone(&runtime).run(serve(runtime))
     };
-    let runtime = Arc::new(Runtime { kind, tasks: Arc::default(), timers: Arc::default() });
-    let timers = Arc::clone(&runtime.timers);
-    let tasks = Arc::clone(&runtime.tasks);
-    let main = Arc::clone(&runtime).run(serve(runtime));
-    match driver {
-        Driver::Thread => own_thread::start(spin, &tasks, timers, main),
+    match place.driver {
+        #[cfg(all(target_os = "linux", not(ringlog_portable)))]
+        Driver::Thread if reactor::is_active() => {
+            reactor::start(Arc::clone(&timers), main(RuntimeKind::Simulated))
+        }
+        #[cfg(all(target_os = "linux", not(ringlog_portable)))]
+        Driver::Thread | Driver::Polled => {
+            let Place { driver, spin, has_callbacks } = place;
+            let sharing =
+                if has_callbacks || !spin.is_zero() { Sharing::Alone { spin } } else { Sharing::Shared };
+            let event_loop =
+                EventLoop::new(Arc::clone(&timers), (driver == Driver::Thread).then_some(sharing))
+                    .map_err(|error| ConnectError::NoReactor { reason: error.to_string().into() })?;
+            event_loop.start(main(RuntimeKind::EventLoop(Arc::downgrade(&event_loop))));
+            return Ok(Some(event_loop));
+        }
+        #[cfg(any(not(target_os = "linux"), ringlog_portable))]
+        Driver::Thread => tokio_thread::start(&tasks, Arc::clone(&timers), main(RuntimeKind::Tokio))?,
         #[cfg(feature = "tokio")]
-        Driver::Tokio => tokio::start(&tasks, timers, main),
+        Driver::Tokio => tokio::start(&tasks, Arc::clone(&timers), main(RuntimeKind::Tokio))?,
         #[cfg(feature = "glommio")]
-        Driver::Glommio => glommio::start(timers, main),
+        Driver::Glommio => glommio::start(Arc::clone(&timers), main(RuntimeKind::Glommio))?,
     }
+    Ok(None)
 }
 
 enum RuntimeKind {
-    OwnThread,
-    #[cfg(feature = "tokio")]
+    #[cfg(all(target_os = "linux", not(ringlog_portable)))]
+    EventLoop(std::sync::Weak<EventLoop>),
+    #[cfg(all(target_os = "linux", not(ringlog_portable)))]
+    Simulated,
+    #[cfg(any(feature = "tokio", not(target_os = "linux"), ringlog_portable))]
     Tokio,
     #[cfg(feature = "glommio")]
     Glommio,
@@ -161,9 +201,14 @@ impl Runtime {
 
     /// Connects, and moves bytes between the socket and `transport` until one of them ends.
     pub fn start_io(&self, address: SocketAddr, transport: Arc<impl Transport>) {
-        match self.kind {
-            RuntimeKind::OwnThread => own_thread::start_io(&self.tasks, address, transport),
-            #[cfg(feature = "tokio")]
+        match &self.kind {
+            #[cfg(all(target_os = "linux", not(ringlog_portable)))]
+            RuntimeKind::EventLoop(event_loop) => {
+                event_loop.upgrade().expect("it runs this task").start_io(&self.tasks, address, transport);
+            }
+            #[cfg(all(target_os = "linux", not(ringlog_portable)))]
+            RuntimeKind::Simulated => reactor::start_io(address, transport),
+            #[cfg(any(feature = "tokio", not(target_os = "linux"), ringlog_portable))]
             RuntimeKind::Tokio => tokio::start_io(&self.tasks, address, transport),
             #[cfg(feature = "glommio")]
             RuntimeKind::Glommio => glommio::start_io(address, transport),

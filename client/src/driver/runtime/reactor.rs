@@ -1,48 +1,21 @@
-//! Runs the driver on a background thread with a reactor of its own. This works under every runtime and
-//! without one.
+//! Runs the driver in a simulation, as tasks of the simulated machine.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use ringlog_reactor::net::TcpStream;
-use ringlog_reactor::{CoreConfig, WaitPolicy, launch, now, spawn, timeout};
+pub(super) use ringlog_reactor::sim::is_active;
+use ringlog_reactor::{now, spawn, timeout};
 
-use super::tasks::Tasks;
 use super::timers::{NextCheck, Timers};
 use super::transport::{Ended, Transport, while_alive};
-use crate::error::ConnectError;
 
-/// Enough receive buffers for a window of deliveries; the session copies the bytes out at once.
-const RECEIVE_BUFFERS: u16 = 64;
-/// A client has few sockets, and the rings of all processes of a user may count towards one limit of locked
-/// memory.
-const SUBMISSIONS: u32 = 128;
-const COMPLETIONS: u32 = 512;
-
-/// Starts the client's thread. In a simulation it is a task of the simulated machine.
-pub(crate) fn start(
-    spin: Duration,
-    _tasks: &Arc<Tasks>,
-    timers: Arc<Timers>,
-    driver: impl Future<Output = ()> + Send + 'static,
-) -> Result<(), ConnectError> {
-    let core = CoreConfig {
-        name: "ringlog-client".into(),
-        wait: if spin.is_zero() { WaitPolicy::Block } else { WaitPolicy::Spin(spin) },
-        receive_buffers: RECEIVE_BUFFERS,
-        submission_entries: SUBMISSIONS,
-        completion_entries: COMPLETIONS,
-        ..CoreConfig::default()
-    };
-    let main = move || {
+pub(crate) fn start(timers: Arc<Timers>, driver: impl Future<Output = ()> + Send + 'static) {
+    spawn(async move {
         spawn(run_timers(timers)).detach();
-        driver
-    };
-    // The thread ends by itself. After a panic the producers and consumers report that the client is closed.
-    let _thread =
-        launch(core, main).map_err(|error| ConnectError::NoReactor { reason: error.to_string().into() })?;
-    Ok(())
+        driver.await;
+    })
+    .detach();
 }
 
 async fn run_timers(timers: Arc<Timers>) {
@@ -56,7 +29,7 @@ async fn run_timers(timers: Arc<Timers>) {
     }
 }
 
-pub(crate) fn start_io(_tasks: &Arc<Tasks>, address: SocketAddr, transport: Arc<impl Transport>) {
+pub(crate) fn start_io(address: SocketAddr, transport: Arc<impl Transport>) {
     spawn(async move {
         match while_alive(&*transport, TcpStream::connect(address)).await {
             Some(Ok(stream)) => {

@@ -1,4 +1,4 @@
-//! What the I/O tasks on tokio and on glommio share.
+//! What the I/O tasks on real sockets share.
 
 use std::future::poll_fn;
 use std::io::{self, IoSlice};

@@ -7,12 +7,33 @@ use std::time::Duration;
 use super::tasks::Tasks;
 use super::timers::Timers;
 use super::tokio::run_timers;
-pub(crate) use super::tokio::start_io;
+
 use crate::error::ConnectError;
 
-/// Starts the client's thread. A tokio runtime cannot spin.
+/// These systems have none, so the client's thread does all the work.
+#[derive(Debug)]
+pub(crate) enum EventLoop {}
+
+impl EventLoop {
+    pub fn keep_callers_out(&self) {
+        match *self {}
+    }
+
+    pub fn run_at_once(&self, _wake: impl FnOnce() -> bool) -> bool {
+        match *self {}
+    }
+
+    pub fn wait(&self, _limit: Option<Duration>, _is_woken: impl FnOnce() -> bool) -> bool {
+        match *self {}
+    }
+
+    pub fn interrupt(&self) {
+        match *self {}
+    }
+}
+
+/// Starts the client's thread.
 pub(crate) fn start(
-    _spin: Duration,
     tasks: &Arc<Tasks>,
     timers: Arc<Timers>,
     driver: impl Future<Output = ()> + Send + 'static,

@@ -1,0 +1,126 @@
+//! Decides which thread runs the driver.
+//!
+//! Invariants:
+//! - One thread at a time runs the driver.
+//! - After a wake-up, the thread that runs it polls it again, or the background thread is notified. Without
+//!   such a thread, the next caller that waits polls it.
+//!
+//! Tested by `threads_that_share_a_client_get_all_their_acks`.
+
+use std::io;
+use std::os::fd::{AsRawFd, BorrowedFd};
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicBool, AtomicU8};
+use std::sync::{Arc, OnceLock};
+use std::task::Wake;
+use std::time::Duration;
+
+use super::epoll::{EVENTS_AT_ONCE, Epoll};
+use super::threads::Seat;
+
+const IDLE: u8 = 0;
+const RUNNING: u8 = 1;
+const WOKEN: u8 = 2;
+
+/// It is also the driver's waker, so it does not own the driver.
+pub(super) struct Turns {
+    state: AtomicU8,
+    /// Where a thread of the application waits. Only one does, so that the doorbell reaches it.
+    callers: Epoll,
+    has_waiter: AtomicBool,
+    seat: OnceLock<Seat>,
+}
+
+impl Turns {
+    pub fn new() -> io::Result<Turns> {
+        let (state, has_waiter, seat) = Default::default();
+        Ok(Turns { state, callers: Epoll::new()?, has_waiter, seat })
+    }
+
+    pub fn set_seat(&self, seat: Seat) {
+        assert!(self.seat.set(seat).is_ok(), "a driver has one background thread");
+    }
+
+    pub fn has_thread(&self) -> bool {
+        self.seat.get().is_some()
+    }
+
+    /// The driver has ended, and needs no thread any more.
+    pub fn end(&self) {
+        self.seat.get().into_iter().for_each(Seat::leave);
+    }
+
+    pub fn watch(&self, descriptor: BorrowedFd<'_>) -> io::Result<()> {
+        self.callers.watch(descriptor, descriptor.as_raw_fd() as u64)?;
+        self.seat.get().map_or(Ok(()), |seat| seat.watch(descriptor))
+    }
+
+    /// True: this thread must call [`run`](Self::run). Until then, wake-ups wake no other thread.
+    pub fn enter(&self) -> bool {
+        self.state.fetch_or(RUNNING, SeqCst) & RUNNING == 0
+    }
+
+    /// As [`enter`](Self::enter), if no task waits for its turn.
+    pub fn enter_if_idle(&self) -> bool {
+        self.state.compare_exchange(IDLE, RUNNING, SeqCst, SeqCst).is_ok()
+    }
+
+    /// Polls while there are wake-ups, at most so many times, and leaves the rest to the next turn.
+    pub fn run(&self, rounds: usize, poll: impl Fn()) {
+        for _ in 0..rounds {
+            if self.state.compare_exchange(RUNNING, IDLE, SeqCst, SeqCst).is_ok() {
+                return;
+            }
+            let before = self.state.swap(RUNNING, SeqCst);
+            assert_eq!(before, RUNNING | WOKEN, "only the thread that has entered runs the driver");
+            poll();
+        }
+        if self.state.fetch_and(!RUNNING, SeqCst) & WOKEN != 0 {
+            self.schedule();
+        }
+    }
+
+    /// Waits for events as a caller, and returns their number. `None`: another caller does.
+    pub fn wait(
+        &self,
+        ready: &mut [u64; EVENTS_AT_ONCE],
+        limit: Option<Duration>,
+        is_woken: impl FnOnce() -> bool,
+    ) -> Option<usize> {
+        if self.has_waiter.swap(true, SeqCst) {
+            return None;
+        }
+        let has_work = is_woken() || !self.has_thread() && self.state.load(SeqCst) == WOKEN;
+        let count = self.callers.wait(ready, if has_work { Some(Duration::ZERO) } else { limit });
+        self.has_waiter.store(false, SeqCst);
+        Some(count)
+    }
+
+    /// The events that a full [`wait`](Self::wait) has left.
+    pub fn take_ready(&self, ready: &mut [u64; EVENTS_AT_ONCE]) -> usize {
+        // If another caller waits by now, it gets them.
+        self.wait(ready, None, || true).unwrap_or(0)
+    }
+
+    pub fn interrupt(&self) {
+        if self.has_waiter.load(SeqCst) {
+            self.callers.ring();
+        }
+    }
+
+    fn schedule(&self) {
+        self.seat.get().map_or_else(|| self.interrupt(), Seat::wake);
+    }
+}
+
+impl Wake for Turns {
+    fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
+        if self.state.fetch_or(WOKEN, SeqCst) == IDLE {
+            self.schedule();
+        }
+    }
+}
