@@ -17,7 +17,7 @@ fn a_tiny_run_prints_every_goal() {
     let printed = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{printed}{}", String::from_utf8_lossy(&output.stderr));
     let has_ring = ringlog_reactor::probe::ring().is_good();
-    for goal in (1..=12).chain(16..=22).chain(has_ring.then_some(23)).chain([24, 25]) {
+    for goal in (1..=12).chain(16..=22).chain(has_ring.then_some(23)).chain(24..=27) {
         let row = format!("\n{goal:>4}  ");
         assert!(printed.contains(&row), "no goal {goal} in\n{printed}");
     }

@@ -29,14 +29,14 @@ const LARGE_IN_FLIGHT: usize = 8;
 const SPREAD: usize = 64 << 10;
 const SPREAD_PARTITIONS: u32 = 64;
 /// The number of S's writes in flight, with which the disk reaches its full speed.
-const S_DEPTH: usize = 4;
+pub const S_DEPTH: usize = 4;
 /// The time for the broker to finish its writes in the background.
-const SETTLED: Duration = Duration::from_millis(300);
+pub const SETTLED: Duration = Duration::from_millis(300);
 
 const N_IN: &str = "N in, MB/s";
 const N_OUT: &str = "N out, MB/s";
 const S: &str = "S, MB/s";
-const S_NEW: &str = "S into a new file, synced, MB/s";
+pub const S_NEW: &str = "S into a new file, synced, MB/s";
 
 /// Measures N, with iperf3 if that is installed.
 struct Loopback {

@@ -14,8 +14,8 @@ pub struct Sample {
 
 impl Sample {
     /// A sample with named values. The names include the units.
-    pub fn of<const N: usize>(values: [(&'static str, f64); N]) -> Sample {
-        Sample { values: values.to_vec(), void: None }
+    pub fn of(values: impl IntoIterator<Item = (&'static str, f64)>) -> Sample {
+        Sample { values: Vec::from_iter(values), void: None }
     }
 
     /// Marks the sample as not valid, with the reason.

@@ -11,6 +11,7 @@ mod full_node;
 mod groups;
 mod idle;
 mod kafka;
+mod library;
 mod load;
 mod logins;
 mod many_clients;
@@ -51,7 +52,7 @@ pub struct Options {
     /// Folder on the disk to measure; a temporary folder is created in it and removed at the end
     #[arg(long, default_value = ".", value_name = "DIR")]
     dir: PathBuf,
-    /// Measure only these goals, 1 to 12 and 16 to 25; 0 is the measurement with 32 producers, without a goal
+    /// Measure only these goals, 1 to 12 and 16 to 27; 0 is the measurement with 32 producers, without a goal
     #[arg(long, value_name = "N,...", value_delimiter = ',', value_parser = parse_goal)]
     goal: Vec<u32>,
     /// Number of rounds A B B A; each has two pairs [default: 10]
@@ -148,13 +149,15 @@ const CASES: &[(&[u32], Start)] = &[
     (&[24], |world| Ok(Box::new(groups::GroupCase::start(world)?))),
     (&[25], |world| Ok(Box::new(LoginsCase::start(world, Passwords::Right)?))),
     (&[25], |world| Ok(Box::new(LoginsCase::start(world, Passwords::Wrong)?))),
+    (&[26], |world| Ok(Box::new(library::SingleCase::start(world)?))),
+    (&[27], |world| Ok(Box::new(library::BulkCase::start(world)?))),
     (&[0], |world| Ok(Box::new(producers::ProducersCase::start(world)?))),
 ];
 
 fn parse_goal(text: &str) -> Result<u32, String> {
     match text.parse() {
-        Ok(goal @ (0..=12 | 16..=25)) => Ok(goal),
-        _ => Err("goals are 0 to 12, and 16 to 25".to_owned()),
+        Ok(goal @ (0..=12 | 16..=27)) => Ok(goal),
+        _ => Err("goals are 0 to 12, and 16 to 27".to_owned()),
     }
 }
 
