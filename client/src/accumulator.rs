@@ -13,7 +13,7 @@
 use std::collections::VecDeque;
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
@@ -26,7 +26,7 @@ use ringlog_protocol::partitioner::partition_for_key;
 use crate::budget::{Admission, Admitted, SharedBudget, Waiting};
 use crate::delivery::{Delivery, Outcome};
 use crate::doorbell::Shared;
-use crate::error::{DeliveryError, ErrorCode, SendError};
+use crate::error::{DeliveryError, SendError};
 use crate::failures::{FailedBatch, Failures};
 use crate::identity::Identity;
 use crate::in_order::InOrder;
@@ -154,6 +154,8 @@ pub(crate) struct Batch {
     /// True as soon as the batch may have been sent.
     pub sent: bool,
     completed: bool,
+    /// If it is a part of a batch: how many parts are not complete. The last one frees the budget.
+    parts_left: Option<Arc<AtomicUsize>>,
 }
 
 /// The next batch of a partition.
@@ -400,6 +402,7 @@ impl Accumulator {
             builder: filling.builder,
             sent: false,
             completed: false,
+            parts_left: None,
         }
     }
 
@@ -485,11 +488,7 @@ impl Accumulator {
     #[cold]
     fn batch_failed(&self, batch: &Batch, error: DeliveryError) {
         self.is_outdated.fetch_or(matches!(error, DeliveryError::TopicRecreated { .. }), Ordering::Relaxed);
-        if matches!(&error, DeliveryError::Refused(refusal) if refusal.code == ErrorCode::BatchTooLarge) {
-            // The topic's limit was lowered, and the driver has not seen the new one yet.
-            let mut state = self.lock();
-            state.batch_bytes = state.batch_bytes.min(MODEST_BATCH_BYTES);
-        }
+
         let (topic, partition) = (Arc::clone(&self.topic), batch.outcome.partition());
         let failed = FailedBatch { topic, partition, records: batch.records, error };
         let unseen = self.settings.failures.add(&failed, &self.counters);
@@ -688,7 +687,36 @@ impl Batch {
             Ok(base_offset) => self.outcome.complete(Ok(base_offset)),
             Err(error) => self.owner.batch_failed(self, error),
         }
-        self.owner.batch_completed(self);
+        if self.parts_left.as_ref().is_none_or(|left| left.fetch_sub(1, Ordering::AcqRel) == 1) {
+            self.owner.batch_completed(self);
+        }
+    }
+
+    /// Whether a broker that refuses it as too large may accept its parts.
+    pub fn may_be_split(&self) -> bool {
+        self.charge > MODEST_BATCH_BYTES && self.records > 1 && self.parts_left.is_none() && !self.completed
+    }
+
+    /// Replaces it with parts that have so many records each.
+    pub fn split(mut self, counts: &[u32]) -> Vec<Batch> {
+        assert!(self.may_be_split() && counts.iter().sum::<u32>() == self.records);
+        self.completed = true;
+        let (left, mut at_offset) = (Arc::new(AtomicUsize::new(counts.len())), self.at_offset);
+        let part = |(outcome, &records)| {
+            let next = at_offset.map(|first| first.wrapping_add(i64::from(records)));
+            Batch {
+                owner: Arc::clone(&self.owner),
+                outcome,
+                records,
+                at_offset: std::mem::replace(&mut at_offset, next),
+                builder: BatchBuilder::new(0),
+                sent: false,
+                completed: false,
+                parts_left: Some(Arc::clone(&left)),
+                ..self
+            }
+        };
+        self.outcome.split(counts.iter().copied()).into_iter().zip(counts).map(part).collect()
     }
 }
 

@@ -1,8 +1,8 @@
 //! The acknowledgement of a record: the second stage of a send.
 //!
 //! All records of a batch share one `Outcome`. A `Delivery` refers to it and has the record's index in the
-//! batch, so it needs no allocation of its own. Invariant: an outcome is completed exactly once, by the owner
-//! of the batch, also when the batch is dropped.
+//! batch, so it needs no allocation of its own. Invariant: an outcome is completed or split exactly once,
+//! by the owner of the batch, also when the batch is dropped.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -56,8 +56,17 @@ impl Delivery {
 
     /// The result, if it is known.
     pub fn try_result(&self) -> Option<Result<Acked, DeliveryError>> {
-        let result = self.outcome.lock().result.clone();
-        result.map(|result| self.of_record(result))
+        self.result_in(&self.outcome, self.index)
+    }
+
+    fn result_in(&self, outcome: &Outcome, index: u32) -> Option<Result<Acked, DeliveryError>> {
+        let state = outcome.lock();
+        let (result, part) = (state.result.clone(), state.part_with(index));
+        drop(state);
+        match part {
+            Some((part, index)) => self.result_in(&part, index),
+            None => result.map(|result| self.of_record(outcome, index, result)),
+        }
     }
 
     /// The partition of the record, and its sequence number there.
@@ -66,16 +75,18 @@ impl Delivery {
         (partition.load(Ordering::Relaxed), first_sequence.wrapping_add(self.index as i32) & i32::MAX)
     }
 
-    fn of_record(&self, result: BatchResult) -> Result<Acked, DeliveryError> {
-        let partition = self.outcome.partition.load(Ordering::Relaxed);
-        let base = result.inspect_err(|_| self.see_error())?;
-        Ok(Acked { partition, offset: if base < 0 { -1 } else { base + i64::from(self.index) } })
+    fn of_record(&self, outcome: &Outcome, index: u32, result: BatchResult) -> Result<Acked, DeliveryError> {
+        let base = result.inspect_err(|_| self.see_error(outcome))?;
+        Ok(Acked {
+            partition: outcome.partition(),
+            offset: if base < 0 { -1 } else { base + i64::from(index) },
+        })
     }
 
     #[cold]
-    fn see_error(&self) {
+    fn see_error(&self, outcome: &Outcome) {
         if !self.is_seen.swap(true, Ordering::Relaxed) {
-            self.outcome.lock().unseen.iter().for_each(Unseen::see_one);
+            outcome.lock().unseen.iter().for_each(Unseen::see_one);
         }
     }
 }
@@ -88,7 +99,12 @@ impl Future for Delivery {
         let mut state = this.outcome.lock();
         if let Some(result) = state.result.clone() {
             drop(state);
-            return Poll::Ready(this.of_record(result));
+            return Poll::Ready(this.of_record(&this.outcome, this.index, result));
+        }
+        if let Some(part) = state.part_with(this.index) {
+            drop(state);
+            ((this.outcome, this.index), this.slot) = (part, None);
+            return self.poll(context);
         }
         match this.slot.and_then(|slot| state.wakers.get_mut(slot)) {
             Some(waker) => waker.clone_from(context.waker()),
@@ -119,6 +135,16 @@ struct OutcomeState {
     result: Option<BatchResult>,
     wakers: Vec<Waker>,
     unseen: Option<Unseen>,
+    /// If the batch was split: the outcomes of its parts, each with the index of its first record.
+    parts: Vec<(u32, Arc<Outcome>)>,
+}
+
+impl OutcomeState {
+    /// The part with this record, and its index there.
+    fn part_with(&self, index: u32) -> Option<(Arc<Outcome>, u32)> {
+        let (first, part) = self.parts.iter().rfind(|(first, _)| *first <= index)?;
+        Some((Arc::clone(part), index - first))
+    }
 }
 
 impl Outcome {
@@ -133,6 +159,22 @@ impl Outcome {
 
     pub(crate) fn partition(&self) -> u32 {
         self.partition.load(Ordering::Relaxed)
+    }
+
+    /// The batch is split into parts with so many records. Returns their outcomes.
+    pub(crate) fn split(&self, counts: impl Iterator<Item = u32>) -> Vec<Arc<Outcome>> {
+        let (mut state, mut first) = (self.lock(), 0);
+        assert!(state.result.is_none() && state.parts.is_empty(), "an outcome is completed or split once");
+        for count in counts {
+            let sequence = self.first_sequence.wrapping_add(first as i32) & i32::MAX;
+            state.parts.push((first, Outcome::new(self.partition(), sequence)));
+            first += count;
+        }
+        let parts = state.parts.iter().map(|(_, part)| Arc::clone(part)).collect();
+        let wakers = std::mem::take(&mut state.wakers);
+        drop(state);
+        wakers.into_iter().for_each(Waker::wake);
+        parts
     }
 
     /// Completes it with an error that its producer has counted as unseen.

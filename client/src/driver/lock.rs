@@ -1,8 +1,7 @@
 //! A mutex for the driver's own state.
 //!
-//! Only one task uses that state at a time, so `lock` never blocks. The mutex is needed because the
-//! driver can move to another thread. Never hold a guard across a call that may lock
-//! the same state again.
+//! The driver moves between threads, and threads that wait for it share a few values. Each guard is held only
+//! briefly. Never hold one across a call that may lock the same state again.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -39,6 +39,7 @@ mod race;
 pub(crate) mod runtime;
 mod shared;
 mod silence;
+mod split;
 mod subscription;
 mod takeovers;
 mod topics;

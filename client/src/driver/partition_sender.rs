@@ -32,11 +32,13 @@ use super::lock::Lock;
 use super::notify::Notify;
 use super::numbering::Numbering;
 use super::pool::{Pool, Seat};
+use super::split::split;
 use super::window::{Answer, Completed, Returned, Window};
 use crate::accumulator::{Accumulator, Batch, Take};
 use crate::doorbell::Bell;
 use crate::error::{AdminError, DeliveryError, ErrorCode, Refusal};
 use crate::identity::Identity;
+use crate::limits::MODEST_BATCH_BYTES;
 use crate::platform::marks::{mutant, reached};
 use crate::platform::{Instant, now};
 use crate::session::Reply;
@@ -77,6 +79,8 @@ struct State {
 struct EncodedBatch {
     batch: Box<Batch>,
     bytes: Bytes,
+    /// The broker has refused it for its size, so it is split before it is sent again.
+    is_too_large: bool,
 }
 
 /// Why the sender has no open partition.
@@ -378,6 +382,10 @@ impl PartitionSender {
         while self.state.lock().window.is_open(self.owner.settings.max_in_flight) {
             let again = self.state.lock().window.take_resend();
             let returned = match again {
+                Some(Returned { batch, .. }) if batch.is_too_large && batch.batch.may_be_split() => {
+                    self.split(batch);
+                    continue;
+                }
                 Some(returned) => returned,
                 None => match self.owner.take(self.partition, now) {
                     Take::Batch(batch) => match self.encode(batch) {
@@ -447,13 +455,26 @@ impl PartitionSender {
         let error = match batch.builder.finish(codec, |section| codec::compress(codec, section)) {
             Ok(bytes) if bytes.len() <= self.owner.max_batch_bytes => {
                 self.state.lock().numbering.count(batch.records);
-                return Some(EncodedBatch { batch, bytes });
+                return Some(EncodedBatch { batch, bytes, is_too_large: false });
             }
             Ok(bytes) => DeliveryError::TooLarge { bytes: bytes.len(), limit: self.owner.max_batch_bytes },
             Err(error) => DeliveryError::Compression { reason: error.to_string().into() },
         };
         self.complete(*batch, Err(error));
         None
+    }
+
+    /// Puts the parts of a batch in its place. Later batches are as small, until the topic's limit is known.
+    #[cold]
+    fn split(&self, EncodedBatch { batch, bytes, .. }: EncodedBatch) {
+        reached("batch split");
+        self.owner.limit_batches(MODEST_BATCH_BYTES);
+        // A single part is refused again, and fails then.
+        let parts = split(&bytes, MODEST_BATCH_BYTES).unwrap_or_else(|| vec![(batch.records, bytes)]);
+        let (counts, parts): (Vec<_>, Vec<_>) = parts.into_iter().unzip();
+        let encoded = |(batch, bytes)| EncodedBatch { batch: Box::new(batch), bytes, is_too_large: false };
+        let parts = batch.split(&counts).into_iter().zip(parts).map(encoded).collect();
+        self.state.lock().window.resend_first(parts);
     }
 
     /// Fails the batches that have waited longer than the delivery time-out.
@@ -541,6 +562,15 @@ impl State {
                     {
                         Answer::Lost
                     }
+                    ErrorCode::BatchTooLarge if is_numbered => {
+                        match self.window.sent_only_as(flight).filter(|sent| sent.batch.may_be_split()) {
+                            Some(sent) => {
+                                sent.is_too_large = true;
+                                Answer::RefusedForNow
+                            }
+                            None => Answer::Refused(refusal),
+                        }
+                    }
                     _ if may_resend(&refusal) => {
                         reached("batch refused for now");
                         Answer::RefusedForNow
@@ -568,7 +598,7 @@ impl State {
         }
         reached("batches numbered again after a gap");
         self.numbering.begin_epoch();
-        for EncodedBatch { batch, bytes } in waiting {
+        for EncodedBatch { batch, bytes, .. } in waiting {
             *bytes = restamp(bytes, self.numbering.next());
             self.numbering.count(batch.records);
         }

@@ -7,7 +7,6 @@ use std::time::Duration;
 use super::tasks::Tasks;
 use super::timers::Timers;
 use super::tokio::run_timers;
-
 use crate::error::ConnectError;
 
 /// These systems have none, so the client's thread does all the work.
