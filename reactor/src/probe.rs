@@ -183,6 +183,12 @@ pub fn memory_limit() -> Option<u64> {
         .min()
 }
 
+/// The bytes of memory of this machine; `None` if the kernel does not say.
+pub fn machine_memory() -> Option<u64> {
+    let all = fs::read_to_string("/proc/meminfo").ok()?;
+    crate::units::parse_bytes(all.lines().find_map(|line| line.strip_prefix("MemTotal:"))?).ok()
+}
+
 /// Version 1 of control groups has a number of this size if there is no limit.
 const NO_LIMIT: u64 = 1 << 60;
 

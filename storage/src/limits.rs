@@ -75,6 +75,9 @@ pub const DEFAULT_OPEN_FILES: usize = 256;
 
 /// Default limit of log memory: the unflushed entries, and the newest ones for readers.
 pub const DEFAULT_TAIL_BYTES: u64 = 128 << 20;
+/// The most log memory with unflushed entries. Further memory only serves readers. So it does not lengthen a
+/// stop, and a crash loses no more of a topic that is acknowledged in memory.
+pub const MAX_UNFLUSHED_BYTES: u64 = DEFAULT_TAIL_BYTES;
 /// The smallest limit of log memory: one open chunk, and one that is flushed.
 pub const MIN_TAIL_BYTES: u64 = 2 * CHUNK_BYTES as u64;
 

@@ -41,7 +41,7 @@ pub use summary::StartSummary;
 pub use {resumed::begin_generation, start::run};
 
 use ringlog_broker_admin::Stage;
-use ringlog_broker_base::config::{BrokerConfig, NodeConfig, StorageSizes};
+use ringlog_broker_base::config::{BrokerConfig, NodeConfig};
 use ringlog_broker_base::limits::SIGNAL_CHECKED_EVERY;
 use start::core_config;
 
@@ -78,10 +78,7 @@ impl Node {
         if let Some(mount_point) = mount::missing_mount(&config.data_dir) {
             return Err(StartError::NotMounted { path: config.data_dir, mount_point });
         }
-        let (allowed, memory) = (probe::allowed_cpus().map_err(StartError::Core)?, probe::memory_limit());
-        let most = StorageSizes::shards_within(memory);
-        let cpus = config.cores.assign_within(&allowed, probe::cpu_quota(), most)?;
-        let storage = config.storage.within(memory, cpus.len());
+        let (cpus, storage) = all.fit(&probe::allowed_cpus().map_err(StartError::Core)?)?;
         let limit = probe::open_files().map_err(StartError::Core)?.soft;
         let open_files = config.open_files.min(usize::try_from(limit).unwrap_or(usize::MAX));
         let config = BrokerConfig { open_files, storage, ..config };

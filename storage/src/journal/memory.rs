@@ -5,6 +5,7 @@
 //!   a block boundary. So a commit is one write without a copy.
 //! - `bytes <= limit`, except for a single chunk larger than the limit next to the open one, and for entries
 //!   that the journal keeps room for.
+//! - The same holds for [`MAX_UNFLUSHED_BYTES`], and the chunks from the oldest unflushed one on.
 //! - The chunks with a partition's entries have increasing numbers, in the order of the entries. So the open
 //!   chunk gets a new number when memory is added whose entries are before its next ones.
 //! - Only the oldest chunk is evicted, and only when all its entries are in segments or their partitions are
@@ -16,7 +17,7 @@ use std::rc::Rc;
 use bytes::{Bytes, BytesMut};
 use ringlog_reactor::marks::reached;
 
-use crate::limits::CHUNK_BYTES;
+use crate::limits::{CHUNK_BYTES, MAX_UNFLUSHED_BYTES};
 use crate::partition::{ChunkId, Partition, RECOVERED_CHUNK};
 
 struct Chunk {
@@ -26,8 +27,17 @@ struct Chunk {
     partitions: Vec<Rc<Partition>>,
 }
 
+impl Chunk {
+    fn is_flushed(&self) -> bool {
+        self.partitions.iter().all(|partition| partition.has_flushed_chunk(self.id))
+    }
+}
+
 pub(crate) struct LogMemory {
-    /// Sorted by their numbers.
+    /// The oldest chunks, which were found flushed, and their bytes. They stay only for readers.
+    cached: VecDeque<Chunk>,
+    cached_bytes: u64,
+    /// The later ones. All are sorted by their numbers.
     chunks: VecDeque<Chunk>,
     /// The chunk for new frames. Its number is larger than all others.
     open: Option<Chunk>,
@@ -48,6 +58,8 @@ pub(crate) struct MemoryFull;
 impl LogMemory {
     pub(crate) fn new(limit: u64) -> LogMemory {
         LogMemory {
+            cached: VecDeque::new(),
+            cached_bytes: 0,
             chunks: VecDeque::new(),
             open: None,
             spare: BytesMut::new(),
@@ -148,27 +160,22 @@ impl LogMemory {
 
     /// Evicts as many of the oldest chunks as `more` bytes need. Returns how many.
     fn evict_for(&mut self, more: u64) -> Result<u64, MemoryFull> {
+        let most_unflushed = self.limit.min(MAX_UNFLUSHED_BYTES);
+        while !self.chunks.is_empty() && self.bytes - self.cached_bytes + more > most_unflushed {
+            let flushed = self.chunks.pop_front_if(|oldest| oldest.is_flushed()).ok_or(MemoryFull)?;
+            self.cached_bytes += flushed.bytes;
+            self.cached.push_back(flushed);
+        }
         let mut evicted = 0;
-        while !self.chunks.is_empty() && self.bytes + more > self.limit {
-            if !self.evict_oldest() {
-                return Err(MemoryFull);
-            }
+        while let Some(oldest) = self.cached.pop_front_if(|_| self.bytes + more > self.limit) {
+            reached("log memory evicted");
+            assert!(oldest.is_flushed(), "an entry that is in a segment stays there");
+            oldest.partitions.iter().for_each(|partition| partition.evict_chunk(oldest.id));
+            self.cached_bytes -= oldest.bytes;
+            self.forget(oldest.bytes);
             evicted += 1;
         }
         Ok(evicted)
-    }
-
-    fn evict_oldest(&mut self) -> bool {
-        let is_flushed = |chunk: &mut Chunk| {
-            chunk.partitions.iter().all(|partition| partition.has_flushed_chunk(chunk.id))
-        };
-        let Some(oldest) = self.chunks.pop_front_if(is_flushed) else { return false };
-        reached("log memory evicted");
-        for partition in &oldest.partitions {
-            partition.evict_chunk(oldest.id);
-        }
-        self.forget(oldest.bytes);
-        true
     }
 
     /// Records that `partition` has an entry in the open chunk.
@@ -204,7 +211,8 @@ impl LogMemory {
         std::mem::take(&mut self.growth)
     }
 
-    pub(crate) fn growth(&self) -> u64 {
-        self.growth
+    /// Whether that is more than half of what may be unflushed.
+    pub(crate) fn has_grown_by_half(&self) -> bool {
+        self.growth > self.limit.min(MAX_UNFLUSHED_BYTES) / 2
     }
 }

@@ -325,12 +325,11 @@ impl Store {
         self.append_checked(partition, &batch, &header)
     }
 
-    /// Requests a checkpoint when log memory has grown by half of its limit. An early checkpoint keeps
+    /// Requests a checkpoint when log memory has grown by half of what may be unflushed. An early checkpoint keeps
     /// appends from waiting.
     fn checkpoint_if_grown(&self) {
         let inner = &self.inner;
-        let due = inner.committer.journal.borrow_mut().memory().growth() > inner.config.tail_bytes / 2;
-        if due {
+        if inner.committer.journal.borrow_mut().memory().has_grown_by_half() {
             inner.flusher.request_checkpoint();
         }
     }

@@ -1,5 +1,10 @@
 //! The settings of a node that belongs to a cluster.
 
+use std::time::Duration;
+
+use ringlog_reactor::units::parse_duration;
+use ringlog_replication::leader::MAX_LAG_MS;
+
 use super::error::ConfigError;
 use super::node_address::NodeAddress;
 
@@ -84,4 +89,14 @@ impl ClusterConfig {
             )),
         }
     }
+}
+
+/// Reads the value of `--replica-stall`.
+pub(super) fn parse_replica_stall(text: &str) -> Result<Duration, String> {
+    let range = Duration::from_millis(1)..=Duration::from_millis(MAX_LAG_MS);
+    if text.trim().eq_ignore_ascii_case("off") {
+        return Ok(*range.end());
+    }
+    let within = parse_duration(text).ok().filter(|time| range.contains(time));
+    within.ok_or_else(|| "expected a time from 1ms to 2s, such as `20ms`, or `off`".to_owned())
 }

@@ -27,6 +27,9 @@ pub enum ConfigError {
         "clients cannot use the address `{0}`; give HOST:PORT without a prefix such as PLAINTEXT://, as in --advertise a.example.com:7171 or --kafka-advertise a.example.com:9092. IPv6 needs brackets, 0.0.0.0 is no host, and a second address needs --listener"
     )]
     Advertise(String),
+    /// `--memory` does not fit the machine, or the number of shards.
+    #[error("{0}")]
+    Memory(String),
     /// The data folder has no usable name.
     #[error("data folder: {0}")]
     DataFolder(String),

@@ -1,7 +1,9 @@
 //! All settings of a node, and the listeners that follow from them.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
+use ringlog_reactor::probe;
 use ringlog_replication::cluster::state::NATIVE;
 use ringlog_security::sasl::Mechanism;
 use ringlog_security::sasl::jwt::Expected;
@@ -13,6 +15,7 @@ use super::listener::{ADMIN_PORT, ListenerConfig};
 use super::named_listener::NamedListener;
 use super::protocols::Protocol;
 use super::security::Mode;
+use super::storage::StorageSizes;
 use super::trust::TrustConfig;
 use crate::limits::MAX_NAMED_LISTENERS;
 
@@ -30,6 +33,11 @@ pub struct NodeConfig {
     /// As [`KafkaConfig::new_topics`](super::KafkaConfig::new_topics), also for a node whose listeners for
     /// Kafka's clients all have names.
     pub kafka_new_topics: u32,
+    /// The bytes of log memory of all shards together. `None`: a quarter of the machine's memory, unless
+    /// [`StorageSizes::tail_bytes`] was changed.
+    pub memory: Option<u64>,
+    /// For how long acknowledgements wait for one follower alone. `None`: 20 ms.
+    pub replica_stall: Option<Duration>,
 }
 
 impl From<BrokerConfig> for NodeConfig {
@@ -41,6 +49,19 @@ impl From<BrokerConfig> for NodeConfig {
 
 #[doc(hidden)]
 impl NodeConfig {
+    /// The CPU of each shard and the sizes for it, on this machine. `allowed` are the CPUs of the process.
+    ///
+    /// # Errors
+    /// If `--cores` or `--memory` does not fit the machine.
+    pub fn fit(&self, allowed: &[usize]) -> Result<(Vec<Option<usize>>, StorageSizes), ConfigError> {
+        let limit = probe::memory_limit();
+        let most = StorageSizes::shards_within(limit);
+        let cpus = self.broker.cores.assign_within(allowed, probe::cpu_quota(), most)?;
+        let usable = limit.into_iter().chain(probe::machine_memory()).min();
+        let sizes = self.broker.storage.with_memory(self.memory, usable, cpus.len())?;
+        Ok((cpus, sizes))
+    }
+
     /// The first listener of a protocol, without its addresses. `None`: Ringlog's own.
     fn first_listener(&self, protocol: Option<&'static Protocol>) -> ListenerConfig {
         let security = &self.broker.security;

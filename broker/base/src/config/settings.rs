@@ -8,15 +8,17 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
+use ringlog_reactor::units::parse_bytes;
 use ringlog_reactor::{Backend, WaitPolicy};
 
 use super::addresses::{
     AdminConfig, KafkaConfig, OptionalListen, parse_advertise, parse_listen, parse_optional_listen,
 };
-use super::cluster::ClusterConfig;
+use super::cluster::{ClusterConfig, parse_replica_stall};
 use super::cores::{Cores, parse_wait};
 use super::error::ConfigError;
 use super::named_listener::NamedListener;
@@ -53,6 +55,10 @@ pub struct Settings {
     /// all]
     #[arg(long, value_name = "N|all|LIST")]
     pub(super) cores: Option<Cores>,
+    /// Memory for the newest records, of all shards together, such as `8GiB`. Consumers read older ones from
+    /// the disk. It is taken as records arrive [default: a quarter of the machine's or the container's]
+    #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
+    pub(super) memory: Option<u64>,
     /// What an idle shard does: sleep at once, poll for some time before it sleeps, or always poll [default:
     /// block]
     #[arg(long, value_name = "block|spin:50us|busy", value_parser = parse_wait)]
@@ -75,6 +81,10 @@ pub struct Settings {
     /// Address to listen on for the other brokers [default: this broker's address in --cluster]
     #[arg(long, value_name = "HOST:PORT", help_heading = CLUSTER)]
     pub(super) peer_listen: Option<NodeAddress>,
+    /// A follower leaves the in-sync replicas when acknowledgements have waited so long for it alone, or ten
+    /// times its usual delay if that is longer; `off` waits up to 2 s [default: 20ms]
+    #[arg(long, value_name = "20ms|off", value_parser = parse_replica_stall, help_heading = CLUSTER)]
+    pub(super) replica_stall: Option<Duration>,
 
     #[command(flatten)]
     pub(super) ports: NamedPorts,
@@ -164,6 +174,7 @@ impl Settings {
         };
         let (listeners, kafka_new_topics) =
             (self.listener.unwrap_or_default(), self.kafka_new_topics.unwrap_or(0));
-        Ok(NodeConfig { broker, listeners, trust: self.trust, kafka_new_topics })
+        let (trust, memory, replica_stall) = (self.trust, self.memory, self.replica_stall);
+        Ok(NodeConfig { broker, listeners, trust, kafka_new_topics, memory, replica_stall })
     }
 }

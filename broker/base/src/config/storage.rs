@@ -39,6 +39,39 @@ impl StorageSizes {
         let share = memory.map_or(u64::MAX, |bytes| bytes / 2 / shards.max(1) as u64);
         StorageSizes { tail_bytes: self.tail_bytes.min(share.max(LEAST_TAIL_BYTES)), ..self }
     }
+
+    /// The same sizes with the log memory that was `asked` for all shards together, or else with a quarter of
+    /// what the process may use: the machine's memory, or the container's.
+    pub(super) fn with_memory(
+        self,
+        asked: Option<u64>,
+        usable: Option<u64>,
+        shards: usize,
+    ) -> Result<StorageSizes, ConfigError> {
+        let count = shards.max(1) as u64;
+        let Some(asked) = asked else {
+            let quarter = usable.filter(|_| self.tail_bytes == limits::DEFAULT_TAIL_BYTES).unwrap_or(0) / 4;
+            let sizes = self.within(usable, shards);
+            return Ok(StorageSizes { tail_bytes: sizes.tail_bytes.max(quarter / count), ..sizes });
+        };
+        let (least, besides) = (count * LEAST_TAIL_BYTES, count * (LEAST_SHARD_BYTES - LEAST_TAIL_BYTES));
+        if asked < least {
+            return Err(ConfigError::Memory(format!(
+                "--memory is too small: a shard needs {} MiB, and this broker has {count}; give --memory {}MiB or more, or fewer --cores",
+                LEAST_TAIL_BYTES >> 20,
+                least >> 20
+            )));
+        }
+        match usable.map(|usable| (usable, usable.saturating_sub(besides).max(least))) {
+            Some((usable, most)) if asked > most => Err(ConfigError::Memory(format!(
+                "--memory is too large: this machine or container has {} MiB, and the broker needs {} MiB for other things; give --memory {}MiB or less",
+                usable >> 20,
+                besides >> 20,
+                most >> 20
+            ))),
+            _ => Ok(StorageSizes { tail_bytes: asked / count, ..self }),
+        }
+    }
 }
 
 impl Default for StorageSizes {
@@ -72,5 +105,35 @@ pub fn data_folder(path: PathBuf) -> Result<PathBuf, ConfigError> {
             "{} is in the home folder, and HOME is not set; give the whole path",
             path.display()
         ))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+    const GIB: u64 = 1 << 30;
+
+    fn of_shard(asked: Option<u64>, usable: u64, shards: usize) -> Result<u64, String> {
+        let sizes = StorageSizes::default().with_memory(asked, Some(usable), shards);
+        sizes.map(|sizes| sizes.tail_bytes).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn log_memory_is_a_quarter_of_the_machine_and_not_less_than_in_earlier_versions() {
+        assert_eq!(of_shard(None, 512 * GIB, 64), Ok(2 * GIB));
+        assert_eq!(of_shard(None, GIB, 4), Ok(128 * MIB));
+        assert_eq!(of_shard(None, 100 * MIB, 2), Ok(64 * MIB));
+        let own = StorageSizes { tail_bytes: 16 * MIB, ..StorageSizes::default() };
+        assert_eq!(own.with_memory(None, Some(512 * GIB), 1).unwrap(), own, "a program has chosen it");
+    }
+
+    #[test]
+    fn memory_that_cannot_work_is_refused_with_a_value_that_can() {
+        assert!(of_shard(Some(GIB), 8 * GIB, 32).unwrap_err().contains("--memory 2048MiB or more"));
+        assert_eq!(of_shard(Some(2048 * MIB), 8 * GIB, 32), Ok(64 * MIB));
+        assert!(of_shard(Some(8 * GIB), 8 * GIB, 8).unwrap_err().contains("--memory 7168MiB or less"));
+        assert_eq!(of_shard(Some(7168 * MIB), 8 * GIB, 8), Ok(896 * MIB));
     }
 }
