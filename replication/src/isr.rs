@@ -74,6 +74,11 @@ impl InSyncSet {
         std::mem::replace(&mut self.min_in_sync, min_in_sync) != min_in_sync
     }
 
+    /// The setting of the topic.
+    pub fn min_in_sync(&self) -> usize {
+        self.min_in_sync
+    }
+
     /// Whether there are too few in-sync replicas to commit anything. Otherwise the loss of one disk could
     /// lose acknowledged records.
     pub fn is_too_small(&self) -> bool {

@@ -3,8 +3,8 @@
 //! Under load a follower is always one round trip behind, and that is not lag. So lag is a time, not a number
 //! of records. It is approximately the age of the oldest record that the follower lacks.
 
-/// Times are milliseconds of any clock that never goes back.
-#[derive(Debug)]
+/// Times are milliseconds of any clock that never goes back. By default, the follower lacks nothing.
+#[derive(Debug, Default)]
 pub(crate) struct Lag {
     /// `None`: the follower lacks nothing.
     since_ms: Option<u64>,

@@ -20,6 +20,7 @@ const MACHINES: &[&str] = &[
     "hw-majority",
     "hw-without-min-insync",
     "isr-shrunk-by-leader",
+    "stalled-member-passed-over",
     "isr-joined-early",
     "isr-joined-below-election-end",
     "isr-stale-incarnation",

@@ -3,7 +3,9 @@
 use ringlog_replication::epochs::{EpochStart, Epochs, MAX_EPOCHS};
 use ringlog_replication::follower::{Follower, Next, Refusal};
 use ringlog_replication::isr::{InSyncState, Member};
-use ringlog_replication::leader::{Leader, Leadership, MAX_LAG_MS, MAX_SILENCE_MS, NotEnoughReplicas};
+use ringlog_replication::leader::{
+    LONGEST_PROBATION_MS, Leader, Leadership, MAX_LAG_MS, MAX_SILENCE_MS, NotEnoughReplicas, UsualDelay,
+};
 use ringlog_replication::messages::{Answer, Attach, Attachment, Ends, Level, Log};
 
 const EPOCH: i32 = 7;
@@ -223,4 +225,70 @@ fn committed_records_of_an_epoch_that_the_leader_never_had_are_not_taken_for_its
     let answer = leader(1, &[2], &[1]).attach(&follower.attach(ATTACHMENT, theirs), &log(10), 0);
     assert_eq!(answer, Answer::CutTo(0));
     assert_eq!(follower.answered(ATTACHMENT, answer, 5), Next::Diverged);
+}
+
+/// Nodes 1 and 2 store one more record at this time. Node 3 does too, unless it has stalled.
+fn commit_one(leader: &mut Leader, end: i64, has_stalled: bool, now_ms: u64) {
+    leader.appended(end, now_ms);
+    leader.synced(end);
+    for node in 2..=3 - u32::from(has_stalled) {
+        assert!(leader.progress(node, ATTACHMENT, ends(end, end), now_ms));
+        leader.compare_followers(now_ms);
+    }
+}
+
+/// Reviews the set, and commits the proposal at once. Returns the number of members in it.
+fn review_and_commit(leader: &mut Leader, now_ms: u64) -> Option<usize> {
+    leader.remove_stalled(now_ms, |_| 20);
+    let mut state = leader.review(now_ms, |_| now_ms)?.state;
+    state.version += 1;
+    leader.replicas_committed(&[2, 3], state.clone(), now_ms);
+    Some(state.members.len())
+}
+
+fn three_in_sync(min_in_sync: usize) -> Leader {
+    let mut leader = leader(min_in_sync, &[2, 3], &[1, 2, 3]);
+    attach(&mut leader, 2, 10);
+    attach(&mut leader, 3, 10);
+    leader
+}
+
+#[test]
+fn a_stalled_follower_leaves_only_if_enough_others_have_the_records() {
+    for (min_in_sync, left_ms, proposed) in [(1, Some(1), Some(2)), (2, Some(1), Some(2)), (3, None, None)] {
+        let mut leader = three_in_sync(min_in_sync);
+        commit_one(&mut leader, 11, true, 100);
+        assert_eq!((leader.next_stall_ms(119, |_| 20), review_and_commit(&mut leader, 119)), (left_ms, None));
+        assert_eq!(review_and_commit(&mut leader, 120), proposed);
+        assert_eq!(leader.high_watermark(), if proposed.is_some() { 11 } else { 10 });
+    }
+}
+
+/// When node 3 joins again, in a minute in which it is late for one of every `every` reviews.
+fn joins_ms(every: u64) -> Vec<u64> {
+    let mut leader = three_in_sync(2);
+    let joins = |step: &u64| {
+        commit_one(&mut leader, 11 + *step as i64, step.is_multiple_of(every), step * 100);
+        review_and_commit(&mut leader, step * 100 + 50) == Some(3)
+    };
+    (0..600).filter(joins).map(|step| step * 100).collect()
+}
+
+#[test]
+fn each_stall_doubles_the_time_that_a_follower_must_keep_up() {
+    assert_eq!(joins_ms(100)[..5], [1_100, 12_100, 24_100, 38_100, 48_100]);
+}
+
+#[test]
+fn a_follower_that_never_keeps_up_for_long_is_not_out_for_ever() {
+    assert_eq!(joins_ms(7), [LONGEST_PROBATION_MS + 200]);
+}
+
+#[test]
+fn a_few_stalls_hardly_change_the_usual_delay() {
+    let mut usual = UsualDelay::new(0);
+    [5_000, 0, 300, 1].into_iter().for_each(|ms| usual.add(ms));
+    assert_eq!(usual.limit_ms(20), 20);
+    (0..30).for_each(|_| usual.add(40));
+    assert_eq!(usual.limit_ms(20), 400);
 }

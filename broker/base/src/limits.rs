@@ -153,14 +153,21 @@ pub const FREED_BYTES: usize = 4 << 20;
 /// and each header of a record.
 pub const MAX_CHECK_STEPS: usize = 16_384;
 
+/// The most bytes of a compressed batch that is checked on a shard's thread, and the most that it has after
+/// decompression. That takes as long as [`MAX_CHECK_STEPS`].
+pub const SHARD_CHECK_BYTES: (usize, usize) = (64 << 10, 128 << 10);
+
+/// The most bytes that a shard decompresses in one turn. A few bytes of a client can stand for many.
+pub const TURN_CHECK_BYTES: usize = 1 << 20;
+
 /// Checks of larger batches start in the queue for long checks.
 pub const QUICK_BATCH_BYTES: usize = 1 << 20;
 
 /// The most bytes that a short check decompresses: a few milliseconds with the slowest codec.
 pub const QUICK_CHECK_BYTES: usize = 4 << 20;
 
-/// Threads for short checks: one forevery two CPUs, but at most this many.
-pub const QUICK_CHECKERS: usize = 8;
+/// Threads for short checks: one for every two CPUs, but at most this many.
+pub const QUICK_CHECKERS: usize = MAX_SHARDS / 2;
 
 /// Threads for long checks. Each may need as much memory as the largest batch has after decompression.
 pub const LONG_CHECKERS: usize = 2;
@@ -194,6 +201,10 @@ pub const MAILBOX_MESSAGES: usize = 1_024;
 
 /// Bytes of requests that one connection may have on their way to other cores.
 pub const FORWARD_BYTES: usize = 1 << 20;
+
+/// The largest batch of Kafka's clients that goes to another core together with others. A larger one is not
+/// copied for that.
+pub const PASSED_BATCH_BYTES: usize = 128 << 10;
 
 /// Partitions of all topics together.
 pub const MAX_PARTITIONS: usize = 100_000;
@@ -379,6 +390,10 @@ pub const END_KNOWN_WITHIN: Duration = Duration::from_secs(3);
 
 /// The followers of a new leader of an idle partition get this time to attach for each replica of its shard.
 pub const ATTACHED_EACH_WITHIN: Duration = Duration::from_micros(300);
+
+/// For how long acknowledgements wait for one follower alone, by default. A leader needs a commit of the
+/// metadata log to remove it, so a much shorter time would gain nothing.
+pub const DEFAULT_REPLICA_STALL: Duration = Duration::from_millis(20);
 
 /// How often a leader checks which replicas are in sync.
 pub const IN_SYNC_CHECK_EVERY: Duration = Duration::from_millis(100);

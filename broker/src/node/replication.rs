@@ -60,6 +60,7 @@ pub(super) async fn run(replicas: Rc<Replicas>, store: Store, cores: Cores) {
     let _dialing = spawn(dialer::dial(replicas.clone()));
     let _watching = spawn(watch_disk(store, cores.clone()));
     let _changing = spawn(replicas.clone().take_roles());
+    let _timing = spawn(replicas.clone().find_stalls());
     let proposing = replicas.clone();
     let _proposing = spawn(async move { proposing.proposals.send(&cores).await });
     loop {

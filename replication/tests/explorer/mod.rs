@@ -15,7 +15,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use ringlog_replication::isr::Proposal;
-use ringlog_replication::leader::MAX_SILENCE_MS;
+use ringlog_replication::leader::{MAX_LAG_MS, MAX_SILENCE_MS};
 use ringlog_replication::messages::Level;
 
 use controller::Controller;
@@ -399,6 +399,7 @@ impl World<'_> {
         self.now_ms += u64::try_from(self.dice.between(20, 250)).expect("a short time");
         // A node that is not silent may seem to be.
         let silent = if self.is_calm || !self.dice.one_in(16) { None } else { Some(self.dice.below(8)) };
+        let stall_ms = if self.is_calm || !self.dice.one_in(4) { MAX_LAG_MS } else { 20 };
         for at in 0..self.nodes.len() {
             let (now_ms, nodes) = (self.now_ms, &self.nodes);
             let heard: Vec<u64> = nodes
@@ -412,6 +413,10 @@ impl World<'_> {
                 )
                 .collect();
             let node = &mut self.nodes[at];
+            if let Role::Leads(leader) = &mut node.role {
+                leader.compare_followers(now_ms);
+                leader.remove_stalled(now_ms, |_| stall_ms);
+            }
             if let Role::Leads(leader) = &mut node.role
                 && let Some(proposal) = leader.review(now_ms, |node| heard[index_of(node)])
             {

@@ -173,7 +173,11 @@ impl Replicas {
     /// next batches, or at the next review: a packet for each commit would cost both sides much CPU.
     pub(super) fn advance(&self, replica: &Rc<Replica>, leads: &mut Leads, before: Ends) {
         let id = replica.partition.id();
-        if id == METADATA_PARTITION || leads.leader.watermarks() == before {
+        if id == METADATA_PARTITION {
+            return;
+        }
+        self.stalls.compare(replica, &mut leads.leader, self.now_ms());
+        if leads.leader.watermarks() == before {
             return;
         }
         self.store.advance_high_watermark(&replica.partition, leads.leader.high_watermark());
@@ -283,7 +287,11 @@ impl Replicas {
         let leader_epoch = {
             let Role::Leads(leads) = &mut *replica.role.borrow_mut() else { return };
             let before = leads.leader.watermarks();
-            if !leads.leader.progress(session.peer.node, attachment, ends, self.now_ms()) {
+            let now_ms = self.now_ms();
+            if id != METADATA_PARTITION {
+                self.stalls.note_delay(&leads.leader, session.peer.node, now_ms);
+            }
+            if !leads.leader.progress(session.peer.node, attachment, ends, now_ms) {
                 tracing::error!(partition = %id, node = session.peer.node, ?ends, "a follower reported impossible ends");
                 return session.end();
             }

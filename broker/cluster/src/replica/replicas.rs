@@ -16,7 +16,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ringlog_broker_base::cores::{Cores, Membership};
 use ringlog_broker_base::health::NodeHealth;
-use ringlog_broker_base::limits::{PEER_BEAT_EVERY, PEER_RETRY_AFTER, checkup_every};
+use ringlog_broker_base::limits::{DEFAULT_REPLICA_STALL, PEER_BEAT_EVERY, PEER_RETRY_AFTER, checkup_every};
 use ringlog_broker_base::metadata::identity::Identity;
 use ringlog_broker_base::metadata::topic::owner;
 use ringlog_broker_base::security::node::NodeSecurity;
@@ -37,6 +37,7 @@ use super::open_requests::Questions;
 use super::proposals::Proposals;
 use super::role::{AttachRequest, Replica, Role, stored_id};
 use super::session::Session;
+use super::stalls::Stalls;
 use super::turn::Turn;
 
 /// The replicas of one shard: which partitions it leads, which it follows, and how the two sides talk.
@@ -78,6 +79,7 @@ pub struct Replicas {
     pub(super) silent_since: RefCell<BTreeMap<NodeId, Instant>>,
     /// Those that were silent for so long that they are not in sync any more.
     pub(super) lost: RefCell<BTreeSet<NodeId>>,
+    pub(super) stalls: Stalls,
     /// What this shard proposes to the metadata quorum.
     pub proposals: Proposals,
     /// Weak, because the quorum owns these replicas. A circle would keep the files of an ended node open.
@@ -151,6 +153,7 @@ impl Replicas {
             reviewed: Cell::new(None),
             silent_since: RefCell::default(),
             lost: RefCell::default(),
+            stalls: Stalls::new(security.config.replica_stall.unwrap_or(DEFAULT_REPLICA_STALL)),
             proposals: Proposals::default(),
             metadata_log: OnceCell::new(),
             has_contact: Cell::new(true),

@@ -118,7 +118,8 @@ impl Replicas {
         matches!(&*replica.role.borrow(), Role::Follows(follows) if self.session_to(follows.leader, id).is_some())
     }
 
-    fn review_leader(self: &Rc<Self>, replica: &Rc<Replica>, leads: &mut Leads) -> bool {
+    /// Proposes the changes of an in-sync set that are due. Returns whether time alone can bring more.
+    pub(super) fn review_leader(self: &Rc<Self>, replica: &Rc<Replica>, leads: &mut Leads) -> bool {
         let id = replica.partition.id();
         let before = leads.leader.watermarks();
         if !replica.is_proposing.get() && !self.awaits_followers(replica, leads) {
@@ -136,6 +137,9 @@ impl Replicas {
                 true => self.ms_of(leads.since),
                 false => self.now_ms(),
             };
+            if !mutant("stalled-follower-awaited") {
+                leads.leader.remove_stalled(self.now_ms(), |node| self.stalls.limit_ms(node));
+            }
             if let Some(proposal) = leads.leader.review(self.now_ms(), heard_at) {
                 replica.is_proposing.set(true);
                 self.propose_in_sync(id, proposal);

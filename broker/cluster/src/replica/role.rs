@@ -28,6 +28,8 @@ pub struct Replica {
     pub is_proposing: Cell<bool>,
     /// The next review looks at this replica.
     pub is_watched: Cell<bool>,
+    /// The timer for stalled followers looks at this replica.
+    pub is_timed: Cell<bool>,
     /// When this node has last refused a request that its client may send again.
     pub refused_at: Cell<Option<Instant>>,
     /// The size of the in-sync set when this node last led, for metrics.
@@ -132,6 +134,7 @@ impl Replica {
             is_shortening: Cell::new(false),
             is_proposing: Cell::new(false),
             is_watched: Cell::new(false),
+            is_timed: Cell::new(false),
             refused_at: Cell::new(None),
             in_sync: Cell::new(0),
             in_sync_since: Cell::new(None),

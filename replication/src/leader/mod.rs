@@ -12,17 +12,21 @@
 //!   KIP-966.
 //! - Reports from an earlier incarnation of a node do not count for a later one.
 
+mod stalls;
+
 use std::fmt;
 
 use ringlog_reactor::marks::mutant;
 
+use self::stalls::Stalls;
+pub use self::stalls::{LONGEST_PROBATION_MS, UsualDelay};
 use crate::epochs::{MAX_EPOCHS, common_end};
 use crate::isr::{InSyncSet, InSyncState, Member, Proposal};
 use crate::lag::Lag;
 use crate::messages::{Answer, Attach, Attachment, Ends, Level, Log};
 
 /// A member that has lacked records for longer leaves the in-sync set, in milliseconds. This is also how long
-/// a slow replica can delay acknowledgements.
+/// a slow replica can delay acknowledgements, if they cannot do without it: see `stalls.rs`.
 pub const MAX_LAG_MS: u64 = 2_000;
 /// A node that has sent nothing for longer leaves the in-sync set, in milliseconds.
 pub const MAX_SILENCE_MS: u64 = 1_000;
@@ -72,6 +76,7 @@ struct Follower {
     /// The last report of this incarnation. It stays valid when the connection is lost.
     ends: Ends,
     lag: Lag,
+    stalls: Stalls,
     /// The high watermark waits for this incarnation. `None`: it does not wait for the follower.
     awaited: Option<u64>,
 }
@@ -85,6 +90,7 @@ impl Follower {
             is_attached: false,
             ends: Ends::UNKNOWN,
             lag: Lag::unknown(log_end, now_ms),
+            stalls: Stalls::default(),
             awaited: None,
         }
     }
@@ -94,6 +100,11 @@ impl Follower {
     fn counted(&self, awaited: u64) -> Ends {
         let is_known = self.attachment.incarnation == awaited || mutant("isr-stale-incarnation");
         if is_known { self.ends } else { Ends::UNKNOWN }
+    }
+
+    /// Whether time alone can make it a member again. One that lacks records must report first.
+    fn may_end_probation(&self) -> bool {
+        self.stalls.probation.has_begun() && self.is_attached && self.lag.is_none()
     }
 
     fn member(&self) -> Member {
@@ -359,7 +370,7 @@ impl Leader {
                 if self.is_member(follower.node) {
                     is_silent || self.must_leave(follower, now_ms)
                 } else {
-                    !is_silent && self.may_join(follower, now_ms)
+                    !is_silent && self.may_join(follower, now_ms) && !self.is_on_probation(follower, now_ms)
                 }
             };
             let changed: Vec<Member> = self.followers.iter().filter(changes).map(Follower::member).collect();
@@ -396,7 +407,7 @@ impl Leader {
         let is_settled = |follower: &Follower| match self.is_member(follower.node) {
             true => follower.lag.is_none() && follower.awaited == Some(follower.attachment.incarnation),
             // The high watermark waits for some replicas that are about to join.
-            false => follower.awaited.is_none(),
+            false => follower.awaited.is_none() && !follower.may_end_probation(),
         };
         !self.in_sync.is_pending() && self.followers.iter().all(is_settled)
     }
@@ -428,11 +439,13 @@ impl Leader {
     /// steady load, a replica's report is always older than the leader's last sync. So without this, a
     /// replica outside the set would never reach the high watermark.
     fn wait_for_the_near(&mut self, now_ms: u64, is_silent: impl Fn(u32) -> bool) {
-        for follower in &mut self.followers {
+        for at in 0..self.followers.len() {
+            let follower = &self.followers[at];
             let is_near = follower.is_attached && follower.lag.ms(now_ms) <= NEAR_MS;
             let has_earlier = follower.ends.durable_end >= self.election_end;
-            if follower.awaited.is_none() && is_near && has_earlier && !is_silent(follower.node) {
-                follower.awaited = Some(follower.attachment.incarnation);
+            let stays_out = is_silent(follower.node) || self.is_on_probation(follower, now_ms);
+            if follower.awaited.is_none() && is_near && has_earlier && !stays_out {
+                self.followers[at].awaited = Some(follower.attachment.incarnation);
                 self.is_alone = false;
             }
         }
@@ -443,6 +456,9 @@ impl Leader {
         assert!(self.is_member(me), "node {me} leads, and is not in sync");
         for follower in &mut self.followers {
             follower.awaited = self.in_sync.awaited(follower.node);
+            if follower.awaited.is_some() && !self.in_sync.is_pending() {
+                follower.stalls.probation.end();
+            }
         }
         let is_awaited = |follower: &Follower| follower.awaited.is_some();
         self.is_alone = !self.in_sync.is_too_small() && !self.followers.iter().any(is_awaited);
