@@ -46,9 +46,14 @@ const XERIAL_BLOCK_BYTES: usize = 32 << 10;
 const ZSTD_WINDOW_LOG_MAX: u32 = 27;
 /// A thread keeps a context of zstd up to this size. That of the default level has a window of 2 MiB.
 const KEPT_ZSTD_BYTES: usize = 4 << 20;
+/// The window of that level.
+const QUICK_ZSTD_WINDOW_LOG: u32 = 21;
+const LZ4_MAGIC: [u8; 4] = 0x184D_2204_u32.to_le_bytes();
 /// The place of a frame's flags in lz4's format, and the flag for blocks that do not depend on each other.
 const LZ4_FLAGS_AT: usize = 4;
 const LZ4_INDEPENDENT: u8 = 0x20;
+/// The byte after the flags, for blocks of at most 64 KiB.
+const LZ4_SMALL_BLOCKS: u8 = 0x40;
 /// How many bytes a check decompresses at a time.
 const CHECK_STEP_BYTES: usize = 32 << 10;
 
@@ -69,7 +74,7 @@ pub fn compress(codec: Compression, section: &[u8]) -> Result<Vec<u8>, CodecErro
 pub fn decompress(codec: Compression, packed: &[u8], limit: usize) -> Result<Vec<u8>, CodecError> {
     let failed = |source| CodecError::Codec { codec, source };
     let (mut out, mut context) = (Vec::new(), ZstdContext(None));
-    let mut reader = reader(codec, packed, limit, &mut context).map_err(failed)?;
+    let mut reader = reader(codec, packed, (limit, ZSTD_WINDOW_LOG_MAX), &mut context).map_err(failed)?;
     reader
         .by_ref()
         .take(limit as u64 + 1)
@@ -121,13 +126,46 @@ pub fn check_compressed(
     packed: &[u8],
     limit: usize,
 ) -> Result<Walked, RecordsError> {
+    check_within(header, codec, packed, (limit, ZSTD_WINDOW_LOG_MAX)).map(|(walked, _)| walked)
+}
+
+/// As [`check_compressed`], in a time that grows only with `packed` and `limit`, and with little memory. Also
+/// returns how many bytes it has decompressed. `None`: the section is not valid, or needs the full check.
+pub fn check_quickly(
+    header: &BatchHeader,
+    codec: Compression,
+    packed: &[u8],
+    limit: usize,
+) -> (Option<Walked>, usize) {
+    let is_quick = match codec {
+        Compression::Snappy | Compression::Zstd => true,
+        // Its decoder fills memory for a whole block, and decompresses all of it at once.
+        Compression::Lz4 => {
+            packed.starts_with(&LZ4_MAGIC) && packed.get(LZ4_FLAGS_AT + 1) == Some(&LZ4_SMALL_BLOCKS)
+        }
+        Compression::None | Compression::Gzip => false,
+    };
+    if !is_quick {
+        return (None, 0);
+    }
+    let checked = check_within(header, codec, packed, (limit, QUICK_ZSTD_WINDOW_LOG));
+    checked.map_or((None, limit), |(walked, bytes)| (Some(walked), bytes))
+}
+
+/// Also returns the bytes of output.
+fn check_within(
+    header: &BatchHeader,
+    codec: Compression,
+    packed: &[u8],
+    (limit, window_log): (usize, u32),
+) -> Result<(Walked, usize), RecordsError> {
     // Kafka's Java reader accepts only independent blocks. With others, it would stop at this batch forever.
     if codec == Compression::Lz4 && packed.get(LZ4_FLAGS_AT).is_some_and(|flags| flags & LZ4_INDEPENDENT == 0)
     {
         return Err(RecordsError::Packed("lz4: the blocks must not depend on each other".to_owned()));
     }
     let mut context = ZstdContext(None);
-    let reader = reader(codec, packed, limit, &mut context)
+    let reader = reader(codec, packed, (limit, window_log), &mut context)
         .map_err(|error| RecordsError::Packed(error.to_string()))?;
     let mut source = Unpacking::new(reader, limit);
     let walked = Walk::new(header, usize::MAX).run(&mut source);
@@ -136,14 +174,14 @@ pub fn check_compressed(
             Some(_) => RecordsError::TooLarge(limit),
             None => RecordsError::Packed(CodecError::Codec { codec, source: error }.to_string()),
         }),
-        None => walked.map(|walked| walked.expect("a walk with any number of steps comes to its end")),
+        None => Ok((walked?.expect("a walk with any number of steps comes to its end"), limit - source.left)),
     }
 }
 
 fn reader<'a>(
     codec: Compression,
     packed: &'a [u8],
-    limit: usize,
+    (limit, window_log): (usize, u32),
     context: &'a mut ZstdContext,
 ) -> io::Result<Box<dyn Read + 'a>> {
     Ok(match codec {
@@ -153,7 +191,7 @@ fn reader<'a>(
         Compression::Lz4 => Box::new(FrameDecoder::new(packed)),
         Compression::Zstd => {
             let mut decoder = zstd::stream::read::Decoder::with_context(packed, context.get());
-            decoder.window_log_max(ZSTD_WINDOW_LOG_MAX)?;
+            decoder.window_log_max(window_log)?;
             Box::new(decoder)
         }
     })

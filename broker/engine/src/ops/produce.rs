@@ -259,13 +259,10 @@ pub(super) fn produce_anywhere(
         }
     }
     check_transaction(partition, &header, may_begin)?;
-    let walked = match verdict.or_else(|| check_here(&header, batch.bytes())) {
-        Some(Ok(walked)) => walked,
-        Some(Err(error)) => return Err(error.into()),
-        None => {
-            let limit = partition.config().max_decompressed_bytes as usize;
-            return Ok(Produced::Unchecked { limit });
-        }
+    let limit = partition.config().max_decompressed_bytes as usize;
+    let walked = match verdict.or_else(|| check_here(shard.decompressed(), &header, batch.bytes(), limit)) {
+        Some(verdict) => verdict?,
+        None => return Ok(Produced::Unchecked { limit }),
     };
     if checks.largest_timestamp && !walked.has_largest {
         return Err(ProduceError::OtherLargest);

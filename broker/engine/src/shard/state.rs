@@ -26,6 +26,7 @@ use ringlog_reactor::{Notified, timeout};
 use ringlog_replication::messages::Ends;
 use ringlog_storage::{Appended, Partition, PartitionSpec, Store, StoreError};
 
+use crate::ops::record_checks::Decompressed;
 use crate::shard::acks::{AckSink, PendingAcks};
 use crate::shard::joining::Joining;
 
@@ -41,6 +42,7 @@ pub struct Shard {
     /// Produce requests that wait for the memory of other nodes.
     memory_acks: PendingAcks,
     joining: Joining,
+    decompressed: Decompressed,
     health: Rc<NodeHealth>,
     meters: Rc<Meters>,
     reassembly: Rc<ReassemblyBudget>,
@@ -80,6 +82,7 @@ impl Shard {
             memory_acks: PendingAcks::new(Ack::Memory, &meters),
             meters,
             joining: Joining::default(),
+            decompressed: Decompressed::default(),
             health,
             reassembly: Rc::default(),
             replies: Rc::default(),
@@ -159,6 +162,11 @@ impl Shard {
     /// Producers that ask whether their transaction has a partition of this shard.
     pub fn joining(&self) -> &Joining {
         &self.joining
+    }
+
+    /// What the record checks of this turn have cost.
+    pub(crate) fn decompressed(&self) -> &Decompressed {
+        &self.decompressed
     }
 
     /// Memory for the reassembly of large frames.
