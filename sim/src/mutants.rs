@@ -61,6 +61,8 @@ const MUTANTS: &[Mutant] = &[
         .found_by(Finder::Broker),
     mutant("in-place-reply-overtakes", "a reply is sent before that to an earlier request", "5 order")
         .found_by(Finder::Broker),
+    mutant("passed-batch-overtakes", "a batch for another core passes one that waits there", "5 order").found_by(Finder::Broker),
+    mutant("request-overtakes-passed-batches", "a request on the general way passes earlier batches for another core", "5 order").found_by(Finder::Broker),
     // The client.
     mutant(
         "resend-unknown-outcome",
@@ -449,6 +451,9 @@ const MUTANTS: &[Mutant] = &[
         "1 acked",
     )
     .found_by(Finder::Replication),
+    mutant("stalled-member-passed-over", "a leader stops waiting for a stalled member before the metadata quorum has agreed", "1 acked").found_by(Finder::Replication),
+    mutant("stalled-follower-awaited", "acknowledgements wait for a follower that has stalled", "7 liveness").found_by(Finder::Broker),
+    mutant("stalled-follower-flaps", "a follower that has stalled joins again at once", "7 liveness").found_by(Finder::Broker),
     mutant("isr-joined-early", "a replica below the high watermark joins the in-sync set", "1 acked")
         .found_by(Finder::Replication),
     mutant(

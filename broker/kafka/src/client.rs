@@ -32,6 +32,7 @@ use super::errors::{IntoCode, Refusal, for_clients, refusal};
 use super::fetch::gathered::Gathered;
 use super::fetch::session::{FetchSession, SessionBudget};
 use super::fetch::waits::FetchWaits;
+use super::parcels::Parcels;
 use super::reply_queue::ReplyQueue;
 use super::unserved::Served;
 use crate::errors::code_of;
@@ -45,6 +46,8 @@ pub struct Core {
     pub transactions: Rc<Coordinators<TransactionCoordinator>>,
     /// Fetches of clients on other cores that wait for records here.
     pub watches: FetchWaits,
+    /// Batches on their way to other cores, and from them.
+    pub parcels: Parcels,
     /// The fetch sessions of the clients.
     pub sessions: SessionBudget,
     /// What the fetch that is being answered has found.
@@ -67,6 +70,7 @@ impl Core {
             groups: offers.get(),
             transactions: offers.get(),
             watches: FetchWaits::default(),
+            parcels: Parcels::new(&offers.get()),
             sessions: SessionBudget::default(),
             gathered: RefCell::default(),
             commits: RefCell::default(),

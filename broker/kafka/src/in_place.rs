@@ -1,5 +1,5 @@
 //! Serves the frequent requests directly from the receive buffer, if this core has their partitions or their
-//! group. That needs no allocation, no task and no mailbox.
+//! group. That needs no allocation, no task and no mailbox. Batches for other cores go into `parcels.rs`.
 //!
 //! Invariant: this refuses nothing and waits for nothing. A request that needs more goes the general way, by
 //! `table.rs`; a produce does so from the first batch that needs more. So both ways give the same answers.
@@ -10,15 +10,16 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlog_broker_base::limits::PASSED_BATCH_BYTES;
 use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
 use ringlog_broker_engine::coordinators::groups::member::CommitAs;
 use ringlog_broker_engine::coordinators::offsets::new_offset;
-use ringlog_broker_engine::ops;
+
 use ringlog_broker_engine::ops::access::{Allowed, allows};
-use ringlog_broker_engine::ops::append::Stored;
+
 use ringlog_broker_engine::ops::partitions::{led, locate};
 use ringlog_broker_engine::ops::permissions::{Action, to};
-use ringlog_broker_engine::ops::produce::{Batch, Produced};
+
 use ringlog_kafka::Header;
 use ringlog_kafka::fetch::Fetch;
 use ringlog_kafka::heartbeat::Heartbeat;
@@ -26,20 +27,21 @@ use ringlog_kafka::messages::ApiKey;
 use ringlog_kafka::offset_commit::OffsetCommit;
 use ringlog_kafka::produce::{self, Produce};
 use ringlog_protocol::Ack;
+use ringlog_protocol::internal_topics::is_internal;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::turn_began;
 use ringlog_security::access::Rate;
 
 use super::client::Client;
 use super::handlers::fetch;
-use super::handlers::produce::{CHECKS, ack_for, ack_of, needs_id};
-use super::reply_queue::{InPlace, Slot, Waiting};
+use super::handlers::produce::{AtOnce, ack_of, append_at_once, is_too_new, needs_id};
+use super::reply_queue::{InPlace, Waiting};
 
 /// What has come of a request.
 pub enum Taken {
     /// It has its reply, or a place in the queue.
     Whole,
-    /// It goes the general way. So many of its batches are in the log, and have the last slots of the queue.
+    /// It goes the general way. So many of its batches have the last slots of the queue.
     First(usize),
 }
 
@@ -132,7 +134,7 @@ fn take_produce(client: &Client, asked: &Produce<'_>) -> Taken {
     };
     let mut batches = 0;
     for batch in asked.batches() {
-        if append(client, batch, ack).is_none() {
+        if append(client, asked, batch, ack).is_none() {
             if batches > 0 {
                 reached("produce begun in place");
             }
@@ -148,33 +150,32 @@ fn take_produce(client: &Client, asked: &Produce<'_>) -> Taken {
 }
 
 /// Gives the batch the next slot of the queue. `None`: nothing was done.
-fn append(client: &Client, batch: produce::Batch<'_>, ack: Ack) -> Option<()> {
-    let (shard, replies) = (&client.core.shard, &client.replies);
+fn append(client: &Client, asked: &Produce<'_>, batch: produce::Batch<'_>, ack: Ack) -> Option<()> {
+    let (shard, replies, records) = (&client.core.shard, &client.replies, batch.records);
     let (owner, id) = locate(shard, allowed(client, batch.topic)?, batch.partition).ok()?;
-    if owner != shard.index() {
+    if is_too_new(asked.version, records) {
         return None;
     }
+    if owner != shard.index() {
+        // Only the general way lets a partition join a transaction, and has these refusals.
+        let is_plain = asked.transaction.is_none() && !is_internal(batch.topic);
+        if !is_plain || !(1..=PASSED_BATCH_BYTES).contains(&records.len()) {
+            return None;
+        }
+        let ticket = replies.add_passed(batch.topic, batch.partition, (owner, records.len()))?;
+        client.core.parcels.pass((client, ticket), (owner, id), (records, ack));
+        return Some(());
+    }
     let partition = led(shard, id).ok()?;
-    let args = ops::produce::Produce {
-        ack: ack_for(&partition, ack),
-        batch: Batch::Received(batch.records),
-        verdict: None,
-        may_begin: false,
-        is_conditional: false,
-        checks: CHECKS,
-    };
     // The slot is there first, because a batch that was sent again can be acknowledged at once.
-    let topic = Rc::clone(partition.topic_name());
-    let ticket = replies.add_slot(Slot { topic, partition: batch.partition, outcome: None });
-    let stored = match ops::produce::produce(shard, &partition, args, replies, ticket) {
-        Ok(Produced::WhenCommitted) => return Some(()),
-        Ok(Produced::Acked { base_offset, start_offset }) => Stored { base_offset, start_offset },
-        Ok(Produced::Unasked) => Stored { base_offset: -1, start_offset: -1 },
-        Ok(Produced::NoRoom(_) | Produced::Unchecked { .. }) | Err(_) => {
+    let ticket = replies.add_slot(partition.topic_name(), batch.partition);
+    match append_at_once(shard, &partition, (records, ack), replies, ticket) {
+        Some(AtOnce::Stored(stored)) => replies.fill(ticket, Ok(stored)),
+        Some(AtOnce::WhenCommitted) => {}
+        None => {
             replies.remove_last_slot();
             return None;
         }
-    };
-    replies.fill(ticket, Ok(stored));
+    }
     Some(())
 }

@@ -7,10 +7,10 @@
 //!
 //! The frequent requests are served in place if this core has their partitions or their group: `in_place.rs`.
 //!
-//! A produce: the core with the socket appends the batches for its own partitions in place. From the first
-//! one that needs more, it decodes the request, and gives each owning core its partitions. All use the same
-//! operation as Ringlog's own clients. Then the next request of the client begins, before the batches are
-//! on stable storage.
+//! A produce: the core with the socket appends the batches for its own partitions in place, and passes small
+//! ones for other cores on (`parcels.rs`). From the first one that needs more, it decodes the request, and
+//! gives each owning core its partitions. All use the same operation as Ringlog's own clients. Then the next
+//! request of the client begins, before the batches are on stable storage.
 #![forbid(unsafe_code)]
 
 mod authorized_operations;
@@ -25,6 +25,7 @@ mod leader_epoch;
 mod listener;
 mod login;
 mod long_produce;
+mod parcels;
 mod produced;
 mod quota;
 mod receiver;

@@ -5,6 +5,8 @@ use std::rc::Rc;
 use ringlog_broker_base::meters::Meters;
 use ringlog_broker_engine::ops::append::{Stored, StoredLater, acknowledged};
 use ringlog_broker_engine::ops::error::ErrorKind;
+use ringlog_broker_engine::ops::produce::ProduceError;
+use ringlog_broker_engine::shard::acks::AckError;
 use ringlog_kafka::messages::produce_response::{
     BatchIndexAndErrorMessage, PartitionProduceResponse, TopicProduceResponse,
 };
@@ -32,6 +34,12 @@ impl From<Refusal> for RefusedBatch {
 impl From<ErrorKind> for RefusedBatch {
     fn from(kind: ErrorKind) -> RefusedBatch {
         Refusal::from(kind).into()
+    }
+}
+
+impl From<&AckError> for RefusedBatch {
+    fn from(why: &AckError) -> RefusedBatch {
+        refusal(&ProduceError::from(why.clone())).into()
     }
 }
 

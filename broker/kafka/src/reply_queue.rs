@@ -9,11 +9,11 @@
 //! - No reply is sent while the task works on an earlier one.
 
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use bytes::Bytes;
-use ringlog_broker_base::limits::{MAX_KAFKA_REQUESTS, MAX_PENDING_ACKS};
+use ringlog_broker_base::limits::{FORWARD_BYTES, MAX_KAFKA_REQUESTS, MAX_PENDING_ACKS};
 use ringlog_broker_base::meters::Meters;
 use ringlog_broker_base::net::outbox::Outbox;
 use ringlog_broker_engine::coordinators::groups::pending_commits::CommitSink;
@@ -28,7 +28,7 @@ use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{Instant, Notify, turn_began};
 
 use super::errors::{for_clients, number};
-use super::produced::Begun;
+use super::produced::{Begun, RefusedBatch};
 use super::reply::{Answer, Reply};
 
 /// An empty queue keeps memory for so many requests.
@@ -47,7 +47,7 @@ pub enum Waiting {
     },
 }
 
-/// A produce whose first batches were appended in place.
+/// A produce whose first batches have slots.
 pub struct InPlace {
     pub header: Header,
     /// The number of its slots.
@@ -57,11 +57,16 @@ pub struct InPlace {
     pub rest: Option<Box<Begun>>,
 }
 
-/// A batch that was appended in place.
-pub struct Slot {
-    pub topic: Rc<str>,
-    pub partition: i32,
-    pub outcome: Option<Result<Stored, AckError>>,
+/// What has come of a batch.
+pub type Outcome = Result<Stored, Box<RefusedBatch>>;
+
+/// A batch that was appended in place, or passed to another core.
+struct Slot {
+    topic: Rc<str>,
+    partition: i32,
+    /// That core and the bytes of the batch, as long as it may not be in the log.
+    passed: Option<(u32, usize)>,
+    outcome: Option<Outcome>,
 }
 
 /// The replies that a client waits for, in the order of its requests.
@@ -73,6 +78,10 @@ pub struct ReplyQueue {
     slots: RefCell<VecDeque<Slot>>,
     /// The ticket of the first slot.
     first_ticket: Cell<u64>,
+    /// The topic of the last slot. The next one usually has the same.
+    last_topic: RefCell<Rc<str>>,
+    /// The sum of the slots' `passed`.
+    passed_bytes: Cell<usize>,
     /// The task awaits the answer to an earlier request than those in the queue.
     is_working: Cell<bool>,
     is_last: Cell<bool>,
@@ -97,6 +106,8 @@ impl ReplyQueue {
             is_last,
             has_work,
             shortened,
+            last_topic: RefCell::default(),
+            passed_bytes: Cell::new(0),
         })
     }
 
@@ -136,10 +147,37 @@ impl ReplyQueue {
     }
 
     /// Adds a slot for the next request, and returns its ticket.
-    pub fn add_slot(&self, slot: Slot) -> u64 {
+    pub fn add_slot(&self, topic: &Rc<str>, partition: i32) -> u64 {
+        self.push(Slot { topic: Rc::clone(topic), partition, passed: None, outcome: None })
+    }
+
+    /// The same for a batch that goes to the core `owner`. `None` if too many bytes are on their way.
+    pub fn add_passed(&self, topic: &str, partition: i32, (owner, bytes): (u32, usize)) -> Option<u64> {
+        self.passed_bytes.set(Some(self.passed_bytes.get() + bytes).filter(|sum| *sum <= FORWARD_BYTES)?);
+        let mut last = self.last_topic.borrow_mut();
+        if **last != *topic {
+            *last = topic.into();
+        }
+        Some(self.push(Slot {
+            topic: Rc::clone(&last),
+            partition,
+            passed: Some((owner, bytes)),
+            outcome: None,
+        }))
+    }
+
+    fn push(&self, slot: Slot) -> u64 {
         let mut slots = self.slots.borrow_mut();
         slots.push_back(slot);
         self.first_ticket.get() + slots.len() as u64 - 1
+    }
+
+    /// The cores with batches that may not be in the log yet. The caller waits until they are.
+    pub fn take_passed(&self) -> BTreeSet<u32> {
+        if self.passed_bytes.take() == 0 {
+            return BTreeSet::new();
+        }
+        self.slots.borrow_mut().iter_mut().filter_map(|slot| Some(slot.passed.take()?.0)).collect()
     }
 
     /// Its batch was not appended.
@@ -148,9 +186,18 @@ impl ReplyQueue {
     }
 
     /// Notes what has come of a batch.
-    pub fn fill(&self, ticket: u64, outcome: Result<Stored, AckError>) {
+    pub fn fill(&self, ticket: u64, outcome: Outcome) {
         let slot = &mut self.slots.borrow_mut()[(ticket - self.first_ticket.get()) as usize];
         assert!(slot.outcome.replace(outcome).is_none(), "a batch has one outcome");
+        if let Some((_, bytes)) = slot.passed.take() {
+            self.passed_bytes.set(self.passed_bytes.get() - bytes);
+        }
+    }
+
+    /// The same, and sends the replies that are ready then.
+    pub fn finish(&self, ticket: u64, outcome: Outcome) {
+        self.fill(ticket, outcome);
+        self.advance();
     }
 
     /// Sends the replies that need no task, and wakes the task for the next one that does.
@@ -236,8 +283,13 @@ impl ReplyQueue {
     fn answer_of(&self, InPlace { header, batches, wants_reply, rest }: InPlace) -> Answer {
         self.first_ticket.set(self.first_ticket.get() + batches as u64);
         let mut begun = Begun { wants_no_reply: !wants_reply, ..Begun::default() };
-        for Slot { topic, partition, outcome } in self.slots.borrow_mut().drain(..batches) {
-            begun.push(&topic, partition, Ok(outcome.expect("the request is ready").into()));
+        for Slot { topic, partition, outcome, .. } in self.slots.borrow_mut().drain(..batches) {
+            let outcome = outcome.expect("the request is ready");
+            begun.push(
+                &topic,
+                partition,
+                outcome.map(|stored| Ok(stored).into()).map_err(|refused| *refused),
+            );
         }
         rest.into_iter().for_each(|rest| begun.add(*rest));
         Box::pin(begun.reply(Rc::clone(&self.meters), header.version, header.correlation))
@@ -270,13 +322,11 @@ impl AckSink for ReplyQueue {
     fn ack_due(&self) {}
 
     fn acked(&self, ticket: u64, base_offset: i64, start_offset: i64) {
-        self.fill(ticket, Ok(Stored { base_offset, start_offset }));
-        self.advance();
+        self.finish(ticket, Ok(Stored { base_offset, start_offset }));
     }
 
     fn failed(&self, ticket: u64, why: &AckError) {
-        self.fill(ticket, Err(why.clone()));
-        self.advance();
+        self.finish(ticket, Err(Box::new(why.into())));
     }
 }
 

@@ -9,6 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::{mailbox, spawn};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::{Cluster, NodeInfo, PartitionId};
@@ -270,12 +271,13 @@ impl Cores {
     /// Sends a message to a shard, and waits for room in its mailbox. If that core has ended, the message is
     /// dropped: the node is stopping.
     pub async fn send(&self, shard: u32, message: CoreMessage) {
+        reached("message between cores");
         let _ = self.mailboxes[shard as usize].send(message).await;
     }
 
     /// As [`send`](Cores::send), for a message about a client that uses partitions of another core.
     pub async fn forward(&self, shard: u32, message: forwarding::Message) {
-        let _ = self.mailboxes[shard as usize].send(CoreMessage::Forwarding(message)).await;
+        self.send(shard, CoreMessage::Forwarding(message)).await;
     }
 
     /// Takes part in the metadata quorum. Waits until the cluster has accepted this node.

@@ -7,12 +7,13 @@ use ringlog_broker_base::limits::MAX_NAMED_RECORDS;
 use ringlog_broker_base::security::throttle::Throttle;
 use ringlog_broker_engine::coordinators::transactions::joining::TransactionOf;
 use ringlog_broker_engine::ops::access::{Allowed, allows};
-use ringlog_broker_engine::ops::append::{StoredLater, append};
+use ringlog_broker_engine::ops::append::{Stored, StoredLater, append};
 use ringlog_broker_engine::ops::on_owners::on_owners;
-use ringlog_broker_engine::ops::partitions::{LedPartition, led, locate};
+use ringlog_broker_engine::ops::partitions::{AllowedPartition, LedPartition, led, locate};
 use ringlog_broker_engine::ops::permissions::to;
-use ringlog_broker_engine::ops::produce::{Checks, ProduceError};
+use ringlog_broker_engine::ops::produce::{Batch, Checks, Produce, ProduceError, Produced, produce};
 use ringlog_broker_engine::ops::record_checks::{Unreadable, on_worker};
+use ringlog_broker_engine::shard::acks::AckSink;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::messages::{ProduceRequest, TopicName};
 use ringlog_kafka::reply::text;
@@ -36,7 +37,7 @@ use crate::receiver::Ending;
 use crate::reply_queue::{InPlace, Waiting};
 
 /// What Kafka checks, and its clients rely on.
-pub const CHECKS: Checks = Checks { largest_timestamp: true, future_timestamps: true, passing_gaps: true };
+const CHECKS: Checks = Checks { largest_timestamp: true, future_timestamps: true, passing_gaps: true };
 
 /// Appends the batches, except for the first `in_place`, which are in the log already.
 pub async fn begin(
@@ -78,7 +79,7 @@ pub fn ack_of(acks: i16) -> Result<Ack, Code> {
 }
 
 /// "All replicas" means what the topic promises its readers.
-pub fn ack_for(partition: &LedPartition, asked: Ack) -> Ack {
+fn ack_for(partition: &LedPartition, asked: Ack) -> Ack {
     if asked == Ack::Disk && partition.config().ack == TopicAck::Memory { Ack::Memory } else { asked }
 }
 
@@ -91,11 +92,11 @@ const KNOWS_ZSTD: i16 = 7;
 /// A batch that a client produces.
 #[derive(Clone, Debug)]
 pub struct NewBatch {
-    partition: Allowed<to::Produce, PartitionId>,
-    ack: Ack,
-    batch: Bytes,
+    pub partition: Allowed<to::Produce, PartitionId>,
+    pub ack: Ack,
+    pub batch: Bytes,
     /// The transaction that it may begin in the partition.
-    transaction: Option<TransactionOf>,
+    pub transaction: Option<TransactionOf>,
 }
 
 fn batches_of(asked: &ProduceRequest) -> impl Iterator<Item = &Bytes> {
@@ -124,7 +125,7 @@ pub async fn append_all(call: &Call, throttle: &Throttle, asked: ProduceRequest)
                 }
                 let (owner, partition) = locate(shard, name, data.index).map_err(code_of)?;
                 let batch = data.records.filter(|batch| !batch.is_empty()).ok_or(Code::InvalidRecord)?;
-                if version < KNOWS_ZSTD && is_zstd(&batch) {
+                if is_too_new(version, &batch) {
                     return Err(Code::UnsupportedCompressionType);
                 }
                 batches.push((owner, NewBatch { partition, ack, batch, transaction }));
@@ -171,8 +172,10 @@ pub fn needs_id<'a>(shard: &Shard, mut batches: impl Iterator<Item = &'a [u8]>) 
         && batches.any(|batch| BatchHeader::parse(batch).is_ok_and(|header| header.is_transactional()))
 }
 
-fn is_zstd(batch: &[u8]) -> bool {
-    BatchHeader::parse(batch).is_ok_and(|header| header.compression() == Some(Compression::Zstd))
+/// Whether the codec of a batch is newer than this version of the request.
+pub fn is_too_new(version: i16, batch: &[u8]) -> bool {
+    version < KNOWS_ZSTD
+        && BatchHeader::parse(batch).is_ok_and(|header| header.compression() == Some(Compression::Zstd))
 }
 
 /// Appends batches to partitions of this shard, in order. Returns when each is in the log or refused.
@@ -192,7 +195,37 @@ async fn append_here(shard: Rc<Shard>, batches: Vec<NewBatch>) -> Vec<Appended> 
     all
 }
 
-async fn append_one(shard: Rc<Shard>, new: NewBatch) -> Appended {
+/// A batch that was appended without any wait.
+pub enum AtOnce {
+    Stored(Stored),
+    /// The sink gets its outcome.
+    WhenCommitted,
+}
+
+/// Appends a batch if it needs no wait, no correction and no refusal. `None`: nothing was done, and
+/// [`append_one`] does the rest.
+#[inline]
+pub fn append_at_once(
+    shard: &Shard,
+    partition: &AllowedPartition<to::Produce>,
+    (batch, ack): (&[u8], Ack),
+    sink: &Rc<impl AckSink + 'static>,
+    ticket: u64,
+) -> Option<AtOnce> {
+    let (ack, batch) = (ack_for(partition, ack), Batch::Received(batch));
+    let args = Produce { ack, batch, verdict: None, may_begin: false, is_conditional: false, checks: CHECKS };
+    match produce(shard, partition, args, sink, ticket).ok()? {
+        Produced::WhenCommitted => Some(AtOnce::WhenCommitted),
+        Produced::Acked { base_offset, start_offset } => {
+            Some(AtOnce::Stored(Stored { base_offset, start_offset }))
+        }
+        Produced::Unasked => Some(AtOnce::Stored(Stored { base_offset: -1, start_offset: -1 })),
+        Produced::NoRoom(_) | Produced::Unchecked { .. } => None,
+    }
+}
+
+/// Appends a batch to a partition of this shard. Returns when it is in the log or refused.
+pub async fn append_one(shard: Rc<Shard>, new: NewBatch) -> Appended {
     let NewBatch { partition, ack, mut batch, transaction } = new;
     let partition = led(&shard, partition)?;
     let ack = ack_for(&partition, ack);

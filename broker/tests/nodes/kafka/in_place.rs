@@ -12,13 +12,17 @@ const REQUESTS: usize = 60;
 /// A batch that is plain, compressed, damaged, or numbered, or one for a partition that does not exist.
 fn draw_batch(random: &Random) -> (i32, Bytes) {
     let (partition, mut builder) = (random.below(PARTITIONS as u64) as i32, BatchBuilder::new(1 << 20));
-    let value = vec![b'a'; if random.below(10) == 0 { 100_000 } else { 10 }];
+    let value = vec![b'a'; [200_000, 100_000].get(random.below(16) as usize).copied().unwrap_or(10)];
     builder.push(1, None, Some(&value), []).unwrap();
     match random.below(12) {
         0 => (PARTITIONS, builder.finish_plain()),
         1 => (
             partition,
             builder.finish(Compression::Lz4, |records| compress(Compression::Lz4, records)).unwrap(),
+        ),
+        5 => (
+            partition,
+            builder.finish(Compression::Gzip, |records| compress(Compression::Gzip, records)).unwrap(),
         ),
         2 => (partition, [&builder.finish_plain()[..70], &[0; 8]].concat().into()),
         3 | 4 => {
@@ -187,4 +191,48 @@ fn heartbeats_in_place_keep_members_of_both_protocols_in_their_groups() {
         assert!(client.ask(1, &beat).await.assignment.is_some(), "news goes the general way");
     });
     assert_eq!(simulation.reached()["heartbeat answered in place"], 80);
+}
+
+/// How often a node with two shards reaches a mark while 64 requests for each partition are in flight.
+fn marks_for_many(batch: &Bytes, mark: &str) -> u64 {
+    let simulation = Simulation::new(1);
+    let count = || simulation.reached().get(mark).copied().unwrap_or(0);
+    simulation.run(async {
+        let (_node, mut client) = start(2).await;
+        // The first request of a connection takes the general way.
+        client.produce_one(0, batch_of(&["first"])).await;
+        let before = count();
+        for partition in 0..2 {
+            client.produce_together(&produce(-1, &[(partition, batch.clone())]), 64).await;
+        }
+        count() - before
+    })
+}
+
+#[test]
+fn batches_for_another_core_share_their_messages() {
+    let messages = marks_for_many(&batch_of(&["a"]), "message between cores");
+    assert!((2..=6).contains(&messages), "{messages} messages for 64 batches");
+}
+
+#[test]
+fn only_slow_codecs_and_large_outputs_wake_a_worker() {
+    let wakes = |codec, bytes| {
+        let mut builder = BatchBuilder::new(1 << 20);
+        builder.push(1, None, Some(&vec![7; bytes]), []).unwrap();
+        let batch = builder.finish(codec, |records| compress(codec, records)).unwrap();
+        marks_for_many(&batch, "batch checked beside the core")
+    };
+    for codec in [Compression::Lz4, Compression::Snappy, Compression::Zstd] {
+        assert_eq!((wakes(codec, 16_000), wakes(codec, 200_000)), (0, 128), "{codec:?}");
+    }
+    assert_eq!(wakes(Compression::Gzip, 16_000), 128);
+    assert!((1..128).contains(&wakes(Compression::Zstd, 100_000)), "a turn has a budget");
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn batches_that_overtake_those_for_another_core_are_found() {
+    assert_found("passed-batch-overtakes", compare_both_ways);
+    assert_found("request-overtakes-passed-batches", compare_both_ways);
 }

@@ -100,6 +100,17 @@ impl KafkaClient {
         response.responses.into_iter().flat_map(|topic| topic.partition_responses).collect()
     }
 
+    /// Sends a request so many times in one write. All must succeed.
+    pub(super) async fn produce_together(&mut self, body: &ProduceRequest, times: usize) {
+        let all = Vec::from_iter((1..=times as i32).map(|number| request(9, self.sent + number, body)));
+        self.sent += times as i32;
+        self.stream.send(vec![all.concat().into()]).await.unwrap();
+        for _ in 0..times {
+            let reply = self.next::<ProduceRequest>(9).await.expect("the broker answers");
+            assert_eq!(reply.responses[0].partition_responses[0].error_code, 0);
+        }
+    }
+
     pub(super) async fn produce_one(&mut self, partition: i32, batch: Bytes) -> PartitionProduceResponse {
         self.produce(-1, &[(partition, batch)]).await.remove(0)
     }

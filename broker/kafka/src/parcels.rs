@@ -1,0 +1,234 @@
+//! Passes small batches to the cores that own their partitions, while the connection goes on reading. All
+//! that a core has for another one in a turn is one message, a parcel: batches, and outcomes of earlier ones.
+//!
+//! Invariants:
+//! - The batches of a connection reach each partition in their order. If one must wait, the later ones for
+//!   that core queue behind it. Other connections do not.
+//! - A request that takes the general way begins only after [`settle`].
+//! - Each batch gets one outcome, unless the node stops.
+//!
+//! Tested by `both_ways_give_the_same_answers` and `batches_for_another_core_share_their_messages`.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::{Rc, Weak};
+
+use bytes::Bytes;
+use ringlog_broker_base::cores::CoreMessage;
+use ringlog_broker_base::cores::call::Work;
+use ringlog_broker_base::limits::PASSED_BATCH_BYTES;
+use ringlog_broker_engine::ops::access::Allowed;
+use ringlog_broker_engine::ops::append::{Stored, acknowledged};
+use ringlog_broker_engine::ops::partitions::led;
+use ringlog_broker_engine::ops::permissions::to;
+use ringlog_broker_engine::shard::acks::{AckError, AckSink};
+use ringlog_broker_engine::shard::state::Shard;
+use ringlog_protocol::Ack;
+use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::{mailbox, spawn};
+use ringlog_storage::PartitionId;
+use slab::Slab;
+
+use super::client::{Client, Core};
+use super::errors::refusal;
+use super::handlers::produce::{AtOnce, NewBatch, append_at_once, append_one};
+use super::produced::RefusedBatch;
+use super::reply_queue::{Outcome, ReplyQueue};
+
+/// A core keeps so many empty parcels, each with memory for at most two batches of the largest size.
+const SPARE_PARCELS: usize = 16;
+
+/// What one core has for another one.
+#[derive(Default)]
+struct Parcel {
+    batches: Vec<Passed>,
+    /// The bytes of these batches, one after the other.
+    bytes: Vec<u8>,
+    /// Connections that wait until their batches are in the log. Dropping the sender ends the wait.
+    settling: Vec<(u64, mailbox::Sender<()>)>,
+    /// What has come of batches of the receiver, by their keys.
+    outcomes: Vec<(usize, Outcome)>,
+}
+
+/// A batch in a parcel.
+struct Passed {
+    /// The number of its connection, and its key in [`Parcels::passed`], both on the sending core.
+    connection: u64,
+    key: usize,
+    partition: Allowed<to::Produce, PartitionId>,
+    ack: Ack,
+    length: usize,
+}
+
+/// What a connection of another core has here that is not done yet.
+enum Queued {
+    Batch(usize, NewBatch),
+    Settling(mailbox::Sender<()>),
+}
+
+/// The exchange with one other core.
+struct Lane {
+    shard: Rc<Shard>,
+    to: u32,
+    spare: Rc<RefCell<Vec<Parcel>>>,
+    /// The next parcel.
+    open: RefCell<Option<Parcel>>,
+    /// A task sends it. So a core that hangs holds up only its own parcels.
+    is_sending: Cell<bool>,
+    /// By the number of the connection. Each queue has a task.
+    queues: RefCell<BTreeMap<u64, VecDeque<Queued>>>,
+    this: Weak<Lane>,
+}
+
+/// The parcels of one core.
+pub struct Parcels {
+    /// By shard.
+    lanes: Vec<Rc<Lane>>,
+    /// The slots of this core's batches that have no outcome yet.
+    passed: RefCell<Slab<(Rc<ReplyQueue>, u64)>>,
+}
+
+impl Parcels {
+    pub fn new(shard: &Rc<Shard>) -> Parcels {
+        let spare = Rc::<RefCell<_>>::default();
+        let lane = |to| {
+            let (shard, spare, (open, is_sending, queues)) =
+                (Rc::clone(shard), Rc::clone(&spare), Default::default());
+            Rc::new_cyclic(|this| Lane { shard, to, spare, open, is_sending, queues, this: this.clone() })
+        };
+        Parcels { lanes: (0..shard.cores().count()).map(lane).collect(), passed: RefCell::default() }
+    }
+
+    /// Passes a batch to the core that owns its partition. Its outcome fills the slot with this ticket.
+    pub fn pass(
+        &self,
+        (client, ticket): (&Client, u64),
+        (owner, partition): (u32, Allowed<to::Produce, PartitionId>),
+        (batch, ack): (&[u8], Ack),
+    ) {
+        let key = self.passed.borrow_mut().insert((Rc::clone(&client.replies), ticket));
+        let passed = Passed { connection: client.id.number, key, partition, ack, length: batch.len() };
+        self.lanes[owner as usize].add(|parcel| {
+            parcel.batches.push(passed);
+            parcel.bytes.extend_from_slice(batch);
+        });
+    }
+
+    /// A parcel has arrived.
+    fn unpack(&self, from: u32, mut parcel: Parcel) {
+        let (lane, mut bytes) = (&self.lanes[from as usize], &parcel.bytes[..]);
+        for passed in parcel.batches.drain(..) {
+            let batch = bytes.split_off(..passed.length).expect("the parcel has the bytes of its batches");
+            lane.append(&passed, batch);
+        }
+        for (connection, done) in parcel.settling.drain(..) {
+            if let Some(queue) = lane.queues.borrow_mut().get_mut(&connection) {
+                queue.push_back(Queued::Settling(done));
+            }
+        }
+        for (key, outcome) in parcel.outcomes.drain(..) {
+            let (replies, ticket) = self.passed.borrow_mut().remove(key);
+            replies.finish(ticket, outcome);
+        }
+        // The next parcel takes this memory back, so cores seldom free that of others.
+        let mut spare = lane.spare.borrow_mut();
+        if spare.len() < SPARE_PARCELS && parcel.bytes.capacity() <= 2 * PASSED_BATCH_BYTES {
+            parcel.bytes.clear();
+            spare.push(parcel);
+        }
+    }
+}
+
+/// Waits until the batches that a client has passed to other cores are in their logs, or refused.
+pub async fn settle(client: &Client) {
+    let owners = client.replies.take_passed();
+    if owners.is_empty() || mutant("request-overtakes-passed-batches") {
+        return;
+    }
+    let (done, all_done) = mailbox::channel(1);
+    for owner in owners {
+        let settling = (client.id.number, done.clone());
+        client.core.parcels.lanes[owner as usize].add(|parcel| parcel.settling.push(settling));
+    }
+    drop(done);
+    all_done.recv().await;
+}
+
+impl Lane {
+    fn this(&self) -> Rc<Lane> {
+        self.this.upgrade().expect("a lane that is used exists")
+    }
+
+    /// Adds something to the next parcel. That leaves when the tasks that are ready now have run.
+    fn add(&self, add: impl FnOnce(&mut Parcel)) {
+        add(self.open.borrow_mut().get_or_insert_with(|| self.spare.borrow_mut().pop().unwrap_or_default()));
+        if !self.is_sending.replace(true) {
+            spawn(self.this().send()).detach();
+        }
+    }
+
+    async fn send(self: Rc<Self>) {
+        let from = self.shard.index();
+        while let Some(parcel) = self.open.take() {
+            let unpack: Work = Box::new(move |offers| offers.get::<Core>().parcels.unpack(from, parcel));
+            self.shard.cores().send(self.to, CoreMessage::Work(unpack)).await;
+        }
+        self.is_sending.set(false);
+    }
+
+    fn answer(&self, key: usize, outcome: Outcome) {
+        self.add(|parcel| parcel.outcomes.push((key, outcome)));
+    }
+
+    /// Appends a batch of the other core, or queues it.
+    fn append(self: &Rc<Self>, passed: &Passed, batch: &[u8]) {
+        let &Passed { connection, key, partition, ack, .. } = passed;
+        let is_next = !self.queues.borrow().contains_key(&connection) || mutant("passed-batch-overtakes");
+        let led = led(&self.shard, partition).ok().filter(|_| is_next);
+        match led.and_then(|led| append_at_once(&self.shard, &led, (batch, ack), self, key as u64)) {
+            Some(AtOnce::Stored(stored)) => self.answer(key, Ok(stored)),
+            Some(AtOnce::WhenCommitted) => {}
+            None => {
+                reached("batch of another core queued");
+                let batch =
+                    NewBatch { partition, ack, batch: Bytes::copy_from_slice(batch), transaction: None };
+                let mut queues = self.queues.borrow_mut();
+                let queue = queues.entry(connection).or_insert_with(|| {
+                    spawn(Rc::clone(self).work_off(connection)).detach();
+                    VecDeque::new()
+                });
+                queue.push_back(Queued::Batch(key, batch));
+            }
+        }
+    }
+
+    /// Appends the queued batches of a connection on the general way, which can wait, correct and refuse.
+    async fn work_off(self: Rc<Self>, connection: u64) {
+        let next = || self.queues.borrow_mut().get_mut(&connection)?.pop_front();
+        while let Some(queued) = next() {
+            let (key, batch) = match queued {
+                Queued::Batch(key, batch) => (key, batch),
+                Queued::Settling(done) => {
+                    drop(done);
+                    continue;
+                }
+            };
+            let (appended, this) = (append_one(Rc::clone(&self.shard), batch).await, Rc::clone(&self));
+            let stored = async { acknowledged(appended?).await.map_err(|error| refusal(&error).into()) };
+            spawn(async move { this.answer(key, stored.await.map_err(Box::<RefusedBatch>::new)) }).detach();
+        }
+        self.queues.borrow_mut().remove(&connection);
+    }
+}
+
+impl AckSink for Lane {
+    fn ack_due(&self) {}
+
+    fn acked(&self, key: u64, base_offset: i64, start_offset: i64) {
+        self.answer(key as usize, Ok(Stored { base_offset, start_offset }));
+    }
+
+    fn failed(&self, key: u64, why: &AckError) {
+        self.answer(key as usize, Err(Box::new(why.into())));
+    }
+}
