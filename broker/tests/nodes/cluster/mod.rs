@@ -22,9 +22,11 @@ mod orderly_stops;
 mod own_clients;
 mod planned;
 mod proposals;
+mod scale;
 mod security;
 mod sickness;
 mod sizes;
+mod stalls;
 mod starts;
 mod status;
 
@@ -149,7 +151,10 @@ impl Machines {
     }
 
     fn start_as(&self, node: u32, config: BrokerConfig) {
-        let shards = shards_of(node);
+        self.start_on(node, config, shards_of(node));
+    }
+
+    fn start_on(&self, node: u32, config: BrokerConfig, shards: usize) {
         self.hosts[&node].start(move || async move {
             let stopped = serve(config, shards, |_| {}, std::future::pending()).await;
             panic!("node {node} stopped: {stopped:?}");

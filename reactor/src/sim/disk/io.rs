@@ -91,6 +91,7 @@ impl Disk {
     }
 
     fn write_whole(&mut self, write: Write<'_>) -> Result<(), Errno> {
+        self.writes = (self.writes.0 + 1, self.writes.1 + write.bytes.len() as u64);
         let Write { file, offset, bytes, sync } = write;
         let failed = if sync { self.faults.synced_write_error() } else { None };
         if failed.is_none() && (sync || file.direct) && self.faults.is_misdirected() {

@@ -158,6 +158,11 @@ impl SimDisk {
         self.state.borrow().bytes_read
     }
 
+    /// How many writes there were, and their bytes.
+    pub fn writes(&self) -> (u64, u64) {
+        self.state.borrow().writes
+    }
+
     pub(super) fn with<R>(&self, f: impl FnOnce(&mut Disk) -> R) -> R {
         f(&mut self.state.borrow_mut())
     }

@@ -63,6 +63,8 @@ pub(in super::super) struct Disk {
     pub(super) used_bytes: u64,
     /// What all reads have returned.
     pub(super) bytes_read: u64,
+    /// The number of writes, and their bytes.
+    pub(super) writes: (u64, u64),
     /// The limit for `used_bytes`.
     pub(super) limit_bytes: Option<u64>,
     /// What cannot be opened, the error, and whether it is only for writes.
@@ -82,6 +84,7 @@ impl Disk {
             now_ms: 0,
             used_bytes: 0,
             bytes_read: 0,
+            writes: (0, 0),
             limit_bytes: None,
             forbidden: BTreeMap::new(),
         }

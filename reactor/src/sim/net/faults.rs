@@ -25,6 +25,10 @@ pub struct SimNet {
 }
 
 impl SimNet {
+    /// How often any socket has sent.
+    pub fn sends(&self) -> u64 {
+        self.world.net(|net| net.sends)
+    }
     /// Delays every packet between two hosts by `least` and up to `spread` more. This replaces all earlier
     /// calls of [`set_delay_between`](SimNet::set_delay_between). Packets of one direction of a connection
     /// stay in order.

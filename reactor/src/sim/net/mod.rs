@@ -75,6 +75,8 @@ pub(super) struct Net {
     /// Events for the world, and their times in nanoseconds.
     timed: Vec<(u64, Event)>,
     links: Links,
+    /// How often any socket has sent.
+    sends: u64,
     /// The addresses of host names.
     pub(super) names: BTreeMap<String, IpAddr>,
 }
@@ -89,6 +91,7 @@ impl Net {
             woken: Vec::new(),
             timed: Vec::new(),
             links: Links::new(seed),
+            sends: 0,
             names: BTreeMap::new(),
         }
     }
@@ -223,6 +226,7 @@ impl Net {
 
     /// Sends some of `data` to the other end, and returns how many bytes.
     pub(super) fn send(&mut self, fd: RawFd, data: &[Bytes]) -> Progress<usize> {
+        self.sends += 1;
         let now = self.now;
         let Some(stream) = self.stream(fd) else { return Progress::Failed(libc::ENOTCONN) };
         stream.arrive(now);
