@@ -2,7 +2,7 @@
 
 use std::io;
 
-use ringlog_broker_base::config::StorageSizes;
+use ringlog_broker_base::config::{NodeConfig, StorageSizes};
 use ringlog_reactor::Backend;
 use ringlog_reactor::probe::{self, Limit, OLDEST_KERNEL};
 use ringlog_storage::limits::DEFAULT_JOURNAL_FILES;
@@ -206,6 +206,21 @@ fn memory() -> Line {
     match most < probe::cpu_quota() {
         true => Line::warning(WHAT, detail, "raise the limit to use all CPUs"),
         false => Line::ok(WHAT, detail),
+    }
+}
+
+/// The CPUs to which the shards of a broker are pinned, and the line about their log memory.
+pub fn shards(config: &NodeConfig) -> (Vec<usize>, Line) {
+    const WHAT: &str = "shards";
+    match config.fit(&probe::allowed_cpus().unwrap_or_default()) {
+        Ok((cpus, sizes)) => {
+            let detail =
+                format!("{}, each with up to {} MiB of log memory", cpus.len(), sizes.tail_bytes >> 20);
+            (cpus.into_iter().flatten().collect(), Line::ok(WHAT, detail))
+        }
+        Err(error) => {
+            (Vec::new(), Line::warning(WHAT, error, "with this setting, `ringlog serve` refuses to start"))
+        }
     }
 }
 

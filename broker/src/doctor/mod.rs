@@ -6,6 +6,7 @@
 //! warnings.
 
 mod folder;
+mod hardware;
 mod line;
 mod machine;
 mod security;
@@ -81,7 +82,12 @@ pub fn run_for(config: &BrokerConfig) -> Report {
 /// Makes all checks for a broker with settings of later versions.
 pub fn run_for_node(config: &NodeConfig) -> Report {
     let mut report = run(&config.broker.data_dir, config.broker.io);
-    report.lines.extend([security::lines(config), security::file_lines(config)].concat());
+    let (cpus, log_memory) = machine::shards(config);
+    let device = hardware::device_of(&folder::nearest(&config.broker.data_dir));
+    let hardware = hardware::Sysfs("/sys".into()).lines(device, &cpus);
+    report
+        .lines
+        .extend([vec![log_memory], hardware, security::lines(config), security::file_lines(config)].concat());
     report
 }
 
