@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -12,11 +14,13 @@ use ringlog_client::{
     Position, Producer, Record,
 };
 
-use crate::executor::Executor;
+use crate::executor::{self, Executor, now_ns};
 use crate::target::{
     AckClass, Connection, Description, Extent, Incoming, Outgoing, Publisher, Subscriber, Target, TargetError,
 };
 
+/// The pause between two polls of a client without records.
+const IDLE_POLL_NS: u64 = 5_000_000;
 /// The most memory for the buffers of all producers. Each producer gets an equal part, but no more than the
 /// client's default.
 const BUFFERS_BYTES: usize = 512 << 20;
@@ -57,6 +61,8 @@ pub enum Driver {
     Tokio,
     /// On the glommio executor of the producers and consumers (feature `glommio`).
     Glommio,
+    /// On the threads of the producers and consumers, which poll all the time.
+    Polled,
 }
 
 impl Driver {
@@ -79,7 +85,7 @@ impl Target for Ringlog {
 
     fn executor(&self) -> Executor {
         match self.driver {
-            Driver::Thread => Executor::Reactor,
+            Driver::Thread | Driver::Polled => Executor::Reactor,
             Driver::Tokio => Executor::Tokio,
             #[cfg(feature = "glommio")]
             Driver::Glommio => Executor::Glommio,
@@ -91,7 +97,7 @@ impl Target for Ringlog {
 
     async fn connect(&self) -> Result<RinglogConnection, TargetError> {
         self.driver.check().map_err(TargetError::refused)?;
-        let client = self
+        let connecting = self
             .client
             .clone()
             .client_id(format!("ringlog-loadgen/{}", env!("CARGO_PKG_VERSION")))
@@ -100,17 +106,39 @@ impl Target for Ringlog {
             .driver(match self.driver {
                 Driver::Thread => ringlog_client::Driver::Thread,
                 Driver::Tokio => ringlog_client::Driver::Tokio,
+                Driver::Polled => ringlog_client::Driver::Polled,
                 #[cfg(feature = "glommio")]
                 Driver::Glommio => ringlog_client::Driver::Glommio,
                 #[cfg(not(feature = "glommio"))]
                 Driver::Glommio => ringlog_client::Driver::Thread,
             })
             .spin(self.spin)
-            .connect(self.servers.iter().cloned())
-            .await?;
+            .connect(self.servers.iter().cloned());
+        let has_records = Arc::default();
+        let client = match self.driver {
+            // Nothing can poll a client before it exists.
+            Driver::Polled => keep_polling(ringlog_client::block_on(connecting)?, Arc::clone(&has_records)),
+            _ => connecting.await?,
+        };
         let broker_version = client.admin().broker_version().await?;
-        Ok(RinglogConnection { client, broker_version, settings: self.clone() })
+        Ok(RinglogConnection { client, broker_version, settings: self.clone(), has_records })
     }
+}
+
+/// Polls a client between all other tasks of this thread, until its executor ends. One without records only
+/// manages topics, and must leave the CPU to the others.
+fn keep_polling(client: Client, has_records: Arc<AtomicBool>) -> Client {
+    let polled = client.clone();
+    drop(executor::spawn(async move {
+        loop {
+            polled.poll(Duration::ZERO);
+            match has_records.load(Ordering::Relaxed) {
+                true => executor::yield_now().await,
+                false => executor::sleep_until(now_ns() + IDLE_POLL_NS).await,
+            }
+        }
+    }));
+    client
 }
 
 /// A client.
@@ -118,6 +146,8 @@ pub struct RinglogConnection {
     client: Client,
     broker_version: String,
     settings: Ringlog,
+    /// It has a producer or a consumer.
+    has_records: Arc<AtomicBool>,
 }
 
 impl RinglogConnection {
@@ -184,6 +214,7 @@ impl Connection for RinglogConnection {
     }
 
     async fn publisher(&self, topic: &str) -> Result<RinglogPublisher, TargetError> {
+        self.has_records.store(true, Ordering::Relaxed);
         let settings = &self.settings;
         let producer = self
             .client
@@ -200,6 +231,7 @@ impl Connection for RinglogConnection {
     }
 
     async fn subscriber(&self, topic: &str, from: &[(u32, u64)]) -> Result<RinglogSubscriber, TargetError> {
+        self.has_records.store(true, Ordering::Relaxed);
         let consumer = self
             .client
             .consumer(topic)

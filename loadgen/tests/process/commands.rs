@@ -29,6 +29,7 @@ fn end_to_end_measures_both_latencies_of_every_record() {
     for driver in [
         "thread",
         "tokio",
+        "polled",
         #[cfg(feature = "glommio")]
         "glommio",
     ] {
