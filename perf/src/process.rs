@@ -10,13 +10,15 @@ use std::time::{Duration, Instant};
 use procfs::process::Process;
 use ringlog_broker::admin::{self, Stage};
 use ringlog_broker::config::{
-    AdminConfig, Begin, BrokerConfig, ClusterConfig, Cores, KafkaConfig, NodeAddress, SecurityConfig,
+    AdminConfig, Begin, BrokerConfig, ClusterConfig, Cores, KafkaConfig, NodeAddress, NodeConfig,
+    SecurityConfig,
 };
 use ringlog_broker::node::Node;
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{DescribeCluster, DescribeClusterReply};
 use ringlog_reactor::print_line;
 use ringlog_reactor::{Backend, probe, signal};
+use rustix::process::{Pid, Signal, kill_process};
 use rustix::thread::{CpuSet, sched_setaffinity};
 
 use crate::cpus::{SERVER_CPU, seconds_of_process};
@@ -35,6 +37,12 @@ pub struct Settings {
     /// Its interface of the kernel
     #[arg(long)]
     io: Option<Backend>,
+    /// Its shards, which then share the server's CPU
+    #[arg(long)]
+    shards: Option<usize>,
+    /// Bytes of its log memory
+    #[arg(long)]
+    memory: Option<u64>,
     /// Its number, if it belongs to a cluster
     #[arg(long)]
     node: Option<u32>,
@@ -53,12 +61,13 @@ pub struct Settings {
 
 /// The main function of the broker's process. It prints its address, and runs until SIGTERM.
 pub fn serve(settings: Settings) -> Result<(), Failure> {
-    let Settings { data_dir, wait, io, node, cluster, kafka_listen, admin_listen, security } = settings;
+    let Settings { data_dir, wait, io, shards, memory, node, cluster, kafka_listen, admin_listen, security } =
+        settings;
     let cluster = node.map(|node| (node, cluster));
     signal::block_termination()?;
     // A broker needs an open file for each partition.
     let _ = probe::raise_nofile();
-    if kafka_listen.is_some() {
+    if kafka_listen.is_some() || shards.is_some() {
         // Kafka has one CPU, so the threads that check compressed batches must not have a second one.
         let mut one = CpuSet::new();
         one.set(SERVER_CPU);
@@ -70,7 +79,7 @@ pub fn serve(settings: Settings) -> Result<(), Failure> {
         io: io.unwrap_or(default.io),
         admin: admin_listen.map(|listen| AdminConfig { listen, names: Vec::new() }),
         listen: "127.0.0.1:0".parse()?,
-        cores: Cores::List(vec![SERVER_CPU]),
+        cores: shards.map_or(Cores::List(vec![SERVER_CPU]), Cores::Count),
         wait: wait.policy(),
         kafka: kafka_listen.map(KafkaConfig::on),
         cluster: cluster.map(|(node, nodes)| ClusterConfig {
@@ -83,7 +92,9 @@ pub fn serve(settings: Settings) -> Result<(), Failure> {
     };
     let stage = Stage::default();
     admin::start(&mut config, &stage);
-    let node = Node::start_watched(config, stage)?;
+    let mut config = NodeConfig::from(config);
+    config.memory = memory;
+    let node = Node::start_with(config, stage)?;
     print_line!("{}", node.address());
     Ok(node.wait()?)
 }
@@ -139,10 +150,15 @@ impl Server {
 
     /// Starts a broker that also listens for clients of Kafka's protocol.
     pub fn for_kafka(data_dir: &Path, wait: Wait) -> Result<Server, Failure> {
+        Server::for_kafka_with(data_dir, wait, &[])
+    }
+
+    /// The same with further flags.
+    pub fn for_kafka_with(data_dir: &Path, wait: Wait, flags: &[&str]) -> Result<Server, Failure> {
         let free = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
         let (wait, kafka) = (wait.to_string(), free.to_string());
         let options = ["--wait", &wait, "--kafka-listen", &kafka];
-        let options = options.map(OsStr::new);
+        let options = options.iter().chain(flags).map(OsStr::new);
         let mut server =
             Server::start([OsStr::new("serve"), data_dir.as_os_str()].into_iter().chain(options))?;
         server.kafka_address = Some(free);
@@ -192,11 +208,15 @@ impl Server {
 
     /// Sends SIGTERM, and waits for a clean stop.
     pub fn stop(mut self) -> Result<(), Failure> {
-        Command::new("kill").args(["-TERM", &self.pid().to_string()]).status()?;
+        self.signal(Signal::TERM)?;
         match self.child.wait()? {
             status if status.success() => Ok(()),
             status => Err(format!("a server under measurement did not stop cleanly ({status})").into()),
         }
+    }
+
+    pub fn signal(&self, signal: Signal) -> Result<(), Failure> {
+        Ok(kill_process(Pid::from_child(&self.child), signal)?)
     }
 
     pub fn pid(&self) -> u32 {

@@ -17,7 +17,7 @@ fn a_tiny_run_prints_every_goal() {
     let printed = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{printed}{}", String::from_utf8_lossy(&output.stderr));
     let has_ring = ringlog_reactor::probe::ring().is_good();
-    for goal in (1..=12).chain(16..=22).chain(has_ring.then_some(23)).chain(24..=27) {
+    for goal in (1..=12).chain(16..=22).chain(has_ring.then_some(23)).chain(24..=29) {
         let row = format!("\n{goal:>4}  ");
         assert!(printed.contains(&row), "no goal {goal} in\n{printed}");
     }
@@ -25,7 +25,7 @@ fn a_tiny_run_prints_every_goal() {
     let line: serde_json::Value =
         serde_json::from_str(std::fs::read_to_string(results).unwrap().trim()).unwrap();
     assert!(line["machine"]["kernel"].is_string());
-    assert_eq!(line["outcomes"].as_array().unwrap().len(), 30 + usize::from(has_ring));
+    assert_eq!(line["outcomes"].as_array().unwrap().len(), 33 + usize::from(has_ring));
 }
 
 #[test]

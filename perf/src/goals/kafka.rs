@@ -1,6 +1,8 @@
-//! Goal 16: what Kafka's protocol costs, compared with Ringlog's own.
+//! Goals 16 and 28: what Kafka's protocol costs, compared with Ringlog's own, and what a batch for another
+//! core costs.
 
-use ringlog_protocol::Ack;
+use ringlog_protocol::messages::{MetadataReply, MetadataRequest};
+use ringlog_protocol::{Ack, Kind};
 
 use super::case::{Case, Limit, Row, Sample};
 use super::world::World;
@@ -65,6 +67,62 @@ impl Case for FramesCase<'_> {
     fn subject(&mut self) -> Result<Sample, Failure> {
         let (limit, kafka) = (self.world.scale.sample, &mut self.kafka);
         sample(&self.broker, || on_client_cpu(|| async { kafka.run(Until::Elapsed(limit)) }))
+    }
+
+    fn needs_steady_disk(&self) -> bool {
+        false
+    }
+}
+
+/// Two connections send to the same partition. They get their cores in turn, so only one has that of the
+/// partition.
+pub struct OtherCoreCase<'a> {
+    world: &'a World,
+    broker: Server,
+    /// That on the partition's core, and the other one.
+    producers: [KafkaPipeline; 2],
+}
+
+impl<'a> OtherCoreCase<'a> {
+    pub fn start(world: &'a World) -> Result<Self, Failure> {
+        let broker = Server::for_kafka_with(&world.fresh_folder(), world.wait, &["--shards", "2"])?;
+        let mut connection = Connection::open(broker.address)?;
+        connection.create_topic("kafka", 1, Ack::Memory)?;
+        let (_, metadata): (_, MetadataReply) =
+            connection.ask(Kind::Metadata, 0, &MetadataRequest { topics: None })?;
+        let connect = || {
+            let mut kafka =
+                KafkaPipeline::connect(broker.for_kafka_clients()?, "kafka", batch_of(1)?, IN_FLIGHT)?;
+            kafka.run(Until::Count(2_000)).map(|_| kafka)
+        };
+        let mut producers = [connect()?, connect()?];
+        producers.rotate_left(metadata.topics[0].partitions[0].shard as usize);
+        Ok(OtherCoreCase { world, broker, producers })
+    }
+
+    fn sample_of(&mut self, which: usize) -> Result<Sample, Failure> {
+        let (limit, kafka) = (self.world.scale.sample, &mut self.producers[which]);
+        sample(&self.broker, || on_client_cpu(|| async { kafka.run(Until::Elapsed(limit)) }))
+    }
+}
+
+impl Case for OtherCoreCase<'_> {
+    fn rows(&self) -> Vec<Row> {
+        let what = "a Kafka batch for another core / for the own one, CPU";
+        vec![Row {
+            goal: 28,
+            what,
+            limit: Limit::AtMost(1.5),
+            ratio: |own, other| other.get(CPU) / own.get(CPU),
+        }]
+    }
+
+    fn reference(&mut self) -> Result<Sample, Failure> {
+        self.sample_of(0)
+    }
+
+    fn subject(&mut self) -> Result<Sample, Failure> {
+        self.sample_of(1)
     }
 
     fn needs_steady_disk(&self) -> bool {

@@ -4,7 +4,7 @@
 use std::time::Instant;
 
 use bytes::Bytes;
-use ringlog_client::{Ack, Client, Driver, Producer, Record, block_on};
+use ringlog_client::{Ack, Client, Driver, Producer, ProducerBuilder, Record, block_on};
 
 use super::acks::{one_by_one, p50};
 use super::bulk::{S_DEPTH, S_NEW, SETTLED};
@@ -16,7 +16,7 @@ use crate::limits::fio;
 use crate::limits::tool::{ToolError, say_missing};
 use crate::process::Server;
 use crate::stats::Latencies;
-use crate::wire::Pipeline;
+use crate::wire::{Pipeline, Until};
 
 const VALUE: Bytes = Bytes::from_static(&[7; 1024]);
 const WARM_UP: usize = 200;
@@ -112,6 +112,7 @@ impl Case for SingleCase<'_> {
 }
 
 const SPEED: &str = "library in bulk, MB/s";
+const CPU: &str = "the broker's CPU for a MB, µs";
 const WRITTEN: &str = "library in bulk, bytes written for 100 sent";
 
 /// Goal 27: one producer sends records of 1 KiB as fast as it can.
@@ -164,23 +165,99 @@ impl Case for BulkCase<'_> {
     }
 
     fn subject(&mut self) -> Result<Sample, Failure> {
-        let (broker, bytes) = (&self.broker, self.world.scale.bulk_bytes);
-        let send_all = async || {
-            let client = Client::connect([broker.address.to_string()]).await?;
-            client.admin().create_topic("bulk").send().await?;
-            let producer = client.producer("bulk").build().await?;
-            let (before, begun) = (broker.disk_bytes()?.written, Instant::now());
-            for _ in 0..bytes / VALUE.len() {
-                producer.send(Record::new(VALUE)).await?;
-            }
-            producer.flush_checked().await?;
-            let speed = bytes as f64 / begun.elapsed().as_secs_f64() / 1e6;
-            std::thread::sleep(SETTLED);
-            let written = (broker.disk_bytes()?.written - before) as f64;
-            client.admin().delete_topic("bulk").await?;
-            Ok(Sample::of([(SPEED, speed), (WRITTEN, 100.0 * written / bytes as f64)]))
-        };
-        on_client_cpu(|| async { block_on(send_all()) })
+        in_bulk(&self.broker, self.world.scale.bulk_bytes, None)
+    }
+
+    fn needs_steady_disk(&self) -> bool {
+        false
+    }
+}
+
+/// Sends so many bytes to a new topic, in batches of the default size or of this one.
+fn in_bulk(broker: &Server, bytes: usize, batch_bytes: Option<usize>) -> Result<Sample, Failure> {
+    let send_all = async || {
+        let client = Client::connect([broker.address.to_string()]).await?;
+        client.admin().create_topic("bulk").send().await?;
+        let producer = batch_bytes
+            .into_iter()
+            .fold(client.producer("bulk"), ProducerBuilder::batch_bytes)
+            .build()
+            .await?;
+        let (before, cpu, begun) = (broker.disk_bytes()?.written, broker.cpu_seconds()?, Instant::now());
+        for _ in 0..bytes / VALUE.len() {
+            producer.send(Record::new(VALUE)).await?;
+        }
+        producer.flush_checked().await?;
+        let megabytes = bytes as f64 / 1e6;
+        let speed = megabytes / begun.elapsed().as_secs_f64();
+        std::thread::sleep(SETTLED);
+        let written = (broker.disk_bytes()?.written - before) as f64;
+        let cpu = (broker.cpu_seconds()? - cpu) * 1e6 / megabytes;
+        client.admin().delete_topic("bulk").await?;
+        Ok(Sample::of([(SPEED, speed), (WRITTEN, 100.0 * written / bytes as f64), (CPU, cpu)]))
+    };
+    on_client_cpu(|| async { block_on(send_all()) })
+}
+
+const BESIDE: &str = "p99 of single records beside it, µs";
+
+/// Goal 27: the default size of batches, compared with larger ones for the CPU, and with smaller ones for the
+/// latency of another producer.
+pub struct BatchSizeCase<'a> {
+    world: &'a World,
+    single: Pipeline,
+    broker: Server,
+}
+
+impl<'a> BatchSizeCase<'a> {
+    pub fn start(world: &'a World) -> Result<Self, Failure> {
+        let broker = world.broker()?;
+        in_bulk(&broker, world.scale.bulk_bytes, None)?;
+        Ok(BatchSizeCase { world, single: one_by_one(&broker, "single", Ack::Disk)?, broker })
+    }
+
+    fn sample(&mut self, [for_cpu, for_latency]: [Option<usize>; 2]) -> Result<Sample, Failure> {
+        let (broker, single, bytes) = (&self.broker, &mut self.single, self.world.scale.bulk_bytes);
+        let cpu = in_bulk(broker, bytes, for_cpu)?.get(CPU);
+        std::thread::scope(|scope| {
+            let (bulk, mut latencies) = (scope.spawn(|| in_bulk(broker, bytes, for_latency)), Vec::new());
+            on_client_cpu(|| async {
+                while !bulk.is_finished() {
+                    latencies.push((Instant::now(), single.run(Until::Count(10))?.latencies));
+                }
+                Ok(())
+            })?;
+            bulk.join().map_err(|_| "a thread panicked")??;
+            // The bulk has ended some time before its thread.
+            let mut beside = Latencies::default();
+            latencies
+                .into_iter()
+                .filter(|(at, _)| at.elapsed() > SETTLED)
+                .for_each(|(_, more)| beside.merge(more));
+            Ok(Sample::of([(CPU, cpu), (BESIDE, beside.percentile_us(99.0))]))
+        })
+    }
+}
+
+impl Case for BatchSizeCase<'_> {
+    fn rows(&self) -> Vec<Row> {
+        let row = |what, most, ratio| Row { goal: 27, what, limit: Limit::AtMost(most), ratio };
+        vec![
+            row("default batches / those of 1 MiB, the broker's CPU", 1.5, |set, usual| {
+                usual.get(CPU) / set.get(CPU)
+            }),
+            row("p99 of a producer beside them / beside those of 64 KiB", 1.3, |set, usual| {
+                usual.get(BESIDE) / set.get(BESIDE)
+            }),
+        ]
+    }
+
+    fn reference(&mut self) -> Result<Sample, Failure> {
+        self.sample([Some(1 << 20), Some(64 << 10)])
+    }
+
+    fn subject(&mut self) -> Result<Sample, Failure> {
+        self.sample([None; 2])
     }
 
     fn needs_steady_disk(&self) -> bool {

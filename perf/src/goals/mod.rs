@@ -20,6 +20,7 @@ mod partitions;
 mod producers;
 mod replicas;
 mod rounds;
+mod stalls;
 mod tls;
 mod world;
 
@@ -52,7 +53,7 @@ pub struct Options {
     /// Folder on the disk to measure; a temporary folder is created in it and removed at the end
     #[arg(long, default_value = ".", value_name = "DIR")]
     dir: PathBuf,
-    /// Measure only these goals, 1 to 12 and 16 to 27; 0 is the measurement with 32 producers, without a goal
+    /// Measure only these goals, 1 to 12 and 16 to 29; 0 is the measurement with 32 producers, without a goal
     #[arg(long, value_name = "N,...", value_delimiter = ',', value_parser = parse_goal)]
     goal: Vec<u32>,
     /// Number of rounds A B B A; each has two pairs [default: 10]
@@ -151,13 +152,16 @@ const CASES: &[(&[u32], Start)] = &[
     (&[25], |world| Ok(Box::new(LoginsCase::start(world, Passwords::Wrong)?))),
     (&[26], |world| Ok(Box::new(library::SingleCase::start(world)?))),
     (&[27], |world| Ok(Box::new(library::BulkCase::start(world)?))),
+    (&[27], |world| Ok(Box::new(library::BatchSizeCase::start(world)?))),
+    (&[28], |world| Ok(Box::new(kafka::OtherCoreCase::start(world)?))),
+    (&[29], |world| Ok(Box::new(stalls::StallCase::start(world)?))),
     (&[0], |world| Ok(Box::new(producers::ProducersCase::start(world)?))),
 ];
 
 fn parse_goal(text: &str) -> Result<u32, String> {
     match text.parse() {
-        Ok(goal @ (0..=12 | 16..=27)) => Ok(goal),
-        _ => Err("goals are 0 to 12, and 16 to 27".to_owned()),
+        Ok(goal @ (0..=12 | 16..=29)) => Ok(goal),
+        _ => Err("goals are 0 to 12, and 16 to 29".to_owned()),
     }
 }
 

@@ -44,7 +44,9 @@ const SCRAPED: &str = "p99 during scrapes, µs";
 
 impl<'a> NeighbourCase<'a> {
     pub fn with_reader(world: &'a World) -> Result<Self, Failure> {
-        let broker = Server::for_kafka(&world.fresh_folder(), world.wait)?;
+        // With the default memory, no record would be old.
+        let memory = (128 << 20).to_string();
+        let broker = Server::for_kafka_with(&world.fresh_folder(), world.wait, &["--memory", &memory])?;
         let mut filler =
             Pipeline { batch: large_batch(256 << 10)?, depth: 4, ..one_by_one(&broker, OLD, Ack::Disk)? };
         filler.run(Until::Count(2 * world.scale.bulk_bytes / filler.batch.len()))?;

@@ -28,7 +28,7 @@ pub struct ReplicasCase<'a> {
 impl<'a> ReplicasCase<'a> {
     pub fn start(world: &'a World) -> Result<Self, Failure> {
         let nodes = Server::cluster(&world.fresh_folder(), world.wait)?;
-        let producers = [producer(&nodes, 2)?, producer(&nodes, 3)?];
+        let producers = [producer(&nodes, "on-2", 2)?, producer(&nodes, "on-3", 3)?];
         let mut servers = nodes;
         let mut chain = |followers| {
             servers.extend(start_chain(&world.fresh_folder(), followers, world.wait)?);
@@ -41,19 +41,19 @@ impl<'a> ReplicasCase<'a> {
 }
 
 /// Creates a topic with so many replicas, and connects to its leader.
-fn producer(nodes: &[Server], replicas: u32) -> Result<Pipeline, Failure> {
+pub fn producer(nodes: &[Server], name: &str, replicas: u32) -> Result<Pipeline, Failure> {
     let mut connection = Connection::open(nodes[0].address)?;
-    let name = format!("on-{replicas}");
+
     let config = [("ack", "disk".to_owned()), ("replication.factor", replicas.to_string())];
     let config = config.map(|(key, value)| (key.to_owned(), value)).to_vec();
-    let create = CreateTopic { name: name.clone(), partitions: 1, config };
+    let create = CreateTopic { name: name.to_owned(), partitions: 1, config };
     connection.ask::<_, CreateTopicReply>(Kind::CreateTopic, 0, &create)?;
-    let known = MetadataRequest { topics: Some(vec![name.clone()]) };
+    let known = MetadataRequest { topics: Some(vec![name.to_owned()]) };
     let (_, metadata) = connection.ask::<_, MetadataReply>(Kind::Metadata, 0, &known)?;
     let leader = metadata.topics[0].partitions[0].leader;
     // The leader accepts records when it has applied this.
     sleep(Duration::from_millis(500));
-    producer_of(nodes[leader as usize - 1].address, &name, Ack::Disk)
+    producer_of(nodes[leader as usize - 1].address, name, Ack::Disk)
 }
 
 impl Case for ReplicasCase<'_> {

@@ -63,7 +63,7 @@ impl Connection {
 
     /// Sends a login with PLAIN, and does not wait for the answer.
     pub fn begin_login(&mut self, user: &str, password: &str) -> Result<(), Failure> {
-        self.tell(Kind::Authenticate, 0, &plain(user, password)).map(drop)
+        self.send(Kind::Authenticate, 0, &plain(user, password)).map(drop)
     }
 
     /// Creates a topic with this ack level.
@@ -92,7 +92,7 @@ impl Connection {
         handle: u32,
         body: &Q,
     ) -> Result<(FrameHeader, A), Failure> {
-        let request = self.tell(kind, handle, body)?;
+        let request = self.send(kind, handle, body)?;
         loop {
             if let Some(reply) = take_reply::<A>(&mut self.received)? {
                 if reply.0.request != request {
@@ -106,7 +106,7 @@ impl Connection {
     }
 
     /// Sends a request, and returns its number.
-    pub fn tell<Q: Body>(&mut self, kind: Kind, handle: u32, body: &Q) -> Result<u32, Failure> {
+    pub fn send<Q: Body>(&mut self, kind: Kind, handle: u32, body: &Q) -> Result<u32, Failure> {
         self.request += 1;
         let frame = try_encode(kind, self.request, handle, 0, body)?;
         self.stream.write_all(&frame)?;

@@ -26,7 +26,7 @@ impl Subscriber {
 
     /// Starts a subscription, and returns its id.
     pub fn subscribe(&mut self, from: Position, credit_bytes: u32) -> Result<u32, Failure> {
-        self.connection.tell(Kind::Subscribe, self.handle, &Subscribe { from, credit_bytes })
+        self.connection.send(Kind::Subscribe, self.handle, &Subscribe { from, credit_bytes })
     }
 
     /// Starts a subscription at the end, and waits until the broker has confirmed it.
