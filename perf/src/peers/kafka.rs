@@ -1,6 +1,7 @@
 //! Apache Kafka with librdkafka. Each producer is a separate client, with its own threads and connection.
 
 use std::borrow::Cow;
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
@@ -71,7 +72,7 @@ impl Target for Kafka {
     async fn connect(&self) -> Result<KafkaConnection, TargetError> {
         let client: BaseConsumer = self.config().set("group.id", "ringlog-perf").create().map_err(refused)?;
         client.fetch_metadata(None, TIMEOUT).map_err(refused)?;
-        Ok(KafkaConnection { kafka: self.clone(), client })
+        Ok(KafkaConnection { kafka: self.clone(), client, producers: RefCell::default() })
     }
 }
 
@@ -79,6 +80,9 @@ impl Target for Kafka {
 pub struct KafkaConnection {
     kafka: Kafka,
     client: BaseConsumer,
+    /// Keeps the producers until the run is over. Dropping one blocks the thread for up to 100 ms, which
+    /// would delay the last acks of the others, and lower the measured rate.
+    producers: RefCell<Vec<FutureProducer>>,
 }
 
 impl KafkaConnection {
@@ -167,7 +171,9 @@ impl Connection for KafkaConnection {
     }
 
     async fn publisher(&self, topic: &str) -> Result<KafkaPublisher, TargetError> {
-        Ok(KafkaPublisher { topic: topic.to_string(), producer: self.kafka.producer()? })
+        let producer = self.kafka.producer()?;
+        self.producers.borrow_mut().push(producer.clone());
+        Ok(KafkaPublisher { topic: topic.to_string(), producer })
     }
 
     async fn subscriber(&self, topic: &str, from: &[(u32, u64)]) -> Result<KafkaSubscriber, TargetError> {
