@@ -6,10 +6,10 @@ cache=${PEERS_CACHE:-${CARGO_TARGET_DIR:-$root/target}/peers}
 fail() { echo "error: $*" >&2; exit 1; }
 need() { command -v "$1" >/dev/null || fail "no $1: install $2"; }
 
-# Reads `start|stop FOLDER [--port N] [--cpu N] [--class CLASS] [--nodes N]` into $action, $folder, $port, $cpu, $class
-# and $nodes.
+# Reads `start|stop FOLDER [--port N] [--cpu N] [--class CLASS] [--nodes N] [--wait WAIT]` into $action, $folder, $port,
+# $cpu, $class, $nodes and $wait.
 read_arguments() {
-  action=${1:-} folder=${2:-} cpu=0 class=memory nodes=1
+  action=${1:-} folder=${2:-} cpu=0 class=memory nodes=1 wait=default
   [[ $action =~ ^(start|stop)$ && -n $folder && $folder != -* ]] || { usage >&2; exit 2; }
   shift 2
   while [ $# -gt 0 ]; do
@@ -19,6 +19,7 @@ read_arguments() {
       --cpu) cpu=$2 ;;
       --class) class=$2 ;;
       --nodes) nodes=$2 ;;
+      --wait) wait=$2 ;;
       *) echo "error: unknown option $1" >&2; usage >&2; exit 2 ;;
     esac
     shift 2
@@ -26,6 +27,7 @@ read_arguments() {
   [[ $port =~ ^[0-9]+$ ]] || { echo "error: --port $port: a number is needed" >&2; exit 2; }
   [[ $nodes =~ ^[1-9]$ ]] || { echo "error: --nodes $nodes: a number from 1 to 9 is needed" >&2; exit 2; }
   [[ $class =~ ^(memory|flushed)$ ]] || { echo "error: --class $class: memory or flushed" >&2; exit 2; }
+  [[ $wait =~ ^(default|poll)$ ]] || { echo "error: --wait $wait: default or poll" >&2; exit 2; }
 }
 
 answers() { (exec 3<>"/dev/tcp/127.0.0.1/$port") 2>/dev/null; }
