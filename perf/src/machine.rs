@@ -7,12 +7,12 @@ use std::path::Path;
 use procfs::{CpuInfo, Current, Meminfo};
 use ringlog_loadgen::machine::kernel_release;
 use ringlog_reactor::probe;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::failure::Failure;
 
 /// The machine of a result.
-#[derive(Serialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct Machine {
     cpu: String,
     cpus: usize,

@@ -51,7 +51,7 @@ enum Command {
     Limits(limits::Options),
     /// Measure the goals, each as a ratio to a limit measured in the same minutes
     Goals(goals::Options),
-    /// Compare Ringlog with Kafka, NATS and Iggy, each with its own client
+    /// Compare Ringlog with Kafka, NATS, Aeron Archive and Iggy, each with its own client
     Peers(Box<peers::Options>),
     /// Run a broker for a measurement
     #[command(hide = true)]

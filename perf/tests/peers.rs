@@ -1,33 +1,53 @@
 //! Runs the comparison on a small input, with Ringlog alone.
 
-use std::process::Command;
+use std::fs::read_to_string;
+use std::path::Path;
+use std::process::{Command, Output};
+
+const SHORT: &str = "peers --rounds 1 --seconds 1 --class memory --results results.jsonl";
+
+fn perf(folder: &Path, arguments: &str) -> Output {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_ringlog-perf"));
+    command.args(arguments.split(' ')).current_dir(folder).output().expect("the program runs")
+}
+
+/// What a successful command prints.
+fn printed(folder: &Path, arguments: &str) -> String {
+    let output = perf(folder, arguments);
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{said}{}", String::from_utf8_lossy(&output.stderr));
+    said.into_owned()
+}
+
+/// The error of a command that fails.
+fn error(folder: &Path, arguments: &str) -> String {
+    let output = perf(folder, arguments);
+    assert!(!output.status.success());
+    String::from_utf8_lossy(&output.stderr).into_owned()
+}
 
 #[test]
 fn ringlog_alone_is_measured() {
     let folder = tempfile::tempdir().expect("a folder");
-    let results = folder.path().join("results.jsonl");
-    let output = Command::new(env!("CARGO_BIN_EXE_ringlog-perf"))
-        .args(["peers", "--rounds", "1", "--seconds", "1", "--class", "memory", "--case", "one"])
-        .arg("--dir")
-        .arg(folder.path())
-        .arg("--results")
-        .arg(&results)
-        .output()
-        .expect("the program runs");
-    let said = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success(), "{said}{}", String::from_utf8_lossy(&output.stderr));
-    assert!(said.contains("1 producer, one at a time") && said.contains("Ringlog"), "{said}");
-    let lines = std::fs::read_to_string(&results).expect("a results file");
-    let line: serde_json::Value = serde_json::from_str(lines.lines().next().expect("a line")).expect("JSON");
-    assert!(line["runs"][0]["per_second"].as_f64().expect("a rate") > 0.0);
+    let said = printed(folder.path(), &format!("{SHORT} --case one"));
+    assert!(said.contains("1 producer, one at a time") && said.contains("not measured: no Aeron"), "{said}");
+    let lines = read_to_string(folder.path().join("results.jsonl")).expect("a results file");
+    assert!(lines.contains("Ringlog (polling)"), "{lines}");
+    for line in lines.lines() {
+        let line: serde_json::Value = serde_json::from_str(line).expect("JSON");
+        assert!(line["runs"][0]["per_second"].as_f64().expect("a rate") > 0.0);
+    }
+}
+
+#[test]
+fn a_subscriber_is_measured() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let said = printed(folder.path(), &format!("{SHORT} --case subscriber --rate 100"));
+    assert!(said.contains("publish to subscriber, 100/s"), "{said}");
 }
 
 #[test]
 fn an_open_loop_without_a_rate_says_what_to_do() {
-    let output = Command::new(env!("CARGO_BIN_EXE_ringlog-perf"))
-        .args(["peers", "--rounds", "1", "--seconds", "1", "--class", "memory", "--case", "rate"])
-        .output()
-        .expect("the program runs");
-    assert!(!output.status.success());
-    assert!(String::from_utf8_lossy(&output.stderr).contains("--rate"));
+    let folder = tempfile::tempdir().expect("a folder");
+    assert!(error(folder.path(), &format!("{SHORT} --case rate")).contains("--rate"));
 }

@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use ringlog_loadgen::engine::{Outcome, Plan, ReadFrom};
+use ringlog_loadgen::engine::{Plan, ReadFrom};
 use ringlog_loadgen::workload::{Arrivals, KeySource, Load, PayloadSource, Sizes};
 use ringlog_reactor::{WaitPolicy, random_u64};
-use serde::Serialize;
 
 use crate::failure::Failure;
 
-const RECORD_BYTES: usize = 1024;
+pub const RECORD_BYTES: usize = 1024;
 /// Records in flight in the case with large batches.
 const LARGE_IN_FLIGHT: u32 = 5_000;
 const OPEN_LOOP_PRODUCERS: u32 = 8;
@@ -34,12 +33,24 @@ pub enum Case {
     Large,
     /// 8 producers in an open loop, at a rate that all brokers can handle
     Rate,
+    /// The same with a subscriber; the latency ends when it has the record
+    Subscriber,
+    /// 8 producers in an open loop, at each rate of --loads
+    Loads,
 }
 
 impl Case {
-    /// All cases, in the order of the table. The open loop gets its rate from the case with 8 producers.
-    pub const ALL: [Case; 6] =
-        [Case::One, Case::Eight, Case::ThirtyTwo, Case::Shared, Case::Large, Case::Rate];
+    /// All cases, in the order of the table. `Rate` and `Subscriber` get their rate from `Eight`.
+    pub const ALL: [Case; 8] = [
+        Case::One,
+        Case::Eight,
+        Case::ThirtyTwo,
+        Case::Shared,
+        Case::Large,
+        Case::Rate,
+        Case::Subscriber,
+        Case::Loads,
+    ];
 
     /// Its name in the table.
     pub fn title(self) -> &'static str {
@@ -50,6 +61,8 @@ impl Case {
             Case::Shared => "32 producers through one client",
             Case::Large => "1 producer, 5,000 in flight",
             Case::Rate => "8 producers, open loop",
+            Case::Subscriber => "publish to subscriber",
+            Case::Loads => "8 producers, rising load",
         }
     }
 
@@ -59,7 +72,7 @@ impl Case {
             Case::One | Case::Large => 1,
             Case::Eight => 8,
             Case::ThirtyTwo | Case::Shared => 32,
-            Case::Rate => OPEN_LOOP_PRODUCERS,
+            Case::Rate | Case::Subscriber | Case::Loads => OPEN_LOOP_PRODUCERS,
         }
     }
 
@@ -71,7 +84,7 @@ impl Case {
         Ok(match self {
             Case::One | Case::Eight | Case::ThirtyTwo | Case::Shared => Load::Depth(1),
             Case::Large => Load::Depth(LARGE_IN_FLIGHT),
-            Case::Rate => Load::Rate {
+            Case::Rate | Case::Subscriber | Case::Loads => Load::Rate {
                 per_second: rate
                     .ok_or("the open loop needs a rate: give --rate, or measure case `eight` before it")?,
                 arrivals: Arrivals::Constant,
@@ -88,7 +101,7 @@ impl Case {
             topics: vec![format!("peers-{run:016x}")],
             partitions: producers,
             producers,
-            consumers: 0,
+            consumers: u32::from(self == Case::Subscriber),
             connections: self.connections(),
             threads: 1,
             load: self.load(rate)?,
@@ -110,59 +123,6 @@ impl Case {
             spin: Duration::ZERO,
             delete_topics: true,
         })
-    }
-}
-
-/// The result of a run.
-#[derive(Clone, Debug, Serialize)]
-pub struct Measured {
-    /// Acknowledged records per second.
-    pub per_second: f64,
-    /// The median latency, from when a record was due (in a closed loop: begun) to its ack.
-    pub p50_us: f64,
-    /// The 99th percentile of that.
-    pub p99_us: f64,
-    /// The lateness of the generator itself.
-    pub lateness_p99_us: Option<f64>,
-    /// CPU seconds that all clients used per second.
-    pub client_cpu: f64,
-    /// Name, version and settings of the broker.
-    pub driven: String,
-}
-
-impl Measured {
-    /// Reads the figures of a run.
-    ///
-    /// # Errors
-    /// If the run is incomplete, or nothing was acknowledged.
-    pub fn of(outcome: Outcome) -> Result<Measured, Failure> {
-        if let Some(reason) = outcome.reason.or(outcome.overloaded) {
-            return Err(reason.into());
-        }
-        let phase = outcome.phases.last().ok_or("the run has no result")?;
-        let ack = phase.ack.as_ref().ok_or("nothing was acknowledged")?;
-        let percentile = |name| ack.percentile_us(name).ok_or("a histogram without percentiles");
-        let description = outcome.description;
-        let settings: Vec<String> =
-            description.settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        Ok(Measured {
-            per_second: phase.acked as f64 / phase.seconds,
-            p50_us: percentile("50")?,
-            p99_us: percentile("99")?,
-            lateness_p99_us: phase.lateness.as_ref().and_then(|lateness| lateness.percentile_us("99")),
-            client_cpu: phase.cpu.loadgen_seconds / phase.seconds,
-            driven: format!("{} {}: {}", description.name, description.version, settings.join(", ")),
-        })
-    }
-
-    /// Whether the generator itself was too late, so that the latencies are not valid.
-    pub fn is_void(&self) -> bool {
-        self.lateness_p99_us.is_some_and(|lateness| lateness > self.p99_us / 10.0)
-    }
-
-    /// Megabytes of values per second.
-    pub fn megabytes_per_second(&self) -> f64 {
-        self.per_second * RECORD_BYTES as f64 / 1e6
     }
 }
 

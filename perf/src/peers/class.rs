@@ -12,6 +12,14 @@ pub enum Class {
 }
 
 impl Class {
+    /// Its name in the table and in the results.
+    pub fn name(self) -> &'static str {
+        match self {
+            Class::Memory => "memory",
+            Class::Flushed => "flushed",
+        }
+    }
+
     pub fn ack_class(self) -> AckClass {
         match self {
             Class::Memory => AckClass::Memory,

@@ -3,17 +3,23 @@
 //! all clients on the second.
 //!
 //! Only results of the same ack class are compared. `scripts/benchmarks/` starts the other brokers, or the
-//! user does, and gives their addresses. Ringlog is started here, with a new folder.
+//! user does, and gives their addresses. Ringlog is started here, with a new folder. Aeron Archive is started
+//! for each run, and has a client of its own.
 
+mod aeron;
 mod case;
 mod class;
 mod contender;
+mod goals;
 #[cfg(feature = "iggy")]
 mod iggy;
 #[cfg(feature = "kafka")]
 mod kafka;
+mod measured;
 #[cfg(feature = "nats")]
 mod nats;
+mod polled;
+mod results;
 mod setup;
 mod table;
 
@@ -27,9 +33,11 @@ use crate::failure::Failure;
 use crate::machine::Machine;
 use crate::process::Server;
 use crate::wait::Wait;
-use case::{Case, Measured};
+use case::Case;
 pub use class::Class;
-use contender::{BY_KAFKA, Contender};
+use contender::{BY_KAFKA, Contender, IGGY, KAFKA, NATS, is_peer};
+use measured::{Comparison, Runs};
+use results::Results;
 use setup::Setup;
 use table::Table;
 
@@ -51,9 +59,12 @@ pub struct Options {
     /// Address of an Iggy server with enforce_fsync=true and messages_required_to_save=1
     #[arg(long, value_name = "HOST:PORT")]
     iggy_flushed: Option<String>,
+    /// The script that runs Aeron Archive and its client: scripts/benchmarks/aeron
+    #[arg(long, value_name = "SCRIPT")]
+    aeron: Option<PathBuf>,
     /// Replicas of each partition; with 3, Ringlog has three brokers, and a Kafka cluster must have three too
     #[arg(long, default_value_t = 1, value_parser = parse_replicas)]
-    #[arg(conflicts_with_all = ["nats_memory", "nats_flushed", "iggy_memory", "iggy_flushed"])]
+    #[arg(conflicts_with_all = ["nats_memory", "nats_flushed", "iggy_memory", "iggy_flushed", "aeron"])]
     replicas: u32,
     /// The ack classes to compare
     #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Class::Memory, Class::Flushed])]
@@ -67,17 +78,22 @@ pub struct Options {
     /// Measured seconds of each run, after a warm-up of one second
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
-    /// Records per second of the open loop; by default half of the lowest rate with 8 producers
+    /// Records per second of the cases `rate` and `subscriber`; by default half of the lowest rate with 8
+    /// producers
     #[arg(long)]
     rate: Option<f64>,
-    /// Where to create Ringlog's data folder: use the disk of the other brokers
+    /// Records per second of the case `loads`, rising; a broker stops at the first rate that it misses
+    #[arg(long, value_delimiter = ',', default_value = "1000,2000,5000,10000,20000,50000,100000")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..))]
+    loads: Vec<u32>,
+    /// Where to create the data folders of Ringlog and Aeron: use the disk of the other brokers
     #[arg(long, default_value = ".")]
     dir: PathBuf,
     /// How Ringlog's broker waits
     #[arg(long, default_value = "block")]
     wait: Wait,
     /// Append the results to this file, as JSON lines
-    #[arg(long, default_value = "perf/results/peers.jsonl")]
+    #[arg(long, default_value = results::FILE)]
     results: PathBuf,
 }
 
@@ -87,6 +103,7 @@ impl Options {
         &self,
         class: Class,
         ringlog: &str,
+        polling: Option<SocketAddr>,
         by_kafka: Option<SocketAddr>,
     ) -> Result<Vec<Contender>, Failure> {
         let (nats, iggy) = match class {
@@ -100,15 +117,26 @@ impl Options {
             large_batches: false,
         };
         let mut contenders = Contender::of_ringlog(&setup(ringlog));
+        contenders.extend(polling.map(|address| Contender::of_polling(setup(&address.to_string()))));
         if let Some(address) = by_kafka.filter(|_| self.kafka.is_some()) {
             contenders.push(Contender::of_peer(BY_KAFKA, setup(&address.to_string()))?);
         }
-        let peers = [("kafka", &self.kafka), ("nats", nats), ("iggy", iggy)];
+        let peers = [(KAFKA, &self.kafka), (NATS, nats), (IGGY, iggy)];
         for (name, address) in peers.into_iter().filter_map(|(name, address)| Some((name, address.as_ref()?)))
         {
             contenders.push(Contender::of_peer(name, setup(address))?);
         }
+        contenders.extend(self.aeron.iter().flat_map(|script| Contender::of_aeron(script, &self.dir, class)));
         Ok(contenders)
+    }
+
+    /// The rates at which a case runs. A closed loop runs once, without a rate.
+    fn rates(&self, case: Case, half_load: Option<f64>) -> Vec<Option<f64>> {
+        match case {
+            Case::Loads => self.loads.iter().map(|load| Some(f64::from(*load))).collect(),
+            Case::Rate | Case::Subscriber => vec![half_load],
+            _ => vec![None],
+        }
     }
 }
 
@@ -120,41 +148,62 @@ pub fn run(options: &Options) -> Result<(), Failure> {
         _ => Server::cluster(folder.path(), options.wait)?,
     };
     let address = servers.iter().map(|server| server.address.to_string()).collect::<Vec<_>>().join(",");
-    let mut table = Table::new(Machine::describe(folder.path())?, &options.results);
+    let polling_folder = tempfile::tempdir_in(&options.dir)?;
+    let polls = options.replicas == 1 && options.case.contains(&Case::One);
+    let polling = polls.then(|| Server::for_kafka(polling_folder.path(), polled::WAIT)).transpose()?;
+    let polling_address = polling.as_ref().map(|server| server.address);
+
+    let machine = Machine::describe(folder.path())?;
+    let mut table = Table::new(&machine);
+    let results = Results::new(machine, &options.results);
+    let mut comparisons = Vec::new();
     for &class in &options.class {
-        let contenders = options.contenders(class, &address, servers[0].kafka_address)?;
-        let mut rate = options.rate;
-        table.begin(class, contenders.len());
+        let contenders = options.contenders(class, &address, polling_address, servers[0].kafka_address)?;
+        table.begin(class, contenders.iter().any(|contender| is_peer(contender.name())));
+        let mut half_load = options.rate;
         for &case in &options.case {
-            let rounds = on_client_cpu(|| measure(options, case, rate, &contenders))?;
-            if case == Case::Eight && rate.is_none() {
-                rate = slowest(&rounds).map(|slowest| (slowest / 2.0).floor());
+            let mut running: Vec<&Contender> = contenders.iter().filter(|one| one.has(case)).collect();
+            for rate in options.rates(case, half_load) {
+                let all = on_client_cpu(|| measure(options, case, rate, &running))?;
+                let comparison = Comparison { class, case, rate, all };
+                if case == Case::Eight && half_load.is_none() {
+                    half_load = comparison.lowest_rate().map(|lowest| (lowest / 2.0).floor());
+                }
+                table.add(&comparison);
+                results.append(&comparison)?;
+                running.retain(|one| comparison.of(one.name()).is_some_and(|runs| runs.kept_up(rate)));
+                comparisons.push(comparison);
+                if running.is_empty() {
+                    break;
+                }
             }
-            table.add(case, &rounds)?;
         }
+    }
+    if options.replicas == 1 {
+        goals::print(&comparisons);
     }
     Ok(())
 }
 
-/// Runs a case with every broker, forwards and backwards. Returns the runs of each broker.
+/// Runs a case with these brokers, forwards and backwards. Returns the runs of each broker.
 async fn measure(
     options: &Options,
     case: Case,
     rate: Option<f64>,
-    contenders: &[Contender],
-) -> Result<Vec<(String, Vec<Measured>)>, Failure> {
-    let mut runs: Vec<(String, Vec<Measured>)> =
-        contenders.iter().map(|contender| (contender.name().to_string(), Vec::new())).collect();
+    contenders: &[&Contender],
+) -> Result<Vec<Runs>, Failure> {
+    let mut all: Vec<Runs> =
+        contenders.iter().map(|contender| Runs { name: contender.name(), runs: Vec::new() }).collect();
     for _ in 0..options.rounds {
         let there = 0..contenders.len();
         for index in there.clone().chain(there.rev()) {
             let plan = case.plan(options.seconds, rate)?;
             let measured = contenders[index].run(case, plan).await;
             let measured = measured.map_err(|error| format!("{}: {error}", contenders[index].name()))?;
-            runs[index].1.push(measured);
+            all[index].runs.push(measured);
         }
     }
-    Ok(runs)
+    Ok(all)
 }
 
 /// A single broker, or as many replicas as the cluster has brokers.
@@ -164,10 +213,6 @@ fn parse_replicas(text: &str) -> Result<u32, String> {
         "3" => Ok(3),
         _ => Err("1 or 3".to_owned()),
     }
-}
-
-fn slowest(runs: &[(String, Vec<Measured>)]) -> Option<f64> {
-    runs.iter().flat_map(|(_, runs)| runs).map(|run| run.per_second).min_by(f64::total_cmp)
 }
 
 #[cfg(test)]
@@ -188,9 +233,11 @@ mod tests {
     #[test]
     fn a_peer_takes_part_in_the_class_of_its_address_only() {
         let options = options(&["--nats-flushed", "127.0.0.1:4222"]);
-        let alone =
-            options.contenders(Class::Memory, "127.0.0.1:7171", None).expect("no peer in this class").len();
-        match options.contenders(Class::Flushed, "127.0.0.1:7171", None) {
+        let alone = options
+            .contenders(Class::Memory, "127.0.0.1:7171", None, None)
+            .expect("no peer in this class")
+            .len();
+        match options.contenders(Class::Flushed, "127.0.0.1:7171", None, None) {
             Ok(contenders) => assert_eq!(contenders.len(), alone + 1),
             Err(error) => assert!(error.to_string().contains("--features nats"), "{error}"),
         }
