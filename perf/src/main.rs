@@ -53,6 +53,8 @@ enum Command {
     Goals(goals::Options),
     /// Compare Ringlog with Kafka, NATS, Aeron Archive and Iggy, each with its own client
     Peers(Box<peers::Options>),
+    /// Draw latency by percentile and latency by load from the results of `peers`, as SVG files
+    Charts(peers::charts::Options),
     /// Run a broker for a measurement
     #[command(hide = true)]
     Serve(Box<process::Settings>),
@@ -88,6 +90,7 @@ fn main() -> ExitCode {
         Command::Echo { request, reply, wait } => limits::echo::serve(EchoSize { request, reply }, wait),
         Command::Chain { file, followers, wait } => limits::chain::serve(file, followers, wait),
         Command::Peers(options) => peers::run(&options),
+        Command::Charts(options) => peers::charts::run(&options),
     };
     let printed = stdio::output_failure()
         .map_or(Ok(()), |error| Err(format!("cannot write to standard output: {error}").into()));

@@ -1,10 +1,11 @@
-//! Runs the comparison on a small input, with Ringlog alone.
+//! Runs the comparison on a small input, with Ringlog alone, and draws its charts.
 
 use std::fs::read_to_string;
 use std::path::Path;
 use std::process::{Command, Output};
 
 const SHORT: &str = "peers --rounds 1 --seconds 1 --class memory --results results.jsonl";
+const CHARTS: &str = "charts --class memory --results results.jsonl --out .";
 
 fn perf(folder: &Path, arguments: &str) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ringlog-perf"));
@@ -37,6 +38,7 @@ fn ringlog_alone_is_measured() {
         let line: serde_json::Value = serde_json::from_str(line).expect("JSON");
         assert!(line["runs"][0]["per_second"].as_f64().expect("a rate") > 0.0);
     }
+    assert!(error(folder.path(), CHARTS).contains("--case eight,rate,loads"));
 }
 
 #[test]
@@ -44,6 +46,17 @@ fn a_subscriber_is_measured() {
     let folder = tempfile::tempdir().expect("a folder");
     let said = printed(folder.path(), &format!("{SHORT} --case subscriber --rate 100"));
     assert!(said.contains("publish to subscriber, 100/s"), "{said}");
+}
+
+#[test]
+fn the_open_loops_are_drawn() {
+    let folder = tempfile::tempdir().expect("a folder");
+    printed(folder.path(), &format!("{SHORT} --case rate,loads --rate 100 --loads 200"));
+    printed(folder.path(), CHARTS);
+    for (chart, label) in [("latency-by-percentile.svg", ">99.9 %<"), ("latency-by-load.svg", ">200<")] {
+        let svg = read_to_string(folder.path().join(chart)).expect("a chart");
+        assert!(svg.contains(label) && svg.contains(">Ringlog (default)<") && !svg.contains("NaN"), "{svg}");
+    }
 }
 
 #[test]

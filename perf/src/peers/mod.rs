@@ -8,6 +8,7 @@
 
 mod aeron;
 mod case;
+pub mod charts;
 mod class;
 mod contender;
 mod goals;
@@ -18,6 +19,7 @@ mod kafka;
 mod measured;
 #[cfg(feature = "nats")]
 mod nats;
+mod plot;
 mod polled;
 mod results;
 mod setup;

@@ -75,6 +75,17 @@ impl Results {
     }
 }
 
+/// Reads all lines of a file.
+pub fn read(path: &Path) -> Result<Vec<Line>, Failure> {
+    let name = path.display();
+    let text = fs::read_to_string(path).map_err(|error| format!("cannot read {name}: {error}"))?;
+    let parse = |(number, line)| {
+        serde_json::from_str(line)
+            .map_err(|error| format!("line {number} of {name} is not a result of `peers`: {error}").into())
+    };
+    (1..).zip(text.lines()).map(parse).collect()
+}
+
 /// The percentiles for which there are enough records: p99.9 needs a thousand.
 fn percentiles_us(runs: &Runs) -> Result<Vec<(f64, f64)>, Failure> {
     let all = merge(runs.runs.iter().map(|run| &run.latency))?.ok_or("a broker has no runs")?;
