@@ -66,7 +66,7 @@ impl Wake for Unparker {
 /// Runs `future` to its end on the calling thread, which sleeps while the future is pending, or receives for
 /// the client that it has used last.
 ///
-/// This works forevery future of this crate, without a runtime. Do not call it inside an async task: it
+/// This works for every future of this crate, without a runtime. Do not call it inside an async task: it
 /// blocks the whole thread of that task.
 pub fn block_on<F: Future>(future: F) -> F::Output {
     wait(future, None).expect("without a time-out it waits until the future is ready")

@@ -1,5 +1,5 @@
 //! Compares the bytes of this crate with those that Kafka's own classes write. `scripts/kafka-golden` puts
-//! them into `golden.txt`, forevery request and version that `docs/kafka.md` names.
+//! them into `golden.txt`, for every request and version that `docs/kafka.md` names.
 #![forbid(unsafe_code)]
 
 mod common;

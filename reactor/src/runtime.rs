@@ -25,7 +25,7 @@ use crate::pool::Pool;
 use crate::shared::{MainWaker, Shared};
 use crate::sys;
 
-/// The settings of a core. The defaults are good foreverything but the name and the CPU.
+/// The settings of a core. The defaults are good for everything but the name and the CPU.
 #[derive(Debug, Clone)]
 pub struct CoreConfig {
     /// The name of the thread, as `top -H` shows it (15 bytes).

@@ -228,7 +228,7 @@ impl Address {
                 raw.sin_family = libc::AF_INET as libc::sa_family_t;
                 raw.sin_port = v4.port().to_be();
                 raw.sin_addr.s_addr = u32::from_ne_bytes(v4.ip().octets());
-                // SAFETY: a sockaddr_storage is large enough and aligned forevery kind of address.
+                // SAFETY: a sockaddr_storage is large enough and aligned for every kind of address.
                 unsafe { place.cast::<libc::sockaddr_in>().write(raw) };
                 result.len = size_of::<libc::sockaddr_in>() as libc::socklen_t;
             }
@@ -239,7 +239,7 @@ impl Address {
                 raw.sin6_flowinfo = v6.flowinfo();
                 raw.sin6_addr.s6_addr = v6.ip().octets();
                 raw.sin6_scope_id = v6.scope_id();
-                // SAFETY: a sockaddr_storage is large enough and aligned forevery kind of address.
+                // SAFETY: a sockaddr_storage is large enough and aligned for every kind of address.
                 unsafe { place.cast::<libc::sockaddr_in6>().write(raw) };
                 result.len = size_of::<libc::sockaddr_in6>() as libc::socklen_t;
             }

@@ -207,7 +207,7 @@ fn a_write_whose_future_is_dropped_still_owns_its_memory() {
         }
     })
     .expect("the core runs");
-    // The core waits forevery write before it ends, so read only now. A read during a write may see half of
+    // The core waits for every write before it ends, so read only now. A read during a write may see half of
     // the data.
     let written = std::fs::read(&path).expect("read");
     assert_eq!(written.len(), 50 * LEN);

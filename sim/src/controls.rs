@@ -20,7 +20,7 @@ pub struct Control {
     pub apply: fn(&mut History) -> bool,
 }
 
-/// At least one control forevery invariant that a history can show.
+/// At least one control for every invariant that a history can show.
 pub const CONTROLS: &[Control] = &[
     Control {
         invariant: Invariant::Acked,

@@ -111,7 +111,7 @@ pub struct ProduceArgs {
     /// data
     #[arg(long)]
     crlf: bool,
-    /// Header forevery record; may be given more than once
+    /// Header for every record; may be given more than once
     #[arg(long, value_name = "K=V", value_parser = parse_header)]
     header: Vec<(String, String)>,
     /// When a record is acknowledged: on stable storage, in the broker's memory, or as soon as it is sent

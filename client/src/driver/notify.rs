@@ -1,6 +1,6 @@
 //! Wakes the driver's tasks, under any runtime.
 //!
-//! Invariant: a [`Notified`] resolves forevery [`Notify::notify_all`] after its *creation*, polled or not.
+//! Invariant: a [`Notified`] resolves for every [`Notify::notify_all`] after its *creation*, polled or not.
 //! So "make the future, check the condition, await" cannot lose a wake-up. Tested by
 //! `a_notice_between_creation_and_the_first_poll_is_not_lost`.
 

@@ -116,7 +116,7 @@ impl Case for CompactionCase<'_> {
                 limit: Limit::AtMost(1.5),
                 ratio: |limits, ours| ours.get(DURING) / limits.get(ALONE),
             },
-            // A synced write waits foreverything that was written before it.
+            // A synced write waits for everything that was written before it.
             Row {
                 goal: 18,
                 what: "the same / while a file is copied",

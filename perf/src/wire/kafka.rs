@@ -37,7 +37,7 @@ pub(super) fn produce(topic: &str, partition: u32, batch: Bytes) -> Bytes {
     )
 }
 
-/// Calls `each` forevery complete acknowledgement. It reads only the error, as the loop with our own
+/// Calls `each` for every complete acknowledgement. It reads only the error, as the loop with our own
 /// protocol does, so that the time of a decoder is in neither figure.
 pub(super) fn take_acks(replies: &mut Replies, mut each: impl FnMut()) -> Result<(), Failure> {
     while let Some(reply) = replies.next_frame() {

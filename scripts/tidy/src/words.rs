@@ -79,7 +79,9 @@ fn banned_in(line: &str) -> impl Iterator<Item = String> + '_ {
         let (banned, plain) = WORDS.iter().find(|(banned, _)| *banned == word)?;
         Some((*banned, *plain))
     });
-    let phrases = PHRASES.iter().copied().filter(|(phrase, _)| line.contains(phrase));
+    // Only whole words count: `for every` is right.
+    let has = |phrase: &str| line.split(phrase).skip(1).any(|rest| !rest.starts_with(char::is_alphabetic));
+    let phrases = PHRASES.iter().copied().filter(move |(phrase, _)| has(phrase));
     words.chain(phrases).map(|(banned, plain)| format!("not `{banned}`: {plain}"))
 }
 

@@ -46,7 +46,7 @@ impl WalkedEntry {
 }
 
 impl Segment {
-    /// Calls `see` forevery entry from `position` on, where the entry at `offset` begins. Returns the
+    /// Calls `see` for every entry from `position` on, where the entry at `offset` begins. Returns the
     /// position after the last one. A batch with a damaged body does not end the walk.
     pub(crate) async fn walk(
         &self,

@@ -148,7 +148,7 @@ impl Disk {
         }
     }
 
-    /// Calls `f` forevery file and folder, in the order of their paths, until it returns true.
+    /// Calls `f` for every file and folder, in the order of their paths, until it returns true.
     pub(super) fn walk(&self, f: &mut impl FnMut(&Path, Inode, &Node) -> bool) {
         let mut open = vec![(PathBuf::from("/"), ROOT)];
         while let Some((path, inode)) = open.pop() {
