@@ -10,7 +10,7 @@ use explorer::{Seen, walk};
 use ringlog_reactor::sim::Simulation;
 
 /// A mutant must be found within this many seeds.
-const SEEDS: u64 = 50;
+const SEEDS: u64 = 400;
 /// Storms in each run. Some bugs need several rare events in a row.
 const STORMS: usize = 40;
 

@@ -12,14 +12,15 @@
 //!   KIP-966.
 //! - Reports from an earlier incarnation of a node do not count for a later one.
 
+mod delays;
 mod stalls;
 
 use std::fmt;
 
 use ringlog_reactor::marks::mutant;
 
-use self::stalls::Stalls;
-pub use self::stalls::{LONGEST_PROBATION_MS, UsualDelay};
+use self::delays::Stalls;
+pub use self::delays::{LONGEST_PROBATION_MS, UsualDelay};
 use crate::epochs::{MAX_EPOCHS, common_end};
 use crate::isr::{InSyncSet, InSyncState, Member, Proposal};
 use crate::lag::Lag;

@@ -30,6 +30,7 @@ mod review;
 pub mod role;
 mod roles;
 pub mod session;
+mod stall_timer;
 mod stalls;
 pub mod steps;
 pub mod turn;

@@ -1,32 +1,24 @@
-//! Finds the followers that have stalled. A review comes too seldom for that, so each shard has one timer. It
-//! runs only while acknowledgements wait for one follower alone.
-//!
-//! Invariant: a replica with `is_timed` is in `Stalls::timed`, and only once.
+//! What a shard knows about the speed of its followers, and which replicas wait for one of them.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlog_reactor::{Notify, now, sleep};
+use ringlog_reactor::Notify;
 use ringlog_replication::leader::{Leader, MAX_LAG_MS, UsualDelay};
 use ringlog_replication::quorum::voter::NodeId;
 
-use super::replicas::Replicas;
-use super::role::{Replica, Role};
-use super::turn::Turn;
-
-/// The shortest pause of the timer.
-const TICK: Duration = Duration::from_millis(1);
+use super::role::Replica;
 
 /// What a shard knows about the speed of its followers.
 pub(super) struct Stalls {
     /// The setting `replica-stall`, in milliseconds.
-    least_ms: u64,
+    pub least_ms: u64,
     usual: RefCell<BTreeMap<NodeId, UsualDelay>>,
     /// The replicas whose acknowledgements have waited for one follower since the timer last looked.
-    timed: RefCell<Vec<Rc<Replica>>>,
-    arrived: Notify,
+    pub timed: RefCell<Vec<Rc<Replica>>>,
+    pub arrived: Notify,
 }
 
 impl Stalls {
@@ -54,52 +46,11 @@ impl Stalls {
         }
     }
 
-    fn time(&self, replica: &Rc<Replica>) {
+    /// The timer looks at this replica next time.
+    pub(super) fn time(&self, replica: &Rc<Replica>) {
         if !replica.is_timed.replace(true) {
             self.timed.borrow_mut().push(Rc::clone(replica));
             self.arrived.notify_all();
         }
-    }
-}
-
-impl Replicas {
-    /// Removes stalled followers from their in-sync sets, for as long as the node runs.
-    pub async fn find_stalls(self: Rc<Self>) {
-        loop {
-            let arrived = self.stalls.arrived.notified();
-            if self.stalls.timed.borrow().is_empty() {
-                arrived.await;
-            }
-            let pause = Duration::from_millis(self.check_timed().await).max(TICK);
-            let due = now() + pause;
-            sleep(pause).await;
-            if now() - due > 2 * TICK {
-                // This core has stalled itself. The reports that it has missed are in its sockets.
-                sleep(TICK).await;
-            }
-        }
-    }
-
-    /// Returns in how many milliseconds the next follower can have stalled.
-    async fn check_timed(self: &Rc<Self>) -> u64 {
-        let (mut turn, mut next_ms) = (Turn::default(), self.stalls.least_ms);
-        for replica in self.stalls.timed.take() {
-            turn.step().await;
-            let was_timed = replica.is_timed.replace(false);
-            assert!(was_timed, "a replica waits for the timer only once");
-            let id = replica.partition.id();
-            let Role::Leads(leads) = &mut *replica.role.borrow_mut() else { continue };
-            let Some(left_ms) = leads.leader.next_stall_ms(self.now_ms(), |node| self.stalls.limit_ms(node))
-            else {
-                continue;
-            };
-            if left_ms == 0 && !self.has_due_role(id) {
-                self.review_leader(&replica, leads);
-                self.watch(&replica);
-            }
-            self.stalls.time(&replica);
-            next_ms = next_ms.min(left_ms);
-        }
-        next_ms
     }
 }
