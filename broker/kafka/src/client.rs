@@ -47,7 +47,7 @@ pub struct Core {
     /// Fetches of clients on other cores that wait for records here.
     pub watches: FetchWaits,
     /// Batches on their way to other cores, and from them.
-    pub parcels: Parcels,
+    pub parcels: Rc<Parcels>,
     /// The fetch sessions of the clients.
     pub sessions: SessionBudget,
     /// What the fetch that is being answered has found.
@@ -70,7 +70,7 @@ impl Core {
             groups: offers.get(),
             transactions: offers.get(),
             watches: FetchWaits::default(),
-            parcels: Parcels::new(&offers.get()),
+            parcels: offers.get(),
             sessions: SessionBudget::default(),
             gathered: RefCell::default(),
             commits: RefCell::default(),
@@ -124,6 +124,11 @@ impl Client {
         if caller.client != name {
             name.clone_into(&mut Arc::make_mut(&mut caller).client);
         }
+    }
+
+    /// Waits until the batches that it has passed to other cores are in their logs, or refused.
+    pub async fn settle(&self) {
+        self.core.parcels.settle(self.id.number, &self.replies).await;
     }
 
     /// Begins a request.

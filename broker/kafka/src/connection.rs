@@ -25,7 +25,7 @@ use ringlog_reactor::{spawn, timeout, turn_began};
 use super::client::{Client, Core};
 use super::in_place::{self, Taken};
 use super::login::{Dialogue, Step};
-use super::parcels::settle;
+
 use super::receiver::{Ending, Next, Received, Receiver};
 use super::reply::{LISTENER, Reply};
 use super::reply_queue::{ReplyQueue, Waiting};
@@ -98,7 +98,7 @@ impl Connection {
             note(&ending, &core.served, &caller.borrow(), core.shard.security());
         }
         // The connection counts until other cores no longer keep its batches.
-        Box::pin(settle(&self.client)).await;
+        Box::pin(self.client.settle()).await;
         self.client.replies.end();
         let finish = async {
             (&mut answerer).await;
@@ -140,7 +140,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Begins a request of which `in_place` batches have their slots. Also returns whether it is the last one.
+    /// Begins a request of which `in_place` batches have their slots. Also returns whether it is the last
+    /// one.
     async fn begin(
         &self,
         next: Next,
@@ -148,7 +149,7 @@ impl Connection {
         receiver: &mut Receiver<'_>,
         login: &mut Dialogue<'_>,
     ) -> Result<(Waiting, bool), Ending> {
-        settle(&self.client).await;
+        self.client.settle().await;
         let (client, caller) = (&self.client, Arc::clone(&self.client.caller.borrow()));
         let known = |reply: Bytes| Waiting::Later(Box::pin(ready(reply.into())), None);
         let Received { bytes, memory } = match next {

@@ -32,9 +32,10 @@ use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::turn_began;
 use ringlog_security::access::Rate;
 
+use super::appending::{AtOnce, append_at_once};
 use super::client::Client;
 use super::handlers::fetch;
-use super::handlers::produce::{AtOnce, ack_of, append_at_once, is_too_new, needs_id};
+use super::handlers::produce::{ack_of, is_too_new, needs_id};
 use super::reply_queue::{InPlace, Waiting};
 
 /// What has come of a request.
@@ -163,7 +164,7 @@ fn append(client: &Client, asked: &Produce<'_>, batch: produce::Batch<'_>, ack: 
             return None;
         }
         let ticket = replies.add_passed(batch.topic, batch.partition, (owner, records.len()))?;
-        client.core.parcels.pass((client, ticket), (owner, id), (records, ack));
+        client.core.parcels.pass((client.id.number, replies, ticket), (owner, id), (records, ack));
         return Some(());
     }
     let partition = led(shard, id).ok()?;

@@ -13,6 +13,7 @@
 //! request of the client begins, before the batches are on stable storage.
 #![forbid(unsafe_code)]
 
+mod appending;
 mod authorized_operations;
 mod brokers;
 mod client;
@@ -34,7 +35,7 @@ mod reply_queue;
 mod table;
 mod unserved;
 
-pub use listener::{log_in, serve, state};
+pub use listener::{add_state, log_in, serve};
 // For the tests of whole nodes.
 #[doc(hidden)]
 pub use {errors::code_of, table::served};

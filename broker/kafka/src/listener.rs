@@ -1,7 +1,6 @@
 //! What the node calls for this protocol. None of it is generic or `async`, so all of the protocol is
 //! compiled in this crate.
 
-use std::any::Any;
 use std::pin::Pin;
 use std::rc::Rc;
 
@@ -15,6 +14,7 @@ use ringlog_broker_engine::shard::clients::Clients;
 use crate::client::Core;
 use crate::connection::Connection;
 use crate::login;
+use crate::parcels::Parcels;
 use crate::table::served;
 
 /// Authenticates a client, on shard 0. `None`: that has failed.
@@ -26,9 +26,10 @@ pub fn log_in<'a>(
     Box::pin(login::log_in(stream, security, caller, served()))
 }
 
-/// What this protocol adds to the offers of a core.
-pub fn state(offers: &Offers, config: &NodeConfig) -> Rc<dyn Any> {
-    Core::new(offers, config, served())
+/// Adds what this protocol needs to the offers of a core.
+pub fn add_state(offers: &mut Offers, config: &NodeConfig) {
+    offers.add(Rc::new(Parcels::new(&offers.get())));
+    offers.add(Core::new(offers, config, served()));
 }
 
 /// Serves a client on this core.

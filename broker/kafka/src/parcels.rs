@@ -4,7 +4,7 @@
 //! Invariants:
 //! - The batches of a connection reach each partition in their order. If one must wait, the later ones for
 //!   that core queue behind it. Other connections do not.
-//! - A request that takes the general way begins only after [`settle`].
+//! - A request that takes the general way begins only after [`Parcels::settle`].
 //! - Each batch gets one outcome, unless the node stops.
 //!
 //! Tested by `both_ways_give_the_same_answers` and `batches_for_another_core_share_their_messages`.
@@ -14,8 +14,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::{Rc, Weak};
 
 use bytes::Bytes;
-use ringlog_broker_base::cores::CoreMessage;
 use ringlog_broker_base::cores::call::Work;
+use ringlog_broker_base::cores::{CoreMessage, Cores};
 use ringlog_broker_base::limits::PASSED_BATCH_BYTES;
 use ringlog_broker_engine::ops::access::Allowed;
 use ringlog_broker_engine::ops::append::{Stored, acknowledged};
@@ -24,14 +24,13 @@ use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::shard::acks::{AckError, AckSink};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::Ack;
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{mailbox, spawn};
 use ringlog_storage::PartitionId;
 use slab::Slab;
 
-use super::client::{Client, Core};
+use super::appending::{AtOnce, NewBatch, append_at_once, append_one};
 use super::errors::refusal;
-use super::handlers::produce::{AtOnce, NewBatch, append_at_once, append_one};
 use super::produced::RefusedBatch;
 use super::reply_queue::{Outcome, ReplyQueue};
 
@@ -66,9 +65,10 @@ enum Queued {
     Settling(mailbox::Sender<()>),
 }
 
-/// The exchange with one other core.
+/// The exchange with one other core. The shard keeps it as the sink of acknowledgements, so it must not keep
+/// the shard.
 struct Lane {
-    shard: Rc<Shard>,
+    cores: Cores,
     to: u32,
     spare: Rc<RefCell<Vec<Parcel>>>,
     /// The next parcel.
@@ -82,6 +82,7 @@ struct Lane {
 
 /// The parcels of one core.
 pub struct Parcels {
+    shard: Rc<Shard>,
     /// By shard.
     lanes: Vec<Rc<Lane>>,
     /// The slots of this core's batches that have no outcome yet.
@@ -92,26 +93,44 @@ impl Parcels {
     pub fn new(shard: &Rc<Shard>) -> Parcels {
         let spare = Rc::<RefCell<_>>::default();
         let lane = |to| {
-            let (shard, spare, (open, is_sending, queues)) =
-                (Rc::clone(shard), Rc::clone(&spare), Default::default());
-            Rc::new_cyclic(|this| Lane { shard, to, spare, open, is_sending, queues, this: this.clone() })
+            let (cores, spare, (open, is_sending, queues)) =
+                (shard.cores().clone(), Rc::clone(&spare), Default::default());
+            Rc::new_cyclic(|this| Lane { cores, to, spare, open, is_sending, queues, this: this.clone() })
         };
-        Parcels { lanes: (0..shard.cores().count()).map(lane).collect(), passed: RefCell::default() }
+        Parcels {
+            shard: Rc::clone(shard),
+            lanes: (0..shard.cores().count()).map(lane).collect(),
+            passed: RefCell::default(),
+        }
     }
 
     /// Passes a batch to the core that owns its partition. Its outcome fills the slot with this ticket.
     pub fn pass(
         &self,
-        (client, ticket): (&Client, u64),
+        (connection, replies, ticket): (u64, &Rc<ReplyQueue>, u64),
         (owner, partition): (u32, Allowed<to::Produce, PartitionId>),
         (batch, ack): (&[u8], Ack),
     ) {
-        let key = self.passed.borrow_mut().insert((Rc::clone(&client.replies), ticket));
-        let passed = Passed { connection: client.id.number, key, partition, ack, length: batch.len() };
+        let key = self.passed.borrow_mut().insert((Rc::clone(replies), ticket));
+        let passed = Passed { connection, key, partition, ack, length: batch.len() };
         self.lanes[owner as usize].add(|parcel| {
             parcel.batches.push(passed);
             parcel.bytes.extend_from_slice(batch);
         });
+    }
+
+    /// Waits until the batches that a connection has passed to other cores are in their logs, or refused.
+    pub async fn settle(&self, connection: u64, replies: &ReplyQueue) {
+        let owners = replies.take_passed();
+        if owners.is_empty() || mutant("request-overtakes-passed-batches") {
+            return;
+        }
+        let (done, all_done) = mailbox::channel(1);
+        for owner in owners {
+            self.lanes[owner as usize].add(|parcel| parcel.settling.push((connection, done.clone())));
+        }
+        drop(done);
+        all_done.recv().await;
     }
 
     /// A parcel has arrived.
@@ -119,7 +138,7 @@ impl Parcels {
         let (lane, mut bytes) = (&self.lanes[from as usize], &parcel.bytes[..]);
         for passed in parcel.batches.drain(..) {
             let batch = bytes.split_off(..passed.length).expect("the parcel has the bytes of its batches");
-            lane.append(&passed, batch);
+            lane.append(&self.shard, &passed, batch);
         }
         for (connection, done) in parcel.settling.drain(..) {
             if let Some(queue) = lane.queues.borrow_mut().get_mut(&connection) {
@@ -139,21 +158,6 @@ impl Parcels {
     }
 }
 
-/// Waits until the batches that a client has passed to other cores are in their logs, or refused.
-pub async fn settle(client: &Client) {
-    let owners = client.replies.take_passed();
-    if owners.is_empty() || mutant("request-overtakes-passed-batches") {
-        return;
-    }
-    let (done, all_done) = mailbox::channel(1);
-    for owner in owners {
-        let settling = (client.id.number, done.clone());
-        client.core.parcels.lanes[owner as usize].add(|parcel| parcel.settling.push(settling));
-    }
-    drop(done);
-    all_done.recv().await;
-}
-
 impl Lane {
     fn this(&self) -> Rc<Lane> {
         self.this.upgrade().expect("a lane that is used exists")
@@ -168,10 +172,10 @@ impl Lane {
     }
 
     async fn send(self: Rc<Self>) {
-        let from = self.shard.index();
+        let from = self.cores.own();
         while let Some(parcel) = self.open.take() {
-            let unpack: Work = Box::new(move |offers| offers.get::<Core>().parcels.unpack(from, parcel));
-            self.shard.cores().send(self.to, CoreMessage::Work(unpack)).await;
+            let unpack: Work = Box::new(move |offers| offers.get::<Parcels>().unpack(from, parcel));
+            self.cores.send(self.to, CoreMessage::Work(unpack)).await;
         }
         self.is_sending.set(false);
     }
@@ -181,20 +185,19 @@ impl Lane {
     }
 
     /// Appends a batch of the other core, or queues it.
-    fn append(self: &Rc<Self>, passed: &Passed, batch: &[u8]) {
+    fn append(self: &Rc<Self>, shard: &Rc<Shard>, passed: &Passed, batch: &[u8]) {
         let &Passed { connection, key, partition, ack, .. } = passed;
         let is_next = !self.queues.borrow().contains_key(&connection) || mutant("passed-batch-overtakes");
-        let led = led(&self.shard, partition).ok().filter(|_| is_next);
-        match led.and_then(|led| append_at_once(&self.shard, &led, (batch, ack), self, key as u64)) {
+        let led = led(shard, partition).ok().filter(|_| is_next);
+        match led.and_then(|led| append_at_once(shard, &led, (batch, ack), self, key as u64)) {
             Some(AtOnce::Stored(stored)) => self.answer(key, Ok(stored)),
             Some(AtOnce::WhenCommitted) => {}
             None => {
-                reached("batch of another core queued");
                 let batch =
                     NewBatch { partition, ack, batch: Bytes::copy_from_slice(batch), transaction: None };
                 let mut queues = self.queues.borrow_mut();
                 let queue = queues.entry(connection).or_insert_with(|| {
-                    spawn(Rc::clone(self).work_off(connection)).detach();
+                    spawn(Rc::clone(self).work_off(Rc::clone(shard), connection)).detach();
                     VecDeque::new()
                 });
                 queue.push_back(Queued::Batch(key, batch));
@@ -203,7 +206,7 @@ impl Lane {
     }
 
     /// Appends the queued batches of a connection on the general way, which can wait, correct and refuse.
-    async fn work_off(self: Rc<Self>, connection: u64) {
+    async fn work_off(self: Rc<Self>, shard: Rc<Shard>, connection: u64) {
         let next = || self.queues.borrow_mut().get_mut(&connection)?.pop_front();
         while let Some(queued) = next() {
             let (key, batch) = match queued {
@@ -213,7 +216,7 @@ impl Lane {
                     continue;
                 }
             };
-            let (appended, this) = (append_one(Rc::clone(&self.shard), batch).await, Rc::clone(&self));
+            let (appended, this) = (append_one(Rc::clone(&shard), batch).await, Rc::clone(&self));
             let stored = async { acknowledged(appended?).await.map_err(|error| refusal(&error).into()) };
             spawn(async move { this.answer(key, stored.await.map_err(Box::<RefusedBatch>::new)) }).detach();
         }

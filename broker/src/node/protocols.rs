@@ -1,9 +1,7 @@
 //! How clients are served that do not speak Ringlog's own protocol. Each protocol of `config/protocols.rs`
 //! has a row.
 
-use std::any::Any;
 use std::pin::Pin;
-use std::rc::Rc;
 
 use ringlog_broker_base::config::{KAFKA, NodeConfig};
 use ringlog_broker_base::cores::call::Offers;
@@ -20,14 +18,14 @@ pub(super) struct Row {
     pub name: &'static str,
     /// Authenticates a client on shard 0, if the port requires it. Returns `None` if that fails.
     pub log_in: for<'a> fn(&'a Stream, &'a Security, Caller) -> LoggingIn<'a>,
-    /// Creates the protocol's state for one core. Handlers look it up by its type.
-    state: fn(&Offers, &NodeConfig) -> Rc<dyn Any>,
+    /// Adds the protocol's state to the offers of one core. Handlers look it up by its type.
+    add_state: fn(&mut Offers, &NodeConfig),
     /// Serves a client on its core.
     pub serve: fn(&Offers, Stream, Caller),
 }
 
 const ROWS: &[Row] =
-    &[Row { name: KAFKA.name, log_in: kafka::log_in, state: kafka::state, serve: kafka::serve }];
+    &[Row { name: KAFKA.name, log_in: kafka::log_in, add_state: kafka::add_state, serve: kafka::serve }];
 
 /// The row of a protocol. `None`: it is Ringlog's own.
 pub(super) fn row_of(protocol: &str) -> Option<&'static Row> {
@@ -37,5 +35,5 @@ pub(super) fn row_of(protocol: &str) -> Option<&'static Row> {
 /// Adds the state of each protocol to what a core offers.
 pub(super) fn add_state(offers: &mut Offers, config: &NodeConfig) {
     ringlog_broker_native::add_state(offers);
-    ROWS.iter().for_each(|row| offers.add((row.state)(offers, config)));
+    ROWS.iter().for_each(|row| (row.add_state)(offers, config));
 }

@@ -2,19 +2,17 @@
 //!
 //! A batch is checked on the shard's thread if that takes at most [`MAX_CHECK_STEPS`] steps, or if it is
 //! within [`SHARD_CHECK_BYTES`] and has a fast codec. All other batches are checked by worker threads, so
-//! that other connections of the shard do not wait for them. Later requests of the same connection do wait, which keeps the order of a producer's batches.
+//! that other connections of the shard do not wait for them. Later requests of the same connection do wait,
+//! which keeps the order of a producer's batches.
 //!
 //! Invariants:
 //! - A check needs only as much memory as the codec itself, and stops at the topic's size limit.
 //! - Batches over [`QUICK_BATCH_BYTES`], or over [`QUICK_CHECK_BYTES`] after decompression, have a queue of
 //!   their own. So short checks wait only for short ones.
 
-use std::cell::Cell;
-
 use bytes::Bytes;
 use ringlog_broker_base::limits::{
     LONG_CHECKERS, MAX_CHECK_STEPS, QUICK_BATCH_BYTES, QUICK_CHECK_BYTES, QUICK_CHECKERS, SHARD_CHECK_BYTES,
-    TURN_CHECK_BYTES,
 };
 use ringlog_broker_base::net::lent::Lent;
 use ringlog_protocol::batch::{
@@ -22,10 +20,11 @@ use ringlog_protocol::batch::{
 };
 use ringlog_protocol::codec::{check_compressed, check_quickly};
 
+use ringlog_reactor::Workers;
 use ringlog_reactor::marks::reached;
-use ringlog_reactor::{Instant, Workers, turn_began};
 
 use super::error::{ErrorKind, HasKind};
+use crate::shard::decompressed::Decompressed;
 
 static QUICK: Workers = Workers::new("check", QUICK_CHECKERS);
 static LONG: Workers = Workers::new("check-long", LONG_CHECKERS);
@@ -58,32 +57,18 @@ impl HasKind for Unreadable {
     }
 }
 
-/// The last turn in which a shard has decompressed, and how many bytes.
-#[derive(Default)]
-pub struct Decompressed(Cell<Option<(Instant, usize)>>);
-
-impl Decompressed {
-    /// A batch that fails here goes to a worker, which finds the reason.
-    fn check(&self, header: &BatchHeader, batch: &[u8], limit: usize) -> Option<Walked> {
-        let (most_packed, most_unpacked) = SHARD_CHECK_BYTES;
-        let used = self.0.get().filter(|(turn, _)| *turn == turn_began()).map_or(0, |(_, bytes)| bytes);
-        if batch.len() > most_packed || used >= TURN_CHECK_BYTES {
-            return None;
-        }
-        let (walked, bytes) =
-            check_quickly(header, header.compression()?, records_section(batch), limit.min(most_unpacked));
-        self.0.set(Some((turn_began(), used + bytes)));
-        walked
-    }
-}
-
 /// Checks a batch on this thread if that is fast. `None`: use [`check_on_worker`]. `limit` is as there.
 pub fn check_here(done: &Decompressed, header: &BatchHeader, batch: &[u8], limit: usize) -> Option<Verdict> {
     if header.record_count as usize > MAX_CHECK_STEPS {
         return None;
     }
     if header.compression() != Some(Compression::None) {
-        return done.check(header, batch, limit).map(Ok);
+        let (most_packed, most_unpacked) = SHARD_CHECK_BYTES;
+        let codec = header.compression().filter(|_| batch.len() <= most_packed && done.has_room())?;
+        let (walked, bytes) = check_quickly(header, codec, records_section(batch), limit.min(most_unpacked));
+        done.add(bytes);
+        // A batch that fails here goes to a worker, which finds the reason.
+        return walked.map(Ok);
     }
     match check_records(header, records_section(batch), MAX_CHECK_STEPS) {
         Ok(walked) => walked.map(Ok),

@@ -2,5 +2,6 @@
 
 pub mod acks;
 pub mod clients;
+pub mod decompressed;
 pub mod joining;
 pub mod state;

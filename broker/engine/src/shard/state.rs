@@ -26,8 +26,8 @@ use ringlog_reactor::{Notified, timeout};
 use ringlog_replication::messages::Ends;
 use ringlog_storage::{Appended, Partition, PartitionSpec, Store, StoreError};
 
-use crate::ops::record_checks::Decompressed;
 use crate::shard::acks::{AckSink, PendingAcks};
+use crate::shard::decompressed::Decompressed;
 use crate::shard::joining::Joining;
 
 /// The state of one core, after recovery.

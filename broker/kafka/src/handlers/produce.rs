@@ -3,41 +3,31 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use ringlog_broker_base::limits::MAX_NAMED_RECORDS;
 use ringlog_broker_base::security::throttle::Throttle;
 use ringlog_broker_engine::coordinators::transactions::joining::TransactionOf;
-use ringlog_broker_engine::ops::access::{Allowed, allows};
-use ringlog_broker_engine::ops::append::{Stored, StoredLater, append};
+use ringlog_broker_engine::ops::access::allows;
+use ringlog_broker_engine::ops::append::StoredLater;
 use ringlog_broker_engine::ops::on_owners::on_owners;
-use ringlog_broker_engine::ops::partitions::{AllowedPartition, LedPartition, led, locate};
-use ringlog_broker_engine::ops::permissions::to;
-use ringlog_broker_engine::ops::produce::{Batch, Checks, Produce, ProduceError, Produced, produce};
-use ringlog_broker_engine::ops::record_checks::{Unreadable, on_worker};
-use ringlog_broker_engine::shard::acks::AckSink;
+use ringlog_broker_engine::ops::partitions::locate;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::messages::{ProduceRequest, TopicName};
 use ringlog_kafka::reply::text;
 use ringlog_kafka::request::Request;
 use ringlog_kafka::{Code, Header};
 use ringlog_protocol::Ack;
-use ringlog_protocol::batch::compact::without_key;
-use ringlog_protocol::batch::correct::correct;
-use ringlog_protocol::batch::{BatchError, BatchHeader, Compression, RecordFault, RecordsError, verify_crc};
+use ringlog_protocol::batch::{BatchHeader, Compression};
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::spawn;
 use ringlog_security::access::Rate;
-use ringlog_storage::{AppendError, PartitionId, TopicAck};
 
+use crate::appending::{NewBatch, append_one};
 use crate::client::{Call, Client};
-use crate::errors::{Refusal, code_of, refusal};
-use crate::produced::{Appended, Begun, RefusedBatch};
+use crate::errors::code_of;
+use crate::produced::{Appended, Begun};
 use crate::quota::{Admitted, hold_produce};
 use crate::receiver::Ending;
 use crate::reply_queue::{InPlace, Waiting};
-
-/// What Kafka checks, and its clients rely on.
-const CHECKS: Checks = Checks { largest_timestamp: true, future_timestamps: true, passing_gaps: true };
 
 /// Appends the batches, except for the first `in_place`, which are in the log already.
 pub async fn begin(
@@ -78,26 +68,11 @@ pub fn ack_of(acks: i16) -> Result<Ack, Code> {
     }
 }
 
-/// "All replicas" means what the topic promises its readers.
-fn ack_for(partition: &LedPartition, asked: Ack) -> Ack {
-    if asked == Ack::Disk && partition.config().ack == TopicAck::Memory { Ack::Memory } else { asked }
-}
-
 /// From this version on, the coordinator adds the partitions of a request to its transaction (KIP-890).
 const ADDS_PARTITIONS: i16 = 12;
 
 /// Clients of older versions cannot read batches that are compressed with zstd (KIP-110).
 const KNOWS_ZSTD: i16 = 7;
-
-/// A batch that a client produces.
-#[derive(Clone, Debug)]
-pub struct NewBatch {
-    pub partition: Allowed<to::Produce, PartitionId>,
-    pub ack: Ack,
-    pub batch: Bytes,
-    /// The transaction that it may begin in the partition.
-    pub transaction: Option<TransactionOf>,
-}
 
 fn batches_of(asked: &ProduceRequest) -> impl Iterator<Item = &Bytes> {
     asked.topic_data.iter().flat_map(|topic| &topic.partition_data).flat_map(|data| &data.records)
@@ -193,88 +168,4 @@ async fn append_here(shard: Rc<Shard>, batches: Vec<NewBatch>) -> Vec<Appended> 
         all.push(appending.await);
     }
     all
-}
-
-/// A batch that was appended without any wait.
-pub enum AtOnce {
-    Stored(Stored),
-    /// The sink gets its outcome.
-    WhenCommitted,
-}
-
-/// Appends a batch if it needs no wait, no correction and no refusal. `None`: nothing was done, and
-/// [`append_one`] does the rest.
-#[inline]
-pub fn append_at_once(
-    shard: &Shard,
-    partition: &AllowedPartition<to::Produce>,
-    (batch, ack): (&[u8], Ack),
-    sink: &Rc<impl AckSink + 'static>,
-    ticket: u64,
-) -> Option<AtOnce> {
-    let (ack, batch) = (ack_for(partition, ack), Batch::Received(batch));
-    let args = Produce { ack, batch, verdict: None, may_begin: false, is_conditional: false, checks: CHECKS };
-    match produce(shard, partition, args, sink, ticket).ok()? {
-        Produced::WhenCommitted => Some(AtOnce::WhenCommitted),
-        Produced::Acked { base_offset, start_offset } => {
-            Some(AtOnce::Stored(Stored { base_offset, start_offset }))
-        }
-        Produced::Unasked => Some(AtOnce::Stored(Stored { base_offset: -1, start_offset: -1 })),
-        Produced::NoRoom(_) | Produced::Unchecked { .. } => None,
-    }
-}
-
-/// Appends a batch to a partition of this shard. Returns when it is in the log or refused.
-pub async fn append_one(shard: Rc<Shard>, new: NewBatch) -> Appended {
-    let NewBatch { partition, ack, mut batch, transaction } = new;
-    let partition = led(&shard, partition)?;
-    let ack = ack_for(&partition, ack);
-    let (mut may_begin, mut is_corrected) = (false, false);
-    loop {
-        let appended = append(&shard, &partition, (&batch, ack), CHECKS, may_begin).await;
-        match (appended, &transaction) {
-            (Ok(stored), _) => return Ok(stored),
-            (Err(ProduceError::NotInTransaction), Some(transaction)) => {
-                let header = BatchHeader::parse(&batch).expect("it was checked");
-                may_begin =
-                    transaction.join(&shard, (header.producer_id, header.producer_epoch), &partition).await?;
-            }
-            (Err(error @ ProduceError::NoKey), _) => {
-                let find = |batch: &[u8]| without_key(batch, MAX_NAMED_RECORDS);
-                let records = on_worker(batch, find).await.unwrap_or_default();
-                return Err(RefusedBatch { refusal: refusal(&error), records });
-            }
-            (Err(error), _) if !is_corrected && kafka_corrects(&error) => {
-                (batch, is_corrected) = (correct_batch(&partition, &batch, &error).await?, true);
-            }
-            (Err(error), _) => return Err(refusal(&error).into()),
-        }
-    }
-}
-
-async fn correct_batch(
-    partition: &LedPartition,
-    batch: &Bytes,
-    error: &ProduceError,
-) -> Result<Bytes, Refusal> {
-    let limit = partition.config().max_decompressed_bytes as usize;
-    on_worker(batch.clone(), move |batch| correct(batch, limit)).await.map_err(|_| {
-        // A field that is damaged on the way looks the same. Then the client sends the batch again.
-        let damage = BatchHeader::parse(batch).and_then(|header| verify_crc(&header, batch)).err();
-        damage.map_or_else(|| refusal(error), |damage| refusal(&ProduceError::from(Unreadable::from(damage))))
-    })
-}
-
-/// Whether Kafka corrects such a batch and does not refuse it. Some producers rely on that.
-fn kafka_corrects(error: &ProduceError) -> bool {
-    match error {
-        ProduceError::OtherLargest => true,
-        ProduceError::Append(AppendError::Batch(error)) => {
-            matches!(error, BatchError::Timestamps { .. } | BatchError::Attributes(_))
-        }
-        ProduceError::Unreadable(Unreadable::Records(RecordsError::Record { fault, .. })) => {
-            matches!(fault, RecordFault::LaterThanLargest | RecordFault::Order)
-        }
-        _ => false,
-    }
 }
