@@ -158,3 +158,31 @@ fn large_replies_of_another_core_come_whole_between_those_of_the_own() {
         });
     }
 }
+
+#[test]
+fn more_log_memory_serves_readers_and_leaves_no_more_unflushed() {
+    const MIB: usize = 1 << 20;
+    let simulation = Simulation::new(1);
+    simulation.run(async {
+        let storage = StorageSizes { tail_bytes: 256 << 20, ..config().storage };
+        let node = SimNode::start_as(BrokerConfig { storage, ..config() }, 1).await;
+        let (client, stall) = (node.client().await, Duration::from_secs(2));
+        client.admin().create_topic("orders").send().await.unwrap();
+        let producer = client.producer("orders").ack(ringlog_client::Ack::Memory).build().await.unwrap();
+        let value = bytes::Bytes::from(vec![7; 4 * MIB]);
+        let send =
+            async || producer.send(ringlog_client::Record::new(value.clone())).await.unwrap().await.unwrap();
+        send().await;
+        slow_down(&simulation.disk(), stall);
+        let mut unflushed = 0;
+        while timeout(stall / 2, send()).await.is_ok() {
+            unflushed += value.len();
+        }
+        assert!((100 * MIB..=128 * MIB).contains(&unflushed), "{unflushed}");
+        simulation.disk().set_faults(DiskFaults::default());
+        while send().await.offset < 40 {}
+        let (before, (mut reader, handle)) = (simulation.disk().bytes_read(), node.open().await);
+        assert_eq!(high_watermark(&mut reader, handle, 0).await.min(40), 40);
+        assert_eq!(simulation.disk().bytes_read(), before, "the first record is still in memory");
+    });
+}

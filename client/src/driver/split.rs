@@ -1,8 +1,8 @@
-//! Splits a batch that the broker has refused as too large. That happens when a topic's limit is lowered while
-//! a producer has batches for the earlier one.
+//! Splits a batch that the broker has refused as too large. That happens when a topic's limit is lowered
+//! while a producer has batches for the earlier one.
 //!
 //! Invariant: the parts have the records, the sequence numbers and the wanted offsets of the whole, in its
-//! order. So the broker sees no gap.
+//! order. So the broker sees no gap. Tested by `batches_are_split_if_the_limit_of_their_topic_is_lowered`.
 
 use std::borrow::Cow;
 

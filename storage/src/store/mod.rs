@@ -325,8 +325,8 @@ impl Store {
         self.append_checked(partition, &batch, &header)
     }
 
-    /// Requests a checkpoint when log memory has grown by half of what may be unflushed. An early checkpoint keeps
-    /// appends from waiting.
+    /// Requests a checkpoint when log memory has grown by half of what may be unflushed. An early checkpoint
+    /// keeps appends from waiting.
     fn checkpoint_if_grown(&self) {
         let inner = &self.inner;
         if inner.committer.journal.borrow_mut().memory().has_grown_by_half() {
