@@ -163,6 +163,9 @@ pub struct StoreConfig {
     /// The limit of log memory, in bytes. Log memory has the unflushed entries, and the newest ones for
     /// readers.
     pub tail_bytes: u64,
+    /// Log memory above [`MAX_UNFLUSHED_BYTES`](limits::MAX_UNFLUSHED_BYTES) is taken only after readers have
+    /// needed the disk. The first use of a page is a page fault, which costs more than the rest of an append.
+    pub grows_on_demand: bool,
     /// A batch of this size, in bytes, or more is written directly into its segment.
     pub direct_write_bytes: usize,
     /// The largest number of file descriptors of the shard's storage, without those of the journal files. At
@@ -183,6 +186,7 @@ impl StoreConfig {
             journal_file_bytes: limits::DEFAULT_JOURNAL_FILE_BYTES,
             journal_files: limits::DEFAULT_JOURNAL_FILES,
             tail_bytes: limits::DEFAULT_TAIL_BYTES,
+            grows_on_demand: false,
             direct_write_bytes: limits::DEFAULT_DIRECT_WRITE_BYTES,
             open_files: limits::DEFAULT_OPEN_FILES,
             folder_turn: FolderTurn::default(),
@@ -193,6 +197,13 @@ impl StoreConfig {
     pub fn leader_epoch(&self) -> i32 {
         i32::try_from(self.generation)
             .expect("the metadata file has no generation beyond the largest leader epoch")
+    }
+
+    /// The log memory to use after so many bytes were read from segments. The next pause of
+    /// their reader may be twice as long.
+    pub(crate) fn log_memory_after(&self, cold_bytes: u64) -> u64 {
+        let needed = limits::MAX_UNFLUSHED_BYTES.saturating_add(cold_bytes.saturating_mul(2));
+        if self.grows_on_demand { self.tail_bytes.min(needed) } else { self.tail_bytes }
     }
 
     /// The same settings, with every number within its bounds.

@@ -88,7 +88,7 @@ pub async fn run(
     cores: Cores,
     inbox: mailbox::Receiver<CoreMessage>,
 ) {
-    let Some((recovered, plan)) = await_recovery(&config, &cores, &inbox).await else { return };
+    let Some((recovered, plan)) = await_recovery(&config, &security, &cores, &inbox).await else { return };
     let Some(shard) = await_activation(recovered, &plan, &config, security, cores, &inbox).await else {
         return;
     };
@@ -141,6 +141,7 @@ pub async fn run(
 
 async fn await_recovery(
     config: &BrokerConfig,
+    security: &Security,
     cores: &Cores,
     inbox: &mailbox::Receiver<CoreMessage>,
 ) -> Option<(Recovered, Arc<RecoveryPlan>)> {
@@ -152,6 +153,7 @@ async fn await_recovery(
         journal_file_bytes: config.storage.journal_file_bytes,
         journal_files: config.storage.journal_files,
         tail_bytes: config.storage.tail_bytes,
+        grows_on_demand: security.node().config.has_spare_memory,
         direct_write_bytes: config.storage.direct_write_bytes,
         open_files: plan.open_files,
         folder_turn: plan.folder_turn.clone(),

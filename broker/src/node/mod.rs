@@ -79,6 +79,7 @@ impl Node {
             return Err(StartError::NotMounted { path: config.data_dir, mount_point });
         }
         let (cpus, storage) = all.fit(&probe::allowed_cpus().map_err(StartError::Core)?)?;
+        all.has_spare_memory = all.memory.is_none() && storage.tail_bytes > config.storage.tail_bytes;
         let limit = probe::open_files().map_err(StartError::Core)?.soft;
         let open_files = config.open_files.min(usize::try_from(limit).unwrap_or(usize::MAX));
         let config = BrokerConfig { open_files, storage, ..config };

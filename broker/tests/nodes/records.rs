@@ -159,30 +159,59 @@ fn large_replies_of_another_core_come_whole_between_those_of_the_own() {
     }
 }
 
+const MIB: usize = 1 << 20;
+
+/// A node with 256 MiB of log memory, a connection, and its handle of a partition.
+async fn with_much_memory(has_spare_memory: bool) -> (SimNode, WireClient, u32) {
+    let storage = StorageSizes { tail_bytes: 256 << 20, ..config().storage };
+    let mut config = NodeConfig::from(BrokerConfig { storage, ..config() });
+    config.has_spare_memory = has_spare_memory;
+    let node = SimNode::start_as(config, 1).await;
+    let (client, handle) = node.create_and_open(1).await;
+    (node, client, handle)
+}
+
 #[test]
-fn more_log_memory_serves_readers_and_leaves_no_more_unflushed() {
-    const MIB: usize = 1 << 20;
+fn more_log_memory_leaves_no_more_unflushed() {
     let simulation = Simulation::new(1);
     simulation.run(async {
-        let storage = StorageSizes { tail_bytes: 256 << 20, ..config().storage };
-        let node = SimNode::start_as(BrokerConfig { storage, ..config() }, 1).await;
-        let (client, stall) = (node.client().await, Duration::from_secs(2));
-        client.admin().create_topic("orders").send().await.unwrap();
+        let (node, ..) = with_much_memory(false).await;
+        let (client, value) = (node.client().await, bytes::Bytes::from(vec![7; MIB - 8192]));
         let producer = client.producer("orders").ack(ringlog_client::Ack::Memory).build().await.unwrap();
-        let value = bytes::Bytes::from(vec![7; 4 * MIB]);
         let send =
             async || producer.send(ringlog_client::Record::new(value.clone())).await.unwrap().await.unwrap();
         send().await;
-        slow_down(&simulation.disk(), stall);
+        slow_down(&simulation.disk(), Duration::from_secs(100));
         let mut unflushed = 0;
-        while timeout(stall / 2, send()).await.is_ok() {
+        while timeout(Duration::from_secs(1), send()).await.is_ok() {
             unflushed += value.len();
         }
-        assert!((100 * MIB..=128 * MIB).contains(&unflushed), "{unflushed}");
-        simulation.disk().set_faults(DiskFaults::default());
-        while send().await.offset < 40 {}
-        let (before, (mut reader, handle)) = (simulation.disk().bytes_read(), node.open().await);
-        assert_eq!(high_watermark(&mut reader, handle, 0).await.min(40), 40);
-        assert_eq!(simulation.disk().bytes_read(), before, "the first record is still in memory");
+        assert!((100 * MIB..=129 * MIB).contains(&unflushed), "{unflushed}");
     });
+}
+
+/// Whether a reader needs the disk after each of two pauses of 140 MiB.
+fn cold_reads_after_pauses(has_spare_memory: bool) -> [bool; 2] {
+    let simulation = Simulation::new(1);
+    simulation.run(async {
+        let ((_node, mut client, handle), batch) =
+            (with_much_memory(has_spare_memory).await, large_batch(1, MIB / 8));
+        let mut are_cold = [false; 2];
+        for (first, is_cold) in [0, 1_120].into_iter().zip(&mut are_cold) {
+            for _ in 0..1_120 {
+                append(&mut client, handle, batch.clone()).await;
+            }
+            let before = simulation.disk().bytes_read();
+            for offset in (first..first + 200).step_by(4) {
+                high_watermark(&mut client, handle, offset).await;
+            }
+            *is_cold = simulation.disk().bytes_read() > before;
+        }
+        are_cold
+    })
+}
+
+#[test]
+fn spare_memory_is_taken_after_a_reader_has_needed_the_disk() {
+    assert_eq!([false, true].map(cold_reads_after_pauses), [[false, false], [true, false]]);
 }

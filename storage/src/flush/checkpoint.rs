@@ -123,6 +123,7 @@ pub(crate) async fn checkpoint(inner: &Rc<Inner>, clean: bool) -> Result<(), Sto
     let upto = {
         let mut journal = inner.committer.journal.borrow_mut();
         journal.memory().take_growth();
+        journal.memory().raise_limit(inner.config.log_memory_after(inner.shared.counters.cold_bytes.get()));
         inner.direct.bytes_since_checkpoint.set(0);
         journal.durable()
     };

@@ -71,6 +71,10 @@ impl LogMemory {
         }
     }
 
+    pub(crate) fn raise_limit(&mut self, limit: u64) {
+        self.limit = self.limit.max(limit);
+    }
+
     /// The free bytes of the open chunk.
     pub(crate) fn spare(&self) -> usize {
         self.spare.capacity() - self.spare.len()

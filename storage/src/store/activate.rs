@@ -36,7 +36,7 @@ impl Recovered {
         let recycled = if resumed.is_none() { self.recycle().await? } else { Vec::new() };
         let Recovered { config, identity, partitions, shared, .. } = self;
         let max_frame_bytes = MAX_FRAME_BYTES.min(config.journal_file_bytes as usize - BLOCK_BYTES);
-        let journal = Journal::new(identity, config.tail_bytes, max_frame_bytes);
+        let journal = Journal::new(identity, config.log_memory_after(0), max_frame_bytes);
         let inner = Rc::new(Inner::new(config, journal, partitions, shared));
         let mut missing = Vec::from_iter(recycled.len() as u32..inner.config.journal_files);
         recycled.into_iter().for_each(|file| inner.committer.files.add(file));

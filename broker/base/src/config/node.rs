@@ -33,9 +33,12 @@ pub struct NodeConfig {
     /// As [`KafkaConfig::new_topics`](super::KafkaConfig::new_topics), also for a node whose listeners for
     /// Kafka's clients all have names.
     pub kafka_new_topics: u32,
-    /// The bytes of log memory of all shards together. `None`: a quarter of the machine's memory, unless
-    /// [`StorageSizes::tail_bytes`] was changed.
+    /// The bytes of log memory of all shards together. `None`: up to a quarter of the machine's memory,
+    /// unless [`StorageSizes::tail_bytes`] was changed.
     pub memory: Option<u64>,
+    /// The start has chosen the log memory, so most of it is taken only when readers fall behind.
+    #[doc(hidden)]
+    pub has_spare_memory: bool,
     /// For how long acknowledgements wait for one follower alone. `None`: 20 ms.
     pub replica_stall: Option<Duration>,
 }

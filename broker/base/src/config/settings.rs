@@ -56,7 +56,8 @@ pub struct Settings {
     #[arg(long, value_name = "N|all|LIST")]
     pub(super) cores: Option<Cores>,
     /// Memory for the newest records, of all shards together, such as `8GiB`. Consumers read older ones from
-    /// the disk. It is taken as records arrive [default: a quarter of the machine's or the container's]
+    /// the disk [default: 128 MiB a shard, and up to a quarter of the machine's or the container's when
+    /// consumers fall behind]
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     pub(super) memory: Option<u64>,
     /// What an idle shard does: sleep at once, poll for some time before it sleeps, or always poll [default:
@@ -175,6 +176,14 @@ impl Settings {
         let (listeners, kafka_new_topics) =
             (self.listener.unwrap_or_default(), self.kafka_new_topics.unwrap_or(0));
         let (trust, memory, replica_stall) = (self.trust, self.memory, self.replica_stall);
-        Ok(NodeConfig { broker, listeners, trust, kafka_new_topics, memory, replica_stall })
+        Ok(NodeConfig {
+            broker,
+            listeners,
+            trust,
+            kafka_new_topics,
+            memory,
+            replica_stall,
+            has_spare_memory: false,
+        })
     }
 }
