@@ -238,6 +238,14 @@ impl Accumulator {
         self.lock().batch_bytes = self.settings.batch_bytes.min(bytes);
     }
 
+    /// The broker has refused a batch as too large. Returns the size of batches until the topic's limit is
+    /// looked up again.
+    pub fn shrink_batches(&self) -> usize {
+        let mut state = self.lock();
+        state.batch_bytes = state.batch_bytes.min(MODEST_BATCH_BYTES);
+        state.batch_bytes
+    }
+
     /// Whether the client's only batch is a small one of this producer. With others in flight, more records
     /// will probably follow, and can share a system call.
     pub fn is_worth_sending_at_once(&self) -> bool {

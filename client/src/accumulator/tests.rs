@@ -185,6 +185,7 @@ fn batches_follow_a_lower_limit_of_the_topic() {
     let accumulator = accumulator(100_000, Duration::ZERO);
     for (limit, records) in [(300, 2), (5_000, 8)] {
         accumulator.limit_batches(limit);
+        assert!(accumulator.shrink_batches() <= limit, "a refusal never raises the size");
         assert!((0..=records).all(|_| admit(&accumulator, 100)));
         assert_eq!([take(&accumulator).records, take(&accumulator).records], [records, 1]);
     }

@@ -38,7 +38,7 @@ use crate::accumulator::{Accumulator, Batch, Take};
 use crate::doorbell::Bell;
 use crate::error::{AdminError, DeliveryError, ErrorCode, Refusal};
 use crate::identity::Identity;
-use crate::limits::MODEST_BATCH_BYTES;
+
 use crate::platform::marks::{mutant, reached};
 use crate::platform::{Instant, now};
 use crate::session::Reply;
@@ -468,9 +468,10 @@ impl PartitionSender {
     #[cold]
     fn split(&self, EncodedBatch { batch, bytes, .. }: EncodedBatch) {
         reached("batch split");
-        self.owner.limit_batches(MODEST_BATCH_BYTES);
+
         // A single part is refused again, and fails then.
-        let parts = split(&bytes, MODEST_BATCH_BYTES).unwrap_or_else(|| vec![(batch.records, bytes)]);
+        let parts =
+            split(&bytes, self.owner.shrink_batches()).unwrap_or_else(|| vec![(batch.records, bytes)]);
         let (counts, parts): (Vec<_>, Vec<_>) = parts.into_iter().unzip();
         let encoded = |(batch, bytes)| EncodedBatch { batch: Box::new(batch), bytes, is_too_large: false };
         let parts = batch.split(&counts).into_iter().zip(parts).map(encoded).collect();
