@@ -62,11 +62,11 @@ impl StorageSizes {
                 least >> 20
             )));
         }
-        match usable.map(|usable| (usable, usable.saturating_sub(besides).max(least))) {
+        // With the smallest batches, their index takes a third as much as log memory itself.
+        match usable.map(|usable| (usable, (usable.saturating_sub(besides) / 4 * 3).max(least))) {
             Some((usable, most)) if asked > most => Err(ConfigError::Memory(format!(
-                "--memory is too large: this machine or container has {} MiB, and the broker needs {} MiB for other things; give --memory {}MiB or less",
+                "--memory is too large: this machine or container has {} MiB, and the broker also needs some for clients and indexes; give --memory {}MiB or less",
                 usable >> 20,
-                besides >> 20,
                 most >> 20
             ))),
             _ => Ok(StorageSizes { tail_bytes: asked / count, ..self }),
@@ -133,7 +133,7 @@ mod tests {
     fn memory_that_cannot_work_is_refused_with_a_value_that_can() {
         assert!(of_shard(Some(GIB), 8 * GIB, 32).unwrap_err().contains("--memory 2048MiB or more"));
         assert_eq!(of_shard(Some(2048 * MIB), 8 * GIB, 32), Ok(64 * MIB));
-        assert!(of_shard(Some(8 * GIB), 8 * GIB, 8).unwrap_err().contains("--memory 7168MiB or less"));
-        assert_eq!(of_shard(Some(7168 * MIB), 8 * GIB, 8), Ok(896 * MIB));
+        assert!(of_shard(Some(8 * GIB), 8 * GIB, 8).unwrap_err().contains("--memory 5376MiB or less"));
+        assert_eq!(of_shard(Some(5376 * MIB), 8 * GIB, 8), Ok(672 * MIB));
     }
 }
