@@ -295,7 +295,10 @@ impl Replicas {
 
     fn forget_topic(&self, topic: u64) {
         let ids = PartitionId { topic, partition: 0 }..=PartitionId { topic, partition: u32::MAX };
-        self.replicas.borrow_mut().extract_if(ids, |_, _| true).for_each(drop);
+        for (_, replica) in self.replicas.borrow_mut().extract_if(ids, |_, _| true) {
+            // The review and the timer for stalls would keep a leader whose proposal is never answered.
+            replica.role.replace(Role::Idle);
+        }
     }
 
     /// A replica has lost records. Its session ends, so that only reports from a new attachment count.
