@@ -26,7 +26,7 @@ pub(crate) const COMMAND_QUEUE: usize = 256;
 /// background thread.
 #[cfg(all(target_os = "linux", not(ringlog_portable)))]
 pub(crate) const CALLER_ROUNDS: usize = 4;
-/// The same for that thread, before it serves its other clients.
+/// How often the background thread polls a driver in a row, before it serves its other clients.
 #[cfg(all(target_os = "linux", not(ringlog_portable)))]
 pub(crate) const THREAD_ROUNDS: usize = 16;
 

@@ -153,7 +153,7 @@ impl Server {
         Server::for_kafka_with(data_dir, wait, &[])
     }
 
-    /// The same with further flags.
+    /// Starts a broker that also listens for clients of Kafka's protocol, with further flags.
     pub fn for_kafka_with(data_dir: &Path, wait: Wait, flags: &[&str]) -> Result<Server, Failure> {
         let free = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
         let (wait, kafka) = (wait.to_string(), free.to_string());

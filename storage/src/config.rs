@@ -164,7 +164,7 @@ pub struct StoreConfig {
     /// readers.
     pub tail_bytes: u64,
     /// Log memory above [`MAX_UNFLUSHED_BYTES`](limits::MAX_UNFLUSHED_BYTES) is taken only after readers have
-    /// needed the disk. The first use of a page is a page fault, which costs more than the rest of an append.
+    /// needed the disk. The first use of a page is a page fault, which makes appends slower.
     pub grows_on_demand: bool,
     /// A batch of this size, in bytes, or more is written directly into its segment.
     pub direct_write_bytes: usize,

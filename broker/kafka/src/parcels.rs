@@ -3,7 +3,7 @@
 //!
 //! Invariants:
 //! - The batches of a connection reach each partition in their order. If one must wait, the later ones for
-//!   that core queue behind it. Other connections do not.
+//!   that core wait too. Other connections do not.
 //! - A request that takes the general way begins only after [`Parcels::settle`].
 //! - Each batch gets one outcome, unless the node stops.
 //!

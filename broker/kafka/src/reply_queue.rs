@@ -151,7 +151,7 @@ impl ReplyQueue {
         self.push(Slot { topic: Rc::clone(topic), partition, passed: None, outcome: None })
     }
 
-    /// The same for a batch that goes to the core `owner`. `None` if too many bytes are on their way.
+    /// Adds a slot for a batch that goes to the core `owner`. `None` if too many bytes are on their way.
     pub fn add_passed(&self, topic: &str, partition: i32, (owner, bytes): (u32, usize)) -> Option<u64> {
         self.passed_bytes.set(Some(self.passed_bytes.get() + bytes).filter(|sum| *sum <= FORWARD_BYTES)?);
         let mut last = self.last_topic.borrow_mut();
@@ -194,7 +194,7 @@ impl ReplyQueue {
         }
     }
 
-    /// The same, and sends the replies that are ready then.
+    /// Notes the outcome of a batch, and sends the replies that are ready then.
     pub fn finish(&self, ticket: u64, outcome: Outcome) {
         self.fill(ticket, outcome);
         self.advance();

@@ -33,7 +33,7 @@ pub enum Case {
     Large,
     /// 8 producers in an open loop, at a rate that all brokers can handle
     Rate,
-    /// The same with a subscriber; the latency ends when it has the record
+    /// 8 producers in an open loop, and a subscriber; the latency ends when it has the record
     Subscriber,
     /// 8 producers in an open loop, at each rate of --loads
     Loads,

@@ -50,7 +50,7 @@ pub fn place(
     place_from(cluster, PartitionId { topic: cluster.last_topic_id + 1, index: 0 }, partitions, replicas)
 }
 
-/// As [`place`], for `first` and the partitions after it.
+/// Chooses the nodes for `first` and the partitions after it.
 ///
 /// # Errors
 /// See [`PlacementError`].

@@ -68,7 +68,7 @@ pub enum Way {
 }
 
 impl Way {
-    /// The same way with less reading, if the number of shards allows that.
+    /// Lets a shard read only its own journal, if the number of shards has not changed.
     #[must_use]
     pub fn for_shards(self, shards: u32, previous: Option<PreviousGeneration>) -> Way {
         let is_unchanged = previous.is_some_and(|previous| previous.shards == shards);

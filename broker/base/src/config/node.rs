@@ -36,7 +36,7 @@ pub struct NodeConfig {
     /// The bytes of log memory of all shards together. `None`: up to a quarter of the machine's memory,
     /// unless [`StorageSizes::tail_bytes`] was changed.
     pub memory: Option<u64>,
-    /// The start has chosen the log memory, so most of it is taken only when readers fall behind.
+    /// The start has chosen the log memory, so most of it is taken only when readers lag.
     #[doc(hidden)]
     pub has_spare_memory: bool,
     /// For how long acknowledgements wait for one follower alone. `None`: 20 ms.

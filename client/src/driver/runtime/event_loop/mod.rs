@@ -146,7 +146,7 @@ impl EventLoop {
         self.turns.interrupt();
     }
 
-    /// As [`wait`](Self::wait), if there is no background thread.
+    /// Waits for the sockets and runs the driver, if there is no background thread.
     pub fn poll_for(&self, limit: Duration) {
         if !self.turns.has_thread() {
             self.wait(Some(limit), || false);

@@ -60,7 +60,7 @@ impl Turns {
         self.state.fetch_or(RUNNING, SeqCst) & RUNNING == 0
     }
 
-    /// As [`enter`](Self::enter), if no task waits for its turn.
+    /// Lets this thread run the driver, if no other one does and no task waits for its turn.
     pub fn enter_if_idle(&self) -> bool {
         self.state.compare_exchange(IDLE, RUNNING, SeqCst, SeqCst).is_ok()
     }
