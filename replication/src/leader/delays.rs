@@ -42,7 +42,7 @@ impl UsualDelay {
 #[derive(Debug, Default)]
 pub(super) struct Stalls {
     /// For how long it has lacked records that enough members have.
-    pub behind: Lag,
+    pub lag: Lag,
     /// The longest of that since the last check.
     pub worst_ms: u64,
     pub probation: Probation,

@@ -24,8 +24,8 @@ impl Leader {
     pub fn compare_followers(&mut self, now_ms: u64) -> bool {
         let Some(enough) = self.end_of_enough() else { return false };
         for Follower { ends, stalls, .. } in &mut self.followers {
-            stalls.worst_ms = stalls.worst_ms.max(stalls.behind.ms(now_ms));
-            stalls.behind.reported(ends.at(self.level), enough, now_ms);
+            stalls.worst_ms = stalls.worst_ms.max(stalls.lag.ms(now_ms));
+            stalls.lag.reported(ends.at(self.level), enough, now_ms);
         }
         self.holding_up(enough, now_ms).next().is_some()
     }
@@ -33,7 +33,7 @@ impl Leader {
     /// In how many milliseconds a follower will have stalled, if nothing happens. `limit_ms` returns for how
     /// long acknowledgements may wait for a node alone.
     pub fn next_stall_ms(&self, now_ms: u64, limit_ms: impl Fn(u32) -> u64) -> Option<u64> {
-        let left = |one: &Follower| limit_ms(one.node).saturating_sub(one.stalls.behind.ms(now_ms));
+        let left = |one: &Follower| limit_ms(one.node).saturating_sub(one.stalls.lag.ms(now_ms));
         self.holding_up(self.end_of_enough()?, now_ms).map(left).min()
     }
 
@@ -41,10 +41,10 @@ impl Leader {
     /// [`Leader::review`] returns. Call this before each review.
     pub fn remove_stalled(&mut self, now_ms: u64, limit_ms: impl Fn(u32) -> u64) {
         let Some(enough) = self.end_of_enough() else { return };
-        let has_stalled = |one: &&Follower| one.stalls.behind.ms(now_ms) >= limit_ms(one.node);
+        let has_stalled = |one: &&Follower| one.stalls.lag.ms(now_ms) >= limit_ms(one.node);
         let stalled = Vec::from_iter(self.holding_up(enough, now_ms).filter(has_stalled).map(|one| one.node));
         for Follower { node, stalls, .. } in &mut self.followers {
-            let worst_ms = std::mem::take(&mut stalls.worst_ms).max(stalls.behind.ms(now_ms));
+            let worst_ms = std::mem::take(&mut stalls.worst_ms).max(stalls.lag.ms(now_ms));
             let is_late_again = stalls.probation.has_begun() && worst_ms > limit_ms(*node) / 2;
             if stalled.contains(node) || is_late_again {
                 stalls.probation.begin(now_ms);
@@ -76,6 +76,15 @@ impl Leader {
         Some(lag.ms(now_ms)).filter(|ms| !lag.is_none() && (*ms <= NEAR_MS || self.is_member(node)))
     }
 
+    /// Whether the partition has more followers than an acknowledgement needs.
+    pub fn could_spare_follower(&self) -> bool {
+        self.followers.len() > self.followers_needed()
+    }
+
+    fn followers_needed(&self) -> usize {
+        self.in_sync.min_in_sync().max(2) - 1
+    }
+
     /// Whether a follower may not be awaited yet.
     pub(super) fn is_on_probation(&self, follower: &Follower, now_ms: u64) -> bool {
         follower.stalls.probation.lasts(now_ms)
@@ -85,10 +94,10 @@ impl Leader {
 
     /// The end of the records that enough members have. `None` if no follower could be spared.
     fn end_of_enough(&self) -> Option<i64> {
-        let needed = self.in_sync.min_in_sync().max(2) - 1;
-        if self.followers.len() <= needed {
+        if !self.could_spare_follower() {
             return None;
         }
+        let needed = self.followers_needed();
         let members = self.followers.iter().filter(|one| self.is_member(one.node));
         let ends = members.filter_map(|one| Some(one.counted(one.awaited?).at(self.level)));
         let is_enough = |end: &i64| ends.clone().filter(|other| other >= end).count() >= needed;
@@ -100,8 +109,8 @@ impl Leader {
     fn holding_up(&self, enough: i64, now_ms: u64) -> impl Iterator<Item = &Follower> {
         let may_remove = enough > self.high_watermark() && !self.in_sync.is_pending();
         self.followers.iter().filter(move |one| {
-            let is_behind = one.ends != Ends::UNKNOWN && one.ends.at(self.level) < enough;
-            may_remove && is_behind && one.awaited.is_some() && !one.stalls.probation.is_overdue(now_ms)
+            let lacks_them = one.ends != Ends::UNKNOWN && one.ends.at(self.level) < enough;
+            may_remove && lacks_them && one.awaited.is_some() && !one.stalls.probation.is_overdue(now_ms)
         })
     }
 }

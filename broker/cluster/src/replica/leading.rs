@@ -176,7 +176,7 @@ impl Replicas {
         if id == METADATA_PARTITION {
             return;
         }
-        self.stalls.compare(replica, &mut leads.leader, self.now_ms());
+        self.stalls.compare(replica, &mut leads.leader, || self.now_ms());
         if leads.leader.watermarks() == before {
             return;
         }

@@ -29,7 +29,9 @@ impl Stalls {
 
     /// A follower is about to report.
     pub(super) fn note_delay(&self, leader: &Leader, node: NodeId, now_ms: u64) {
-        if let Some(ms) = leader.delay_ms(node, now_ms) {
+        if self.are_sought(leader)
+            && let Some(ms) = leader.delay_ms(node, now_ms)
+        {
             self.usual.borrow_mut().entry(node).or_insert(UsualDelay::new(ms)).add(ms);
         }
     }
@@ -40,10 +42,15 @@ impl Stalls {
     }
 
     /// Call this after each event of a leader.
-    pub(super) fn compare(&self, replica: &Rc<Replica>, leader: &mut Leader, now_ms: u64) {
-        if self.least_ms < MAX_LAG_MS && leader.compare_followers(now_ms) {
+    pub(super) fn compare(&self, replica: &Rc<Replica>, leader: &mut Leader, now_ms: impl FnOnce() -> u64) {
+        if self.are_sought(leader) && leader.compare_followers(now_ms()) {
             self.time(replica);
         }
+    }
+
+    /// Whether stalls matter for this leader. If not, its records cost no time here.
+    fn are_sought(&self, leader: &Leader) -> bool {
+        self.least_ms < MAX_LAG_MS && leader.could_spare_follower()
     }
 
     /// The timer looks at this replica next time.
