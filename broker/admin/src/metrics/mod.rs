@@ -126,7 +126,7 @@ pub const OF_NODE: &[Metric<Snapshot>] = table! {
         |all, to| each_core(all, to, |core| core.journal_used);
     gauge log_memory_bytes [core] "Memory for the newest records."
         |all, to| each_core(all, to, |core| core.store.tail_bytes);
-    gauge log_memory_limit_bytes [core] "Its limit."
+    gauge log_memory_limit_bytes [core] "The most that this memory can grow to."
         |all, to| each_core(all, to, |core| core.log_memory_limit);
     counter segment_reads_total [core] "Reads from the disk, for records that were not in memory."
         |all, to| each_core(all, to, |core| core.store.cold_reads);

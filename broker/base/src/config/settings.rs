@@ -57,7 +57,7 @@ pub struct Settings {
     pub(super) cores: Option<Cores>,
     /// Memory for the newest records, of all shards together, such as `8GiB`. Consumers read older ones from
     /// the disk [default: 128 MiB a shard, and up to a quarter of the machine's or the container's when
-    /// consumers fall behind]
+    /// consumers lag]
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     pub(super) memory: Option<u64>,
     /// What an idle shard does: sleep at once, poll for some time before it sleeps, or always poll [default:
