@@ -57,6 +57,16 @@ fn scrape_until(admins: &[String], expected: &[(&str, Option<f64>)]) -> String {
     pages
 }
 
+#[test]
+fn the_shards_share_the_memory_of_the_command_line() {
+    let data = folder();
+    let broker = Broker::start_with(data.path(), &["--memory", "0.5 GiB"]);
+    let limit = Some(f64::from(256 << 20));
+    let limits =
+        [("log_memory_limit_bytes{core=\"0\"}", limit), ("log_memory_limit_bytes{core=\"1\"}", limit)];
+    scrape_until(&[admin_of(&broker)], &limits);
+}
+
 fn lag_by_the_command_line(described: &str) -> f64 {
     let described: Value = serde_json::from_str(described).expect("it is JSON");
     described["partitions"].as_array().expect("a list").iter().filter_map(|one| one["lag"].as_f64()).sum()

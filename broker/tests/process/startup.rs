@@ -270,11 +270,29 @@ fn a_key_that_the_configuration_does_not_know_is_named() {
 
 #[test]
 fn flags_that_make_no_sense_are_a_wrong_command_line() {
-    for flags in [["--cores", "none"], ["--cores", "0"], ["--wait", "sleep"], ["--listen", "here"]] {
+    for flags in [
+        ["--cores", "none"],
+        ["--cores", "0"],
+        ["--wait", "sleep"],
+        ["--listen", "here"],
+        ["--memory", "much"],
+        ["--replica-stall", "3s"],
+    ] {
         run(ringlog().arg("serve").args(flags)).code(2);
     }
     let refused = serve(&["--cores", "0,4095", "--data", text(folder().path())]).code(1);
     assert!(refused.stderr.contains("CPU 4095"), "{}", refused.stderr);
+}
+
+#[test]
+fn memory_that_cannot_work_is_refused_with_a_size_that_can() {
+    let data = folder();
+    for (size, cause) in [("1MiB", "too small"), ("1000000GiB", "too large")] {
+        let refused = serve(&["--cores", "2", "--memory", size, "--data", text(data.path())]).code(1);
+        let (said, advice) = refused.last_words().split_once("give --memory ").expect("it names a size");
+        assert!(said.contains(cause), "{said}");
+        Broker::start_with(data.path(), &["--memory", advice.split(' ').next().unwrap()]).kill();
+    }
 }
 
 #[test]
