@@ -2,10 +2,11 @@
 
 use std::time::Instant;
 
-use procfs::process::{Stat, StatFlags, all_processes};
+use procfs::process::{Process, Stat, StatFlags, all_processes};
 use procfs::{CurrentSI, KernelStats};
 use ringlog_loadgen::machine::{CpuTimes, seconds_of};
 use ringlog_reactor::CoreConfig;
+use rustix::time::{ClockId, clock_gettime};
 
 use crate::failure::Failure;
 
@@ -74,6 +75,17 @@ impl Busy {
 /// The CPU seconds of all threads of a process so far.
 pub fn seconds_of_process(pid: u32) -> Result<f64, Failure> {
     Ok(CpuTimes::now(Some(pid)).broker.ok_or("the broker has no /proc/PID/stat")?)
+}
+
+/// The CPU seconds of the running threads of a process, counted in nanoseconds instead of ticks.
+pub fn exact_seconds_of_process(pid: u32) -> Result<f64, Failure> {
+    let threads = Process::new(pid.try_into()?)?.tasks()?.flatten();
+    Ok(threads.filter_map(|thread| Some(thread.schedstat().ok()?.sum_exec_runtime as f64 / 1e9)).sum())
+}
+
+pub fn seconds_of_this_thread() -> f64 {
+    let time = clock_gettime(ClockId::ThreadCPUTime);
+    time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
 }
 
 /// The number of CPUs, and how long they were idle or used by other virtual machines since the machine

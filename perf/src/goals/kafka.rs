@@ -5,8 +5,8 @@ use ringlog_protocol::messages::{MetadataReply, MetadataRequest};
 use ringlog_protocol::{Ack, Kind};
 
 use super::case::{Case, Limit, Row, Sample};
+use super::turns::{CPU, P50, Turns};
 use super::world::World;
-use crate::cpus::{Busy, on_client_cpu};
 use crate::failure::Failure;
 use crate::process::Server;
 use crate::wire::{Connection, KafkaPipeline, Pipeline, Until, batch_of};
@@ -14,15 +14,13 @@ use crate::wire::{Connection, KafkaPipeline, Pipeline, Until, batch_of};
 /// The most requests of a Kafka client that the broker works on at a time.
 const IN_FLIGHT: usize = 64;
 
-const CPU: &str = "CPU µs per record";
-const P50: &str = "p50, µs";
-
 /// Sends the same batches to the same broker, at `memory`, so that the disk does not hide the difference.
 pub struct FramesCase<'a> {
     world: &'a World,
     broker: Server,
     own: Pipeline,
     kafka: KafkaPipeline,
+    turns: Turns,
 }
 
 impl<'a> FramesCase<'a> {
@@ -37,7 +35,12 @@ impl<'a> FramesCase<'a> {
             KafkaPipeline::connect(broker.for_kafka_clients()?, "kafka", batch_of(1)?, IN_FLIGHT)?;
         own.run(Until::Count(2_000))?;
         kafka.run(Until::Count(2_000))?;
-        Ok(FramesCase { world, broker, own, kafka })
+        Ok(FramesCase { world, broker, own, kafka, turns: Turns::default() })
+    }
+
+    fn sample_of(&mut self, side: usize) -> Result<Sample, Failure> {
+        let send = |side, until| if side == 0 { self.own.run(until) } else { self.kafka.run(until) };
+        self.turns.sample(side, &self.broker, self.world.scale.sample, send)
     }
 }
 
@@ -60,13 +63,11 @@ impl Case for FramesCase<'_> {
     }
 
     fn reference(&mut self) -> Result<Sample, Failure> {
-        let (limit, own) = (self.world.scale.sample, &mut self.own);
-        sample(&self.broker, || on_client_cpu(|| async { own.run(Until::Elapsed(limit)) }))
+        self.sample_of(0)
     }
 
     fn subject(&mut self) -> Result<Sample, Failure> {
-        let (limit, kafka) = (self.world.scale.sample, &mut self.kafka);
-        sample(&self.broker, || on_client_cpu(|| async { kafka.run(Until::Elapsed(limit)) }))
+        self.sample_of(1)
     }
 
     fn needs_steady_disk(&self) -> bool {
@@ -81,6 +82,7 @@ pub struct OtherCoreCase<'a> {
     broker: Server,
     /// That on the partition's core, and the other one.
     producers: [KafkaPipeline; 2],
+    turns: Turns,
 }
 
 impl<'a> OtherCoreCase<'a> {
@@ -97,12 +99,12 @@ impl<'a> OtherCoreCase<'a> {
         };
         let mut producers = [connect()?, connect()?];
         producers.rotate_left(metadata.topics[0].partitions[0].shard as usize);
-        Ok(OtherCoreCase { world, broker, producers })
+        Ok(OtherCoreCase { world, broker, producers, turns: Turns::default() })
     }
 
-    fn sample_of(&mut self, which: usize) -> Result<Sample, Failure> {
-        let (limit, kafka) = (self.world.scale.sample, &mut self.producers[which]);
-        sample(&self.broker, || on_client_cpu(|| async { kafka.run(Until::Elapsed(limit)) }))
+    fn sample_of(&mut self, side: usize) -> Result<Sample, Failure> {
+        let send = |side: usize, until| self.producers[side].run(until);
+        self.turns.sample(side, &self.broker, self.world.scale.sample, send)
     }
 }
 
@@ -128,14 +130,4 @@ impl Case for OtherCoreCase<'_> {
     fn needs_steady_disk(&self) -> bool {
         false
     }
-}
-
-fn sample(
-    broker: &Server,
-    run: impl FnOnce() -> Result<crate::wire::Done, Failure>,
-) -> Result<Sample, Failure> {
-    let busy = Busy::begin(&[broker.pid()])?;
-    let mut done = run()?;
-    let cpu = busy.seconds()? * 1e6 / done.latencies.count() as f64;
-    Ok(Sample::of([(CPU, cpu), (P50, done.latencies.percentile_us(50.0)), ("acks/s", done.per_second)]))
 }

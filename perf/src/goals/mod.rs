@@ -22,6 +22,7 @@ mod replicas;
 mod rounds;
 mod stalls;
 mod tls;
+mod turns;
 mod world;
 
 use std::fs::OpenOptions;
