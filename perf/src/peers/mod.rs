@@ -43,6 +43,9 @@ use results::Results;
 use setup::Setup;
 use table::Table;
 
+/// Kafka runs for so long before it is measured, because its JVM compiles the code that it uses.
+const JVM_WARM_UP_SECONDS: u64 = 30;
+
 #[derive(Args, Debug)]
 pub struct Options {
     /// Address of a Kafka broker; it can have both ack classes
@@ -162,6 +165,10 @@ pub fn run(options: &Options) -> Result<(), Failure> {
     for &class in &options.class {
         let contenders = options.contenders(class, &address, polling_address, servers[0].kafka_address)?;
         table.begin(class, contenders.iter().any(|contender| is_peer(contender.name())));
+        if let Some(kafka) = contenders.iter().find(|contender| contender.name() == KAFKA) {
+            let plan = Case::Eight.plan(JVM_WARM_UP_SECONDS, None)?;
+            on_client_cpu(|| kafka.run(Case::Eight, plan))?;
+        }
         let mut half_load = options.rate;
         for &case in &options.case {
             let mut running: Vec<&Contender> = contenders.iter().filter(|one| one.has(case)).collect();
