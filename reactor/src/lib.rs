@@ -29,9 +29,10 @@
 //! - `op` defines the operations and the memory they own; `core` has the table of operations in flight.
 //! - `driver::uring` and `driver::epoll` pass operations to the kernel; `sim` simulates them.
 //! - `fs`, `net`, `timer`, `mailbox`, `notify` and `buffer` are for the other crates, and `marks` is for
-//!   their tests. `signal`, `stdio`, `units` and `command_line` (feature `clap`) are for the whole process.
-//!   `workers` runs long computations on other threads, and `names` looks up the addresses of hosts there.
-//!   `activity` and [`Latencies`] are for metrics, and `attention` measures the time in which a core has run.
+//!   their tests. `process`, `signal`, `stdio`, `units` and `command_line` (feature `clap`) are for the whole
+//! process. `workers` runs long computations on other threads, and `names` looks up the addresses of hosts
+//! there. `activity` and [`Latencies`] are for metrics, and `attention` measures the time in which a core has
+//! run.
 //!
 //! # Architecture invariants
 //! - This is the only crate of the workspace with `unsafe`, and it knows no logs and no protocols.
@@ -61,6 +62,7 @@ mod notify;
 mod op;
 mod pool;
 pub mod probe;
+mod process;
 mod runtime;
 mod shared;
 pub mod signal;
@@ -81,6 +83,7 @@ pub use clock::{CoreClock, Instant, Random, now, random_u64, turn_began, wall_cl
 pub use executor::{Task, spawn, yield_now};
 pub use names::look_up;
 pub use notify::{Notified, Notify};
+pub use process::process_id;
 pub use ringlog_base::{Latencies, mailbox};
 pub use runtime::{CoreConfig, CorePanic, CoreThread, WaitPolicy, activity, launch, run};
 pub use timer::{Elapsed, Sleep, Watchdog, sleep, sleep_until, timeout};
