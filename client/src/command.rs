@@ -29,7 +29,7 @@ use crate::inbox::Inbox;
 use crate::limits;
 use crate::membership::{Commit, Joined, Membership};
 use crate::plan::{ConsumerPlan, MemberPlan};
-use crate::platform::mailbox;
+use crate::platform::{mailbox, process_id};
 use crate::record::ConsumedRecord;
 use crate::ticket::{Fate, RecordNumber, Source};
 
@@ -207,13 +207,12 @@ impl CommandSender {
     pub fn new() -> (Self, CommandReceiver) {
         let (queue, receiver) = mailbox::channel(limits::COMMAND_QUEUE);
         let doorbell = Arc::new(Doorbell::default());
-        let sender =
-            Self { queue, doorbell: Arc::clone(&doorbell), process: std::process::id(), event_loop: None };
+        let sender = Self { queue, doorbell: Arc::clone(&doorbell), process: process_id(), event_loop: None };
         (sender, CommandReceiver { queue: receiver, doorbell })
     }
 
     fn has_driver(&self) -> bool {
-        self.process == std::process::id()
+        self.process == process_id()
     }
 
     /// Sends a command and waits for the reply. `None`: the driver has ended.

@@ -13,6 +13,7 @@ use std::task::{Context, Poll, Waker};
 use crate::block_on::block_on;
 use crate::error::DeliveryError;
 use crate::failures::Unseen;
+use crate::wakes;
 
 /// Where an acknowledged record is in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -191,7 +192,7 @@ impl Outcome {
             state.result = Some(result);
             std::mem::take(&mut state.wakers)
         };
-        wakers.into_iter().for_each(Waker::wake);
+        wakers.into_iter().for_each(wakes::wake);
     }
 
     fn lock(&self) -> MutexGuard<'_, OutcomeState> {

@@ -86,6 +86,7 @@ mod topic_rules;
 mod transaction;
 mod unpack;
 mod upgrade;
+mod wakes;
 
 pub use admin::{Admin, CreateTopicBuilder, GroupInfo, OffsetInfo, PartitionInfo, TopicInfo};
 pub use block_on::{block_on, block_on_timeout};

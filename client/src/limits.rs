@@ -29,6 +29,12 @@ pub(crate) const CALLER_ROUNDS: usize = 4;
 /// How often the background thread polls a driver in a row, before it serves its other clients.
 #[cfg(all(target_os = "linux", not(ringlog_portable)))]
 pub(crate) const THREAD_ROUNDS: usize = 16;
+/// An application spins if it calls `Client::poll` again within this time.
+#[cfg(all(target_os = "linux", not(ringlog_portable)))]
+pub(crate) const SPINS_WITHIN: Duration = Duration::from_micros(2);
+/// A background thread with much to do wakes the application after this time.
+#[cfg(all(target_os = "linux", not(ringlog_portable)))]
+pub(crate) const WAKES_HELD_FOR: Duration = Duration::from_micros(200);
 
 /// The most partitions of one connection, for producers and consumers together. For more partitions of a
 /// shard the client makes another connection.

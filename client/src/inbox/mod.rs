@@ -31,6 +31,7 @@ use crate::driver::notify::Notify;
 use crate::error::{AdminError, ConsumeError, PartitionError};
 use crate::event::TopicPartition;
 use crate::limits;
+use crate::wakes;
 pub(crate) use assignment::{Offset, Snapshot};
 use queue::{Queue, Turn};
 pub(crate) use queue::{QueueId, Received, Round};
@@ -153,7 +154,7 @@ impl Inbox {
         let done = work(&mut queues);
         let due = queues.due.take();
         drop(queues);
-        due.into_iter().for_each(Waker::wake);
+        due.into_iter().for_each(wakes::wake);
         done
     }
 }

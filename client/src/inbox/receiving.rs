@@ -1,13 +1,12 @@
 //! What subscriptions do with the queues.
 
-use std::task::Waker;
-
 use ringlog_protocol::messages::Position;
 
 use super::Queues;
 use super::queue::{Item, QueueId, Received, Round, Turn};
 use crate::error::ConsumeError;
 use crate::platform::marks::mutant;
+use crate::wakes;
 
 /// What a subscription does next.
 pub(crate) enum Start {
@@ -142,7 +141,7 @@ impl Queues {
     fn list(&mut self, id: QueueId) {
         let Some(queue) = self.all.get_mut(&id) else { return };
         if queue.is_split {
-            queue.waker.take().into_iter().for_each(Waker::wake);
+            queue.waker.take().into_iter().for_each(wakes::wake);
         } else if !std::mem::replace(&mut queue.is_listed, true) {
             self.ready.push_back(id);
             self.wake_consumer();

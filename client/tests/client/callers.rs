@@ -105,6 +105,22 @@ fn callbacks_come_from_the_clients_thread() {
 }
 
 #[test]
+fn a_callback_that_blocks_holds_back_no_acknowledgement() {
+    let broker = FakeBroker::start(1, |seen| match seen.kind {
+        Kind::Produce => Verdict::Refuse(ErrorCode::BatchTooLarge),
+        _ => Verdict::Serve,
+    });
+    let ((client, _), (goes_on, waits)) = (connect(Client::builder(), &broker), flume::bounded(0));
+    let blocking = client.producer("orders").on_failure(move |_| waits.recv().unwrap_or(()));
+    let producer = block_on(blocking.build()).unwrap();
+    for _ in 0..20 {
+        let delivery = producer.try_send(Record::new("x")).unwrap();
+        assert!(block_on_timeout(PATIENCE, delivery).expect("this thread is woken").is_err());
+        goes_on.send(()).unwrap();
+    }
+}
+
+#[test]
 fn a_polled_client_works_only_while_it_is_polled() {
     let broker = FakeBroker::start(1, |_| Verdict::Serve);
     let (client, producer) = connect(Client::builder().driver(Driver::Polled), &broker);

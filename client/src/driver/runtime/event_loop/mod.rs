@@ -23,10 +23,10 @@ use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
-use std::{fmt, io, process, thread};
+use std::{fmt, io, thread};
 
 use rustix::time::{
     Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
@@ -36,8 +36,9 @@ use super::tasks::Tasks;
 use super::timers::{NextCheck, Timers};
 use super::transport::Transport;
 use crate::driver::lock::Lock;
-use crate::limits::{CALLER_ROUNDS, THREAD_ROUNDS};
-use crate::platform::{Instant, now};
+use crate::limits::{CALLER_ROUNDS, SPINS_WITHIN, THREAD_ROUNDS};
+use crate::platform::{Instant, now, process_id};
+use crate::wakes::background;
 use epoll::{EVENTS_AT_ONCE, RESOLUTION};
 use socket::{Readiness, Watcher};
 use threads::Served;
@@ -53,6 +54,9 @@ pub(crate) struct EventLoop {
     timer: OwnedFd,
     sockets: Lock<BTreeMap<RawFd, Arc<Readiness>>>,
     takes_callers: AtomicBool,
+    /// How often the driver was polled, and when `poll_for` last ended without that.
+    polls: AtomicU64,
+    idle_at: Lock<Option<Instant>>,
     /// A child process has the same descriptors, and must not take their events.
     process: u32,
 }
@@ -77,7 +81,9 @@ impl EventLoop {
             timer: timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::CLOEXEC | TimerfdFlags::NONBLOCK)?,
             sockets: Lock::default(),
             takes_callers: AtomicBool::new(!matches!(thread, Some(Sharing::Alone { .. }))),
-            process: process::id(),
+            polls: AtomicU64::new(0),
+            idle_at: Lock::default(),
+            process: process_id(),
         });
         if let Some(sharing) = thread {
             event_loop.turns.set_seat(threads::seat(Arc::clone(&event_loop) as _, sharing)?);
@@ -119,7 +125,7 @@ impl EventLoop {
     /// each [`interrupt`](Self::interrupt). False: this thread cannot do that now, and has not waited.
     pub fn wait(&self, limit: Option<Duration>, is_woken: impl FnOnce() -> bool) -> bool {
         let is_too_short = self.turns.has_thread() && limit.is_some_and(|limit| limit < RESOLUTION);
-        if is_too_short || !self.takes_callers.load(Ordering::SeqCst) || self.process != process::id() {
+        if is_too_short || !self.takes_callers.load(Ordering::SeqCst) || self.process != process_id() {
             return false;
         }
         let limit = limit.map(|limit| if self.turns.has_thread() { limit - RESOLUTION } else { limit });
@@ -148,8 +154,18 @@ impl EventLoop {
 
     /// Waits for the sockets and runs the driver, if there is no background thread.
     pub fn poll_for(&self, limit: Duration) {
-        if !self.turns.has_thread() {
-            self.wait(Some(limit), || false);
+        if self.turns.has_thread() {
+            return;
+        }
+        let (begun, polls) = (now(), self.polls.load(Ordering::Relaxed));
+        self.wait(Some(limit), || false);
+        if limit.is_zero() && self.polls.load(Ordering::Relaxed) == polls {
+            // An application that only spins would keep the kernel's workers from its CPU for a time slice,
+            // and a synced write on this machine needs them (decision 0008).
+            if self.idle_at.lock().is_some_and(|at| begun - at < SPINS_WITHIN) {
+                thread::yield_now();
+            }
+            *self.idle_at.lock() = Some(now());
         }
     }
 
@@ -169,6 +185,8 @@ impl EventLoop {
     }
 
     fn poll(&self) {
+        background::release_overdue();
+        self.polls.fetch_add(1, Ordering::Relaxed);
         let Polled { future, armed } = &mut *self.driver.lock();
         let Some(driver) = future else { return };
         let poll = AssertUnwindSafe(|| driver.as_mut().poll(&mut Context::from_waker(&self.waker)));
@@ -193,6 +211,12 @@ impl EventLoop {
 
 impl Served for EventLoop {
     fn serve(&self, ready: Option<RawFd>) {
+        // Only clients without callbacks take callers.
+        if self.takes_callers.load(Ordering::SeqCst) {
+            background::hold()
+        } else {
+            background::release()
+        }
         self.handle(ready, THREAD_ROUNDS);
     }
 }

@@ -14,6 +14,7 @@ use rustix::thread::{CpuSet, sched_getaffinity};
 
 use super::epoll::{EVENTS_AT_ONCE, Epoll};
 use crate::platform::now;
+use crate::wakes::background;
 
 /// The threads that take further clients. A thread ends only under this lock.
 static SHARED: Mutex<Vec<(Origin, Arc<Worker>)>> = Mutex::new(Vec::new());
@@ -139,6 +140,7 @@ impl Worker {
             }
             ready[..count].iter().for_each(|token| self.serve((token >> 32) as u32, Some(*token as RawFd)));
             woken.drain(..).for_each(|number| self.serve(number, None));
+            background::release();
         }
     }
 
