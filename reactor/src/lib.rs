@@ -30,9 +30,9 @@
 //! - `driver::uring` and `driver::epoll` pass operations to the kernel; `sim` simulates them.
 //! - `fs`, `net`, `timer`, `mailbox`, `notify` and `buffer` are for the other crates, and `marks` is for
 //!   their tests. `process`, `signal`, `stdio`, `units` and `command_line` (feature `clap`) are for the whole
-//! process. `workers` runs long computations on other threads, and `names` looks up the addresses of hosts
-//! there. `activity` and [`Latencies`] are for metrics, and `attention` measures the time in which a core has
-//! run.
+//!   process. `workers` runs long computations on other threads, and `names` looks up the addresses of hosts
+//!   there. `activity` and [`Latencies`] are for metrics, and `attention` measures the time in which a core
+//!   has run.
 //!
 //! # Architecture invariants
 //! - This is the only crate of the workspace with `unsafe`, and it knows no logs and no protocols.
