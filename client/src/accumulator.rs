@@ -23,6 +23,7 @@ use ringlog_protocol::batch::{BatchBuilder, Compression, Header};
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use ringlog_protocol::partitioner::partition_for_key;
 
+use crate::block_on::Polled;
 use crate::budget::{Admission, Admitted, SharedBudget, Waiting};
 use crate::delivery::{Delivery, Outcome};
 use crate::doorbell::Shared;
@@ -30,11 +31,11 @@ use crate::error::{DeliveryError, SendError};
 use crate::failures::{FailedBatch, Failures};
 use crate::identity::Identity;
 use crate::in_order::InOrder;
-use crate::limits::{MODEST_BATCH_BYTES, SENT_AT_ONCE_BYTES};
+use crate::limits::{LEAST_BATCH_BYTES, MODEST_BATCH_BYTES, SENT_AT_ONCE_BYTES};
 use crate::platform::Instant;
 use crate::record::Record;
 use crate::statistics::Counters;
-use crate::topic_rules::TopicRules;
+use crate::topic_rules::{BatchLimits, TopicRules};
 
 /// The settings of a producer.
 #[derive(Clone, Debug)]
@@ -52,6 +53,7 @@ pub(crate) struct ProducerSettings {
     pub rules: Option<TopicRules>,
     /// With this, `buffer_bytes` is the limit for several topics together.
     pub budget: Option<Arc<SharedBudget>>,
+    pub polled: Option<Polled>,
 }
 
 /// The state of one producer.
@@ -61,8 +63,9 @@ pub(crate) struct Accumulator {
     /// The topic's id; a topic created later with the same name has another one.
     pub topic_id: u64,
     pub settings: ProducerSettings,
-    /// The largest batch that the broker accepts for this topic, compressed as it is sent.
-    pub max_batch_bytes: usize,
+    /// The largest batch that the broker accepts for this topic, compressed as it is sent. It never falls:
+    /// the broker refuses the batches that wait already, and they are split then.
+    max_batch_bytes: AtomicUsize,
     counters: Counters,
     is_outdated: AtomicBool,
     state: Mutex<State>,
@@ -181,12 +184,11 @@ impl Accumulator {
         topic_id: u64,
         partitions: u32,
         settings: ProducerSettings,
-        max_batch_bytes: usize,
+        limits: BatchLimits,
         sticky: u32,
         counters: Counters,
     ) -> Arc<Self> {
-        let batch_bytes = settings.batch_bytes.min(max_batch_bytes);
-        let settings = ProducerSettings { batch_bytes, ..settings };
+        let batch_bytes = settings.batch_bytes.min(limits.before(settings.compression));
         let state = State {
             partitions: (0..partitions)
                 .map(|partition| {
@@ -214,7 +216,7 @@ impl Accumulator {
             topic,
             topic_id,
             settings,
-            max_batch_bytes,
+            max_batch_bytes: AtomicUsize::new(limits.sent),
             counters,
             is_outdated: AtomicBool::new(false),
             state: Mutex::new(state),
@@ -233,17 +235,22 @@ impl Accumulator {
         state.partitions.resize_with(count, Queue::default);
     }
 
-    /// The topic has this limit for batches now.
-    pub fn limit_batches(&self, bytes: usize) {
-        self.lock().batch_bytes = self.settings.batch_bytes.min(bytes);
+    pub fn max_batch_bytes(&self) -> usize {
+        self.max_batch_bytes.load(Ordering::Relaxed)
     }
 
-    /// The broker has refused a batch as too large. Returns the size of batches until the topic's limit is
-    /// looked up again.
-    pub fn shrink_batches(&self) -> usize {
-        let mut state = self.lock();
-        state.batch_bytes = state.batch_bytes.min(MODEST_BATCH_BYTES);
-        state.batch_bytes
+    /// The topic has these limits now.
+    pub fn limit_batches(&self, limits: BatchLimits) {
+        self.max_batch_bytes.fetch_max(limits.sent, Ordering::Relaxed);
+        self.lock().batch_bytes = self.settings.batch_bytes.min(limits.before(self.settings.compression));
+    }
+
+    /// The broker has refused a batch of so many bytes before compression. Returns the size of its parts.
+    /// Later batches are as small, until the topic's limit is looked up again.
+    pub fn shrink_batches(&self, refused_bytes: usize) -> usize {
+        let (mut state, half) = (self.lock(), refused_bytes / 2);
+        state.batch_bytes = state.batch_bytes.min(half.clamp(LEAST_BATCH_BYTES, MODEST_BATCH_BYTES));
+        state.batch_bytes.min(half)
     }
 
     /// Whether the client's only batch is a small one of this producer. With others in flight, more records
@@ -331,8 +338,8 @@ impl Accumulator {
         // A batch of several records is within `batch_bytes` before compression. A single large record may be
         // within the limit only after compression.
         let alone_limit = match self.settings.compression {
-            Compression::None => self.max_batch_bytes,
-            _ => self.max_batch_bytes.max(MAX_BATCH_BYTES),
+            Compression::None => self.max_batch_bytes(),
+            _ => self.max_batch_bytes().max(MAX_BATCH_BYTES),
         };
         let alone = BatchBuilder::new(alone_limit);
         let needed = growth.unwrap_or_else(|| measure(&alone, timestamp_ms, &record));
@@ -349,7 +356,12 @@ impl Accumulator {
         if growth.is_none() {
             state.close_open(partition);
             let room = state.partitions[partition as usize].usual_bytes;
-            state.open_new(partition, alone.with_room(room), record.wanted_offset());
+            state.open_new(
+                partition,
+                alone.with_room(room),
+                record.wanted_offset(),
+                self.settings.polled.clone(),
+            );
             self.counters.unfinished_batches.fetch_add(1, Ordering::Relaxed);
         }
         let queue = &mut state.partitions[partition as usize];
@@ -549,12 +561,18 @@ impl State {
         }
     }
 
-    fn open_new(&mut self, partition: u32, builder: BatchBuilder, at_offset: Option<i64>) {
+    fn open_new(
+        &mut self,
+        partition: u32,
+        builder: BatchBuilder,
+        at_offset: Option<i64>,
+        polled: Option<Polled>,
+    ) {
         let first_sequence = self.partitions[partition as usize].next_sequence;
         let filling = Filling {
             sequence: self.progress.begin(),
             builder,
-            outcome: Outcome::new(partition, first_sequence),
+            outcome: Outcome::new(partition, first_sequence, polled),
             opened_at: crate::platform::now(),
             bound: false,
             at_offset,
@@ -702,14 +720,20 @@ impl Batch {
 
     /// Whether a broker that refuses it as too large may accept its parts.
     pub fn may_be_split(&self) -> bool {
-        self.charge > MODEST_BATCH_BYTES && self.records > 1 && self.parts_left.is_none() && !self.completed
+        self.records > 1 && !self.completed
+    }
+
+    pub fn is_part(&self) -> bool {
+        self.parts_left.is_some()
     }
 
     /// Replaces it with parts that have so many records each.
     pub fn split(mut self, counts: &[u32]) -> Vec<Batch> {
         assert!(self.may_be_split() && counts.iter().sum::<u32>() == self.records);
         self.completed = true;
-        let (left, mut at_offset) = (Arc::new(AtomicUsize::new(counts.len())), self.at_offset);
+        let left = self.parts_left.take().unwrap_or_else(|| Arc::new(AtomicUsize::new(1)));
+        left.fetch_add(counts.len() - 1, Ordering::AcqRel);
+        let mut at_offset = self.at_offset;
         let part = |(outcome, &records)| {
             let next = at_offset.map(|first| first.wrapping_add(i64::from(records)));
             Batch {

@@ -28,6 +28,21 @@ pub(crate) fn remember(event_loop: &Arc<EventLoop>) {
     });
 }
 
+/// A client without a thread. Its futures are ready only if the thread that waits for them runs it.
+#[derive(Clone, Debug)]
+pub(crate) struct Polled(Weak<EventLoop>);
+
+impl Polled {
+    pub fn of(event_loop: &Arc<EventLoop>) -> Option<Polled> {
+        (!event_loop.has_thread()).then(|| Polled(Arc::downgrade(event_loop)))
+    }
+
+    /// This thread is about to wait for the client.
+    pub fn remember(&self) {
+        self.0.upgrade().iter().for_each(remember);
+    }
+}
+
 /// Wakes the waiting thread. The flag separates this wake-up from others that unpark the thread.
 struct Unparker {
     thread: Thread,

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
-use crate::block_on::block_on;
+use crate::block_on::{Polled, block_on};
 use crate::error::DeliveryError;
 use crate::failures::Unseen;
 use crate::wakes;
@@ -114,6 +114,8 @@ impl Future for Delivery {
                 state.wakers.push(context.waker().clone());
             }
         }
+        drop(state);
+        this.outcome.polled.iter().for_each(Polled::remember);
         Poll::Pending
     }
 }
@@ -128,6 +130,7 @@ pub(crate) struct Outcome {
     partition: AtomicU32,
     /// The sequence number of its first record, if the producer has a name.
     first_sequence: i32,
+    polled: Option<Polled>,
     state: Mutex<OutcomeState>,
 }
 
@@ -149,8 +152,13 @@ impl OutcomeState {
 }
 
 impl Outcome {
-    pub(crate) fn new(partition: u32, first_sequence: i32) -> Arc<Self> {
-        Arc::new(Self { partition: AtomicU32::new(partition), first_sequence, state: Mutex::default() })
+    pub(crate) fn new(partition: u32, first_sequence: i32, polled: Option<Polled>) -> Arc<Self> {
+        Arc::new(Self {
+            partition: AtomicU32::new(partition),
+            first_sequence,
+            polled,
+            state: Mutex::default(),
+        })
     }
 
     /// Moves the batch to another partition.
@@ -168,7 +176,7 @@ impl Outcome {
         assert!(state.result.is_none() && state.parts.is_empty(), "an outcome is completed or split once");
         for count in counts {
             let sequence = self.first_sequence.wrapping_add(first as i32) & i32::MAX;
-            state.parts.push((first, Outcome::new(self.partition(), sequence)));
+            state.parts.push((first, Outcome::new(self.partition(), sequence, self.polled.clone())));
             first += count;
         }
         let parts = state.parts.iter().map(|(_, part)| Arc::clone(part)).collect();
@@ -207,7 +215,7 @@ mod tests {
 
     #[test]
     fn every_record_of_a_batch_gets_its_own_offset() {
-        let outcome = Outcome::new(3, 0);
+        let outcome = Outcome::new(3, 0, None);
         let first = Delivery::new(Arc::clone(&outcome), 0);
         let third = Delivery::new(Arc::clone(&outcome), 2);
         assert_eq!(first.try_result(), None);
@@ -218,7 +226,7 @@ mod tests {
 
     #[test]
     fn a_failed_batch_fails_all_its_records() {
-        let outcome = Outcome::new(0, 0);
+        let outcome = Outcome::new(0, 0, None);
         let deliveries: Vec<_> = (0..3).map(|index| Delivery::new(Arc::clone(&outcome), index)).collect();
         outcome.complete(Err(DeliveryError::OutcomeUnknown));
         for delivery in deliveries {
@@ -228,7 +236,7 @@ mod tests {
 
     #[test]
     fn a_thread_that_waits_is_woken() {
-        let outcome = Outcome::new(0, 0);
+        let outcome = Outcome::new(0, 0, None);
         let delivery = Delivery::new(Arc::clone(&outcome), 1);
         let waiter = std::thread::spawn(move || delivery.wait());
         outcome.complete(Ok(7));
@@ -237,7 +245,7 @@ mod tests {
 
     #[test]
     fn without_an_ack_there_is_no_offset() {
-        let outcome = Outcome::new(0, 0);
+        let outcome = Outcome::new(0, 0, None);
         let delivery = Delivery::new(Arc::clone(&outcome), 5);
         outcome.complete(Ok(-1));
         assert_eq!(delivery.wait(), Ok(Acked { partition: 0, offset: -1 }));

@@ -95,7 +95,10 @@ pub enum ConnectError {
     #[error("no broker address was given; write HOST:PORT, for example 127.0.0.1:7171")]
     NoAddress,
     /// No broker accepts connections at the address.
-    #[error("no broker at {address}: {reason}; start one with `ringlog serve`")]
+    #[error(
+        "no broker at {address}: {reason}; {}",
+        unless_out_of_files(reason, "start one with `ringlog serve`")
+    )]
     NoBroker {
         /// The addresses that were tried, comma separated.
         address: Arc<str>,
@@ -149,8 +152,11 @@ pub enum ConnectError {
         /// The broker's reason.
         refusal: Refusal,
     },
-    /// The client's own thread could not start its event loop.
-    #[error("the client could not start its I/O thread: {reason}; run `ringlog doctor` to find the cause")]
+    /// The client could not start its event loop or its thread.
+    #[error(
+        "the client could not start its I/O: {reason}; {}",
+        unless_out_of_files(reason, "run `ringlog doctor` to find the cause")
+    )]
     NoReactor {
         /// The operating system's error message.
         reason: Arc<str>,
@@ -173,6 +179,15 @@ fn not_a_broker(address: &str, reason: &str) -> String {
     match reason.strip_prefix(TLS_FAILED) {
         Some(reason) => format!("no TLS connection with {address}: {reason}"),
         None => format!("{address} does not speak Ringlog's protocol: {reason}"),
+    }
+}
+
+/// The advice for an error of the operating system: this one, unless the process has no descriptor left.
+fn unless_out_of_files(reason: &str, advice: &'static str) -> &'static str {
+    if reason.contains("Too many open files") {
+        "raise this process's limit with `ulimit -n`"
+    } else {
+        advice
     }
 }
 

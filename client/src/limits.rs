@@ -43,8 +43,10 @@ pub(crate) const PARTITIONS_PER_CONNECTION: usize = MAX_SUBSCRIPTIONS;
 /// How large a batch grows before it is closed. From half of this on, the broker writes it only once.
 pub(crate) const DEFAULT_BATCH_BYTES: usize = 512 << 10;
 /// The memory with which a new batch may start, however many partitions share the producer's budget. It is
-/// also the size of the parts of a batch that the broker has refused as too large.
+/// also the size of batches for which the default is too large.
 pub(crate) const MODEST_BATCH_BYTES: usize = 64 << 10;
+/// Refusals do not make later batches smaller than this, the lowest limit of a topic.
+pub(crate) const LEAST_BATCH_BYTES: usize = 1 << 10;
 /// The largest record that the application's thread sends itself. A larger one would hold up its other tasks.
 pub(crate) const SENT_AT_ONCE_BYTES: usize = 16 << 10;
 /// The most bytes that a producer's unacknowledged records may take.

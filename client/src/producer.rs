@@ -17,6 +17,7 @@ use ringlog_protocol::batch::{Compression, HEADER_BYTES};
 use ringlog_protocol::partitioner::partition_for_key;
 
 use crate::accumulator::{Accumulator, ProducerSettings};
+use crate::block_on::Polled;
 use crate::budget::{Admission, Admitted};
 use crate::command::{Command, CommandSender, Endpoint};
 use crate::delivery::Delivery;
@@ -36,6 +37,7 @@ pub struct ProducerBuilder {
     commands: CommandSender,
     topic: Arc<str>,
     settings: ProducerSettings,
+    batch_bytes: Option<usize>,
     name: Option<Arc<str>>,
     on_failure: Option<OnFailure>,
 }
@@ -55,8 +57,9 @@ impl ProducerBuilder {
             failures: Arc::default(),
             rules: None,
             budget: None,
+            polled: None,
         };
-        Self { commands, topic: Arc::from(topic), settings, name: None, on_failure: None }
+        Self { commands, topic: Arc::from(topic), settings, batch_bytes: None, name: None, on_failure: None }
     }
 
     /// What an acknowledgement means: on stable storage (the default), in the leader's memory, or no
@@ -74,10 +77,11 @@ impl ProducerBuilder {
         self
     }
 
-    /// The largest batch, in bytes before compression; default 512 KiB, or the topic's limit if that is
-    /// lower. A batch grows only while it cannot be sent. A larger record gets a batch of its own.
+    /// The largest batch, in bytes before compression; default 512 KiB, or 64 KiB with compression or
+    /// [`Ack::None`]. It is at most the topic's limit. A batch grows only while it cannot be sent. A larger
+    /// record gets a batch of its own.
     pub fn batch_bytes(mut self, bytes: usize) -> Self {
-        self.settings.batch_bytes = bytes;
+        self.batch_bytes = Some(bytes);
         self
     }
 
@@ -155,13 +159,19 @@ impl ProducerBuilder {
 
     /// Checks the settings, and adds what is not shared with clones of the builder.
     fn finish(mut self) -> Result<Self, OpenError> {
+        // Compressing a large batch would hold up the client's other producers. And without acks, one that is
+        // refused as too large cannot be split.
+        let is_modest = self.settings.compression != Compression::None || self.settings.ack == Ack::None;
+        let usual = if is_modest { limits::MODEST_BATCH_BYTES } else { limits::DEFAULT_BATCH_BYTES };
+        self.settings.batch_bytes = self.batch_bytes.unwrap_or(usual);
         self.check()?;
         if self.settings.ack != Ack::None {
             self.settings.max_in_flight = self.settings.max_in_flight.min(limits::MAX_NUMBERED_IN_FLIGHT);
         }
         if let Some(event_loop) = self.commands.event_loop.as_ref().filter(|_| self.on_failure.is_some()) {
-            event_loop.keep_callers_out();
+            event_loop.prepare_for_callbacks();
         }
+        self.settings.polled = self.commands.event_loop.as_ref().and_then(Polled::of);
         self.settings.failures = Failures::new(self.on_failure.take());
         Ok(self)
     }

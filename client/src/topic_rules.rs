@@ -3,6 +3,7 @@
 //! A producer keeps such records out of the batches of the others. It does not refuse them itself, because
 //! the settings may have changed since it was built, and the broker's clock decides.
 
+use ringlog_protocol::batch::Compression;
 use ringlog_protocol::limits::DEFAULT_MAX_BATCH_BYTES;
 use ringlog_protocol::messages::TopicMetadata;
 
@@ -42,11 +43,28 @@ impl TopicRules {
     }
 }
 
-/// The largest batch a topic accepts: its own setting, or the default of the protocol.
-pub(crate) fn max_batch_bytes(topic: &TopicMetadata) -> usize {
-    setting(topic, "max.message.bytes")
-        .and_then(|bytes| bytes.parse().ok())
-        .unwrap_or(DEFAULT_MAX_BATCH_BYTES)
+/// The largest batch that a topic accepts, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct BatchLimits {
+    pub sent: usize,
+    /// For a compressed batch.
+    pub decompressed: usize,
+}
+
+impl BatchLimits {
+    /// `of_broker` is the limit for all topics.
+    pub fn of(topic: &TopicMetadata, of_broker: usize) -> BatchLimits {
+        let bytes = |key| setting(topic, key)?.parse().ok();
+        BatchLimits {
+            sent: bytes("max.message.bytes").unwrap_or(DEFAULT_MAX_BATCH_BYTES).min(of_broker),
+            decompressed: bytes("max.decompressed.bytes").unwrap_or(usize::MAX),
+        }
+    }
+
+    /// The size before compression that is within both limits, however little it shrinks.
+    pub fn before(self, compression: Compression) -> usize {
+        if compression == Compression::None { self.sent } else { self.sent.min(self.decompressed) }
+    }
 }
 
 fn setting<'a>(topic: &'a TopicMetadata, wanted: &str) -> Option<&'a str> {

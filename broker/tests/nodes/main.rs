@@ -3,6 +3,7 @@
 
 mod added_partitions;
 mod bad_clients;
+mod batch_limits;
 mod cluster;
 mod consumers;
 mod dropped_futures;

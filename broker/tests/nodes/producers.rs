@@ -380,28 +380,3 @@ fn a_client_waits_for_a_broker_of_a_list_as_long_as_it_is_told() {
         waiting.connect(list).await.unwrap();
     });
 }
-
-#[test]
-fn batches_are_split_if_the_limit_of_their_topic_is_lowered() {
-    for compression in [Compression::None, Compression::Lz4] {
-        let simulation = Simulation::new(1);
-        simulation.run(async {
-            let (_node, client) = start(&[]).await;
-            let producer = client.producer("orders").compression(compression).build().await.unwrap();
-            let limit = ("max.message.bytes".to_owned(), Some("70000".to_owned()));
-            client.admin().alter_topic("orders", [limit]).await.unwrap();
-            let value =
-                |_| String::from_iter((0..60).map(|_| format!("{:016x}", ringlog_reactor::random_u64())));
-            let (sent, mut deliveries) = (Vec::from_iter((0..2_000).map(value)), Vec::new());
-            for value in &sent {
-                deliveries.push(producer.send(Record::new(value.clone())).await.unwrap());
-            }
-            let last = spawn(deliveries.pop().unwrap());
-            producer.flush_checked().await.unwrap();
-            let offsets = deliveries.iter().map(|delivery| delivery.try_result().unwrap().unwrap().offset);
-            assert!(offsets.chain([last.await.unwrap().offset]).eq(0..2_000));
-            assert!(values(&client).await == sent);
-        });
-        assert!(simulation.reached()["batch split"] >= 3);
-    }
-}

@@ -29,8 +29,13 @@ fn accumulator(buffer_bytes: usize, linger: Duration) -> Arc<Accumulator> {
         failures: Arc::default(),
         rules: None,
         budget: None,
+        polled: None,
     };
-    Accumulator::new(Arc::from("orders"), 1, 2, settings, 10_000, 0, Counters::default())
+    Accumulator::new(Arc::from("orders"), 1, 2, settings, limits(10_000), 0, Counters::default())
+}
+
+fn limits(sent: usize) -> BatchLimits {
+    BatchLimits { sent, decompressed: usize::MAX }
 }
 
 fn record(bytes: usize) -> Record {
@@ -184,8 +189,8 @@ fn only_the_single_small_batch_of_a_client_is_sent_at_once() {
 fn batches_follow_a_lower_limit_of_the_topic() {
     let accumulator = accumulator(100_000, Duration::ZERO);
     for (limit, records) in [(300, 2), (5_000, 8)] {
-        accumulator.limit_batches(limit);
-        assert!(accumulator.shrink_batches() <= limit, "a refusal never raises the size");
+        accumulator.limit_batches(limits(limit));
+        assert!(accumulator.shrink_batches(1 << 20) <= limit, "a refusal never raises the size");
         assert!((0..=records).all(|_| admit(&accumulator, 100)));
         assert_eq!([take(&accumulator).records, take(&accumulator).records], [records, 1]);
     }
@@ -197,7 +202,7 @@ fn many_partitions_reserve_no_more_than_modest_batches() {
     let settings = ProducerSettings { batch_bytes: 512 << 10, buffer_bytes: 32 << 20, ..settings };
     let reserved = |partitions| {
         let topic = Arc::from("orders");
-        Accumulator::new(topic, 1, partitions, settings.clone(), 1 << 20, 0, Counters::default())
+        Accumulator::new(topic, 1, partitions, settings.clone(), limits(1 << 20), 0, Counters::default())
             .lock()
             .most_usual_bytes
     };

@@ -12,7 +12,7 @@ use ringlog_protocol::messages::TopicMetadata;
 use super::consumers::ConsumerEntry;
 use super::{EndpointEntry, Engine, ProducerEntry};
 use crate::limits::{TOPIC_KNOWN_WITHIN, TOPICS_CHECKED_EVERY};
-use crate::topic_rules::max_batch_bytes;
+use crate::topic_rules::BatchLimits;
 
 /// A topic with so many partitions is looked up half as often as a small one, because its metadata is larger.
 const LARGE_TOPIC: usize = 100;
@@ -43,16 +43,17 @@ impl Engine {
     fn topics_due(&self, round: u64) -> BTreeMap<String, usize> {
         let mut topics = BTreeMap::new();
         for endpoint in self.endpoints.lock().values() {
-            let (name, count) = match endpoint {
-                EndpointEntry::Producer(producer) if producer.can_grow() => {
-                    (&producer.shared.topic, producer.senders.len())
+            let (name, count, can_grow) = match endpoint {
+                EndpointEntry::Producer(producer) => {
+                    (&producer.shared.topic, producer.senders.len(), producer.can_grow())
                 }
                 EndpointEntry::Consumer(ConsumerEntry { next: Some(next), .. }) => {
-                    (&next.name.topic, next.name.partition as usize)
+                    (&next.name.topic, next.name.partition as usize, true)
                 }
                 _ => continue,
             };
             if round.is_multiple_of(1 + (count / LARGE_TOPIC) as u64) {
+                let count = if can_grow { count } else { usize::MAX };
                 let least = topics.entry(name.to_string()).or_insert(count);
                 *least = count.min(*least);
             }
@@ -65,7 +66,7 @@ impl Engine {
             if let EndpointEntry::Producer(producer) = endpoint
                 && producer.shared.topic_id == topic.id
             {
-                producer.shared.limit_batches(max_batch_bytes(topic));
+                producer.shared.limit_batches(BatchLimits::of(topic, producer.broker_limit));
             }
         }
     }

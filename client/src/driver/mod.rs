@@ -63,7 +63,7 @@ use crate::limits;
 use crate::membership::Joined;
 use crate::plan::{ConsumerPlan, MemberPlan};
 use crate::statistics::Counters;
-use crate::topic_rules::{self, TopicRules};
+use crate::topic_rules::{BatchLimits, TopicRules};
 use config::DriverConfig;
 use consumers::ConsumerEntry;
 use lock::Lock;
@@ -117,6 +117,8 @@ struct ProducerEntry {
     /// By partition; each is created when it is first needed.
     senders: Vec<Option<(Arc<PartitionSender>, Task)>>,
     retiring: bool,
+    /// The largest batch of any topic.
+    broker_limit: usize,
 }
 
 impl Engine {
@@ -279,20 +281,20 @@ impl Engine {
                 Err(Refusal { retryable: true, ..Refusal::by_client(ErrorCode::NotLeader, reason) }.into())
             })?,
         };
-        let max_batch_bytes = broker_limit.min(topic_rules::max_batch_bytes(&known));
+        let limits = BatchLimits::of(&known, broker_limit);
         settings.rules = TopicRules::of(&known);
         // The topic may have got more partitions since the identity was made.
         let most = settings.identity.most_partitions().unwrap_or(u32::MAX);
         let partitions = most.min(known.partitions.len() as u32);
         let sticky = (crate::platform::random_u64() % u64::from(partitions.max(1))) as u32;
         let counters = self.counters.clone();
-        let shared =
-            Accumulator::new(topic, known.id, partitions, settings, max_batch_bytes, sticky, counters);
+        let shared = Accumulator::new(topic, known.id, partitions, settings, limits, sticky, counters);
         let senders = (0..partitions).map(|_| None).collect();
         let producer = |id| ProducerEntry {
             shared: Arc::clone(&shared),
             bell: Bell { id, doorbell: Arc::clone(&self.doorbell) },
             senders,
+            broker_limit,
             retiring: false,
         };
         let id =

@@ -79,8 +79,16 @@ struct State {
 struct EncodedBatch {
     batch: Box<Batch>,
     bytes: Bytes,
+    size: Size,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Size {
+    NotRefused,
     /// The broker has refused it for its size, so it is split before it is sent again.
-    is_too_large: bool,
+    TooLarge,
+    /// It could not be split, so the next such refusal ends it.
+    Final,
 }
 
 /// Why the sender has no open partition.
@@ -360,7 +368,10 @@ impl PartitionSender {
             if state.window.collect_resends() {
                 reached("batch sent again");
                 // The next leader can have it at once. `serve` decides about a pause then.
-                if !state.reopen {
+                // A pause does not help a batch that is too large.
+                if !state.reopen
+                    && state.window.first_resend().is_none_or(|first| first.size != Size::TooLarge)
+                {
                     let pause = state.backoff.next_pause();
                     state.not_before = Some(now + pause);
                 }
@@ -382,8 +393,10 @@ impl PartitionSender {
         while self.state.lock().window.is_open(self.owner.settings.max_in_flight) {
             let again = self.state.lock().window.take_resend();
             let returned = match again {
-                Some(Returned { batch, .. }) if batch.is_too_large && batch.batch.may_be_split() => {
-                    self.split(batch);
+                Some(Returned { batch, in_doubt })
+                    if batch.size == Size::TooLarge && batch.batch.may_be_split() =>
+                {
+                    self.split(batch, in_doubt);
                     continue;
                 }
                 Some(returned) => returned,
@@ -452,12 +465,13 @@ impl PartitionSender {
         if let Some(offset) = batch.at_offset {
             batch.builder.set_base_offset(offset);
         }
+        let limit = self.owner.max_batch_bytes();
         let error = match batch.builder.finish(codec, |section| codec::compress(codec, section)) {
-            Ok(bytes) if bytes.len() <= self.owner.max_batch_bytes => {
+            Ok(bytes) if bytes.len() <= limit => {
                 self.state.lock().numbering.count(batch.records);
-                return Some(EncodedBatch { batch, bytes, is_too_large: false });
+                return Some(EncodedBatch { batch, bytes, size: Size::NotRefused });
             }
-            Ok(bytes) => DeliveryError::TooLarge { bytes: bytes.len(), limit: self.owner.max_batch_bytes },
+            Ok(bytes) => DeliveryError::TooLarge { bytes: bytes.len(), limit },
             Err(error) => DeliveryError::Compression { reason: error.to_string().into() },
         };
         self.complete(*batch, Err(error));
@@ -466,16 +480,16 @@ impl PartitionSender {
 
     /// Puts the parts of a batch in its place. Later batches are as small, until the topic's limit is known.
     #[cold]
-    fn split(&self, EncodedBatch { batch, bytes, .. }: EncodedBatch) {
-        reached("batch split");
-
-        // A single part is refused again, and fails then.
-        let parts =
-            split(&bytes, self.owner.shrink_batches()).unwrap_or_else(|| vec![(batch.records, bytes)]);
+    fn split(&self, EncodedBatch { batch, bytes, .. }: EncodedBatch, in_doubt: bool) {
+        reached(if in_doubt { "batch split in doubt" } else { "batch split" });
+        let (parts, size) = match split(&bytes, |whole| self.owner.shrink_batches(whole)) {
+            Some(parts) => (parts, Size::NotRefused),
+            None => (vec![(batch.records, bytes)], Size::Final),
+        };
         let (counts, parts): (Vec<_>, Vec<_>) = parts.into_iter().unzip();
-        let encoded = |(batch, bytes)| EncodedBatch { batch: Box::new(batch), bytes, is_too_large: false };
+        let encoded = |(batch, bytes)| EncodedBatch { batch: Box::new(batch), bytes, size };
         let parts = batch.split(&counts).into_iter().zip(parts).map(encoded).collect();
-        self.state.lock().window.resend_first(parts);
+        self.state.lock().window.resend_first(parts, in_doubt);
     }
 
     /// Fails the batches that have waited longer than the delivery time-out.
@@ -555,6 +569,12 @@ impl State {
                 match refusal.code {
                     ErrorCode::OutOfOrderSequence => Answer::GapBefore,
                     ErrorCode::UnknownProducer => Answer::Forgotten,
+                    // The whole batch is in the log, and this reply has not waited until it is durable.
+                    ErrorCode::DuplicateSequence
+                        if self.window.sent_as(flight).is_some_and(|sent| sent.batch.is_part()) =>
+                    {
+                        Answer::Refused(refusal)
+                    }
                     ErrorCode::DuplicateSequence => Answer::Accepted(NO_OFFSET),
                     // The next leader may have the batch. It recognises a batch with a number.
                     ErrorCode::LeadershipLost if is_numbered => Answer::Lost,
@@ -564,9 +584,13 @@ impl State {
                         Answer::Lost
                     }
                     ErrorCode::BatchTooLarge if is_numbered => {
-                        match self.window.sent_only_as(flight).filter(|sent| sent.batch.may_be_split()) {
+                        match self
+                            .window
+                            .sent_as(flight)
+                            .filter(|sent| sent.size != Size::Final && sent.batch.may_be_split())
+                        {
                             Some(sent) => {
-                                sent.is_too_large = true;
+                                sent.size = Size::TooLarge;
                                 Answer::RefusedForNow
                             }
                             None => Answer::Refused(refusal),

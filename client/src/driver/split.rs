@@ -1,6 +1,9 @@
 //! Splits a batch that the broker has refused as too large. That happens when a topic's limit is lowered
 //! while a producer has batches for the earlier one.
 //!
+//! A part that is refused is split again. If the whole is in the log already, the broker accepts no part: the
+//! first one has its sequence number but fewer records, and the others have old numbers.
+//!
 //! Invariant: the parts have the records, the sequence numbers and the wanted offsets of the whole, in its
 //! order. So the broker sees no gap. Tested by `batches_are_split_if_the_limit_of_their_topic_is_lowered`.
 
@@ -8,19 +11,20 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 use ringlog_protocol::batch::{
-    BatchBuilder, BatchHeader, Compression, ProducerStamp, RecordIter, records_section,
+    BatchBuilder, BatchHeader, Compression, HEADER_BYTES, ProducerStamp, RecordIter, records_section,
 };
 use ringlog_protocol::codec::{compress, decompress};
 
-/// The parts of an encoded batch, with the numbers of their records. Before compression, each has at most
-/// `most_bytes`, or one record. `None` if a codec fails.
-pub(super) fn split(batch: &[u8], most_bytes: usize) -> Option<Vec<(u32, Bytes)>> {
+/// The parts of an encoded batch, with the numbers of their records. Before compression, each has one
+/// record, or at most the bytes that `part_bytes` returns for those of the whole. `None` if a codec fails.
+pub(super) fn split(batch: &[u8], part_bytes: impl FnOnce(usize) -> usize) -> Option<Vec<(u32, Bytes)>> {
     let header = BatchHeader::parse(batch).ok()?;
     let codec = header.compression()?;
     let section = match codec {
         Compression::None => Cow::Borrowed(records_section(batch)),
         _ => Cow::Owned(decompress(codec, records_section(batch), i32::MAX as usize).ok()?),
     };
+    let most_bytes = part_bytes(HEADER_BYTES + section.len());
     let (mut parts, mut before) = (Vec::new(), 0);
     let mut finish = |mut part: BatchBuilder| {
         let records = part.record_count();

@@ -123,17 +123,14 @@ impl<B> Window<B> {
         self.resend.pop_front()
     }
 
-    /// Puts the parts of that batch in its place. It is not in the log.
-    pub fn resend_first(&mut self, parts: Vec<B>) {
-        parts.into_iter().rev().for_each(|batch| self.resend.push_front(Returned { batch, in_doubt: false }));
+    /// Puts the parts of that batch in its place. If the whole is in doubt, so is each part.
+    pub fn resend_first(&mut self, parts: Vec<B>, in_doubt: bool) {
+        parts.into_iter().rev().for_each(|batch| self.resend.push_front(Returned { batch, in_doubt }));
     }
 
-    /// A batch in flight, unless an earlier copy of it may be in the log.
-    pub fn sent_only_as(&mut self, id: u64) -> Option<&mut B> {
-        self.flights
-            .iter_mut()
-            .find(|flight| flight.id == id && !flight.in_doubt)
-            .map(|flight| &mut flight.batch)
+    /// A batch in flight.
+    pub fn sent_as(&mut self, id: u64) -> Option<&mut B> {
+        self.flights.iter_mut().find(|flight| flight.id == id).map(|flight| &mut flight.batch)
     }
 
     /// Gives up the batch that must be sent before any new one. If it is in doubt, all other batches in doubt

@@ -121,6 +121,37 @@ fn a_callback_that_blocks_holds_back_no_acknowledgement() {
 }
 
 #[test]
+fn a_callback_that_blocks_stops_no_other_client() {
+    let broker = FakeBroker::start(1, |_| Verdict::Serve);
+    let refusing = FakeBroker::start(1, |seen| match seen.kind {
+        Kind::Produce => Verdict::Refuse(ErrorCode::BatchTooLarge),
+        _ => Verdict::Serve,
+    });
+    // With one CPU, all clients of this thread begin on one background thread.
+    let (cpus, mut one) = (rustix::thread::sched_getaffinity(None).unwrap(), rustix::thread::CpuSet::new());
+    one.set((0..1024).rfind(|cpu| cpus.is_set(*cpu)).unwrap());
+    rustix::thread::sched_setaffinity(None, &one).unwrap();
+    let ((_other, other), (client, _)) =
+        (connect(Client::builder(), &broker), connect(Client::builder(), &refusing));
+    let ((begins, has_begun), (_ends, end)) = (flume::bounded(1), flume::bounded::<()>(0));
+    let blocking = client.producer("orders").on_failure(move |_| _ = (begins.send(()), end.recv()));
+    let producer = block_on(blocking.build()).unwrap();
+    drop(producer.try_send(Record::new("x")).unwrap());
+    has_begun.recv_timeout(PATIENCE).unwrap();
+    let delivery = other.try_send(Record::new("x")).unwrap();
+    sleep_until(|| delivery.try_result().is_some_and(|result| result.is_ok()));
+}
+
+#[test]
+fn a_delivery_runs_its_polled_client_after_the_thread_has_used_another() {
+    let broker = FakeBroker::start(1, |_| Verdict::Serve);
+    let both = [(); 2].map(|()| connect(Client::builder().driver(Driver::Polled), &broker));
+    for delivery in both.each_ref().map(|(_, producer)| producer.try_send(Record::new("x")).unwrap()) {
+        assert!(block_on_timeout(PATIENCE, delivery).is_some_and(|result| result.is_ok()));
+    }
+}
+
+#[test]
 fn a_polled_client_works_only_while_it_is_polled() {
     let broker = FakeBroker::start(1, |_| Verdict::Serve);
     let (client, producer) = connect(Client::builder().driver(Driver::Polled), &broker);

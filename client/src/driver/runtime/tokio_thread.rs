@@ -14,7 +14,11 @@ use crate::error::ConnectError;
 pub(crate) enum EventLoop {}
 
 impl EventLoop {
-    pub fn keep_callers_out(&self) {
+    pub fn has_thread(&self) -> bool {
+        match *self {}
+    }
+
+    pub fn prepare_for_callbacks(&self) {
         match *self {}
     }
 

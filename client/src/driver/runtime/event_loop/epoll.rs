@@ -37,6 +37,11 @@ impl Epoll {
         Ok(epoll::add(&self.set, descriptor, EventData::new_u64(token), flags)?)
     }
 
+    pub fn unwatch(&self, descriptor: BorrowedFd<'_>) {
+        // It fails only for a descriptor that is not in the set.
+        let _ = epoll::delete(&self.set, descriptor);
+    }
+
     /// Ends the present or the next wait.
     pub fn ring(&self) {
         // Each write is an event, so the counter is never read. It has 64 bits.

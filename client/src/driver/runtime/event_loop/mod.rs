@@ -12,6 +12,7 @@
 //!   `records_are_sent_and_acknowledged_while_the_application_sleeps`.
 //! - With a background thread, callbacks run only there, because a caller may hold a lock that they need.
 //!   Tested by `callbacks_come_from_the_clients_thread`.
+//! - A client with callbacks shares no thread. Tested by `a_callback_that_blocks_stops_no_other_client`.
 
 mod epoll;
 mod socket;
@@ -52,7 +53,7 @@ pub(crate) struct EventLoop {
     driver: Lock<Polled>,
     timers: Arc<Timers>,
     timer: OwnedFd,
-    sockets: Lock<BTreeMap<RawFd, Arc<Readiness>>>,
+    sockets: Lock<BTreeMap<RawFd, Watched>>,
     takes_callers: AtomicBool,
     /// How often the driver was polled, and when `poll_for` last ended without that.
     polls: AtomicU64,
@@ -60,6 +61,8 @@ pub(crate) struct EventLoop {
     /// A child process has the same descriptors, and must not take their events.
     process: u32,
 }
+
+type Watched = (Arc<socket2::Socket>, Arc<Readiness>);
 
 #[derive(Default)]
 struct Polled {
@@ -72,7 +75,7 @@ struct Polled {
 impl EventLoop {
     /// With `thread`, it gets a background thread. One that is not shared does all the work.
     pub(super) fn new(timers: Arc<Timers>, thread: Option<Sharing>) -> io::Result<Arc<EventLoop>> {
-        let turns = Arc::new(Turns::new()?);
+        let turns = Arc::new(Turns::new(thread.is_some())?);
         let event_loop = Arc::new(EventLoop {
             waker: Waker::from(Arc::clone(&turns)),
             turns,
@@ -106,9 +109,26 @@ impl EventLoop {
         socket::start_io(Arc::downgrade(self) as _, tasks, to, transport);
     }
 
-    /// From now on the background thread does all the work, if there is one.
-    pub fn keep_callers_out(&self) {
-        self.takes_callers.store(!self.turns.has_thread(), Ordering::SeqCst);
+    pub fn has_thread(&self) -> bool {
+        self.turns.has_thread
+    }
+
+    /// From now on the background thread does all the work, if there is one. No other client shares it,
+    /// because a callback may block.
+    pub fn prepare_for_callbacks(self: &Arc<Self>) {
+        let is_shared = self.has_thread() && self.takes_callers.swap(false, Ordering::SeqCst);
+        if is_shared
+            && self.process == process_id()
+            && let Ok(seat) = threads::seat(Arc::clone(self) as _, Sharing::Alone { spin: Duration::ZERO })
+        {
+            let sockets = self.sockets.lock();
+            let descriptors = sockets.values().map(|(socket, _)| socket.as_fd()).chain([self.timer.as_fd()]);
+            self.turns.change_seat(seat, &Vec::from_iter(descriptors));
+            // The earlier thread drops the events and the wake-up that it has got meanwhile.
+            sockets.values().for_each(|(_, readiness)| readiness.notify());
+            self.waker.wake_by_ref();
+            self.turns.schedule();
+        }
     }
 
     /// Calls `wake`, and runs the tasks that it wakes on this thread, unless the driver has other work.
@@ -124,18 +144,18 @@ impl EventLoop {
     /// Waits for the sockets, and runs the driver. It ends early if `is_woken`, which is checked again after
     /// each [`interrupt`](Self::interrupt). False: this thread cannot do that now, and has not waited.
     pub fn wait(&self, limit: Option<Duration>, is_woken: impl FnOnce() -> bool) -> bool {
-        let is_too_short = self.turns.has_thread() && limit.is_some_and(|limit| limit < RESOLUTION);
+        let is_too_short = self.has_thread() && limit.is_some_and(|limit| limit < RESOLUTION);
         if is_too_short || !self.takes_callers.load(Ordering::SeqCst) || self.process != process_id() {
             return false;
         }
-        let limit = limit.map(|limit| if self.turns.has_thread() { limit - RESOLUTION } else { limit });
+        let limit = limit.map(|limit| if self.has_thread() { limit - RESOLUTION } else { limit });
         let mut ready = [0; EVENTS_AT_ONCE];
         let Some(mut count) = self.turns.wait(&mut ready, limit, is_woken) else {
-            if !self.turns.has_thread() {
+            if !self.has_thread() {
                 // The thread that waits there may leave, and no other one would take its place.
                 thread::park_timeout(limit.map_or(RESOLUTION, |limit| limit.min(RESOLUTION)));
             }
-            return !self.turns.has_thread();
+            return !self.has_thread();
         };
         loop {
             let rounds = if self.takes_callers.load(Ordering::SeqCst) { CALLER_ROUNDS } else { 0 };
@@ -154,7 +174,7 @@ impl EventLoop {
 
     /// Waits for the sockets and runs the driver, if there is no background thread.
     pub fn poll_for(&self, limit: Duration) {
-        if self.turns.has_thread() {
+        if self.has_thread() {
             return;
         }
         let (begun, polls) = (now(), self.polls.load(Ordering::Relaxed));
@@ -172,7 +192,7 @@ impl EventLoop {
     fn handle(&self, ready: impl IntoIterator<Item = RawFd>, rounds: usize) {
         let has_entered = self.turns.enter();
         for descriptor in ready {
-            let socket = self.sockets.lock().get(&descriptor).cloned();
+            let socket = self.sockets.lock().get(&descriptor).map(|(_, readiness)| Arc::clone(readiness));
             match socket {
                 Some(socket) => socket.notify(),
                 None if descriptor == self.timer.as_raw_fd() => self.waker.wake_by_ref(),
@@ -222,8 +242,10 @@ impl Served for EventLoop {
 }
 
 impl Watcher for EventLoop {
-    fn watch(&self, socket: &socket2::Socket, readiness: Arc<Readiness>) -> io::Result<()> {
-        self.sockets.lock().insert(socket.as_raw_fd(), readiness);
+    fn watch(&self, socket: Arc<socket2::Socket>, readiness: Arc<Readiness>) -> io::Result<()> {
+        // The lock keeps the driver on its thread meanwhile.
+        let mut sockets = self.sockets.lock();
+        sockets.insert(socket.as_raw_fd(), (Arc::clone(&socket), readiness));
         self.turns.watch(socket.as_fd())
     }
 

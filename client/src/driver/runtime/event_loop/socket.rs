@@ -19,7 +19,7 @@ const WRITING: usize = 1;
 
 /// Passes the events of sockets on.
 pub(super) trait Watcher: Send + Sync {
-    fn watch(&self, socket: &socket2::Socket, readiness: Arc<Readiness>) -> io::Result<()>;
+    fn watch(&self, socket: Arc<socket2::Socket>, readiness: Arc<Readiness>) -> io::Result<()>;
     fn forget(&self, socket: &socket2::Socket);
 }
 
@@ -39,7 +39,7 @@ impl Readiness {
 }
 
 struct Socket {
-    inner: socket2::Socket,
+    inner: Arc<socket2::Socket>,
     readiness: Arc<Readiness>,
     watcher: Weak<dyn Watcher>,
 }
@@ -53,9 +53,9 @@ impl Socket {
             Err(error) if error.raw_os_error() != Some(libc::EINPROGRESS) => return Err(error),
             _ => {}
         }
-        let socket = Socket { inner, readiness: Arc::default(), watcher };
+        let socket = Socket { inner: Arc::new(inner), readiness: Arc::default(), watcher };
         let Socket { inner, readiness, watcher } = &socket;
-        watcher.upgrade().expect("it runs this task").watch(inner, Arc::clone(readiness))?;
+        watcher.upgrade().expect("it runs this task").watch(Arc::clone(inner), Arc::clone(readiness))?;
         let connected = || match (inner.peer_addr(), inner.take_error()?) {
             (_, Some(error)) => Err(error),
             (Err(error), _) if error.kind() == ErrorKind::NotConnected => Err(ErrorKind::WouldBlock.into()),
@@ -122,7 +122,7 @@ pub(super) fn start_io(
 async fn receive(socket: Arc<Socket>, transport: Arc<impl Transport>) {
     let mut memory = vec![0; RECEIVE_BYTES];
     while !transport.has_ended() {
-        match poll_fn(|context| socket.poll(READING, context, || (&socket.inner).read(&mut memory))).await {
+        match poll_fn(|context| socket.poll(READING, context, || (&*socket.inner).read(&mut memory))).await {
             Ok(0) => transport.end(Ended::Closed),
             Ok(bytes) => {
                 transport.receive(&memory[..bytes]);

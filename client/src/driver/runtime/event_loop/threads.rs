@@ -94,13 +94,16 @@ impl Seat {
         self.worker.epoll.watch(descriptor, u64::from(self.number) << 32 | descriptor.as_raw_fd() as u64)
     }
 
+    pub fn unwatch(&self, descriptor: BorrowedFd<'_>) {
+        self.worker.epoll.unwatch(descriptor);
+    }
+
     /// Lets the thread run the client's tasks.
     pub fn wake(&self) {
         self.worker.change(|state| state.woken.push(self.number));
     }
 
-    /// Call it once.
-    pub fn leave(&self) {
+    pub fn leave(self) {
         drop(self.worker.change(|state| state.clients.remove(&self.number)));
     }
 }

@@ -9,14 +9,15 @@
 
 use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd};
+use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU8};
-use std::sync::{Arc, OnceLock};
 use std::task::Wake;
 use std::time::Duration;
 
 use super::epoll::{EVENTS_AT_ONCE, Epoll};
 use super::threads::Seat;
+use crate::driver::lock::Lock;
 
 const IDLE: u8 = 0;
 const RUNNING: u8 = 1;
@@ -28,31 +29,44 @@ pub(super) struct Turns {
     /// Where a thread of the application waits. Only one does, so that the doorbell reaches it.
     callers: Epoll,
     has_waiter: AtomicBool,
-    seat: OnceLock<Seat>,
+    pub has_thread: bool,
+    /// `None` without a thread, and after the end.
+    seat: Lock<Option<Seat>>,
 }
 
 impl Turns {
-    pub fn new() -> io::Result<Turns> {
+    pub fn new(has_thread: bool) -> io::Result<Turns> {
         let (state, has_waiter, seat) = Default::default();
-        Ok(Turns { state, callers: Epoll::new()?, has_waiter, seat })
+        Ok(Turns { state, callers: Epoll::new()?, has_waiter, has_thread, seat })
     }
 
     pub fn set_seat(&self, seat: Seat) {
-        assert!(self.seat.set(seat).is_ok(), "a driver has one background thread");
+        assert!(self.seat.lock().replace(seat).is_none(), "a driver has one background thread");
     }
 
-    pub fn has_thread(&self) -> bool {
-        self.seat.get().is_some()
+    /// Moves the driver and its descriptors to another thread. If that fails, it stays where it is.
+    pub fn change_seat(&self, new: Seat, descriptors: &[BorrowedFd<'_>]) {
+        let mut seat = self.seat.lock();
+        let mut unused = new;
+        if let Some(seat) = &mut *seat
+            && descriptors.iter().all(|descriptor| unused.watch(*descriptor).is_ok())
+        {
+            std::mem::swap(seat, &mut unused);
+            descriptors.iter().for_each(|descriptor| unused.unwatch(*descriptor));
+        }
+        drop(seat);
+        unused.leave();
     }
 
     /// The driver has ended, and needs no thread any more.
     pub fn end(&self) {
-        self.seat.get().into_iter().for_each(Seat::leave);
+        let seat = self.seat.lock().take();
+        seat.into_iter().for_each(Seat::leave);
     }
 
     pub fn watch(&self, descriptor: BorrowedFd<'_>) -> io::Result<()> {
         self.callers.watch(descriptor, descriptor.as_raw_fd() as u64)?;
-        self.seat.get().map_or(Ok(()), |seat| seat.watch(descriptor))
+        self.seat.lock().as_ref().map_or(Ok(()), |seat| seat.watch(descriptor))
     }
 
     /// True: this thread must call [`run`](Self::run). Until then, wake-ups wake no other thread.
@@ -90,7 +104,7 @@ impl Turns {
         if self.has_waiter.swap(true, SeqCst) {
             return None;
         }
-        let has_work = is_woken() || !self.has_thread() && self.state.load(SeqCst) == WOKEN;
+        let has_work = is_woken() || !self.has_thread && self.state.load(SeqCst) == WOKEN;
         let count = self.callers.wait(ready, if has_work { Some(Duration::ZERO) } else { limit });
         self.has_waiter.store(false, SeqCst);
         Some(count)
@@ -108,8 +122,8 @@ impl Turns {
         }
     }
 
-    fn schedule(&self) {
-        self.seat.get().map_or_else(|| self.interrupt(), Seat::wake);
+    pub fn schedule(&self) {
+        self.seat.lock().as_ref().map_or_else(|| self.interrupt(), Seat::wake);
     }
 }
 
