@@ -34,12 +34,17 @@ pub fn device_of(dir: &Path) -> Option<(u64, u64)> {
 }
 
 impl Sysfs {
-    /// The lines for a broker on this device, with one shard on each of these CPUs.
-    pub fn lines(&self, device: Option<(u64, u64)>, cpus: &[usize]) -> Vec<Line> {
+    /// The lines for a broker on this device, whose shards are pinned to these CPUs, or to none.
+    pub fn lines(&self, device: Option<(u64, u64)>, shards: &[Option<usize>]) -> Vec<Line> {
+        let cpus = &Vec::from_iter(shards.iter().flatten().copied());
         let drive = device.and_then(|device| self.drive(device));
         let of_drive = drive.iter().flat_map(|drive| [write_cache(drive), scheduler(drive)]);
         let others = [self.siblings(cpus), self.numa(cpus), self.huge_pages()];
-        of_drive.chain(others).flatten().chain(self.cards(cpus.len())).collect()
+        of_drive
+            .chain(others)
+            .flatten()
+            .chain(self.cards(shards.len()).filter(|_| !shards.is_empty()))
+            .collect()
     }
 
     /// The directory of a drive. That of a partition is below it.
@@ -114,9 +119,10 @@ impl Sysfs {
             let queues = names(dir.join("queues"), "rx-").len();
             let steers = read(dir.join("queues/rx-0/rps_flow_cnt")).is_some_and(|flows| flows != "0");
             let steering = if steers { "with" } else { "without" };
-            let detail = format!("{name} has {queues} receive queues for {shards} shards, {steering} flow steering");
+            let plural = |count| if count == 1 { "" } else { "s" };
+            let detail = format!("{name} has {queues} receive queue{} for {shards} shard{}, {steering} flow steering", plural(queues), plural(shards));
             let advice = format!(
-                "add queues (ethtool -l {name}, then -L), or set net.core.rps_sock_flow_entries and each queue's rps_flow_cnt"
+                "for clients on other machines, add queues (ethtool -l {name}, then -L), or set net.core.rps_sock_flow_entries and each queue's rps_flow_cnt"
             );
             Some(if steers || queues >= shards { Line::ok(WHAT, detail) } else { Line::warning(WHAT, detail, advice) })
         })
@@ -178,7 +184,8 @@ mod tests {
             .chain(files)
             .for_each(|(path, text)| write(path, text));
         std::os::unix::fs::symlink("../../sda/sda1", root.path().join("dev/block/8:1")).unwrap();
-        let lines = Sysfs(root.path().into()).lines(Some((8, 1)), cpus);
+        let lines =
+            Sysfs(root.path().into()).lines(Some((8, 1)), &Vec::from_iter(cpus.iter().copied().map(Some)));
         Vec::from_iter(lines.iter().map(Line::to_string)).join("\n")
     }
 

@@ -21,13 +21,13 @@ const ENOUGH_FILES: u64 = 4_096;
 pub const COST_OF_EPOLL: &str =
     "records are as durable as with io_uring, but each acknowledgement takes longer";
 
-/// One line for each check.
-pub fn lines(io: Backend) -> Vec<Line> {
+/// One line for each check. Without `shards`, there is one on each CPU.
+pub fn lines(io: Backend, shards: Option<usize>) -> Vec<Line> {
     let of_backend = match io {
         Backend::Uring => [kernel(), allowed(), ring(), locked_memory()].map(or_epoll).into(),
         Backend::Epoll => vec![epoll()],
     };
-    [of_backend, vec![open_files(), cpus(), memory(), pages()]].concat()
+    [of_backend, vec![open_files(shards), cpus(), memory(), pages()]].concat()
 }
 
 /// Each reason against io_uring has this way out.
@@ -128,8 +128,8 @@ fn locked_memory() -> Line {
     )
 }
 
-fn open_files() -> Line {
-    let cpus = probe::allowed_cpus().map_or(1, |cpus| cpus.len());
+fn open_files(shards: Option<usize>) -> Line {
+    let cpus = shards.unwrap_or_else(|| probe::allowed_cpus().map_or(1, |cpus| cpus.len()));
     open_files_line(probe::open_files(), cpus)
 }
 
@@ -159,7 +159,7 @@ fn open_files_line(limit: io::Result<Limit>, cpus: usize) -> Line {
             Line { detail, ..line }
         }
         (Err(error), Ok(_)) => {
-            Line::warning(WHAT, error, "without --cores, `ringlog serve` refuses to start")
+            Line::warning(WHAT, error, "without fewer --cores, `ringlog serve` refuses to start")
         }
         (Err(_), Err(error)) => Line::fail(WHAT, error, "raise the limit"),
     }
@@ -209,17 +209,25 @@ fn memory() -> Line {
     }
 }
 
-/// The CPUs to which the shards of a broker are pinned, and the line about their log memory.
-pub fn shards(config: &NodeConfig) -> (Vec<usize>, Line) {
+/// The CPU to which each shard of a broker is pinned, and the line about the shards.
+pub fn shards(config: &NodeConfig) -> (Vec<Option<usize>>, Line) {
     const WHAT: &str = "shards";
     match config.fit(&probe::allowed_cpus().unwrap_or_default()) {
         Ok((cpus, sizes)) => {
             let detail =
                 format!("{}, each with up to {} MiB of log memory", cpus.len(), sizes.tail_bytes >> 20);
-            (cpus.into_iter().flatten().collect(), Line::ok(WHAT, detail))
+            let line = match probe::cpu_quota() {
+                quota if quota < cpus.len() => Line::warning(
+                    WHAT,
+                    detail,
+                    format!("they wait for each other's CPU: give --cores {quota} or fewer"),
+                ),
+                _ => Line::ok(WHAT, detail),
+            };
+            (cpus, line)
         }
         Err(error) => {
-            (Vec::new(), Line::warning(WHAT, error, "with this setting, `ringlog serve` refuses to start"))
+            (Vec::new(), Line::fail(WHAT, error, "with this setting, `ringlog serve` refuses to start"))
         }
     }
 }

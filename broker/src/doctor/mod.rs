@@ -64,7 +64,17 @@ impl fmt::Display for Unfit {
 /// Makes all checks, and measures for two seconds how long a synced write takes in `data_dir`. It blocks the
 /// calling thread, which must not be a core's, and leaves no files.
 pub fn run(data_dir: &Path, io: Backend) -> Report {
-    let mut lines = machine::lines(io);
+    of_machine(&BrokerConfig { data_dir: data_dir.into(), io, ..BrokerConfig::default() }.into())
+}
+
+/// The checks that do not depend on listeners.
+fn of_machine(config: &NodeConfig) -> Report {
+    let (data_dir, io) = (&*config.broker.data_dir, config.broker.io);
+    let (cpus, shards) = machine::shards(config);
+    let mut lines = machine::lines(io, Some(cpus.len()).filter(|count| *count > 0));
+    lines.push(shards);
+    lines
+        .extend(hardware::Sysfs("/sys".into()).lines(hardware::device_of(&folder::nearest(data_dir)), &cpus));
     lines.extend(folder::lines(data_dir));
     lines.extend(security::folder_line(data_dir));
     let mut report = Report { lines };
@@ -81,13 +91,8 @@ pub fn run_for(config: &BrokerConfig) -> Report {
 
 /// Makes all checks for a broker with settings of later versions.
 pub fn run_for_node(config: &NodeConfig) -> Report {
-    let mut report = run(&config.broker.data_dir, config.broker.io);
-    let (cpus, log_memory) = machine::shards(config);
-    let device = hardware::device_of(&folder::nearest(&config.broker.data_dir));
-    let hardware = hardware::Sysfs("/sys".into()).lines(device, &cpus);
-    report
-        .lines
-        .extend([vec![log_memory], hardware, security::lines(config), security::file_lines(config)].concat());
+    let mut report = of_machine(config);
+    report.lines.extend([security::lines(config), security::file_lines(config)].concat());
     report
 }
 
@@ -112,7 +117,7 @@ pub fn refuse_if_node_is_open(config: &NodeConfig) -> Result<Vec<Line>, Unfit> {
 ///
 /// # Errors The failed checks, with the same messages as in [`run`].
 pub fn refuse_if_unfit(data_dir: &Path, io: Backend) -> Result<(), Unfit> {
-    let lines = machine::lines(io).into_iter().chain(folder::lines(data_dir));
+    let lines = machine::lines(io, None).into_iter().chain(folder::lines(data_dir));
     let failures: Vec<Line> = lines.filter(|line| line.status == Status::Fail).collect();
     if failures.is_empty() { Ok(()) } else { Err(Unfit { failures }) }
 }

@@ -296,6 +296,22 @@ fn memory_that_cannot_work_is_refused_with_a_size_that_can() {
 }
 
 #[test]
+fn the_doctor_judges_the_shards_that_a_broker_would_have() {
+    let data = folder();
+    let doctor = |name, value| run(ringlog().args(["doctor", "--data"]).arg(data.path()).env(name, value));
+    assert!(doctor("OTHER", "").ok().text().contains("MiB of log memory"));
+    let many = doctor("RINGLOG_SERVE_CORES", "3").ok();
+    assert!(
+        many.text().contains("by each of 3 shards") && !many.text().contains(" 0 shards"),
+        "{}",
+        many.text()
+    );
+    assert!(
+        doctor("RINGLOG_SERVE_MEMORY", "512").code(1).text().contains("--memory is too small (512 bytes)")
+    );
+}
+
+#[test]
 fn the_port_for_kafka_can_be_chosen_and_a_taken_one_is_named() {
     let data = folder();
     let broker = Broker::start_with(data.path(), &["--kafka-listen", "127.0.0.1:0"]);

@@ -57,7 +57,7 @@ impl StorageSizes {
         let (least, besides) = (count * LEAST_TAIL_BYTES, count * (LEAST_SHARD_BYTES - LEAST_TAIL_BYTES));
         if asked < least {
             return Err(ConfigError::Memory(format!(
-                "--memory is too small: a shard needs {} MiB, and this broker has {count}; give --memory {}MiB or more, or fewer --cores",
+                "--memory is too small ({asked} bytes): a shard needs {} MiB, and this broker has {count}; give --memory {}MiB or more, or fewer --cores",
                 LEAST_TAIL_BYTES >> 20,
                 least >> 20
             )));
