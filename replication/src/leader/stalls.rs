@@ -38,9 +38,9 @@ impl Leader {
     }
 
     /// Stops waiting for the followers that have stalled. For members, that needs the proposal which the next
-    /// [`Leader::review`] returns. Call this before each review.
-    pub fn remove_stalled(&mut self, now_ms: u64, limit_ms: impl Fn(u32) -> u64) {
-        let Some(enough) = self.end_of_enough() else { return };
+    /// [`Leader::review`] returns. Call this before each review. Returns their nodes.
+    pub fn remove_stalled(&mut self, now_ms: u64, limit_ms: impl Fn(u32) -> u64) -> Vec<u32> {
+        let Some(enough) = self.end_of_enough() else { return Vec::new() };
         let has_stalled = |one: &&Follower| one.stalls.lag.ms(now_ms) >= limit_ms(one.node);
         let stalled = Vec::from_iter(self.holding_up(enough, now_ms).filter(has_stalled).map(|one| one.node));
         for Follower { node, stalls, .. } in &mut self.followers {
@@ -51,7 +51,7 @@ impl Leader {
             }
         }
         if stalled.is_empty() {
-            return;
+            return stalled;
         }
         reached("stalled follower removed");
         let mut members = self.in_sync.members().to_vec();
@@ -67,6 +67,7 @@ impl Leader {
                 .for_each(|one| one.awaited = None);
             self.advance();
         }
+        stalled
     }
 
     /// How long a follower has taken for the records that it reports now, for its usual delay. `None` if it

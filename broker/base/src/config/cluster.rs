@@ -94,7 +94,7 @@ impl ClusterConfig {
 /// Reads the value of `--replica-stall`.
 pub(super) fn parse_replica_stall(text: &str) -> Result<Duration, String> {
     let range = Duration::from_millis(1)..=Duration::from_millis(MAX_LAG_MS);
-    if text.trim().eq_ignore_ascii_case("off") {
+    if ["off", "false"].iter().any(|word| text.trim().eq_ignore_ascii_case(word)) {
         return Ok(*range.end());
     }
     let within = parse_duration(text).ok().filter(|time| range.contains(time));

@@ -83,7 +83,7 @@ pub struct Settings {
     #[arg(long, value_name = "HOST:PORT", help_heading = CLUSTER)]
     pub(super) peer_listen: Option<NodeAddress>,
     /// A follower leaves the in-sync replicas when acknowledgements have waited so long for it alone, or ten
-    /// times its usual delay if that is longer; `off` waits up to 2 s [default: 20ms]
+    /// times its usual delay if that is longer; from 1ms to 2s, and `off` is 2s [default: 20ms]
     #[arg(long, value_name = "20ms|off", value_parser = parse_replica_stall, help_heading = CLUSTER)]
     pub(super) replica_stall: Option<Duration>,
 

@@ -138,7 +138,8 @@ impl Replicas {
                 false => self.now_ms(),
             };
             if !mutant("stalled-follower-awaited") {
-                leads.leader.remove_stalled(self.now_ms(), |node| self.stalls.limit_ms(node));
+                let stalled = leads.leader.remove_stalled(self.now_ms(), |node| self.stalls.limit_ms(node));
+                stalled.into_iter().for_each(|node| self.stalls.log(node, self.now_ms()));
             }
             if let Some(proposal) = leads.leader.review(self.now_ms(), heard_at) {
                 replica.is_proposing.set(true);

@@ -6,16 +6,22 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlog_reactor::Notify;
+use ringlog_reactor::marks::reached;
 use ringlog_replication::leader::{Leader, MAX_LAG_MS, UsualDelay};
 use ringlog_replication::quorum::voter::NodeId;
 
 use super::role::Replica;
+
+/// A shard logs the stalls of one node at most so often.
+const LOG_EVERY_MS: u64 = 10_000;
 
 /// What a shard knows about the speed of its followers.
 pub(super) struct Stalls {
     /// The setting `replica-stall`, in milliseconds.
     pub least_ms: u64,
     usual: RefCell<BTreeMap<NodeId, UsualDelay>>,
+    /// When a stall of each node was last logged.
+    logged_ms: RefCell<BTreeMap<NodeId, u64>>,
     /// The replicas whose acknowledgements have waited for one follower since the timer last looked.
     pub timed: RefCell<Vec<Rc<Replica>>>,
     pub arrived: Notify,
@@ -23,8 +29,8 @@ pub(super) struct Stalls {
 
 impl Stalls {
     pub(super) fn new(least: Duration) -> Stalls {
-        let (usual, timed, arrived) = Default::default();
-        Stalls { least_ms: least.as_millis() as u64, usual, timed, arrived }
+        let (usual, logged_ms, timed, arrived) = Default::default();
+        Stalls { least_ms: least.as_millis() as u64, usual, logged_ms, timed, arrived }
     }
 
     /// A follower is about to report.
@@ -51,6 +57,21 @@ impl Stalls {
     /// Whether stalls matter for this leader. If not, its records cost no time here.
     fn are_sought(&self, leader: &Leader) -> bool {
         self.least_ms < MAX_LAG_MS && leader.could_spare_follower()
+    }
+
+    /// A follower has stalled in one partition.
+    pub(super) fn log(&self, node: NodeId, now_ms: u64) {
+        let mut logged_ms = self.logged_ms.borrow_mut();
+        if logged_ms.get(&node).is_none_or(|at_ms| now_ms - at_ms >= LOG_EVERY_MS) {
+            reached("stall logged");
+            logged_ms.insert(node, now_ms);
+            let limit_ms = self.limit_ms(node);
+            tracing::info!(
+                node,
+                limit_ms,
+                "a follower has stalled; it is out of sync until it keeps up, for 30 s at most (--replica-stall)"
+            );
+        }
     }
 
     /// The timer looks at this replica next time.

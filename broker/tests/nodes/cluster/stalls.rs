@@ -53,7 +53,7 @@ async fn stall_once(machines: &Machines) {
 
 #[test]
 fn acknowledgements_do_not_wait_for_a_stalled_follower() {
-    run(8, &["stalled follower removed"], stall_once);
+    run(8, &["stalled follower removed", "stall logged"], stall_once);
 }
 
 /// Stalls of 50 to 300 ms, about once a second.
