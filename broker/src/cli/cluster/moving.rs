@@ -43,6 +43,14 @@ pub fn balance(admin: &Admin) -> Result<(), Failure> {
             names(&left_out)
         ),
     }
+    let leads = cluster.nodes.iter().filter(|node| !left_out.contains(&node.node)).map(|node| node.leads);
+    if let (Some(fewest), Some(most)) = (leads.clone().min(), leads.max())
+        && most > 2 * fewest + 1
+    {
+        say!(
+            "they lead from {fewest} to {most} partitions; a node that has just started gets its partitions back by itself"
+        );
+    }
     Ok(())
 }
 
