@@ -19,6 +19,9 @@ use super::stop::{Stop, stopped_by};
 const AGAIN_AFTER: Duration = Duration::from_millis(200);
 /// After this time, the command says what it waits for.
 const SILENT_FOR: Duration = Duration::from_secs(2);
+/// The kernel closes the `io_uring` of a killed broker after its process has ended, and its port accepts
+/// connections until then. A port of another protocol closes them too, so this wait is short.
+const DYING_FOR: Duration = Duration::from_secs(2);
 /// A cluster needs more time to start than a broker alone.
 const CLUSTER_FACTOR: u32 = 3;
 /// Follows the refusal of a broker that starts.
@@ -58,6 +61,7 @@ impl BrokerAddress {
             };
             let limit = match &error {
                 ConnectError::NoBroker { .. } => self.flags.connect_timeout,
+                ConnectError::ClosedEarly { .. } => self.flags.connect_timeout.min(DYING_FOR),
                 ConnectError::Refused { refusal, .. } if refusal.retryable => {
                     self.flags.connect_timeout * CLUSTER_FACTOR
                 }

@@ -1,11 +1,11 @@
-//! What a command says while a broker waits for its cluster.
+//! How a command waits for a broker that starts, or waits for its cluster.
 
 use std::io::{BufRead, BufReader};
-use std::net::TcpStream;
+use std::net::{TcpListener, TcpStream};
 use std::thread;
 
 use super::cluster::{free_addresses, serve};
-use super::helpers::{Running, folder, patiently, ringlog, run};
+use super::helpers::{Broker, Running, folder, free_address, patiently, ringlog, run};
 
 #[test]
 fn a_command_names_the_broker_that_waits_for_its_cluster() {
@@ -26,4 +26,17 @@ fn a_command_names_the_broker_that_waits_for_its_cluster() {
         said.contains(&format!("{waiting} starts, or waits for its cluster; this command waits")),
         "{said}"
     );
+}
+
+#[test]
+fn a_command_tries_again_if_the_port_of_a_killed_broker_closes_its_connection() {
+    let (data, dying) = (folder(), TcpListener::bind(free_address()).unwrap());
+    let address = dying.local_addr().unwrap().to_string();
+    let list = ["topic", "list", "--connect-timeout", "20s", "--broker", &address];
+    let command = Running::spawn(ringlog().args(list));
+    drop(dying.accept().unwrap());
+    drop(dying);
+
+    let _broker = Broker::start_again(data.path(), address.parse().unwrap());
+    command.finish().ok();
 }
