@@ -28,11 +28,15 @@ impl Descriptor {
     pub(crate) fn raw(&self) -> RawFd {
         self.0
     }
+
+    pub(crate) fn is_simulated(&self) -> bool {
+        self.0 >= FIRST_SIMULATED
+    }
 }
 
 impl Drop for Descriptor {
     fn drop(&mut self) {
-        let simulated = self.0 >= FIRST_SIMULATED;
+        let simulated = self.is_simulated();
         let queued = core::try_with(|core| {
             let ours = core.is_simulated() == simulated;
             if ours {

@@ -24,15 +24,15 @@
 //! ```
 //!
 //! # Map
-//! - `runtime` starts a core and runs its loop; `executor` has its tasks; `shared` wakes it from other
-//!   threads.
+//! - `runtime` starts a core and runs its loop; `affinity` pins it; `executor` has its tasks; `shared` wakes
+//!   it from other threads.
 //! - `op` defines the operations and the memory they own; `core` has the table of operations in flight.
 //! - `driver::uring` and `driver::epoll` pass operations to the kernel; `sim` simulates them.
 //! - `fs`, `net`, `timer`, `mailbox`, `notify` and `buffer` are for the other crates, and `marks` is for
 //!   their tests. `process`, `signal`, `stdio`, `units` and `command_line` (feature `clap`) are for the whole
 //!   process. `workers` runs long computations on other threads, and `names` looks up the addresses of hosts
 //!   there. `activity` and [`Latencies`] are for metrics, and `attention` measures the time in which a core
-//!   has run.
+//!   has run. `huge_pages` makes bulk writes cheaper.
 //!
 //! # Architecture invariants
 //! - This is the only crate of the workspace with `unsafe`, and it knows no logs and no protocols.
@@ -41,6 +41,7 @@
 //! - Nothing blocks a core's thread, except functions marked as "only for start-up".
 
 mod activity;
+mod affinity;
 mod attention;
 mod backend;
 mod buffer;
@@ -53,6 +54,7 @@ mod driver;
 pub mod escape;
 mod executor;
 pub mod fs;
+mod huge_pages;
 mod lines;
 pub mod marks;
 pub mod memory;

@@ -15,7 +15,7 @@ use crate::driver::uring::{RingSize, register_pool, set_up};
 use crate::pool::Pool;
 pub use crate::pool::page_bytes;
 use crate::runtime::CoreConfig;
-use crate::sys;
+use crate::{affinity, sys};
 
 /// The oldest kernel with all required features of the ring: deferred task work (6.1) and multishot receives
 /// (6.0).
@@ -277,7 +277,7 @@ pub fn file_system(path: impl AsRef<Path>) -> io::Result<String> {
 /// # Errors
 /// Those of sched_getaffinity(2).
 pub fn allowed_cpus() -> io::Result<Vec<usize>> {
-    sys::allowed_cpus()
+    affinity::allowed_cpus()
 }
 
 #[cfg(test)]

@@ -23,7 +23,7 @@ use crate::driver::{Driver, Epoll, Uring};
 use crate::executor::{panic_message, spawn};
 use crate::pool::Pool;
 use crate::shared::{MainWaker, Shared};
-use crate::sys;
+use crate::{affinity, sys};
 
 /// The settings of a core. The defaults are good for everything but the name and the CPU.
 #[derive(Debug, Clone)]
@@ -101,7 +101,7 @@ pub fn run<F: Future>(config: CoreConfig, main: F) -> io::Result<F::Output> {
         return Err(io::Error::other("this thread is a core already"));
     }
     if let Some(cpu) = config.cpu {
-        sys::pin_to_cpu(cpu)?;
+        affinity::pin_to_cpu(cpu)?;
     }
     check_pool(&config)?;
     let shared = Arc::new(Shared::new(Some(sys::eventfd()?)));

@@ -17,8 +17,8 @@ use std::time::Duration;
 
 use crate::clock::random_u64;
 use crate::core;
-use crate::sys;
 use crate::timer::sleep;
+use crate::{affinity, sys};
 
 /// The most queued work. Further callers wait.
 const QUEUED: usize = 64;
@@ -73,7 +73,7 @@ impl Workers {
             return Ok(queue.clone());
         }
         let (sender, receiver) = flume::bounded::<Work>(QUEUED);
-        let cpus = sys::cpus_of_process()?.len();
+        let cpus = affinity::cpus_of_process()?.len();
         let mut started = Ok(());
         for number in 0..(cpus / 2).clamp(1, self.most) {
             let receiver = receiver.clone();
@@ -93,7 +93,7 @@ impl Workers {
 
 fn work_on(queue: &flume::Receiver<Work>) {
     // These only help the cores, so errors are ignored.
-    let _ = sys::unpin();
+    let _ = affinity::unpin();
     let _ = sys::lower_priority(NICE);
     for work in queue {
         // After a panic the result's channel is closed, which the waiting task notices.
@@ -112,10 +112,10 @@ mod tests {
         let work = || {
             // SAFETY: it takes no pointers; 0 is the calling thread.
             let nice = unsafe { libc::getpriority(libc::PRIO_PROCESS, 0) };
-            (nice, sys::allowed_cpus().unwrap(), sys::cpus_of_process().unwrap())
+            (nice, affinity::allowed_cpus().unwrap(), affinity::cpus_of_process().unwrap())
         };
         // A new thread inherits the CPU of the core that starts it.
-        let config = CoreConfig { cpu: Some(sys::allowed_cpus().unwrap()[0]), ..CoreConfig::default() };
+        let config = CoreConfig { cpu: Some(affinity::allowed_cpus().unwrap()[0]), ..CoreConfig::default() };
         let core = std::thread::spawn(move || crate::run(config, WORKERS.run(work)).unwrap().unwrap());
         let (nice, allowed, of_process) = core.join().unwrap();
         assert!(nice >= NICE, "{nice}");

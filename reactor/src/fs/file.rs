@@ -9,8 +9,8 @@ use std::thread;
 use bytes::{Bytes, BytesMut};
 
 use crate::buffer::DIRECT_ALIGN;
-use crate::core;
 use crate::descriptor::Descriptor;
+use crate::huge_pages;
 use crate::marks::mutant;
 use crate::op::{Gather, Op, Operation};
 use crate::sys;
@@ -189,6 +189,9 @@ impl File {
     ///
     /// # Errors Those of pwritev2(2). After an error any part of `data` may have been written.
     pub async fn write_at(&self, data: Vec<Bytes>, mut offset: u64, sync: Sync) -> io::Result<()> {
+        if self.direct && !self.descriptor.is_simulated() {
+            huge_pages::note(&data);
+        }
         let mut data = Gather::new(data);
         let sync = sync == Sync::Data;
         while !data.is_done() {
@@ -285,8 +288,8 @@ async fn open_indirect(path: &Path, flags: i32) -> io::Result<File> {
 
 /// Whether direct I/O with blocks of [`DIRECT_ALIGN`] bytes works, as far as the file system says.
 fn takes_blocks(descriptor: &Descriptor) -> bool {
-    let is_simulated = core::try_with(|core| core.machine().is_some()).unwrap_or(false);
-    let needed = if is_simulated { None } else { sys::direct_alignment(descriptor.raw()).ok().flatten() };
+    let needed =
+        if descriptor.is_simulated() { None } else { sys::direct_alignment(descriptor.raw()).ok().flatten() };
     needed.is_none_or(|(memory, offset)| memory.max(offset) as usize <= DIRECT_ALIGN)
 }
 
