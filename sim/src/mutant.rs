@@ -29,6 +29,8 @@ pub enum Finder {
     Incident(Incident),
     /// Random walks of one partition's replicas, and of the metadata quorum, in `replication/tests/`.
     Replication,
+    /// Random walks of one queue, in `queue/tests/`.
+    Queue,
     /// Tests of the storage alone, in `storage/tests/mutants.rs`. Whole nodes reach these states too rarely.
     Storage,
     /// Unit tests of the client, in `client/src/`. Whole nodes rarely refuse a batch between two that they

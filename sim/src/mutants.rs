@@ -3,6 +3,7 @@
 mod health;
 mod machine;
 mod operation;
+mod queues;
 mod security;
 mod sickness;
 mod storage;
@@ -17,6 +18,7 @@ pub fn all() -> impl Iterator<Item = &'static Mutant> {
         .chain(health::MUTANTS)
         .chain(machine::MUTANTS)
         .chain(operation::MUTANTS)
+        .chain(queues::MUTANTS)
         .chain(security::MUTANTS)
         .chain(sickness::MUTANTS)
         .chain(storage::MUTANTS)
@@ -479,6 +481,8 @@ const MUTANTS: &[Mutant] = &[
         "2 offset",
     )
     .found_by(Finder::Replication),
+    mutant("in-sync-by-one-log", "a replica joins that has only one of the partition's logs", "1 acked")
+        .found_by(Finder::Replication),
     mutant("old-epoch-appended", "a follower appends batches of an earlier attachment", "2 offset")
         .found_by(Finder::Replication),
     mutant("old-watermark-taken", "a follower uses the high watermark of an earlier attachment", "3 reads")
@@ -506,8 +510,8 @@ mod tests {
         let mut switches = BTreeSet::new();
         let broker =
             fs::read_dir(root.join("broker")).expect("a folder").map(|entry| entry.expect("an entry").path());
-        let others =
-            ["reactor", "replication", "storage", "broker", "client", "security"].map(|name| root.join(name));
+        let others = ["reactor", "replication", "queue", "storage", "broker", "client", "security"]
+            .map(|name| root.join(name));
         for source in broker.chain(others).map(|package| package.join("src")).filter(|source| source.is_dir())
         {
             collect(&source, &mut switches);

@@ -28,6 +28,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     ("security", "ringlog-security", &["ringlog-base", "ringlog-reactor"]),
     ("kafka", "ringlog-kafka", &[]),
     ("replication", "ringlog-replication", &["ringlog-reactor", "ringlog-protocol"]),
+    ("queue", "ringlog-queue", &["ringlog-reactor"]),
     ("storage", "ringlog-storage", &["ringlog-reactor", "ringlog-protocol"]),
     (
         "client",
@@ -121,7 +122,9 @@ pub fn check(tree: &Tree) -> Vec<String> {
 
 /// Finds uses of the reactor in crates of pure state machines, except for the marks for tests.
 fn impure(tree: &Tree) -> Vec<String> {
-    let sources = tree.texts(".rs").filter(|(path, _)| path.starts_with("replication/src/"));
+    let is_pure =
+        |path: &str| ["replication/src/", "queue/src/"].iter().any(|folder| path.starts_with(folder));
+    let sources = tree.texts(".rs").filter(|(path, _)| is_pure(path));
     let lines = sources.flat_map(|(path, text)| (1..).zip(text.lines()).map(move |line| (path, line)));
     lines
         .filter(|(_, (_, line))| !line.trim_start().starts_with("//"))
@@ -129,7 +132,7 @@ fn impure(tree: &Tree) -> Vec<String> {
             line.split("ringlog_reactor").skip(1).any(|rest| !rest.starts_with("::marks"))
         })
         .map(|(path, (number, _))| {
-            format!("{path}:{number}: of the reactor, replication may use `ringlog_reactor::marks` alone")
+            format!("{path}:{number}: of the reactor, this crate may use `ringlog_reactor::marks` alone")
         })
         .collect()
 }

@@ -1,0 +1,205 @@
+//! The *open* records of a queue: those that were read from the log and are not done. A done record has no
+//! entry, so a slow job costs the same however many later ones are finished.
+//!
+//! Invariants:
+//! - Each index has exactly the records that its comment names. Only `index` changes one.
+//! - A worker has at most one suspect.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ringlog_reactor::marks::mutant;
+
+use crate::stored::{Cause, Stored};
+
+/// A worker. A leader must not use the same number for another one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Worker(pub u64);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum State {
+    Ready,
+    Out { worker: Worker, since_ms: u64, until_ms: u64 },
+    Delayed { due_ms: i64 },
+    Archiving(Cause),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Record {
+    pub state: State,
+    /// With the present delivery, if it is out.
+    pub deliveries: u32,
+    /// The hash of its key, in key order.
+    pub key: Option<u64>,
+    pub is_suspect: bool,
+    /// Its last change is not committed yet.
+    pub is_unsaved: bool,
+}
+
+impl Record {
+    /// A record that was just read from the log, with what the state log has about it.
+    pub fn new(key: Option<u64>, stored: Option<Stored>) -> Record {
+        let (state, deliveries, is_suspect) = match stored {
+            None => (State::Ready, 0, false),
+            Some(Stored::Ready { deliveries, is_suspect }) => (State::Ready, deliveries, is_suspect),
+            Some(Stored::Delayed { deliveries, due_ms }) => (State::Delayed { due_ms }, deliveries, false),
+            Some(Stored::Archiving { deliveries, cause }) => (State::Archiving(cause), deliveries, false),
+            Some(Stored::Done) => unreachable!("a done record is not opened"),
+        };
+        let deliveries = if mutant("count-forgotten") { 0 } else { deliveries };
+        Record { state, deliveries, key, is_suspect, is_unsaved: false }
+    }
+
+    /// What the next leader must know about it.
+    pub fn stored(&self) -> Option<Stored> {
+        let Record { deliveries, is_suspect, .. } = *self;
+        let ready = |deliveries| (deliveries > 0).then_some(Stored::Ready { deliveries, is_suspect });
+        match self.state {
+            State::Ready => ready(deliveries),
+            State::Out { .. } => ready(deliveries - 1),
+            State::Delayed { due_ms } => Some(Stored::Delayed { deliveries, due_ms }),
+            State::Archiving(cause) => Some(Stored::Archiving { deliveries, cause }),
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Open {
+    records: BTreeMap<i64, Record>,
+    /// The ready records that are saved and the first of their key: those that are no suspects, and the rest.
+    ready: BTreeSet<i64>,
+    suspects: BTreeSet<i64>,
+    /// The records that are out: by the end of their lock, and by worker.
+    locks: BTreeSet<(u64, i64)>,
+    held: BTreeSet<(Worker, i64)>,
+    /// The workers that have a suspect.
+    with_suspect: BTreeSet<Worker>,
+    /// The delayed records, by due time.
+    due: BTreeSet<(i64, i64)>,
+    /// The archiving records that are saved.
+    letters: BTreeSet<i64>,
+    /// The records with a key, from `insert` until `free_key`. So it also has done ones.
+    keys: BTreeSet<(u64, i64)>,
+}
+
+impl Open {
+    pub fn len(&self) -> usize {
+        self.records.len()
+    }
+
+    pub fn out(&self) -> usize {
+        self.locks.len()
+    }
+
+    pub fn delayed(&self) -> usize {
+        self.due.len()
+    }
+
+    pub fn ready(&self) -> usize {
+        self.ready.len() + self.suspects.len()
+    }
+
+    pub fn get(&self, offset: i64) -> Option<&Record> {
+        self.records.get(&offset)
+    }
+
+    /// All records, in the order of their offsets.
+    pub fn iter(&self) -> impl Iterator<Item = (i64, &Record)> {
+        self.records.iter().map(|(offset, record)| (*offset, record))
+    }
+
+    pub fn first_ready(&self) -> Option<i64> {
+        self.ready.first().copied()
+    }
+
+    pub fn first_suspect_for(&self, worker: Worker) -> Option<i64> {
+        self.suspects.first().copied().filter(|_| !self.with_suspect.contains(&worker))
+    }
+
+    pub fn first_held_by(&self, worker: Worker) -> Option<i64> {
+        self.held.range((worker, i64::MIN)..=(worker, i64::MAX)).next().map(|(_, offset)| *offset)
+    }
+
+    /// The time at which the next lock ends, and its record.
+    pub fn first_lock(&self) -> Option<(u64, i64)> {
+        self.locks.first().copied()
+    }
+
+    /// The next due time, and its record.
+    pub fn first_due(&self) -> Option<(i64, i64)> {
+        self.due.first().copied()
+    }
+
+    pub fn letters(&self) -> impl ExactSizeIterator<Item = i64> {
+        self.letters.iter().copied()
+    }
+
+    pub fn insert(&mut self, offset: i64, record: Record) {
+        assert!(self.records.insert(offset, record).is_none(), "offset {offset} is opened once");
+        self.keys.extend(record.key.map(|key| (key, offset)));
+        self.index(offset, &record, true);
+    }
+
+    /// Changes an open record, and returns it.
+    pub fn change(&mut self, offset: i64, change: impl FnOnce(&mut Record)) -> Record {
+        let record = self.records.get_mut(&offset).expect("the record is open");
+        let before = *record;
+        change(record);
+        let after = *record;
+        self.index(offset, &before, false);
+        self.index(offset, &after, true);
+        after
+    }
+
+    /// Removes an open record. Later ones of its key go on waiting until `free_key`.
+    pub fn remove(&mut self, offset: i64) -> Record {
+        let record = self.records.remove(&offset).expect("the record is open");
+        self.index(offset, &record, false);
+        self.free_if_empty();
+        record
+    }
+
+    /// Lets the next record of a key go.
+    pub fn free_key(&mut self, key: u64, offset: i64) {
+        self.keys.remove(&(key, offset));
+        if let Some(next) = self.first_of_key(key).filter(|next| self.records.contains_key(next)) {
+            self.change(next, |_| {});
+        }
+        self.free_if_empty();
+    }
+
+    fn first_of_key(&self, key: u64) -> Option<i64> {
+        self.keys.range((key, i64::MIN)..=(key, i64::MAX)).next().map(|(_, offset)| *offset)
+    }
+
+    /// An emptied B-tree keeps its last node, and a core may have thousands of idle queues.
+    fn free_if_empty(&mut self) {
+        if self.records.is_empty() && self.keys.is_empty() {
+            *self = Open::default();
+        }
+    }
+
+    /// Adds a record to the indexes of its state, or removes it from them.
+    fn index(&mut self, offset: i64, record: &Record, add: bool) {
+        match record.state {
+            State::Ready => {
+                let is_first = |key| self.first_of_key(key) == Some(offset) || mutant("keys-ignored");
+                let may_go = add && !record.is_unsaved && record.key.is_none_or(is_first);
+                put(if record.is_suspect { &mut self.suspects } else { &mut self.ready }, offset, may_go);
+            }
+            State::Out { worker, until_ms, .. } => {
+                put(&mut self.locks, (until_ms, offset), add);
+                put(&mut self.held, (worker, offset), add);
+                if record.is_suspect {
+                    assert!(put(&mut self.with_suspect, worker, add), "{worker:?} has at most one suspect");
+                }
+            }
+            State::Delayed { due_ms } => _ = put(&mut self.due, (due_ms, offset), add),
+            State::Archiving(_) => _ = put(&mut self.letters, offset, add && !record.is_unsaved),
+        }
+    }
+}
+
+/// Adds or removes an item. Returns whether that has changed the set.
+fn put<T: Ord>(set: &mut BTreeSet<T>, item: T, add: bool) -> bool {
+    if add { set.insert(item) } else { set.remove(&item) }
+}

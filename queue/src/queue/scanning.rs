@@ -1,0 +1,109 @@
+//! Opens the records of the log, in their order. A new leader reads the log again from the start of the
+//! queue, because keys are not stored with the states.
+
+use std::ops::Range;
+
+use ringlog_reactor::marks::mutant;
+
+use super::Queue;
+use crate::open::{Record, State};
+use crate::settings::Order;
+use crate::stored::Stored;
+
+/// A record of the log that workers may get.
+#[derive(Clone, Copy, Debug)]
+pub struct Found {
+    /// Its offset.
+    pub offset: i64,
+    /// A hash of its key. Records with equal hashes keep their order, and those without a key have none.
+    pub key: Option<u64>,
+}
+
+impl Queue {
+    /// The offset from which to read the log for [`Queue::scan`]. `None` while the window is full.
+    pub fn wanted(&mut self) -> Option<i64> {
+        self.pass_known();
+        self.has_room().then_some(self.end)
+    }
+
+    /// The log has exactly these records at these offsets. The other offsets are done: markers, aborted
+    /// records, and those that compaction has removed. It stops when the window is full.
+    ///
+    /// # Panics
+    /// If `offsets` begins after the wanted offset. Report retention by [`Queue::log_starts_at`] first.
+    pub fn scan(&mut self, offsets: Range<i64>, records: impl IntoIterator<Item = Found>) {
+        assert!(offsets.start <= self.end, "{offsets:?} leaves out offset {}", self.end);
+        for Found { offset, key } in records {
+            self.pass_to(offset);
+            self.pass_known();
+            if offset < self.end {
+                continue;
+            }
+            if !self.has_room() {
+                return;
+            }
+            self.open_next(key.filter(|_| self.order == Order::Key));
+        }
+        if !mutant("marker-not-done") {
+            self.pass_to(offsets.end);
+        }
+    }
+
+    /// Retention has removed the records before this offset. Those that are not done are lost. A record that
+    /// is out stays until its worker settles it, and one that is archiving still gets its dead letter.
+    pub fn log_starts_at(&mut self, offset: i64) {
+        self.log_start = self.log_start.max(offset);
+        let removed = self.open.iter().take_while(|(open, _)| *open < offset);
+        let waiting =
+            removed.filter(|(_, record)| matches!(record.state, State::Ready | State::Delayed { .. }));
+        for lost in Vec::from_iter(waiting.map(|(offset, _)| offset)) {
+            self.totals.lost += 1;
+            self.finish(lost);
+        }
+        if !mutant("unread-not-lost") {
+            self.totals.lost += self.unread_before(offset);
+        }
+        self.pass_to(offset);
+    }
+
+    fn has_room(&self) -> bool {
+        let in_memory = self.open.len() + self.keys_to_free;
+        let is_in_window = in_memory - self.open.delayed() < self.limits.window;
+        // Records that were due already are delayed again after a change of leader, until its first tick.
+        is_in_window && in_memory < self.limits.window.saturating_add(self.limits.delayed)
+    }
+
+    /// The offsets before this one have no records for workers.
+    fn pass_to(&mut self, offset: i64) {
+        self.changes.set(self.end..offset, Stored::Done);
+        self.move_end(offset);
+    }
+
+    /// Goes over the offsets at `end` that need not be read: done ones, and without key order all that have a
+    /// stored state.
+    fn pass_known(&mut self) {
+        while let Some((end, stored)) = self.stored_at_end() {
+            match stored {
+                Stored::Done => self.move_end(end),
+                _ if self.order == Order::None && self.has_room() => self.open_next(None),
+                _ => return,
+            }
+        }
+    }
+
+    /// The stored state of the offset `end`, and the end of its span.
+    fn stored_at_end(&self) -> Option<(i64, Stored)> {
+        let (offsets, stored) = self.ahead.iter().next()?;
+        (offsets.start == self.end).then_some((offsets.end, stored))
+    }
+
+    fn open_next(&mut self, key: Option<u64>) {
+        self.open.insert(self.end, Record::new(key, self.stored_at_end().map(|(_, stored)| stored)));
+        self.move_end(self.end + 1);
+    }
+
+    fn move_end(&mut self, offset: i64) {
+        self.ahead.remove(self.end..offset);
+        self.end = self.end.max(offset);
+    }
+}

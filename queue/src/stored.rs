@@ -1,0 +1,87 @@
+//! What a queue writes to the state log, and what a new leader makes of it. Locks are not stored, so a record
+//! that was out is ready again, and that delivery does not count.
+//!
+//! Invariant: an update says nothing about offsets that the partition has lost since. Otherwise an old *done*
+//! would hide a new record. Tested by `a_record_at_a_reused_offset_is_delivered`.
+
+use std::ops::Range;
+
+use ringlog_reactor::marks::mutant;
+
+use crate::spans::Spans;
+
+/// Why a record is dead.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// A worker has rejected it.
+    Rejected,
+    /// It has returned from its last delivery.
+    DeliveryLimit,
+}
+
+/// The state of a record in the state log. A record without one is ready for its first delivery.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stored {
+    /// It has returned from a worker.
+    Ready {
+        /// How often it was delivered.
+        deliveries: u32,
+        /// It may be the reason why workers fail: see [`Queue::take`](crate::Queue::take).
+        is_suspect: bool,
+    },
+    /// It is delivered again later.
+    Delayed {
+        /// How often it was delivered.
+        deliveries: u32,
+        /// Not before this time, in Unix milliseconds.
+        due_ms: i64,
+    },
+    /// Its dead letter may not have been stored yet.
+    Archiving {
+        /// How often it was delivered.
+        deliveries: u32,
+        /// Why it is dead.
+        cause: Cause,
+    },
+    /// It is never delivered again, or the offset has no record.
+    Done,
+}
+
+/// One record of the state log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Update {
+    /// It replaces all earlier updates of its queue.
+    pub is_snapshot: bool,
+    /// All records before this offset are done.
+    pub start: i64,
+    /// The new states of records from `start` on, in the order of their offsets.
+    pub spans: Vec<(Range<i64>, Stored)>,
+}
+
+/// The state with which a leader begins.
+#[derive(Clone, Debug)]
+pub struct Restored {
+    pub(crate) start: i64,
+    pub(crate) spans: Spans<Stored>,
+}
+
+impl Restored {
+    /// The state of a new queue, whose first record is at `start`.
+    pub fn at(start: i64) -> Restored {
+        Restored { start, spans: Spans::default() }
+    }
+
+    /// Adds the next update of the state log. `valid_end` is the offset up to which the partition still has
+    /// the records that it had when the update was written: the end of the update's leader epoch.
+    pub fn apply(&mut self, update: &Update, valid_end: i64) {
+        let valid_end = if mutant("epochs-ignored") { i64::MAX } else { valid_end };
+        if update.is_snapshot {
+            self.spans = Spans::default();
+        }
+        self.start = update.start.min(valid_end);
+        for (offsets, stored) in &update.spans {
+            self.spans.set(offsets.start..offsets.end.min(valid_end), *stored);
+        }
+        self.spans.remove(i64::MIN..self.start);
+    }
+}
