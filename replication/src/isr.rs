@@ -47,14 +47,14 @@ pub struct Proposal {
     pub state: InSyncState,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Pending {
     members: Vec<Member>,
     sent_at_ms: Option<u64>,
 }
 
 /// The in-sync set of a partition, as its leader knows it: the committed set, and the leader's proposal.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct InSyncSet {
     committed: InSyncState,
     /// Members that were proposed since that version, and are not in the committed set.
@@ -93,6 +93,17 @@ impl InSyncSet {
             return incarnation_of(node, &pending.members);
         }
         incarnation_of(node, &self.committed.members).or_else(|| incarnation_of(node, &self.joining))
+    }
+
+    /// The committed set.
+    pub fn committed(&self) -> &InSyncState {
+        &self.committed
+    }
+
+    /// Whether both wait for the same replicas, and need equally many.
+    pub fn is_like(&self, other: &InSyncSet) -> bool {
+        let (ours, theirs) = ((&self.committed, &self.joining), (&other.committed, &other.joining));
+        ours == theirs && self.is_pending() == other.is_pending() && self.min_in_sync == other.min_in_sync
     }
 
     /// The members of the committed set.

@@ -11,7 +11,7 @@
 //! - `quorum/`: elects the leader of the metadata log, and says how far that log is committed.
 //! - `cluster/`: applies the committed commands of that log, and returns the changes, the same on every node.
 //! - `leader`: how far records are committed, for `disk` and for `memory`; whether a batch may be appended;
-//!   where a follower goes on; who joins and who leaves the in-sync set.
+//!   where a follower goes on; who joins and who leaves the in-sync set, which several logs can share.
 //! - `follower`: which batches a follower takes, what it cuts off, how far it may be read.
 //! - `isr`: for whom the leader has to wait while the quorum has a change of the in-sync set.
 //! - `epochs`: up to where two logs are equal. `lag`: since when a follower lacks something.

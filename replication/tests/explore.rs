@@ -39,11 +39,21 @@ fn seeds() -> std::ops::Range<u64> {
 
 #[test]
 fn no_acknowledged_record_is_lost() {
+    explore(1);
+}
+
+#[test]
+fn logs_that_share_an_in_sync_set_lose_no_record() {
+    explore(3);
+}
+
+fn explore(logs: usize) {
     let (seeds, began) = (seeds(), Instant::now());
     let is_verbose = seeds.end == seeds.start + 1;
     let mut seen = Seen::default();
     for seed in seeds {
-        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| walk(seed, STORMS, &mut seen, is_verbose))) {
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| walk(seed, logs, STORMS, &mut seen, is_verbose)))
+        {
             println!("to see every event: RINGLOG_SEEDS={seed}..{}", seed + 1);
             resume_unwind(panic);
         }
@@ -53,4 +63,5 @@ fn no_acknowledged_record_is_lost() {
     assert!(wrong.is_empty(), "refused: {wrong:?}");
     let missed = DEMANDED.iter().filter(|mark| !seen.marks.contains_key(**mark)).collect::<Vec<_>>();
     assert!(missed.is_empty() || is_verbose, "never reached: {missed:?}");
+    assert!(seen.marks.contains_key("log added") == (logs > 1) || is_verbose);
 }

@@ -34,13 +34,17 @@ const MACHINES: &[&str] = &[
 /// Bugs in elections, in the model of the controller. The checks must see the loss that they cause.
 const CONTROLLER: &[&str] = &["epoch-kept-over-restart", "elected-outside", "elr-kept-after-damage"];
 
+/// Bugs that need a partition with several logs.
+const SEVERAL_LOGS: &[&str] = &["in-sync-by-one-log"];
+
 /// The first seed that finds the bug.
 fn first_seed_that_finds(mutant: &'static str) -> Option<u64> {
+    let logs = if SEVERAL_LOGS.contains(&mutant) { 2 } else { 1 };
     (1..=SEEDS).find(|seed| {
         let run = || {
             let simulation = Simulation::new(*seed);
             simulation.set_mutant(Some(mutant));
-            simulation.run(async { walk(*seed, STORMS, &mut Seen::default(), false) });
+            simulation.run(async { walk(*seed, logs, STORMS, &mut Seen::default(), false) });
         };
         catch_unwind(AssertUnwindSafe(run)).is_err()
     })
@@ -50,7 +54,7 @@ fn first_seed_that_finds(mutant: &'static str) -> Option<u64> {
 #[test]
 fn every_known_bug_is_found() {
     let only = std::env::var("RINGLOG_MUTANT").ok();
-    let all = MACHINES.iter().chain(CONTROLLER);
+    let all = MACHINES.iter().chain(CONTROLLER).chain(SEVERAL_LOGS);
     let chosen = all.filter(|mutant| only.as_deref().is_none_or(|only| only == **mutant));
     let found = chosen.map(|mutant| (mutant, first_seed_that_finds(mutant)));
     let missed: Vec<_> = found

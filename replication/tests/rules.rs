@@ -5,6 +5,7 @@ use ringlog_replication::follower::{Follower, Next, Refusal};
 use ringlog_replication::isr::{InSyncState, Member};
 use ringlog_replication::leader::{
     LONGEST_PROBATION_MS, Leader, Leadership, MAX_LAG_MS, MAX_SILENCE_MS, NotEnoughReplicas, UsualDelay,
+    remove_stalled_from_logs, review_logs,
 };
 use ringlog_replication::messages::{Answer, Attach, Attachment, Ends, Level, Log};
 
@@ -291,4 +292,60 @@ fn a_few_stalls_hardly_change_the_usual_delay() {
     assert_eq!(usual.limit_ms(20), 20);
     (0..30).for_each(|_| usual.add(40));
     assert_eq!(usual.limit_ms(20), 400);
+}
+
+/// A second log with ten records, to which these followers have attached with all of them.
+fn further_log(first: &Leader, followers: &[u32]) -> Leader {
+    let mut further = first.beside(&log(10), 0);
+    followers.iter().for_each(|node| _ = attach(&mut further, *node, 10));
+    further
+}
+
+fn proposed(logs: &mut [&mut Leader], now_ms: u64) -> Option<Vec<Member>> {
+    review_logs(logs, now_ms, |_| now_ms).map(|proposal| proposal.state.members)
+}
+
+#[test]
+fn a_replica_that_lags_in_one_log_leaves_all() {
+    let mut records = three_in_sync(2);
+    let mut state = further_log(&records, &[2, 3]);
+    commit_one(&mut state, 11, true, 100);
+    assert_eq!(proposed(&mut [&mut records, &mut state], 101 + MAX_LAG_MS), Some(members(&[1, 2])));
+}
+
+#[test]
+fn a_replica_joins_when_one_of_its_starts_has_all_logs() {
+    let mut records = leader(1, &[2], &[1]);
+    let mut state = further_log(&records, &[2]);
+    let attachment = Attachment { incarnation: 2, number: 1 };
+    let restarted = Attach { node: 2, attachment, leader_epoch: EPOCH, log: log(10) };
+    records.attach(&restarted, &log(10), 0);
+    assert_eq!(proposed(&mut [&mut records, &mut state], 0), None);
+    state.attach(&restarted, &log(10), 0);
+    let joined = proposed(&mut [&mut records, &mut state], 0).expect("a proposal");
+    assert_eq!(joined[1], Member { node: 2, incarnation: 2 });
+}
+
+#[test]
+fn a_log_that_is_added_during_a_proposal_waits_for_the_proposed_member() {
+    let mut records = leader(1, &[2], &[1]);
+    attach(&mut records, 2, 10);
+    assert_eq!(proposed(&mut [&mut records], 0), Some(members(&[1, 2])));
+    let mut state = records.beside(&log(0), 0);
+    state.appended(1, 0);
+    state.synced(1);
+    assert_eq!(state.high_watermark(), 0, "node 2 may be the next leader already");
+}
+
+#[test]
+fn stalls_in_two_logs_remove_only_one_follower() {
+    let mut records = three_in_sync(2);
+    let mut state = further_log(&records, &[2, 3]);
+    commit_one(&mut records, 11, true, 100);
+    state.appended(11, 100);
+    state.synced(11);
+    assert!(state.progress(3, ATTACHMENT, ends(11, 11), 100) && state.compare_followers(100));
+    let logs = &mut [&mut records, &mut state];
+    assert_eq!(remove_stalled_from_logs(logs, 120, |_| 20), [3]);
+    assert_eq!(proposed(logs, 120), Some(members(&[1, 2])));
 }

@@ -13,6 +13,7 @@
 //! - Reports from an earlier incarnation of a node do not count for a later one.
 
 mod delays;
+mod review;
 mod stalls;
 
 use std::fmt;
@@ -21,8 +22,9 @@ use ringlog_reactor::marks::mutant;
 
 use self::delays::Stalls;
 pub use self::delays::{LONGEST_PROBATION_MS, UsualDelay};
+pub use self::review::{remove_stalled_from_logs, review_logs};
 use crate::epochs::{MAX_EPOCHS, common_end};
-use crate::isr::{InSyncSet, InSyncState, Member, Proposal};
+use crate::isr::{InSyncSet, InSyncState, Member};
 use crate::lag::Lag;
 use crate::messages::{Answer, Attach, Attachment, Ends, Level, Log};
 
@@ -358,33 +360,6 @@ impl Leader {
     pub fn proposal_refused(&mut self, version: u64) {
         self.in_sync.refused(version);
         self.in_sync_changed();
-    }
-
-    /// Checks which replicas are in sync. Call this about every 100 ms while some replica is not in sync or
-    /// not up to date. Returns the proposal to send to the metadata quorum. `heard_at_ms` returns when a node
-    /// last sent anything, for any partition.
-    pub fn review(&mut self, now_ms: u64, heard_at_ms: impl Fn(u32) -> u64) -> Option<Proposal> {
-        if !self.in_sync.is_pending() {
-            let is_silent = |node| now_ms.saturating_sub(heard_at_ms(node)) > MAX_SILENCE_MS;
-            let changes = |follower: &&Follower| {
-                let is_silent = is_silent(follower.node);
-                if self.is_member(follower.node) {
-                    is_silent || self.must_leave(follower, now_ms)
-                } else {
-                    !is_silent && self.may_join(follower, now_ms) && !self.is_on_probation(follower, now_ms)
-                }
-            };
-            let changed: Vec<Member> = self.followers.iter().filter(changes).map(Follower::member).collect();
-            if !changed.is_empty() {
-                let stays = |member: &&Member| changed.iter().all(|change| change.node != member.node);
-                let joins = |member: &&Member| !self.is_member(member.node);
-                let members = self.in_sync.members().iter().filter(stays);
-                self.in_sync.propose(members.chain(changed.iter().filter(joins)).copied().collect());
-            }
-            self.in_sync_changed();
-            self.wait_for_the_near(now_ms, is_silent);
-        }
-        self.in_sync.due(self.leader_epoch, now_ms)
     }
 
     /// For each follower: its node, how many offsets it lacks if it has reported, and for how many

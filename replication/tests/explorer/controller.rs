@@ -23,6 +23,8 @@ pub struct PartitionState {
     /// In a topic with ack level `memory`: the epoch of the last leader that was elected after it had
     /// crashed. Records that were only in its memory may be lost.
     pub lossy_epoch: i32,
+    /// How many logs the partition has. The number only grows.
+    pub logs: usize,
 }
 
 #[derive(Debug)]
@@ -57,7 +59,7 @@ impl Controller {
             level,
             min_in_sync,
             nodes: (0..nodes).map(|_| Node { incarnation: 1, is_fenced: false }).collect(),
-            state: PartitionState { leader: Some(0), leader_epoch: 100, in_sync, lossy_epoch: 0 },
+            state: PartitionState { leader: Some(0), leader_epoch: 100, in_sync, lossy_epoch: 0, logs: 1 },
             eligible: Vec::new(),
             crashed: Vec::new(),
         }

@@ -2,6 +2,9 @@
 //! connections and the metadata quorum. Any event can follow any other. After each event, the records that
 //! each node shows are compared with those that were acknowledged.
 //!
+//! If the partition has several logs, each has its own connections and its own syncs. So they drift apart
+//! more than in a broker.
+//!
 //! A run depends only on its seed.
 
 mod controller;
@@ -9,20 +12,22 @@ mod dice;
 mod links;
 mod log;
 mod node;
+mod replica;
 mod truth;
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use ringlog_replication::isr::Proposal;
-use ringlog_replication::leader::{MAX_LAG_MS, MAX_SILENCE_MS};
+use ringlog_replication::leader::{MAX_LAG_MS, MAX_SILENCE_MS, remove_stalled_from_logs, review_logs};
 use ringlog_replication::messages::Level;
 
 use controller::Controller;
 use dice::Dice;
 use links::{Frame, Links};
 use log::{ModelLog, Record, offset};
-use node::{News, Node, Role};
+use node::{News, Node};
+use replica::Replica;
 use truth::Truth;
 
 /// How many events with faults come before the replicas must recover.
@@ -97,6 +102,8 @@ pub struct Setup {
     pub nodes: u32,
     pub level: Level,
     pub min_in_sync: usize,
+    /// How many logs the partition gets. It begins with one.
+    pub logs: usize,
 }
 
 /// A request on its way to the metadata quorum.
@@ -110,10 +117,11 @@ struct World<'a> {
     setup: Setup,
     dice: Dice,
     nodes: Vec<Node>,
-    links: Links,
+    /// For each log, as `truths`.
+    links: Vec<Links>,
     controller: Controller,
     requests: Vec<Request>,
-    truth: Truth,
+    truths: Vec<Truth>,
     seen: &'a mut Seen,
     now_ms: u64,
     /// How many records were sent.
@@ -129,43 +137,45 @@ struct World<'a> {
 }
 
 /// Runs one seed through some storms. Panics if a promise is broken.
-pub fn walk(seed: u64, storms: usize, seen: &mut Seen, is_verbose: bool) {
-    let mut world = World::new(seed, seen, is_verbose);
+pub fn walk(seed: u64, logs: usize, storms: usize, seen: &mut Seen, is_verbose: bool) {
+    let mut world = World::new(seed, logs, seen, is_verbose);
     for _ in 0..storms {
         world.draw_rates();
-        (0..STORM).for_each(|_| world.step());
+        (0..STORM * logs).for_each(|_| world.step());
         world.heal();
     }
-    world.seen.records += world.truth.end();
+    world.seen.records += world.truths.iter().map(Truth::end).sum::<usize>();
 }
 
 impl World<'_> {
-    fn new(seed: u64, seen: &mut Seen, is_verbose: bool) -> World<'_> {
+    fn new(seed: u64, logs: usize, seen: &mut Seen, is_verbose: bool) -> World<'_> {
         let mut dice = Dice::new(seed);
         let nodes = [1, 2, 3, 3, 3, 4, 5][dice.below(7)];
         let replicas = usize::try_from(nodes).expect("a small number");
         let min_in_sync = if dice.one_in(4) { dice.between(1, replicas) } else { replicas / 2 + 1 };
         let level = if dice.one_in(4) { Level::Memory } else { Level::Disk };
-        let setup = Setup { nodes, level, min_in_sync };
+        let setup = Setup { nodes, level, min_in_sync, logs };
         // Some partitions have had so many leaders that their histories are merged.
         let old_epochs = if dice.one_in(4) { 90 } else { 0 };
         let records: Vec<Record> =
             (1..=old_epochs).map(|at| Record { epoch: at, number: at.unsigned_abs() }).collect();
-        let log = || {
+        let records_of = |log| if log == 0 { &records[..] } else { &[] };
+        let replica = |id, records: &[Record]| {
             let mut log = ModelLog::default();
             records.iter().for_each(|record| log.append(*record));
             log.sync(records.len());
-            log
+            Replica::new(id, log)
         };
-        let nodes: Vec<Node> = (0..setup.nodes).map(|id| Node::new(id, log())).collect();
+        let node = |id| Node::new(id, (0..logs).map(|log| replica(id, records_of(log))).collect());
+        let nodes: Vec<Node> = (0..setup.nodes).map(node).collect();
         let controller = Controller::new(level, min_in_sync, setup.nodes);
         let mut world = World {
             dice,
             nodes,
-            links: Links::default(),
+            links: (0..logs).map(|_| Links::default()).collect(),
             controller,
             requests: Vec::new(),
-            truth: Truth::new(level, records.clone()),
+            truths: (0..logs).map(|log| Truth::new(level, records_of(log).to_vec())).collect(),
             seen,
             now_ms: 0,
             numbers: 1_000,
@@ -213,8 +223,18 @@ impl World<'_> {
         }
         if self.seen.events.is_multiple_of(32) {
             let other = self.dice.below(self.nodes.len());
-            truth::match_logs(&self.nodes[at].log, &self.nodes[other].log);
+            self.match_logs(at, other);
         }
+        if self.controller.state.logs < self.setup.logs && !self.is_calm && self.dice.one_in(STORM / 2) {
+            self.controller.state.logs += 1;
+            self.seen.count("log added");
+            self.publish();
+        }
+    }
+
+    fn match_logs(&self, at: usize, other: usize) {
+        let pairs = self.nodes[at].replicas.iter().zip(&self.nodes[other].replicas);
+        pairs.for_each(|(one, other)| truth::match_logs(&one.log, &other.log));
     }
 
     /// Interrupts a change: a new leader or member fails, or an old one returns, before the change is
@@ -230,19 +250,20 @@ impl World<'_> {
     }
 
     fn happen(&mut self, event: Event, at: usize) {
-        let (now_ms, dice, links) = (self.now_ms, &mut self.dice, &mut self.links);
+        let log = if self.setup.logs == 1 { 0 } else { self.dice.below(self.controller.state.logs) };
+        let (now_ms, dice, links) = (self.now_ms, &mut self.dice, &mut self.links[log]);
         let node = &mut self.nodes[at];
-        let (id, incarnation) = (node.id, node.incarnation);
+        let (id, incarnation, replica) = (node.id, node.incarnation, &mut node.replicas[log]);
         match event {
-            Event::Sync if node.is_up => node.sync(links, dice),
-            Event::Feed => node.feed(links, dice),
-            Event::Attach => node.attach(links, dice),
+            Event::Sync if node.is_up => replica.sync(links, dice),
+            Event::Feed => replica.feed(links, dice),
+            Event::Attach => replica.attach(links, dice),
             Event::News => self.news(at),
-            Event::Deliver => return self.deliver(false),
-            Event::DeliverLate => return self.deliver(true),
+            Event::Deliver => return self.deliver(log, false),
+            Event::DeliverLate => return self.deliver(log, true),
             Event::Request => return self.request(),
             Event::Tick => return self.tick(),
-            Event::Produce => node.produce(&mut self.numbers, dice, now_ms, self.seen),
+            Event::Produce => replica.produce(&mut self.numbers, dice, now_ms, self.seen),
             Event::BreakConnection => links.break_one(dice),
             Event::Crash => self.crash(at),
             Event::PowerFailure => {
@@ -252,7 +273,7 @@ impl World<'_> {
             Event::Start if !node.is_up => self.start(at),
             Event::Fence => self.decide(|controller, dice| controller.fence(id, dice)),
             Event::Unfence => self.decide(|controller, dice| controller.unfence(id, incarnation, dice)),
-            Event::Retain => node.retain(dice),
+            Event::Retain => replica.retain(dice),
             Event::LoseDisk => self.lose_disk(at),
             Event::Sync | Event::Start => {}
         }
@@ -261,32 +282,36 @@ impl World<'_> {
 
     /// Checks a node after each event.
     fn check(&mut self, at: usize) {
-        self.nodes[at].check(&mut self.truth);
+        self.nodes[at]
+            .replicas
+            .iter_mut()
+            .zip(&mut self.truths)
+            .for_each(|(replica, truth)| replica.check(truth));
     }
 
-    fn deliver(&mut self, late: bool) {
-        let Some(arrival) = self.links.deliver(late, &mut self.dice) else { return };
-        self.print(|_| format!("{arrival:?}"));
+    fn deliver(&mut self, log: usize, late: bool) {
+        let Some(arrival) = self.links[log].deliver(late, &mut self.dice) else { return };
+        self.print(|_| format!("log {log}: {arrival:?}"));
         let (follower, leader) = (index_of(arrival.follower), index_of(arrival.leader));
         let Some(frame) = arrival.frame else {
             for at in [follower, leader] {
-                self.nodes[at].disconnected(arrival.connection, self.now_ms);
+                self.nodes[at].replicas[log].disconnected(arrival.connection, self.now_ms);
             }
             return;
         };
         let at = if arrival.at_leader { leader } else { follower };
-        let node = &mut self.nodes[at];
+        let (replica, links) = (&mut self.nodes[at].replicas[log], &mut self.links[log]);
         let is_new = matches!(frame, Frame::Attach { .. } | Frame::Attached { .. });
         if arrival.at_leader {
             let from = (arrival.follower, arrival.connection);
-            node.lead(from, frame, &mut self.links, self.now_ms, self.seen);
+            replica.lead(from, frame, links, self.now_ms, self.seen);
         } else {
-            node.follow(frame, &mut self.links, self.setup.level, self.seen, &mut self.dice);
+            replica.follow(frame, links, self.setup.level, self.seen, &mut self.dice);
         }
         self.check(at);
         if is_new && !late && self.dice.one_in(2) {
             // This is the moment when frames of the last attachment could do the most harm.
-            self.deliver(true);
+            self.deliver(log, true);
         }
     }
 
@@ -296,21 +321,24 @@ impl World<'_> {
         match node.inbox.pop_front() {
             None => {}
             Some(News::Refused(version)) => {
-                if let Role::Leads(leader) = &mut node.role {
-                    leader.proposal_refused(version);
-                }
+                node.leaders().into_iter().for_each(|leader| leader.proposal_refused(version));
             }
             Some(News::State(state)) => {
                 let (epoch, lossy_epoch) = (state.leader_epoch, state.lossy_epoch);
-                if node.hear(state, &self.setup, self.now_ms) {
-                    self.truth.lost_memory(lossy_epoch, &node.log);
-                    // A node that was deposed before it learned of its election need not have all records.
-                    if epoch == self.controller.state.leader_epoch {
-                        self.truth.complete(&node.log);
+                for (log, truth) in self.truths[..state.logs].iter_mut().enumerate() {
+                    let (earlier, later) = node.replicas.split_at_mut(log);
+                    let (first, replica) = (earlier.first().map(|first| &first.role), &mut later[0]);
+                    if replica.hear(state.clone(), first, &self.setup, self.now_ms) {
+                        truth.lost_memory(lossy_epoch, &replica.log);
+                        // A node that was deposed before it learned of its election may lack records.
+                        if epoch == self.controller.state.leader_epoch {
+                            truth.complete(&replica.log);
+                        }
                     }
                 }
                 self.print(|world| {
-                    format!("node {at} has heard of epoch {epoch}: {:?}", world.nodes[at].role)
+                    let roles = Vec::from_iter(world.nodes[at].replicas.iter().map(|replica| &replica.role));
+                    format!("node {at} has heard of epoch {epoch}: {roles:?}")
                 });
             }
         }
@@ -413,12 +441,11 @@ impl World<'_> {
                 )
                 .collect();
             let node = &mut self.nodes[at];
-            if let Role::Leads(leader) = &mut node.role {
-                leader.compare_followers(now_ms);
-                leader.remove_stalled(now_ms, |_| stall_ms);
-            }
-            if let Role::Leads(leader) = &mut node.role
-                && let Some(proposal) = leader.review(now_ms, |node| heard[index_of(node)])
+            let mut leaders = node.leaders();
+            leaders.iter_mut().for_each(|leader| _ = leader.compare_followers(now_ms));
+            remove_stalled_from_logs(&mut leaders, now_ms, |_| stall_ms);
+            if !leaders.is_empty()
+                && let Some(proposal) = review_logs(&mut leaders, now_ms, |node| heard[index_of(node)])
             {
                 let (node, incarnation) = (node.id, node.incarnation);
                 if self.is_calm || !self.dice.one_in(8) {
@@ -433,15 +460,19 @@ impl World<'_> {
         if self.nodes[at].is_up {
             self.print(|_| format!("node {at} crashes"));
             self.since_change = 0;
-            self.links.crash(self.nodes[at].id, &mut self.dice);
-            self.nodes[at].crash(self.now_ms, &mut self.dice);
+            let node = &mut self.nodes[at];
+            (node.is_up, node.down_since_ms) = (false, self.now_ms);
+            node.inbox.clear();
+            self.links.iter_mut().for_each(|links| links.crash(node.id, &mut self.dice));
+            node.replicas.iter_mut().for_each(|replica| replica.crash(&mut self.dice));
         }
     }
 
     fn start(&mut self, at: usize) {
         self.incarnations += 1;
         let node = &mut self.nodes[at];
-        node.start(self.incarnations);
+        (node.is_up, node.incarnation) = (true, self.incarnations);
+        node.replicas.iter_mut().for_each(|replica| replica.start(self.incarnations));
         let (node, incarnation, has_lost_disk) = (node.id, node.incarnation, node.has_lost_disk);
         self.requests.push(Request::Register { node, incarnation, has_lost_disk });
         self.print(|_| format!("node {at} starts as {incarnation}"));
@@ -453,7 +484,8 @@ impl World<'_> {
         if !self.nodes[at].is_up && !self.nodes[at].has_lost_disk && lost + 1 < self.setup.min_in_sync {
             self.print(|_| format!("node {at} loses its disk"));
             self.seen.count("disk lost");
-            self.nodes[at].lose_disk();
+            self.nodes[at].has_lost_disk = true;
+            self.nodes[at].replicas.iter_mut().for_each(Replica::lose_disk);
         }
     }
 
@@ -467,7 +499,7 @@ impl World<'_> {
             }
         }
         for count in 0.. {
-            assert!(count < CALM, "not healed (invariant 16): {:?}", self.controller);
+            assert!(count < CALM * self.setup.logs, "not healed (invariant 16): {:?}", self.controller);
             if count % 64 == 0 {
                 for at in 0..self.nodes.len() {
                     self.happen(Event::Unfence, at);
@@ -478,22 +510,22 @@ impl World<'_> {
             }
             self.step();
         }
-        for node in &self.nodes {
-            self.truth.complete(&node.log);
-            truth::match_logs(&node.log, &self.nodes[0].log);
+        for (at, node) in self.nodes.iter().enumerate() {
+            self.truths.iter().zip(&node.replicas).for_each(|(truth, replica)| truth.complete(&replica.log));
+            self.match_logs(at, 0);
         }
         self.seen.count("healed");
         self.is_calm = false;
     }
 
     fn is_healed(&self) -> bool {
-        let end = self.nodes[0].log.end();
-        let is_complete = |node: &Node| {
-            node.leader_epoch() == Some(self.controller.state.leader_epoch)
-                && node.log.end() == end
-                && node.high_watermark() == offset(end)
-                && !node.has_lost_disk
+        let is_equal = |(replica, other): (&Replica, &Replica)| {
+            replica.leader_epoch() == Some(self.controller.state.leader_epoch)
+                && replica.log.end() == other.log.end()
+                && replica.high_watermark() == offset(other.log.end())
         };
+        let others = &self.nodes[0].replicas[..self.controller.state.logs];
+        let is_complete = |node: &Node| node.replicas.iter().zip(others).all(is_equal) && !node.has_lost_disk;
         self.controller.state.in_sync.members.len() == self.nodes.len() && self.nodes.iter().all(is_complete)
     }
 }
