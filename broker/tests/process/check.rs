@@ -72,12 +72,13 @@ fn damage_is_told_with_file_byte_and_offsets() {
     filled(data.path()).stop_by("TERM");
     let path = segment(data.path());
     let mut bytes = fs::read(&path).expect("a file");
-    bytes[4096 + 200] ^= 1;
+    // In the header of the first batch, which may have only one record.
+    bytes[4096 + 70] ^= 1;
     fs::write(&path, bytes).expect("written");
     let ran = check(data.path(), &[]).code(1);
     let line = ran.text().lines().find(|line| line.starts_with("DAMAGE")).expect("a line says so");
     let file = path.strip_prefix(data.path()).expect("it is below").to_string_lossy().into_owned();
-    for part in [&file, "at byte 4096", "(orders/", "offsets 0 to ", "checksum"] {
+    for part in [&file, "at byte 4096", "(orders/", ", offset", "checksum"] {
         assert!(line.contains(part), "{part:?} is missing in: {line}");
     }
     let json: serde_json::Value =
