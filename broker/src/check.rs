@@ -76,7 +76,7 @@ impl FolderReport {
     /// The partition as `topic/number`.
     pub fn name_of(&self, id: PartitionId) -> String {
         match self.topics.get(&id.topic) {
-            Some(name) => format!("{name}/{}", id.partition),
+            Some(name) => format!("{name}/{}", id.label()),
             None => id.to_string(),
         }
     }

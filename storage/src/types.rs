@@ -7,13 +7,42 @@ use bytes::Bytes;
 pub struct PartitionId {
     /// The topic's id.
     pub topic: u64,
-    /// The partition's number in its topic.
+    /// The partition's number in its topic. Its two highest bits name the log: see
+    /// [`PartitionId::state_log`].
     pub partition: u32,
+}
+
+/// The bits of a partition's number that mean its state log.
+const STATE_LOG: u32 = 1 << 30;
+const STATE_SUFFIX: &str = "-state";
+
+impl PartitionId {
+    /// The log with the state of this partition's queues. The storage handles it like any partition.
+    pub fn state_log(self) -> PartitionId {
+        PartitionId { partition: self.partition | STATE_LOG, ..self }
+    }
+
+    /// Whether this is a [state log](PartitionId::state_log).
+    pub fn is_state_log(self) -> bool {
+        self.partition & STATE_LOG != 0
+    }
+
+    /// Its name within its topic, for folders and for people: `3`, or `3-state`.
+    pub fn label(self) -> String {
+        format!("{}{}", self.partition & !STATE_LOG, if self.is_state_log() { STATE_SUFFIX } else { "" })
+    }
+
+    /// The log with this [label](PartitionId::label).
+    pub(crate) fn with_label(topic: u64, label: &str) -> Option<PartitionId> {
+        let of_state = label.strip_suffix(STATE_SUFFIX);
+        let id = PartitionId { topic, partition: of_state.unwrap_or(label).parse().ok()? };
+        Some(if of_state.is_some() { id.state_log() } else { id })
+    }
 }
 
 impl std::fmt::Display for PartitionId {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "topic id {} partition {}", self.topic, self.partition)
+        write!(f, "topic id {} partition {}", self.topic, self.label())
     }
 }
 

@@ -120,12 +120,13 @@ fn below<'a>(data_dir: &Path, path: &'a Path) -> &'a Path {
 
 fn figures(found: &FolderReport) -> [(&'static str, u64); 7] {
     let partitions = &found.report.partitions;
+    let of_records = || partitions.iter().filter(|partition| !partition.id.is_state_log());
     [
         ("topics", found.topics.len() as u64),
-        ("partitions", partitions.len() as u64),
+        ("partitions", of_records().count() as u64),
         ("quarantined", partitions.iter().filter(|partition| partition.quarantined).count() as u64),
         ("segments", partitions.iter().map(|partition| partition.segments).sum()),
-        ("records", partitions.iter().map(|partition| partition.records).sum()),
+        ("records", of_records().map(|partition| partition.records).sum()),
         ("bytes", partitions.iter().map(|partition| partition.bytes).sum()),
         ("journal frames", found.report.journal_frames),
     ]

@@ -91,7 +91,7 @@ pub(crate) fn topic_id(name: &str) -> Option<u64> {
 }
 
 pub(crate) fn partition_dir(data_dir: &Path, topic_name: &str, id: PartitionId) -> PathBuf {
-    topic_dir(data_dir, topic_name, id.topic).join(id.partition.to_string())
+    topic_dir(data_dir, topic_name, id.topic).join(id.label())
 }
 
 pub(crate) fn segment_file(partition_dir: &Path, base_offset: i64) -> PathBuf {
@@ -139,11 +139,11 @@ pub(crate) fn unsynced_dir(partition_dir: &Path, attempt: u32) -> PathBuf {
     name.into()
 }
 
-/// The partition in the name of an [`unsynced_dir`].
-pub(crate) fn unsynced_dir_of(name: &str) -> Option<u32> {
+/// The label of the partition in the name of an [`unsynced_dir`].
+pub(crate) fn unsynced_dir_of(name: &str) -> Option<&str> {
     let (partition, attempt) = name.split_once(UNSYNCED_DIR)?;
     attempt.parse::<u32>().ok()?;
-    partition.parse().ok()
+    PartitionId::with_label(0, partition).map(|_| partition)
 }
 
 /// Whether it is the name of an [`unsynced_file`].

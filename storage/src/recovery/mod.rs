@@ -147,8 +147,8 @@ async fn recover_once(
         journals.sync().await?;
     }
     for state in states.values().filter(|state| state.is_whole_again) {
-        let (topic, partition) = (&state.spec.topic_name, state.spec.id.partition);
-        tracing::info!(%topic, partition, "its files are whole again: the quarantine of an earlier start ends");
+        let (topic, partition) = (&state.spec.topic_name, state.spec.id.label());
+        tracing::info!(%topic, %partition, "its files are whole again: the quarantine of an earlier start ends");
     }
     let mut unsynced = partition_state::put_aside(&states).await?;
     if way == Way::AtAnyCost {

@@ -193,10 +193,11 @@ impl Folders {
             .collect();
         for (topic, dir) in topics {
             for (path, entry) in list(&dir).await? {
-                if let Ok(partition) = entry.name.parse() {
-                    folders.there.insert(PartitionId { topic, partition });
-                } else if let Some(partition) = layout::unsynced_dir_of(&entry.name) {
-                    folders.aside.entry(PartitionId { topic, partition }).or_default().push(path);
+                let id_of = |label| PartitionId::with_label(topic, label);
+                if let Some(id) = id_of(&entry.name) {
+                    folders.there.insert(id);
+                } else if let Some(id) = layout::unsynced_dir_of(&entry.name).and_then(id_of) {
+                    folders.aside.entry(id).or_default().push(path);
                 }
             }
         }

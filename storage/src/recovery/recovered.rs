@@ -93,11 +93,10 @@ impl Recovered {
         for partition in self.partitions.values() {
             let Some(reason) = partition.quarantined() else { continue };
             summary.quarantined.push(partition.id());
-            let (topic, number, end) =
-                (partition.topic_name(), partition.id().partition, partition.log_end());
+            let (topic, number, end) = (partition.topic_name(), partition.id().label(), partition.log_end());
             tracing::error!(
                 %topic,
-                partition = number,
+                partition = %number,
                 reason,
                 "quarantined: no appends, served up to offset {end}"
             );
