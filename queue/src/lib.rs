@@ -10,7 +10,8 @@
 //! # Map
 //! - `queue/`: the state machine, with a file for each kind of event.
 //! - `open`: the records that are not done, and their indexes.
-//! - `stored`: the updates of the state log, and how a new leader reads them. `spans`: ranges of offsets.
+//! - `stored`: the updates of the state log, and how a new leader reads them. `encoding`: their bytes.
+//! - `spans`: ranges of offsets.
 //! - `settings`: the settings of a queue, and the clocks.
 //!
 //! A record: [`Queue::wanted`] → the partition's log → [`Queue::scan`] → [`Queue::take`] → a worker →
@@ -18,12 +19,14 @@
 
 #![forbid(unsafe_code)]
 
+mod encoding;
 mod open;
 mod queue;
 mod settings;
 mod spans;
 mod stored;
 
+pub use encoding::Unreadable;
 pub use open::Worker;
 pub use queue::{Counts, Found, Letter, Outcome, Piece, Queue, Refused, Settlement, Ticket, Totals};
 pub use settings::{Limits, MAX_LOCK_MS, Now, Order};

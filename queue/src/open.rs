@@ -112,7 +112,11 @@ impl Open {
     }
 
     pub fn first_suspect_for(&self, worker: Worker) -> Option<i64> {
-        self.suspects.first().copied().filter(|_| !self.with_suspect.contains(&worker))
+        self.suspects.first().copied().filter(|_| !self.has_suspect(worker))
+    }
+
+    pub fn has_suspect(&self, worker: Worker) -> bool {
+        self.with_suspect.contains(&worker)
     }
 
     pub fn first_held_by(&self, worker: Worker) -> Option<i64> {

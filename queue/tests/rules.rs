@@ -87,7 +87,7 @@ fn a_stuck_job_holds_up_no_other() {
     assert_eq!(partition.take(A, 1), [0]);
     assert_eq!(partition.drain(B), 49_999);
     assert_eq!((partition.queue.start(), partition.queue.lag(50_000)), (0, 1));
-    assert_eq!(partition.queue.snapshot().1.spans, [(1..50_000, Stored::Done)]);
+    assert_eq!(partition.queue.snapshot().spans, [(1..50_000, Stored::Done)]);
     partition.change_leader();
     assert_eq!((partition.queue.lag(50_000), partition.drain(B)), (1, 1));
 }
@@ -224,7 +224,7 @@ fn a_record_at_a_reused_offset_is_delivered() {
 
     // The new leader's snapshot protects them when the end of the old epoch is not known any more.
     let mut state = Restored::at(0);
-    [old, partition.queue.snapshot().1].iter().for_each(|update| state.apply(update, i64::MAX));
+    [old, partition.queue.snapshot()].iter().for_each(|update| state.apply(update, i64::MAX));
     partition.state = state;
     partition.change_leader();
     assert_eq!(partition.take(A, 9), [1, 4, 5]);

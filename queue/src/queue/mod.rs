@@ -151,7 +151,7 @@ impl Queue {
     }
 
     /// Whether the first update is committed, and with it all that earlier leaders have left uncommitted.
-    fn has_begun(&self) -> bool {
+    pub fn has_begun(&self) -> bool {
         self.committed > Ticket::default()
     }
 

@@ -3,33 +3,44 @@
 use ringlog_reactor::marks::mutant;
 
 use super::{AfterCommit, Queue, Ticket};
+use crate::spans::Spans;
 use crate::stored::{Stored, Update};
 
 impl Queue {
-    /// All changes since the last update, if there are any. Append updates in the order of their tickets.
-    pub fn update(&mut self) -> Option<(Ticket, Update)> {
-        if self.last_update == Ticket::default() {
-            return Some(self.snapshot());
-        }
-        (!self.changes.is_empty()).then(|| self.take_changes(false))
+    /// Whether [`Queue::update`] has something.
+    pub fn has_update(&self) -> bool {
+        self.last_update == Ticket::default() || !self.changes.is_empty()
     }
 
-    /// An update with the whole state, after which the state log needs no earlier one.
-    pub fn snapshot(&mut self) -> (Ticket, Update) {
-        self.changes.set(self.start()..self.end, Stored::Done);
+    /// All changes since the last update, if there are any. Append updates in the order of their tickets.
+    pub fn update(&mut self) -> Option<(Ticket, Update)> {
+        let update = match self.last_update == Ticket::default() {
+            true => self.snapshot(),
+            false if self.changes.is_empty() => return None,
+            false => self.with_spans(false, self.changes.clone()),
+        };
+        (self.changes, self.last_update) = (Spans::default(), self.next_update());
+        Some((self.last_update, update))
+    }
+
+    /// The whole state, after which the state log needs no earlier update. The next update still has all
+    /// changes since the last one, so it does not matter whether a snapshot is stored.
+    pub fn snapshot(&self) -> Update {
+        let mut spans = Spans::default();
+        spans.set(self.start()..self.end, Stored::Done);
         for (offset, record) in self.open.iter() {
             let is_left_out = |stored: &Stored| {
                 matches!(stored, Stored::Delayed { .. }) && mutant("snapshot-without-delayed")
             };
             match record.stored().filter(|stored| !is_left_out(stored)) {
-                Some(stored) => self.changes.set(offset..offset + 1, stored),
-                None => self.changes.remove(offset..offset + 1),
+                Some(stored) => spans.set(offset..offset + 1, stored),
+                None => spans.remove(offset..offset + 1),
             }
         }
         if !mutant("snapshot-without-unread") {
-            self.ahead.iter().for_each(|(offsets, stored)| self.changes.set(offsets, stored));
+            self.ahead.iter().for_each(|(offsets, stored)| spans.set(offsets, stored));
         }
-        self.take_changes(true)
+        self.with_spans(true, spans)
     }
 
     /// All updates up to this one are committed. Workers may have work afterwards.
@@ -57,10 +68,9 @@ impl Queue {
         }
     }
 
-    fn take_changes(&mut self, is_snapshot: bool) -> (Ticket, Update) {
-        let (start, mut changes) = (self.start(), std::mem::take(&mut self.changes));
-        changes.remove(i64::MIN..start);
-        self.last_update = self.next_update();
-        (self.last_update, Update { is_snapshot, start, spans: changes.iter().collect() })
+    fn with_spans(&self, is_snapshot: bool, mut spans: Spans<Stored>) -> Update {
+        let start = self.start();
+        spans.remove(i64::MIN..start);
+        Update { is_snapshot, start, spans: spans.iter().collect() }
     }
 }

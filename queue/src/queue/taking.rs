@@ -21,6 +21,11 @@ impl Queue {
         self.may_deliver() && self.open.first_suspect_for(worker).or(self.open.first_ready()).is_some()
     }
 
+    /// Whether a worker has a suspect. Other workers can then take records that it cannot.
+    pub fn has_suspect(&self, worker: Worker) -> bool {
+        self.open.has_suspect(worker)
+    }
+
     /// Locks up to `most` records for a worker, the oldest first.
     ///
     /// A record that crashes its worker uses up a delivery of all records that the worker has. So one that

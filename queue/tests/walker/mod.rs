@@ -204,8 +204,9 @@ impl World<'_> {
     }
 
     fn write(&mut self, is_snapshot: bool) {
-        let written = if is_snapshot { Some(self.queue.snapshot()) } else { self.queue.update() };
-        if let Some((ticket, update)) = written {
+        if is_snapshot {
+            self.state_log.push((self.queue.snapshot(), i64::MAX));
+        } else if let Some((ticket, update)) = self.queue.update() {
             self.state_log.push((update, i64::MAX));
             self.uncommitted.push((ticket, self.state_log.len()));
         }
