@@ -132,7 +132,7 @@ pub fn emptied(header: &BatchHeader) -> Bytes {
     seal(BatchHeader { attributes: 0, base_timestamp, max_timestamp, record_count: 0, ..*header }, &[])
 }
 
-fn open(batch: &[u8]) -> Result<(BatchHeader, Vec<u8>), String> {
+pub(super) fn open(batch: &[u8]) -> Result<(BatchHeader, Vec<u8>), String> {
     let header = BatchHeader::parse(batch).map_err(|error| error.to_string())?;
     let section = records_section(batch);
     let section = match header.compression() {
@@ -146,7 +146,7 @@ fn open(batch: &[u8]) -> Result<(BatchHeader, Vec<u8>), String> {
     Ok((header, section))
 }
 
-fn seal(header: BatchHeader, section: &[u8]) -> Bytes {
+pub(super) fn seal(header: BatchHeader, section: &[u8]) -> Bytes {
     let mut batch = BytesMut::with_capacity(HEADER_BYTES + section.len());
     batch.put_bytes(0, HEADER_BYTES);
     batch.put_slice(section);

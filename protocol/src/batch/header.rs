@@ -31,7 +31,7 @@ pub(super) const RECORD_COUNT: usize = 57;
 /// The batch length counts the bytes after its own field.
 pub(super) const LENGTH_FROM: usize = BATCH_LENGTH + 4;
 
-const COMPRESSION_BITS: i16 = 0x07;
+pub(super) const COMPRESSION_BITS: i16 = 0x07;
 const LOG_APPEND_TIME_BIT: i16 = 0x08;
 pub(super) const TRANSACTIONAL_BIT: i16 = 0x10;
 pub(super) const CONTROL_BIT: i16 = 0x20;

@@ -18,6 +18,8 @@ pub mod compact;
 #[cfg(feature = "codecs")]
 pub mod correct;
 mod error;
+#[cfg(feature = "codecs")]
+pub mod excerpt;
 pub mod header;
 mod marker;
 mod producer;
