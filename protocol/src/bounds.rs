@@ -8,7 +8,7 @@ use crate::limits::{
 };
 use crate::messages::{
     ChangeClusterReply, Credit, Delivery, DescribeReplicas, Fetch, Fetched, ListOffsets, ListOffsetsReply,
-    Opened, Produced, Resumed, Subscribe, Subscribed, TransactionReply, Unsubscribe, Upgrade,
+    Opened, Produced, Resumed, Subscribe, Subscribed, TransactionReply, Unsubscribe, Upgrade, Want, Working,
 };
 
 impl Kind {
@@ -25,10 +25,11 @@ impl Kind {
             | Kind::DescribeHealthReply
             | Kind::UpgradeReply
             | Kind::AccessReply
-            | Kind::GroupReply => MAX_LONG_BODY_BYTES,
-            Kind::CreateTopic | Kind::AlterTopic => MAX_CREATE_BODY_BYTES,
+            | Kind::GroupReply
+            | Kind::QueueReply => MAX_LONG_BODY_BYTES,
+            Kind::CreateTopic | Kind::AlterTopic | Kind::Work | Kind::Queue => MAX_CREATE_BODY_BYTES,
             Kind::Authenticate | Kind::Authenticated => MAX_LOGIN_BYTES,
-            Kind::Group | Kind::Access => MAX_BODY_BYTES,
+            Kind::Group | Kind::Access | Kind::Settle | Kind::Settled | Kind::Jobs => MAX_BODY_BYTES,
             Kind::DeleteTopic
             | Kind::Open
             | Kind::DescribeCluster
@@ -52,6 +53,8 @@ impl Kind {
             Kind::DescribeReplicas => fixed_body_bytes::<DescribeReplicas>(),
             Kind::ListOffsetsReply => fixed_body_bytes::<ListOffsetsReply>(),
             Kind::TransactionReply => fixed_body_bytes::<TransactionReply>(),
+            Kind::Working => fixed_body_bytes::<Working>(),
+            Kind::Want => fixed_body_bytes::<Want>(),
             Kind::Resumed => fixed_body_bytes::<Resumed>(),
             Kind::Ping
             | Kind::PingReply
@@ -70,7 +73,9 @@ impl Kind {
     pub const fn max_payload_bytes(self) -> usize {
         match self {
             Kind::Produce => MAX_BATCH_BYTES,
-            Kind::Fetched | Kind::Delivery => MAX_FRAME_BYTES - HEADER_BYTES - self.max_body_bytes(),
+            Kind::Fetched | Kind::Delivery | Kind::Jobs => {
+                MAX_FRAME_BYTES - HEADER_BYTES - self.max_body_bytes()
+            }
             _ => 0,
         }
     }

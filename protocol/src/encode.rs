@@ -13,6 +13,7 @@ use crate::errors::{ErrorCode, ErrorReply};
 use crate::frame::{ALL_BODY, FrameHeader};
 use crate::kind::Kind;
 use crate::limits::{HEADER_BYTES, MAX_BODY_BYTES, WORD_BYTES};
+use crate::messages::Jobs;
 
 /// Why a message cannot be encoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -99,6 +100,23 @@ pub fn try_encode<T: Body>(
     flags: u8,
     body: &T,
 ) -> Result<BytesMut, EncodeError> {
+    encode_any(kind, (request, handle, flags), body, 0)
+}
+
+/// Encodes the header and the body of a `Jobs`. Its payload of `payload_len` bytes is sent after them.
+///
+/// # Panics If it has more than [`MAX_JOBS`](crate::limits::MAX_JOBS) ranges, or the payload is too large.
+pub fn encode_jobs(worker: u32, jobs: &Jobs, payload_len: usize) -> BytesMut {
+    assert!(payload_len <= Kind::Jobs.max_payload_bytes(), "{payload_len} payload bytes in a Jobs frame");
+    encode_any(Kind::Jobs, (worker, 0, 0), jobs, payload_len).expect("the most ranges fit into a body")
+}
+
+fn encode_any<T: Body>(
+    kind: Kind,
+    (request, handle, flags): (u32, u32, u8),
+    body: &T,
+    payload_len: usize,
+) -> Result<BytesMut, EncodeError> {
     assert!(T::KINDS.contains(&kind), "a {kind:?} frame does not carry {}", T::NAME);
     let mut archive = BytesMut::new();
     to_bytes_in::<_, Error>(body, BodyWriter::new(&mut archive))
@@ -108,7 +126,8 @@ pub fn try_encode<T: Body>(
         return Err(EncodeError::BodyTooLarge { kind, body: body_len, limit: kind.max_body_bytes() });
     }
     let body_words = if body_len <= MAX_BODY_BYTES { (body_len / WORD_BYTES) as u16 } else { ALL_BODY };
-    let header = FrameHeader { length: body_len as u32, kind, flags, body_words, request, handle };
+    let header =
+        FrameHeader { length: (body_len + payload_len) as u32, kind, flags, body_words, request, handle };
     let mut out = BytesMut::with_capacity(HEADER_BYTES + body_len);
     out.extend_from_slice(&header.encode());
     out.extend_from_slice(&[0; WORD_BYTES][..padding(archive.len())]);

@@ -141,6 +141,10 @@ codes! {
     AuthenticationFailed = 67, false, "authentication_failed";
     /// The access rules do not allow the request; nothing was done.
     NotAuthorized = 68, false, "not_authorized";
+    /// The worker does not have the record: its lock has expired, or it is settled already.
+    LockLost = 69, false, "lock_lost";
+    /// The queue has too many delayed records in this partition; nothing was done.
+    TooManyDelayed = 70, false, "too_many_delayed";
 }
 
 impl std::fmt::Display for ErrorCode {

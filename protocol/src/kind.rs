@@ -74,6 +74,14 @@ kinds! {
     Join = 0x18,
     /// A named producer goes on.
     Resume = 0x19,
+    /// Makes the client a worker of a queue in one partition.
+    Work = 0x1A,
+    /// Says what became of records of a queue.
+    Settle = 0x1B,
+    /// A worker asks for records.
+    Want = 0x1C,
+    /// Asks about the queues and settings of a group, or changes them.
+    Queue = 0x1D,
     /// The reply to `Hello`.
     Welcome = 0x81,
     /// The reply to `Metadata`.
@@ -124,6 +132,14 @@ kinds! {
     JoinReply = 0x98,
     /// The reply to `Resume`.
     Resumed = 0x99,
+    /// The reply to `Work`.
+    Working = 0x9A,
+    /// The reply to `Settle`.
+    Settled = 0x9B,
+    /// Pushes records to a worker, once for each `Want`.
+    Jobs = 0x9C,
+    /// The reply to `Queue`.
+    QueueReply = 0x9D,
     /// The reply to a failed request, or the end of a subscription or a connection.
     Error = 0xFF,
 }

@@ -36,7 +36,9 @@ pub mod producer_ids;
 
 pub use ack::Ack;
 pub use body::{Body, FixedBody};
-pub use encode::{EncodeError, encode, encode_error, encode_into, encode_with_payload, try_encode};
+pub use encode::{
+    EncodeError, encode, encode_error, encode_into, encode_jobs, encode_with_payload, try_encode,
+};
 pub use errors::{ErrorCode, ErrorReply};
 pub use frame::{Frame, FrameHeader, frame_len, split_frame};
 pub use frame_error::FrameError;
@@ -46,7 +48,9 @@ pub use names::{NameError, TopicName};
 
 /// The protocol version that [`Hello::new`](messages::Hello::new) offers.
 pub const PROTOCOL_VERSION: u16 = 4;
-/// The newest version. In it, the body of `Group` is a [`MemberRequest`](messages::MemberRequest).
+/// The newest version, which has queues. It has changed no earlier message.
+pub const QUEUES_VERSION: u16 = 7;
+/// From this version on, the body of `Group` is a [`MemberRequest`](messages::MemberRequest).
 pub const MEMBERS_VERSION: u16 = 6;
 /// The first version in which a broker states the pauses of a quota, with a `PingReply` for request 0. A
 /// client that expects these frames must offer it by itself.

@@ -33,6 +33,15 @@ pub const MAX_PARTITIONS_PER_TOPIC: u32 = 10_000;
 pub const REMEMBERED_BATCHES: usize = 5;
 /// The most subscriptions of one connection. A client with more uses another connection.
 pub const MAX_SUBSCRIPTIONS: usize = 4_096;
+/// The most records of one `Jobs`.
+pub const MAX_JOBS: u32 = 10_000;
+
+/// The times for which a worker can lock a record, in milliseconds.
+pub const LOCK_MS: std::ops::RangeInclusive<u64> = 1_000..=12 * 60 * 60 * 1_000;
+
+/// The most bytes of a worker's reason for rejecting a record. A longer one is shortened.
+pub const MAX_REASON_BYTES: usize = 1024;
+
 /// The largest `Hello` or `Welcome` frame, with its header. This limits the memory for clients before their
 /// handshake.
 pub const MAX_HANDSHAKE_BYTES: usize = 4096;

@@ -115,6 +115,9 @@ pub const MAX_CONNECTIONS_PER_ADDRESS: usize = 1_000;
 /// metadata is one batch, and has 100,000 partitions too.
 pub const MAX_ACCESS_BYTES: usize = 4 << 20;
 
+/// The names, settings and queues of all groups together, as JSON. That is about 20,000 queues.
+pub const MAX_GROUP_ENTRY_BYTES: usize = 2 << 20;
+
 /// The most bytes of one of them.
 pub const MAX_ACCESS_ENTRY_BYTES: usize = 2 << 10;
 
@@ -190,6 +193,21 @@ pub const MAX_SUBSCRIPTIONS: usize = ringlog_protocol::limits::MAX_SUBSCRIPTIONS
 /// The most bytes of one push to a subscriber; a single larger batch is still sent whole.
 pub const DELIVERY_BYTES: usize = 256 << 10;
 
+/// A worker of a queue gets a batch up to this size whole, also for one of its records.
+pub const WHOLE_JOB_BATCH_BYTES: usize = 4 << 10;
+
+/// The delayed records of a queue in one partition.
+pub const MAX_DELAYED_RECORDS: usize = 100_000;
+
+/// A queue with locks or delays looks at the clock at least this often, because the wall clock may jump.
+pub const QUEUE_TICK_WITHIN_MS: u64 = 10_000;
+
+/// A state log begins again with a snapshot when it has so much more than two snapshots.
+pub const QUEUE_LOG_BYTES: usize = 64 << 10;
+
+/// The dead letters of a queue in one partition that are stored at a time. Each may need its whole batch.
+pub const DEAD_LETTERS_TOGETHER: usize = 8;
+
 /// The most bytes of one fetch reply; a single larger batch is still sent whole.
 pub const FETCH_BYTES: usize = 4 << 20;
 
@@ -206,7 +224,7 @@ pub const FORWARD_BYTES: usize = 1 << 20;
 /// copied for that.
 pub const PASSED_BATCH_BYTES: usize = 128 << 10;
 
-/// Partitions of all topics together.
+/// Partitions of all topics together. One with a state log counts twice.
 pub const MAX_PARTITIONS: usize = 100_000;
 
 /// Replicas of one partition.
@@ -511,7 +529,7 @@ pub const ADMIN_REPLY_WITHIN: Duration = Duration::from_secs(30);
 pub const CORE_ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 /// A node with a core that does not answer for this time is not alive.
 pub const CORE_HANGS_AFTER: Duration = Duration::from_secs(30);
-/// The most consumer groups with series of their own.
+/// The most consumer groups, and the most queues, with series of their own.
 pub const MAX_NAMED_GROUPS: usize = 1_000;
 /// The most committed offsets in one question about their lag.
 pub const MAX_BACKLOGS: usize = 512;

@@ -65,7 +65,7 @@ pub fn code_of(kind: ErrorKind) -> Code {
         NotCoordinator => Code::NotCoordinator,
         CoordinatorNotAvailable => Code::CoordinatorNotAvailable,
         InvalidGroupId => Code::InvalidGroupId,
-        UnknownGroup => Code::GroupIdNotFound,
+        UnknownGroup | IsQueue => Code::GroupIdNotFound,
         GroupInUse => Code::NonEmptyGroup,
         OtherGroupProtocol => Code::InconsistentGroupProtocol,
         GroupTooLarge => Code::GroupMaxSizeReached,

@@ -45,7 +45,7 @@ pub fn code_of(kind: ErrorKind) -> ErrorCode {
         | LongMetadata
         | FencedCoordinator => ErrorCode::Internal,
         UnknownGroup => ErrorCode::UnknownGroup,
-        GroupInUse | TopicInUse | OtherGroupProtocol | FencedInstance | UnreleasedInstance => {
+        GroupInUse | IsQueue | TopicInUse | OtherGroupProtocol | FencedInstance | UnreleasedInstance => {
             ErrorCode::GroupInUse
         }
         UnknownMember | FencedMember | StaleMember | EarlierGeneration => ErrorCode::UnknownMember,

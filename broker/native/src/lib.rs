@@ -20,5 +20,6 @@ mod request;
 mod session;
 mod table;
 mod timing;
+mod working;
 
 pub use self::core::{add_state, serve};

@@ -20,9 +20,9 @@ use ringlog_broker_engine::ops::last_resort::LastResort;
 use ringlog_broker_engine::ops::partitions::{LedPartition, OpenPartition};
 use ringlog_broker_engine::shard::acks::{AckError, AckSink};
 use ringlog_broker_engine::shard::state::Shard;
-use ringlog_protocol::messages::{GroupReply, Produced};
+use ringlog_protocol::messages::{GroupReply, Jobs, Produced};
 use ringlog_protocol::{
-    Body, ErrorCode, FixedBody, Kind, PAUSES_VERSION, encode_error, encode_into, try_encode,
+    Body, ErrorCode, FixedBody, Kind, PAUSES_VERSION, encode_error, encode_into, encode_jobs, try_encode,
 };
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Notify, Task};
@@ -32,6 +32,7 @@ use ringlog_storage::PartitionId;
 use crate::errors::code_of;
 use crate::renewal::Renewal;
 use crate::timing::Timing;
+use crate::working::Working;
 
 const SLOT_BITS: u32 = 24;
 
@@ -42,10 +43,17 @@ pub fn shard_of(handle: u32) -> u32 {
 
 /// A running subscription.
 pub struct Subscription {
-    /// Bytes that may still be pushed. One push may make the credit negative.
-    pub credit: Rc<Credit>,
+    pub flow: Flow,
     /// The task that pushes. Dropping it ends the subscription.
     pub task: Task<()>,
+}
+
+/// What limits the pushes of a subscription.
+pub enum Flow {
+    /// Bytes that may still be pushed. One push may make the credit negative.
+    Bytes(Rc<Credit>),
+    /// It is a worker of a queue, and asks for each push.
+    Jobs(Rc<Working>),
 }
 
 /// The credit of a subscription, in bytes.
@@ -240,6 +248,7 @@ impl Session {
 
     /// Ends a subscription. False if there is none with this id.
     pub fn unsubscribe(&self, id: u32) -> bool {
+        self.working(id).as_ref().and_then(|working| working.worker.get()).inspect(|worker| worker.leave());
         let ended = self.subscriptions.borrow_mut().remove(&id);
         ended.is_some()
     }
@@ -254,7 +263,18 @@ impl Session {
 
     /// The credit of a subscription.
     pub fn credit(&self, id: u32) -> Option<Rc<Credit>> {
-        self.subscriptions.borrow().get(&id).map(|subscription| subscription.credit.clone())
+        match &self.subscriptions.borrow().get(&id)?.flow {
+            Flow::Bytes(credit) => Some(credit.clone()),
+            Flow::Jobs(_) => None,
+        }
+    }
+
+    /// The worker with this id.
+    pub fn working(&self, id: u32) -> Option<Rc<Working>> {
+        match &self.subscriptions.borrow().get(&id)?.flow {
+            Flow::Jobs(working) => Some(working.clone()),
+            Flow::Bytes(_) => None,
+        }
     }
 
     /// Runs a request that has to wait in the background. Later requests are not held up.
@@ -371,7 +391,15 @@ impl Session {
         self.outbox.push_pieces(batches);
     }
 
-    fn one_acked(&self) {
+    /// Pushes records to a worker.
+    pub fn push_jobs(&self, worker: u32, jobs: &Jobs, batches: Vec<Bytes>) {
+        let payload = batches.iter().map(Bytes::len).sum();
+        self.throttle.charge(Rate::Consume, payload);
+        self.outbox.push_pieces(std::iter::once(encode_jobs(worker, jobs, payload).freeze()).chain(batches));
+    }
+
+    /// A reply that [`AckSink::ack_due`] has announced is sent now.
+    pub fn one_acked(&self) {
         debug_assert!(self.acks_due.get() > 0, "each acknowledgement was due");
         let left = self.acks_due.get() - 1;
         self.acks_due.set(left);

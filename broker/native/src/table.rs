@@ -7,8 +7,8 @@ use ringlog_protocol::{ErrorCode, Frame, Kind};
 use ringlog_security::access::Rate;
 
 use crate::handlers::{
-    access, cluster, fetch, groups, health, metadata, offsets, open, produce, replicas, resume, subscribe,
-    topics, transactions, upgrade,
+    access, cluster, fetch, groups, health, metadata, offsets, open, produce, queues, replicas, resume,
+    subscribe, topics, transactions, upgrade, work,
 };
 use crate::request::{Handled, Outcome, Request};
 use crate::session::shard_of;
@@ -70,7 +70,15 @@ pub const fn row(kind: Kind) -> Option<Row> {
         Kind::ListOffsets => (Scope::Handle, offsets::FILE, offsets::handle),
         Kind::Join => (Scope::Handle, transactions::FILE, transactions::handle_join),
         Kind::Resume => (Scope::Handle, resume::FILE, resume::handle),
+        Kind::Work => (Scope::Handle, work::FILE, work::handle),
+        Kind::Settle => (Scope::Handle, work::FILE, work::handle_settle),
+        Kind::Want => (Scope::Handle, work::FILE, work::handle_want),
+        Kind::Queue => (Scope::Any, queues::FILE, queues::handle),
         Kind::Welcome
+        | Kind::Working
+        | Kind::Settled
+        | Kind::Jobs
+        | Kind::QueueReply
         | Kind::MetadataReply
         | Kind::CreateTopicReply
         | Kind::DeleteTopicReply
@@ -142,7 +150,7 @@ pub fn handle(request: Request<'_>) -> Handled {
 fn handle_within_quota(request: Request<'_>, handle: Handler) -> Outcome {
     let (throttle, bytes) = (&request.session.throttle, request.header.payload_len());
     let rate = match request.header.kind {
-        Kind::Ping | Kind::Credit | Kind::Authenticate => return handle(request),
+        Kind::Ping | Kind::Credit | Kind::Want | Kind::Settle | Kind::Authenticate => return handle(request),
         Kind::Produce => Rate::Produce,
         Kind::Fetch => Rate::Consume,
         _ => Rate::Requests,

@@ -46,7 +46,7 @@ impl Timing {
     /// The handler is done with the request.
     pub fn end(&self) {
         if let Some((number, kind, began)) = self.current.take()
-            && !matches!(kind, Kind::Produce | Kind::Credit)
+            && !matches!(kind, Kind::Produce | Kind::Credit | Kind::Want)
         {
             self.waiting.borrow_mut().insert(number, (kind, began));
         }

@@ -82,8 +82,7 @@ pub(super) async fn bring_up(
     prepare_folders(way, data_dir, metadata.node.generation, generation).await.map_err(failed(data_dir))?;
     // A topic whose creation failed may have left a folder. Its id must not be given to another topic.
     let last_topic_id = last_topic_id(data_dir).await.map_err(failed(data_dir))?;
-    let next_topic_id = metadata.cluster.next_topic_id.max(last_topic_id.saturating_add(1));
-    metadata.cluster.next_topic_id = next_topic_id;
+    metadata.cluster.next_topic_id = metadata.cluster.next_topic_id.max(last_topic_id.saturating_add(1));
     let membership = member.as_mut().map(|member| member.begin(last, generation));
     let founded = membership.as_ref().map(|membership| membership.identity.cluster);
     let plan = Arc::new(RecoveryPlan {
@@ -95,6 +94,7 @@ pub(super) async fn bring_up(
         membership,
         hosted: metadata.node.hosted.clone(),
         topics: metadata.visible_topics().cloned().map(Arc::new).collect(),
+        groups: metadata.groups(),
         open_files,
         folder_turn: FolderTurn::default(),
     });

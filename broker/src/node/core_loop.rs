@@ -22,6 +22,7 @@ use ringlog_broker_engine::coordinators::registry::Coordinators;
 use ringlog_broker_engine::coordinators::transactions::coordinator::TransactionCoordinator;
 use ringlog_broker_engine::coordinators::transactions::node_requests;
 use ringlog_broker_engine::ops::audit;
+use ringlog_broker_engine::queues::registry::Queues;
 use ringlog_broker_engine::shard::clients::Clients;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::{Task, mailbox, spawn};
@@ -95,12 +96,14 @@ pub async fn run(
     let (following, freeing) = (shard.clone(), shard.clone());
     let (clients, log_bytes) = (Clients::new(&shard), config.storage.coordinator_log_bytes);
     let transactions = Coordinators::<TransactionCoordinator>::new(&shard, log_bytes);
+    let queues = Queues::new(&shard);
     let mut offers = Offers::new([
         shard.clone() as Rc<dyn Any>,
         shard.security().clone(),
         clients.clone(),
         Coordinators::<GroupCoordinator>::new(&shard, log_bytes),
         transactions.clone(),
+        queues.clone(),
     ]);
     protocols::add_state(&mut offers, &shard.security().node().config);
     let offers = Rc::new(offers);
@@ -124,6 +127,7 @@ pub async fn run(
     }));
     // Readers wait for the end of transactions whose producers do not come back.
     let coordinators = spawn(async move { transactions.start_all().await });
+    let _queues = spawn(async move { queues.start_all().await });
     let _auditing = spawn(audit::write(core.shard.clone()));
     let store = core.shard.store().clone();
     let _present = spawn(async move { store.directory_gone().await });
@@ -197,6 +201,7 @@ async fn await_activation(
         plan.membership.as_ref().map(|membership| Replicas::new(membership, cores.clone(), store.clone()));
     let shard =
         Rc::new(Shard::new(plan.this_node.clone(), security, cores, store, topics, controller, replicas));
+    plan.groups.iter().for_each(|(name, group)| shard.groups().borrow_mut().set(name, group.clone()));
     if let Some(access) = &plan.access {
         shard.security().set_access(access.clone());
     }

@@ -17,7 +17,7 @@ pub(super) fn leave(disk: &SimDisk, bytes: u64) {
 }
 
 /// Produces until the disk is full. Returns the offset after the last acknowledged record.
-async fn fill(client: &mut WireClient, handle: u32) -> i64 {
+pub(super) async fn fill(client: &mut WireClient, handle: u32) -> i64 {
     let value = "y".repeat(VALUE_BYTES);
     let mut acked = 0;
     loop {

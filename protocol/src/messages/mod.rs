@@ -9,6 +9,7 @@ mod groups;
 mod handshake;
 mod health;
 mod partition;
+mod queues;
 mod security;
 mod subscription;
 mod topics;
@@ -33,6 +34,10 @@ pub use partition::{
     ArchivedFetch, ArchivedFetched, ArchivedListOffsets, ArchivedListOffsetsReply, ArchivedOpen,
     ArchivedOpened, ArchivedPosition, ArchivedProduced, Fetch, Fetched, FirstOpened, ListOffsets,
     ListOffsetsReply, Open, Opened, Position, Produced,
+};
+pub use queues::{
+    JobOutcome, JobRange, Jobs, QueueAction, QueuePartition, QueueReply, QueueRequest, Settle, Settled, Want,
+    Work, Working,
 };
 pub use security::{AccessReply, AccessRequest, Authenticate, Authenticated};
 pub use subscription::{
@@ -101,6 +106,12 @@ bodies! {
     Authenticated: Authenticated;
     AccessRequest: Access;
     AccessReply: AccessReply;
+    Work: Work;
+    Jobs: Jobs;
+    Settle: Settle;
+    Settled: Settled;
+    QueueRequest: Queue;
+    QueueReply: QueueReply;
     ErrorReply: Error;
 }
 
@@ -123,4 +134,6 @@ fixed_bodies! {
     ListOffsetsReply: ListOffsetsReply;
     TransactionReply: TransactionReply;
     Resumed: Resumed;
+    Working: Working;
+    Want: Want;
 }

@@ -83,6 +83,7 @@ fn corpus() -> Vec<Vec<u8>> {
     frames.extend(changes_of_topics());
     frames.extend(of_a_group());
     frames.extend(of_producers());
+    frames.extend(of_queues());
     let fetched = Fetched { start_offset: 1, high_watermark: 2 };
     frames.push(with_payload(&encode_with_payload(Kind::Fetched, 1, 2, 0, &fetched, 70)));
     let delivery = Delivery { high_watermark: 5 };
@@ -198,6 +199,24 @@ fn of_a_cluster() -> [Vec<u8>; 14] {
     ]
 }
 
+fn of_queues() -> Vec<Vec<u8>> {
+    let (range, group) = (JobRange { first: 7, count: 2, deliveries: 1 }, || "a longer name".to_owned());
+    let partition = QueuePartition { topic: group(), oldest_ms: Some(1), ..QueuePartition::default() };
+    vec![
+        variable(Kind::Work, &Work { group: group(), lock_ms: 1 }),
+        variable(Kind::Working, &Working { lock_ms: 1 }),
+        variable(Kind::Want, &Want { records: 1, waits: true }),
+        with_payload(&ringlog_protocol::encode_jobs(1, &Jobs { ranges: vec![range], has_more: true }, 70)),
+        variable(Kind::Settle, &Settle { worker: 1, ranges: vec![(range, JobOutcome::Reject(group()))] }),
+        variable(Kind::Settled, &Settled { refused: vec![(0, 69)] }),
+        variable(
+            Kind::Queue,
+            &QueueRequest { group: group(), action: QueueAction::Alter(vec![(group(), None)]) },
+        ),
+        variable(Kind::QueueReply, &QueueReply::Described(vec![partition])),
+    ]
+}
+
 fn variable<T: Body>(kind: Kind, message: &T) -> Vec<u8> {
     try_encode(kind, 1, 2, 0, message).expect("within its limits").to_vec()
 }
@@ -250,6 +269,14 @@ fn accepts(frame: Frame<'_>) -> bool {
         Kind::Join => comes_back::<Join>(frame),
         Kind::Resume => comes_back::<Resume>(frame),
         Kind::Resumed => comes_back::<Resumed>(frame),
+        Kind::Work => comes_back::<Work>(frame),
+        Kind::Working => comes_back::<Working>(frame),
+        Kind::Want => comes_back::<Want>(frame),
+        Kind::Jobs => comes_back::<Jobs>(frame),
+        Kind::Settle => comes_back::<Settle>(frame),
+        Kind::Settled => comes_back::<Settled>(frame),
+        Kind::Queue => comes_back::<QueueRequest>(frame),
+        Kind::QueueReply => comes_back::<QueueReply>(frame),
         Kind::Error => comes_back::<ErrorReply>(frame),
         Kind::Ping
         | Kind::PingReply

@@ -618,6 +618,75 @@ fn producers_with_a_name_are_laid_out_as_the_page_says() {
 }
 
 #[test]
+fn workers_are_laid_out_as_the_page_says() {
+    let page = by_the_page(Kind::Work, &Work { group: "billing".into(), lock_ms: 5 }, 12);
+    assert_eq!((page.string(page.root), page.u32(page.root + 8)), ("billing".into(), 5));
+    let page = by_the_page(Kind::Working, &Working { lock_ms: 6 }, 4);
+    assert_eq!(page.u32(page.root), 6);
+    let page = by_the_page(Kind::Want, &Want { records: 7, waits: true }, 5);
+    assert_eq!((page.u32(page.root), page.u8(page.root + 4)), (7, 1));
+
+    let range = JobRange { first: 8, count: 9, deliveries: 2 };
+    let page = by_the_page(Kind::Jobs, &Jobs { ranges: vec![range; 2], has_more: true }, 9);
+    let at = page.elements(page.root, 16)[1];
+    assert_eq!((page.i64(at), page.u32(at + 8), page.u32(at + 12), page.u8(page.root + 8)), (8, 9, 2, 1));
+
+    let outcomes = [
+        JobOutcome::Acknowledge,
+        JobOutcome::Release,
+        JobOutcome::RetryAfter(4),
+        JobOutcome::Reject("why".into()),
+        JobOutcome::Unread,
+        JobOutcome::Extend,
+    ];
+    let page =
+        by_the_page(Kind::Settle, &Settle { worker: 3, ranges: outcomes.map(|one| (range, one)).into() }, 12);
+    let at = page.elements(page.root + 4, 25);
+    assert_eq!(Vec::from_iter(at.iter().map(|at| page.u8(at + 16))), [0, 1, 2, 3, 4, 5]);
+    assert_eq!((page.u32(page.root), page.i64(at[2] + 17), page.string(at[3] + 17)), (3, 4, "why".into()));
+    let page = by_the_page(Kind::Settled, &Settled { refused: vec![(1, 69), (4, 70)] }, 8);
+    let at = page.elements(page.root, 6)[1];
+    assert_eq!((page.u32(at), page.u16(at + 4)), (4, 70));
+}
+
+#[test]
+fn queues_are_laid_out_as_the_page_says() {
+    let create = QueueAction::Create { topic: "orders".into(), from: Position::Time(5) };
+    let actions = [
+        create,
+        QueueAction::Alter(Vec::new()),
+        QueueAction::Settings,
+        QueueAction::Describe,
+        QueueAction::Delete,
+        QueueAction::List,
+    ];
+    for (number, action) in (0..).zip(actions) {
+        let page = by_the_page(Kind::Queue, &QueueRequest { group: "billing".into(), action }, 26);
+        assert_eq!((page.string(page.root), page.u8(page.root + 8)), ("billing".into(), number));
+        assert!(number > 0 || (page.string(page.root + 9), page.i64(page.root + 18)) == ("orders".into(), 5));
+    }
+    let (topic, trouble) = ("orders".into(), "full".into());
+    let one = QueuePartition {
+        topic,
+        partition: 1,
+        start: 2,
+        lag: 3,
+        out: 4,
+        delayed: 5,
+        dead: 6,
+        lost: 7,
+        workers: 8,
+        oldest_ms: Some(9),
+        trouble,
+    };
+    let page = by_the_page(Kind::QueueReply, &QueueReply::Described(vec![one; 2]), 9);
+    let at = page.elements(page.root + 1, 81)[1];
+    assert_eq!((page.u8(page.root), page.string(at), page.u32(at + 8)), (2, "orders".into(), 1));
+    assert_eq!([12, 20, 28, 36, 44, 52, 65].map(|field| page.i64(at + field)), [2, 3, 4, 5, 6, 7, 9]);
+    assert_eq!((page.u32(at + 60), page.string(at + 73)), (8, "full".into()));
+}
+
+#[test]
 fn errors_are_laid_out_as_the_page_says() {
     let reply = ErrorReply::new(ErrorCode::DiskFull, "no space on /data");
     let page = by_the_page(Kind::Error, &reply, 11);

@@ -38,7 +38,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     ("flags", "ringlog-flags", &["ringlog-reactor", "ringlog-security", "ringlog-client"]),
     ("broker/base", BASE, &[]),
     ("broker/cluster", CLUSTER, &[BASE]),
-    ("broker/engine", ENGINE, &[BASE, CLUSTER]),
+    ("broker/engine", ENGINE, &[BASE, CLUSTER, "ringlog-queue"]),
     // Without `CLUSTER`, a protocol cannot bypass the operations: see broker/cluster/src/inside.rs.
     ("broker/native", "ringlog-broker-native", &[BASE, ENGINE]),
     ("broker/kafka", "ringlog-broker-kafka", &[BASE, ENGINE]),

@@ -23,6 +23,7 @@ const FLOORS: &[&[&str]] = &[
     &["shard"],
     &["ops"],
     &["coordinators"],
+    &["queues"],
     WHOLE_CRATES,
     // broker
     &["node"],
@@ -44,12 +45,12 @@ const OUTSIDE: &[(&[&str], Rooms, &str)] = &[
     ),
     (
         &["ringlog_protocol::errors", "ringlog_protocol::ErrorCode", "ringlog_protocol::ErrorReply"],
-        Rooms::AllBut(&["cores", "replica", "control", "shard", "ops", "coordinators", "kafka"]),
+        Rooms::AllBut(&["cores", "replica", "control", "shard", "ops", "coordinators", "queues", "kafka"]),
         "the errors of all protocols are in `ops/error.rs`",
     ),
     (
         &["ringlog_protocol::messages", "ringlog_protocol::Kind"],
-        Rooms::AllBut(&["coordinators", "kafka"]),
+        Rooms::AllBut(&["coordinators", "queues", "kafka"]),
         "coordinators and other protocols know no native request",
     ),
 ];

@@ -1,4 +1,4 @@
-//! Mutants of the state machine of a queue.
+//! Mutants of queues: of their state machine, and of the broker's part.
 
 use crate::mutant::{Finder, Mutant, mutant};
 
@@ -45,4 +45,14 @@ pub(super) const MUTANTS: &[Mutant] = &[
     walked("snapshot-without-delayed", "a snapshot lacks due times", "23 in time"),
     walked("marker-not-done", "a marker at the end of the log is never done", "24 progress"),
     walked("delayed-unbounded", "any number of records can be delayed", "25 bounds"),
+    mutant("aborted-delivered", "a queue of committed records delivers aborted ones", "21 nothing lost")
+        .found_by(Finder::Broker),
+    mutant(
+        "dead-letter-skipped",
+        "a dead record is done although its letter is not stored",
+        "22 dead letters",
+    )
+    .found_by(Finder::Broker),
+    mutant("worker-keeps-rights", "a worker continues without the right to read", "the access rules decide")
+        .found_by(Finder::Broker),
 ];

@@ -20,6 +20,7 @@ use ringlog_storage::{FolderTurn, PreviousGeneration, RecoveryError, RecoverySum
 
 use self::call::Work;
 use crate::config::NodeAddress;
+use crate::metadata::group::Group;
 use crate::metadata::hosted_topic::HostedTopic;
 use crate::metadata::identity::{Identity, OtherNode};
 use crate::metadata::load::Metadata;
@@ -207,6 +208,8 @@ pub struct RecoveryPlan {
     pub hosted: Vec<HostedTopic>,
     /// All topics of the cluster.
     pub topics: Vec<Arc<Topic>>,
+    /// The settings and queues of groups.
+    pub groups: Vec<(Arc<str>, Arc<Group>)>,
     /// The users, rules and quotas of a node that is alone.
     pub access: Option<Arc<Access>>,
     /// The number of open files that each shard's storage may have.
@@ -215,7 +218,7 @@ pub struct RecoveryPlan {
     pub folder_turn: FolderTurn,
 }
 
-/// One step of creating or deleting a topic.
+/// One step of a change to a topic or its queues.
 #[derive(Clone, Debug)]
 pub enum TopicChange {
     /// Create the partitions that the shard owns. The topic is not visible yet.
@@ -231,6 +234,10 @@ pub enum TopicChange {
     Withdraw(Arc<HostedTopic>),
     /// Remove these partitions. The topic stays.
     Remove(Arc<HostedTopic>),
+    /// Create the state logs of the partitions that the shard owns.
+    AddStateLogs(Arc<HostedTopic>),
+    /// The group with this name has other settings or queues, durably.
+    Group(Arc<str>, Arc<Group>),
 }
 
 /// The mailboxes of all cores.

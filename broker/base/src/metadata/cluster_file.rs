@@ -7,6 +7,7 @@
 //! `the_id_of_a_topic_that_was_deleted_before_is_not_used_again` and
 //! `a_consumer_does_not_go_on_in_another_data_folder`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use ringlog_security::access::{Access, Entries};
@@ -14,13 +15,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::metadata::copied_file::{CopiedFile, Space};
 use crate::metadata::error::MetadataError;
+use crate::metadata::group::Group;
+use crate::metadata::group_config::GroupConfig;
 use crate::metadata::random_id::RandomId;
 use crate::metadata::topic::Topic;
 
 /// `cluster` and its copy.
-pub const CLUSTER_FILE: CopiedFile = CopiedFile { names: ["cluster", "cluster.copy"], format: 2 };
+pub const CLUSTER_FILE: CopiedFile = CopiedFile { names: ["cluster", "cluster.copy"], format: 3 };
 /// The format of a file without users, rules and quotas. Earlier versions can read it.
 const WITHOUT_ACCESS: u32 = 1;
+/// The format of a file with them, and without groups.
+const WITHOUT_GROUPS: u32 = 2;
 
 /// So many bits of a topic id count the topics of a cluster; those above are drawn. All together can be
 /// read exactly by programs that take a number in JSON for a double.
@@ -41,13 +46,23 @@ pub struct ClusterFile {
     /// The users, rules and quotas of a node that is alone. A cluster has them in its metadata log.
     #[serde(default, skip_serializing_if = "Entries::is_empty")]
     pub access: Entries,
+    /// The settings and queues of groups, by name, on a node that is alone.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub groups: BTreeMap<String, Group>,
 }
 
 impl ClusterFile {
     /// The file of a new cluster.
     pub fn new(cluster: RandomId) -> ClusterFile {
         let next_topic_id = Self::first_topic_id(cluster);
-        ClusterFile { revision: 0, cluster, next_topic_id, topics: Vec::new(), access: Entries::new() }
+        ClusterFile {
+            revision: 0,
+            cluster,
+            next_topic_id,
+            topics: Vec::new(),
+            access: Entries::new(),
+            groups: BTreeMap::new(),
+        }
     }
 
     /// The id of the first topic of a cluster.
@@ -62,7 +77,22 @@ impl ClusterFile {
         let cluster: ClusterFile = CLUSTER_FILE.decode(file)?;
         cluster.topics.iter().try_for_each(Topic::check_settings)?;
         Access::read(&cluster.access).map_err(|why| CLUSTER_FILE.damaged(why))?;
+        for group in cluster.groups.values() {
+            GroupConfig::read(&group.config).map_err(|why| CLUSTER_FILE.damaged(why))?;
+        }
         Ok(cluster)
+    }
+
+    /// A queue ends with its topic. The file may still name it until the next change of a group.
+    pub fn remove_queues_of_deleted_topics(&mut self) {
+        let topics: BTreeSet<u64> = self.topics.iter().map(|topic| topic.id).collect();
+        self.groups.values_mut().for_each(|group| group.queues.retain(|topic, _| topics.contains(topic)));
+        self.groups.retain(|_, group| *group != Group::default());
+    }
+
+    /// The space that the groups take in the file.
+    pub fn bytes_of_groups(&self) -> usize {
+        serde_json::to_vec(&self.groups).expect("it is plain data").len()
     }
 
     /// Writes both copies durably.
@@ -76,7 +106,11 @@ impl ClusterFile {
 
     /// Writes both copies without a new revision.
     pub async fn store_in(&self, space: Space, data_dir: &Path) -> Result<(), MetadataError> {
-        let format = if self.access.is_empty() { WITHOUT_ACCESS } else { CLUSTER_FILE.format };
+        let format = match (self.groups.is_empty(), self.access.is_empty()) {
+            (false, _) => CLUSTER_FILE.format,
+            (true, false) => WITHOUT_GROUPS,
+            (true, true) => WITHOUT_ACCESS,
+        };
         CopiedFile { format, ..CLUSTER_FILE }.store_in(space, data_dir, self).await
     }
 }

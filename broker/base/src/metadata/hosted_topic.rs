@@ -4,12 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use ringlog_protocol::internal_topics::{AUDIT_TOPIC, is_internal};
-use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
+use ringlog_protocol::limits::{MAX_BATCH_BYTES, MAX_PARTITIONS_PER_TOPIC};
 use ringlog_storage::{PartitionConfig, PartitionId, PartitionSpec};
 use serde::{Deserialize, Serialize};
 
 use crate::metadata::topic::{NewTopic, Topic, owner};
 use crate::metadata::topic_config::partition_config;
+
+/// A state log is much shorter than a log of records, and space returns in whole segments.
+const STATE_SEGMENT_BYTES: u64 = 4 << 20;
 
 /// The partitions of one topic that this node stores.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,16 +29,26 @@ pub struct HostedTopic {
     /// It belongs to a cluster, which decides who leads its partitions.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_replicated: bool,
+    /// Each partition has a second log, with the state of its queues.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_state_logs: bool,
 }
 
 impl HostedTopic {
     /// All partitions of a topic.
     pub fn of(topic: &Topic) -> HostedTopic {
         let Topic { id, name, partitions, config } = topic.clone();
-        HostedTopic { id, name, partitions: vec![(0, partitions)], config, is_replicated: false }
+        HostedTopic {
+            id,
+            name,
+            partitions: vec![(0, partitions)],
+            config,
+            is_replicated: false,
+            has_state_logs: false,
+        }
     }
 
-    /// The partitions that `shard` of `shards` owns, as the storage needs them.
+    /// The logs that `shard` of `shards` owns, as the storage needs them.
     pub fn owned_by(&self, shard: u32, shards: u32) -> impl Iterator<Item = PartitionSpec> + '_ {
         // Whatever was set for the logs of coordinators: with an age limit, offsets would be lost.
         let has_state = is_internal(&self.name) && self.name != AUDIT_TOPIC;
@@ -44,20 +57,31 @@ impl HostedTopic {
         let config = config.expect("checked when the topic was made, or read");
         let config = PartitionConfig { is_replicated: self.is_replicated, ..config };
         let (topic_name, config): (Rc<str>, _) = (self.name.as_str().into(), Rc::new(config));
+        let of_state = self.has_state_logs.then(|| {
+            let (segment_bytes, max_batch_bytes) = (STATE_SEGMENT_BYTES, MAX_BATCH_BYTES as u32);
+            let is_replicated = self.is_replicated;
+            Rc::new(PartitionConfig {
+                segment_bytes,
+                max_batch_bytes,
+                is_replicated,
+                ..PartitionConfig::default()
+            })
+        });
         self.ids_of(shard, shards).map(move |id| PartitionSpec {
             id,
             topic_name: Rc::clone(&topic_name),
-            config: Rc::clone(&config),
+            config: Rc::clone(of_state.as_ref().filter(|_| id.is_state_log()).unwrap_or(&config)),
         })
     }
 
-    /// The ids of the partitions that `shard` of `shards` owns.
+    /// The ids of the logs that `shard` of `shards` owns.
     pub fn ids_of(&self, shard: u32, shards: u32) -> impl Iterator<Item = PartitionId> + '_ {
         self.partitions
             .iter()
             .flat_map(|(first, count)| *first..first + count)
             .filter(move |&partition| owner(self.id, partition, shards) == shard)
             .map(|partition| PartitionId { topic: self.id, partition })
+            .flat_map(|id| std::iter::once(id).chain(self.has_state_logs.then(|| id.state_log())))
     }
 
     /// The numbers of its partitions.
@@ -95,7 +119,14 @@ mod tests {
 
     fn hosted(partitions: &[(u32, u32)]) -> HostedTopic {
         let (name, config) = ("t".into(), BTreeMap::new());
-        HostedTopic { id: 5, name, partitions: partitions.to_vec(), config, is_replicated: false }
+        HostedTopic {
+            id: 5,
+            name,
+            partitions: partitions.to_vec(),
+            config,
+            is_replicated: false,
+            has_state_logs: false,
+        }
     }
 
     #[test]

@@ -14,6 +14,7 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use ringlog_reactor::fs;
 use ringlog_reactor::marks::reached;
@@ -21,6 +22,7 @@ use ringlog_storage::{partition_has_files, topic_has_files};
 
 use crate::metadata::cluster_file::{CLUSTER_FILE, ClusterFile};
 use crate::metadata::error::MetadataError;
+use crate::metadata::group::Group;
 use crate::metadata::hosted_topic::{HostedTopic, ranges};
 use crate::metadata::node_file::{NODE_FILE, NodeFile, ReadNode};
 use crate::metadata::old_formats::OldFile;
@@ -96,6 +98,15 @@ impl Metadata {
         self.cluster.topics.iter().filter(|topic| topic.id != METADATA_TOPIC_ID)
     }
 
+    /// The settings and queues of groups, for the shards.
+    pub fn groups(&self) -> Vec<(Arc<str>, Arc<Group>)> {
+        self.cluster
+            .groups
+            .iter()
+            .map(|(name, group)| (name.as_str().into(), Arc::new(group.clone())))
+            .collect()
+    }
+
     /// Converts a file of an old format, which had the topics in it.
     fn of_old(old: OldFile) -> Metadata {
         let cluster = ClusterFile {
@@ -144,6 +155,7 @@ impl Metadata {
                 }
             }
         }
+        self.cluster.remove_queues_of_deleted_topics();
         self.undo_growth(data_dir).await?;
         self.take_settings();
         Ok(())

@@ -4,6 +4,8 @@
 pub mod cluster_file;
 pub mod copied_file;
 pub mod error;
+pub mod group;
+pub mod group_config;
 pub mod hold_file;
 pub mod hosted_topic;
 pub mod identity;

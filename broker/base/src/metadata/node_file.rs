@@ -30,13 +30,16 @@ use ringlog_storage::check::Known;
 use ringlog_storage::limits::MAX_GENERATION;
 
 /// `metadata` and its copy. Format 4 names the level of the cluster, and is written from level 2 on. Before
-/// that, the earlier release can still start the folder. Format 5 is written only with `resumed_by`.
-pub const NODE_FILE: CopiedFile = CopiedFile { names: ["metadata", "metadata.copy"], format: 5 };
+/// that, the earlier release can still start the folder. Format 5 is written only with `resumed_by`, and
+/// format 6 only with state logs.
+pub const NODE_FILE: CopiedFile = CopiedFile { names: ["metadata", "metadata.copy"], format: 6 };
 
 /// The format without a level.
 const WITHOUT_LEVEL: u32 = 3;
 /// The format with a level.
 const WITH_LEVEL: u32 = 4;
+/// The format with `resumed_by`.
+const RESUMED: u32 = 5;
 
 /// The number of the first node of a cluster.
 const FIRST_NODE: u32 = 1;
@@ -162,7 +165,10 @@ impl NodeFile {
     /// # Errors If one cannot be written. Each copy then has its old or its new contents.
     pub async fn store_in(&self, space: Space, data_dir: &Path) -> Result<(), MetadataError> {
         let format = match self.resumed_by {
-            Some(_) => NODE_FILE.format,
+            _ if self.hosted.iter().chain(&self.deleting).any(|topic| topic.has_state_logs) => {
+                NODE_FILE.format
+            }
+            Some(_) => RESUMED,
             None if is_first_level(&self.level) => WITHOUT_LEVEL,
             None => WITH_LEVEL,
         };

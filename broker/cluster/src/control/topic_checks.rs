@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ringlog_broker_base::limits::MAX_PARTITIONS;
 use ringlog_broker_base::metadata::cluster_file::ClusterFile;
+use ringlog_broker_base::metadata::load::Metadata;
 use ringlog_broker_base::metadata::topic::{NewTopic, Topic};
 use ringlog_broker_base::metadata::topic_config::{ReplicaSettings, check_new, partition_config};
 use ringlog_protocol::TopicName;
@@ -20,11 +21,12 @@ pub(super) struct Room {
 }
 
 impl Room {
-    pub(super) fn of(cluster: &ClusterFile) -> Room {
+    pub(super) fn of(metadata: &Metadata) -> Room {
+        let cluster = &metadata.cluster;
         let next_id =
             if mutant("topic-id-reused") { id_after_the_last(cluster) } else { cluster.next_topic_id };
         let names = cluster.topics.iter().map(|topic| topic.name.clone()).collect();
-        Room { names, partitions: partitions_of(cluster), next_id }
+        Room { names, partitions: logs_of(metadata), next_id }
     }
 
     /// Checks a request, and takes the place for its topic.
@@ -48,8 +50,11 @@ impl Room {
     }
 }
 
-pub(super) fn partitions_of(cluster: &ClusterFile) -> usize {
-    cluster.topics.iter().map(|topic| topic.partitions as usize).sum()
+/// The logs of a node that is alone.
+pub(super) fn logs_of(metadata: &Metadata) -> usize {
+    let with_state = metadata.node.hosted.iter().filter(|topic| topic.has_state_logs);
+    let state_logs = with_state.flat_map(|topic| &topic.partitions).map(|(_, count)| *count);
+    metadata.cluster.topics.iter().map(|topic| topic.partitions).chain(state_logs).sum::<u32>() as usize
 }
 
 /// Checks the number of replicas for a node without a cluster.

@@ -149,7 +149,7 @@ impl<T: Coordinator> Coordinators<T> {
 }
 
 /// The records of the logs have Kafka's strings. A longer name could not be read from them again.
-fn is_valid(name: &str) -> bool {
+pub(crate) fn is_valid(name: &str) -> bool {
     (1..=MAX_STRING_BYTES).contains(&name.len())
 }
 

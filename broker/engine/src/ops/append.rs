@@ -137,8 +137,8 @@ pub async fn append(
     append_in_epoch(shard, partition.log(), batch, (checks, may_begin), None).await
 }
 
-/// Appends a batch of this node itself: the state of a coordinator, or audit records.
-pub(super) async fn append_own(
+/// Appends a batch of this node itself: the state of a coordinator, audit records, or a dead letter.
+pub(crate) async fn append_own(
     shard: &Shard,
     partition: &Rc<Partition>,
     batch: &Bytes,

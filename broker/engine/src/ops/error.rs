@@ -78,6 +78,7 @@ kinds! {
     UnknownGroup = "there is no such group; `ringlog group list` names them";
     GroupInUse = "the group has members; stop them first";
     OtherGroupProtocol = "the group has members that assign its partitions among themselves (Kafka's classic protocol); stop them first, or choose another group";
+    IsQueue = "this is the name of a queue, and not of a consumer group; choose another name";
     GroupTooLarge = "there are too many groups, or the group has too many members; try again later";
     UnknownMember = "the group does not know this member, or gave its partitions to others; join again";
     FencedMember = "the group does not know this member, or gave its partitions to others; join again";

@@ -71,7 +71,7 @@ impl LedPartition {
 
 /// The offset after the last record that a client may read.
 #[inline]
-pub(super) fn readable_end(partition: &Partition, is_committed: bool) -> i64 {
+pub(crate) fn readable_end(partition: &Partition, is_committed: bool) -> i64 {
     if is_committed { partition.last_stable_offset() } else { partition.high_watermark() }
 }
 
@@ -142,8 +142,16 @@ pub struct Reader {
 }
 
 impl Reader {
+    pub(crate) fn log(&self) -> &Rc<Partition> {
+        self.partition.log()
+    }
+
+    pub(crate) fn caller(&self) -> &Caller {
+        &self.caller
+    }
+
     /// Checks that the client may still read.
-    pub(super) fn check_again(&self, shard: &Shard) -> Result<(), Denied> {
+    pub(crate) fn check_again(&self, shard: &Shard) -> Result<(), Denied> {
         self.rights.check::<to::Consume>(shard, &self.caller).map(drop)
     }
 }

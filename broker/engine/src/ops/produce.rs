@@ -277,7 +277,9 @@ pub(super) fn produce_anywhere(
         Err(AppendError::Full) => return Ok(Produced::NoRoom(Ok(walked))),
         Err(error) => return Err(error.into()),
     };
-    shard.meters().appended(partition.id().topic, header.record_count as u64, bytes);
+    if !partition.id().is_state_log() {
+        shard.meters().appended(partition.id().topic, header.record_count as u64, bytes);
+    }
     if let Some(replicas) = shard.replicas() {
         // The followers get the batch, so a full disk must not remove it from the log again.
         partition.acked_early(&appended);

@@ -1,4 +1,5 @@
-//! The log with the state of a coordinator. The last record with a key counts.
+//! The log with the state of a coordinator, or with that of the queues of a partition. For a coordinator, the
+//! last record with a key counts.
 //!
 //! Invariants:
 //! - A coordinator appends only while its node leads the log in the epoch in which it has read it.
@@ -115,6 +116,11 @@ impl StateLog {
     /// Resolves when a write has ended, or [`StateLog::notify`] was called.
     pub fn changed(&self) -> Notified {
         self.changed.notified()
+    }
+
+    /// Resolves when the log has changed, or is deleted.
+    pub fn log_changed(&self) -> Notified {
+        self.log.changed()
     }
 
     /// Wakes the tasks that wait for a change.

@@ -224,6 +224,9 @@ pub(super) fn find(
 ) -> Result<(Arc<Topic>, Rc<Partition>), FindError> {
     let topic = named(shard, topic).ok_or_else(|| FindError::UnknownTopic(topic.to_owned()))?;
     let id = PartitionId { topic: topic.id, partition };
+    if id.is_state_log() {
+        return Err(FindError::UnknownPartition { topic, partition });
+    }
     match readable(shard, id, || last_resort.is_reached()) {
         Ok(found) => Ok((topic, found)),
         Err(_)

@@ -9,6 +9,7 @@ use ringlog_broker_base::cores::call::Offers;
 use ringlog_broker_base::cores::{CoreError, Cores, JoinCluster, TopicChange};
 use ringlog_broker_base::health::NodeHealth;
 use ringlog_broker_base::limits::{END_KNOWN_WITHIN, checkup_every};
+use ringlog_broker_base::metadata::group::GroupTable;
 use ringlog_broker_base::metadata::hosted_topic::HostedTopic;
 use ringlog_broker_base::metadata::this_node::ThisNode;
 use ringlog_broker_base::metadata::topic_table::TopicTable;
@@ -37,6 +38,7 @@ pub struct Shard {
     cores: Cores,
     store: Store,
     topics: RefCell<TopicTable>,
+    groups: RefCell<GroupTable>,
     /// Produce requests that wait for stable storage.
     disk_acks: PendingAcks,
     /// Produce requests that wait for the memory of other nodes.
@@ -78,6 +80,7 @@ impl Shard {
             cores,
             store,
             topics: RefCell::new(topics),
+            groups: RefCell::default(),
             disk_acks: PendingAcks::new(Ack::Disk, &meters),
             memory_acks: PendingAcks::new(Ack::Memory, &meters),
             meters,
@@ -157,6 +160,11 @@ impl Shard {
     /// This core's copy of the topic table.
     pub fn topics(&self) -> &RefCell<TopicTable> {
         &self.topics
+    }
+
+    /// This core's copy of the settings and queues of groups.
+    pub fn groups(&self) -> &RefCell<GroupTable> {
+        &self.groups
     }
 
     /// Producers that ask whether their transaction has a partition of this shard.
@@ -316,6 +324,12 @@ impl Shard {
                 }
             }
             TopicChange::Publish(topic) => self.topics.borrow_mut().insert(topic),
+            TopicChange::AddStateLogs(topic) => {
+                for spec in topic.owned_by(self.index(), shards).filter(|spec| spec.id.is_state_log()) {
+                    self.store.create_partition(spec)?;
+                }
+            }
+            TopicChange::Group(name, group) => self.groups.borrow_mut().set(&name, group),
             TopicChange::Configure(topic) => {
                 for PartitionSpec { id, config, .. } in topic.owned_by(self.index(), shards) {
                     if let Some(partition) = self.store.partition(id) {
@@ -332,6 +346,7 @@ impl Shard {
             }
             TopicChange::Withdraw(topic) => {
                 self.topics.borrow_mut().remove(&topic.name, topic.id);
+                self.groups.borrow_mut().forget_topic(topic.id);
                 self.meters.forget(topic.id);
                 self.remove_partitions(&topic).await?;
             }

@@ -13,7 +13,7 @@ use ringlog_reactor::marks::mutant;
 use ringlog_reactor::spawn;
 use ringlog_security::access::Rate;
 
-use crate::request::{Handled, Outcome, Request};
+use crate::request::{Handled, Outcome, Refused, Request};
 use crate::session::{self, Session};
 
 /// This file, as `docs/wire.md` names it.
@@ -24,15 +24,7 @@ pub fn handle(request: Request<'_>) -> Outcome {
     let subscribe: Subscribe = request.message()?;
     let reader = request.reader()?;
     let (session, id) = (request.session, request.number());
-    if !session.can_subscribe(id) {
-        let message = match session.credit(id).is_some() {
-            true => format!("subscription {id} exists already"),
-            false => {
-                format!("a connection may have {MAX_SUBSCRIPTIONS} subscriptions; make another connection")
-            }
-        };
-        return Err(request.refuse_with(ErrorCode::TooManySubscriptions, &message));
-    }
+    check_room(&request)?;
     let credit = Rc::new(session::Credit::default());
     credit.grant(subscribe.credit_bytes);
     let (shard, pushed, granted) = (request.shard.clone(), session.clone(), credit.clone());
@@ -46,8 +38,19 @@ pub fn handle(request: Request<'_>) -> Outcome {
         }
         pushed.subscription_ended(id);
     });
-    session.subscribe(id, session::Subscription { credit, task });
+    session.subscribe(id, session::Subscription { flow: session::Flow::Bytes(credit), task });
     Ok(Handled::Done)
+}
+
+/// Refuses a subscription whose id is in use, or one too many.
+pub fn check_room(request: &Request<'_>) -> Result<(), Refused> {
+    let (session, id) = (request.session, request.number());
+    let message = match session.credit(id).is_some() || session.working(id).is_some() {
+        _ if session.can_subscribe(id) => return Ok(()),
+        true => format!("subscription {id} exists already"),
+        false => format!("a connection may have {MAX_SUBSCRIPTIONS} subscriptions; make another connection"),
+    };
+    Err(request.refuse_with(ErrorCode::TooManySubscriptions, &message))
 }
 
 /// Adds credit to a subscription. If the subscription has just ended, the credit is ignored: the client did

@@ -10,6 +10,7 @@
 //! - If it is not known whether a file was written, no more changes are made until the next start.
 //! - A creation leaves the reserve of the disk to deletions. So on a full disk, space can always be made.
 
+mod groups;
 mod removals;
 
 use std::cell::{Cell, Ref, RefCell};
@@ -25,7 +26,7 @@ use ringlog_storage::{make_topic, remove_topic};
 
 use super::access::publish_access;
 use super::at_once::at_once;
-use super::topic_checks::{Room, added_partitions, check_alone, check_room, partitions_of};
+use super::topic_checks::{Room, added_partitions, check_alone, check_room, logs_of};
 use super::topic_error::StoreFailure;
 pub use super::topic_error::TopicError;
 use ringlog_broker_base::cores::{CoreError, CoreMessage, Cores, TopicChange};
@@ -90,7 +91,7 @@ impl Controller {
             Ok(turn) => turn,
             Err(error) => return vec![Err(error); requests.len()],
         };
-        let mut room = Room::of(&self.metadata.borrow().cluster);
+        let mut room = Room::of(&self.metadata.borrow());
         let (mut valid, mut checked) = (Vec::new(), Vec::new());
         for request in requests {
             let topic = room.take(request).map(Arc::new);
@@ -282,18 +283,21 @@ impl Controller {
             Err(error) => return vec![Err(error); wanted.len()],
         };
         let (mut grown, mut checked) = (Vec::new(), Vec::new());
-        let mut taken = partitions_of(&self.metadata.borrow().cluster);
+        let mut taken = logs_of(&self.metadata.borrow());
         for Growth { name, partitions, .. } in wanted {
             let check = || {
                 let known = self.visible_topic(name)?;
                 let count = added_partitions(name, known.partitions, *partitions)?;
-                check_room(taken, count)?;
-                Ok((known, count))
+                let has_state_logs = self.hosted(known.id).is_some_and(|hosted| hosted.has_state_logs);
+                let logs = count << u32::from(has_state_logs);
+                check_room(taken, logs)?;
+                Ok((known, count, has_state_logs, logs))
             };
-            checked.push(check().map(|(known, count)| {
-                taken += count as usize;
+            checked.push(check().map(|(known, count, has_state_logs, logs)| {
+                taken += logs as usize;
                 let ranges = vec![(known.partitions, count)];
-                let added = Arc::new(HostedTopic { partitions: ranges, ..HostedTopic::of(&known) });
+                let added =
+                    Arc::new(HostedTopic { partitions: ranges, has_state_logs, ..HostedTopic::of(&known) });
                 grown.push((Topic { partitions: *partitions, ..known }, added));
             }));
         }

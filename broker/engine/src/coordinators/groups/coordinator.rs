@@ -247,10 +247,12 @@ impl GroupCoordinator {
         (entries, changed)
     }
 
-    /// Refuses one group too many.
+    /// Refuses one group too many, and a new one with the name of a queue.
     pub(super) fn check_room(&self, group: &str) -> Result<(), ErrorKind> {
         let groups = self.groups.borrow();
-        match groups.len() < MAX_GROUPS || groups.contains_key(group) {
+        match groups.len() < MAX_GROUPS {
+            _ if groups.contains_key(group) => Ok(()),
+            _ if self.shard().groups().borrow().has_queue(group) => Err(ErrorKind::IsQueue),
             true => Ok(()),
             false => Err(ErrorKind::GroupTooLarge),
         }

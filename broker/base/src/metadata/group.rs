@@ -1,0 +1,93 @@
+//! What the metadata has about a group: its settings, and its queues. Members and offsets are elsewhere.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+/// A group. Its settings can exist before its first queue.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Group {
+    /// The settings, with Kafka's names.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub config: BTreeMap<String, String>,
+    /// By the id of the topic.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub queues: BTreeMap<u64, QueueEntry>,
+}
+
+/// The queue of a group on one topic. It exists as long as this entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct QueueEntry {
+    /// A random number. The state logs name the queue by it, so a new queue never gets the state of a deleted
+    /// one.
+    pub id: u64,
+    /// The number of partitions at its creation. Later partitions begin at their first record.
+    pub partitions: u32,
+    /// Where it begins in these partitions.
+    pub from: QueueStart,
+}
+
+/// The first record of a new queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum QueueStart {
+    /// The oldest one.
+    Begin,
+    /// The next one that is produced.
+    End,
+    /// The first one with this timestamp or a later one, in Unix milliseconds.
+    Time(i64),
+}
+
+/// One shard's copy of the groups.
+#[derive(Default)]
+pub struct GroupTable {
+    by_name: BTreeMap<Arc<str>, Arc<Group>>,
+    /// The topic's id and the group of each queue.
+    by_topic: BTreeSet<(u64, Arc<str>)>,
+}
+
+impl GroupTable {
+    pub fn get(&self, name: &str) -> Option<&Arc<Group>> {
+        self.by_name.get(name)
+    }
+
+    /// Whether the group with this name has a queue.
+    pub fn has_queue(&self, name: &str) -> bool {
+        self.get(name).is_some_and(|group| !group.queues.is_empty())
+    }
+
+    /// All groups, in the order of their names.
+    pub fn iter(&self) -> impl Iterator<Item = (&Arc<str>, &Arc<Group>)> {
+        self.by_name.iter()
+    }
+
+    /// The groups with a queue on this topic.
+    pub fn on_topic(&self, topic: u64) -> impl Iterator<Item = &Arc<str>> {
+        let from_there = self.by_topic.range((topic, Arc::from(""))..);
+        from_there.take_while(move |(id, _)| *id == topic).map(|(_, name)| name)
+    }
+
+    /// Replaces a group. One without settings and queues is removed.
+    pub fn set(&mut self, name: &Arc<str>, group: Arc<Group>) {
+        for topic in self.by_name.remove(name).iter().flat_map(|earlier| earlier.queues.keys()) {
+            self.by_topic.remove(&(*topic, Arc::clone(name)));
+        }
+        self.by_topic.extend(group.queues.keys().map(|topic| (*topic, Arc::clone(name))));
+        if *group != Group::default() {
+            self.by_name.insert(Arc::clone(name), group);
+        }
+    }
+
+    /// Removes the queues of a deleted topic.
+    pub fn forget_topic(&mut self, topic: u64) {
+        for name in Vec::from_iter(self.on_topic(topic).cloned()) {
+            let mut group = Group::clone(&self.by_name[&name]);
+            group.queues.remove(&topic);
+            self.set(&name, Arc::new(group));
+        }
+    }
+}

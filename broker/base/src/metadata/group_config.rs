@@ -1,0 +1,182 @@
+//! The settings of a group, with the names that Kafka has for those of its share groups.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use ringlog_protocol::TopicName;
+use ringlog_protocol::internal_topics::is_internal;
+use ringlog_protocol::limits::LOCK_MS;
+use ringlog_reactor::units::parse_millis;
+
+use super::topic_config::SettingChange;
+
+/// The setting that names the topic for dead letters.
+pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+
+/// With the largest window and the most delayed records, a snapshot of a queue still fits into a batch.
+const WINDOWS: RangeInclusive<usize> = 1..=10_000;
+
+/// The settings of a group's queues.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct GroupConfig {
+    /// A record waits until the earlier ones of its key are done.
+    pub has_key_order: bool,
+    /// Records of aborted transactions are left out, and those of open ones are waited for.
+    pub reads_committed: bool,
+    /// How long a worker has a record, unless it extends its lock.
+    pub lock_ms: u64,
+    /// A record that returns after so many deliveries is dead.
+    pub deliveries: Option<u32>,
+    /// The most open records of a partition, without the delayed ones.
+    pub window: usize,
+    pub dead_letter_topic: Option<String>,
+    /// A dead letter has the key, the value and the headers of its record.
+    pub copies_dead_records: bool,
+}
+
+struct Setting {
+    key: &'static str,
+    default: &'static str,
+    /// The valid values, for messages.
+    expected: &'static str,
+    /// `None` if the value is not valid.
+    set: fn(&str, &mut GroupConfig) -> Option<()>,
+}
+
+const SETTINGS: [Setting; 7] = [
+    Setting {
+        key: "order",
+        default: "none",
+        expected: "`none` or `key`",
+        set: |value, config| choose(value, ["none", "key"]).map(|on| config.has_key_order = on),
+    },
+    Setting {
+        key: "share.isolation.level",
+        default: "read_uncommitted",
+        expected: "`read_uncommitted` or `read_committed`",
+        set: |value, config| {
+            choose(value, ["read_uncommitted", "read_committed"]).map(|on| config.reads_committed = on)
+        },
+    },
+    Setting {
+        key: "share.record.lock.duration.ms",
+        default: "30000",
+        expected: "a time from 1s to 12h, or its milliseconds",
+        set: |value, config| {
+            parse_millis(value).filter(|ms| LOCK_MS.contains(ms)).map(|ms| config.lock_ms = ms)
+        },
+    },
+    Setting {
+        key: "share.delivery.count.limit",
+        default: "5",
+        expected: "a number from 1 on, or -1 for no limit",
+        set: |value, config| {
+            let limit = if value == "-1" { None } else { Some(value.parse().ok().filter(|n| *n > 0)?) };
+            config.deliveries = limit;
+            Some(())
+        },
+    },
+    Setting {
+        key: "share.partition.max.record.locks",
+        default: "2000",
+        expected: "a number from 1 to 10000",
+        set: |value, config| value.parse().ok().filter(|n| WINDOWS.contains(n)).map(|n| config.window = n),
+    },
+    Setting {
+        key: DEAD_LETTER_TOPIC,
+        default: "",
+        expected: "the name of a topic that does not belong to the broker",
+        set: |value, config| {
+            let is_valid = value.is_empty() || TopicName::check(value).is_ok() && !is_internal(value);
+            is_valid.then(|| config.dead_letter_topic = (!value.is_empty()).then(|| value.to_owned()))
+        },
+    },
+    Setting {
+        key: "errors.deadletterqueue.copy.record.enable",
+        default: "true",
+        expected: "`true` or `false`",
+        set: |value, config| choose(value, ["false", "true"]).map(|on| config.copies_dead_records = on),
+    },
+];
+
+/// Whether a value is the second of two words.
+fn choose(value: &str, words: [&str; 2]) -> Option<bool> {
+    words.iter().position(|word| word.eq_ignore_ascii_case(value)).map(|at| at == 1)
+}
+
+fn find(key: &str) -> Result<&'static Setting, String> {
+    SETTINGS.iter().find(|setting| setting.key == key).ok_or_else(|| {
+        let keys = SETTINGS.map(|setting| setting.key).join(", ");
+        format!("a group has no setting `{}`; it has {keys}", key.escape_debug())
+    })
+}
+
+impl GroupConfig {
+    /// Reads settings.
+    ///
+    /// # Errors
+    /// The first one that is unknown or invalid, and what is valid.
+    pub fn read(settings: &BTreeMap<String, String>) -> Result<GroupConfig, String> {
+        settings.keys().try_for_each(|key| find(key).map(drop))?;
+        let mut config = GroupConfig::default();
+        for (Setting { key, expected, set, .. }, (_, value)) in SETTINGS.iter().zip(with_defaults(settings)) {
+            let invalid = || format!("`{key}` cannot be `{}`: expected {expected}", value.escape_debug());
+            set(value, &mut config).ok_or_else(invalid)?;
+        }
+        Ok(config)
+    }
+}
+
+/// All settings of a group, and their values.
+pub fn with_defaults(settings: &BTreeMap<String, String>) -> impl Iterator<Item = (&'static str, &str)> {
+    SETTINGS.iter().map(|one| (one.key, settings.get(one.key).map_or(one.default, String::as_str)))
+}
+
+/// Changes settings.
+///
+/// # Errors
+/// The first change that is not possible, and why. Others may have been made.
+pub fn change(
+    settings: &mut BTreeMap<String, String>,
+    changes: &[SettingChange],
+) -> Result<GroupConfig, String> {
+    for (key, value) in changes {
+        let key = find(key.trim())?.key;
+        match value {
+            Some(value) => settings.insert(key.to_owned(), value.trim().to_owned()),
+            None => settings.remove(key),
+        };
+    }
+    GroupConfig::read(settings)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with(key: &str, value: &str) -> Result<GroupConfig, String> {
+        change(&mut BTreeMap::new(), &[(key.to_owned(), Some(value.to_owned()))])
+    }
+
+    #[test]
+    fn values_may_have_spaces_units_and_capitals() {
+        assert!(with(" order ", " KEY ").unwrap().has_key_order);
+        assert_eq!(with("share.record.lock.duration.ms", "2m").unwrap().lock_ms, 120_000);
+        assert_eq!(with("share.delivery.count.limit", "-1").unwrap().deliveries, None);
+    }
+
+    #[test]
+    fn a_wrong_setting_is_named_with_what_is_valid() {
+        for (key, value, said) in [
+            ("oder", "key", "it has order, "),
+            ("order", "yes", "`none` or `key`"),
+            ("share.record.lock.duration.ms", "30", "from 1s to 12h"),
+            ("share.delivery.count.limit", "0", "-1 for no limit"),
+            ("share.partition.max.record.locks", "10001", "to 10000"),
+            (DEAD_LETTER_TOPIC, "__audit", "does not belong to the broker"),
+        ] {
+            let error = with(key, value).unwrap_err();
+            assert!(error.contains(said), "{error}");
+        }
+    }
+}

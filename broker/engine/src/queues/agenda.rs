@@ -1,0 +1,31 @@
+//! What the queues of a partition ask of its task: updates to store, replies to send after that, and timers.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
+use ringlog_queue::Now;
+use ringlog_reactor::{Notify, now, wall_clock_ms};
+
+use super::error::QueueError;
+
+/// Waits until the outcomes of a request are on stable storage.
+pub trait SettleSink {
+    /// After an error, they may still be stored later.
+    fn stored(self: Box<Self>, result: Result<(), &QueueError>);
+}
+
+#[derive(Default)]
+pub(super) struct Agenda {
+    /// The ids of the queues that have an update.
+    pub changed: RefCell<BTreeSet<u64>>,
+    /// They wait for those updates.
+    pub replies: RefCell<Vec<Box<dyn SettleSink>>>,
+    /// The monotonic time of each queue's next tick, and its id.
+    pub timers: RefCell<BTreeSet<(u64, u64)>>,
+    pub has_work: Notify,
+}
+
+/// The present time, for the machine.
+pub(super) fn present() -> Now {
+    Now { monotonic_ms: now().as_nanos() / 1_000_000, unix_ms: wall_clock_ms() }
+}

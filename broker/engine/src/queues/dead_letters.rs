@@ -1,0 +1,147 @@
+//! Stores a copy of each dead record, with the headers of Kafka's dead letters (KIP-1191).
+//!
+//! Invariant: a dead record is done only when its dead letter is on stable storage, or its group has no topic
+//! for them. Tested by `a_dead_record_waits_until_its_topic_exists`.
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use ringlog_broker_base::limits::{DEAD_LETTERS_TOGETHER, DISK_RETRY_AFTER};
+use ringlog_broker_base::metadata::topic_config::partition_config;
+use ringlog_protocol::batch::excerpt::IndexedBatch;
+use ringlog_protocol::batch::{BatchBuilder, Header, Record};
+use ringlog_queue::{Cause, Letter};
+use ringlog_reactor::marks::mutant;
+use ringlog_reactor::{sleep, spawn, wall_clock_ms};
+
+use super::error::QueueError;
+use super::live::LiveQueue;
+use super::records::header_of;
+use crate::ops::append::{acknowledged, append_own};
+use crate::ops::error::{ErrorKind, HasKind};
+use crate::ops::owners::{led, named, place};
+use crate::shard::state::Shard;
+
+/// Starts the task for the dead letters of a queue, if it has some and no such task.
+pub(super) fn start(shard: &Rc<Shard>, queue: &Rc<LiveQueue>) {
+    if queue.machine().letters().next().is_some() && !queue.is_archiving.replace(true) {
+        spawn(run(Rc::clone(shard), Rc::clone(queue))).detach();
+    }
+}
+
+async fn run(shard: Rc<Shard>, queue: Rc<LiveQueue>) {
+    let (topic, partition) = (queue.records.log().topic_name(), queue.records.log().id().partition);
+    while queue.check_running().is_ok() {
+        let letters = Vec::from_iter(queue.machine().letters().take(DEAD_LETTERS_TOGETHER));
+        let Some(first) = letters.first() else { break };
+        let target = queue.config().dead_letter_topic.clone();
+        let results = match &target {
+            Some(target) => {
+                join_all(letters.iter().map(|letter| store(&shard, &queue, target, *letter))).await
+            }
+            None => {
+                let (group, records, offset) = (&*queue.group, letters.len(), first.offset);
+                tracing::warn!(group, %topic, partition, offset, records, "records of a queue are dead, and its group has no topic for dead letters");
+                vec![Ok(()); records]
+            }
+        };
+        let mut trouble = String::new();
+        for (letter, result) in letters.into_iter().zip(results) {
+            match result {
+                Err(error) if !mutant("dead-letter-skipped") => {
+                    trouble = format!(
+                        "dead letters cannot be stored in `{}`: {error}",
+                        target.as_deref().unwrap_or_default()
+                    );
+                }
+                _ => {
+                    queue.reasons.borrow_mut().remove(&letter.offset);
+                    queue.change_and_wake(|machine, _| machine.archived(letter));
+                }
+            }
+        }
+        let is_new = queue.trouble.replace(trouble.clone()) != trouble;
+        if !trouble.is_empty() {
+            if is_new {
+                tracing::warn!(group = &*queue.group, %topic, partition, "{trouble}; the records wait");
+            }
+            sleep(DISK_RETRY_AFTER).await;
+        }
+    }
+    queue.is_archiving.set(false);
+}
+
+async fn store(shard: &Shard, queue: &LiveQueue, target: &str, letter: Letter) -> Result<(), QueueError> {
+    let missing = || {
+        QueueError(
+            ErrorKind::UnknownTopic,
+            "there is no such topic; create it with `ringlog topic create`".into(),
+        )
+    };
+    let target = named(shard, target).ok_or_else(missing)?;
+    let (core, id) = place(shard, &target, (queue.records.log().id().partition % target.partitions) as i32)?;
+    let limit = partition_config(&target.config).map_err(QueueError::invalid)?.max_batch_bytes as usize;
+    let source = source_of(queue, letter.offset).await?;
+    let record = source.as_ref().and_then(|batch| {
+        batch
+            .records_from(letter.offset)
+            .next()
+            .filter(|record| record.offset(batch.header()) == letter.offset)
+    });
+    let batch = batch_of(queue, letter, record, limit)?;
+    let append = async move |there: Rc<Shard>| {
+        let log = led(&there, id)?;
+        let stored = async { acknowledged(append_own(&there, &log, &batch).await?).await };
+        stored.await.map(drop).map_err(|error| QueueError(error.kind(), error.to_string()))
+    };
+    shard.cores().call(core, append).await.ok_or(ErrorKind::ShuttingDown)?
+}
+
+/// The batch with a dead record, if its letter is to have a copy and the log still has it.
+async fn source_of(queue: &LiveQueue, offset: i64) -> Result<Option<Rc<IndexedBatch>>, QueueError> {
+    if !queue.config().copies_dead_records {
+        return Ok(None);
+    }
+    let batches = match queue.records.batches(offset..offset + 1).await {
+        Err(_) if offset < queue.records.log().start_offset() => return Ok(None),
+        read => read?,
+    };
+    let Some(batch) = batches.into_iter().next() else { return Ok(None) };
+    Ok(Some(queue.records.indexed(&header_of(&batch), batch).await?))
+}
+
+/// A letter that is too large loses the value of its record, and then its key and headers.
+fn batch_of(
+    queue: &LiveQueue,
+    letter: Letter,
+    record: Option<Record<'_>>,
+    limit: usize,
+) -> Result<Bytes, QueueError> {
+    let log = queue.records.log();
+    let message = queue.reasons.borrow().get(&letter.offset).cloned().unwrap_or_else(|| match letter.cause {
+        Cause::Rejected => "a worker has rejected it".to_owned(),
+        Cause::DeliveryLimit => "it has reached the limit of deliveries".to_owned(),
+    });
+    let origin = [
+        ("__dlq.errors.topic", log.topic_name().to_string()),
+        ("__dlq.errors.partition", log.id().partition.to_string()),
+        ("__dlq.errors.offset", letter.offset.to_string()),
+        ("__dlq.errors.group", queue.group.to_string()),
+        ("__dlq.errors.delivery.count", letter.deliveries.to_string()),
+        ("__dlq.errors.message", message),
+    ];
+    let origin = origin.iter().map(|(name, value)| Header::new(name, value.as_bytes()));
+    let mut builder = BatchBuilder::new(limit);
+    for kept in [record, record.map(|record| Record { value: None, ..record }), None] {
+        let (key, value) = (kept.and_then(|record| record.key), kept.and_then(|record| record.value));
+        let headers = kept.into_iter().flat_map(|record| record.headers).chain(origin.clone());
+        if builder.push(wall_clock_ms(), key, value, headers).is_ok() {
+            return Ok(builder.finish_plain());
+        }
+    }
+    Err(QueueError(
+        ErrorKind::BatchTooLarge,
+        "its `max.message.bytes` is too small for their headers".to_owned(),
+    ))
+}

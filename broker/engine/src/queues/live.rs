@@ -1,0 +1,156 @@
+//! One queue in one partition, while this node leads it: the machine, and who waits for it.
+//!
+//! Invariant: after each change of the machine, the agenda has its update and its next tick. Only
+//! [`LiveQueue::change`] changes it. Tested by `a_job_whose_lock_expires_goes_to_another_worker`.
+
+use std::cell::{Cell, Ref, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use ringlog_broker_base::limits::{MAX_DELAYED_RECORDS, QUEUE_TICK_WITHIN_MS};
+use ringlog_broker_base::metadata::group_config::GroupConfig;
+use ringlog_queue::{Limits, Now, Order, Queue, Restored};
+use ringlog_reactor::Notify;
+
+use super::agenda::{Agenda, SettleSink, present};
+use super::error::QueueError;
+use super::line::Line;
+use super::records::Records;
+
+pub(super) struct LiveQueue {
+    /// That of its entry in the metadata.
+    pub id: u64,
+    pub group: Arc<str>,
+    pub records: Records,
+    agenda: Rc<Agenda>,
+    /// Notified when a worker may have work, or the queue has ended.
+    pub changed: Notify,
+    pub line: Line,
+    pub workers: Cell<u32>,
+    /// Why workers have rejected records, until their dead letters are stored. A crash loses the reasons.
+    pub reasons: RefCell<BTreeMap<i64, String>>,
+    /// A task stores its dead letters.
+    pub is_archiving: Cell<bool>,
+    /// Why they cannot be stored.
+    pub trouble: RefCell<String>,
+    machine: RefCell<Queue>,
+    config: RefCell<GroupConfig>,
+    /// Its time in the agenda.
+    timer: Cell<Option<u64>>,
+    ended: RefCell<Option<Box<QueueError>>>,
+}
+
+fn limits(config: &GroupConfig) -> Limits {
+    Limits { window: config.window, delayed: MAX_DELAYED_RECORDS, deliveries: config.deliveries }
+}
+
+impl LiveQueue {
+    /// Begins with this state. Its first update is on the agenda.
+    pub fn new(
+        (id, group): (u64, Arc<str>),
+        config: GroupConfig,
+        state: Restored,
+        records: Records,
+        agenda: &Rc<Agenda>,
+    ) -> Rc<LiveQueue> {
+        let order = if config.has_key_order { Order::Key } else { Order::None };
+        let queue = Rc::new(LiveQueue {
+            id,
+            group,
+            records,
+            agenda: Rc::clone(agenda),
+            changed: Notify::new(),
+            line: Line::default(),
+            workers: Cell::new(0),
+            reasons: RefCell::default(),
+            is_archiving: Cell::new(false),
+            trouble: RefCell::default(),
+            machine: RefCell::new(Queue::new(order, limits(&config), state)),
+            config: RefCell::new(config),
+            timer: Cell::new(None),
+            ended: RefCell::default(),
+        });
+        queue.change(|_, _| ());
+        queue
+    }
+
+    pub fn machine(&self) -> Ref<'_, Queue> {
+        self.machine.borrow()
+    }
+
+    pub fn config(&self) -> Ref<'_, GroupConfig> {
+        self.config.borrow()
+    }
+
+    /// Takes other settings. False if they need a new machine, which reads the log again.
+    pub fn configure(&self, config: &GroupConfig) -> bool {
+        let reading = |config: &GroupConfig| (config.has_key_order, config.reads_committed);
+        let is_possible = reading(config) == reading(&self.config());
+        if is_possible {
+            self.config.replace(config.clone());
+            self.change_and_wake(|machine, _| machine.set_limits(limits(config)));
+        }
+        is_possible
+    }
+
+    /// Changes the machine, which knows the start of the log then.
+    pub fn change<T>(&self, change: impl FnOnce(&mut Queue, Now) -> T) -> T {
+        let (mut machine, now) = (self.machine.borrow_mut(), present());
+        machine.log_starts_at(self.records.log().start_offset());
+        let result = change(&mut machine, now);
+        if self.ended.borrow().is_some() {
+            return result;
+        }
+        if machine.has_update() && self.agenda.changed.borrow_mut().insert(self.id) {
+            self.agenda.has_work.notify_all();
+        }
+        // A timer that is too early stays, so a stream of jobs does not move it.
+        let due = machine.next_tick_ms(now).map(|ms| now.monotonic_ms + ms.min(QUEUE_TICK_WITHIN_MS));
+        if let Some(due) = due.filter(|due| self.timer.get().is_none_or(|set| *due < set)) {
+            self.clear_timer();
+            self.timer.set(Some(due));
+            self.agenda.timers.borrow_mut().insert((due, self.id));
+            self.agenda.has_work.notify_all();
+        }
+        result
+    }
+
+    /// As [`LiveQueue::change`], if workers may have work afterwards.
+    pub fn change_and_wake<T>(&self, change: impl FnOnce(&mut Queue, Now) -> T) -> T {
+        self.changed.notify_all();
+        self.change(change)
+    }
+
+    /// Notifies `sink` when all changes so far are on stable storage.
+    pub fn when_stored(&self, sink: Box<dyn SettleSink>) {
+        self.agenda.replies.borrow_mut().push(sink);
+        self.agenda.changed.borrow_mut().insert(self.id);
+        self.agenda.has_work.notify_all();
+    }
+
+    /// Its timer is due.
+    pub fn tick(&self) {
+        self.clear_timer();
+        self.change_and_wake(Queue::tick);
+    }
+
+    fn clear_timer(&self) {
+        if let Some(set) = self.timer.take() {
+            self.agenda.timers.borrow_mut().remove(&(set, self.id));
+        }
+    }
+
+    /// Ends its workers. It stores nothing any more.
+    pub fn end(&self, why: QueueError) {
+        self.clear_timer();
+        self.ended.replace(Some(Box::new(why)));
+        self.changed.notify_all();
+    }
+
+    /// # Errors
+    /// Why it has ended.
+    pub fn check_running(&self) -> Result<(), QueueError> {
+        self.ended.borrow().as_deref().cloned().map_or(Ok(()), Err)
+    }
+}

@@ -1,0 +1,181 @@
+//! Reads the records of a queue: once for the machine, and again for each delivery.
+
+use std::cell::RefCell;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::ops::Range;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use ringlog_broker_base::limits::{DELIVERY_BYTES, MAX_CHECK_STEPS, WHOLE_JOB_BATCH_BYTES};
+use ringlog_broker_base::metadata::group_config::GroupConfig;
+use ringlog_protocol::batch::excerpt::IndexedBatch;
+use ringlog_protocol::batch::{BatchHeader, Compression};
+use ringlog_protocol::limits::MAX_BATCH_BYTES;
+use ringlog_queue::{Found, Piece};
+use ringlog_reactor::marks::mutant;
+use ringlog_reactor::random_u64;
+use ringlog_storage::{Partition, ReadBatches, ReadError};
+
+use crate::ops::partitions::readable_end;
+use crate::ops::record_checks::on_worker;
+
+/// The log of a queue.
+pub(super) struct Records {
+    log: Rc<Partition>,
+    has_key_order: bool,
+    is_committed: bool,
+    /// For the hashes of keys, so that a producer cannot make keys wait for each other.
+    seed: u64,
+    /// The batch that workers take their records from. It is a copy, because a slice would pin log memory.
+    current: RefCell<Option<Rc<IndexedBatch>>>,
+}
+
+/// What the machine must know about a batch.
+pub(super) enum Scanned {
+    /// It has no records for workers.
+    Nothing,
+    /// It has a record at each offset, and their keys do not matter.
+    Full,
+    Indexed(Rc<IndexedBatch>),
+}
+
+pub(super) fn header_of(batch: &[u8]) -> BatchHeader {
+    BatchHeader::parse(batch).expect("the storage returns whole batches")
+}
+
+impl Records {
+    pub fn new(log: &Rc<Partition>, config: &GroupConfig) -> Records {
+        let (has_key_order, is_committed) = (config.has_key_order, config.reads_committed);
+        Records {
+            log: Rc::clone(log),
+            has_key_order,
+            is_committed,
+            seed: random_u64(),
+            current: RefCell::default(),
+        }
+    }
+
+    pub fn log(&self) -> &Rc<Partition> {
+        &self.log
+    }
+
+    /// The offset after the last record that workers may get.
+    pub fn end(&self) -> i64 {
+        readable_end(&self.log, self.is_committed)
+    }
+
+    /// Frees the memory that only a busy queue needs.
+    pub fn rest(&self) {
+        self.current.take();
+    }
+
+    /// The batches from the first of these offsets on. Those after the last one may be left out.
+    pub async fn batches(&self, offsets: Range<i64>) -> Result<Vec<Bytes>, ReadError> {
+        let most = if offsets.end - offsets.start > 1 { DELIVERY_BYTES } else { 1 };
+        let mut found = ReadBatches::default();
+        if offsets.start < self.log.start_offset()
+            || self.log.try_read_into(&mut found, offsets.clone(), most).is_none()
+        {
+            found = self.log.read(offsets.start, most).await?;
+        }
+        Ok(found.batches)
+    }
+
+    pub async fn scan(&self, header: &BatchHeader, batch: Bytes) -> Result<Scanned, ReadError> {
+        let is_aborted = || {
+            let aborted = self.log.aborted_transactions(header.base_offset, header.next_offset());
+            aborted.iter().any(|one| one.has(header)) && !mutant("aborted-delivered")
+        };
+        let is_left_out = self.is_committed && header.is_transactional() && is_aborted();
+        Ok(match header.record_count {
+            count if count == 0 || header.is_control() || is_left_out => Scanned::Nothing,
+            count if count - 1 == header.last_offset_delta && !self.has_key_order => Scanned::Full,
+            _ => Scanned::Indexed(self.indexed(header, batch).await?),
+        })
+    }
+
+    /// The records of a batch from this offset on, for the machine.
+    pub fn found<'a>(&'a self, batch: &'a IndexedBatch, from: i64) -> impl Iterator<Item = Found> + 'a {
+        let hash = |key: &[u8]| {
+            let mut hasher = DefaultHasher::new();
+            (self.seed, key).hash(&mut hasher);
+            hasher.finish()
+        };
+        batch
+            .records_from(from)
+            .map(move |one| Found { offset: one.offset(batch.header()), key: one.key.map(hash) })
+    }
+
+    /// The records of a batch, decompressed.
+    pub async fn indexed(&self, header: &BatchHeader, batch: Bytes) -> Result<Rc<IndexedBatch>, ReadError> {
+        if let Some(current) = self.current_with(header.base_offset) {
+            return Ok(current);
+        }
+        let is_quick = header.compression() == Some(Compression::None)
+            && header.record_count as usize <= MAX_CHECK_STEPS
+            && batch.len() <= 4 * DELIVERY_BYTES;
+        let indexed =
+            if is_quick { IndexedBatch::new(&batch) } else { on_worker(batch, IndexedBatch::new).await };
+        let indexed =
+            Rc::new(indexed.map_err(|reason| ReadError::Corrupt { offset: header.base_offset, reason })?);
+        self.current.replace(Some(Rc::clone(&indexed)).filter(|one| one.bytes() <= 2 * MAX_BATCH_BYTES));
+        Ok(indexed)
+    }
+
+    fn current_with(&self, offset: i64) -> Option<Rc<IndexedBatch>> {
+        let has_it =
+            |one: &Rc<IndexedBatch>| (one.header().base_offset..one.header().next_offset()).contains(&offset);
+        self.current.borrow().clone().filter(has_it)
+    }
+
+    /// Batches with the records of the first pieces, about [`DELIVERY_BYTES`], and the offset up to which
+    /// they have them.
+    pub async fn read(&self, pieces: &[Piece]) -> Result<(Vec<Bytes>, i64), ReadError> {
+        let (mut batches, mut bytes, mut end) = (Vec::new(), 0, 0);
+        let mut ahead = Vec::<Bytes>::new().into_iter();
+        while let Some(wanted) = within(pieces, end..i64::MAX).next().filter(|_| bytes < DELIVERY_BYTES) {
+            // A small excerpt needs no read. That of a compressed batch may be larger than any batch.
+            let excerpt = self.current_with(wanted.start).filter(|one| one.bytes() <= MAX_BATCH_BYTES);
+            let batch = match excerpt {
+                Some(current) => excerpt_of(&current, pieces),
+                None => {
+                    let has_wanted = |batch: &Bytes| header_of(batch).next_offset() > wanted.start;
+                    let batch = match ahead.find(has_wanted) {
+                        Some(batch) => batch,
+                        None => {
+                            ahead = self.batches(wanted).await?.into_iter();
+                            ahead.next().expect("the log has a batch for each offset that was read")
+                        }
+                    };
+                    self.shortened(batch, pieces).await?
+                }
+            };
+            (bytes, end) = (bytes + batch.len(), header_of(&batch).next_offset());
+            batches.push(batch);
+        }
+        Ok((batches, end))
+    }
+
+    /// A batch, or an excerpt if the pieces have less than a quarter of its records.
+    async fn shortened(&self, batch: Bytes, pieces: &[Piece]) -> Result<Bytes, ReadError> {
+        let header = header_of(&batch);
+        let wanted: i64 =
+            within(pieces, header.base_offset..header.next_offset()).map(|one| one.end - one.start).sum();
+        if batch.len() <= WHOLE_JOB_BATCH_BYTES || 4 * wanted >= i64::from(header.record_count) {
+            return Ok(batch);
+        }
+        let excerpt = excerpt_of(&*self.indexed(&header, batch.clone()).await?, pieces);
+        Ok(if excerpt.len() < batch.len() { excerpt } else { batch })
+    }
+}
+
+fn excerpt_of(batch: &IndexedBatch, pieces: &[Piece]) -> Bytes {
+    batch.excerpt(within(pieces, batch.header().base_offset..batch.header().next_offset()))
+}
+
+/// The offsets of the pieces that are in a range.
+fn within(pieces: &[Piece], Range { start, end }: Range<i64>) -> impl Iterator<Item = Range<i64>> {
+    let from_there = &pieces[pieces.partition_point(|piece| piece.offsets.end <= start)..];
+    let before_end = from_there.iter().take_while(move |piece| piece.offsets.start < end);
+    before_end.map(move |piece| piece.offsets.start.max(start)..piece.offsets.end.min(end))
+}

@@ -1,0 +1,241 @@
+//! A worker of a queue in one partition.
+//!
+//! Invariants:
+//! - A worker that is dropped has no record any more.
+//! - A worker gets no record after it has lost its permission for the topic or the group.
+//!
+//! Tested by `the_jobs_of_a_killed_worker_go_to_another_one_at_once` and
+//! `a_worker_ends_when_it_loses_its_permission`.
+
+use std::cell::Cell;
+use std::ops::Range;
+use std::pin::pin;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use futures_util::future::select;
+use ringlog_protocol::limits::{LOCK_MS, MAX_REASON_BYTES};
+use ringlog_queue::{Found, Outcome, Piece, Refused, Settlement};
+use ringlog_reactor::marks::mutant;
+use ringlog_reactor::{Notify, yield_now};
+use ringlog_storage::ReadError;
+
+use super::agenda::SettleSink;
+use super::error::QueueError;
+use super::live::LiveQueue;
+use super::records::{Scanned, header_of};
+use super::registry::Queues;
+use crate::ops::access::{Allowed, check};
+use crate::ops::partitions::Reader;
+use crate::ops::permissions::to;
+use crate::shard::state::Shard;
+
+/// A worker of a queue in one partition.
+pub struct Worker {
+    shard: Rc<Shard>,
+    reader: Reader,
+    queue: Rc<LiveQueue>,
+    number: ringlog_queue::Worker,
+    lock_ms: u64,
+    turn: Notify,
+    /// The version of the ACLs that allow it to use the group.
+    checked: Cell<Option<u64>>,
+    /// It ends in an orderly way, so it has settled the records that it has looked at.
+    is_leaving: Cell<bool>,
+}
+
+/// Records that are locked for a worker.
+#[derive(Default)]
+pub struct Jobs {
+    pub pieces: Vec<Piece>,
+    /// They may have other records too, and lack those that compaction has removed.
+    pub batches: Vec<Bytes>,
+    /// The partition probably has more records for workers.
+    pub has_more: bool,
+}
+
+impl Worker {
+    /// Joins the queue of a group. Without `lock_ms`, its locks last as long as the group's settings say.
+    pub async fn join(
+        queues: &Queues,
+        reader: Reader,
+        group: Allowed<to::UseGroup, String>,
+        lock_ms: Option<u64>,
+    ) -> Result<Worker, QueueError> {
+        if let Some(ms) = lock_ms.filter(|ms| !LOCK_MS.contains(ms)) {
+            return Err(QueueError::invalid(format!(
+                "a lock lasts from 1 second to 12 hours, and not {ms} ms"
+            )));
+        }
+        let queue = queues.queue(reader.log().id(), &group).await?;
+        queue.workers.set(queue.workers.get() + 1);
+        let lock_ms = lock_ms.unwrap_or(queue.config().lock_ms);
+        let (shard, number) = (Rc::clone(queues.shard()), queues.next_worker());
+        let (checked, is_leaving) = Default::default();
+        Ok(Worker { shard, reader, queue, number, lock_ms, turn: Notify::new(), checked, is_leaving })
+    }
+
+    /// How long its locks last.
+    pub fn lock_ms(&self) -> u64 {
+        self.lock_ms
+    }
+
+    /// Locks up to `most` records. If it `waits`, at least one. One call at a time.
+    pub async fn next(&self, most: usize, waits: bool) -> Result<Jobs, QueueError> {
+        loop {
+            let mut pieces = self.take(most, waits).await?;
+            if pieces.is_empty() {
+                return Ok(Jobs::default());
+            }
+            let read =
+                self.queue.records.read(&pieces).await.map_err(|error| self.unless_removed(error, &pieces));
+            let allowed = self.check();
+            let end = read.as_ref().ok().filter(|_| allowed.is_ok()).map_or(0, |(_, end)| *end);
+            self.give_back(&mut pieces, end);
+            allowed?;
+            match read {
+                Ok((batches, _)) => {
+                    let log = self.queue.records.log().id();
+                    self.shard.meters().read(log.topic, batches.iter().map(Bytes::len).sum());
+                    let has_more =
+                        self.queue.machine().has_work_for(self.number) || self.unscanned().is_some();
+                    return Ok(Jobs { pieces, batches, has_more });
+                }
+                Err(None) => {}
+                Err(Some(error)) => return Err(error.into()),
+            }
+        }
+    }
+
+    /// `None` if the first record is gone. The machine then counts it as lost.
+    fn unless_removed(&self, error: ReadError, pieces: &[Piece]) -> Option<ReadError> {
+        (pieces[0].offsets.start >= self.queue.records.log().start_offset()).then_some(error)
+    }
+
+    /// Unlocks the records from `end` on, and removes them from `pieces`.
+    fn give_back(&self, pieces: &mut Vec<Piece>, end: i64) {
+        for Piece { offsets, deliveries } in pieces.iter_mut().filter(|piece| piece.offsets.end > end) {
+            let rest = offsets.start.max(end)..offsets.end;
+            offsets.end = rest.start;
+            // Its lock may have expired during the read.
+            let _ = self.settle(rest, *deliveries, Outcome::Unread, "");
+        }
+        pieces.retain(|piece| !piece.offsets.is_empty());
+    }
+
+    async fn take(&self, most: usize, waits: bool) -> Result<Vec<Piece>, QueueError> {
+        let (queue, mut place) = (&*self.queue, None);
+        loop {
+            // With a suspect, it would keep the others from the suspects that it may not take.
+            if waits && place.is_none() && !queue.machine().has_suspect(self.number) {
+                place = Some(queue.line.first_place(self.number, &self.turn).await);
+            }
+            let changes = (queue.changed.notified(), queue.records.log().changed());
+            self.check()?;
+            let unscanned = self.unscanned().filter(|_| queue.machine().counts().ready < most);
+            if let Some(offsets) = unscanned.clone() {
+                self.scan(offsets).await?;
+            }
+            let pieces = queue.change(|machine, now| machine.take(self.number, most, self.lock_ms, now));
+            match unscanned {
+                _ if !pieces.is_empty() => return Ok(pieces),
+                Some(_) => yield_now().await,
+                None if waits => {
+                    if queue.machine().counts().open == 0 {
+                        queue.records.rest();
+                    }
+                    select(pin!(changes.0), pin!(changes.1)).await;
+                }
+                None => return Ok(pieces),
+            }
+        }
+    }
+
+    /// The offsets that the machine wants to know, if the log has some.
+    fn unscanned(&self) -> Option<Range<i64>> {
+        let from = self.queue.change(|machine, _| machine.wanted())?;
+        Some(from..self.queue.records.end()).filter(|offsets| !offsets.is_empty())
+    }
+
+    /// Shows the machine the first batches with these offsets.
+    async fn scan(&self, offsets: Range<i64>) -> Result<(), ReadError> {
+        let (records, mut from) = (&self.queue.records, offsets.start);
+        let batches = match records.batches(offsets.clone()).await {
+            Err(_) if from < records.log().start_offset() => return Ok(()),
+            read => read?,
+        };
+        for batch in batches {
+            let header = header_of(&batch);
+            let scanned = records.scan(&header, batch).await?;
+            // If the window became full in the last batch, this one would hide the rest of that.
+            let wanted = self.queue.change(|machine, _| machine.wanted());
+            let Some(wanted) = wanted.filter(|wanted| *wanted >= from && from < offsets.end) else { break };
+            let covered = from..header.next_offset();
+            from = covered.end;
+            self.queue.change_and_wake(|machine, _| match &scanned {
+                Scanned::Nothing => machine.scan(covered, []),
+                Scanned::Full => {
+                    let all = wanted.max(header.base_offset)..from;
+                    machine.scan(covered, all.map(|offset| Found { offset, key: None }));
+                }
+                Scanned::Indexed(batch) => machine.scan(covered, records.found(batch, wanted)),
+            });
+        }
+        Ok(())
+    }
+
+    /// Checks that the queue goes on, and that the client may still use it.
+    pub fn check(&self) -> Result<(), QueueError> {
+        self.queue.check_running()?;
+        let version = Some(self.shard.security().version());
+        if self.checked.get() != version && !mutant("worker-keeps-rights") {
+            self.reader.check_again(&self.shard)?;
+            check::<to::UseGroup, _>(&self.shard, self.reader.caller(), &*self.queue.group)?;
+            self.checked.set(version);
+        }
+        Ok(())
+    }
+
+    /// Says what became of one delivery of some records. `reason` is for their dead letters. Returns whether
+    /// the reply must wait for [`Worker::when_stored`].
+    ///
+    /// # Errors
+    /// If nothing was settled.
+    pub fn settle(
+        &self,
+        offsets: Range<i64>,
+        deliveries: u32,
+        outcome: Outcome,
+        reason: &str,
+    ) -> Result<bool, Refused> {
+        let settlement = [Settlement { offsets: offsets.clone(), deliveries: Some(deliveries), outcome }];
+        let ticket =
+            self.queue.change_and_wake(|machine, now| machine.settle(self.number, &settlement, now))?;
+        if outcome == Outcome::Reject && !reason.is_empty() {
+            let reason = &reason[..reason.floor_char_boundary(MAX_REASON_BYTES)];
+            self.queue.reasons.borrow_mut().extend(offsets.map(|offset| (offset, reason.to_owned())));
+        }
+        Ok(ticket.is_some())
+    }
+
+    /// Notifies `sink` when all that is settled so far is on stable storage.
+    pub fn when_stored(&self, sink: Box<dyn SettleSink>) {
+        self.queue.when_stored(sink);
+    }
+
+    /// The client has settled what it has looked at, or may not go on. So its last deliveries do not count.
+    pub fn leave(&self) {
+        self.is_leaving.set(true);
+    }
+}
+
+impl Drop for Worker {
+    fn drop(&mut self) {
+        self.queue.workers.set(self.queue.workers.get() - 1);
+        self.queue
+            .change_and_wake(|machine, now| machine.remove_worker(self.number, self.is_leaving.get(), now));
+        if self.queue.workers.get() == 0 {
+            self.queue.records.rest();
+        }
+    }
+}

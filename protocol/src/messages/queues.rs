@@ -1,0 +1,161 @@
+//! Queues: workers get single records of a partition, and settle each. All of these need version 7.
+
+use rkyv::{Archive, Deserialize, Serialize};
+
+use super::Position;
+
+/// Makes the client a worker of a queue, in the partition whose handle is in the header. The request number
+/// becomes the id of the worker, which `Unsubscribe` ends.
+#[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct Work {
+    /// The group that has the queue.
+    pub group: String,
+    /// How long its locks last, in milliseconds. 0: as the group's settings say.
+    pub lock_ms: u32,
+}
+
+/// The reply to `Work`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct Working {
+    /// How long the locks of this worker last, in milliseconds.
+    pub lock_ms: u32,
+}
+
+/// Asks for one `Jobs`, for the worker whose id is the request number in the header. It is ignored while an
+/// earlier one has no answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct Want {
+    /// The most records.
+    pub records: u32,
+    /// The broker waits until it has a record. Otherwise `Jobs` may have none.
+    pub waits: bool,
+}
+
+/// Records that are locked for the worker whose id is the request number in the header. The payload has
+/// batches, which may have other records too. An offset without a record there was removed by compaction,
+/// and must be acknowledged.
+#[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct Jobs {
+    /// In the order of their offsets.
+    pub ranges: Vec<JobRange>,
+    /// The partition probably has more records for workers.
+    pub has_more: bool,
+}
+
+/// Records with consecutive offsets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct JobRange {
+    /// The first offset.
+    pub first: i64,
+    /// The number of offsets.
+    pub count: u32,
+    /// The number of this delivery, from 1.
+    pub deliveries: u32,
+}
+
+/// Says what became of records. The header has the handle of their partition.
+#[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct Settle {
+    /// The id of the worker.
+    pub worker: u32,
+    /// Each range is settled completely or not at all, whatever happens to the others.
+    pub ranges: Vec<(JobRange, JobOutcome)>,
+}
+
+/// What became of a record.
+#[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
+#[repr(u8)]
+pub enum JobOutcome {
+    /// It is done.
+    Acknowledge,
+    /// Deliver it again.
+    Release,
+    /// Deliver it again after so many milliseconds.
+    RetryAfter(u64),
+    /// It is dead, for this reason.
+    Reject(String),
+    /// The worker has not looked at it, so this delivery does not count.
+    Unread,
+    /// Its lock begins again.
+    Extend,
+}
+
+/// The reply to `Settle`, when the outcomes are on stable storage.
+#[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct Settled {
+    /// The index of each range that was refused, and the number of its error code.
+    pub refused: Vec<(u32, u16)>,
+}
+
+/// Asks about the queues and settings of a group, or changes them.
+#[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct QueueRequest {
+    /// The group. Empty for [`QueueAction::List`].
+    pub group: String,
+    /// What to do.
+    pub action: QueueAction,
+}
+
+/// What a client wants of the queues of a group.
+#[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
+#[repr(u8)]
+pub enum QueueAction {
+    /// Gives the group a queue on a topic, unless it has one. The reply is `Done`.
+    Create {
+        /// The name of the topic.
+        topic: String,
+        /// Its first record in each partition; not an offset.
+        from: Position,
+    },
+    /// Changes settings; `None` sets the default. The reply is `Done`.
+    Alter(Vec<(String, Option<String>)>),
+    /// The reply is `Settings`.
+    Settings,
+    /// The reply is `Described`.
+    Describe,
+    /// Deletes the queues and the settings, if there is no worker. The reply is `Done`.
+    Delete,
+    /// The reply is `Listed`.
+    List,
+}
+
+/// The reply to [`QueueRequest`].
+#[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
+#[repr(u8)]
+pub enum QueueReply {
+    /// It is done, on stable storage.
+    Done,
+    /// All settings of the group, and their values.
+    Settings(Vec<(String, String)>),
+    /// The partitions that this node leads.
+    Described(Vec<QueuePartition>),
+    /// The groups with queues or settings.
+    Listed(Vec<String>),
+}
+
+/// A queue in one partition.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct QueuePartition {
+    /// The name of the topic.
+    pub topic: String,
+    /// The number of the partition.
+    pub partition: u32,
+    /// All records before this offset are done.
+    pub start: i64,
+    /// The offsets that are not done.
+    pub lag: u64,
+    /// The records that workers have.
+    pub out: u64,
+    /// The records that wait for their due time.
+    pub delayed: u64,
+    /// The records that have died since this leader began.
+    pub dead: u64,
+    /// The offsets that retention has removed since then, before they were done.
+    pub lost: u64,
+    /// The number of workers.
+    pub workers: u32,
+    /// The timestamp of the oldest batch that is not done, in Unix milliseconds.
+    pub oldest_ms: Option<i64>,
+    /// What holds the queue up, for people. Empty if nothing does.
+    pub trouble: String,
+}
