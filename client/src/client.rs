@@ -17,6 +17,7 @@ use crate::error::{AdminError, ConnectError};
 use crate::group::GroupBuilder;
 use crate::limits;
 use crate::producer::{MultiProducerBuilder, ProducerBuilder};
+use crate::queue::QueueBuilder;
 use crate::statistics::{Callback, Counters, Statistics};
 use crate::ticket::{Fate, Source, Ticket};
 use crate::transaction::TransactionBuilder;
@@ -100,6 +101,23 @@ impl Client {
     /// ```
     pub fn consumer_group(&self, group: &str) -> GroupBuilder {
         GroupBuilder::new(self.commands.clone(), group)
+    }
+
+    /// Prepares a worker of the queue that `group` has on `topic`. Each record goes to one worker at a time,
+    /// until a worker acknowledges it.
+    ///
+    /// ```no_run
+    /// # async fn example(client: ringlog_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut queue = client.queue("orders", "billing").build().await?;
+    /// loop {
+    ///     let job = queue.next().await?;
+    ///     println!("{:?}", job.value);
+    ///     job.ack().await?;
+    /// }
+    /// # }
+    /// ```
+    pub fn queue(&self, topic: &str, group: &str) -> QueueBuilder {
+        QueueBuilder::new(self.commands.clone(), topic, group)
     }
 
     /// Prepares transactions: records in several topics, and offsets of a consumer group, become visible

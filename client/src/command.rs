@@ -15,20 +15,21 @@ use std::time::Duration;
 
 use ringlog_protocol::messages::{
     AccessReply, AccessRequest, AlterTopic, ChangeCluster, DescribeClusterReply, DescribeHealthReply,
-    GroupReply, GroupRequest, ListOffsetsReply, Opened, Position, ReplicaState, TopicMetadata,
-    TransactionReply, TransactionRequest, UpgradeAction, UpgradeReply,
+    GroupReply, GroupRequest, ListOffsetsReply, Opened, Position, QueueReply, QueueRequest, ReplicaState,
+    TopicMetadata, TransactionReply, TransactionRequest, UpgradeAction, UpgradeReply,
 };
 
 use crate::accumulator::{Accumulator, ProducerSettings};
 use crate::block_on;
 use crate::doorbell::{Doorbell, EndpointId, Shared};
 use crate::driver::runtime::EventLoop;
+use crate::driver::worker::WorkerEnd;
 use crate::error::{AdminError, ConnectError, OpenError};
 use crate::identity::NamedStart;
 use crate::inbox::Inbox;
 use crate::limits;
 use crate::membership::{Commit, Joined, Membership};
-use crate::plan::{ConsumerPlan, MemberPlan};
+use crate::plan::{ConsumerPlan, MemberPlan, WorkerPlan};
 use crate::platform::{mailbox, process_id};
 use crate::record::ConsumedRecord;
 use crate::ticket::{Fate, RecordNumber, Source};
@@ -169,6 +170,15 @@ pub(crate) enum Command {
         id: EndpointId,
         deadline: Duration,
         reply: ReplyTo<(), ()>,
+    },
+    Queue {
+        ask: QueueRequest,
+        reply: ReplyTo<QueueReply, AdminError>,
+    },
+    OpenQueue {
+        plan: WorkerPlan,
+        commands: CommandSender,
+        reply: ReplyTo<WorkerEnd, AdminError>,
     },
     OpenConsumer {
         topic: Arc<str>,

@@ -25,8 +25,8 @@
 //! the switch between threads: see [`Driver`].
 //!
 //! # Map
-//! - `client`, `producer`, `consumer`, `group`, `transaction`, `admin`: the public interface. They use
-//!   `command` and `doorbell` to reach the driver.
+//! - `client`, `producer`, `consumer`, `group`, `queue`, `transaction`, `admin`: the public interface. They
+//!   use `command` and `doorbell` to reach the driver.
 //! - `cluster`, `position`, `error_code`: public types of their own, so that messages can change.
 //! - `identity`, `ticket`: what the broker knows a producer and its records by.
 //! - `accumulator`, `budget`, `delivery`, `failures`: a producer's batches, byte budget, acks and errors.
@@ -74,6 +74,8 @@ mod position;
 #[doc(hidden)]
 pub mod probe;
 mod producer;
+mod queue;
+mod queue_error;
 mod reader;
 mod record;
 mod restart;
@@ -111,6 +113,8 @@ pub use partition_stream::PartitionStream;
 pub use plan::OffsetReset;
 pub use position::Position;
 pub use producer::{MultiProducer, MultiProducerBuilder, Producer, ProducerBuilder};
+pub use queue::{Job, Queue, QueueBuilder, QueuePartition};
+pub use queue_error::{QueueError, SettleError};
 #[cfg(feature = "serde")]
 pub use record::json::JsonError;
 pub use record::{ConsumedBatch, ConsumedRecord, Header, Record};

@@ -1,5 +1,6 @@
 //! What a consumer or a member of a group reads, and where it continues if the next offset does not exist.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use regex_lite::Regex;
@@ -72,4 +73,16 @@ impl MemberPlan {
     pub fn commits(&self) -> Commits {
         self.reading.commits.unwrap_or_default()
     }
+}
+
+/// The settings of a worker of a queue.
+#[derive(Clone, Debug)]
+pub(crate) struct WorkerPlan {
+    pub topic: Arc<str>,
+    pub group: String,
+    /// Where a new queue begins.
+    pub from: Position,
+    pub prefetch: usize,
+    /// 0: as the group's settings say.
+    pub lock_ms: u32,
 }

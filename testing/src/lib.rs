@@ -36,4 +36,5 @@ pub use cluster::TestCluster;
 /// Compiles the examples of the guide.
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/client.md")]
+#[doc = include_str!("../../docs/queues.md")]
 struct Guide;

@@ -18,6 +18,7 @@ mod missing_parts;
 mod named_producers;
 mod old_folders;
 mod producers;
+mod queues;
 mod records;
 mod restarts;
 mod security;

@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ringlog_protocol::batch::BatchHeader;
-use ringlog_protocol::messages::{Hello, Opened, Position, Welcome};
-use ringlog_protocol::{Ack, Body, FrameError, Kind, MEMBERS_VERSION, messages};
+use ringlog_protocol::messages::{Hello, Jobs, Opened, Position, Want, Welcome, Work};
+use ringlog_protocol::{Ack, Body, FrameError, Kind, MEMBERS_VERSION, QUEUES_VERSION, messages};
 
 use super::config::DriverConfig;
 use super::lock::Lock;
@@ -49,11 +49,16 @@ pub(crate) trait BatchSender: Send + Sync {
 pub(crate) trait BatchReceiver: Send + Sync {
     /// Takes the batches of one push.
     fn deliver(&self, payload: &Bytes, high_watermark: i64);
+    /// Takes one push to a worker of a queue. The session passes it to no other receiver.
+    fn take_jobs(&self, _: &Jobs, _payload: &Bytes) {}
     /// The broker has ended the subscription.
     fn refuse(&self, refusal: Refusal);
     /// The connection has ended.
     fn wake(&self);
 }
+
+/// Gets the reply to a request.
+pub(crate) type Answer = flume::Receiver<Result<Reply, RequestError>>;
 
 /// The owner of a request, who gets the reply.
 pub(crate) enum Token {
@@ -140,7 +145,7 @@ impl Connection {
     ) -> Result<Arc<Self>, ConnectError> {
         let credentials = config.has_login().then(Vec::new);
         let hello =
-            Hello { version_max: MEMBERS_VERSION, credentials, ..Hello::new(&config.client_id, shard) };
+            Hello { version_max: QUEUES_VERSION, credentials, ..Hello::new(&config.client_id, shard) };
         let session = Session::new(&hello, config.request_timeout, now()).map_err(|error| {
             ConnectError::NotABroker { address: Arc::clone(name), reason: error.to_string().into() }
         })?;
@@ -225,6 +230,11 @@ impl Connection {
         self.welcome().version >= ringlog_protocol::HEALTH_VERSION
     }
 
+    /// Whether the broker knows queues.
+    pub fn has_queues(&self) -> bool {
+        self.welcome().version >= QUEUES_VERSION
+    }
+
     /// Whether the broker is older than version 0.2. All those builds have the same version.
     pub fn is_before_levels(&self) -> bool {
         self.welcome().broker == "0.1.0"
@@ -275,16 +285,21 @@ impl Connection {
 
     /// Sends a request and waits for the reply.
     pub async fn ask<B: Body>(&self, kind: Kind, handle: u32, body: &B) -> Result<Reply, RequestError> {
+        self.send(kind, handle, body)?.recv_async().await.unwrap_or(Err(RequestError::Lost { sent: true }))
+    }
+
+    /// Sends a request. Any thread may call this.
+    pub fn send<B: Body>(&self, kind: Kind, handle: u32, body: &B) -> Result<Answer, RequestError> {
+        let (token, answer) = flume::bounded(1);
+        let mut session = self.session.lock();
+        // Under the lock, so that `end` either comes before this, or finds the token.
         if self.has_ended() {
             return Err(RequestError::Lost { sent: false });
         }
-        let (token, answer) = flume::bounded(1);
-        self.session
-            .lock()
-            .request(now(), kind, handle, body, Some(Token::Asker(token)))
-            .map_err(|error| RequestError::Refused(Refusal::by_client(ErrorCode::InvalidConfig, error)))?;
+        session.request(now(), kind, handle, body, Some(Token::Asker(token))).map_err(too_large)?;
+        drop(session);
         self.output.notify_all();
-        answer.recv_async().await.unwrap_or(Err(RequestError::Lost { sent: true }))
+        Ok(answer)
     }
 
     /// Whether the broker knows what a member adds to a request about its group.
@@ -366,7 +381,7 @@ impl Connection {
         committed: bool,
         credit_bytes: u32,
         receiver: Arc<dyn BatchReceiver>,
-    ) -> Result<(u32, flume::Receiver<Result<Reply, RequestError>>), RequestError> {
+    ) -> Result<(u32, Answer), RequestError> {
         if self.has_ended() {
             return Err(RequestError::Lost { sent: false });
         }
@@ -376,6 +391,29 @@ impl Connection {
         self.subscriptions.lock().insert(id, receiver);
         self.output.notify_all();
         Ok((id, answer))
+    }
+
+    /// As [`Connection::subscribe`], for a worker of a queue.
+    pub fn work(
+        &self,
+        handle: u32,
+        work: &Work,
+        receiver: Arc<dyn BatchReceiver>,
+    ) -> Result<(u32, Answer), RequestError> {
+        if self.has_ended() || !self.has_queues() {
+            return Err(RequestError::Lost { sent: false });
+        }
+        let (token, answer) = flume::bounded(1);
+        let id = self.session.lock().work(now(), handle, work, Token::Asker(token)).map_err(too_large)?;
+        self.subscriptions.lock().insert(id, receiver);
+        self.output.notify_all();
+        Ok((id, answer))
+    }
+
+    /// Asks for records for a worker. Any thread may call this.
+    pub fn want(&self, worker: u32, want: Want) {
+        self.session.lock().want(worker, want);
+        self.output.notify_all();
     }
 
     /// Bytes that the broker may still send to a subscription.
@@ -437,7 +475,9 @@ impl Connection {
                 counted.produce_ack.0.record(received_at - *sent_at)
             }
             Event::Reply { .. } => {}
-            Event::Delivery { payload, .. } => counted.read_bytes += payload.len() as u64,
+            Event::Delivery { payload, .. } | Event::Jobs { payload, .. } => {
+                counted.read_bytes += payload.len() as u64
+            }
             Event::Refused { refusal, .. }
             | Event::SubscriptionEnded { refusal, .. }
             | Event::Complaint(refusal) => {
@@ -461,6 +501,10 @@ impl Connection {
                 Some(Event::Delivery { subscription, payload, high_watermark }) => {
                     let receiver = self.subscriptions.lock().get(&subscription).cloned();
                     receiver.inspect(|receiver| receiver.deliver(&payload, high_watermark));
+                }
+                Some(Event::Jobs { worker, jobs, payload }) => {
+                    let receiver = self.subscriptions.lock().get(&worker).cloned();
+                    receiver.inspect(|receiver| receiver.take_jobs(&jobs, &payload));
                 }
                 Some(Event::SubscriptionEnded { subscription, refusal }) => {
                     let receiver = self.subscriptions.lock().remove(&subscription);
@@ -670,6 +714,10 @@ fn note(sender: Arc<dyn BatchSender>, senders: &mut Vec<Arc<dyn BatchSender>>) {
 /// side.
 pub(crate) fn unexpected_reply(reply: &Reply) -> RequestError {
     RequestError::Invalid(format!("unexpected reply {reply:?}").into())
+}
+
+fn too_large(error: ringlog_protocol::EncodeError) -> RequestError {
+    RequestError::Refused(Refusal::by_client(ErrorCode::InvalidConfig, error))
 }
 
 /// Describes an I/O error without its number.

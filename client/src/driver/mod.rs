@@ -35,6 +35,7 @@ pub(crate) mod notify;
 mod numbering;
 mod partition_sender;
 mod pool;
+mod queues;
 mod race;
 pub(crate) mod runtime;
 mod shared;
@@ -44,6 +45,8 @@ mod subscription;
 mod takeovers;
 mod topics;
 mod window;
+pub(crate) mod worker;
+pub(crate) mod worker_link;
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -188,10 +191,8 @@ impl Engine {
             Command::Groups { reply } => drop(reply.send(control::groups(pool).await)),
             Command::JoinGroup { plan, commands, reply } => drop(reply.send(self.join(plan, commands).await)),
             Command::Commit { member, commit, reply } => {
-                let is_wanted = || !reply.is_disconnected();
-                let stored =
-                    commits::commit(pool, &member, commit, limits::COORDINATOR_WITHIN, is_wanted).await;
-                drop(reply.send(stored));
+                let (patience, is_wanted) = (limits::COORDINATOR_WITHIN, || !reply.is_disconnected());
+                drop(reply.send(commits::commit(pool, &member, commit, patience, is_wanted).await));
             }
             Command::LeaveGroup { member, deadline, awaits_marks, reply } => {
                 drop(reply.send(members::leave(pool, &member, deadline, awaits_marks).await));
@@ -218,6 +219,10 @@ impl Engine {
             Command::CloseProducer { id, deadline, reply } => {
                 self.retire(id, deadline).await;
                 let _ = reply.send(Ok(()));
+            }
+            Command::Queue { ask, reply } => drop(reply.send(queues::ask(pool, &ask).await)),
+            Command::OpenQueue { plan, commands, reply } => {
+                drop(reply.send(queues::open(pool, plan, commands).await))
             }
             Command::OpenConsumer { topic, plan, commands, reply } => {
                 drop(reply.send(self.open_consumer(topic, plan, commands).await))

@@ -6,8 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use ringlog_protocol::messages::{
     AccessReply, Authenticated, ChangeClusterReply, CreateTopicReply, DescribeClusterReply,
-    DescribeHealthReply, DescribeReplicasReply, Fetched, GroupReply, ListOffsetsReply, MetadataReply, Opened,
-    Produced, ReplicaState, Resumed, Subscribed, TopicMetadata, TransactionReply, UpgradeReply, Welcome,
+    DescribeHealthReply, DescribeReplicasReply, Fetched, GroupReply, Jobs, ListOffsetsReply, MetadataReply,
+    Opened, Produced, QueueReply, ReplicaState, Resumed, Settled, Subscribed, TopicMetadata,
+    TransactionReply, UpgradeReply, Welcome, Working,
 };
 use ringlog_protocol::{Frame, FrameError, Kind};
 use thiserror::Error;
@@ -25,6 +26,8 @@ pub(crate) enum Event<T> {
     Refused { token: T, refusal: Refusal },
     /// The broker pushed batches.
     Delivery { subscription: u32, high_watermark: i64, payload: Bytes },
+    /// The broker pushed records to a worker.
+    Jobs { worker: u32, jobs: Jobs, payload: Bytes },
     /// The broker ended a subscription.
     SubscriptionEnded { subscription: u32, refusal: Refusal },
     /// The broker holds the requests for this much longer, because of a quota.
@@ -59,6 +62,9 @@ pub(crate) enum Reply {
     Resumed(Resumed),
     Access(AccessReply),
     Authenticated(Authenticated),
+    Working(Working),
+    Settled(Settled),
+    Queue(QueueReply),
     /// A reply without content.
     Done,
 }
@@ -96,6 +102,9 @@ impl Reply {
             Kind::Resumed => Self::Resumed(frame.message()?),
             Kind::Authenticated => Self::Authenticated(frame.message()?),
             Kind::AccessReply => Self::Access(frame.message()?),
+            Kind::Working => Self::Working(frame.message()?),
+            Kind::Settled => Self::Settled(frame.message()?),
+            Kind::QueueReply => Self::Queue(frame.message()?),
             _ => Self::Done,
         })
     }

@@ -28,7 +28,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use ringlog_protocol::frame::{AT_BASE_OFFSET, COMMITTED};
 use ringlog_protocol::messages::{
-    Credit, Delivery, ErrorReply, Hello, Position, Subscribe, Unsubscribe, Welcome,
+    Credit, Delivery, ErrorReply, Hello, Jobs, Position, Subscribe, Unsubscribe, Want, Welcome, Work,
 };
 use ringlog_protocol::{
     Ack, Body, EncodeError, FixedBody, Frame, Kind, encode_into, frame_len, split_frame, try_encode,
@@ -86,7 +86,9 @@ struct Pending<T> {
 struct Flow {
     /// The handle of its partition: it routes frames about the subscription to the right core.
     handle: u32,
+    /// In bytes. For a worker of a queue, the records of its request that has no answer yet.
     credit: i64,
+    is_worker: bool,
     /// The client has unsubscribed, and the broker has not confirmed it. Later pushes are dropped.
     ending: bool,
 }
@@ -169,9 +171,29 @@ impl<T> Session<T> {
         let frame =
             self.encode(Kind::Subscribe, request, handle, flags, &Subscribe { from, credit_bytes }, 0);
         self.queue(frame);
-        self.subscriptions.insert(request, Flow { handle, credit: i64::from(credit_bytes), ending: false });
+        self.subscriptions.insert(
+            request,
+            Flow { handle, credit: i64::from(credit_bytes), is_worker: false, ending: false },
+        );
         self.expect(request, Kind::Subscribed, now, Some(token), None);
         request
+    }
+
+    /// Begins a worker of a queue, and returns its id. It is a subscription that asks for each push.
+    pub fn work(&mut self, now: Instant, handle: u32, work: &Work, token: T) -> Result<u32, EncodeError> {
+        self.request(now, Kind::Work, handle, work, Some(token))?;
+        self.subscriptions
+            .insert(self.last_request, Flow { handle, credit: 0, is_worker: true, ending: false });
+        Ok(self.last_request)
+    }
+
+    /// Asks for one push to a worker.
+    pub fn want(&mut self, worker: u32, want: Want) {
+        let Some(flow) = self.subscriptions.get_mut(&worker).filter(|flow| !flow.ending) else { return };
+        flow.credit = want.records.into();
+        let handle = flow.handle;
+        let frame = self.encode(Kind::Want, worker, handle, 0, &want, 0);
+        self.queue(frame);
     }
 
     /// Bytes that the broker may still push. `None` if the subscription has ended.
@@ -290,6 +312,7 @@ impl<T> Session<T> {
             }
             kind if !self.welcomed => Err(unexpected(kind, "before Welcome")),
             Kind::Delivery => self.take_delivery(&frame, bytes),
+            Kind::Jobs => self.take_jobs(&frame, bytes),
             Kind::PingReply if frame.header.request == 0 => {
                 self.take_pause(Duration::from_millis(frame.header.handle.into()));
                 Ok(())
@@ -308,7 +331,7 @@ impl<T> Session<T> {
 
     fn take_delivery(&mut self, frame: &Frame<'_>, bytes: &Bytes) -> Result<(), SessionError> {
         let subscription = frame.header.request;
-        let Some(flow) = self.subscriptions.get_mut(&subscription) else {
+        let Some(flow) = self.subscriptions.get_mut(&subscription).filter(|flow| !flow.is_worker) else {
             return Err(unexpected(Kind::Delivery, "for no subscription"));
         };
         if flow.credit <= 0 {
@@ -319,6 +342,25 @@ impl<T> Session<T> {
         if !flow.ending {
             let payload = bytes.slice_ref(frame.payload);
             self.events.push_back(Event::Delivery { subscription, high_watermark, payload });
+        }
+        Ok(())
+    }
+
+    #[inline(never)]
+    fn take_jobs(&mut self, frame: &Frame<'_>, bytes: &Bytes) -> Result<(), SessionError> {
+        let (worker, jobs) = (frame.header.request, frame.message::<Jobs>()?);
+        let Some(flow) = self.subscriptions.get_mut(&worker).filter(|flow| flow.is_worker) else {
+            return Err(unexpected(Kind::Jobs, "for no worker"));
+        };
+        let records: i64 = jobs.ranges.iter().map(|range| i64::from(range.count)).sum();
+        if records.max(1) > std::mem::take(&mut flow.credit) {
+            return Err(SessionError::CreditExceeded { subscription: worker });
+        }
+        if jobs.ranges.iter().any(|range| range.first.checked_add(range.count.into()).is_none()) {
+            return Err(unexpected(Kind::Jobs, "with an offset that no log has"));
+        }
+        if !flow.ending {
+            self.events.push_back(Event::Jobs { worker, jobs, payload: bytes.slice_ref(frame.payload) });
         }
         Ok(())
     }

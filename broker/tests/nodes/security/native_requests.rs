@@ -1,22 +1,34 @@
 //! The rights that each request of Ringlog's own protocol needs.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use bytes::Bytes;
+use ringlog_client::Record;
 use ringlog_protocol::messages::*;
 use ringlog_protocol::{Ack, Body, ErrorCode, Kind, try_encode};
+use ringlog_reactor::sleep;
 use ringlog_security::access::Operation::*;
-use ringlog_security::access::{Entity, Key, Name, Rate, Rule};
+use ringlog_security::access::{Entity, Key, Name, Rate, Resource, ResourceKind, Rule};
 use ringlog_security::sasl::credential::Hash;
 
 use super::permissions::{self, Answer, Requests};
-use super::{CLUSTER, GROUP, ORDERS, OTHER, Right, Secured, TRANSACTION, run};
+use super::{CLUSTER, GROUP, ORDERS, OTHER, Right, Secured, TRANSACTION, client_of, run};
 use crate::wire_client::WireClient;
 use crate::{batch_of, fetch_from, new_topic, produce_frame};
 
-/// These log in, or concern only what the connection has already.
-const FREE: [Kind; 6] =
-    [Kind::Hello, Kind::Authenticate, Kind::Ping, Kind::Close, Kind::Credit, Kind::Unsubscribe];
+/// These log in, or concern only what the connection has already. A worker is checked when it begins, and
+/// again after each change of the ACLs.
+const FREE: [Kind; 8] = [
+    Kind::Want,
+    Kind::Settle,
+    Kind::Hello,
+    Kind::Authenticate,
+    Kind::Ping,
+    Kind::Close,
+    Kind::Credit,
+    Kind::Unsubscribe,
+];
 const OWN: Right = (Write, TRANSACTION);
 
 struct Row {
@@ -109,6 +121,54 @@ fn of_coordinators() -> Vec<Row> {
     ]
 }
 
+fn of_queues() -> Vec<Row> {
+    const QUEUE: Resource<'_> = Resource(ResourceKind::Group, "mails");
+    let queue = |rights, action| row(Kind::Queue, rights, QueueRequest { group: QUEUE.1.into(), action });
+    let dead_letters = vec![("errors.deadletterqueue.topic.name".into(), Some(OTHER.1.into()))];
+    vec![
+        queue(
+            &[(Read, QUEUE), (Read, ORDERS)],
+            QueueAction::Create { topic: ORDERS.1.into(), from: Position::End },
+        ),
+        queue(&[(AlterConfigs, QUEUE)], QueueAction::Alter(vec![("order".into(), None)])),
+        queue(&[(AlterConfigs, QUEUE), (Write, OTHER), (Read, ORDERS)], QueueAction::Alter(dead_letters)),
+        queue(&[(DescribeConfigs, QUEUE)], QueueAction::Settings),
+        queue(&[(Describe, QUEUE), (Describe, ORDERS)], QueueAction::Describe).lists_orders(),
+        Row {
+            is_served: |answer| answer.text.contains(QUEUE.1),
+            ..queue(&[(Describe, QUEUE)], QueueAction::List)
+        },
+        row(Kind::Work, &[(Read, QUEUE), (Read, ORDERS)], Work { group: QUEUE.1.into(), lock_ms: 0 }),
+        queue(&[(Delete, QUEUE)], QueueAction::Delete),
+    ]
+}
+
+#[test]
+fn a_worker_ends_when_it_loses_its_permission() {
+    run(&["worker-keeps-rights"], async |secured| {
+        let alice = client_of("alice").connect([secured.node.address.to_string()]).await.unwrap();
+        let producer = secured.admin.producer(ORDERS.1).build().await.unwrap();
+        for left in [(Read, GROUP), (Read, ORDERS)] {
+            secured.allow(&[(Read, GROUP), (Read, ORDERS)]).await;
+            let mut worker = alice.queue(ORDERS.1, GROUP.1).build().await.unwrap();
+            sleep(Duration::from_secs(1)).await;
+            secured.allow(&[left, (Describe, ORDERS)]).await;
+            producer.send(Record::new("secret")).await.unwrap().await.unwrap();
+            let error = worker.next().await.unwrap_err().to_string();
+            assert!(error.contains("has no right to read"), "{error}");
+
+            secured.allow(&[(Read, GROUP), (Read, ORDERS)]).await;
+            let job = loop {
+                if let Ok(job) = worker.next().await {
+                    break job;
+                }
+            };
+            assert_eq!(job.deliveries(), 1);
+            job.ack().await.unwrap();
+        }
+    });
+}
+
 fn of_the_cluster() -> Vec<Row> {
     const DESCRIBE: &[Right] = &[(Describe, CLUSTER)];
     const ALTER: &[Right] = &[(Alter, CLUSTER)];
@@ -133,7 +193,7 @@ fn of_the_cluster() -> Vec<Row> {
 }
 
 fn table(topic_id: u64) -> Vec<Row> {
-    [of_topics(topic_id), of_coordinators(), of_the_cluster()].into_iter().flatten().collect()
+    [of_topics(topic_id), of_coordinators(), of_queues(), of_the_cluster()].into_iter().flatten().collect()
 }
 
 #[test]

@@ -1,0 +1,236 @@
+//! Asks about queues, and keeps a worker linked to all partitions of its topic.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::select;
+use ringlog_protocol::Kind;
+use ringlog_protocol::batch::split_batches;
+use ringlog_protocol::messages::{Jobs, QueueAction, QueueReply, QueueRequest, Work};
+
+use super::backoff::Backoff;
+use super::connection::{BatchReceiver, Connection, RequestError, unexpected_reply};
+use super::lock::Lock;
+use super::notify::Notify;
+use super::pool::Pool;
+use super::worker::{Worker, WorkerEnd};
+use super::worker_link::Link;
+use crate::command::CommandSender;
+use crate::error::{AdminError, ConsumeError, ErrorCode, Refusal};
+use crate::event::TopicPartition;
+use crate::inbox::{Received, Round, Taken};
+use crate::limits::{LASTING_ERROR_PAUSE, TOPICS_CHECKED_EVERY};
+use crate::plan::WorkerPlan;
+use crate::record::ConsumedRecord;
+use crate::session::Reply;
+use crate::unpack::unpack;
+
+/// Asks about the queues of a group, or changes them.
+pub(super) async fn ask(pool: &Arc<Pool>, request: &QueueRequest) -> Result<QueueReply, AdminError> {
+    let connection = pool.current().await?;
+    if !connection.has_queues() {
+        let message = "the broker is of an earlier release, which has no queues".into();
+        return Err(Refusal { code: ErrorCode::UnsupportedVersion, retryable: false, message }.into());
+    }
+    match connection.ask(Kind::Queue, 0, request).await? {
+        Reply::Queue(reply) => Ok(reply),
+        other => Err(unexpected_reply(&other).into()),
+    }
+}
+
+/// Creates the queue if it is new, and starts a worker. `commands` keeps the driver running until the broker
+/// has the worker's last outcomes.
+pub(super) async fn open(
+    pool: &Arc<Pool>,
+    plan: WorkerPlan,
+    mut commands: CommandSender,
+) -> Result<WorkerEnd, AdminError> {
+    let topic = pool.fresh_topic(&plan.topic).await?;
+    let action = QueueAction::Create { topic: topic.name.clone(), from: plan.from };
+    ask(pool, &QueueRequest { group: plan.group.clone(), action }).await?;
+    let worker = Worker::new(plan.prefetch);
+    let source =
+        Arc::new(Source { pool: Arc::clone(pool), worker: Arc::clone(&worker), topic_id: topic.id, plan });
+    // The event loop owns this task, so the task must not own the loop.
+    commands.event_loop = None;
+    pool.runtime.spawn(async move {
+        source.link_all(topic.partitions.len() as u32).await;
+        drop(commands);
+    });
+    Ok(WorkerEnd(worker))
+}
+
+/// A worker and its queue.
+struct Source {
+    pool: Arc<Pool>,
+    worker: Arc<Worker>,
+    topic_id: u64,
+    plan: WorkerPlan,
+}
+
+/// Takes what the broker pushes for one link.
+struct Receiver {
+    worker: Arc<Worker>,
+    name: TopicPartition,
+    /// Why the broker has ended the worker.
+    refusal: Lock<Option<Refusal>>,
+    changed: Notify,
+}
+
+impl Source {
+    /// Links the worker to each partition, also to later ones, until it has ended.
+    async fn link_all(self: Arc<Self>, mut partitions: u32) {
+        let (runtime, mut linked) = (&self.pool.runtime, 0);
+        loop {
+            (linked..partitions)
+                .for_each(|partition| runtime.spawn(Arc::clone(&self).stay_linked(partition)));
+            linked = linked.max(partitions);
+            if runtime.timeout(TOPICS_CHECKED_EVERY, self.worker.ended()).await.is_ok() {
+                return;
+            }
+            let topic =
+                self.pool.fresh_topic(&self.plan.topic).await.ok().filter(|topic| topic.id == self.topic_id);
+            partitions = topic.map_or(0, |topic| topic.partitions.len() as u32);
+        }
+    }
+
+    async fn stay_linked(self: Arc<Self>, partition: u32) {
+        let mut backoff = Backoff::default();
+        while !self.worker.is_finished() {
+            let Err(error) = self.link(partition, &mut backoff).await else { continue };
+            self.pool.distrust_leader(&self.plan.topic, partition);
+            let pause = match &error {
+                AdminError::Connect(error) if !error.is_about_identity() => backoff.next_pause(),
+                AdminError::OutcomeUnknown | AdminError::UnknownPartition { .. } => backoff.next_pause(),
+                // The metadata says next whether the topic is gone.
+                AdminError::Refused(refusal) if refusal.retryable || refusal.invalidates_handle() => {
+                    backoff.next_pause()
+                }
+                _ => {
+                    self.worker.report(error.into());
+                    LASTING_ERROR_PAUSE
+                }
+            };
+            self.pool.runtime.sleep(pause).await;
+        }
+    }
+
+    /// Opens the partition, and works there until that ends.
+    async fn link(&self, partition: u32, backoff: &mut Backoff) -> Result<(), AdminError> {
+        let (topic, worker) = (&self.plan.topic, &self.worker);
+        let (_, seat) = self.pool.seat(topic, partition).await?;
+        if !worker.opening() {
+            return Ok(());
+        }
+        let connection = seat.connection();
+        let work = async {
+            let (handle, opened) = connection.open_partition(topic, partition).await?;
+            let ended = match opened.topic_id == self.topic_id {
+                true => self.work(connection, (partition, handle), backoff).await.map_err(AdminError::from),
+                false => Err(AdminError::TopicRecreated { topic: Arc::clone(topic) }),
+            };
+            // With its reply, the broker has handled all that was sent before.
+            let _ = connection.ask(Kind::Close, handle, &()).await;
+            ended
+        };
+        let ended = work.await;
+        worker.closed(partition);
+        ended
+    }
+
+    async fn work(
+        &self,
+        connection: &Arc<Connection>,
+        (partition, handle): (u32, u32),
+        backoff: &mut Backoff,
+    ) -> Result<(), RequestError> {
+        let name = TopicPartition::new(Arc::clone(&self.plan.topic), partition);
+        let receiver = Arc::new(Receiver {
+            worker: Arc::clone(&self.worker),
+            name,
+            refusal: Lock::default(),
+            changed: Notify::new(),
+        });
+        let work = Work { group: self.plan.group.clone(), lock_ms: self.plan.lock_ms };
+        let (id, answer) = connection.work(handle, &work, receiver.clone())?;
+        let ended = match answer.recv_async().await.unwrap_or(Err(RequestError::Lost { sent: true })) {
+            Ok(Reply::Working(working)) => {
+                backoff.reset();
+                let (connection, lock) =
+                    (Arc::clone(connection), Duration::from_millis(working.lock_ms.max(1).into()));
+                let link = Arc::new(Link { connection, partition, handle, id, lock, is_ended: false.into() });
+                self.worker.linked(&link);
+                let ended = self.keep(&link, &receiver).await;
+                link.is_ended.store(true, Ordering::Relaxed);
+                ended
+            }
+            Ok(other) => Err(unexpected_reply(&other)),
+            Err(error) => Err(error),
+        };
+        connection.unsubscribe(id);
+        ended
+    }
+
+    /// Keeps the locks of a link until it ends, or the worker is finished.
+    async fn keep(&self, link: &Arc<Link>, receiver: &Receiver) -> Result<(), RequestError> {
+        loop {
+            let (changed, ending) = (pin!(receiver.changed.notified()), pin!(self.worker.ending.notified()));
+            if let Some(refusal) = receiver.refusal.lock().take() {
+                return Err(RequestError::Refused(refusal));
+            }
+            if link.has_ended() || self.worker.is_finished() {
+                return Ok(());
+            }
+            if self.pool.runtime.timeout(link.lock / 4, select(changed, ending)).await.is_err() {
+                self.worker.keep_locks(link).await;
+            }
+        }
+    }
+}
+
+impl Receiver {
+    fn records(&self, jobs: &Jobs, payload: &Bytes) -> Result<Vec<ConsumedRecord>, ConsumeError> {
+        let (mut records, wanted) = (Vec::new(), jobs.ranges.first().map_or(0, |range| range.first));
+        for batch in split_batches(payload) {
+            let (header, bytes) = batch.map_err(|error| ConsumeError::BadBatch {
+                partition: self.name.partition,
+                offset: wanted,
+                last_offset: None,
+                reason: error.to_string().into(),
+            })?;
+            let received = Received { header, bytes: payload.slice_ref(bytes) };
+            let taken = Taken {
+                round: Round::default(),
+                name: self.name.clone(),
+                received,
+                wanted,
+                not_before_ms: None,
+            };
+            records.extend(unpack(true, &taken)?.records);
+        }
+        Ok(records)
+    }
+}
+
+impl BatchReceiver for Receiver {
+    fn deliver(&self, _: &Bytes, _: i64) {
+        unreachable!("the session passes a worker only jobs");
+    }
+
+    fn take_jobs(&self, jobs: &Jobs, payload: &Bytes) {
+        let records = self.records(jobs, payload).map_err(|error| self.worker.report(error.into()));
+        self.worker.receive(self.name.partition, jobs, records.ok());
+    }
+
+    fn refuse(&self, refusal: Refusal) {
+        *self.refusal.lock() = Some(refusal);
+        self.changed.notify_all();
+    }
+
+    fn wake(&self) {
+        self.changed.notify_all();
+    }
+}

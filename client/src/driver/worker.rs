@@ -1,0 +1,283 @@
+//! The jobs that a worker of a queue has, and its requests for more. The application and the driver share it.
+//!
+//! Invariant: a worker has at most `prefetch` jobs, from all partitions together. What arrives above that
+//! goes back unread. Tested by `the_prefetch_counts_for_all_partitions_together`.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
+use std::sync::Arc;
+
+use ringlog_protocol::messages::{JobOutcome, JobRange, Jobs, Want};
+
+use super::lock::Lock;
+use super::notify::Notify;
+use super::worker_link::{Claim, Link, Settling};
+use crate::platform::{Instant, now};
+use crate::queue_error::QueueError;
+use crate::record::ConsumedRecord;
+
+pub(crate) struct Worker {
+    prefetch: usize,
+    state: Lock<State>,
+    /// Notified when there is a job or an error for the application.
+    pub arrived: Notify,
+    /// Notified when it is closed and has no job any more, and then when a link ends.
+    pub ending: Notify,
+}
+
+/// The application's end of a worker. Dropping it closes the worker.
+#[derive(Debug)]
+pub(crate) struct WorkerEnd(pub Arc<Worker>);
+
+#[derive(Default)]
+struct State {
+    /// By partition.
+    slots: BTreeMap<u32, Slot>,
+    /// The partition that is asked first.
+    turn: u32,
+    /// The jobs that the application has not taken.
+    ready: VecDeque<(Held, ConsumedRecord)>,
+    /// Those that it has, by their numbers.
+    taken: BTreeMap<u64, Held>,
+    last_number: u64,
+    error: Option<QueueError>,
+    is_closed: bool,
+    /// The partitions that are open at the broker.
+    open: usize,
+}
+
+/// A partition with a link.
+struct Slot {
+    link: Arc<Link>,
+    /// The request that has no answer yet.
+    asked: Option<Want>,
+    has_more: bool,
+}
+
+struct Held {
+    claim: Claim,
+    /// When its lock began again. `None`: the broker has refused to extend it.
+    since: Option<Instant>,
+}
+
+impl Held {
+    fn has_lock(&self) -> bool {
+        !self.claim.link.has_ended() && self.since.is_some_and(|since| now() - since < self.claim.link.lock)
+    }
+
+    /// Whether it is from this link, and a quarter of its lock has passed.
+    fn is_aging(&self, link: &Arc<Link>) -> bool {
+        Arc::ptr_eq(&self.claim.link, link) && self.since.is_some_and(|since| now() - since >= link.lock / 4)
+    }
+}
+
+impl Worker {
+    pub fn new(prefetch: usize) -> Arc<Worker> {
+        Arc::new(Worker { prefetch, state: Lock::default(), arrived: Notify::new(), ending: Notify::new() })
+    }
+
+    /// Changes the state, and asks for jobs if there is room then.
+    fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
+        let mut state = self.state.lock();
+        let result = change(&mut state);
+        assert!(state.held() <= self.prefetch, "a worker has at most its prefetch");
+        state.ask(self.prefetch);
+        let is_ending = state.is_finished();
+        drop(state);
+        if is_ending {
+            self.ending.notify_all();
+        }
+        result
+    }
+
+    /// The next job with its number, or an error.
+    pub fn take(&self) -> Option<Result<(u64, Claim, ConsumedRecord), QueueError>> {
+        self.change(|state| {
+            while let Some((held, record)) = state.ready.pop_front() {
+                if held.has_lock() {
+                    let claim = held.claim.clone();
+                    state.last_number += 1;
+                    state.taken.insert(state.last_number, held);
+                    return Some(Ok((state.last_number, claim, record)));
+                }
+            }
+            state.error.take().map(Err)
+        })
+    }
+
+    pub fn has_lock(&self, job: u64) -> bool {
+        self.state.lock().taken.get(&job).is_some_and(Held::has_lock)
+    }
+
+    /// Sends the outcome of a job. `None` if it has one already.
+    pub fn settle(&self, job: u64, outcome: JobOutcome) -> Option<Settling> {
+        self.change(|state| Some(state.taken.remove(&job)?.claim.settle(outcome)))
+    }
+
+    /// Keeps an error for the application, unless it has not taken the last one.
+    pub fn report(&self, error: QueueError) {
+        self.state.lock().error.get_or_insert(error);
+        self.arrived.notify_all();
+    }
+
+    /// It asks for no more jobs, and returns those that the application has not taken.
+    pub fn close(&self) {
+        self.change(|state| {
+            state.is_closed = true;
+            state.ready.drain(..).for_each(|(held, _)| drop(held.claim.settle(JobOutcome::Unread)));
+        });
+    }
+
+    /// Whether it is closed, and the application has no job. Its links end then.
+    pub fn is_finished(&self) -> bool {
+        self.state.lock().is_finished()
+    }
+
+    /// Waits until it is finished, and the broker knows that.
+    pub async fn ended(&self) {
+        while let ending = self.ending.notified()
+            && (!self.is_finished() || self.state.lock().open > 0)
+        {
+            ending.await;
+        }
+    }
+
+    /// A partition is about to be opened at the broker. False: that is not needed any more.
+    pub(super) fn opening(&self) -> bool {
+        self.change(|state| {
+            state.open += usize::from(!state.is_finished());
+            !state.is_finished()
+        })
+    }
+
+    pub(super) fn linked(&self, link: &Arc<Link>) {
+        let slot = Slot { link: Arc::clone(link), asked: None, has_more: false };
+        self.change(|state| state.slots.insert(link.partition, slot));
+    }
+
+    /// The partition is closed again.
+    pub(super) fn closed(&self, partition: u32) {
+        self.change(|state| {
+            state.open -= 1;
+            state.slots.remove(&partition);
+            state.ready.retain(|(held, _)| held.claim.link.partition != partition);
+        });
+    }
+
+    /// Takes the answer to a request. `records` has those of the batches that came with it, in their order.
+    /// Without it, they cannot be read.
+    pub(super) fn receive(&self, partition: u32, jobs: &Jobs, records: Option<Vec<ConsumedRecord>>) {
+        self.change(|state| {
+            let room = if state.is_closed { 0 } else { self.prefetch - state.held() };
+            let Some(slot) = state.slots.get_mut(&partition) else { return };
+            (slot.asked, slot.has_more) = (None, jobs.has_more);
+            let Some(records) = records else {
+                return drop(
+                    slot.link.settle(jobs.ranges.iter().map(|range| (*range, JobOutcome::Release)).collect()),
+                );
+            };
+            let (mut records, mut back) = (records.into_iter().peekable(), Vec::new());
+            let (most, since) = (state.ready.len() + room, Some(now()));
+            for &JobRange { first, count, deliveries } in &jobs.ranges {
+                for offset in first..first + i64::from(count) {
+                    while records.next_if(|record| record.offset < offset).is_some() {}
+                    let claim = Claim { link: Arc::clone(&slot.link), offset, deliveries };
+                    match records.next_if(|record| record.offset == offset) {
+                        // Compaction has removed it.
+                        None => back.push((claim.range(), JobOutcome::Acknowledge)),
+                        Some(record) if state.ready.len() < most => {
+                            state.ready.push_back((Held { claim, since }, record))
+                        }
+                        Some(_) => {
+                            slot.has_more = true;
+                            back.push((claim.range(), JobOutcome::Unread));
+                        }
+                    }
+                }
+            }
+            if !back.is_empty() {
+                slot.link.settle(back);
+            }
+        });
+        self.arrived.notify_all();
+    }
+
+    /// Extends the locks of the application's jobs. Jobs that it has not taken for a while go back, so that a
+    /// slow job holds up no other.
+    pub(super) async fn keep_locks(&self, link: &Arc<Link>) {
+        let asked_at = now();
+        let (numbers, extensions): (Vec<u64>, Vec<_>) = self.change(|state| {
+            let waiting = state.ready.iter().filter(|(held, _)| held.is_aging(link));
+            let unread =
+                BTreeMap::from_iter(waiting.map(|(held, _)| (held.claim.offset, held.claim.range())));
+            if !unread.is_empty() {
+                state.ready.retain(|(held, _)| {
+                    !Arc::ptr_eq(&held.claim.link, link) || !unread.contains_key(&held.claim.offset)
+                });
+                link.settle(unread.into_values().map(|range| (range, JobOutcome::Unread)).collect());
+            }
+            let aging = state.taken.iter().filter(|(_, held)| held.is_aging(link));
+            aging.map(|(number, held)| (*number, (held.claim.range(), JobOutcome::Extend))).unzip()
+        });
+        if numbers.is_empty() {
+            return;
+        }
+        let Ok(refused) = link.settle(extensions).refused().await else { return };
+        let (refused, mut state) = (BTreeMap::from_iter(refused), self.state.lock());
+        for (index, number) in (0..).zip(numbers) {
+            state
+                .taken
+                .entry(number)
+                .and_modify(|held| held.since = (!refused.contains_key(&index)).then_some(asked_at));
+        }
+    }
+}
+
+impl State {
+    fn held(&self) -> usize {
+        self.ready.len() + self.taken.len()
+    }
+
+    fn is_finished(&self) -> bool {
+        self.is_closed && self.taken.is_empty()
+    }
+
+    /// Divides the room among the partitions that have more records, in turn. The others get a request that
+    /// waits. Those take no room, because any partition may get the next record.
+    fn ask(&mut self, prefetch: usize) {
+        let room = prefetch - self.held();
+        if room == 0 || self.is_closed {
+            return;
+        }
+        let promised = self.slots.values().filter_map(|slot| slot.asked.filter(|want| !want.waits));
+        let mut free = room.saturating_sub(promised.map(|want| want.records as usize).sum());
+        let mut busy = self.slots.values().filter(|slot| slot.has_more && slot.asked.is_none()).count();
+        let (share, turn) = ((room / self.slots.len().max(1)).max(1), self.turn);
+        for partitions in [turn..u32::MAX, 0..turn] {
+            for (partition, slot) in self.slots.range_mut(partitions).filter(|(_, slot)| slot.asked.is_none())
+            {
+                let records = if slot.has_more { free.div_ceil(busy) } else { share };
+                if records == 0 {
+                    continue;
+                }
+                if slot.has_more {
+                    (free, busy, self.turn) = (free - records, busy - 1, partition + 1);
+                }
+                let want = *slot.asked.insert(Want { records: records as u32, waits: !slot.has_more });
+                slot.link.connection.want(slot.link.id, want);
+            }
+        }
+    }
+}
+
+impl Drop for WorkerEnd {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
+
+impl fmt::Debug for Worker {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Worker").field("prefetch", &self.prefetch).finish_non_exhaustive()
+    }
+}

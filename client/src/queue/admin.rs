@@ -1,0 +1,124 @@
+//! Lists, describes, changes and deletes queues.
+
+use ringlog_protocol::messages::{self, QueueAction, QueueReply, QueueRequest};
+
+use crate::admin::Admin;
+use crate::command::Command;
+use crate::error::AdminError;
+use crate::name::check_name;
+
+/// A queue in one partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueuePartition {
+    /// The topic.
+    pub topic: String,
+    /// The partition.
+    pub partition: u32,
+    /// All records before this offset are done.
+    pub start: i64,
+    /// The offsets that are not done, with those that are out or delayed.
+    pub lag: u64,
+    /// The records that workers have.
+    pub out: u64,
+    /// The records that wait for their due time.
+    pub delayed: u64,
+    /// The records that have died since the broker started.
+    pub dead: u64,
+    /// The offsets that retention has removed since then, before they were done.
+    pub lost: u64,
+    /// The number of workers.
+    pub workers: u32,
+    /// The timestamp of the oldest batch that is not done, in Unix milliseconds.
+    pub oldest_ms: Option<i64>,
+    /// What holds the queue up, for people.
+    pub trouble: Option<String>,
+}
+
+impl Admin {
+    /// The names of the groups that have queues, or settings for them. Cancel safe.
+    pub async fn queues(&self) -> Result<Vec<String>, AdminError> {
+        match self.ask_queue(String::new(), QueueAction::List).await? {
+            QueueReply::Listed(names) => Ok(names),
+            _ => Err(other_reply()),
+        }
+    }
+
+    /// The queues of a group, by topic and partition. Cancel safe.
+    pub async fn queue(&self, group: &str) -> Result<Vec<QueuePartition>, AdminError> {
+        let QueueReply::Described(all) = self.ask_queue(checked(group)?, QueueAction::Describe).await? else {
+            return Err(other_reply());
+        };
+        let public = |one: messages::QueuePartition| {
+            let messages::QueuePartition {
+                topic,
+                partition,
+                start,
+                lag,
+                out,
+                delayed,
+                dead,
+                lost,
+                workers,
+                oldest_ms,
+                trouble,
+            } = one;
+            let trouble = Some(trouble).filter(|words| !words.is_empty());
+            QueuePartition {
+                topic,
+                partition,
+                start,
+                lag,
+                out,
+                delayed,
+                dead,
+                lost,
+                workers,
+                oldest_ms,
+                trouble,
+            }
+        };
+        Ok(all.into_iter().map(public).collect())
+    }
+
+    /// All settings of a group's queues, and their values. Cancel safe.
+    pub async fn queue_settings(&self, group: &str) -> Result<Vec<(String, String)>, AdminError> {
+        match self.ask_queue(checked(group)?, QueueAction::Settings).await? {
+            QueueReply::Settings(settings) => Ok(settings),
+            _ => Err(other_reply()),
+        }
+    }
+
+    /// Changes settings of a group's queues, also before the first one exists. `None` sets the default.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, the change may be made or not.
+    pub async fn alter_queue(
+        &self,
+        group: &str,
+        config: impl IntoIterator<Item = (String, Option<String>)>,
+    ) -> Result<(), AdminError> {
+        self.ask_queue(checked(group)?, QueueAction::Alter(config.into_iter().collect())).await.map(drop)
+    }
+
+    /// Deletes the queues and the settings of a group without workers. The records stay in their topics.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, the change may be made or not.
+    pub async fn delete_queue(&self, group: &str) -> Result<(), AdminError> {
+        self.ask_queue(checked(group)?, QueueAction::Delete).await.map(drop)
+    }
+
+    async fn ask_queue(&self, group: String, action: QueueAction) -> Result<QueueReply, AdminError> {
+        self.commands.request(|reply| Command::Queue { ask: QueueRequest { group, action }, reply }).await
+    }
+}
+
+fn checked(group: &str) -> Result<String, AdminError> {
+    check_name("the name of a queue", group)?;
+    Ok(group.to_owned())
+}
+
+fn other_reply() -> AdminError {
+    AdminError::BadAnswer { reason: "it is the reply to another request about queues".into() }
+}

@@ -1,0 +1,9 @@
+//! Queues: many workers share the records of a topic, and settle each one.
+
+mod admin;
+mod job;
+mod worker;
+
+pub use admin::QueuePartition;
+pub use job::Job;
+pub use worker::{Queue, QueueBuilder};

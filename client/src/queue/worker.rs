@@ -1,0 +1,143 @@
+//! A worker of a queue, and its settings.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ringlog_protocol::limits::{LOCK_MS, MAX_JOBS};
+
+use super::job::{Job, Shared};
+use crate::command::{Command, CommandSender};
+use crate::driver::lock::Lock;
+use crate::driver::worker::WorkerEnd;
+use crate::error::{AdminError, ErrorCode, Refusal};
+use crate::name::check_name;
+use crate::plan::WorkerPlan;
+use crate::position::Position;
+use crate::queue_error::{QueueError, SettleError};
+
+/// Settings for a worker of a queue; from [`Client::queue`](crate::Client::queue).
+#[derive(Clone, Debug)]
+#[must_use = "call build() to get the worker"]
+pub struct QueueBuilder {
+    commands: CommandSender,
+    plan: WorkerPlan,
+    lock: Option<Duration>,
+}
+
+impl QueueBuilder {
+    pub(crate) fn new(commands: CommandSender, topic: &str, group: &str) -> Self {
+        let (topic, group, from) = (topic.into(), group.to_owned(), Position::Begin.into());
+        Self { commands, plan: WorkerPlan { topic, group, from, prefetch: 1, lock_ms: 0 }, lock: None }
+    }
+
+    /// The most jobs that the worker has at a time, with those that wait for [`Queue::next`]; from 1 to
+    /// 10,000, default 1. Raise it to run several jobs at once, or if a job takes less time than a round
+    /// trip.
+    pub fn prefetch(mut self, jobs: usize) -> Self {
+        self.plan.prefetch = jobs;
+        self
+    }
+
+    /// After this time, the jobs of a worker that hangs or is cut off go to other workers; from 1 second to
+    /// 12 hours. Default: the group's `share.record.lock.duration.ms`. Jobs may take longer, because the
+    /// client extends their locks.
+    pub fn lock_duration(mut self, duration: Duration) -> Self {
+        self.lock = Some(duration);
+        self
+    }
+
+    /// Where the queue begins if it is new: at [`Position::Begin`] (the default), at the end, or at a time.
+    pub fn from(mut self, position: Position) -> Self {
+        self.plan.from = position.into();
+        self
+    }
+
+    /// Creates the queue if it is new, and joins it.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, the queue may be created or not.
+    pub async fn build(self) -> Result<Queue, AdminError> {
+        let Self { commands, mut plan, lock } = self;
+        let invalid = |why: String| Refusal::by_client(ErrorCode::InvalidConfig, why);
+        check_name("the name of a queue", &plan.group)?;
+        if !(1..=MAX_JOBS as usize).contains(&plan.prefetch) {
+            return Err(invalid(format!(
+                "`prefetch` must be from 1 to {MAX_JOBS}, and not {}",
+                plan.prefetch
+            ))
+            .into());
+        }
+        if let Some(lock) = lock {
+            let ms = u32::try_from(lock.as_millis()).ok().filter(|ms| LOCK_MS.contains(&(*ms).into()));
+            plan.lock_ms = ms.ok_or_else(|| {
+                invalid(format!("a lock lasts from 1 second to 12 hours, and not {lock:?}"))
+            })?;
+        }
+        let end =
+            commands.request(|reply| Command::OpenQueue { plan, commands: commands.clone(), reply }).await?;
+        Ok(Queue {
+            shared: Arc::new(Shared { worker: Arc::clone(&end.0), commands, later: Lock::default() }),
+            end,
+        })
+    }
+}
+
+/// A worker of a queue. It gets jobs from all partitions of the topic.
+///
+/// When it is dropped, the jobs that [`Queue::next`] has not returned go back. The others can still be
+/// settled.
+pub struct Queue {
+    shared: Arc<Shared>,
+    end: WorkerEnd,
+}
+
+impl Queue {
+    /// Waits for the next job. While the worker has `prefetch` jobs, there is none.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: no job is lost.
+    pub async fn next(&mut self) -> Result<Job, QueueError> {
+        self.shared.commands.remember();
+        loop {
+            let arrived = self.end.0.arrived.notified();
+            if let Some(taken) = self.end.0.take() {
+                return taken.map(|(number, claim, record)| Job {
+                    shared: Arc::clone(&self.shared),
+                    number,
+                    claim,
+                    record,
+                });
+            }
+            arrived.await;
+        }
+    }
+
+    /// Leaves the queue, and waits for the results of [`Job::ack_later`]. Call it before the process ends:
+    /// otherwise the jobs that it has prefetched lose a delivery.
+    ///
+    /// # Errors
+    /// The first acknowledgement of `ack_later` that has failed.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: the worker still leaves, as if it was dropped.
+    pub async fn close(self) -> Result<(), SettleError> {
+        self.shared.commands.remember();
+        self.end.0.close();
+        let later = std::mem::take(&mut *self.shared.later.lock());
+        let mut result = later.first_error.map_or(Ok(()), Err);
+        for settling in later.unknown {
+            result = result.and(settling.result().await);
+        }
+        if self.end.0.is_finished() {
+            self.end.0.ended().await;
+        }
+        result
+    }
+}
+
+impl fmt::Debug for Queue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Queue").field(&self.end).finish()
+    }
+}
