@@ -3,6 +3,7 @@
 //! Waiting for them needs a thread but no descriptor, so it works even if no descriptor is left.
 
 use std::io;
+use std::process::Command;
 
 use crate::sys;
 
@@ -55,6 +56,11 @@ fn termination() -> &'static [i32] {
 /// # Errors Those of pthread_sigmask(3).
 pub fn block_termination() -> io::Result<()> {
     sys::block_signals(termination()).map(drop)
+}
+
+/// Lets a program receive the signals that [`block_termination`] has blocked. It would inherit the mask.
+pub fn unblock_in(command: &mut Command) {
+    sys::unblock_signals_in(command);
 }
 
 /// Blocks the calling thread, which must not be a core's, until one of these signals arrives. Each call takes

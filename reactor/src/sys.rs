@@ -5,6 +5,8 @@ use std::io;
 use std::mem;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
+use std::os::unix::process::CommandExt;
+use std::process::Command;
 use std::sync::atomic::{AtomicU8, Ordering};
 
 use libc::c_int;
@@ -330,6 +332,14 @@ fn signal_set(signals: &[c_int]) -> libc::sigset_t {
 pub(crate) fn block_signals(signals: &[c_int]) -> io::Result<libc::sigset_t> {
     let set = signal_set(signals);
     change_signal_mask(libc::SIG_BLOCK, &set)
+}
+
+/// Lets a new process begin without blocked signals.
+pub(crate) fn unblock_signals_in(command: &mut Command) {
+    let none = signal_set(&[]);
+    // SAFETY: between fork and exec, the closure calls only sigemptyset and pthread_sigmask, which are
+    // async-signal-safe, and allocates nothing.
+    unsafe { command.pre_exec(move || change_signal_mask(libc::SIG_SETMASK, &none).map(drop)) };
 }
 
 fn change_signal_mask(how: c_int, set: &libc::sigset_t) -> io::Result<libc::sigset_t> {

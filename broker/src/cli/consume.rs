@@ -17,6 +17,7 @@ use super::missing;
 use super::misspelled;
 use super::output::Output;
 use super::position::{self, Place};
+use super::queue::program::ProgramArgs;
 use super::stop::{Stop, stopped_by, unless_stopped};
 
 /// Print the records of a topic
@@ -35,6 +36,7 @@ Examples:
   ringlog consume orders --until-end --format json > orders.jsonl
   ringlog consume orders --until-end --null NULL --format '%k %v\\n'
   ringlog consume orders --group billing                 # two of them share the partitions
+  ringlog consume orders --queue mails --run ./mail.sh -j 8   # a work queue, with retries
   ringlog consume orders --from time:2026-01-31T12:00:00Z --format '%T %h %v\\n'
 
 Format:
@@ -52,6 +54,12 @@ pub struct ConsumeArgs {
     /// and goes on at the oldest record, or at the end with --from end
     #[arg(long, value_name = "NAME", conflicts_with_all = ["partition", "reset", "skip_unreadable"])]
     pub group: Option<String>,
+    /// Be a worker of this queue: each record goes to one worker, and is acknowledged when it is printed.
+    /// --from is for a new queue. --until-end waits until all records are done
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["group", "partition", "reset", "skip_unreadable", "committed", "strict_from"])]
+    pub queue: Option<String>,
+    #[command(flatten)]
+    pub program: ProgramArgs,
     /// Read only this partition, or several, such as 0,3; may be given more than once [default: all]
     #[arg(long, value_name = "P", value_delimiter = ',', value_parser = position::parse_partition)]
     partition: Vec<u32>,

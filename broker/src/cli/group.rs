@@ -1,4 +1,4 @@
-//! `ringlog group`: lists, describes, resets and deletes consumer groups, also those of Kafka's clients.
+//! `ringlog group`: lists, describes, changes and deletes consumer groups and queues, also Kafka's groups.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,19 +17,23 @@ use super::failure::Failure;
 use super::misspelled::{self, MayLackTopic};
 use super::output::{Output, column_width, counted, joined};
 use super::position::{self, ASKED_AT_ONCE, Place};
+use super::queue::description as queues;
+use super::topic::parse_setting;
 
 /// How long a command waits for the leader of a partition.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// List, describe, reset and delete consumer groups
+/// List, describe, change and delete consumer groups and queues
 #[derive(Args)]
 #[command(after_help = "\
-A group begins with its first member: see `ringlog consume --group`. Groups of Kafka's clients are here too.
+A group begins with its first member: see `ringlog consume --group` and `--queue`.
+Groups of Kafka's clients are here too.
 
 Examples:
   ringlog group list
   ringlog group describe billing
   ringlog group reset-offsets billing --topic orders --to begin
+  ringlog group alter mails --set order=key
   ringlog group delete billing")]
 pub struct GroupArgs {
     #[command(subcommand)]
@@ -84,7 +88,23 @@ Examples:
         #[arg(long)]
         dry_run: bool,
     },
-    /// Delete a group and its offsets; it must have no members
+    /// Change settings of a queue, also before its first worker; `describe` shows all
+    #[command(after_help = "\
+Examples:
+  ringlog group alter mails --set errors.deadletterqueue.topic.name=mails.dead
+  ringlog group alter mails --set order=key --set share.delivery.count.limit=10
+  ringlog group alter mails --unset order")]
+    Alter {
+        /// The queue
+        name: String,
+        /// A new value; may be given more than once
+        #[arg(long, value_name = "KEY=VALUE", value_parser = parse_setting, required_unless_present = "unset")]
+        set: Vec<(String, String)>,
+        /// A setting that gets its default again; may be given more than once
+        #[arg(long, value_name = "KEY")]
+        unset: Vec<String>,
+    },
+    /// Delete a group and its offsets, or a queue; it must have no members or workers
     #[command(alias = "rm")]
     #[command(after_help = "\
 Example:
@@ -133,8 +153,10 @@ pub fn check_name(name: &str) -> Result<(), Failure> {
 
 /// Runs the chosen action.
 pub fn run(args: &GroupArgs) -> Result<(), Failure> {
-    if let Action::Describe { name, .. } | Action::ResetOffsets { name, .. } | Action::Delete { name } =
-        &args.action
+    if let Action::Describe { name, .. }
+    | Action::ResetOffsets { name, .. }
+    | Action::Alter { name, .. }
+    | Action::Delete { name } = &args.action
     {
         check_name(name)?;
     }
@@ -164,12 +186,27 @@ pub fn run(args: &GroupArgs) -> Result<(), Failure> {
             }
             Ok(())
         }
+        Action::Alter { name, set, unset } => {
+            let new = set.iter().map(|(key, value)| (key.clone(), Some(value.clone())));
+            block_on(admin.alter_queue(name, new.chain(unset.iter().map(|key| (key.clone(), None)))))?;
+            say!("changed {}", one_line(name));
+            Ok(())
+        }
         Action::Delete { name } => {
-            block_on(admin.delete_group(name)).map_err(|error| explain(&admin, name, error))?;
+            match block_on(admin.delete_group(name)) {
+                Err(error) if is_queue(&admin, name, &error)? => block_on(admin.delete_queue(name))?,
+                deleted => deleted.map_err(|error| explain(&admin, name, error))?,
+            }
             say!("deleted {}", one_line(name));
             Ok(())
         }
     }
+}
+
+/// Whether a request about a consumer group has failed because the name is that of a queue.
+fn is_queue(admin: &Admin, name: &str, error: &AdminError) -> Result<bool, AdminError> {
+    let is_unknown = matches!(error, AdminError::Refused(refusal) if refusal.code == ErrorCode::UnknownGroup);
+    Ok(is_unknown && queues::names(admin)?.iter().any(|queue| queue == name))
 }
 
 /// The failure of a request about a group. It names the members that are in the way, or a similar group.
@@ -224,7 +261,9 @@ async fn find_offsets(
 }
 
 fn list(admin: &Admin, json: bool) -> Result<(), Failure> {
-    let groups = block_on(admin.groups())?;
+    let mut groups = block_on(admin.groups())?;
+    groups.extend(queues::names(admin)?.into_iter().map(|name| (name, queues::STATE.to_owned())));
+    groups.sort();
     let lines: Vec<GroupLine> = groups.into_iter().map(|(name, state)| GroupLine { name, state }).collect();
     let mut output = Output::open()?;
     if json {
@@ -234,7 +273,10 @@ fn list(admin: &Admin, json: bool) -> Result<(), Failure> {
 }
 
 fn describe(admin: &Admin, name: &str, json: bool) -> Result<(), Failure> {
-    let found = block_on(look_at(admin, name)).map_err(|error| explain(admin, name, error))?;
+    let found = match block_on(look_at(admin, name)) {
+        Err(error) if is_queue(admin, name, &error)? => return queues::show(admin, name, json),
+        found => found.map_err(|error| explain(admin, name, error))?,
+    };
     let mut output = Output::open()?;
     if json { output.write_json(&found) } else { output.print(|out| write_description(&found, out)) }
 }

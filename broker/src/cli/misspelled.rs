@@ -82,7 +82,8 @@ fn has_others(admin: &Admin, topics: &[TopicInfo]) -> bool {
 /// A hint for the end of a message, if there is no group with this name but a similar one.
 pub fn hint_for_group(admin: &Admin, group: &str) -> Option<String> {
     let groups = block_on(admin.groups()).ok()?;
-    let names: Vec<&str> = groups.iter().map(|(name, _)| name.as_str()).collect();
+    let queues = block_on(admin.queues()).unwrap_or_default();
+    let names: Vec<&str> = groups.iter().map(|(name, _)| name).chain(&queues).map(String::as_str).collect();
     let meant = meant(group, &names).filter(|_| !names.contains(&group))?;
     Some(format!("; did you mean `{}`?", one_line(meant)))
 }

@@ -30,6 +30,7 @@ mod misspelled;
 mod output;
 mod position;
 mod produce;
+mod queue;
 mod resumed;
 mod serve;
 mod service_files;
@@ -68,7 +69,7 @@ enum Command {
     Topic(topic::TopicArgs),
     Cluster(cluster::ClusterArgs),
     Produce(produce::ProduceArgs),
-    Consume(consume::ConsumeArgs),
+    Consume(Box<consume::ConsumeArgs>),
     Group(group::GroupArgs),
     User(access::user::UserArgs),
     Acl(access::acl::AclArgs),
@@ -117,9 +118,10 @@ pub fn main() -> ExitCode {
 
 fn run_consume(args: &consume::ConsumeArgs) -> Result<(), Failure> {
     args.format.warn_if_constant();
-    let outcome = match &args.group {
-        Some(name) => group::check_name(name).and_then(|()| consume_in_group::run(args, name)),
-        None => consume::run(args),
+    let outcome = match (&args.group, &args.queue) {
+        (Some(name), _) => group::check_name(name).and_then(|()| consume_in_group::run(args, name)),
+        (_, Some(name)) => group::check_name(name).and_then(|()| queue::worker::run(args, name)),
+        (None, None) => consume::run(args),
     };
     match outcome {
         Err(Failure::Stopped(signal)) if args.signal_as_exit_code => Err(Failure::Told(signal.exit_code())),

@@ -23,6 +23,7 @@ mod mistakes;
 mod monitoring;
 mod outages;
 mod produce;
+mod queues;
 mod quotas;
 #[path = "../../../storage/tests/common/random_damage.rs"]
 mod random_damage;

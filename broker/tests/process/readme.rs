@@ -14,6 +14,7 @@ const README: &str = include_str!("../../../README.md");
 /// Their examples use the broker and the topic of the README.
 const CLI: &str = include_str!("../../../docs/cli.md");
 const TOPICS: &str = include_str!("../../../docs/topics.md");
+const QUEUES: &str = include_str!("../../../docs/queues.md");
 const OPERATING: &str = include_str!("../../../docs/operating.md");
 const MONITORING: &str = include_str!("../../../docs/monitoring.md");
 const KAFKA: &str = include_str!("../../../docs/kafka.md");
@@ -116,6 +117,11 @@ fn those_of_the_pages_for_a_single_broker_work_after_them() {
 fn those_of_the_pages_for_reference_work_after_the_readme() {
     let output = run(&[README, CONFIGURATION, FROM_KAFKA, TROUBLESHOOTING, GUARANTEES]);
     has(&output, &["cleanup.policy = compact", "survives kill -9"]);
+}
+
+#[test]
+fn those_of_the_page_for_queues_work_after_the_readme() {
+    has(&run(&[README, QUEUES]), &["ann@example.com\nsenders: a queue", "\nbob __dlq.errors.topic=mails"]);
 }
 
 /// Pages whose commands need a build, root, a container runtime or minutes, and what runs them.

@@ -162,7 +162,7 @@ fn parse_partitions(text: &str) -> Result<u32, String> {
     text.trim().parse().map_err(|_| format!("expected a number from 1 to {MAX_PARTITIONS_PER_TOPIC}"))
 }
 
-fn parse_setting(text: &str) -> Result<(String, String), String> {
+pub fn parse_setting(text: &str) -> Result<(String, String), String> {
     match text.split_once('=').map(|(key, value)| (key.trim(), value.trim())) {
         Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), settings::plain(key, value))),
         _ => Err("expected key=value".to_owned()),

@@ -1,0 +1,109 @@
+//! `--run`: a program does a job, and its exit code is the outcome.
+//!
+//! Invariant: the bytes of a record reach the program only as its standard input. Tested by
+//! `a_program_gets_each_job_as_input_and_its_exit_code_settles_it`.
+
+use std::ffi::OsString;
+use std::io::Write;
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::{Command, ExitStatus, Stdio};
+use std::time::Duration;
+use std::{io, thread};
+
+use clap::Args;
+use ringlog_client::{Job, block_on};
+use ringlog_reactor::units::parse_duration;
+use ringlog_reactor::{say, signal};
+
+use crate::cli::failure::Failure;
+use crate::cli::format::Format;
+
+/// `EX_TEMPFAIL` of sysexits.h.
+const TRY_LATER: i32 = 75;
+/// A delay does not grow beyond this.
+const LONGEST_DELAY: Duration = Duration::from_secs(3600);
+
+#[derive(Args)]
+pub struct ProgramArgs {
+    /// With --queue: run this program for each record, without a shell. Its input is the record, as --format
+    /// says. Exit code 0: done; 75, or a signal: again later; any other: the record is dead
+    #[arg(long, value_name = "PROGRAM", requires = "queue")]
+    pub run: Option<PathBuf>,
+    /// How many programs run at a time
+    #[arg(long, short = 'j', value_name = "N", default_value_t = 1, requires = "run", value_parser = clap::value_parser!(u16).range(1..=1000))]
+    pub jobs: u16,
+    /// The delay before the second delivery; it doubles with each further one, up to an hour
+    #[arg(long, value_name = "DUR", default_value = "1s", requires = "run", value_parser = parse_duration)]
+    retry_delay: Duration,
+    /// Arguments for the program of --run
+    #[arg(last = true, value_name = "ARGUMENT", requires = "run")]
+    arguments: Vec<OsString>,
+}
+
+impl ProgramArgs {
+    /// Runs the program for a job, and settles that.
+    ///
+    /// # Errors
+    /// If the program cannot be started. The job goes back then.
+    pub fn work(&self, job: Job, format: &Format, null: &str) -> Result<(), Failure> {
+        let program = self.run.as_ref().expect("there is a program");
+        let status = match self.run_for(Command::new(program), &job, format, null) {
+            Ok(status) => status,
+            Err(error) => {
+                job.give_back();
+                return Err(Failure::said(format!(
+                    "cannot run `{}`: {error}; --run takes the path of a program, and its arguments follow after --",
+                    program.display()
+                )));
+            }
+        };
+        let name =
+            format!("partition {} offset {}, delivery {}", job.partition, job.offset, job.deliveries());
+        let settled = match status.code() {
+            Some(0) => block_on(job.ack()),
+            None | Some(TRY_LATER) => {
+                say!("ringlog: {name}: {status}; it is tried again, unless this was its last delivery");
+                let delay = self.delay(job.deliveries());
+                block_on(job.retry_after(delay))
+            }
+            Some(code) => {
+                say!("ringlog: {name}: {status}; the record is dead");
+                block_on(job.reject(&format!("exit code {code}")))
+            }
+        };
+        if let Err(error) = settled {
+            say!("ringlog: warning: {name}: {error}");
+        }
+        Ok(())
+    }
+
+    fn delay(&self, deliveries: u32) -> Duration {
+        let grown = self.retry_delay.saturating_mul(2_u32.saturating_pow(deliveries.saturating_sub(1)));
+        grown.min(LONGEST_DELAY.max(self.retry_delay))
+    }
+
+    fn run_for(
+        &self,
+        mut command: Command,
+        job: &Job,
+        format: &Format,
+        null: &str,
+    ) -> io::Result<ExitStatus> {
+        let mut input = Vec::new();
+        format.write(&mut input, job, null)?;
+        // In a process group of its own, it finishes its job after Ctrl-C.
+        command.args(&self.arguments).stdin(Stdio::piped()).process_group(0).envs([
+            ("RINGLOG_JOB_TOPIC", job.topic.to_string()),
+            ("RINGLOG_JOB_PARTITION", job.partition.to_string()),
+            ("RINGLOG_JOB_OFFSET", job.offset.to_string()),
+            ("RINGLOG_JOB_DELIVERIES", job.deliveries().to_string()),
+        ]);
+        signal::unblock_in(&mut command);
+        let mut child = command.spawn()?;
+        let mut stdin = child.stdin.take().expect("it is piped");
+        // The program need not read its input, and a child of it may keep the pipe open.
+        thread::Builder::new().name("input".to_owned()).spawn(move || drop(stdin.write_all(&input)))?;
+        child.wait()
+    }
+}

@@ -1,0 +1,110 @@
+//! `ringlog consume --queue`, and `ringlog group` for queues.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::process::Stdio;
+
+use super::check::check;
+use super::helpers::{Broker, Running, folder, next_of, run};
+
+const WORKER: [&str; 4] = ["consume", "orders", "--queue", "mails"];
+
+fn with<'a>(flags: &[&'a str]) -> Vec<&'a str> {
+    [&WORKER, flags].concat()
+}
+
+fn filled(data: &std::path::Path, partitions: u32, input: &str) -> Broker {
+    let broker = Broker::start(data);
+    broker.create_topic("orders", partitions);
+    broker.run_with_input(&["produce", "orders"], input);
+    broker
+}
+
+#[test]
+fn printed_jobs_stay_done_after_a_kill_of_the_broker() {
+    let data = folder();
+    let broker = filled(data.path(), 3, &String::from_iter((0..3000).map(|number| format!("{number}\n"))));
+    let first = broker.run(&with(&["--count", "1234"]));
+    broker.kill();
+    assert!(check(data.path(), &[]).ok().text().contains("3,000"));
+
+    let broker = Broker::start(data.path());
+    let rest = broker.run(&with(&["--until-end"]));
+    let lines = Vec::from_iter(first.text().lines().chain(rest.text().lines()));
+    assert_eq!(
+        (first.text().lines().count(), lines.len(), BTreeSet::from_iter(lines).len()),
+        (1234, 3000, 3000)
+    );
+    assert!(broker.run(&["group", "list"]).text().contains("mails  Queue"));
+    assert!(
+        broker.run(&["group", "describe", "mails"]).text().starts_with("mails: a queue, 0 workers\nTOPIC ")
+    );
+    assert!(
+        run(&mut broker.ringlog(&["group", "describe", "mail"]))
+            .code(1)
+            .stderr
+            .contains("did you mean `mails`")
+    );
+    broker.run(&["group", "delete", "mails"]);
+    assert_eq!(broker.run(&["group", "list", "--json"]).text(), "[]\n");
+}
+
+#[test]
+fn jobs_are_not_acknowledged_if_the_output_is_full() {
+    let data = folder();
+    let broker = filled(data.path(), 1, "a\nb\n");
+    let mut worker = broker.ringlog(&with(&["--until-end"]));
+    let ended = worker.stdout(File::create("/dev/full").unwrap()).stderr(Stdio::null()).status();
+    assert_eq!(ended.unwrap().code(), Some(1));
+    assert_eq!(broker.run(&with(&["--until-end"])).text(), "a\nb\n");
+}
+
+#[test]
+fn a_program_gets_each_job_as_input_and_its_exit_code_settles_it() {
+    let (data, scripts) = (folder(), folder());
+    let broker = filled(data.path(), 1, "$(exit 3); 'good'\nlater\nbad\n");
+    broker.create_topic("dead", 1);
+    broker.run(&["group", "alter", "mails", "--set", "errors.deadletterqueue.topic.name=dead"]);
+    let script = scripts.path().join("job.sh");
+    let text = r#"read -r job; echo "$1 $job $RINGLOG_JOB_OFFSET $RINGLOG_JOB_DELIVERIES"
+        case "$job$RINGLOG_JOB_DELIVERIES" in later1) exit 75;; later2) kill $$;; bad1) exit 9;; esac"#;
+    fs::write(&script, text).unwrap();
+
+    let missing = run(&mut broker.ringlog(&with(&["--run", "./missing"]))).code(1);
+    assert!(missing.stderr.contains("cannot run `./missing`"), "{}", missing.stderr);
+    let flags = [
+        "--until-end",
+        "--retry-delay",
+        "10ms",
+        "-j",
+        "2",
+        "--run",
+        "sh",
+        "--",
+        script.to_str().unwrap(),
+        "got",
+    ];
+    let ran = broker.run(&with(&flags));
+    let expected =
+        ["got $(exit 3); 'good' 0 1", "got bad 2 1", "got later 1 1", "got later 1 2", "got later 1 3"];
+    assert_eq!(BTreeSet::from_iter(ran.text().lines()), expected.into());
+    let letter = broker.run(&["consume", "dead", "--until-end", "--format", "%v %h"]);
+    assert!(
+        letter.text().starts_with("bad ") && letter.text().ends_with("message=exit code 9"),
+        "{}",
+        letter.text()
+    );
+}
+
+#[test]
+fn a_signal_lets_the_running_job_finish() {
+    let data = folder();
+    let broker = filled(data.path(), 1, "a\nb\n");
+    let mut worker = Running::spawn(&mut broker.ringlog(&with(&["--run", "sh", "--", "-c", "cat; sleep 2"])));
+    let printed = worker.lines();
+    assert_eq!(next_of(&printed, || "no job".to_owned()).unwrap(), "a");
+    worker.signal("TERM");
+    worker.finish().code(143);
+    let seen = String::from_iter(printed.iter().map(|line| line + "\n"));
+    assert_eq!(seen + broker.run(&with(&["--until-end"])).text(), "b\n");
+}
