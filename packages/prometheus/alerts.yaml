@@ -101,6 +101,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.group }} is over ten minutes late in {{ $labels.topic }}"
+      - alert: RinglogQueueLostRecords
+        expr: increase(ringlog_queue_lost_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Retention has removed records of {{ $labels.topic }} before queue {{ $labels.group }} had done them"
+      - alert: RinglogDeadLettersWait
+        expr: ringlog_queue_records{state="archiving"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Queue {{ $labels.group }} cannot store its dead letters"
       - alert: RinglogCertificateExpires
         expr: ringlog_certificate_expires_seconds - time() < 14 * 86400 unless ringlog_certificate_expires_seconds - time() > ringlog_certificate_lifetime_seconds / 5
         labels: {severity: warning}

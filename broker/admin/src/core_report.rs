@@ -22,6 +22,7 @@ use ringlog_replication::quorum::voter::NodeId;
 use ringlog_storage::{Health, PartitionId, Role, StoreStats};
 
 use super::pace::Pace;
+use super::queues::{self, QueueName, QueueSum};
 
 /// The counters of a core.
 pub struct CoreReport {
@@ -43,6 +44,7 @@ pub struct CoreReport {
     pub security: Counts,
     pub traffic: BTreeMap<u64, Traffic>,
     pub logs: Logs,
+    pub queues: BTreeMap<QueueName, QueueSum>,
     pub changes: Changes,
     /// The other node of each connection.
     pub peer_connections: Vec<NodeId>,
@@ -125,7 +127,7 @@ pub async fn trouble(shard: Rc<Shard>) -> Option<String> {
 /// The counters of this core.
 pub async fn of_core(clients: Rc<Clients>) -> CoreReport {
     let (shard, mut pace) = (clients.shard(), Pace::new());
-    let logs = logs(shard, &mut pace).await;
+    let (logs, queues) = (logs(shard, &mut pace).await, queues::of_shard(shard, &mut pace).await);
     // A client that leaves during the walk is in one of the two.
     let (connected, mut transferred, mut reports) = (clients.connected(), clients.departed(), Vec::new());
     for client in connected {
@@ -152,6 +154,7 @@ pub async fn of_core(clients: Rc<Clients>) -> CoreReport {
         security: shard.security().counts.borrow().clone(),
         traffic: meters.traffic(),
         logs,
+        queues,
         changes: replicas.map(|replicas| replicas.changes()).unwrap_or_default(),
         peer_connections: replicas.map(|replicas| replicas.connections()).unwrap_or_default(),
     }
@@ -182,6 +185,7 @@ pub async fn of_partitions(shard: Rc<Shard>) -> Vec<PartitionReport> {
         });
         pace.step().await;
     }
+    all.retain(|log| !log.id.is_state_log());
     all
 }
 

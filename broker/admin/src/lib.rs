@@ -24,6 +24,7 @@ mod metrics;
 mod observer;
 mod pace;
 mod process;
+mod queues;
 mod refreshed;
 mod server;
 mod stage;

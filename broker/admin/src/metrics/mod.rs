@@ -9,7 +9,7 @@ use ringlog_storage::Health;
 
 use self::sums::{
     cluster, each_core, each_follower, each_group, each_lag, each_listener, each_login, each_partition,
-    each_request, each_topic, of_nodes, of_quorum, total,
+    each_queue, each_request, each_topic, of_nodes, of_quorum, total,
 };
 use super::exposition::{Metric, Series};
 use super::observer::Snapshot;
@@ -107,6 +107,19 @@ pub const OF_NODE: &[Metric<Snapshot>] = table! {
         |all, to| each_group(all, to, |group| group.members as u64);
     counter group_rebalances_total [group] "Rebalances since the group was created."
         |all, to| each_group(all, to, |group| group.rebalances);
+    gauge queue_records [group topic state] "Records of a queue that are not done: ready, out, delayed, or archiving until their dead letter is stored."
+        |all, to| each_queue(all, |group, topic, sum| {
+            let states = [("ready", sum.ready), ("out", sum.out), ("delayed", sum.delayed), ("archiving", sum.archiving)];
+            states.iter().for_each(|(state, count)| to.add(&[&group, &topic, state], count));
+        });
+    gauge queue_workers [group topic] "Workers of the queue."
+        |all, to| each_queue(all, |group, topic, sum| to.add(&[&group, &topic], sum.workers));
+    counter queue_redelivered_total [group topic] "Deliveries of a record after its first one."
+        |all, to| each_queue(all, |group, topic, sum| to.add(&[&group, &topic], sum.redelivered));
+    counter queue_dead_total [group topic] "Records that were rejected, or have returned from their last delivery."
+        |all, to| each_queue(all, |group, topic, sum| to.add(&[&group, &topic], sum.dead));
+    counter queue_lost_total [group topic] "Records that retention has removed before they were done."
+        |all, to| each_queue(all, |group, topic, sum| to.add(&[&group, &topic], sum.lost));
 
     gauge disk_free_bytes [] "Free space on the disk of the data folder."
         |all, to| optional(to, ringlog_reactor::fs::space(&all.config.data_dir).ok().map(|space| space.free_bytes));

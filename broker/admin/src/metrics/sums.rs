@@ -5,6 +5,7 @@ use std::fmt::Display;
 use std::ops::AddAssign;
 use std::time::Duration;
 
+use ringlog_broker_base::limits::MAX_NAMED_GROUPS;
 use ringlog_broker_base::meters::{Listener, Requests, Traffic};
 use ringlog_broker_cluster::replica::report::FollowerLag;
 use ringlog_reactor::Latencies;
@@ -14,6 +15,7 @@ use crate::core_report::{ClusterReport, CoreReport, PartitionReport};
 use crate::exposition::Series;
 use crate::lag::{GroupLag, TopicLag};
 use crate::observer::Snapshot;
+use crate::queues::QueueSum;
 use crate::stage::Phase;
 
 /// A topic, over all cores.
@@ -144,6 +146,12 @@ pub fn each_lag<V: Display>(all: &Snapshot, to: &mut Series<'_>, value: fn(&Topi
         let known = group.topics.iter().filter_map(|(id, lag)| all.topic(*id).zip(lag.as_ref()));
         known.for_each(|(topic, lag)| to.add(&[name, &topic], value(lag)));
     }
+}
+
+/// The first queues by name, so that clients cannot make the page grow without a limit.
+pub fn each_queue(all: &Snapshot, mut add: impl FnMut(&str, &str, QueueSum)) {
+    let sums = sum_by(whole(all).flat_map(|core| &core.queues).map(|(name, sum)| (name, *sum)));
+    sums.into_iter().take(MAX_NAMED_GROUPS).for_each(|((group, topic), sum)| add(group, topic, sum));
 }
 
 pub fn each_follower<V: Display>(all: &Snapshot, to: &mut Series<'_>, value: fn(FollowerLag) -> V) {
