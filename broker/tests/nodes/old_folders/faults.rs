@@ -1,5 +1,5 @@
-//! The files that earlier versions have written after a fault are understood. A start ignores some of them if
-//! it cannot read them, so the acknowledged records do not show that.
+//! The files that earlier versions have written after a fault, or for queues, are understood. A start ignores
+//! some of them if it cannot read them, so the acknowledged records do not show that.
 
 use ringlog_broker_base::metadata::stopped_file::follows_orderly_stop;
 use ringlog_reactor::fs;
@@ -62,6 +62,31 @@ fn the_high_watermarks_of_an_earlier_version_are_restored() {
             let partitions = recovered.activate().await.unwrap().partitions();
             let orders = partitions.iter().filter(|partition| &**partition.topic_name() == "orders");
             assert_eq!(Vec::from_iter(orders.map(|partition| partition.high_watermark())), [10, 10]);
+        });
+    }
+}
+
+#[test]
+fn the_queues_of_an_earlier_version_go_on() {
+    for disk in disks_of("-queues", "") {
+        Simulation::with_disk(1, disk).run(async {
+            let node = SimNode::start(3).await;
+            let client = node.client().await;
+            let admin = client.admin();
+            assert!(admin.queue_settings("billing").await.unwrap().contains(&("order".into(), "key".into())));
+            assert_eq!(admin.queue("later").await.unwrap()[0].start, 10);
+
+            admin.create_topic("dead").send().await.unwrap();
+            let mut worker = client.queue("orders", "billing").build().await.unwrap();
+            for offset in 6..10 {
+                let job = worker.next().await.unwrap();
+                assert_eq!((job.offset, job.deliveries()), (offset, 1));
+                job.ack().await.unwrap();
+            }
+            let mut letters =
+                client.consumer("dead").from(ringlog_client::Position::Begin).build().await.unwrap();
+            assert_eq!(crate::value_of(&letters.next().await.unwrap().unwrap()), "job 3");
+            assert_eq!(admin.queue("billing").await.unwrap()[0].start, 1, "that record is delayed");
         });
     }
 }
