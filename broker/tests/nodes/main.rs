@@ -111,7 +111,9 @@ impl SimNode {
                 stopped.recv().await;
             },
         ));
-        let address = started.recv().await.expect("the node starts");
+        let Some(address) = started.recv().await else {
+            panic!("the node does not start: {:?}", running.await)
+        };
         SimNode { address, stop, running }
     }
 

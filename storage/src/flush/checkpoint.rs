@@ -270,10 +270,14 @@ pub(crate) async fn make_files(inner: Rc<Inner>, numbers: Vec<u32>) {
     }
 }
 
-/// Creates a journal file, and adds it to the journal.
+/// Creates a journal file, and adds it to the journal, unless the store has begun to close.
 pub(crate) async fn make_file(inner: &Inner, number: u32) -> Result<(), StoreError> {
     let file = files::make(&inner.dir, number, inner.config.journal_file_bytes).await?;
     let _lock = inner.flusher.lock.acquire().await;
+    // The next start may be removing the folder already. It does not use a file with a temporary name.
+    if inner.closing.get() {
+        return Ok(());
+    }
     files::name(&inner.dir, number).await?;
     count(&inner.shared.counters.journal_files_made);
     inner.committer.files.add(file);
