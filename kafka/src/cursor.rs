@@ -125,7 +125,7 @@ impl<'a> Cursor<'a> {
     }
 
     #[inline]
-    fn topic(&mut self) -> Option<Topic<'a>> {
+    pub(crate) fn topic(&mut self) -> Option<Topic<'a>> {
         Some(match self.has_ids {
             true => Topic { name: "", id: Uuid::from_slice(take(&mut self.left, 16)?).ok()? },
             false => Topic { name: self.text()??, id: Uuid::nil() },

@@ -24,6 +24,7 @@ pub mod reply;
 pub mod request;
 pub mod shape;
 mod shapes;
+pub mod share;
 pub mod transaction_log;
 mod writer;
 

@@ -6,7 +6,7 @@ mod common;
 mod in_place;
 
 use bytes::Bytes;
-use common::{golden, with_kinds};
+use common::{golden, is_of_library, with_kinds};
 use kafka_protocol::messages::*;
 use ringlog_fuzz::Target;
 use ringlog_kafka::group_log::Entry;
@@ -33,7 +33,7 @@ with_kinds!(decoders);
 
 #[test]
 fn fuzz_kafka_requests() {
-    let requests = golden("request").map(|(_, _, bytes)| bytes[0].to_vec());
+    let requests = golden("request").filter(is_of_library).map(|(_, _, bytes)| bytes[0].to_vec());
     Target::new("kafka_requests").seeds(requests).run(|bytes| {
         let request = Request::read(Bytes::copy_from_slice(bytes)).map_err(|error| error.to_string())?;
         decode(&request)

@@ -5,7 +5,7 @@
 mod common;
 
 use bytes::{Bytes, BytesMut};
-use common::{golden, with_kinds};
+use common::{golden, is_of_library, with_kinds};
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Decodable, Encodable};
 use ringlog_kafka::fetched::{self, FetchedPartition, FetchedTopic};
@@ -56,7 +56,7 @@ with_kinds!(kinds);
 
 #[test]
 fn requests_are_read_and_have_kafkas_bytes() {
-    for (name, version, bytes) in golden("request") {
+    for (name, version, bytes) in golden("request").filter(is_of_library) {
         let frame = &bytes[0];
         let request = Request::read(frame.clone()).expect(name);
         assert_eq!((request.version, request.correlation), (version, CORRELATION), "{name}");
@@ -70,7 +70,7 @@ fn requests_are_read_and_have_kafkas_bytes() {
 
 #[test]
 fn replies_have_kafkas_bytes() {
-    for (name, version, bytes) in golden("reply") {
+    for (name, version, bytes) in golden("reply").filter(is_of_library) {
         assert_eq!(again(name).1(version, bytes[0].clone()), bytes[0], "{name} {version}");
     }
 }
@@ -86,6 +86,9 @@ fn requests_to_coordinators_begin_with_the_name_that_they_are_about() {
         "OffsetCommit",
         "OffsetDelete",
         "ConsumerGroupHeartbeat",
+        "ShareGroupHeartbeat",
+        "AlterShareGroupOffsets",
+        "DeleteShareGroupOffsets",
         "AddPartitionsToTxn",
         "AddOffsetsToTxn",
         "EndTxn",

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::AddAssign;
 use std::sync::Arc;
 
-use ringlog_broker_engine::queues::administration::{Described, of_core};
+use ringlog_broker_engine::queues::inspection::{Described, of_core};
 use ringlog_broker_engine::queues::registry::Queues;
 use ringlog_broker_engine::shard::state::Shard;
 

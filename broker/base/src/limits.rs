@@ -438,6 +438,15 @@ pub const MAX_MEMBERS: usize = 10_000;
 /// The names of the topics that a member of a consumer group wants, in bytes. They are one record.
 pub const MAX_SUBSCRIPTION_BYTES: usize = 1 << 20;
 
+/// The memory of the members of all share groups whose coordinator is on one core.
+pub const MAX_SHARE_MEMBERS_BYTES: usize = 32 << 20;
+
+/// A member of a share group gets at least so many partitions of a topic, or all.
+pub const SHARED_PARTITIONS: usize = 64;
+
+/// The orders of a share session that wait for its workers on one core.
+pub const SESSION_ORDERS: usize = 16;
+
 /// What all members of a group want, in bytes, if they assign its partitions among themselves. One of them
 /// gets it in one reply, and the log has it in one record.
 pub const MAX_WISHES_BYTES: usize = 4 << 20;

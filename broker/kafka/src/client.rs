@@ -1,6 +1,6 @@
 //! What the handlers of requests know of a client, and of the core that has its socket.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -15,16 +15,17 @@ use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::throttle::Throttle;
 use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
 use ringlog_broker_engine::coordinators::registry::Coordinators;
+use ringlog_broker_engine::coordinators::topic_id::topic_of;
 use ringlog_broker_engine::coordinators::transactions::coordinator::TransactionCoordinator;
 use ringlog_broker_engine::ops::access::{Allowed, Subject};
 use ringlog_broker_engine::ops::error::HasKind;
 use ringlog_broker_engine::ops::last_resort::LastResort;
-use ringlog_broker_engine::ops::partitions::{Located, locate};
+use ringlog_broker_engine::ops::partitions::{Located, locate, place};
 use ringlog_broker_engine::ops::permissions::{Action, to};
 use ringlog_broker_engine::ops::{access, access_changes, owners};
 use ringlog_broker_engine::shard::state::Shard;
-use ringlog_kafka::Code;
 use ringlog_kafka::messages::ApiKey;
+use ringlog_kafka::{Code, Uuid};
 use ringlog_reactor::marks::mutant;
 use ringlog_security::access::Change;
 
@@ -34,6 +35,8 @@ use super::fetch::session::{FetchSession, SessionBudget};
 use super::fetch::waits::FetchWaits;
 use super::parcels::Parcels;
 use super::reply_queue::ReplyQueue;
+use super::share::members::Members;
+use super::share::session::ShareSession;
 use super::unserved::Served;
 use crate::errors::code_of;
 
@@ -44,6 +47,8 @@ pub struct Core {
     pub groups: Rc<Coordinators<GroupCoordinator>>,
     /// The transactional ids whose log is here.
     pub transactions: Rc<Coordinators<TransactionCoordinator>>,
+    /// The members of the share groups whose coordinator is here.
+    pub share_members: RefCell<Members>,
     /// Fetches of clients on other cores that wait for records here.
     pub watches: FetchWaits,
     /// Batches on their way to other cores, and from them.
@@ -69,6 +74,7 @@ impl Core {
             shard: offers.get(),
             groups: offers.get(),
             transactions: offers.get(),
+            share_members: RefCell::default(),
             watches: FetchWaits::default(),
             parcels: offers.get(),
             sessions: SessionBudget::default(),
@@ -104,6 +110,8 @@ pub struct Client {
     pub replies: Rc<ReplyQueue>,
     /// The partitions that it reads.
     pub session: RefCell<FetchSession>,
+    /// Its share session. A request takes it out while it runs.
+    pub share: Cell<Option<Box<ShareSession>>>,
     /// Whether it has looked for newer leaders.
     pub last_resort: Rc<LastResort>,
 }
@@ -189,6 +197,13 @@ impl Call {
             return Err(Code::UnknownTopicOrPartition);
         }
         locate(self.shard(), self.check(topic)?, partition).map_err(code_of)
+    }
+
+    /// As [`Call::locate`], by the id of the topic.
+    pub fn locate_by_id<A: Action>(&self, (topic, partition): (Uuid, i32)) -> Result<Located<A>, Code> {
+        let table = self.shard().topics().borrow();
+        let topic = topic_of(topic).and_then(|id| table.find(id)).ok_or(Code::UnknownTopicId)?;
+        place(self.shard(), self.check(&**topic)?, partition).map_err(code_of)
     }
 
     /// The coordinator of a group on this core, if the client may be a member.

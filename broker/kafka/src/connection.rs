@@ -77,10 +77,20 @@ impl Connection {
         let caller = RefCell::new(Arc::new(caller));
         let throttle =
             RefCell::new(Rc::new(Throttle::new(core.shard.security(), Arc::clone(&caller.borrow()))));
-        let (outbox, session, last_resort) = (Rc::default(), RefCell::default(), Rc::default());
+        let (outbox, session, share, last_resort) = Default::default();
         let replies = ReplyQueue::new(&outbox, core.shard.meters());
-        let client =
-            Rc::new(Client { core, id, stream, caller, throttle, outbox, replies, session, last_resort });
+        let client = Rc::new(Client {
+            core,
+            id,
+            stream,
+            caller,
+            throttle,
+            outbox,
+            replies,
+            session,
+            share,
+            last_resort,
+        });
         Rc::new_cyclic(|this| Connection { client, this: this.clone() })
     }
 

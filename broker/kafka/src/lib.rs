@@ -32,6 +32,7 @@ mod quota;
 mod receiver;
 mod reply;
 mod reply_queue;
+mod share;
 mod table;
 mod unserved;
 

@@ -204,7 +204,11 @@ impl ReplyQueue {
     fn advance(&self) {
         let (mut requests, mut slots) = (self.requests.borrow_mut(), self.slots.borrow_mut());
         while let Some((request, arrived)) = requests.front() {
-            if self.is_working.get() && !mutant("in-place-reply-overtakes") || !is_ready(request, &slots) {
+            if self.is_working.get() && !mutant("in-place-reply-overtakes") {
+                // The answer that the task works on may wait for this.
+                return self.has_work.notify_all();
+            }
+            if !is_ready(request, &slots) {
                 return;
             }
             match *request {
@@ -242,6 +246,18 @@ impl ReplyQueue {
     pub fn end(&self) {
         self.is_last.set(true);
         self.has_work.notify_all();
+    }
+
+    /// Whether [`ReplyQueue::end`] was called.
+    pub fn has_ended(&self) -> bool {
+        self.is_last.get()
+    }
+
+    /// For the answer that the task works on: waits until another request follows, or none can.
+    pub async fn followed(&self) {
+        while self.requests.borrow().is_empty() && !self.has_ended() {
+            self.has_work.notified().await;
+        }
     }
 
     /// The client has gone, and its requests that have not begun are dropped. The slots stay for their

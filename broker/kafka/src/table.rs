@@ -18,8 +18,8 @@ use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 use super::client::{Call, Client};
 use super::handlers::{
     acls, cluster, configs, consumer_groups, epochs, fetch, group_members, group_offsets, group_questions,
-    log_dirs, metadata, moves, offsets, partitions, produce, quotas, records, topics, transaction_tools,
-    transactions, users,
+    log_dirs, metadata, moves, offsets, partitions, produce, quotas, records, share_fetch, share_groups,
+    share_offsets, topics, transaction_tools, transactions, users,
 };
 use super::quota;
 use super::receiver::Ending;
@@ -39,6 +39,8 @@ enum Runs {
     Produce,
     /// On the same core. The reply has slices of the log.
     Fetch,
+    /// On the same core, which has the share session of the client.
+    Share,
     /// As a whole on one core.
     On(Place, fn(Call, Request) -> Whole),
 }
@@ -125,11 +127,41 @@ const TABLE: &[(ApiKey, i16, i16, Runs)] = &[
     (ConsumerGroupHeartbeat, 0, 1, on!(Group, consumer_groups::heartbeat)),
     (ConsumerGroupDescribe, 0, 1, on!(Socket, consumer_groups::describe)),
     (DescribeTopicPartitions, 0, 0, on!(Socket, partitions::describe)),
+    (ShareGroupHeartbeat, 1, 1, on!(Group, share_groups::heartbeat)),
+    (ShareGroupDescribe, 1, 1, on!(Socket, share_groups::describe)),
+    (ShareFetch, 1, 2, Runs::Share),
+    (ShareAcknowledge, 1, 2, Runs::Share),
+    (
+        DescribeShareGroupOffsets,
+        0,
+        1,
+        Runs::On(Place::Socket, |call, request| Box::pin(share_offsets::describe(call, request))),
+    ),
+    (AlterShareGroupOffsets, 0, 0, on!(Group, share_offsets::alter)),
+    (DeleteShareGroupOffsets, 0, 0, on!(Group, share_offsets::delete)),
 ];
 
 /// The kinds of requests that are answered, with their first and their last version.
 pub fn served() -> Vec<Served> {
     TABLE.iter().map(|(kind, first, last, _)| (*kind, *first, *last)).collect()
+}
+
+/// Those of them that a node answers. One in a cluster has no queues, and so no share groups.
+pub fn served_by_node(has_cluster: bool) -> Vec<Served> {
+    served().into_iter().filter(|(kind, ..)| !(has_cluster && needs_queues(*kind))).collect()
+}
+
+fn needs_queues(kind: ApiKey) -> bool {
+    matches!(
+        kind,
+        ShareGroupHeartbeat
+            | ShareGroupDescribe
+            | ShareFetch
+            | ShareAcknowledge
+            | DescribeShareGroupOffsets
+            | AlterShareGroupOffsets
+            | DeleteShareGroupOffsets
+    )
 }
 
 /// Begins a request. When this returns, the next request of the client may begin: its batches come after
@@ -147,7 +179,8 @@ pub async fn begin(
     let is_this = |(kind, first, last, _): &&(ApiKey, i16, i16, Runs)| {
         *kind as i16 == key && (*first..=*last).contains(&version)
     };
-    let Some((kind, _, _, runs)) = TABLE.iter().find(is_this) else {
+    let is_served = |kind| !needs_queues(kind) || client.core.shard.has_queues();
+    let Some((kind, _, _, runs)) = TABLE.iter().find(is_this).filter(|row| is_served(row.0)) else {
         let client = request.client.as_ref().map(|name| name.to_string());
         return Err(RequestError::Unknown { key, version, correlation, client }.into());
     };
@@ -164,6 +197,10 @@ pub async fn begin(
         Runs::Fetch => {
             let client = Rc::clone(client);
             Box::pin(async move { fetch::answer(&client, request).await.unwrap_or_else(close) })
+        }
+        Runs::Share => {
+            let client = Rc::clone(client);
+            Box::pin(async move { share_fetch::answer(&client, call, request).await.unwrap_or_else(close) })
         }
         Runs::On(place, handler) => {
             Box::pin(async move { answer_on(place, handler, call, request).await.unwrap_or_else(close) })

@@ -30,6 +30,7 @@ use crate::node::descriptors::Share;
 pub(super) struct Acceptor {
     /// The number of this node.
     node: u32,
+    has_cluster: bool,
     /// The cores.
     cores: Cores,
     /// Those of all ports.
@@ -44,13 +45,20 @@ pub(super) struct Acceptor {
 
 impl Acceptor {
     /// For as many clients as there are descriptors.
-    pub fn new(node: u32, cores: &Cores, share: Share, security: &Rc<Security>) -> Rc<Acceptor> {
+    pub fn new(
+        node: u32,
+        has_cluster: bool,
+        cores: &Cores,
+        share: Share,
+        security: &Rc<Security>,
+    ) -> Rc<Acceptor> {
         let counted = cores.clone();
         let unused = move || share.connections.saturating_sub(counted.connections().load(Ordering::Relaxed));
         let handshakes = Handshakes::new(move || share.handshakes + unused().min(MAX_FURTHER_HANDSHAKES));
         let (cores, security) = (cores.clone(), Rc::clone(security));
         Rc::new(Acceptor {
             node,
+            has_cluster,
             cores,
             handshakes,
             most: share.connections,
@@ -93,8 +101,8 @@ impl Acceptor {
         self.next_core.set((core + 1) % self.cores.count());
         let Ok(mut caller) = secure_client(&mut stream, caller, security).await else { return };
         if caller.needs_login() {
-            let Ok(Some(known)) = timeout(HANDSHAKE_WITHIN, (row.log_in)(&stream, security, caller)).await
-            else {
+            let log_in = (row.log_in)(&stream, security, caller, self.has_cluster);
+            let Ok(Some(known)) = timeout(HANDSHAKE_WITHIN, log_in).await else {
                 return;
             };
             caller = known;

@@ -14,6 +14,11 @@ pub fn golden(kind: &str) -> impl Iterator<Item = (&'static str, i16, Vec<Bytes>
     })
 }
 
+/// Whether the broker uses the library for a message, and not the module `share`.
+pub fn is_of_library((name, version, _): &(&str, i16, Vec<Bytes>)) -> bool {
+    !matches!((*name, version), ("ShareFetch" | "ShareAcknowledge", _) | ("DescribeShareGroupOffsets", 1))
+}
+
 fn from_hex(hex: &str) -> Bytes {
     let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).expect("hexadecimal digits");
     (0..hex.len()).step_by(2).map(byte).collect()
@@ -28,6 +33,7 @@ macro_rules! with_kinds {
             AlterClientQuotas: AlterClientQuotasRequest, AlterClientQuotasResponse;
             AlterConfigs: AlterConfigsRequest, AlterConfigsResponse;
             AlterPartitionReassignments: AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse;
+            AlterShareGroupOffsets: AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse;
             AlterUserScramCredentials: AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse;
             ApiVersions: ApiVersionsRequest, ApiVersionsResponse;
             ConsumerGroupDescribe: ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse;
@@ -38,6 +44,7 @@ macro_rules! with_kinds {
             DeleteAcls: DeleteAclsRequest, DeleteAclsResponse;
             DeleteGroups: DeleteGroupsRequest, DeleteGroupsResponse;
             DeleteRecords: DeleteRecordsRequest, DeleteRecordsResponse;
+            DeleteShareGroupOffsets: DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse;
             DeleteTopics: DeleteTopicsRequest, DeleteTopicsResponse;
             DescribeAcls: DescribeAclsRequest, DescribeAclsResponse;
             DescribeClientQuotas: DescribeClientQuotasRequest, DescribeClientQuotasResponse;
@@ -46,6 +53,7 @@ macro_rules! with_kinds {
             DescribeGroups: DescribeGroupsRequest, DescribeGroupsResponse;
             DescribeLogDirs: DescribeLogDirsRequest, DescribeLogDirsResponse;
             DescribeProducers: DescribeProducersRequest, DescribeProducersResponse;
+            DescribeShareGroupOffsets: DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse;
             DescribeTopicPartitions: DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse;
             DescribeTransactions: DescribeTransactionsRequest, DescribeTransactionsResponse;
             DescribeUserScramCredentials: DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse;
@@ -70,6 +78,8 @@ macro_rules! with_kinds {
             Produce: ProduceRequest, ProduceResponse;
             SaslAuthenticate: SaslAuthenticateRequest, SaslAuthenticateResponse;
             SaslHandshake: SaslHandshakeRequest, SaslHandshakeResponse;
+            ShareGroupDescribe: ShareGroupDescribeRequest, ShareGroupDescribeResponse;
+            ShareGroupHeartbeat: ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse;
             SyncGroup: SyncGroupRequest, SyncGroupResponse;
             TxnOffsetCommit: TxnOffsetCommitRequest, TxnOffsetCommitResponse;
             WriteTxnMarkers: WriteTxnMarkersRequest, WriteTxnMarkersResponse;

@@ -10,7 +10,7 @@ use kafka_protocol::messages::offset_commit_response::{
 };
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::*;
-use kafka_protocol::protocol::{Encodable, StrBytes};
+use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 use ringlog_fuzz::Target;
 use ringlog_kafka::fetch::{Asked, Fetch};
 use ringlog_kafka::heartbeat::Heartbeat;
@@ -19,6 +19,7 @@ use ringlog_kafka::offset_commit::{Offset, OffsetCommit};
 use ringlog_kafka::produce::{Batch, Produce};
 use ringlog_kafka::reply::{encode, text};
 use ringlog_kafka::request::Request;
+use ringlog_kafka::share::ShareRequest;
 use ringlog_kafka::{Header, Topic};
 
 use crate::common::golden;
@@ -197,6 +198,46 @@ fn fuzz_commits_in_place() {
             (OffsetCommitResponse::default().with_topics(topics.collect()), BytesMut::new());
         found.put_reply(&mut written, 15);
         assert_eq!(written, encode(found.header.version, found.header.correlation, &reply).unwrap());
+        Some(())
+    });
+}
+
+/// The library can be compared only in version 1.
+#[test]
+fn fuzz_share_requests() {
+    let is_share = |name: &str| ["ShareFetch", "ShareAcknowledge"].contains(&name);
+    let seeds = golden("request").filter(|(name, ..)| is_share(name)).map(|(.., bytes)| bytes[0].to_vec());
+    fuzz("kafka_share", seeds, |bytes| {
+        let request =
+            Request::read(Bytes::copy_from_slice(bytes)).ok().filter(|one| [78, 79].contains(&one.key))?;
+        let found = ShareRequest::of(&request)?;
+        assert_eq!(found.limits.is_some(), request.key == 78);
+        let mut body = bytes;
+        RequestHeader::decode(&mut body, 2).ok()?;
+        if let (78, 1, Some(limits)) = (request.key, request.version, found.limits) {
+            let body = ShareFetchRequest::decode(&mut body, 1).ok()?;
+            assert_eq!(
+                (found.epoch, &*found.member),
+                (body.share_session_epoch, &*body.member_id.unwrap_or_default())
+            );
+            assert_eq!(
+                (limits.wait_ms, limits.bytes, limits.records),
+                (body.max_wait_ms, body.max_bytes, body.max_records)
+            );
+            let batches = body
+                .topics
+                .iter()
+                .flat_map(|topic| &topic.partitions)
+                .flat_map(|one| &one.acknowledgement_batches);
+            let own =
+                found.partitions.iter().flat_map(|(_, all)| all).map(|one| (one.offsets.clone(), &one.types));
+            assert!(own.eq(batches.map(|one| (one.first_offset..=one.last_offset, &one.acknowledge_types))));
+            let forgotten = body
+                .forgotten_topics_data
+                .iter()
+                .flat_map(|topic| topic.partitions.iter().map(|one| (topic.topic_id, *one)));
+            assert!(forgotten.eq(found.forgotten));
+        }
         Some(())
     });
 }

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use jiff::{Span, SpanRelativeTo};
 use ringlog_protocol::TopicName;
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_protocol::limits::LOCK_MS;
 use ringlog_reactor::units::parse_millis;
 
+use super::group::{Group, QueueStart};
 use super::topic_config::SettingChange;
 
 /// The setting that names the topic for dead letters.
@@ -32,6 +34,23 @@ pub struct GroupConfig {
     pub dead_letter_topic: Option<String>,
     /// A dead letter has the key, the value and the headers of its record.
     pub copies_dead_records: bool,
+    /// The rest is for Kafka's clients. Where a queue that they create begins.
+    reset: Reset,
+    /// How often a member sends a heartbeat.
+    pub heartbeat_ms: u64,
+    /// A member leaves if it sends none for so long.
+    pub session_ms: u64,
+    /// A member may extend its locks.
+    pub allows_renewal: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Reset {
+    #[default]
+    Latest,
+    Earliest,
+    /// At the records that have this age in milliseconds.
+    ByDuration(i64),
 }
 
 struct Setting {
@@ -43,7 +62,7 @@ struct Setting {
     set: fn(&str, &mut GroupConfig) -> Option<()>,
 }
 
-const SETTINGS: [Setting; 7] = [
+const SETTINGS: [Setting; 11] = [
     Setting {
         key: "order",
         default: "none",
@@ -62,9 +81,7 @@ const SETTINGS: [Setting; 7] = [
         key: "share.record.lock.duration.ms",
         default: "30000",
         expected: "a time from 1s to 12h, or its milliseconds",
-        set: |value, config| {
-            parse_millis(value).filter(|ms| LOCK_MS.contains(ms)).map(|ms| config.lock_ms = ms)
-        },
+        set: |value, config| millis(value, LOCK_MS).map(|ms| config.lock_ms = ms),
     },
     Setting {
         key: "share.delivery.count.limit",
@@ -97,7 +114,44 @@ const SETTINGS: [Setting; 7] = [
         expected: "`true` or `false`",
         set: |value, config| choose(value, ["false", "true"]).map(|on| config.copies_dead_records = on),
     },
+    Setting {
+        key: "share.auto.offset.reset",
+        default: "latest",
+        expected: "`latest`, `earliest`, or an age such as `by_duration:PT1H`",
+        set: |value, config| parse_reset(value).map(|reset| config.reset = reset),
+    },
+    Setting {
+        key: "share.heartbeat.interval.ms",
+        default: "5000",
+        expected: "a time from 100ms to 15s, or its milliseconds",
+        set: |value, config| millis(value, 100..=15_000).map(|ms| config.heartbeat_ms = ms),
+    },
+    Setting {
+        key: "share.session.timeout.ms",
+        default: "45000",
+        expected: "a time from 30s to 1h, or its milliseconds",
+        set: |value, config| millis(value, 30_000..=3_600_000).map(|ms| config.session_ms = ms),
+    },
+    Setting {
+        key: "share.renew.acknowledge.enable",
+        default: "true",
+        expected: "`true` or `false`",
+        set: |value, config| choose(value, ["false", "true"]).map(|on| config.allows_renewal = on),
+    },
 ];
+
+fn millis(value: &str, valid: RangeInclusive<u64>) -> Option<u64> {
+    parse_millis(value).filter(|ms| valid.contains(ms))
+}
+
+fn parse_reset(value: &str) -> Option<Reset> {
+    let Some(age) = value.strip_prefix("by_duration:") else {
+        return choose(value, ["latest", "earliest"])
+            .map(|on| if on { Reset::Earliest } else { Reset::Latest });
+    };
+    let age = age.parse::<Span>().ok()?.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
+    i64::try_from(age.as_millis()).ok().filter(|ms| *ms >= 0).map(Reset::ByDuration)
+}
 
 /// Whether a value is the second of two words.
 fn choose(value: &str, words: [&str; 2]) -> Option<bool> {
@@ -112,6 +166,10 @@ fn find(key: &str) -> Result<&'static Setting, String> {
 }
 
 impl GroupConfig {
+    /// The settings of a group, with the defaults for the others.
+    pub fn of(group: &Group) -> GroupConfig {
+        GroupConfig::read(&group.config).expect("it was checked when it was set, or read")
+    }
     /// Reads settings.
     ///
     /// # Errors
@@ -124,6 +182,15 @@ impl GroupConfig {
             set(value, &mut config).ok_or_else(invalid)?;
         }
         Ok(config)
+    }
+
+    /// Where a queue begins that a client of Kafka creates at this time, in Unix milliseconds.
+    pub fn start_at(&self, now_ms: i64) -> QueueStart {
+        match self.reset {
+            Reset::Latest => QueueStart::End,
+            Reset::Earliest => QueueStart::Begin,
+            Reset::ByDuration(age_ms) => QueueStart::Time(now_ms.saturating_sub(age_ms).max(0)),
+        }
     }
 }
 
@@ -163,12 +230,15 @@ mod tests {
         assert!(with(" order ", " KEY ").unwrap().has_key_order);
         assert_eq!(with("share.record.lock.duration.ms", "2m").unwrap().lock_ms, 120_000);
         assert_eq!(with("share.delivery.count.limit", "-1").unwrap().deliveries, None);
+        let reset = with("share.auto.offset.reset", "by_duration:P1DT0.5S").unwrap();
+        assert_eq!(reset.start_at(86_400_507), QueueStart::Time(7));
     }
 
     #[test]
     fn a_wrong_setting_is_named_with_what_is_valid() {
         for (key, value, said) in [
             ("oder", "key", "it has order, "),
+            ("share.auto.offset.reset", "by_duration:-PT1H", "by_duration:PT1H"),
             ("order", "yes", "`none` or `key`"),
             ("share.record.lock.duration.ms", "30", "from 1s to 12h"),
             ("share.delivery.count.limit", "0", "-1 for no limit"),

@@ -142,6 +142,15 @@ pub struct Reader {
 }
 
 impl Reader {
+    /// For a partition that this core leads.
+    pub fn of(
+        shard: &Shard,
+        caller: &Arc<Caller>,
+        id: Allowed<to::Consume, PartitionId>,
+    ) -> Result<Reader, ErrorKind> {
+        let topic = shard.topics().borrow().find(id.topic).cloned().ok_or(ErrorKind::UnknownTopic)?;
+        Ok(Reader { partition: led(shard, id)?, rights: Rights::new(topic), caller: Arc::clone(caller) })
+    }
     pub(crate) fn log(&self) -> &Rc<Partition> {
         self.partition.log()
     }

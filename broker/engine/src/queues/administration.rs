@@ -1,5 +1,6 @@
-//! Creates, changes, describes and deletes the queues of a group. Any core may call this.
+//! Creates, changes, resets and deletes the queues of a group. Any core may call this.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -12,7 +13,6 @@ use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::throttle::Throttle;
 use ringlog_broker_cluster::inside::Inside;
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, is_internal};
-use ringlog_queue::{Counts, Totals};
 use ringlog_reactor::{mailbox, random_u64};
 use ringlog_security::access::{Rate, Resource};
 use ringlog_storage::PartitionId;
@@ -20,33 +20,14 @@ use ringlog_storage::PartitionId;
 use super::agenda::SettleSink;
 use super::error::QueueError;
 use super::live::LiveQueue;
-use super::records::header_of;
 use super::registry::Queues;
 use crate::coordinators::groups::coordinator::GroupCoordinator;
 use crate::coordinators::registry::{ask, is_valid};
-use crate::ops::access::{Allowed, check, may};
+use crate::ops::access::{Allowed, check};
 use crate::ops::error::{ErrorKind, TopicError};
 use crate::ops::owners::named;
 use crate::ops::permissions::to;
 use crate::shard::state::Shard;
-
-/// A queue in one partition.
-pub struct Described {
-    pub group: Arc<str>,
-    pub topic: String,
-    pub partition: u32,
-    /// All records before this offset are done.
-    pub start: i64,
-    /// The offsets that are not done.
-    pub lag: u64,
-    pub counts: Counts,
-    pub totals: Totals,
-    pub workers: u32,
-    /// The timestamp of the oldest batch that is not done.
-    pub oldest_ms: Option<i64>,
-    /// Why dead letters cannot be stored. Empty if they can.
-    pub trouble: String,
-}
 
 /// Gives a group a queue on a topic, unless it has one. When this returns, its start in each partition is on
 /// stable storage.
@@ -82,14 +63,17 @@ pub async fn create(
         shard.security().audit.changed(caller, "create", Resource::group(*group));
     }
     let begin = async |queues: &Queues, id, group: &str| {
-        let (queue, (done, stored)) = (queues.queue(id, group).await?, mailbox::channel(1));
-        if queue.machine().has_begun() {
-            return Ok(());
-        }
-        queue.when_stored(Box::new(done));
-        stored.recv().await.ok_or(ErrorKind::ShuttingDown)?
+        let queue = queues.queue(id, group).await?;
+        if queue.machine().has_begun() { Ok(()) } else { stored(&queue).await }
     };
     in_partitions(shard, *group, vec![id], begin).await.map(drop)
+}
+
+/// Waits until all changes of a queue are on stable storage.
+async fn stored(queue: &LiveQueue) -> Result<(), QueueError> {
+    let (done, stored) = mailbox::channel(1);
+    queue.when_stored(Box::new(done));
+    stored.recv().await.ok_or(ErrorKind::ShuttingDown)?
 }
 
 impl SettleSink for mailbox::Sender<Result<(), QueueError>> {
@@ -99,7 +83,7 @@ impl SettleSink for mailbox::Sender<Result<(), QueueError>> {
 }
 
 fn check_name(shard: &Shard, group: &str) -> Result<(), QueueError> {
-    if shard.replicas().is_some() {
+    if !shard.has_queues() {
         return Err(QueueError(
             ErrorKind::LevelTooLow,
             "only a broker without a cluster has queues so far".to_owned(),
@@ -109,7 +93,10 @@ fn check_name(shard: &Shard, group: &str) -> Result<(), QueueError> {
 }
 
 /// A name is that of a consumer group, or that of queues.
-async fn refuse_consumer_group(shard: &Shard, group: Allowed<to::UseGroup, &str>) -> Result<(), QueueError> {
+pub async fn refuse_consumer_group(
+    shard: &Shard,
+    group: Allowed<to::UseGroup, &str>,
+) -> Result<(), QueueError> {
     let exists = async |groups: Rc<GroupCoordinator>, name: Allowed<_, String>| {
         Ok(groups.look(&name, |_| ()).is_some())
     };
@@ -135,15 +122,15 @@ fn check_dead_letters(shard: &Shard, group: &Group) -> Result<(), QueueError> {
     }
 }
 
-/// Changes settings of a group. Its queues follow them when this returns.
-pub async fn alter(
+/// Checks changes of the settings of a group, and makes none.
+pub fn check_changes(
     shard: &Shard,
     caller: &Caller,
     group: Allowed<to::AlterGroupConfigs, &str>,
-    changes: Vec<SettingChange>,
+    changes: &[SettingChange],
 ) -> Result<(), QueueError> {
     check_name(shard, *group)?;
-    let only_these = group_config::change(&mut Default::default(), &changes).map_err(QueueError::invalid)?;
+    let only_these = group_config::change(&mut Default::default(), changes).map_err(QueueError::invalid)?;
     if let Some(target) = &only_these.dead_letter_topic {
         // The broker copies records there with its own permissions.
         check::<to::Produce, _>(shard, caller, target.as_str())?;
@@ -153,6 +140,17 @@ pub async fn alter(
             check::<to::Consume, _>(shard, caller, topic)?;
         }
     }
+    Ok(())
+}
+
+/// Changes settings of a group. Its queues follow them when this returns.
+pub async fn alter(
+    shard: &Shard,
+    caller: &Caller,
+    group: Allowed<to::AlterGroupConfigs, &str>,
+    changes: Vec<SettingChange>,
+) -> Result<(), QueueError> {
+    check_changes(shard, caller, group, &changes)?;
     change(shard, *group, move |home, group| {
         let _: GroupConfig =
             group_config::change(&mut group.config, &changes).map_err(QueueError::invalid)?;
@@ -164,70 +162,29 @@ pub async fn alter(
     in_partitions(shard, *group, topics_of(shard, *group), follow).await.map(drop)
 }
 
-/// All settings of a group, and their values.
-pub fn settings(shard: &Shard, group: Allowed<to::DescribeGroupConfigs, &str>) -> Vec<(String, String)> {
-    let group = known(shard, *group).unwrap_or_default();
-    group_config::with_defaults(&group.config)
-        .map(|(key, value)| (key.to_owned(), value.to_owned()))
-        .collect()
+/// The settings of a group, for a client that is one of its workers.
+pub fn config_of(shard: &Shard, group: Allowed<to::UseGroup, &str>) -> GroupConfig {
+    GroupConfig::of(&known(shard, *group).unwrap_or_default())
 }
 
-/// The groups with queues or settings that the client may see.
-pub fn list(shard: &Shard, caller: &Caller) -> Vec<String> {
-    let groups = shard.groups().borrow();
-    groups
-        .iter()
-        .map(|(name, _)| name.to_string())
-        .filter(|name| may::<to::ListGroup>(shard, caller, name))
-        .collect()
-}
-
-/// The queues of a group in the partitions of the topics that the client may see.
-pub async fn describe(
+/// Lets a queue without workers start at these offsets, by partition, as if it were new. An offset outside of
+/// the log means its nearer end.
+pub async fn reset(
     shard: &Shard,
     caller: &Caller,
-    group: Allowed<to::DescribeGroup, &str>,
-) -> Result<Vec<Described>, QueueError> {
-    known(shard, *group)?;
-    let look =
-        async |queues: &Queues, id, group: &str| Ok(with_oldest(&*queues.queue(id, group).await?).await);
-    let mut all = in_partitions(shard, *group, topics_of(shard, *group), look).await?;
-    all.retain(|one| may::<to::DescribeTopic>(shard, caller, &one.topic));
-    all.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
-    Ok(all)
-}
-
-/// All queues of a core, without the age of their records. It is for the operator's metrics.
-pub fn of_core(queues: &Queues) -> impl Iterator<Item = Described> {
-    queues.running().into_iter().flat_map(|partition| partition.all()).map(|queue| described(&queue))
-}
-
-fn described(queue: &LiveQueue) -> Described {
-    let log = queue.records.log();
-    queue.change(|machine, _| Described {
-        group: Arc::clone(&queue.group),
-        topic: log.topic_name().to_string(),
-        partition: log.id().partition,
-        start: machine.start(),
-        lag: machine.lag(queue.records.end()),
-        counts: machine.counts(),
-        totals: machine.totals(),
-        workers: queue.workers.get(),
-        oldest_ms: None,
-        trouble: queue.trouble.borrow().clone(),
-    })
-}
-
-async fn with_oldest(queue: &LiveQueue) -> Described {
-    let described = described(queue);
-    let oldest = match described.lag {
-        0 => Vec::new(),
-        _ => queue.records.batches(described.start..described.start + 1).await.unwrap_or_default(),
+    group: Allowed<to::UseGroup, &str>,
+    topic: Allowed<to::Consume, &str>,
+    starts: BTreeMap<u32, i64>,
+) -> Result<(), QueueError> {
+    let (topics, starts) = (vec![topic_with_queue(shard, *group, *topic)?], Arc::new(starts));
+    refuse_workers(shard, *group, topics.clone()).await?;
+    let reset = async move |queues: &Queues, id: PartitionId, group: &str| {
+        let Some(start) = starts.get(&id.partition) else { return Ok(()) };
+        stored(&*queues.partition(id).await?.reset(group, *start)?).await
     };
-    Described {
-        oldest_ms: oldest.first().map(|batch| header_of(batch).max_timestamp).filter(|ms| *ms >= 0),
-        ..described
-    }
+    in_partitions(shard, *group, topics, reset).await?;
+    shard.security().audit.changed(caller, "reset", Resource::group(*group));
+    Ok(())
 }
 
 /// Deletes the queues and the settings of a group that has no workers.
@@ -236,37 +193,67 @@ pub async fn delete(
     caller: &Caller,
     group: Allowed<to::DeleteGroup, &str>,
 ) -> Result<(), QueueError> {
-    let (entries, topics) = (known(shard, *group)?, topics_of(shard, *group));
-    // A queue whose state cannot be read has no workers, and can be deleted.
-    let count = async |queues: &Queues, id, group: &str| {
-        Ok(queues.queue(id, group).await.map_or(0, |queue| queue.workers.get()))
-    };
-    if in_partitions(shard, *group, topics.clone(), count).await?.iter().any(|workers| *workers > 0) {
-        return Err(QueueError(
-            ErrorKind::GroupInUse,
-            format!("queue `{}` has workers; stop them first", group.escape_debug()),
-        ));
-    }
-    change(shard, *group, |_, group| {
-        *group = Group::default();
+    remove(shard, caller, *group, None).await
+}
+
+/// Deletes the queue of a group on one topic, if it has no workers.
+pub async fn delete_queue(
+    shard: &Shard,
+    caller: &Caller,
+    group: Allowed<to::DeleteGroup, &str>,
+    topic: Allowed<to::Consume, &str>,
+) -> Result<(), QueueError> {
+    remove(shard, caller, *group, Some(topic_with_queue(shard, *group, *topic)?)).await
+}
+
+/// Removes the queue on a topic, or else the whole group.
+async fn remove(shard: &Shard, caller: &Caller, group: &str, topic: Option<u64>) -> Result<(), QueueError> {
+    let entries = known(shard, group)?;
+    let topics = topic.map_or_else(|| topics_of(shard, group), |topic| vec![topic]);
+    refuse_workers(shard, group, topics.clone()).await?;
+    change(shard, group, move |_, group| {
+        match topic {
+            Some(topic) => _ = group.queues.remove(&topic),
+            None => *group = Group::default(),
+        }
         Ok(())
     })
     .await?;
-    shard.security().audit.changed(caller, "delete", Resource::group(*group));
+    shard.security().audit.changed(caller, "delete", Resource::group(group));
     let remove = async move |queues: &Queues, id: PartitionId, _: &str| {
         if let Ok(partition) = queues.partition(id).await {
             partition.remove(entries.queues[&id.topic].id);
         }
         Ok(())
     };
-    in_partitions(shard, *group, topics, remove).await.map(drop)
+    in_partitions(shard, group, topics, remove).await.map(drop)
 }
 
-fn known(shard: &Shard, group: &str) -> Result<Arc<Group>, QueueError> {
+async fn refuse_workers(shard: &Shard, group: &str, topics: Vec<u64>) -> Result<(), QueueError> {
+    // A queue whose state cannot be read has no workers, and can be deleted.
+    let count = async |queues: &Queues, id, group: &str| {
+        Ok(queues.queue(id, group).await.map_or(0, |queue| queue.workers.get()))
+    };
+    if in_partitions(shard, group, topics, count).await?.iter().all(|workers| *workers == 0) {
+        return Ok(());
+    }
+    Err(QueueError(
+        ErrorKind::GroupInUse,
+        format!("queue `{}` has workers; stop them first", group.escape_debug()),
+    ))
+}
+
+fn topic_with_queue(shard: &Shard, group: &str, topic: &str) -> Result<u64, QueueError> {
+    let id = named(shard, topic).map(|topic| topic.id).filter(|id| topics_of(shard, group).contains(id));
+    let words = || format!("`{}` has no queue on `{}`", group.escape_debug(), topic.escape_debug());
+    id.ok_or_else(|| QueueError(ErrorKind::UnknownTopic, words()))
+}
+
+pub(super) fn known(shard: &Shard, group: &str) -> Result<Arc<Group>, QueueError> {
     shard.groups().borrow().get(group).cloned().ok_or_else(|| QueueError::unknown(group))
 }
 
-fn topics_of(shard: &Shard, group: &str) -> Vec<u64> {
+pub(super) fn topics_of(shard: &Shard, group: &str) -> Vec<u64> {
     known(shard, group).map(|group| group.queues.keys().copied().collect()).unwrap_or_default()
 }
 
@@ -284,7 +271,7 @@ async fn change(
 }
 
 /// Does some work in each partition of these topics, on its core.
-async fn in_partitions<T: Send + 'static>(
+pub(super) async fn in_partitions<T: Send + 'static>(
     shard: &Shard,
     group: &str,
     topics: Vec<u64>,

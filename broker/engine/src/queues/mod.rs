@@ -8,6 +8,7 @@ pub mod administration;
 mod agenda;
 mod dead_letters;
 pub mod error;
+pub mod inspection;
 mod line;
 mod live;
 mod partition;
@@ -16,4 +17,4 @@ pub mod registry;
 pub mod worker;
 
 pub use agenda::SettleSink;
-pub use ringlog_queue::{Outcome, Piece, Refused};
+pub use ringlog_queue::{Outcome, Piece, Refused, Settlement};

@@ -76,8 +76,7 @@ impl PartitionQueues {
     fn entry_of(&self, group: &str) -> Option<(QueueEntry, GroupConfig)> {
         let groups = self.state_log.shard().groups().borrow();
         let group = groups.get(group)?;
-        let config = GroupConfig::read(&group.config).expect("it was checked when it was set, or read");
-        Some((*group.queues.get(&self.log.id().topic)?, config))
+        Some((*group.queues.get(&self.log.id().topic)?, GroupConfig::of(group)))
     }
 
     fn begin(&self, (id, group): (u64, Arc<str>), config: GroupConfig, state: Restored) -> Rc<LiveQueue> {
@@ -125,6 +124,16 @@ impl PartitionQueues {
             }
         };
         Ok(start.max(self.log.start_offset()))
+    }
+
+    /// Replaces the queue of a group by one that starts at this offset, or at the nearer end of the log.
+    pub fn reset(&self, group: &str, start: i64) -> Result<Rc<LiveQueue>, QueueError> {
+        let (entry, config) = self.entry_of(group).ok_or_else(|| QueueError::unknown(group))?;
+        if let Some(earlier) = self.queues.borrow().get(&entry.id) {
+            earlier.end(QueueError(ErrorKind::NotLeader, "the queue was reset; join it again".into()));
+        }
+        let start = start.min(readable_end(&self.log, config.reads_committed)).max(self.log.start_offset());
+        Ok(self.begin((entry.id, group.into()), config, Restored::at(start)))
     }
 
     /// Ends a queue that was deleted.

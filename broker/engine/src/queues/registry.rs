@@ -29,7 +29,7 @@ impl Queues {
         Rc::new(Queues { shard: Rc::clone(shard), partitions: Rc::default(), last_worker: Cell::new(0) })
     }
 
-    pub(super) fn shard(&self) -> &Rc<Shard> {
+    pub fn shard(&self) -> &Rc<Shard> {
         &self.shard
     }
 

@@ -130,7 +130,7 @@ impl Worker {
             if waits && place.is_none() && !queue.machine().has_suspect(self.number) {
                 place = Some(queue.line.first_place(self.number, &self.turn).await);
             }
-            let changes = (queue.changed.notified(), queue.records.log().changed());
+            let changes = self.changes();
             self.check()?;
             let unscanned = self.unscanned().filter(|_| queue.machine().counts().ready < most);
             if let Some(offsets) = unscanned.clone() {
@@ -140,15 +140,36 @@ impl Worker {
             match unscanned {
                 _ if !pieces.is_empty() => return Ok(pieces),
                 Some(_) => yield_now().await,
-                None if waits => {
-                    if queue.machine().counts().open == 0 {
-                        queue.records.rest();
-                    }
-                    select(pin!(changes.0), pin!(changes.1)).await;
-                }
+                None if waits => self.wait(changes).await,
                 None => return Ok(pieces),
             }
         }
+    }
+
+    /// Waits until [`Worker::next`] may have records, or an error. It locks none, so a client can wait for
+    /// many partitions.
+    pub async fn ready(&self) {
+        loop {
+            let changes = self.changes();
+            let may_find_more = self.queue.machine().counts().ready == 0;
+            let has_work = self.queue.machine().has_work_for(self.number);
+            if has_work || may_find_more && self.unscanned().is_some() || self.check().is_err() {
+                return;
+            }
+            self.wait(changes).await;
+        }
+    }
+
+    /// The next change of the queue, and that of its log.
+    fn changes(&self) -> (impl Future, impl Future) {
+        (self.queue.changed.notified(), self.queue.records.log().changed())
+    }
+
+    async fn wait(&self, (of_queue, of_log): (impl Future, impl Future)) {
+        if self.queue.machine().counts().open == 0 {
+            self.queue.records.rest();
+        }
+        select(pin!(of_queue), pin!(of_log)).await;
     }
 
     /// The offsets that the machine wants to know, if the log has some.
@@ -209,12 +230,18 @@ impl Worker {
         reason: &str,
     ) -> Result<bool, Refused> {
         let settlement = [Settlement { offsets: offsets.clone(), deliveries: Some(deliveries), outcome }];
-        let ticket =
-            self.queue.change_and_wake(|machine, now| machine.settle(self.number, &settlement, now))?;
+        let waits = self.settle_all(&settlement)?;
         if outcome == Outcome::Reject && !reason.is_empty() {
             let reason = &reason[..reason.floor_char_boundary(MAX_REASON_BYTES)];
             self.queue.reasons.borrow_mut().extend(offsets.map(|offset| (offset, reason.to_owned())));
         }
+        Ok(waits)
+    }
+
+    /// As [`Worker::settle`], for several ranges in ascending order: all of them, or none.
+    pub fn settle_all(&self, settlements: &[Settlement]) -> Result<bool, Refused> {
+        let ticket =
+            self.queue.change_and_wake(|machine, now| machine.settle(self.number, settlements, now))?;
         Ok(ticket.is_some())
     }
 

@@ -157,6 +157,11 @@ impl Shard {
         self.replicas.as_ref().is_none_or(|replicas| replicas.has_contact())
     }
 
+    /// Whether this node serves queues. One in a cluster does not.
+    pub fn has_queues(&self) -> bool {
+        self.replicas().is_none()
+    }
+
     /// This core's copy of the topic table.
     pub fn topics(&self) -> &RefCell<TopicTable> {
         &self.topics

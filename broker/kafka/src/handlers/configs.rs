@@ -1,9 +1,8 @@
-//! DescribeConfigs, AlterConfigs and IncrementalAlterConfigs: the settings of topics. Those of brokers are
-//! from their command lines, and those of groups are fixed, so clients can only read them.
+//! DescribeConfigs, AlterConfigs and IncrementalAlterConfigs: the settings of topics and groups. Those of
+//! brokers are from their command lines, so clients can only read them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use ringlog_broker_base::config::{ListenerConfig, Mode};
 use ringlog_broker_base::limits::{MAX_METADATA_BYTES, MAX_TRANSACTION_MS, OFFSETS_KEPT_MS};
@@ -12,7 +11,7 @@ use ringlog_broker_base::metadata::topic_config::{
     Described, REPLICAS, SettingChange, change_settings, describe_settings, is_list, is_own,
 };
 use ringlog_broker_engine::coordinators::groups::classic;
-use ringlog_broker_engine::coordinators::groups::consumer::{HEARTBEAT, SESSION};
+
 use ringlog_broker_engine::ops::access::Allowed;
 use ringlog_broker_engine::ops::error::TopicError;
 use ringlog_broker_engine::ops::layout::{Layout, default_min_in_sync};
@@ -33,6 +32,7 @@ use ringlog_kafka::messages::{
 use ringlog_kafka::{Code, StrBytes};
 use ringlog_replication::cluster::state::KAFKA;
 
+use super::group_configs;
 use crate::brokers::own_id;
 use crate::client::{Call, Core};
 use crate::errors::{Refusal, for_missing_topic, invalid, number_and_message, refusal, refused};
@@ -45,6 +45,7 @@ const GROUP: i8 = 32;
 const OF_TOPIC: i8 = 1;
 const OF_BROKER: i8 = 4;
 const DEFAULT: i8 = 5;
+const OF_GROUP: i8 = 8;
 /// What a change does. The last two are for values that are lists.
 const SET: i8 = 0;
 const DELETE: i8 = 1;
@@ -74,13 +75,20 @@ pub async fn describe(call: &Call, asked: DescribeConfigsRequest) -> DescribeCon
             .with_resource_type(resource.resource_type)
             .with_resource_name(resource.resource_name.clone());
         let allowed = check_describe(call, resource.resource_type, &resource.resource_name);
-        match allowed.and_then(|()| settings_of(&call.core, resource)) {
+        match allowed.and_then(|()| settings_of(call, resource)) {
             Ok(settings) => {
-                let is_fixed = resource.resource_type != TOPIC;
                 // MirrorMaker gives changeable settings to topics of other clusters, which must know them.
-                let is_read_only = |setting: &Described| is_fixed || is_own(setting.key);
+                let is_read_only = |setting: &Described| match resource.resource_type {
+                    TOPIC => is_own(setting.key),
+                    GROUP => !group_configs::is_changeable(setting.key),
+                    _ => true,
+                };
                 let settings = settings.iter().map(|setting| {
-                    let source = if is_fixed && setting.is_set { OF_BROKER } else { source(setting) };
+                    let source = match resource.resource_type {
+                        BROKER if setting.is_set => OF_BROKER,
+                        GROUP if setting.is_set => OF_GROUP,
+                        _ => source(setting),
+                    };
                     let described = describe_one(setting, source, asked.include_synonyms);
                     described.with_read_only(is_read_only(setting))
                 });
@@ -100,7 +108,8 @@ fn check_describe(call: &Call, resource_type: i8, name: &str) -> Result<(), Code
     }
 }
 
-fn settings_of(core: &Core, resource: &DescribeConfigsResource) -> Result<Vec<Described>, Code> {
+fn settings_of(call: &Call, resource: &DescribeConfigsResource) -> Result<Vec<Described>, Code> {
+    let core = &*call.core;
     let mut settings = match resource.resource_type {
         TOPIC => {
             let (table, name) = (core.shard.topics().borrow(), &resource.resource_name);
@@ -109,7 +118,9 @@ fn settings_of(core: &Core, resource: &DescribeConfigsResource) -> Result<Vec<De
         // Without a number, these are the settings that clients have changed on all brokers.
         BROKER if resource.resource_name.is_empty() => Vec::new(),
         BROKER if *resource.resource_name == *own_id(&core.shard).to_string() => settings_of_broker(core),
-        GROUP if !resource.resource_name.is_empty() => settings_of_groups(),
+        GROUP if !resource.resource_name.is_empty() => {
+            group_configs::describe(call, &resource.resource_name)?
+        }
         _ => return Err(Code::InvalidRequest),
     };
     if let Some(keys) = resource.configuration_keys.as_ref().filter(|keys| !keys.is_empty()) {
@@ -165,12 +176,6 @@ fn settings_of_broker(core: &Core) -> Vec<Described> {
     ]
 }
 
-/// Those of groups whose partitions the broker assigns.
-fn settings_of_groups() -> Vec<Described> {
-    let time = |key, time: Duration| Described { key, value: time.as_millis().to_string(), is_set: false };
-    vec![time("consumer.heartbeat.interval.ms", HEARTBEAT), time("consumer.session.timeout.ms", SESSION)]
-}
-
 /// Kafka's number for the type of a setting.
 fn type_of(setting: &Described) -> i8 {
     const BOOLEAN: i8 = 1;
@@ -207,7 +212,7 @@ fn describe_one(setting: &Described, source: i8, with_synonyms: bool) -> Describ
         .with_synonyms(if with_synonyms { vec![synonym] } else { Vec::new() })
 }
 
-/// Changes settings of topics, on the controller's core.
+/// Changes settings, on the controller's core.
 pub async fn alter(call: &Call, asked: IncrementalAlterConfigsRequest) -> IncrementalAlterConfigsResponse {
     let name_of = |resource: &AlterConfigsResource| resource.resource_name.clone();
     let plan = |resource: &AlterConfigsResource| plan_change(call, resource);
@@ -225,8 +230,14 @@ pub async fn alter(call: &Call, asked: IncrementalAlterConfigsRequest) -> Increm
 
 type AllowedTopic = Allowed<to::AlterTopicConfigs, Arc<Topic>>;
 
-/// How to change a topic. `None`: there is nothing to do.
-type Planned = Result<Option<(AllowedTopic, Vec<SettingChange>)>, Refusal>;
+/// Whose settings change.
+enum Target {
+    Topic(AllowedTopic),
+    Group(String),
+}
+
+/// What to change. `None`: there is nothing to do.
+type Planned = Result<Option<(Target, Vec<SettingChange>)>, Refusal>;
 
 fn plan_change(call: &Call, resource: &AlterConfigsResource) -> Planned {
     // `kafka-reassign-partitions` deletes limits that it may have set on brokers. There are none.
@@ -235,8 +246,11 @@ fn plan_change(call: &Call, resource: &AlterConfigsResource) -> Planned {
         call.check::<to::AlterBrokerConfigs, _>(())?;
         return Ok(None);
     }
-    let topic = find_topic(call, resource.resource_type, &resource.resource_name)?;
-    let present = describe_settings(&topic.config);
+    let target = find_target(call, resource.resource_type, &resource.resource_name)?;
+    let present = match &target {
+        Target::Topic(topic) => describe_settings(&topic.config),
+        Target::Group(_) => Vec::new(),
+    };
     let mut changes: Vec<SettingChange> = Vec::new();
     for config in &resource.configs {
         let value = match (config.config_operation, config.value.as_deref().map(trimmed)) {
@@ -259,24 +273,28 @@ fn plan_change(call: &Call, resource: &AlterConfigsResource) -> Planned {
         };
         changes.push((config.name.to_string(), value));
     }
-    Ok(Some((topic, changes)))
+    Ok(Some((target, changes)))
 }
 
-fn find_topic(call: &Call, resource_type: i8, name: &str) -> Result<AllowedTopic, Refusal> {
+fn find_target(call: &Call, resource_type: i8, name: &str) -> Result<Target, Refusal> {
     match resource_type {
         TOPIC => {
             let name = call.check(name)?;
             let topic = call.shard().topics().borrow().get(*name).cloned();
-            return Ok(name.with(topic.ok_or(Code::UnknownTopicOrPartition)?));
+            Ok(Target::Topic(name.with(topic.ok_or(Code::UnknownTopicOrPartition)?)))
         }
-        GROUP => call.check::<to::AlterGroupConfigs, _>(name).map(drop)?,
-        _ => call.check::<to::AlterBrokerConfigs, _>(()).map(drop)?,
+        GROUP => Ok(Target::Group(call.check::<to::AlterGroupConfigs, _>(name)?.to_string())),
+        _ => {
+            call.check::<to::AlterBrokerConfigs, _>(())?;
+            Err(invalid(
+                "only the settings of topics and groups can be changed; a broker has them from its command line",
+            ))
+        }
     }
-    Err(invalid("only the settings of topics can be changed; a broker has them from its command line"))
 }
 
-/// Changes topics, all at the same time. If a request has a topic twice, the second change is planned after
-/// the first one is made.
+/// Changes topics, all at the same time, and groups. If a request has a topic twice, the second change is
+/// planned after the first one is made.
 async fn change_all<T>(
     call: &Call,
     mut left: &[T],
@@ -289,7 +307,10 @@ async fn change_all<T>(
         let different = left.iter().take_while(|one| seen.insert(name_of(one)));
         let planned: Vec<Planned> = different.map(&plan).collect();
         left = &left[planned.len()..];
-        let valid = planned.iter().flatten().flatten();
+        let valid = planned.iter().flatten().flatten().filter_map(|(target, changes)| match target {
+            Target::Topic(topic) => Some((topic, changes)),
+            Target::Group(_) => None,
+        });
         let made: Vec<Result<(), TopicError>> = if only_check {
             let changed = valid.map(|(topic, changes)| change_settings(&topic.config, changes));
             changed.map(|changed| changed.map(drop).map_err(TopicError::Config)).collect()
@@ -300,26 +321,38 @@ async fn change_all<T>(
             topics::alter_all(call.shard(), &call.caller, wanted.collect()).await
         };
         let mut made = made.into_iter();
-        results.extend(planned.into_iter().map(|planned| match planned? {
-            Some(_) => made.next().expect("each change has a result").map_err(|error| refusal(&error)),
-            None => Ok(()),
-        }));
+        for planned in planned {
+            results.push(match planned {
+                Ok(Some((Target::Topic(_), _))) => {
+                    made.next().expect("each change has a result").map_err(|error| refusal(&error))
+                }
+                Ok(Some((Target::Group(group), changes))) => {
+                    group_configs::change(call, &group, changes, only_check).await
+                }
+                nothing => nothing.map(drop),
+            });
+        }
     }
     results
 }
 
-/// Replaces all settings of topics, on the controller's core. Those that the request does not name get their
+/// Replaces all settings, on the controller's core. Those that the request does not name get their
 /// defaults.
 pub async fn replace(call: &Call, asked: AlterConfigsRequest) -> AlterConfigsResponse {
     let name_of = |resource: &alter_configs_request::AlterConfigsResource| resource.resource_name.clone();
     let plan = |resource: &alter_configs_request::AlterConfigsResource| {
-        let topic = find_topic(call, resource.resource_type, &resource.resource_name)?;
+        let target = find_target(call, resource.resource_type, &resource.resource_name)?;
         let set = resource.configs.iter();
         let set = set.map(|config| (config.name.to_string(), config.value.as_deref().map(trimmed)));
-        // Kafka's clients do not know our own settings, so they cannot name them.
-        let unset = topic.config.keys().filter(|key| !is_own(key)).map(|key| (key.clone(), None));
-        let changes: BTreeMap<_, _> = unset.chain(set).collect();
-        Ok(Some((topic, Vec::from_iter(changes))))
+        let changes = match &target {
+            Target::Topic(topic) => {
+                // Kafka's clients do not know our own settings, so they cannot name them.
+                let unset = topic.config.keys().filter(|key| !is_own(key)).map(|key| (key.clone(), None));
+                Vec::from_iter(BTreeMap::from_iter(unset.chain(set)))
+            }
+            Target::Group(group) => group_configs::replacing(call, group, set),
+        };
+        Ok(Some((target, changes)))
     };
     let done = change_all(call, &asked.resources, (name_of, plan), asked.validate_only).await;
     let responses = asked.resources.into_iter().zip(done).map(|(resource, done)| {

@@ -229,13 +229,10 @@ async fn read_on_owners(client: &Client, fetching: Fetching) -> Outcome {
 
 /// Finds a partition by the name or the id of its topic, and its core, if the client may read it.
 fn locate(call: &Call, wanted: &Wanted) -> Result<Located<to::Consume>, Code> {
-    let topic = wanted.topic();
-    if !topic.name.is_empty() {
-        return call.locate(topic.name, wanted.partition);
+    match wanted.topic() {
+        topic if topic.name.is_empty() => call.locate_by_id((topic.id, wanted.partition)),
+        topic => call.locate(topic.name, wanted.partition),
     }
-    let table = call.shard().topics().borrow();
-    let topic = topic_of(topic.id).and_then(|id| table.find(id)).ok_or(Code::UnknownTopicId)?;
-    place(call.shard(), call.check(&**topic)?, wanted.partition).map_err(code_of)
 }
 
 /// Reads from partitions of this shard, at most `most` bytes unless the first batch is larger.

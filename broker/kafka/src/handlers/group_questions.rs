@@ -15,6 +15,7 @@ use ringlog_kafka::messages::*;
 use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, StrBytes};
 
+use super::share_groups;
 use crate::authorized_operations::allowed_on_group;
 use crate::client::Call;
 use crate::errors::{code_of, number, refused};
@@ -159,6 +160,7 @@ pub async fn list(call: &Call, asked: ListGroupsRequest) -> ListGroupsResponse {
             Err(code) => error = call.number_for(code),
         }
     }
+    groups.extend(share_groups::list(call).await.iter().map(describe_listed));
     let is_in = |filter: &[StrBytes], value: &StrBytes| {
         filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(value))
     };
@@ -174,9 +176,11 @@ pub async fn delete(call: &Call, asked: DeleteGroupsRequest) -> DeleteGroupsResp
     let mut results = Vec::new();
     for group in asked.groups_names {
         let deleted = async {
-            administration::delete(call.shard(), &call.caller, call.check(group.as_str())?)
-                .await
-                .map_err(code_of)
+            let group = call.check(group.as_str())?;
+            match share_groups::delete(call, group).await {
+                Some(deleted) => deleted.map_err(code_of),
+                None => administration::delete(call.shard(), &call.caller, group).await.map_err(code_of),
+            }
         };
         let error = number(deleted.await.err());
         results.push(DeletableGroupResult::default().with_group_id(group).with_error_code(error));

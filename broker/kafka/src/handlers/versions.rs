@@ -1,16 +1,22 @@
 //! ApiVersions: which requests the broker answers. It is the first request of most clients.
 
 use bytes::Bytes;
-use ringlog_kafka::messages::ApiVersionsResponse;
 use ringlog_kafka::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
+use ringlog_kafka::messages::{ApiKey, ApiVersionsResponse};
 use ringlog_kafka::request::RequestError;
 use ringlog_kafka::{Code, StrBytes, reply};
 
 use crate::unserved::Served;
 
-/// Kafka's names for protocols that clients use only if the broker names them: consumer groups whose
-/// partitions the broker assigns (KIP-848), and transactions in which each one has a new epoch (KIP-890).
-const FEATURES: [(&str, i16); 2] = [("group.version", 1), ("transaction.version", 2)];
+/// Kafka's names for protocols that clients use only if the broker names them, and a request of each:
+/// consumer groups whose partitions the broker assigns (KIP-848), share groups with dead letters (KIP-1191),
+/// and transactions in which each one has a new epoch (KIP-890).
+const FEATURES: [(&str, i16, ApiKey); 3] = [
+    ("group.version", 1, ApiKey::ConsumerGroupHeartbeat),
+    ("share.version", 2, ApiKey::ShareFetch),
+    ("transaction.version", 2, ApiKey::EndTxn),
+];
+
 /// The first version with features, and the first one whose clients know features that begin with version 0.
 const WITH_FEATURES: i16 = 3;
 const ZERO_IS_KNOWN: i16 = 4;
@@ -19,7 +25,7 @@ const ZERO_IS_KNOWN: i16 = 4;
 pub fn answer(served: &[Served], version: i16) -> ApiVersionsResponse {
     let mut response = all(served);
     if version >= WITH_FEATURES {
-        let supported = |(name, level): &(&'static str, i16)| {
+        let supported = |(name, level, _): &(&'static str, i16, _)| {
             // Old clients cannot read a feature whose first version is 0 (KAFKA-17492).
             let first = if version >= ZERO_IS_KNOWN { 0 } else { 1 };
             SupportedFeatureKey::default()
@@ -27,14 +33,15 @@ pub fn answer(served: &[Served], version: i16) -> ApiVersionsResponse {
                 .with_min_version(first)
                 .with_max_version(*level)
         };
-        let finalized = |(name, level): &(&'static str, i16)| {
+        let finalized = |(name, level, _): &(&'static str, i16, _)| {
             FinalizedFeatureKey::default()
                 .with_name(StrBytes::from_static_str(name))
                 .with_min_version_level(*level)
                 .with_max_version_level(*level)
         };
-        response.supported_features = FEATURES.iter().map(supported).collect();
-        response.finalized_features = FEATURES.iter().map(finalized).collect();
+        let features = FEATURES.iter().filter(|(.., needs)| served.iter().any(|(kind, ..)| kind == needs));
+        response.supported_features = features.clone().map(supported).collect();
+        response.finalized_features = features.map(finalized).collect();
         response.finalized_features_epoch = 0;
     }
     response

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use ringlog_broker_base::cores::reply_later;
 use ringlog_broker_base::metadata::group::QueueStart;
 use ringlog_broker_base::security::caller::Caller;
-use ringlog_broker_engine::queues::administration::{self, Described};
+use ringlog_broker_engine::queues::administration;
 use ringlog_broker_engine::queues::error::QueueError;
+use ringlog_broker_engine::queues::inspection::{self, Described};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{Position, QueueAction, QueuePartition, QueueReply, QueueRequest};
 use ringlog_protocol::{ErrorCode, Kind};
@@ -51,19 +52,20 @@ pub fn handle(request: Request<'_>) -> Outcome {
         QueueAction::Settings => {
             let group = request.require(group)?;
             answer(&request, async move |shard, _| {
-                Ok(QueueReply::Settings(administration::settings(shard, group.by_name())))
+                let all = inspection::settings(shard, group.by_name()).into_iter();
+                Ok(QueueReply::Settings(all.map(|one| (one.key.to_owned(), one.value)).collect()))
             })
         }
         QueueAction::Describe => {
             let group = request.require(group)?;
             answer(&request, async move |shard, caller| {
-                let all = administration::describe(shard, caller, group.by_name()).await?;
+                let all = inspection::describe(shard, caller, group.by_name()).await?;
                 Ok(QueueReply::Described(all.into_iter().map(on_wire).collect()))
             })
         }
-        QueueAction::List => answer(&request, async |shard, caller| {
-            Ok(QueueReply::Listed(administration::list(shard, caller)))
-        }),
+        QueueAction::List => {
+            answer(&request, async |shard, caller| Ok(QueueReply::Listed(inspection::list(shard, caller))))
+        }
     }
 }
 

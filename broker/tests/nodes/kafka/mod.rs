@@ -7,6 +7,7 @@ pub(super) mod groups;
 pub(super) mod in_place;
 mod incomplete_batches;
 mod mixed_groups;
+mod share_groups;
 pub(super) mod transactions;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -434,7 +435,7 @@ fn every_version_that_is_named_is_answered() {
                     admin::ask_for_rules(client, *kind, versions).await;
                 }
                 ApiKey::DescribeCluster => ask_empty::<DescribeClusterRequest>(client, versions).await,
-                other => groups::ask_all_versions(client, *other, versions).await,
+                other => share_groups::ask_all_versions(client, *other, versions).await,
             }
         }
     });

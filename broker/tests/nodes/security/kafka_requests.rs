@@ -33,6 +33,8 @@ struct Row {
     key: i16,
     /// Earlier versions cannot express it.
     since: i16,
+    /// The library has no later version.
+    until: i16,
     rights: &'static [Right],
     is_served: fn(&Answer) -> bool,
     ask: Ask,
@@ -41,7 +43,7 @@ struct Row {
 impl Row {
     fn versions(&self) -> impl Iterator<Item = i16> {
         let (kind, first, last) = served().into_iter().find(|one| one.0 as i16 == self.key).unwrap();
-        (if kind == ApiKey::Produce { 3 } else { first.max(self.since) })..=last
+        (if kind == ApiKey::Produce { 3 } else { first.max(self.since) })..=last.min(self.until)
     }
 
     fn since(self, since: i16) -> Row {
@@ -88,7 +90,7 @@ fn row<R: Request<Response: Debug> + Default + 'static>(
         fill(&mut asked, version);
         Box::pin(async move { Some(format!("{:?}", client.try_ask(version, &asked).await?)) })
     });
-    Row { key: R::KEY, since: 0, rights, is_served: |answer| !answer.is_denied, ask }
+    Row { key: R::KEY, since: 0, until: R::VERSIONS.max, rights, is_served: |answer| !answer.is_denied, ask }
 }
 
 /// The only item of a list. It is added at the first call.
@@ -253,6 +255,56 @@ fn of_groups() -> Vec<Row> {
     ]
 }
 
+fn of_share_groups(known: &MetadataResponse) -> Vec<Row> {
+    const SHARED: Resource<'_> = Resource(ResourceKind::Group, "shared");
+    let id = known.topics[0].topic_id;
+    let open = move |it: &mut ShareFetchRequest, _| {
+        (it.group_id, it.member_id, it.max_records) = (Some(name(SHARED)), Some("member".into()), 1);
+        one(&mut it.topics).topic_id = id;
+        one(&mut it.topics[0].partitions);
+    };
+    vec![
+        row::<AlterShareGroupOffsetsRequest>(&[(Read, SHARED), (Read, ORDERS)], |it, _| {
+            it.group_id = name(SHARED);
+            orders!(it.topics, topic_name, partitions);
+        }),
+        row::<DescribeShareGroupOffsetsRequest>(&[(Describe, SHARED), (Describe, ORDERS)], |it, _| {
+            one(&mut it.groups).group_id = name(SHARED);
+            orders!(*one(&mut it.groups).topics.insert(Vec::new()), topic_name, partitions);
+        }),
+        row::<ShareGroupHeartbeatRequest>(&[(Read, SHARED), (Describe, ORDERS)], |it, _| {
+            (it.group_id, it.member_id) = (name(SHARED), "member".into());
+            it.subscribed_topic_names = Some(vec![name(ORDERS)]);
+        }),
+        row::<ShareGroupDescribeRequest>(&[(Describe, SHARED), (Describe, ORDERS)], |it, _| {
+            it.group_ids.push(name(SHARED))
+        }),
+        row(&[(Read, SHARED), (Read, ORDERS)], open),
+        // Each attempt closes the session, so it opens one before.
+        Row {
+            ask: Box::new(move |client, version| {
+                let (mut first, mut last) =
+                    (ShareFetchRequest::default(), ShareAcknowledgeRequest::default());
+                open(&mut first, version);
+                (last.group_id, last.member_id) = (first.group_id.clone(), first.member_id.clone());
+                (last.share_session_epoch, one(&mut last.topics).topic_id) = (-1, id);
+                one(&mut one(&mut last.topics[0].partitions).acknowledgement_batches);
+                Box::pin(async move {
+                    client.try_ask(version, &first).await?;
+                    Some(format!("{:?}", client.try_ask(version, &last).await?))
+                })
+            }),
+            ..row::<ShareAcknowledgeRequest>(&[(Read, SHARED), (Read, ORDERS)], |_, _| {})
+        },
+        row::<ShareGroupHeartbeatRequest>(&[(Read, SHARED)], |it, _| {
+            (it.group_id, it.member_id, it.member_epoch) = (name(SHARED), "member".into(), -1);
+        }),
+        row::<DeleteShareGroupOffsetsRequest>(&[(Delete, SHARED), (Read, ORDERS)], |it, _| {
+            (it.group_id, one(&mut it.topics).topic_name) = (name(SHARED), name(ORDERS));
+        }),
+    ]
+}
+
 fn of_transactions() -> Vec<Row> {
     const OWN: Right = (Write, TRANSACTION);
     vec![
@@ -342,8 +394,15 @@ fn of_the_cluster() -> Vec<Row> {
 
 async fn table() -> Vec<Row> {
     let known = kafka("admin").await.ask(12, &metadata_of([ORDERS.1])).await;
-    let parts =
-        [of_records(&known), of_topics(), of_configs(), of_groups(), of_transactions(), of_the_cluster()];
+    let parts = [
+        of_records(&known),
+        of_topics(),
+        of_configs(),
+        of_groups(),
+        of_share_groups(&known),
+        of_transactions(),
+        of_the_cluster(),
+    ];
     parts.into_iter().flatten().collect()
 }
 

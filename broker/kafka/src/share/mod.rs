@@ -1,0 +1,10 @@
+//! The state of Kafka's share groups (KIP-932). Their records and locks are those of the engine's queues.
+//!
+//! The core of a group's coordinator has its `members`, which only decide who fetches from which partitions.
+//! A connection has a `session`, and that has `workers` on each core that owns some of its partitions. None
+//! of it is stored. `handlers/share_*.rs` use them.
+
+pub mod members;
+pub mod outcomes;
+pub mod session;
+pub mod workers;
