@@ -26,6 +26,11 @@ impl Queue {
         self.has_room().then_some(self.end)
     }
 
+    /// Whether an earlier leader has stored a state for an offset that is not read yet.
+    pub fn has_unread_states(&self) -> bool {
+        !self.ahead.is_empty()
+    }
+
     /// The log has exactly these records at these offsets. The other offsets are done: markers, aborted
     /// records, and those that compaction has removed. It stops when the window is full.
     ///

@@ -1,4 +1,5 @@
-//! What the queues of a partition ask of its task: updates to store, replies to send after that, and timers.
+//! What the queues of a partition ask of its task: updates to store, replies to send after that, dead letters,
+//! and timers.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -18,6 +19,8 @@ pub trait SettleSink {
 pub(super) struct Agenda {
     /// The ids of the queues that have an update.
     pub changed: RefCell<BTreeSet<u64>>,
+    /// The ids of those that have dead letters, and no task for them.
+    pub with_letters: RefCell<BTreeSet<u64>>,
     /// They wait for those updates.
     pub replies: RefCell<Vec<Box<dyn SettleSink>>>,
     /// The monotonic time of each queue's next tick, and its id.

@@ -1,6 +1,6 @@
 //! One queue in one partition, while this node leads it: the machine, and who waits for it.
 //!
-//! Invariant: after each change of the machine, the agenda has its update and its next tick. Only
+//! Invariant: after each change of the machine, the agenda has its update, its dead letters and its next tick. Only
 //! [`LiveQueue::change`] changes it. Tested by `a_job_whose_lock_expires_goes_to_another_worker`.
 
 use std::cell::{Cell, Ref, RefCell};
@@ -105,7 +105,9 @@ impl LiveQueue {
         if machine.has_update() && self.agenda.changed.borrow_mut().insert(self.id) {
             self.agenda.has_work.notify_all();
         }
-        // A timer that is too early stays, so a stream of jobs does not move it.
+        let needs_task = !self.is_archiving.get() && machine.letters().next().is_some();
+ if needs_task && self.agenda.with_letters.borrow_mut().insert(self.id) { self.agenda.has_work.notify_all(); }
+ // A timer that is too early stays, so a stream of jobs does not move it.
         let due = machine.next_tick_ms(now).map(|ms| now.monotonic_ms + ms.min(QUEUE_TICK_WITHIN_MS));
         if let Some(due) = due.filter(|due| self.timer.get().is_none_or(|set| *due < set)) {
             self.clear_timer();

@@ -22,7 +22,7 @@ use ringlog_broker_base::metadata::group_config::GroupConfig;
 use ringlog_protocol::batch::Record;
 use ringlog_queue::{Restored, Unreadable, Update};
 
-use ringlog_reactor::{sleep, timeout};
+use ringlog_reactor::{sleep, spawn, timeout};
 use ringlog_storage::{EpochStart, Partition, PartitionId};
 
 use super::agenda::{Agenda, present};
@@ -30,6 +30,7 @@ use super::dead_letters;
 use super::error::QueueError;
 use super::live::LiveQueue;
 use super::records::Records;
+use super::scanning::catch_up;
 use crate::ops::error::ErrorKind;
 use crate::ops::offsets::first_record_since;
 use crate::ops::owners::led;
@@ -83,6 +84,7 @@ impl PartitionQueues {
         let records = Records::new(&self.log, &config);
         let queue = LiveQueue::new((id, group), config, state, records, &self.agenda);
         self.queues.borrow_mut().insert(id, Rc::clone(&queue));
+if queue.machine().has_unread_states() { spawn(catch_up(Rc::clone(&queue))).detach(); }
         queue
     }
 
@@ -152,6 +154,9 @@ impl PartitionQueues {
         while self.state_log.is_current() {
             let (has_work, log_changed) = (self.agenda.has_work.notified(), self.state_log.log_changed());
             let next_tick = self.tick();
+ for id in self.agenda.with_letters.take() {
+ self.queues.borrow().get(&id).inspect(|queue| dead_letters::start(self.state_log.shard(), queue));
+ }
             if !self.agenda.changed.borrow().is_empty() {
                 self.store().await;
                 continue;
@@ -202,7 +207,7 @@ impl PartitionQueues {
         replies.into_iter().for_each(|reply| reply.stored(Ok(())));
         for (queue, ticket) in written {
             queue.change_and_wake(|machine, _| machine.committed(ticket));
-            dead_letters::start(self.state_log.shard(), &queue);
+            
         }
         let snapshot = |queue: &Rc<LiveQueue>| self.record(queue.id, &queue.machine().snapshot());
         self.state_log

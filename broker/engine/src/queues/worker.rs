@@ -15,7 +15,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use futures_util::future::select;
 use ringlog_protocol::limits::{LOCK_MS, MAX_REASON_BYTES};
-use ringlog_queue::{Found, Outcome, Piece, Refused, Settlement};
+use ringlog_queue::{Outcome, Piece, Refused, Settlement};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{Notify, yield_now};
 use ringlog_storage::ReadError;
@@ -23,7 +23,6 @@ use ringlog_storage::ReadError;
 use super::agenda::SettleSink;
 use super::error::QueueError;
 use super::live::LiveQueue;
-use super::records::{Scanned, header_of};
 use super::registry::Queues;
 use crate::ops::access::{Allowed, check};
 use crate::ops::partitions::Reader;
@@ -98,7 +97,7 @@ impl Worker {
                     let log = self.queue.records.log().id();
                     self.shard.meters().read(log.topic, batches.iter().map(Bytes::len).sum());
                     let has_more =
-                        self.queue.machine().has_work_for(self.number) || self.unscanned().is_some();
+                        self.queue.machine().has_work_for(self.number) || self.queue.unscanned().is_some();
                     return Ok(Jobs { pieces, batches, has_more });
                 }
                 Err(None) => {}
@@ -132,9 +131,9 @@ impl Worker {
             }
             let changes = self.changes();
             self.check()?;
-            let unscanned = self.unscanned().filter(|_| queue.machine().counts().ready < most);
+            let unscanned = self.queue.unscanned().filter(|_| queue.machine().counts().ready < most);
             if let Some(offsets) = unscanned.clone() {
-                self.scan(offsets).await?;
+                self.queue.scan(offsets).await?;
             }
             let pieces = queue.change(|machine, now| machine.take(self.number, most, self.lock_ms, now));
             match unscanned {
@@ -153,7 +152,7 @@ impl Worker {
             let changes = self.changes();
             let may_find_more = self.queue.machine().counts().ready == 0;
             let has_work = self.queue.machine().has_work_for(self.number);
-            if has_work || may_find_more && self.unscanned().is_some() || self.check().is_err() {
+            if has_work || may_find_more && self.queue.unscanned().is_some() || self.check().is_err() {
                 return;
             }
             self.wait(changes).await;
@@ -170,39 +169,6 @@ impl Worker {
             self.queue.records.rest();
         }
         select(pin!(of_queue), pin!(of_log)).await;
-    }
-
-    /// The offsets that the machine wants to know, if the log has some.
-    fn unscanned(&self) -> Option<Range<i64>> {
-        let from = self.queue.change(|machine, _| machine.wanted())?;
-        Some(from..self.queue.records.end()).filter(|offsets| !offsets.is_empty())
-    }
-
-    /// Shows the machine the first batches with these offsets.
-    async fn scan(&self, offsets: Range<i64>) -> Result<(), ReadError> {
-        let (records, mut from) = (&self.queue.records, offsets.start);
-        let batches = match records.batches(offsets.clone()).await {
-            Err(_) if from < records.log().start_offset() => return Ok(()),
-            read => read?,
-        };
-        for batch in batches {
-            let header = header_of(&batch);
-            let scanned = records.scan(&header, batch).await?;
-            // If the window became full in the last batch, this one would hide the rest of that.
-            let wanted = self.queue.change(|machine, _| machine.wanted());
-            let Some(wanted) = wanted.filter(|wanted| *wanted >= from && from < offsets.end) else { break };
-            let covered = from..header.next_offset();
-            from = covered.end;
-            self.queue.change_and_wake(|machine, _| match &scanned {
-                Scanned::Nothing => machine.scan(covered, []),
-                Scanned::Full => {
-                    let all = wanted.max(header.base_offset)..from;
-                    machine.scan(covered, all.map(|offset| Found { offset, key: None }));
-                }
-                Scanned::Indexed(batch) => machine.scan(covered, records.found(batch, wanted)),
-            });
-        }
-        Ok(())
     }
 
     /// Checks that the queue goes on, and that the client may still use it.

@@ -88,3 +88,41 @@ fn without_a_topic_a_dead_record_is_counted() {
         assert_eq!((deliveries, lag, dead), (vec![1, 2], 0, 1));
     });
 }
+
+#[test]
+fn after_a_start_dead_letters_are_stored_and_delays_are_counted_without_a_worker() {
+    for order in ["none", "key"] {
+        let simulation = Simulation::new(0);
+        simulation.run(async {
+            let shop = Shop::start(simulation.disk(), 2).await;
+            shop.client.admin().create_topic(ORDERS).partitions(1).send().await.unwrap();
+            shop.set(SETTING, "dead").await;
+            shop.set("order", order).await;
+            shop.send_all(["a", "b", "c"].map(|key| Record::new(key).key(key))).await;
+            let mut worker = shop.worker(3).await;
+            let _running = next(&mut worker).await.unwrap();
+            next(&mut worker).await.unwrap().retry_after(3600 * SECOND).await.unwrap();
+            next(&mut worker).await.unwrap().reject("").await.unwrap();
+        });
+        simulation.crash();
+        Simulation::with_disk(1, simulation.disk()).run(async {
+            let shop = Shop::start(simulation.disk(), 1).await;
+            shop.client.admin().create_topic("dead").send().await.unwrap();
+            assert_eq!(letters(&shop).await.len(), 1, "order={order}");
+            let QueuePartition { lag, delayed, .. } = shop.described().await[0];
+            assert_eq!((lag, delayed), (2, 1), "order={order}");
+        });
+    }
+}
+
+#[test]
+fn a_dead_letter_that_dies_again_has_only_the_newest_origin() {
+    run(1, &[], async |shop| {
+        shop.client.admin().create_topic("dead").send().await.unwrap();
+        shop.set(SETTING, "dead").await;
+        shop.send_all([Record::new("v").header("__dlq.errors.message", "first")]).await;
+        next(&mut shop.worker(1).await).await.unwrap().reject("second").await.unwrap();
+        let letter = letters(shop).await.remove(0);
+        assert!(letter.ends_with(".message=second") && !letter.contains("first"), "{letter}");
+    });
+}
