@@ -52,6 +52,17 @@ struct Slot {
     /// The request that has no answer yet.
     asked: Option<Want>,
     has_more: bool,
+    /// When this process was last known to run.
+    awake: Instant,
+    /// It has not run for half a lock since the last answer. So the next one may have waited in the socket until its
+    /// locks had expired.
+    was_paused: bool,
+}
+
+impl Slot {
+    fn note_running(&mut self) {
+        self.was_paused |= now() - std::mem::replace(&mut self.awake, now()) > self.link.lock / 2;
+    }
 }
 
 struct Held {
@@ -151,7 +162,7 @@ impl Worker {
     }
 
     pub(super) fn linked(&self, link: &Arc<Link>) {
-        let slot = Slot { link: Arc::clone(link), asked: None, has_more: false };
+        let slot = Slot { link: Arc::clone(link), asked: None, has_more: false, awake: now(), was_paused: false };
         self.change(|state| state.slots.insert(link.partition, slot));
     }
 
@@ -176,7 +187,9 @@ impl Worker {
                     slot.link.settle(jobs.ranges.iter().map(|range| (*range, JobOutcome::Release)).collect()),
                 );
             };
-            let (mut records, mut back) = (records.into_iter().peekable(), Vec::new());
+            slot.note_running();
+let room = if std::mem::take(&mut slot.was_paused) { 0 } else { room };
+let (mut records, mut back) = (records.into_iter().peekable(), Vec::new());
             let (most, since) = (state.ready.len() + room, Some(now()));
             for &JobRange { first, count, deliveries } in &jobs.ranges {
                 for offset in first..first + i64::from(count) {
@@ -207,7 +220,8 @@ impl Worker {
     pub(super) async fn keep_locks(&self, link: &Arc<Link>) {
         let asked_at = now();
         let (numbers, extensions): (Vec<u64>, Vec<_>) = self.change(|state| {
-            let waiting = state.ready.iter().filter(|(held, _)| held.is_aging(link));
+            state.slots.entry(link.partition).and_modify(Slot::note_running);
+let waiting = state.ready.iter().filter(|(held, _)| held.is_aging(link));
             let unread =
                 BTreeMap::from_iter(waiting.map(|(held, _)| (held.claim.offset, held.claim.range())));
             if !unread.is_empty() {
