@@ -55,7 +55,7 @@ pub struct ConsumeArgs {
     #[arg(long, value_name = "NAME", conflicts_with_all = ["partition", "reset", "skip_unreadable"])]
     pub group: Option<String>,
     /// Be a worker of this queue: each record goes to one worker, and is acknowledged when it is printed.
-    /// --from is for a new queue. --until-end waits until all records are done
+    /// --from is for a new queue. --count counts deliveries
     #[arg(long, value_name = "NAME", conflicts_with_all = ["group", "partition", "reset", "skip_unreadable", "committed", "strict_from"])]
     pub queue: Option<String>,
     #[command(flatten)]
@@ -72,7 +72,7 @@ pub struct ConsumeArgs {
     #[arg(long, value_name = "N")]
     pub count: Option<u64>,
     /// Stop where each partition ended when this command started. With --group: when the group has read that
-    /// far; newer records may be printed too
+    /// far; newer records may be printed too. With --queue: when no record is left, also no newer or delayed one
     #[arg(long)]
     pub until_end: bool,
     /// With --until-end: fail if --from is after the end of a partition, instead of printing nothing of it
@@ -81,8 +81,8 @@ pub struct ConsumeArgs {
     /// After a signal, exit with 128 plus its number, instead of ending by the signal
     #[arg(long)]
     pub signal_as_exit_code: bool,
-    /// End with an error if no record arrives for this long, such as 10s [default: 30s with --until-end, else
-    /// never]
+    /// End with an error if no record arrives for this long, such as 10s [default: 30s with --until-end, but not
+    /// with --queue; else never]
     #[arg(long, value_name = "DUR", value_parser = parse_duration)]
     pub timeout: Option<Duration>,
     /// Where to continue if the next offset is not in the log, for example because retention removed it; not

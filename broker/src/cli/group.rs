@@ -66,7 +66,7 @@ Example:
         #[arg(long)]
         json: bool,
     },
-    /// Set where a group goes on; it must have no members
+    /// Set where a group or a queue goes on; it must have no members or workers
     #[command(after_help = "\
 Examples:
   ringlog group reset-offsets billing --topic orders --to begin
@@ -173,8 +173,7 @@ pub fn run(args: &GroupArgs) -> Result<(), Failure> {
             }
             let mut output = Output::open()?;
             if !dry_run {
-                let set = block_on(admin.set_group_offsets(name, offsets.clone()));
-                set.map_err(|error| explain(&admin, name, error))?;
+                set_offsets(&admin, name, topic, &offsets)?;
             }
             output.print(|out| {
                 writeln!(out, "PARTITION        OFFSET")?;
@@ -187,6 +186,12 @@ pub fn run(args: &GroupArgs) -> Result<(), Failure> {
             Ok(())
         }
         Action::Alter { name, set, unset } => {
+ if let Some((key, _)) = set.iter().find(|(key, _)| unset.contains(key)) {
+ return Err(Failure::refused(format!("`{}` is both set and unset", one_line(key))));
+ }
+ if let Some(hint) = misspelled::hint_for_group(&admin, name) {
+                say!("{} is a new queue{hint}", one_line(name));
+ }
             let new = set.iter().map(|(key, value)| (key.clone(), Some(value.clone())));
             block_on(admin.alter_queue(name, new.chain(unset.iter().map(|key| (key.clone(), None)))))?;
             say!("changed {}", one_line(name));
@@ -200,6 +205,17 @@ pub fn run(args: &GroupArgs) -> Result<(), Failure> {
             say!("deleted {}", one_line(name));
             Ok(())
         }
+    }
+}
+
+fn set_offsets(admin: &Admin, name: &str, topic: &str, offsets: &BTreeMap<(String, u32), i64>) -> Result<(), Failure> {
+    let has_queue = || block_on(admin.queue(name)).is_ok_and(|all| !all.is_empty());
+    match block_on(admin.set_group_offsets(name, offsets.clone())) {
+        Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::GroupInUse && has_queue() => {
+            let starts = offsets.iter().map(|((_, partition), offset)| (*partition, *offset));
+            Ok(block_on(admin.reset_queue(name, topic, starts))?)
+        }
+        set => set.map_err(|error| explain(admin, name, error)),
     }
 }
 
@@ -261,9 +277,9 @@ async fn find_offsets(
 }
 
 fn list(admin: &Admin, json: bool) -> Result<(), Failure> {
-    let mut groups = block_on(admin.groups())?;
-    groups.extend(queues::names(admin)?.into_iter().map(|name| (name, queues::STATE.to_owned())));
-    groups.sort();
+    // A consumer group can have taken a name that had only the settings of a queue.
+    let mut groups = BTreeMap::from_iter(queues::names(admin)?.into_iter().map(|name| (name, queues::STATE.to_owned())));
+    groups.extend(block_on(admin.groups())?);
     let lines: Vec<GroupLine> = groups.into_iter().map(|(name, state)| GroupLine { name, state }).collect();
     let mut output = Output::open()?;
     if json {

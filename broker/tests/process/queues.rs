@@ -108,3 +108,53 @@ fn a_signal_lets_the_running_job_finish() {
     let seen = String::from_iter(printed.iter().map(|line| line + "\n"));
     assert_eq!(seen + broker.run(&with(&["--until-end"])).text(), "b\n");
 }
+
+#[test]
+fn a_worker_that_was_paused_does_not_begin_a_job_that_another_one_has_done() {
+    let data = folder();
+    let broker = filled(data.path(), 1, "first\n");
+    broker.run(&["group", "alter", "mails", "--set", "share.record.lock.duration.ms=1s"]);
+    let mut paused = Running::spawn(&mut broker.ringlog(&WORKER));
+    let printed = paused.lines();
+    let next = || next_of(&printed, || "no job".to_owned()).unwrap();
+    assert_eq!(next(), "first");
+    paused.signal("STOP");
+    broker.run_with_input(&["produce", "orders"], "second\n");
+    assert!(broker.run(&with(&["--until-end"])).text().contains("second"));
+    paused.signal("CONT");
+    broker.run_with_input(&["produce", "orders"], "third\n");
+    assert_eq!(next(), "third");
+}
+
+#[test]
+fn a_broken_script_ends_its_worker_and_kills_no_record() {
+    let data = folder();
+    let broker = filled(data.path(), 1, "a\nb\n");
+    let broken = run(&mut broker.ringlog(&with(&["--until-end", "--run", "sh", "--", "-c", "no-such-command"])));
+    assert!(broken.code(1).stderr.contains("cannot run one of its commands"));
+    let signaled = r#"[ "$RINGLOG_JOB_DELIVERIES" -gt 2 ] || exit 141; cat"#;
+    let ran = broker.run(&with(&["--until-end", "--retry-delay", "1ms", "--run", "sh", "--", "-c", signaled]));
+    assert_eq!(BTreeSet::from_iter(ran.text().lines()), ["a", "b"].into());
+}
+
+#[test]
+fn a_queue_is_reset_and_keeps_its_settings() {
+    let data = folder();
+    let broker = filled(data.path(), 1, "a\nb\nc\n");
+    broker.run(&["group", "alter", "mails", "--set", "share.delivery.count.limit=77"]);
+    broker.run(&with(&["--until-end"]));
+    broker.run(&["group", "reset-offsets", "mails", "--topic", "orders", "--to", "1"]);
+    broker.kill();
+    let broker = Broker::start(data.path());
+    assert_eq!(broker.run(&with(&["--until-end"])).text(), "b\nc\n");
+    assert!(broker.run(&["group", "describe", "mails"]).text().contains("77"));
+}
+
+#[test]
+fn a_consumer_group_gets_no_settings_of_a_queue() {
+    let data = folder();
+    let broker = filled(data.path(), 1, "a\n");
+    broker.run(&["consume", "orders", "--group", "readers", "--until-end"]);
+    let refused = run(&mut broker.ringlog(&["group", "alter", "readers", "--set", "order=key"])).code(1);
+    assert!(refused.stderr.contains("is a consumer group"), "{}", refused.stderr);
+}

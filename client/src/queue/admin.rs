@@ -1,4 +1,4 @@
-//! Lists, describes, changes and deletes queues.
+//! Lists, describes, changes, resets and deletes queues.
 
 use ringlog_protocol::messages::{self, QueueAction, QueueReply, QueueRequest};
 
@@ -6,6 +6,9 @@ use crate::admin::Admin;
 use crate::command::Command;
 use crate::error::AdminError;
 use crate::name::check_name;
+
+/// The most partitions that one request resets.
+const RESET_TOGETHER: usize = 2_000;
 
 /// A queue in one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -99,6 +102,20 @@ impl Admin {
         config: impl IntoIterator<Item = (String, Option<String>)>,
     ) -> Result<(), AdminError> {
         self.ask_queue(checked(group)?, QueueAction::Alter(config.into_iter().collect())).await.map(drop)
+    }
+
+    /// Lets a queue without workers begin again at these offsets, by partition. Earlier records count as done, and
+    /// later ones as new. An offset outside of the log means its nearer end.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, the change may be made or not.
+    pub async fn reset_queue(&self, group: &str, topic: &str, starts: impl IntoIterator<Item = (u32, i64)>) -> Result<(), AdminError> {
+        // The request has a limit for its size.
+        for starts in Vec::from_iter(starts).chunks(RESET_TOGETHER) {
+            let reset = QueueAction::Reset { topic: topic.to_owned(), starts: starts.to_vec() };
+            self.ask_queue(checked(group)?, reset).await?;
+        }
+        Ok(())
     }
 
     /// Deletes the queues and the settings of a group without workers. The records stay in their topics.

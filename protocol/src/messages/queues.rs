@@ -117,6 +117,13 @@ pub enum QueueAction {
     Delete,
     /// The reply is `Listed`.
     List,
+    /// Lets a queue without workers begin again. The reply is `Done`.
+    Reset {
+        /// The name of the topic.
+        topic: String,
+        /// Partitions, each with its first offset. The others stay as they are.
+        starts: Vec<(u32, i64)>,
+    },
 }
 
 /// The reply to [`QueueRequest`].

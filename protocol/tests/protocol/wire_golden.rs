@@ -659,11 +659,16 @@ fn queues_are_laid_out_as_the_page_says() {
         QueueAction::Describe,
         QueueAction::Delete,
         QueueAction::List,
+QueueAction::Reset { topic: "orders".into(), starts: vec![(1, 2), (3, 4)] },
     ];
     for (number, action) in (0..).zip(actions) {
         let page = by_the_page(Kind::Queue, &QueueRequest { group: "billing".into(), action }, 26);
         assert_eq!((page.string(page.root), page.u8(page.root + 8)), ("billing".into(), number));
         assert!(number > 0 || (page.string(page.root + 9), page.i64(page.root + 18)) == ("orders".into(), 5));
+        if number == 6 {
+            let at = page.elements(page.root + 17, 12)[1];
+            assert_eq!((page.string(page.root + 9), page.u32(at), page.i64(at + 4)), ("orders".into(), 3, 4));
+        }
     }
     let (topic, trouble) = ("orders".into(), "full".into());
     let one = QueuePartition {

@@ -102,7 +102,7 @@ const SETTINGS: [Setting; 11] = [
     Setting {
         key: DEAD_LETTER_TOPIC,
         default: "",
-        expected: "the name of a topic that does not belong to the broker",
+        expected: "a valid name of a topic, and not of one that belongs to the broker",
         set: |value, config| {
             let is_valid = value.is_empty() || TopicName::check(value).is_ok() && !is_internal(value);
             is_valid.then(|| config.dead_letter_topic = (!value.is_empty()).then(|| value.to_owned()))
@@ -243,7 +243,7 @@ mod tests {
             ("share.record.lock.duration.ms", "30", "from 1s to 12h"),
             ("share.delivery.count.limit", "0", "-1 for no limit"),
             ("share.partition.max.record.locks", "10001", "to 10000"),
-            (DEAD_LETTER_TOPIC, "__audit", "does not belong to the broker"),
+            (DEAD_LETTER_TOPIC, "__audit", "belongs to the broker"),
         ] {
             let error = with(key, value).unwrap_err();
             assert!(error.contains(said), "{error}");

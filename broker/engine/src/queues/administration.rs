@@ -26,7 +26,7 @@ use crate::coordinators::registry::{ask, is_valid};
 use crate::ops::access::{Allowed, check};
 use crate::ops::error::{ErrorKind, TopicError};
 use crate::ops::owners::named;
-use crate::ops::permissions::to;
+use crate::ops::permissions::{Action, to};
 use crate::shard::state::Shard;
 
 /// Gives a group a queue on a topic, unless it has one. When this returns, its start in each partition is on
@@ -93,9 +93,7 @@ fn check_name(shard: &Shard, group: &str) -> Result<(), QueueError> {
 }
 
 /// A name is that of a consumer group, or that of queues.
-pub async fn refuse_consumer_group(
-    shard: &Shard,
-    group: Allowed<to::UseGroup, &str>,
+pub async fn refuse_consumer_group<A: Action>(shard: &Shard, group: Allowed<A, &str>,
 ) -> Result<(), QueueError> {
     let exists = async |groups: Rc<GroupCoordinator>, name: Allowed<_, String>| {
         Ok(groups.look(&name, |_| ()).is_some())
@@ -151,6 +149,7 @@ pub async fn alter(
     changes: Vec<SettingChange>,
 ) -> Result<(), QueueError> {
     check_changes(shard, caller, group, &changes)?;
+if known(shard, *group).is_err() && changes.iter().any(|(_, value)| value.is_some()) { refuse_consumer_group(shard, group).await?; }
     change(shard, *group, move |home, group| {
         let _: GroupConfig =
             group_config::change(&mut group.config, &changes).map_err(QueueError::invalid)?;

@@ -1,4 +1,4 @@
-//! Queue: creates, changes, describes and deletes the queues of a group.
+//! Queue: creates, changes, resets, describes and deletes the queues of a group.
 
 use std::sync::Arc;
 
@@ -43,7 +43,13 @@ pub fn handle(request: Request<'_>) -> Outcome {
                 administration::alter(shard, caller, group.by_name(), changes).await
             })
         }
-        QueueAction::Delete => {
+        QueueAction::Reset { topic, starts } => {
+ let (group, topic) = (request.require(group)?, request.require(topic)?);
+ change(&request, async move |shard, caller| {
+ administration::reset(shard, caller, group.by_name(), topic.by_name(), starts.into_iter().collect()).await
+ })
+ }
+ QueueAction::Delete => {
             let group = request.require(group)?;
             change(&request, async move |shard, caller| {
                 administration::delete(shard, caller, group.by_name()).await

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
-use std::time::Duration;
+
 
 use ringlog_client::{Admin, AdminError, ErrorCode, QueuePartition, block_on};
 use ringlog_reactor::escape::one_line;
@@ -82,7 +82,7 @@ fn write(found: &Description<'_>, output: &mut Output) -> Result<(), Failure> {
     let workers = counted(found.workers as usize, "worker");
     output.print(|out| writeln!(out, "{}: a queue, {workers}", one_line(found.name)))?;
     let age =
-        |ms: i64| units::span(Duration::from_secs((wall_clock_ms().saturating_sub(ms) / 1000).max(0) as u64));
+        |ms: i64| format!("{} s", units::grouped((wall_clock_ms().saturating_sub(ms) / 1000).max(0) as u64));
     let row = |line: &Line<'_>| {
         let [ready, out, delayed, lag, dead, lost] =
             [line.ready, line.out, line.delayed, line.lag, line.dead, line.lost]

@@ -5,6 +5,7 @@
 
 use std::ffi::OsString;
 use std::io::Write;
+use std::ops::RangeInclusive;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Command, ExitStatus, Stdio};
@@ -21,13 +22,17 @@ use crate::cli::format::Format;
 
 /// `EX_TEMPFAIL` of sysexits.h.
 const TRY_LATER: i32 = 75;
+/// How a shell reports a command that it cannot run or find, and one that a signal has ended.
+const NOT_RUN: RangeInclusive<i32> = 126..=127;
+const SIGNALED: RangeInclusive<i32> = 129..=192;
+
 /// A delay does not grow beyond this.
 const LONGEST_DELAY: Duration = Duration::from_secs(3600);
 
 #[derive(Args)]
 pub struct ProgramArgs {
     /// With --queue: run this program for each record, without a shell. Its input is the record, as --format
-    /// says. Exit code 0: done; 75, or a signal: again later; any other: the record is dead
+    /// says. Exit code 0: done; 75, or a signal: again later; 126 or 127: the worker ends; any other: the record is dead
     #[arg(long, value_name = "PROGRAM", requires = "queue")]
     pub run: Option<PathBuf>,
     /// How many programs run at a time
@@ -45,22 +50,26 @@ impl ProgramArgs {
     /// Runs the program for a job, and settles that.
     ///
     /// # Errors
-    /// If the program cannot be started. The job goes back then.
+    /// If the program, or a command of its script, cannot be started. That would fail for all jobs, so this one
+    /// goes back.
     pub fn work(&self, job: Job, format: &Format, null: &str) -> Result<(), Failure> {
         let program = self.run.as_ref().expect("there is a program");
         let status = match self.run_for(Command::new(program), &job, format, null) {
             Ok(status) => status,
             Err(error) => {
                 job.give_back();
-                return Err(Failure::said(format!(
-                    "cannot run `{}`: {error}; --run takes the path of a program, and its arguments follow after --",
-                    program.display()
-                )));
+                let hint = match error.kind() {
+ io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied => "--run takes the path of a program, and its arguments follow after --",
+ _ => "if too many run at a time, lower -j",
+ };
+ return Err(Failure::said(format!("cannot run `{}`: {error}; {hint}", program.display())));
             }
         };
         let name =
             format!("partition {} offset {}, delivery {}", job.partition, job.offset, job.deliveries());
-        let settled = match status.code() {
+        let settled = match status.code().filter(|code| !SIGNALED.contains(code)) {
+// The delivery counts, in case that only this record has the effect.
+Some(code) if NOT_RUN.contains(&code) => return Err(Failure::said(format!("{name}: {status}; the program cannot run one of its commands"))),
             Some(0) => block_on(job.ack()),
             None | Some(TRY_LATER) => {
                 say!("ringlog: {name}: {status}; it is tried again, unless this was its last delivery");

@@ -43,9 +43,8 @@ pub fn run(args: &ConsumeArgs, group: &str) -> Result<(), Failure> {
     // A program may need any time for the job that it has.
     let stop = Stop::at_signals((!has_program).then_some(PRINT_WITHIN))?;
     let mut output = (!has_program).then(Output::open).transpose()?;
-    if output.is_some() {
-        stop.when_output_closes()?;
-    }
+    // The programs write there too, and would fail for each job.
+    stop.when_output_closes()?;
     let client = args.broker.connect_unless(&stop)?;
     let (admin, left) = (client.admin(), args.count.unwrap_or(u64::MAX));
     let at_once = if has_program { args.program.jobs.into() } else { PRINTED_TOGETHER };
