@@ -186,12 +186,12 @@ pub fn run(args: &GroupArgs) -> Result<(), Failure> {
             Ok(())
         }
         Action::Alter { name, set, unset } => {
- if let Some((key, _)) = set.iter().find(|(key, _)| unset.contains(key)) {
- return Err(Failure::refused(format!("`{}` is both set and unset", one_line(key))));
- }
- if let Some(hint) = misspelled::hint_for_group(&admin, name) {
+            if let Some((key, _)) = set.iter().find(|(key, _)| unset.contains(key)) {
+                return Err(Failure::refused(format!("`{}` is both set and unset", one_line(key))));
+            }
+            if let Some(hint) = misspelled::hint_for_group(&admin, name) {
                 say!("{} is a new queue{hint}", one_line(name));
- }
+            }
             let new = set.iter().map(|(key, value)| (key.clone(), Some(value.clone())));
             block_on(admin.alter_queue(name, new.chain(unset.iter().map(|key| (key.clone(), None)))))?;
             say!("changed {}", one_line(name));
@@ -208,7 +208,12 @@ pub fn run(args: &GroupArgs) -> Result<(), Failure> {
     }
 }
 
-fn set_offsets(admin: &Admin, name: &str, topic: &str, offsets: &BTreeMap<(String, u32), i64>) -> Result<(), Failure> {
+fn set_offsets(
+    admin: &Admin,
+    name: &str,
+    topic: &str,
+    offsets: &BTreeMap<(String, u32), i64>,
+) -> Result<(), Failure> {
     let has_queue = || block_on(admin.queue(name)).is_ok_and(|all| !all.is_empty());
     match block_on(admin.set_group_offsets(name, offsets.clone())) {
         Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::GroupInUse && has_queue() => {
@@ -278,7 +283,8 @@ async fn find_offsets(
 
 fn list(admin: &Admin, json: bool) -> Result<(), Failure> {
     // A consumer group can have taken a name that had only the settings of a queue.
-    let mut groups = BTreeMap::from_iter(queues::names(admin)?.into_iter().map(|name| (name, queues::STATE.to_owned())));
+    let mut groups =
+        BTreeMap::from_iter(queues::names(admin)?.into_iter().map(|name| (name, queues::STATE.to_owned())));
     groups.extend(block_on(admin.groups())?);
     let lines: Vec<GroupLine> = groups.into_iter().map(|(name, state)| GroupLine { name, state }).collect();
     let mut output = Output::open()?;

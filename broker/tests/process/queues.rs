@@ -130,10 +130,12 @@ fn a_worker_that_was_paused_does_not_begin_a_job_that_another_one_has_done() {
 fn a_broken_script_ends_its_worker_and_kills_no_record() {
     let data = folder();
     let broker = filled(data.path(), 1, "a\nb\n");
-    let broken = run(&mut broker.ringlog(&with(&["--until-end", "--run", "sh", "--", "-c", "no-such-command"])));
+    let broken =
+        run(&mut broker.ringlog(&with(&["--until-end", "--run", "sh", "--", "-c", "no-such-command"])));
     assert!(broken.code(1).stderr.contains("cannot run one of its commands"));
     let signaled = r#"[ "$RINGLOG_JOB_DELIVERIES" -gt 2 ] || exit 141; cat"#;
-    let ran = broker.run(&with(&["--until-end", "--retry-delay", "1ms", "--run", "sh", "--", "-c", signaled]));
+    let ran =
+        broker.run(&with(&["--until-end", "--retry-delay", "1ms", "--run", "sh", "--", "-c", signaled]));
     assert_eq!(BTreeSet::from_iter(ran.text().lines()), ["a", "b"].into());
 }
 

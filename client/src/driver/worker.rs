@@ -162,7 +162,8 @@ impl Worker {
     }
 
     pub(super) fn linked(&self, link: &Arc<Link>) {
-        let slot = Slot { link: Arc::clone(link), asked: None, has_more: false, awake: now(), was_paused: false };
+        let slot =
+            Slot { link: Arc::clone(link), asked: None, has_more: false, awake: now(), was_paused: false };
         self.change(|state| state.slots.insert(link.partition, slot));
     }
 
@@ -188,8 +189,8 @@ impl Worker {
                 );
             };
             slot.note_running();
-let room = if std::mem::take(&mut slot.was_paused) { 0 } else { room };
-let (mut records, mut back) = (records.into_iter().peekable(), Vec::new());
+            let room = if std::mem::take(&mut slot.was_paused) { 0 } else { room };
+            let (mut records, mut back) = (records.into_iter().peekable(), Vec::new());
             let (most, since) = (state.ready.len() + room, Some(now()));
             for &JobRange { first, count, deliveries } in &jobs.ranges {
                 for offset in first..first + i64::from(count) {
@@ -221,7 +222,7 @@ let (mut records, mut back) = (records.into_iter().peekable(), Vec::new());
         let asked_at = now();
         let (numbers, extensions): (Vec<u64>, Vec<_>) = self.change(|state| {
             state.slots.entry(link.partition).and_modify(Slot::note_running);
-let waiting = state.ready.iter().filter(|(held, _)| held.is_aging(link));
+            let waiting = state.ready.iter().filter(|(held, _)| held.is_aging(link));
             let unread =
                 BTreeMap::from_iter(waiting.map(|(held, _)| (held.claim.offset, held.claim.range())));
             if !unread.is_empty() {

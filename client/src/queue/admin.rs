@@ -109,7 +109,12 @@ impl Admin {
     ///
     /// # Cancel safety
     /// If it is dropped, the change may be made or not.
-    pub async fn reset_queue(&self, group: &str, topic: &str, starts: impl IntoIterator<Item = (u32, i64)>) -> Result<(), AdminError> {
+    pub async fn reset_queue(
+        &self,
+        group: &str,
+        topic: &str,
+        starts: impl IntoIterator<Item = (u32, i64)>,
+    ) -> Result<(), AdminError> {
         // The request has a limit for its size.
         for starts in Vec::from_iter(starts).chunks(RESET_TOGETHER) {
             let reset = QueueAction::Reset { topic: topic.to_owned(), starts: starts.to_vec() };

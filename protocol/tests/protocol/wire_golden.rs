@@ -659,7 +659,7 @@ fn queues_are_laid_out_as_the_page_says() {
         QueueAction::Describe,
         QueueAction::Delete,
         QueueAction::List,
-QueueAction::Reset { topic: "orders".into(), starts: vec![(1, 2), (3, 4)] },
+        QueueAction::Reset { topic: "orders".into(), starts: vec![(1, 2), (3, 4)] },
     ];
     for (number, action) in (0..).zip(actions) {
         let page = by_the_page(Kind::Queue, &QueueRequest { group: "billing".into(), action }, 26);

@@ -93,7 +93,9 @@ fn check_name(shard: &Shard, group: &str) -> Result<(), QueueError> {
 }
 
 /// A name is that of a consumer group, or that of queues.
-pub async fn refuse_consumer_group<A: Action>(shard: &Shard, group: Allowed<A, &str>,
+pub async fn refuse_consumer_group<A: Action>(
+    shard: &Shard,
+    group: Allowed<A, &str>,
 ) -> Result<(), QueueError> {
     let exists = async |groups: Rc<GroupCoordinator>, name: Allowed<_, String>| {
         Ok(groups.look(&name, |_| ()).is_some())
@@ -149,7 +151,9 @@ pub async fn alter(
     changes: Vec<SettingChange>,
 ) -> Result<(), QueueError> {
     check_changes(shard, caller, group, &changes)?;
-if known(shard, *group).is_err() && changes.iter().any(|(_, value)| value.is_some()) { refuse_consumer_group(shard, group).await?; }
+    if known(shard, *group).is_err() && changes.iter().any(|(_, value)| value.is_some()) {
+        refuse_consumer_group(shard, group).await?;
+    }
     change(shard, *group, move |home, group| {
         let _: GroupConfig =
             group_config::change(&mut group.config, &changes).map_err(QueueError::invalid)?;

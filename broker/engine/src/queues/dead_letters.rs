@@ -137,7 +137,8 @@ fn batch_of(
         let (key, value) = (kept.and_then(|record| record.key), kept.and_then(|record| record.value));
         let headers = kept.into_iter().flat_map(|record| record.headers);
         // A dead letter that dies again has only the newest origin.
-        let headers = headers.filter(|one| origin.clone().all(|new| new.key != one.key)).chain(origin.clone());
+        let headers =
+            headers.filter(|one| origin.clone().all(|new| new.key != one.key)).chain(origin.clone());
         if builder.push(wall_clock_ms(), key, value, headers).is_ok() {
             return Ok(builder.finish_plain());
         }

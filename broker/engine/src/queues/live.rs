@@ -106,8 +106,10 @@ impl LiveQueue {
             self.agenda.has_work.notify_all();
         }
         let needs_task = !self.is_archiving.get() && machine.letters().next().is_some();
- if needs_task && self.agenda.with_letters.borrow_mut().insert(self.id) { self.agenda.has_work.notify_all(); }
- // A timer that is too early stays, so a stream of jobs does not move it.
+        if needs_task && self.agenda.with_letters.borrow_mut().insert(self.id) {
+            self.agenda.has_work.notify_all();
+        }
+        // A timer that is too early stays, so a stream of jobs does not move it.
         let due = machine.next_tick_ms(now).map(|ms| now.monotonic_ms + ms.min(QUEUE_TICK_WITHIN_MS));
         if let Some(due) = due.filter(|due| self.timer.get().is_none_or(|set| *due < set)) {
             self.clear_timer();

@@ -84,7 +84,9 @@ impl PartitionQueues {
         let records = Records::new(&self.log, &config);
         let queue = LiveQueue::new((id, group), config, state, records, &self.agenda);
         self.queues.borrow_mut().insert(id, Rc::clone(&queue));
-if queue.machine().has_unread_states() { spawn(catch_up(Rc::clone(&queue))).detach(); }
+        if queue.machine().has_unread_states() {
+            spawn(catch_up(Rc::clone(&queue))).detach();
+        }
         queue
     }
 
@@ -154,9 +156,12 @@ if queue.machine().has_unread_states() { spawn(catch_up(Rc::clone(&queue))).deta
         while self.state_log.is_current() {
             let (has_work, log_changed) = (self.agenda.has_work.notified(), self.state_log.log_changed());
             let next_tick = self.tick();
- for id in self.agenda.with_letters.take() {
- self.queues.borrow().get(&id).inspect(|queue| dead_letters::start(self.state_log.shard(), queue));
- }
+            for id in self.agenda.with_letters.take() {
+                self.queues
+                    .borrow()
+                    .get(&id)
+                    .inspect(|queue| dead_letters::start(self.state_log.shard(), queue));
+            }
             if !self.agenda.changed.borrow().is_empty() {
                 self.store().await;
                 continue;
@@ -207,7 +212,6 @@ if queue.machine().has_unread_states() { spawn(catch_up(Rc::clone(&queue))).deta
         replies.into_iter().for_each(|reply| reply.stored(Ok(())));
         for (queue, ticket) in written {
             queue.change_and_wake(|machine, _| machine.committed(ticket));
-            
         }
         let snapshot = |queue: &Rc<LiveQueue>| self.record(queue.id, &queue.machine().snapshot());
         self.state_log

@@ -44,12 +44,19 @@ pub fn handle(request: Request<'_>) -> Outcome {
             })
         }
         QueueAction::Reset { topic, starts } => {
- let (group, topic) = (request.require(group)?, request.require(topic)?);
- change(&request, async move |shard, caller| {
- administration::reset(shard, caller, group.by_name(), topic.by_name(), starts.into_iter().collect()).await
- })
- }
- QueueAction::Delete => {
+            let (group, topic) = (request.require(group)?, request.require(topic)?);
+            change(&request, async move |shard, caller| {
+                administration::reset(
+                    shard,
+                    caller,
+                    group.by_name(),
+                    topic.by_name(),
+                    starts.into_iter().collect(),
+                )
+                .await
+            })
+        }
+        QueueAction::Delete => {
             let group = request.require(group)?;
             change(&request, async move |shard, caller| {
                 administration::delete(shard, caller, group.by_name()).await

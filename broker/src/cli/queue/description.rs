@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 
-
 use ringlog_client::{Admin, AdminError, ErrorCode, QueuePartition, block_on};
 use ringlog_reactor::escape::one_line;
 use ringlog_reactor::{units, wall_clock_ms};

@@ -59,17 +59,23 @@ impl ProgramArgs {
             Err(error) => {
                 job.give_back();
                 let hint = match error.kind() {
- io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied => "--run takes the path of a program, and its arguments follow after --",
- _ => "if too many run at a time, lower -j",
- };
- return Err(Failure::said(format!("cannot run `{}`: {error}; {hint}", program.display())));
+                    io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied => {
+                        "--run takes the path of a program, and its arguments follow after --"
+                    }
+                    _ => "if too many run at a time, lower -j",
+                };
+                return Err(Failure::said(format!("cannot run `{}`: {error}; {hint}", program.display())));
             }
         };
         let name =
             format!("partition {} offset {}, delivery {}", job.partition, job.offset, job.deliveries());
         let settled = match status.code().filter(|code| !SIGNALED.contains(code)) {
-// The delivery counts, in case that only this record has the effect.
-Some(code) if NOT_RUN.contains(&code) => return Err(Failure::said(format!("{name}: {status}; the program cannot run one of its commands"))),
+            // The delivery counts, in case that only this record has the effect.
+            Some(code) if NOT_RUN.contains(&code) => {
+                return Err(Failure::said(format!(
+                    "{name}: {status}; the program cannot run one of its commands"
+                )));
+            }
             Some(0) => block_on(job.ack()),
             None | Some(TRY_LATER) => {
                 say!("ringlog: {name}: {status}; it is tried again, unless this was its last delivery");

@@ -132,8 +132,11 @@ fn of_queues() -> Vec<Row> {
         ),
         queue(&[(AlterConfigs, QUEUE)], QueueAction::Alter(vec![("order".into(), None)])),
         queue(&[(AlterConfigs, QUEUE), (Write, OTHER), (Read, ORDERS)], QueueAction::Alter(dead_letters)),
-        queue(&[(Read, QUEUE), (Read, ORDERS)], QueueAction::Reset { topic: ORDERS.1.into(), starts: vec![(0, 0)] }),
-queue(&[(DescribeConfigs, QUEUE)], QueueAction::Settings),
+        queue(
+            &[(Read, QUEUE), (Read, ORDERS)],
+            QueueAction::Reset { topic: ORDERS.1.into(), starts: vec![(0, 0)] },
+        ),
+        queue(&[(DescribeConfigs, QUEUE)], QueueAction::Settings),
         queue(&[(Describe, QUEUE), (Describe, ORDERS)], QueueAction::Describe).lists_orders(),
         Row {
             is_served: |answer| answer.text.contains(QUEUE.1),
