@@ -130,6 +130,8 @@ fn a_start_on_a_full_disk_takes_the_space_of_what_the_journal_needs_no_more() {
         killed.run_for(50 + 60 * seed, SimNode::start(1));
         if seed % 2 == 0 {
             killed.crash();
+            // The crash can bring removed files back. No real disk has more than its capacity then.
+            leave(&simulation.disk(), 0);
         }
         Simulation::with_disk(seed + 200, simulation.disk()).run(async {
             let node = SimNode::start(1).await;
