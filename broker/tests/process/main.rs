@@ -18,6 +18,7 @@ mod groups;
 mod helpers;
 mod issuer;
 mod kafka;
+mod killed_workers;
 mod large;
 mod mistakes;
 mod monitoring;
