@@ -8,6 +8,9 @@ mod dead_letters;
 #[path = "../../client/examples/exactly_once.rs"]
 mod exactly_once;
 #[expect(dead_code, reason = "its `main`")]
+#[path = "../../client/examples/jobs.rs"]
+mod jobs;
+#[expect(dead_code, reason = "its `main`")]
 #[path = "../../client/examples/shutdown.rs"]
 mod shutdown;
 #[expect(dead_code, reason = "its `main`")]
@@ -193,4 +196,42 @@ async fn a_group_works_on_several_threads_of_tokio() {
 #[test]
 fn a_group_works_on_glommio() {
     glommio_ng::LocalExecutor::default().run(read_in_a_group(Driver::Glommio));
+}
+
+#[tokio::test]
+async fn jobs_that_fail_come_again_and_a_bad_one_is_dead() {
+    let broker = TestBroker::start();
+    broker.create_topic("orders", 2);
+    let (client, (billed, mut all)) = (broker.client(), mpsc::unbounded_channel());
+    client
+        .producer("orders")
+        .build()
+        .await
+        .unwrap()
+        .send(Record::new("twelve"))
+        .await
+        .unwrap()
+        .await
+        .unwrap();
+    order(&client, 0..50).await;
+    let tried = std::cell::RefCell::new(BTreeSet::new());
+    let bill = |amount: u32| {
+        let fails = amount.is_multiple_of(7) && tried.borrow_mut().insert(amount);
+        std::future::ready(if fails {
+            Err(std::io::Error::other("busy"))
+        } else {
+            billed.send(amount).map_err(std::io::Error::other)
+        })
+    };
+    let mut numbers = Vec::new();
+    let stop = async {
+        while numbers.len() < 50 {
+            numbers.extend(all.recv().await);
+        }
+    };
+    jobs::run(&client, bill, stop).await.unwrap();
+    numbers.sort_unstable();
+    assert_eq!(numbers, Vec::from_iter(0..50));
+    let queue = client.admin().queue("billing").await.unwrap();
+    assert_eq!(queue.iter().fold((0, 0), |(out, dead), one| (out + one.out, dead + one.dead)), (0, 1));
 }
