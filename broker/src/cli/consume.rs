@@ -72,7 +72,8 @@ pub struct ConsumeArgs {
     #[arg(long, value_name = "N")]
     pub count: Option<u64>,
     /// Stop where each partition ended when this command started. With --group: when the group has read that
-    /// far; newer records may be printed too. With --queue: when no record is left, also no newer or delayed one
+    /// far; newer records may be printed too. With --queue: when no record is left, also no newer or delayed
+    /// one
     #[arg(long)]
     pub until_end: bool,
     /// With --until-end: fail if --from is after the end of a partition, instead of printing nothing of it
@@ -81,8 +82,8 @@ pub struct ConsumeArgs {
     /// After a signal, exit with 128 plus its number, instead of ending by the signal
     #[arg(long)]
     pub signal_as_exit_code: bool,
-    /// End with an error if no record arrives for this long, such as 10s [default: 30s with --until-end, but not
-    /// with --queue; else never]
+    /// End with an error if no record arrives for this long, such as 10s [default: 30s with --until-end, but
+    /// not with --queue; else never]
     #[arg(long, value_name = "DUR", value_parser = parse_duration)]
     pub timeout: Option<Duration>,
     /// Where to continue if the next offset is not in the log, for example because retention removed it; not

@@ -54,8 +54,8 @@ struct Slot {
     has_more: bool,
     /// When this process was last known to run.
     awake: Instant,
-    /// It has not run for half a lock since the last answer. So the next one may have waited in the socket until its
-    /// locks had expired.
+    /// It has not run for half a lock since the last answer. So the next one may have waited in the socket
+    /// until its locks had expired.
     was_paused: bool,
 }
 

@@ -104,8 +104,8 @@ impl Admin {
         self.ask_queue(checked(group)?, QueueAction::Alter(config.into_iter().collect())).await.map(drop)
     }
 
-    /// Lets a queue without workers begin again at these offsets, by partition. Earlier records count as done, and
-    /// later ones as new. An offset outside of the log means its nearer end.
+    /// Lets a queue without workers begin again at these offsets, by partition. Earlier records count as
+    /// done, and later ones as new. An offset outside of the log means its nearer end.
     ///
     /// # Cancel safety
     /// If it is dropped, the change may be made or not.

@@ -1,5 +1,5 @@
-//! What the queues of a partition ask of its task: updates to store, replies to send after that, dead letters,
-//! and timers.
+//! What the queues of a partition ask of its task: updates to store, replies to send after that, dead
+//! letters, and timers.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

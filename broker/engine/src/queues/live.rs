@@ -1,7 +1,7 @@
 //! One queue in one partition, while this node leads it: the machine, and who waits for it.
 //!
-//! Invariant: after each change of the machine, the agenda has its update, its dead letters and its next tick. Only
-//! [`LiveQueue::change`] changes it. Tested by `a_job_whose_lock_expires_goes_to_another_worker`.
+//! Invariant: after each change of the machine, the agenda has its update, its dead letters and its next
+//! tick. Only [`LiveQueue::change`] changes it. Tested by `a_job_whose_lock_expires_goes_to_another_worker`.
 
 use std::cell::{Cell, Ref, RefCell};
 use std::collections::BTreeMap;

@@ -12,8 +12,8 @@ use ringlog_storage::ReadError;
 use super::live::LiveQueue;
 use super::records::{Scanned, header_of};
 
-/// Reads the records that have a stored state, without waiting for a worker. Only then are dead letters stored,
-/// and delayed records counted.
+/// Reads the records that have a stored state, without waiting for a worker. Only then are dead letters
+/// stored, and delayed records counted.
 pub(super) async fn catch_up(queue: Rc<LiveQueue>) {
     while queue.check_running().is_ok() && queue.machine().has_unread_states() {
         let changes = (queue.changed.notified(), queue.records.log().changed());

@@ -32,7 +32,8 @@ const LONGEST_DELAY: Duration = Duration::from_secs(3600);
 #[derive(Args)]
 pub struct ProgramArgs {
     /// With --queue: run this program for each record, without a shell. Its input is the record, as --format
-    /// says. Exit code 0: done; 75, or a signal: again later; 126 or 127: the worker ends; any other: the record is dead
+    /// says. Exit code 0: done; 75, or a signal: again later; 126 or 127: the worker ends; any other: the
+    /// record is dead
     #[arg(long, value_name = "PROGRAM", requires = "queue")]
     pub run: Option<PathBuf>,
     /// How many programs run at a time
@@ -50,8 +51,8 @@ impl ProgramArgs {
     /// Runs the program for a job, and settles that.
     ///
     /// # Errors
-    /// If the program, or a command of its script, cannot be started. That would fail for all jobs, so this one
-    /// goes back.
+    /// If the program, or a command of its script, cannot be started. That would fail for all jobs, so this
+    /// one goes back.
     pub fn work(&self, job: Job, format: &Format, null: &str) -> Result<(), Failure> {
         let program = self.run.as_ref().expect("there is a program");
         let status = match self.run_for(Command::new(program), &job, format, null) {
