@@ -77,12 +77,12 @@ mod tests {
         assert_eq!(speaking(1, 1), Some(1));
         assert_eq!(speaking(2, 2), Some(2));
         assert_eq!(speaking(2, 3), Some(3));
-        assert_eq!(speaking(0, 9), Some(6));
+        assert_eq!(speaking(0, 9), Some(7));
     }
 
     #[test]
     fn without_a_version_in_common_there_is_no_agreement() {
-        assert_eq!(speaking(7, 9), None);
+        assert_eq!(speaking(8, 9), None);
         assert_eq!(speaking(0, 0), None);
         assert_eq!(speaking(9, 1), None);
     }
