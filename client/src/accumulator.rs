@@ -48,6 +48,8 @@ pub(crate) struct ProducerSettings {
     pub delivery_timeout: Duration,
     pub max_in_flight: usize,
     pub stop_on_failure: bool,
+    /// Its records go to the schedule logs.
+    pub is_scheduled: bool,
     pub identity: Identity,
     pub failures: Arc<Failures>,
     pub rules: Option<TopicRules>,

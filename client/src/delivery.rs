@@ -20,7 +20,7 @@ use crate::wakes;
 pub struct Acked {
     /// Its partition.
     pub partition: u32,
-    /// Its offset; -1 if the producer asked for no ack.
+    /// Its offset; -1 if the producer asked for no ack, or the record is scheduled.
     pub offset: i64,
 }
 

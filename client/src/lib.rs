@@ -112,7 +112,7 @@ pub use kept::{Failed, KeptDelivery};
 pub use partition_stream::PartitionStream;
 pub use plan::OffsetReset;
 pub use position::Position;
-pub use producer::{MultiProducer, MultiProducerBuilder, Producer, ProducerBuilder};
+pub use producer::{MultiProducer, MultiProducerBuilder, Producer, ProducerBuilder, Scheduler};
 pub use queue::{Job, Queue, QueueBuilder, QueuePartition};
 pub use queue_error::{QueueError, SettleError};
 #[cfg(feature = "serde")]

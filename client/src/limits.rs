@@ -144,3 +144,9 @@ const _: () = assert!(size_of::<Header>() <= UNPACKED_HEADER_BYTES);
 const _: () = assert!(DEFAULT_PREFETCH_BYTES >= MIN_PARTITION_CREDIT);
 const _: () = assert!(QUIET_AFTER.as_millis() < SILENT_AFTER.as_millis());
 const _: () = assert!(BACKOFF_MIN.as_millis() < BACKOFF_MAX.as_millis());
+
+/// The default for a batch of scheduled records. The broker reads a batch again for each due time in it.
+pub(crate) const SCHEDULED_BATCH_BYTES: usize = 16 << 10;
+
+/// A worker asks for no more jobs while those that wait for the application have so many bytes.
+pub(crate) const PREFETCHED_JOB_BYTES: usize = 32 << 20;

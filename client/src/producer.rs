@@ -5,6 +5,7 @@
 //! partition are stored, and acknowledged, in the order of their sends.
 
 mod multi;
+mod scheduler;
 
 use std::future::Future;
 use std::pin::Pin;
@@ -29,6 +30,7 @@ use crate::limits;
 use crate::record::{ConsumedRecord, Record};
 use crate::ticket::{RecordNumber, Source, Ticket};
 pub use multi::{MultiProducer, MultiProducerBuilder};
+pub use scheduler::Scheduler;
 
 /// Settings for a new producer; from [`Client::producer`](crate::Client::producer).
 #[derive(Clone, Debug)]
@@ -53,6 +55,7 @@ impl ProducerBuilder {
             delivery_timeout: limits::DEFAULT_DELIVERY_TIMEOUT,
             max_in_flight: limits::DEFAULT_MAX_IN_FLIGHT,
             stop_on_failure: false,
+            is_scheduled: false,
             identity: Identity::New,
             failures: Arc::default(),
             rules: None,

@@ -112,6 +112,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Queue {{ $labels.group }} cannot store its dead letters"
+      - alert: RinglogQueueIsBehind
+        expr: max by (job, group, topic) (ringlog_group_lag_seconds) > 3600 and on (job, group, topic) max by (job, group, topic) (ringlog_queue_records) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Queue {{ $labels.group }} has not done a record of {{ $labels.topic }} that is an hour old"
       - alert: RinglogCertificateExpires
         expr: ringlog_certificate_expires_seconds - time() < 14 * 86400 unless ringlog_certificate_expires_seconds - time() > ringlog_certificate_lifetime_seconds / 5
         labels: {severity: warning}

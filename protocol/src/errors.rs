@@ -143,7 +143,8 @@ codes! {
     NotAuthorized = 68, false, "not_authorized";
     /// The worker does not have the record: its lock has expired, or it is settled already.
     LockLost = 69, false, "lock_lost";
-    /// The queue has too many delayed records in this partition; nothing was done.
+    /// The queue has too many delayed records in this partition, or the core too many scheduled ones; nothing
+    /// was done.
     TooManyDelayed = 70, false, "too_many_delayed";
 }
 

@@ -26,6 +26,7 @@ pub mod errors;
 pub mod frame;
 mod frame_error;
 mod frame_reader;
+pub mod headers;
 pub mod internal_topics;
 pub mod kind;
 pub mod limits;

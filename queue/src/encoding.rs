@@ -4,7 +4,7 @@ use thiserror::Error;
 
 use crate::stored::{Cause, Stored, Update};
 
-const VERSION: u8 = 1;
+pub(crate) const VERSION: u8 = 1;
 
 const DONE: u8 = 0;
 const READY: u8 = 1;
@@ -12,6 +12,7 @@ const SUSPECT: u8 = 2;
 const DELAYED: u8 = 3;
 const REJECTED: u8 = 4;
 const AT_LIMIT: u8 = 5;
+const PARKED: u8 = 6;
 
 /// Why an update cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -33,6 +34,7 @@ impl Update {
         for (offsets, stored) in &self.spans {
             let (state, deliveries, due_ms) = match *stored {
                 Stored::Done => (DONE, None, None),
+                Stored::Parked { deliveries } => (PARKED, Some(deliveries), None),
                 Stored::Ready { deliveries, is_suspect: false } => (READY, Some(deliveries), None),
                 Stored::Ready { deliveries, is_suspect: true } => (SUSPECT, Some(deliveries), None),
                 Stored::Delayed { deliveries, due_ms } => (DELAYED, Some(deliveries), Some(due_ms)),
@@ -56,23 +58,28 @@ impl Update {
     /// # Errors
     /// If this version cannot read it. The caller must not skip it: records that are done would come back.
     pub fn decode(bytes: &[u8]) -> Result<(Update, i32), Unreadable> {
-        match bytes.split_first() {
-            Some((&VERSION, rest)) => Fields(rest).update().ok_or(Unreadable::Malformed),
-            Some((&version, _)) if version > VERSION => Err(Unreadable::Newer(version)),
-            _ => Err(Unreadable::Malformed),
-        }
+        Fields::of(bytes)?.update().ok_or(Unreadable::Malformed)
     }
 }
 
 /// The bytes that are not read yet.
-struct Fields<'a>(&'a [u8]);
+pub(crate) struct Fields<'a>(pub &'a [u8]);
 
 impl Fields<'_> {
-    fn next<const N: usize>(&mut self) -> Option<[u8; N]> {
+    /// The fields of a record, after its version.
+    pub fn of(bytes: &[u8]) -> Result<Fields<'_>, Unreadable> {
+        match bytes.split_first() {
+            Some((&VERSION, rest)) => Ok(Fields(rest)),
+            Some((&version, _)) if version > VERSION => Err(Unreadable::Newer(version)),
+            _ => Err(Unreadable::Malformed),
+        }
+    }
+
+    pub fn next<const N: usize>(&mut self) -> Option<[u8; N]> {
         self.0.split_off(..N)?.try_into().ok()
     }
 
-    fn offset(&mut self) -> Option<i64> {
+    pub fn offset(&mut self) -> Option<i64> {
         self.next().map(i64::from_le_bytes).filter(|offset| *offset >= 0)
     }
 
@@ -99,6 +106,7 @@ impl Fields<'_> {
             DELAYED => Stored::Delayed { deliveries, due_ms: i64::from_le_bytes(self.next()?) },
             REJECTED => Stored::Archiving { deliveries, cause: Cause::Rejected },
             AT_LIMIT => Stored::Archiving { deliveries, cause: Cause::DeliveryLimit },
+            PARKED => Stored::Parked { deliveries },
             _ => return None,
         })
     }

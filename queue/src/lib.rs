@@ -11,6 +11,7 @@
 //! - `queue/`: the state machine, with a file for each kind of event.
 //! - `open`: the records that are not done, and their indexes.
 //! - `stored`: the updates of the state log, and how a new leader reads them. `encoding`: their bytes.
+//! - `schedule`: a second state machine, for the records that wait for their due time.
 //! - `spans`: ranges of offsets.
 //! - `settings`: the settings of a queue, and the clocks.
 //!
@@ -22,12 +23,16 @@
 mod encoding;
 mod open;
 mod queue;
+mod schedule;
 mod settings;
 mod spans;
 mod stored;
 
 pub use encoding::Unreadable;
 pub use open::Worker;
-pub use queue::{Counts, Found, Letter, Outcome, Piece, Queue, Refused, Settlement, Ticket, Totals};
+pub use queue::{
+    Counts, Found, Holdup, Letter, NotNow, Outcome, Piece, Queue, Refused, Settlement, Ticket, Totals,
+};
+pub use schedule::{Move, Progress, Schedule, Target, Waiting};
 pub use settings::{Limits, MAX_LOCK_MS, Now, Order};
 pub use stored::{Cause, Restored, Stored, Update};

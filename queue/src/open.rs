@@ -21,6 +21,7 @@ pub(crate) enum State {
     Out { worker: Worker, since_ms: u64, until_ms: u64 },
     Delayed { due_ms: i64 },
     Archiving(Cause),
+    Parked,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -43,6 +44,7 @@ impl Record {
             Some(Stored::Ready { deliveries, is_suspect }) => (State::Ready, deliveries, is_suspect),
             Some(Stored::Delayed { deliveries, due_ms }) => (State::Delayed { due_ms }, deliveries, false),
             Some(Stored::Archiving { deliveries, cause }) => (State::Archiving(cause), deliveries, false),
+            Some(Stored::Parked { deliveries }) => (State::Parked, deliveries, false),
             Some(Stored::Done) => unreachable!("a done record is not opened"),
         };
         let deliveries = if mutant("count-forgotten") { 0 } else { deliveries };
@@ -55,9 +57,13 @@ impl Record {
         let ready = |deliveries| (deliveries > 0).then_some(Stored::Ready { deliveries, is_suspect });
         match self.state {
             State::Ready => ready(deliveries),
+            State::Out { .. } if mutant("lock-stored") => {
+                Some(Stored::Delayed { deliveries: deliveries - 1, due_ms: i64::MAX })
+            }
             State::Out { .. } => ready(deliveries - 1),
             State::Delayed { due_ms } => Some(Stored::Delayed { deliveries, due_ms }),
             State::Archiving(cause) => Some(Stored::Archiving { deliveries, cause }),
+            State::Parked => Some(Stored::Parked { deliveries }),
         }
     }
 }
@@ -77,6 +83,8 @@ pub(crate) struct Open {
     due: BTreeSet<(i64, i64)>,
     /// The archiving records that are saved.
     letters: BTreeSet<i64>,
+    /// The number of parked records.
+    parked: usize,
     /// The records with a key, from `insert` until `free_key`. So it also has done ones.
     keys: BTreeSet<(u64, i64)>,
 }
@@ -92,6 +100,10 @@ impl Open {
 
     pub fn delayed(&self) -> usize {
         self.due.len()
+    }
+
+    pub fn parked(&self) -> usize {
+        self.parked
     }
 
     pub fn ready(&self) -> usize {
@@ -141,6 +153,20 @@ impl Open {
         assert!(self.records.insert(offset, record).is_none(), "offset {offset} is opened once");
         self.keys.extend(record.key.map(|key| (key, offset)));
         self.index(offset, &record, true);
+    }
+
+    /// As `insert`, for a record before other open ones. Those of its key wait for it again.
+    pub fn insert_earlier(&mut self, offset: i64, record: Record) {
+        let next =
+            record.key.and_then(|key| self.first_of_key(key)).filter(|next| self.records.contains_key(next));
+        self.insert(offset, record);
+        next.inspect(|next| _ = self.change(*next, |_| {}));
+    }
+
+    /// The first record of the key that has the most records.
+    pub fn first_of_longest_key(&self) -> Option<i64> {
+        let keys = Vec::from_iter(&self.keys);
+        keys.chunk_by(|a, b| a.0 == b.0).max_by_key(|same| same.len()).map(|same| same[0].1)
     }
 
     /// Changes an open record, and returns it.
@@ -199,6 +225,7 @@ impl Open {
             }
             State::Delayed { due_ms } => _ = put(&mut self.due, (due_ms, offset), add),
             State::Archiving(_) => _ = put(&mut self.letters, offset, add && !record.is_unsaved),
+            State::Parked => self.parked = if add { self.parked + 1 } else { self.parked - 1 },
         }
     }
 }

@@ -12,6 +12,8 @@ pub enum Order {
     None,
     /// A record is delivered when all earlier ones of its key are durably done.
     Key,
+    /// As `Key`, and a dead record is parked: its key waits until a person redrives or discards it.
+    KeyStrict,
 }
 
 /// The limits of a queue in one partition. They may change at any time.

@@ -26,6 +26,14 @@ impl<T: Copy + PartialEq> Spans<T> {
         self.0.iter().map(|(&first, &(end, value))| (first..end, value))
     }
 
+    pub fn get(&self, offset: i64) -> Option<T> {
+        self.0
+            .range(..=offset)
+            .next_back()
+            .filter(|(_, (end, _))| offset < *end)
+            .map(|(_, (_, value))| *value)
+    }
+
     pub fn set(&mut self, mut offsets: Range<i64>, value: T) {
         if offsets.is_empty() {
             return;

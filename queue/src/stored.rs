@@ -43,6 +43,11 @@ pub enum Stored {
         /// Why it is dead.
         cause: Cause,
     },
+    /// It has its dead letter, and its key waits for a person.
+    Parked {
+        /// How often it was delivered.
+        deliveries: u32,
+    },
     /// It is never delivered again, or the offset has no record.
     Done,
 }

@@ -6,6 +6,8 @@
 //! - **2**: version 0.2. Listeners by name, snapshots with numbered sections,
 //!   [`Command::SetLevel`](crate::cluster::command::Command::SetLevel), users, rules, quotas and audit
 //!   records.
+//! - **3**: queues and scheduled records: the entries of groups, further logs, errands between nodes, and the
+//!   settings of topics for queues.
 //!
 //! # Invariants
 //! - A new kind of entry, a new field of one, and a new rule for applying one need a new level. Until the
@@ -28,8 +30,11 @@ pub type Level = u8;
 pub const FIRST: Level = 1;
 /// The level that has listeners by name, and snapshots with sections.
 pub const SECTIONS: Level = 2;
+/// The level that has queues.
+pub const QUEUES: Level = 3;
+
 /// The newest level that this release knows.
-pub const NEWEST: Level = SECTIONS;
+pub const NEWEST: Level = QUEUES;
 
 /// The newest level that the running software knows. In tests, a simulated machine can have an earlier
 /// release.

@@ -16,6 +16,7 @@
 //! - `isr`: for whom the leader has to wait while the quorum has a change of the in-sync set.
 //! - `epochs`: up to where two logs are equal. `lag`: since when a follower lacks something.
 //! - `messages`, `packet`: what nodes say to each other, and its bytes. `notice`: about their health.
+//!   `errand`: what one asks of another for a queue.
 //!
 //! A batch: `Leader::admit` → the leader's log → `Leader::appended` → `Follower::check_append` → the
 //! follower's log → `Follower::stored` → its report → `Leader::progress`; meanwhile `Leader::synced` →
@@ -26,6 +27,7 @@
 pub mod backlog;
 pub mod cluster;
 pub mod epochs;
+pub mod errand;
 pub mod follower;
 pub mod introduction;
 pub mod isr;

@@ -5,9 +5,10 @@ use std::fs::{self, File};
 use std::path::Path;
 
 use ringlog_replication::cluster::codec::{DecodeError, decode, encode};
-use ringlog_replication::cluster::command::{AccessChanges, Command};
+use ringlog_replication::cluster::command::{AccessChanges, Change, Command, Refusal};
+use ringlog_replication::cluster::groups::{Group, Logs, QueueEntry, QueueStart};
 use ringlog_replication::cluster::state::{Cluster, NodeInfo, PartitionId, TopicSettings};
-use ringlog_replication::levels::{self, SECTIONS};
+use ringlog_replication::levels::{self, QUEUES, SECTIONS};
 use ringlog_replication::quorum::voter::Voter;
 
 const PAGE: &str = include_str!("../../docs/on_disk.md");
@@ -95,8 +96,41 @@ fn commands_of_level_2_have_the_documented_bytes() {
     }
 }
 
+/// The commands of level 3, with the values from the page.
+fn of_queues(topic: u64) -> [Command; 2] {
+    let queue = QueueEntry { id: 9, partitions: 1, from: QueueStart::Time(5) };
+    let group = Group { config: [("a".to_owned(), "b".to_owned())].into(), queues: [(topic, queue)].into() };
+    [
+        Command::ChangeGroup { name: "g".into(), seen: Default::default(), group: group.into() },
+        Command::AddLogs { topic, logs: Logs::WithSchedule },
+    ]
+}
+
 #[test]
-fn a_snapshot_has_the_documented_bytes() {
+fn commands_of_level_3_have_the_documented_bytes() {
+    for (kind, command) in (21..).zip(of_queues(7)) {
+        let bytes = encode(&command, QUEUES);
+        assert_eq!(hex(&bytes), hex(&golden("commands of level 3")[&kind]), "{kind}: {command:?}");
+        assert_eq!(decode(&bytes), Ok(command));
+    }
+}
+
+#[test]
+fn a_queue_gives_its_topic_state_logs_and_ends_with_it() {
+    let (mut cluster, [change, add]) = (with_one_topic(), of_queues(1));
+    assert_eq!(cluster.apply(&of_queues(2)[0]), Err(Refusal::UnknownPartition));
+    assert_eq!(cluster.apply(&change), Ok(vec![Change::Topic(1)]));
+    assert_eq!((cluster.apply(&change), cluster.count_logs()), (Err(Refusal::StaleSettings), 2));
+    cluster.apply(&add).unwrap();
+    assert_eq!(
+        (cluster.apply(&Command::AddLogs { topic: 1, logs: Logs::WithState }), cluster.count_logs()),
+        (Ok(vec![]), 3)
+    );
+    cluster.apply(&Command::DeleteTopic { topic: 1 }).unwrap();
+    assert!(cluster.logs.is_empty() && cluster.groups["g"].queues.is_empty());
+}
+
+fn with_one_topic() -> Cluster {
     let mut cluster = Cluster::default();
     let settings = TopicSettings { min_insync: 1, is_volatile: false, others: BTreeMap::new() };
     let topic = Command::CreateTopic { name: "t".to_owned(), settings, replicas: vec![vec![2]] };
@@ -104,15 +138,26 @@ fn a_snapshot_has_the_documented_bytes() {
     for command in [register, unfence, topic, voters] {
         cluster.apply(&command).expect("the command is valid");
     }
-    for table in ["snapshot", "snapshot of level 2"] {
+    cluster
+}
+
+#[test]
+fn a_snapshot_has_the_documented_bytes() {
+    let mut cluster = with_one_topic();
+    let to_level_3 = [Command::SetLevel(QUEUES)].into_iter().chain(of_queues(1)).collect();
+    for (table, commands) in [
+        ("snapshot", vec![]),
+        ("snapshot of level 2", vec![Command::SetLevel(SECTIONS)]),
+        ("snapshot of level 3", to_level_3),
+    ] {
+        commands.iter().for_each(|command| drop(cluster.apply(command).expect("it is valid")));
         let bytes = cluster.encode();
         assert_eq!(hex(&bytes), hex(&golden(table)[&0]));
         assert_eq!(decode(&bytes), Ok(Command::Snapshot(Box::new(cluster.clone()))));
-        cluster.apply(&Command::SetLevel(SECTIONS)).expect("the level may rise");
     }
 }
 
-/// The level that has brought a kind. Brokers of levels 1 and 2 are in use, and end at an entry that they
+/// The level that has brought a kind. Brokers of these levels are in use, and end at an entry that they
 /// cannot read. So a new kind needs a new level: never add one to these arms.
 fn first_level_of(command: &Command) -> u8 {
     use Command::*;
@@ -122,19 +167,22 @@ fn first_level_of(command: &Command) -> u8 {
         AlterIsr { .. } | ElectPreferred { .. } | ElectUnclean { .. } | Reassign { .. } => 1,
         ReplicaDamaged { .. } | AllocateProducerIds { .. } | Voters(_) | Leader { .. } | DiskFull { .. } => 1,
         SetLevel(_) | ChangeAccess(_) => 2,
+        ChangeGroup { .. } | AddLogs { .. } => 3,
     }
 }
 
 #[test]
 fn a_level_has_the_same_kinds_and_sections_as_in_earlier_versions() {
     let later = [Command::SetLevel(SECTIONS), Command::ChangeAccess(AccessChanges(Vec::new()))];
-    for command in examples().into_iter().chain(later) {
+    for command in examples().into_iter().chain(later).chain(of_queues(7)) {
         assert_eq!(encode(&command, levels::FIRST)[0], first_level_of(&command), "{command:?}");
     }
     // Zeros are an archive of an empty list, and of numbers.
-    let is_read =
-        |section: &u8| decode(&[&[SECTIONS, 0, *section, 64, 0, 0, 0][..], &[0; 64]].concat()).is_ok();
-    assert_eq!((0..=u8::MAX).filter(is_read).collect::<Vec<_>>(), [1, 2, 3, 4, 5]);
+    for (level, last) in [(SECTIONS, 5), (QUEUES, 7)] {
+        let is_read =
+            |section: &u8| decode(&[&[level, 0, *section, 64, 0, 0, 0][..], &[0; 64]].concat()).is_ok();
+        assert!((0..=u8::MAX).filter(is_read).eq(1..=last));
+    }
 }
 
 #[test]

@@ -296,7 +296,7 @@ fn a_few_stalls_hardly_change_the_usual_delay() {
 
 /// A second log with ten records, to which these followers have attached with all of them.
 fn further_log(first: &Leader, followers: &[u32]) -> Leader {
-    let mut further = first.beside(&log(10), 0);
+    let mut further = first.beside(&log(10), Level::Disk, 0);
     followers.iter().for_each(|node| _ = attach(&mut further, *node, 10));
     further
 }
@@ -331,7 +331,7 @@ fn a_log_that_is_added_during_a_proposal_waits_for_the_proposed_member() {
     let mut records = leader(1, &[2], &[1]);
     attach(&mut records, 2, 10);
     assert_eq!(proposed(&mut [&mut records], 0), Some(members(&[1, 2])));
-    let mut state = records.beside(&log(0), 0);
+    let mut state = records.beside(&log(0), Level::Disk, 0);
     state.appended(1, 0);
     state.synced(1);
     assert_eq!(state.high_watermark(), 0, "node 2 may be the next leader already");

@@ -25,6 +25,8 @@ pub enum Finder {
     Clusters,
     /// Only runs whose plans have services.
     Services,
+    /// Only runs whose plans have a queue.
+    Workers,
     /// Runs with this incident of a cluster.
     Incident(Incident),
     /// Random walks of one partition's replicas, and of the metadata quorum, in `replication/tests/`.
@@ -56,6 +58,7 @@ impl Mutant {
         (first..).filter(move |seed| match finder {
             Finder::Clusters => draw(*seed).nodes.len() > 1,
             Finder::Services => draw(*seed).services,
+            Finder::Workers => draw(*seed).queue.is_some(),
             Finder::Incident(incident) => draw(*seed).incidents.contains(&incident),
             _ => true,
         })
@@ -63,7 +66,10 @@ impl Mutant {
 
     /// Whether runs of whole nodes must find it.
     pub fn is_for_runs(&self) -> bool {
-        matches!(self.finder, Finder::Nodes | Finder::Clusters | Finder::Services | Finder::Incident(_))
+        matches!(
+            self.finder,
+            Finder::Nodes | Finder::Clusters | Finder::Services | Finder::Workers | Finder::Incident(_)
+        )
     }
 
     /// Names other tests that must find it.

@@ -82,6 +82,11 @@ pub struct PartitionConfig {
     /// A segment is removed when all its records are older than this, by their own timestamps; `None`: no
     /// limit.
     pub retention_ms: Option<u64>,
+    /// The groups whose queues retention waits for: see
+    /// [`Partition::hold_from`](crate::Partition::hold_from).
+    pub retention_queues: Vec<String>,
+    /// A segment is removed as soon as these queues have done it.
+    pub retention_consumed: bool,
     /// Of each key, only the newest record is kept; `None`: all records are.
     pub compaction: Option<CompactionRules>,
     /// Other nodes have replicas of the partitions. Each partition then begins in the role
@@ -118,6 +123,8 @@ impl Default for PartitionConfig {
             timestamp_after_max_ms: PartitionConfig::NOT_SET,
             retention_bytes: None,
             retention_ms: None,
+            retention_queues: Vec::new(),
+            retention_consumed: false,
             compaction: None,
             is_replicated: false,
         }

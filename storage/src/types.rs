@@ -12,31 +12,64 @@ pub struct PartitionId {
     pub partition: u32,
 }
 
-/// The bits of a partition's number that mean its state log.
-const STATE_LOG: u32 = 1 << 30;
-const STATE_SUFFIX: &str = "-state";
+/// The two highest bits of a partition's number are the number of its log.
+const LOG_SHIFT: u32 = 30;
+const NUMBER: u32 = (1 << LOG_SHIFT) - 1;
+
+/// What each log adds to the name of its partition.
+const SUFFIXES: [&str; 3] = ["", "-state", "-schedule"];
 
 impl PartitionId {
+    fn with_log(self, log: u32) -> PartitionId {
+        PartitionId { partition: self.partition & NUMBER | log << LOG_SHIFT, ..self }
+    }
+
+    /// The log with the records of this partition.
+    pub fn records(self) -> PartitionId {
+        self.with_log(0)
+    }
+
     /// The log with the state of this partition's queues. The storage handles it like any partition.
     pub fn state_log(self) -> PartitionId {
-        PartitionId { partition: self.partition | STATE_LOG, ..self }
+        self.with_log(1)
+    }
+
+    /// The log with the records of this partition that are not due yet.
+    pub fn schedule_log(self) -> PartitionId {
+        self.with_log(2)
+    }
+
+    /// The first `count` logs of this partition: records, state, schedule.
+    pub fn logs(self, count: u32) -> impl Iterator<Item = PartitionId> + Clone {
+        (0..count).map(move |log| self.with_log(log))
+    }
+
+    /// Whether this is the log of [records](PartitionId::records).
+    pub fn is_records(self) -> bool {
+        self.partition <= NUMBER
     }
 
     /// Whether this is a [state log](PartitionId::state_log).
     pub fn is_state_log(self) -> bool {
-        self.partition & STATE_LOG != 0
+        self == self.state_log()
     }
 
-    /// Its name within its topic, for folders and for people: `3`, or `3-state`.
+    /// Its name within its topic, for folders and for people: `3`, `3-state` or `3-schedule`.
     pub fn label(self) -> String {
-        format!("{}{}", self.partition & !STATE_LOG, if self.is_state_log() { STATE_SUFFIX } else { "" })
+        match SUFFIXES.get((self.partition >> LOG_SHIFT) as usize) {
+            Some(suffix) => format!("{}{suffix}", self.records().partition),
+            None => self.partition.to_string(),
+        }
     }
 
     /// The log with this [label](PartitionId::label).
     pub(crate) fn with_label(topic: u64, label: &str) -> Option<PartitionId> {
-        let of_state = label.strip_suffix(STATE_SUFFIX);
-        let id = PartitionId { topic, partition: of_state.unwrap_or(label).parse().ok()? };
-        Some(if of_state.is_some() { id.state_log() } else { id })
+        let (number, suffix) = label.split_at(label.find('-').unwrap_or(label.len()));
+        let id = PartitionId { topic, partition: number.parse().ok()? };
+        match SUFFIXES.iter().position(|known| *known == suffix)? {
+            0 => Some(id),
+            log => Some(id.with_log(log as u32)),
+        }
     }
 }
 

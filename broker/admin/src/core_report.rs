@@ -45,6 +45,8 @@ pub struct CoreReport {
     pub traffic: BTreeMap<u64, Traffic>,
     pub logs: Logs,
     pub queues: BTreeMap<QueueName, QueueSum>,
+    /// The records that wait for their due time, by topic.
+    pub scheduled: BTreeMap<String, u64>,
     pub changes: Changes,
     /// The other node of each connection.
     pub peer_connections: Vec<NodeId>,
@@ -155,6 +157,7 @@ pub async fn of_core(clients: Rc<Clients>) -> CoreReport {
         traffic: meters.traffic(),
         logs,
         queues,
+        scheduled: queues::scheduled(shard),
         changes: replicas.map(|replicas| replicas.changes()).unwrap_or_default(),
         peer_connections: replicas.map(|replicas| replicas.connections()).unwrap_or_default(),
     }
@@ -185,7 +188,7 @@ pub async fn of_partitions(shard: Rc<Shard>) -> Vec<PartitionReport> {
         });
         pace.step().await;
     }
-    all.retain(|log| !log.id.is_state_log());
+    all.retain(|log| log.id.is_records());
     all
 }
 

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::ops::AddAssign;
 use std::sync::Arc;
 
-use ringlog_broker_engine::queues::inspection::{Described, of_core};
+use ringlog_broker_engine::queues::inspection::{Figures, of_core, scheduled_on_core};
 use ringlog_broker_engine::queues::registry::Queues;
 use ringlog_broker_engine::shard::state::Shard;
 
+use super::lag::TopicLag;
 use super::pace::Pace;
 
 /// The group and the topic of a queue.
@@ -20,11 +21,24 @@ pub struct QueueSum {
     pub out: u64,
     pub delayed: u64,
     pub archiving: u64,
+    pub parked: u64,
+    /// Acknowledged, released, retried and rejected.
+    pub settled: [u64; 4],
+    /// The timestamp of the oldest batch that is not done.
+    pub oldest_ms: Option<i64>,
     pub redelivered: u64,
     pub dead: u64,
     pub lost: u64,
     /// The most of any partition, because a worker is in each.
     pub workers: u64,
+}
+
+impl QueueSum {
+    /// The records that are not done.
+    pub fn lag(&self) -> TopicLag {
+        let records = self.ready + self.out + self.delayed + self.archiving + self.parked;
+        TopicLag { records: records as i64, oldest_ms: self.oldest_ms }
+    }
 }
 
 impl AddAssign for QueueSum {
@@ -33,6 +47,9 @@ impl AddAssign for QueueSum {
         self.out += other.out;
         self.delayed += other.delayed;
         self.archiving += other.archiving;
+        self.parked += other.parked;
+        self.settled = std::array::from_fn(|at| self.settled[at] + other.settled[at]);
+        self.oldest_ms = self.oldest_ms.into_iter().chain(other.oldest_ms).min();
         self.redelivered += other.redelivered;
         self.dead += other.dead;
         self.lost += other.lost;
@@ -44,14 +61,36 @@ impl AddAssign for QueueSum {
 pub async fn of_shard(shard: &Shard, pace: &mut Pace) -> BTreeMap<QueueName, QueueSum> {
     let mut sums: BTreeMap<QueueName, QueueSum> = BTreeMap::new();
     let Some(queues) = shard.offered::<Queues>() else { return sums };
-    for Described { group, topic, lag, counts, totals, workers, .. } in of_core(&queues) {
-        let [out, delayed, archiving] =
-            [counts.out, counts.delayed, counts.archiving].map(|count| count as u64);
-        let (ready, workers) = (lag - out - delayed - archiving, workers.into());
+    for figures in of_core(&queues) {
+        let Figures { group, topic, lag, counts, totals, workers, oldest_ms } = figures.await;
+        let settled = [totals.acknowledged, totals.released, totals.retried, totals.rejected];
+        let [out, delayed, archiving, parked] =
+            [counts.out, counts.delayed, counts.archiving, counts.parked].map(|count| count as u64);
+        let (ready, workers) = (lag - out - delayed - archiving - parked, workers.into());
         let (redelivered, dead, lost) = (totals.redelivered, totals.dead, totals.lost);
-        *sums.entry((group, topic)).or_default() +=
-            QueueSum { ready, out, delayed, archiving, redelivered, dead, lost, workers };
+        *sums.entry((group, topic)).or_default() += QueueSum {
+            ready,
+            out,
+            delayed,
+            archiving,
+            parked,
+            settled,
+            oldest_ms,
+            redelivered,
+            dead,
+            lost,
+            workers,
+        };
         pace.step().await;
+    }
+    sums
+}
+
+/// The records that wait for their due time on this core, by topic.
+pub fn scheduled(shard: &Shard) -> BTreeMap<String, u64> {
+    let mut sums = BTreeMap::new();
+    for (topic, records) in shard.offered::<Queues>().iter().flat_map(|queues| scheduled_on_core(queues)) {
+        *sums.entry(topic).or_default() += records as u64;
     }
     sums
 }

@@ -17,4 +17,6 @@ pub mod meters;
 #[doc(hidden)]
 pub mod net;
 #[doc(hidden)]
+pub mod pending;
+#[doc(hidden)]
 pub mod security;

@@ -115,8 +115,24 @@ pub const MAX_CONNECTIONS_PER_ADDRESS: usize = 1_000;
 /// metadata is one batch, and has 100,000 partitions too.
 pub const MAX_ACCESS_BYTES: usize = 4 << 20;
 
-/// The names, settings and queues of all groups together, as JSON. That is about 20,000 queues.
-pub const MAX_GROUP_ENTRY_BYTES: usize = 2 << 20;
+/// The names, settings and queues of all groups together. That is about 20,000 queues. They count for
+/// [`MAX_ACCESS_BYTES`], because they are in the same snapshot.
+pub const MAX_GROUP_ENTRY_BYTES: usize = MAX_ACCESS_BYTES / 2;
+
+/// The most queues of one group. A change of a group is one packet, which has them twice.
+pub const MAX_QUEUES_OF_GROUP: usize = 1_000;
+
+/// If the queues of a core have more records in memory, their windows shrink. That is about 64 MiB.
+pub const MAX_OPEN_RECORDS: usize = 400_000;
+
+/// The window of a queue then, and the most records that it may delay.
+pub const LEAST_WINDOW: usize = 100;
+
+/// The most records that wait for their due time on one core. Each takes about 30 bytes.
+pub const MAX_SCHEDULED_RECORDS: usize = 1_000_000;
+
+/// What the broker may add to a scheduled record.
+pub const SCHEDULE_MARK_BYTES: usize = 1 << 10;
 
 /// The most bytes of one of them.
 pub const MAX_ACCESS_ENTRY_BYTES: usize = 2 << 10;
@@ -201,6 +217,8 @@ pub const MAX_DELAYED_RECORDS: usize = 100_000;
 
 /// A queue with locks or delays looks at the clock at least this often, because the wall clock may jump.
 pub const QUEUE_TICK_WITHIN_MS: u64 = 10_000;
+/// A dead letter is appended to the topic of its record at most so often.
+pub const MAX_REDRIVE_COPIES: u32 = 3;
 
 /// A state log begins again with a snapshot when it has so much more than two snapshots.
 pub const QUEUE_LOG_BYTES: usize = 64 << 10;

@@ -23,7 +23,8 @@ use crate::errors::{Refusal, refusal};
 use crate::produced::{Appended, RefusedBatch};
 
 /// What Kafka checks, and its clients rely on.
-const CHECKS: Checks = Checks { largest_timestamp: true, future_timestamps: true, passing_gaps: true };
+const CHECKS: Checks =
+    Checks { largest_timestamp: true, future_timestamps: true, passing_gaps: true, was_scheduled: false };
 
 /// A batch that a client produces.
 #[derive(Clone, Debug)]

@@ -37,7 +37,7 @@ use super::parcels::Parcels;
 use super::reply_queue::ReplyQueue;
 use super::share::members::Members;
 use super::share::session::ShareSession;
-use super::unserved::Served;
+
 use crate::errors::code_of;
 
 /// A core that serves Kafka's clients.
@@ -59,8 +59,7 @@ pub struct Core {
     pub gathered: RefCell<Gathered>,
     /// Memory for the commits whose replies wait.
     pub commits: RefCell<BytesMut>,
-    /// The requests that are answered.
-    pub served: Vec<Served>,
+
     /// The data folder of the node.
     pub data_dir: PathBuf,
     /// A topic is created with so many partitions when a client first names it. Zero: it is not.
@@ -69,7 +68,7 @@ pub struct Core {
 
 impl Core {
     /// A core without clients.
-    pub fn new(offers: &Offers, config: &NodeConfig, served: Vec<Served>) -> Rc<Core> {
+    pub fn new(offers: &Offers, config: &NodeConfig) -> Rc<Core> {
         Rc::new(Core {
             shard: offers.get(),
             groups: offers.get(),
@@ -80,7 +79,6 @@ impl Core {
             sessions: SessionBudget::default(),
             gathered: RefCell::default(),
             commits: RefCell::default(),
-            served,
             data_dir: config.broker.data_dir.clone(),
             new_topics: config.kafka_new_topics,
         })

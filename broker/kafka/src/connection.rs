@@ -29,6 +29,7 @@ use super::login::{Dialogue, Step};
 use super::receiver::{Ending, Next, Received, Receiver};
 use super::reply::{LISTENER, Reply};
 use super::reply_queue::{ReplyQueue, Waiting};
+use super::table::served_by_node;
 use super::unserved::note;
 use super::{long_produce, table};
 
@@ -105,7 +106,7 @@ impl Connection {
         if let Err(ending) = self.receive().await {
             tracing::debug!(connection = self.client.id.number, %ending, "connection ended");
             let Client { core, caller, .. } = &*self.client;
-            note(&ending, &core.served, &caller.borrow(), core.shard.security());
+            note(&ending, &served_by_node(core.shard.has_queues()), &caller.borrow(), core.shard.security());
         }
         // The connection counts until other cores no longer keep its batches.
         Box::pin(self.client.settle()).await;
@@ -126,7 +127,8 @@ impl Connection {
     async fn receive(&self) -> Result<(), Ending> {
         let (client, holder): (_, Weak<dyn Holder>) = (&self.client, self.this.clone());
         let mut receiver = Receiver::new(&self.client.stream, client.core.shard.reassembly_budget(), holder);
-        let mut login = Dialogue::new(client.core.shard.security(), &client.core.served);
+        let served = served_by_node(client.core.shard.has_queues());
+        let mut login = Dialogue::new(client.core.shard.security(), &served);
         while !self.outbox().is_closed() {
             let mut appended = 0;
             let in_place = |request: &[u8]| {

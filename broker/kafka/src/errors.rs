@@ -46,7 +46,7 @@ pub fn code_of(kind: ErrorKind) -> Code {
         TransactionDenied => Code::TransactionalIdAuthorizationFailed,
         ClusterDenied => Code::ClusterAuthorizationFailed,
         LevelTooLow => Code::UnsupportedVersion,
-        InvalidClusterChange | InvalidRequest | InvalidAccess => Code::InvalidRequest,
+        InvalidClusterChange | InvalidRequest | InvalidAccess | TooManyScheduled => Code::InvalidRequest,
         NoQuorum => Code::NotController,
         Undecided | LeadershipLost | Overloaded => Code::RequestTimedOut,
         NotLeader | ShuttingDown => Code::NotLeaderOrFollower,

@@ -10,7 +10,6 @@ use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_engine::shard::clients::Clients;
-use ringlog_broker_engine::shard::state::Shard;
 
 use crate::client::Core;
 use crate::connection::Connection;
@@ -23,16 +22,16 @@ pub fn log_in<'a>(
     stream: &'a Stream,
     security: &'a Security,
     caller: Caller,
-    has_cluster: bool,
+    has_queues: bool,
 ) -> Pin<Box<dyn Future<Output = Option<Caller>> + 'a>> {
-    Box::pin(login::log_in(stream, security, caller, served_by_node(has_cluster)))
+    Box::pin(login::log_in(stream, security, caller, served_by_node(has_queues)))
 }
 
 /// Adds what this protocol needs to the offers of a core.
 pub fn add_state(offers: &mut Offers, config: &NodeConfig) {
     offers.add(Rc::new(Parcels::new(&offers.get())));
-    let has_cluster = !offers.get::<Shard>().has_queues();
-    offers.add(Core::new(offers, config, served_by_node(has_cluster)));
+
+    offers.add(Core::new(offers, config));
 }
 
 /// Serves a client on this core.

@@ -146,9 +146,9 @@ pub fn served() -> Vec<Served> {
     TABLE.iter().map(|(kind, first, last, _)| (*kind, *first, *last)).collect()
 }
 
-/// Those of them that a node answers. One in a cluster has no queues, and so no share groups.
-pub fn served_by_node(has_cluster: bool) -> Vec<Served> {
-    served().into_iter().filter(|(kind, ..)| !(has_cluster && needs_queues(*kind))).collect()
+/// Those of them that a node answers. A cluster below level 3 has no queues, and so no share groups.
+pub fn served_by_node(has_queues: bool) -> Vec<Served> {
+    served().into_iter().filter(|(kind, ..)| has_queues || !needs_queues(*kind)).collect()
 }
 
 fn needs_queues(kind: ApiKey) -> bool {

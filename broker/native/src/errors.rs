@@ -14,6 +14,7 @@ pub fn code_of(kind: ErrorKind) -> ErrorCode {
         TopicDenied | GroupDenied | TransactionDenied | ClusterDenied => ErrorCode::NotAuthorized,
         InvalidConfig | InvalidAccess | OnlyCompacted => ErrorCode::InvalidConfig,
         InvalidClusterChange | LevelTooLow => ErrorCode::InvalidClusterChange,
+        TooManyScheduled => ErrorCode::TooManyDelayed,
         NoQuorum => ErrorCode::NoQuorum,
         Undecided => ErrorCode::Undecided,
         NotLeader | NotCoordinator | CoordinatorNotAvailable => ErrorCode::NotLeader,

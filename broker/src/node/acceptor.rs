@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 
 use ringlog_broker_base::config::{ListenerConfig, Mode};
 use ringlog_broker_base::cores::call::Offers;
-use ringlog_broker_base::cores::{CoreMessage, Cores};
+use ringlog_broker_base::cores::{CoreMessage, Cores, HOME_SHARD};
 use ringlog_broker_base::limits::{
     HANDSHAKE_WITHIN, MAX_CONNECTIONS, MAX_CONNECTIONS_PER_ADDRESS, MAX_FURTHER_HANDSHAKES, REFUSED_WITHIN,
     connections_for,
@@ -17,6 +17,7 @@ use ringlog_broker_base::net::ports::{identify, secure_client};
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::state::Security;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_broker_native::{handshake, login, serve};
 use ringlog_protocol::ErrorCode;
 use ringlog_reactor::{Task, spawn, timeout};
@@ -30,7 +31,6 @@ use crate::node::descriptors::Share;
 pub(super) struct Acceptor {
     /// The number of this node.
     node: u32,
-    has_cluster: bool,
     /// The cores.
     cores: Cores,
     /// Those of all ports.
@@ -45,20 +45,13 @@ pub(super) struct Acceptor {
 
 impl Acceptor {
     /// For as many clients as there are descriptors.
-    pub fn new(
-        node: u32,
-        has_cluster: bool,
-        cores: &Cores,
-        share: Share,
-        security: &Rc<Security>,
-    ) -> Rc<Acceptor> {
+    pub fn new(node: u32, cores: &Cores, share: Share, security: &Rc<Security>) -> Rc<Acceptor> {
         let counted = cores.clone();
         let unused = move || share.connections.saturating_sub(counted.connections().load(Ordering::Relaxed));
         let handshakes = Handshakes::new(move || share.handshakes + unused().min(MAX_FURTHER_HANDSHAKES));
         let (cores, security) = (cores.clone(), Rc::clone(security));
         Rc::new(Acceptor {
             node,
-            has_cluster,
             cores,
             handshakes,
             most: share.connections,
@@ -101,7 +94,8 @@ impl Acceptor {
         self.next_core.set((core + 1) % self.cores.count());
         let Ok(mut caller) = secure_client(&mut stream, caller, security).await else { return };
         if caller.needs_login() {
-            let log_in = (row.log_in)(&stream, security, caller, self.has_cluster);
+            let has_queues = self.cores.call(HOME_SHARD, async |home: Rc<Shard>| home.has_queues()).await;
+            let log_in = (row.log_in)(&stream, security, caller, has_queues == Some(true));
             let Ok(Some(known)) = timeout(HANDSHAKE_WITHIN, log_in).await else {
                 return;
             };

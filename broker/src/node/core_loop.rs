@@ -22,6 +22,7 @@ use ringlog_broker_engine::coordinators::registry::Coordinators;
 use ringlog_broker_engine::coordinators::transactions::coordinator::TransactionCoordinator;
 use ringlog_broker_engine::coordinators::transactions::node_requests;
 use ringlog_broker_engine::ops::audit;
+use ringlog_broker_engine::queues::answers;
 use ringlog_broker_engine::queues::registry::Queues;
 use ringlog_broker_engine::shard::clients::Clients;
 use ringlog_broker_engine::shard::state::Shard;
@@ -54,6 +55,9 @@ impl Core {
                     done,
                     node_requests::answer(ByBroker, self.offers.get(), self.offers.get(), question),
                 );
+            }
+            CoreMessage::Errand { errand, done } => {
+                reply_later(done, answers::answer(ByBroker, self.offers.get(), errand))
             }
             CoreMessage::Topics { change, done } => {
                 let shard = self.shard.clone();
@@ -127,7 +131,7 @@ pub async fn run(
     }));
     // Readers wait for the end of transactions whose producers do not come back.
     let coordinators = spawn(async move { transactions.start_all().await });
-    let _queues = spawn(async move { queues.start_all().await });
+    let _queues = spawn(async move { queues.follow().await });
     let _auditing = spawn(audit::write(core.shard.clone()));
     let store = core.shard.store().clone();
     let _present = spawn(async move { store.directory_gone().await });
@@ -201,7 +205,11 @@ async fn await_activation(
         plan.membership.as_ref().map(|membership| Replicas::new(membership, cores.clone(), store.clone()));
     let shard =
         Rc::new(Shard::new(plan.this_node.clone(), security, cores, store, topics, controller, replicas));
-    plan.groups.iter().for_each(|(name, group)| shard.groups().borrow_mut().set(name, group.clone()));
+    // A cluster has the groups in its metadata log.
+    plan.groups
+        .iter()
+        .filter(|_| plan.membership.is_none())
+        .for_each(|(name, group)| shard.groups().borrow_mut().set(name, group.clone()));
     if let Some(access) = &plan.access {
         shard.security().set_access(access.clone());
     }

@@ -209,12 +209,6 @@ async fn enter_cluster(
     if read.lacks_cluster_file {
         return wrong("it is of an earlier version; start it once without --cluster, which converts it");
     }
-    if let Some(group) = read.metadata.cluster.groups.keys().next() {
-        return wrong(&format!(
-            "a cluster cannot have queues yet; start it without --cluster, and remove each with `ringlog group delete`, first `{}`",
-            group.escape_debug()
-        ));
-    }
     if let Some(member) = Founder::find_member(&nodes[1..], &file, security).await {
         return wrong(&format!(
             "the node at {member} belongs to a cluster already; choose an empty folder with --data"
@@ -313,8 +307,7 @@ impl Member {
         let config = config.map(|(key, value)| (key.to_owned(), value)).into();
         let topic = Topic { id: METADATA_TOPIC_ID, name: METADATA_TOPIC.to_owned(), partitions: 1, config };
         node.hosted.push(HostedTopic::of(&topic));
-        // All queues are deleted, so their state is not needed.
-        node.hosted.iter_mut().for_each(|topic| (topic.is_replicated, topic.has_state_logs) = (true, false));
+        node.hosted.iter_mut().for_each(|topic| topic.is_replicated = true);
         cluster.topics.push(topic);
     }
 }

@@ -17,7 +17,7 @@ pub(super) struct Row {
     /// Its name in labels.
     pub name: &'static str,
     /// Authenticates a client on shard 0, if the port requires it. The last argument says whether the
-    /// node has a cluster. Returns `None` if that fails.
+    /// node has queues. Returns `None` if that fails.
     pub log_in: for<'a> fn(&'a Stream, &'a Security, Caller, bool) -> LoggingIn<'a>,
     /// Adds the protocol's state to the offers of one core. Handlers look it up by its type.
     add_state: fn(&mut Offers, &NodeConfig),

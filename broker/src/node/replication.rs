@@ -2,15 +2,18 @@
 
 use std::path::Path;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use ringlog_broker_base::cores::{ClusterChange, ClusterMessage, CoreError, Cores, HOME_SHARD, reply_later};
 use ringlog_broker_base::limits::{DISK_FULL_FOR, DISK_RETRY_AFTER, IN_SYNC_CHECK_EVERY};
 use ringlog_broker_base::net::stream::Stream;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_broker_cluster::replica::dialer;
 use ringlog_broker_cluster::replica::replicas::Replicas;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::{now, sleep, spawn};
+use ringlog_replication::cluster::command::Command;
+use ringlog_replication::cluster::state::Cluster;
 use ringlog_storage::{Health, Store};
 
 /// Handles a message about the cluster.
@@ -24,11 +27,22 @@ pub(super) fn handle(shard: &Rc<Shard>, data_dir: &Path, message: ClusterMessage
         }
         ClusterMessage::Changed { change, done } => {
             // The next change comes only after the reply.
-            let replicas = Rc::clone(replicas);
+            let (shard, replicas) = (Rc::clone(shard), Rc::clone(replicas));
             reply_later(done, async move {
                 match change {
-                    ClusterChange::Install(cluster) => replicas.install((*cluster).clone()).await,
-                    ClusterChange::Apply(commands) => replicas.apply(&commands).await,
+                    ClusterChange::Install(cluster) => {
+                        let known =
+                            Vec::from_iter(shard.groups().borrow().iter().map(|(name, _)| Arc::clone(name)));
+                        take_groups(&shard, &cluster, known.iter().chain(cluster.groups.keys()));
+                        replicas.install((*cluster).clone()).await;
+                    }
+                    ClusterChange::Apply(commands) => {
+                        replicas.apply(&commands).await;
+                        let changed = commands.iter().filter_map(|command| {
+                            if let Command::ChangeGroup { name, .. } = command { Some(name) } else { None }
+                        });
+                        take_groups(&shard, &replicas.cluster(), changed);
+                    }
                     ClusterChange::Created(topic) => replicas.topic_changed(topic).await,
                 }
                 Ok(())
@@ -53,6 +67,13 @@ pub(super) fn handle(shard: &Rc<Shard>, data_dir: &Path, message: ClusterMessage
             reply_later(done, async move { quorum.change_all(&commands).await });
         }
     }
+}
+
+/// Gives the shard these groups as the cluster has them.
+fn take_groups<'a>(shard: &Shard, cluster: &Cluster, names: impl Iterator<Item = &'a Arc<str>>) {
+    names.for_each(|name| {
+        shard.set_group(ByBroker, name, cluster.groups.get(name).cloned().unwrap_or_default())
+    });
 }
 
 /// Keeps the replicas of this shard connected and in their roles, and proposes changes of their in-sync sets.

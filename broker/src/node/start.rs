@@ -139,7 +139,7 @@ async fn run_in_folder(
         };
         stage.enter(Phase::Serving);
         ready(summary);
-        let acceptor = Acceptor::new(metadata.node.node, membership.is_some(), &cores, share, security);
+        let acceptor = Acceptor::new(metadata.node.node, &cores, share, security);
         accepting = Some((membership, acceptor.accept(&open)));
         Err::<(), _>(reason_to_end(&cores, &config.data_dir).await)
     };

@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use ringlog_broker_base::metadata::cluster_file::ClusterFile;
 use ringlog_broker_base::metadata::error::MetadataError;
+use ringlog_broker_base::metadata::group::Logs;
 use ringlog_broker_base::metadata::load::Metadata;
 use ringlog_broker_base::metadata::node_file::{NODE_FILE, NodeFile};
 use ringlog_broker_base::metadata::quorum_file::QuorumFile;
@@ -30,6 +31,7 @@ use ringlog_reactor::{CoreConfig, fs};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::{Cluster, Partition, Topic};
 use ringlog_replication::cluster::survivor::{Remnant, is_complete, survivor};
+use ringlog_replication::levels;
 use ringlog_replication::quorum::bootstrap::Founding;
 use ringlog_replication::quorum::voter::{NodeId, Voters};
 use ringlog_storage::{OfflineLog, OfflineStore, PartitionId, RecoveryError};
@@ -143,10 +145,15 @@ pub async fn look(data_dir: &Path, accepts_loss: bool) -> Result<Remains, Recove
     let logs: BTreeMap<PartitionId, OfflineLog> = store.logs().map(|log| (log.id, log)).collect();
     remains.describe(&known, &logs);
     if accepts_loss {
-        let remnants = logs.values().map(|log| {
-            (cluster_id(log.id), Remnant { last_epoch: log.last_epoch, is_damaged: log.is_quarantined })
-        });
-        let mut next = survivor(&known, file.me(), &remnants.collect());
+        let mut remnants = BTreeMap::new();
+        for log in logs.values() {
+            let all = remnants
+                .entry(cluster_id(log.id))
+                .or_insert(Remnant { last_epoch: log.last_epoch, is_damaged: false });
+            all.last_epoch = all.last_epoch.max(log.last_epoch);
+            all.is_damaged |= log.is_quarantined;
+        }
+        let mut next = survivor(&known, file.me(), &remnants);
         for topic in next.topics.values_mut() {
             let replicas = ReplicaSettings::of(&topic.settings.others).replicas;
             topic.settings = settings(topic.settings.others.clone(), replicas.unwrap_or(1), 1);
@@ -223,6 +230,9 @@ fn replay(batches: &[Bytes], founding: &Founding) -> Result<Option<Cluster>, Rec
 /// A part of the metadata log is lost. The topics are those that this node knew last.
 fn with_known_topics(mut cluster: Cluster, metadata: &Metadata) -> Cluster {
     let is_known = |id| metadata.visible_topics().any(|topic| topic.id == id);
+    Vec::from_iter(cluster.logs.keys().copied().filter(|id| !is_known(*id)))
+        .into_iter()
+        .for_each(|id| cluster.remove_queues(id));
     cluster.topics.retain(|id, _| is_known(*id));
     cluster.partitions.retain(|id, _| is_known(id.topic));
     for topic in metadata.visible_topics() {
@@ -237,6 +247,12 @@ fn with_known_topics(mut cluster: Cluster, metadata: &Metadata) -> Cluster {
             let id = cluster_id(PartitionId { topic: topic.id, partition: index });
             cluster.partitions.entry(id).or_default();
         }
+    }
+    for topic in
+        metadata.node.hosted.iter().filter(|topic| is_known(topic.id) && topic.logs() > Logs::Records)
+    {
+        cluster.logs.insert(topic.id, topic.logs().max(cluster.logs_of(topic.id)));
+        cluster.level = cluster.level.max(levels::QUEUES);
     }
     cluster.last_topic_id = cluster.last_topic_id.max(metadata.cluster.next_topic_id - 1);
     cluster

@@ -24,6 +24,7 @@ fn accumulator(buffer_bytes: usize, linger: Duration) -> Arc<Accumulator> {
         buffer_bytes,
         delivery_timeout: Duration::from_secs(60),
         max_in_flight: 5,
+        is_scheduled: false,
         stop_on_failure: false,
         identity: Identity::New,
         failures: Arc::default(),

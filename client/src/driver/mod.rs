@@ -286,6 +286,9 @@ impl Engine {
                 Err(Refusal { retryable: true, ..Refusal::by_client(ErrorCode::NotLeader, reason) }.into())
             })?,
         };
+        if settings.is_scheduled {
+            queues::add_schedule(&self.pool, &topic).await?;
+        }
         let limits = BatchLimits::of(&known, broker_limit);
         settings.rules = TopicRules::of(&known);
         // The topic may have got more partitions since the identity was made.

@@ -23,7 +23,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ringlog_protocol::batch::restamp;
-use ringlog_protocol::messages::TopicMetadata;
+use ringlog_protocol::messages::{SCHEDULE_LOG, TopicMetadata};
 use ringlog_protocol::{Ack, codec};
 
 use super::backoff::{Backoff, Retry};
@@ -227,7 +227,9 @@ impl PartitionSender {
             Err(error) => return Err(self.interruption(pool, error).await),
         };
         let connection = seat.connection();
-        match connection.open_partition(&self.owner.topic, self.partition).await {
+        let log =
+            if self.owner.settings.is_scheduled { self.partition | SCHEDULE_LOG } else { self.partition };
+        match connection.open_partition(&self.owner.topic, log).await {
             Ok((handle, opened))
                 if opened.topic_id != self.owner.topic_id && !mutant("topic-id-unchecked") =>
             {
@@ -446,7 +448,9 @@ impl PartitionSender {
         if result.is_err() && self.owner.settings.stop_on_failure {
             self.state.lock().stopped = true;
         }
-        batch.complete(result);
+        // An offset in the schedule log means nothing to the application.
+        batch
+            .complete(result.map(|offset| if self.owner.settings.is_scheduled { NO_OFFSET } else { offset }));
     }
 
     fn is_stopped(&self) -> bool {

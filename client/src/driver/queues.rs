@@ -41,6 +41,12 @@ pub(super) async fn ask(pool: &Arc<Pool>, request: &QueueRequest) -> Result<Queu
     }
 }
 
+/// Lets a topic take scheduled records.
+pub(super) async fn add_schedule(pool: &Arc<Pool>, topic: &str) -> Result<(), AdminError> {
+    let action = QueueAction::Schedule { topic: topic.to_owned() };
+    ask(pool, &QueueRequest { group: String::new(), action }).await.map(drop)
+}
+
 /// Creates the queue if it is new, and starts a worker. `commands` keeps the driver running until the broker
 /// has the worker's last outcomes.
 pub(super) async fn open(
@@ -102,6 +108,7 @@ impl Source {
         while !self.worker.is_finished() {
             let Err(error) = self.link(partition, &mut backoff).await else { continue };
             self.pool.distrust_leader(&self.plan.topic, partition);
+            self.pool.forget_name(&self.plan.topic);
             let pause = match &error {
                 AdminError::Connect(error) if !error.is_about_identity() => backoff.next_pause(),
                 AdminError::OutcomeUnknown | AdminError::UnknownPartition { .. } => backoff.next_pause(),

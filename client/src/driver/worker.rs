@@ -12,6 +12,7 @@ use ringlog_protocol::messages::{JobOutcome, JobRange, Jobs, Want};
 use super::lock::Lock;
 use super::notify::Notify;
 use super::worker_link::{Claim, Link, Settling};
+use crate::limits::PREFETCHED_JOB_BYTES;
 use crate::platform::{Instant, now};
 use crate::queue_error::QueueError;
 use crate::record::ConsumedRecord;
@@ -257,11 +258,19 @@ impl State {
         self.is_closed && self.taken.is_empty()
     }
 
+    /// Whether the jobs that the application has not taken are large. A sample keeps this quick.
+    fn has_enough_bytes(&self) -> bool {
+        let bytes =
+            |(_, record): &(Held, ConsumedRecord)| record.value.as_ref().map_or(0, |value| value.len());
+        let sample = self.ready.front().map_or(0, bytes).midpoint(self.ready.back().map_or(0, bytes));
+        sample * self.ready.len() >= PREFETCHED_JOB_BYTES
+    }
+
     /// Divides the room among the partitions that have more records, in turn. The others get a request that
     /// waits. Those take no room, because any partition may get the next record.
     fn ask(&mut self, prefetch: usize) {
         let room = prefetch - self.held();
-        if room == 0 || self.is_closed {
+        if room == 0 || self.is_closed || self.has_enough_bytes() {
             return;
         }
         let promised = self.slots.values().filter_map(|slot| slot.asked.filter(|want| !want.waits));

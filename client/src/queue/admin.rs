@@ -1,4 +1,4 @@
-//! Lists, describes, changes, resets and deletes queues.
+//! Creates, lists, describes, changes, resets and deletes queues, and decides about their dead records.
 
 use ringlog_protocol::messages::{self, QueueAction, QueueReply, QueueRequest};
 
@@ -6,9 +6,10 @@ use crate::admin::Admin;
 use crate::command::Command;
 use crate::error::AdminError;
 use crate::name::check_name;
+use crate::position::Position;
 
-/// The most partitions that one request resets.
-const RESET_TOGETHER: usize = 2_000;
+/// The most partitions or records that one request names.
+const NAMED_TOGETHER: usize = 2_000;
 
 /// A queue in one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,7 +19,8 @@ pub struct QueuePartition {
     pub topic: String,
     /// The partition.
     pub partition: u32,
-    /// All records before this offset are done.
+    /// All records before this offset are done. -1 if the partition cannot be asked: `trouble` says why, and
+    /// the counts are 0.
     pub start: i64,
     /// The offsets that are not done, with those that are out or delayed.
     pub lag: u64,
@@ -26,7 +28,7 @@ pub struct QueuePartition {
     pub out: u64,
     /// The records that wait for their due time.
     pub delayed: u64,
-    /// The records that have died since the broker started.
+    /// The records that have died since its leader began.
     pub dead: u64,
     /// The offsets that retention has removed since then, before they were done.
     pub lost: u64,
@@ -45,6 +47,16 @@ impl Admin {
             QueueReply::Listed(names) => Ok(names),
             _ => Err(other_reply()),
         }
+    }
+
+    /// Gives a group a queue on a topic, unless it has one. Its first worker does that too.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, the queue may be created or not.
+    pub async fn create_queue(&self, group: &str, topic: &str, from: Position) -> Result<(), AdminError> {
+        self.ask_queue(checked(group)?, QueueAction::Create { topic: topic.to_owned(), from: from.into() })
+            .await
+            .map(drop)
     }
 
     /// The queues of a group, by topic and partition. Cancel safe.
@@ -116,11 +128,56 @@ impl Admin {
         starts: impl IntoIterator<Item = (u32, i64)>,
     ) -> Result<(), AdminError> {
         // The request has a limit for its size.
-        for starts in Vec::from_iter(starts).chunks(RESET_TOGETHER) {
+        for starts in Vec::from_iter(starts).chunks(NAMED_TOGETHER) {
             let reset = QueueAction::Reset { topic: topic.to_owned(), starts: starts.to_vec() };
             self.ask_queue(checked(group)?, reset).await?;
         }
         Ok(())
+    }
+
+    /// Makes records ready for a first delivery again, if they are dead or done, by partition and offset.
+    /// Workers may run. Returns the records that the topic does not have any more.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, some of the records may be ready.
+    pub async fn redrive(
+        &self,
+        group: &str,
+        topic: &str,
+        records: &[(u32, i64)],
+    ) -> Result<Vec<(u32, i64)>, AdminError> {
+        self.decide(group, records, |records| QueueAction::Redrive { topic: topic.to_owned(), records }).await
+    }
+
+    /// Gives up dead records of a queue with `order=key-strict`, so that their keys go on. Returns the
+    /// records that are neither dead nor done, which stay as they are.
+    ///
+    /// # Cancel safety
+    /// If it is dropped, some of the keys may go on.
+    pub async fn discard(
+        &self,
+        group: &str,
+        topic: &str,
+        records: &[(u32, i64)],
+    ) -> Result<Vec<(u32, i64)>, AdminError> {
+        self.decide(group, records, |records| QueueAction::Discard { topic: topic.to_owned(), records }).await
+    }
+
+    async fn decide(
+        &self,
+        group: &str,
+        records: &[(u32, i64)],
+        action: impl Fn(Vec<(u32, i64)>) -> QueueAction,
+    ) -> Result<Vec<(u32, i64)>, AdminError> {
+        let mut all = Vec::new();
+        for records in records.chunks(NAMED_TOGETHER) {
+            let QueueReply::LeftOut(some) = self.ask_queue(checked(group)?, action(records.to_vec())).await?
+            else {
+                return Err(other_reply());
+            };
+            all.extend(some);
+        }
+        Ok(all)
     }
 
     /// Deletes the queues and the settings of a group without workers. The records stay in their topics.

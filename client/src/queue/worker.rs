@@ -33,7 +33,7 @@ impl QueueBuilder {
 
     /// The most jobs that the worker has at a time, with those that wait for [`Queue::next`]; from 1 to
     /// 10,000, default 1. Raise it to run several jobs at once, or if a job takes less time than a round
-    /// trip.
+    /// trip. It has fewer if those that wait have about 32 MiB.
     pub fn prefetch(mut self, jobs: usize) -> Self {
         self.plan.prefetch = jobs;
         self

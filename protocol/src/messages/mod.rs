@@ -36,8 +36,8 @@ pub use partition::{
     ListOffsetsReply, Open, Opened, Position, Produced,
 };
 pub use queues::{
-    JobOutcome, JobRange, Jobs, QueueAction, QueuePartition, QueueReply, QueueRequest, Settle, Settled, Want,
-    Work, Working,
+    JobOutcome, JobRange, Jobs, QueueAction, QueuePartition, QueueReply, QueueRequest, SCHEDULE_LOG, Settle,
+    Settled, Want, Work, Working,
 };
 pub use security::{AccessReply, AccessRequest, Authenticate, Authenticated};
 pub use subscription::{

@@ -4,6 +4,9 @@ use rkyv::{Archive, Deserialize, Serialize};
 
 use super::Position;
 
+/// With this bit in its partition, `Open` opens the schedule log. Batches then wait there for their due time.
+pub const SCHEDULE_LOG: u32 = 1 << 31;
+
 /// Makes the client a worker of a queue, in the partition whose handle is in the header. The request number
 /// becomes the id of the worker, which `Unsubscribe` ends.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
@@ -90,7 +93,7 @@ pub struct Settled {
 /// Asks about the queues and settings of a group, or changes them.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct QueueRequest {
-    /// The group. Empty for [`QueueAction::List`].
+    /// The group. Empty for [`QueueAction::List`] and [`QueueAction::Schedule`].
     pub group: String,
     /// What to do.
     pub action: QueueAction,
@@ -124,6 +127,25 @@ pub enum QueueAction {
         /// Partitions, each with its first offset. The others stay as they are.
         starts: Vec<(u32, i64)>,
     },
+    /// Makes dead records ready again. The reply is `LeftOut`.
+    Redrive {
+        /// The name of the topic.
+        topic: String,
+        /// Their partitions and offsets.
+        records: Vec<(u32, i64)>,
+    },
+    /// Lets the keys of dead records go on, in strict key order. The reply is `LeftOut`.
+    Discard {
+        /// The name of the topic.
+        topic: String,
+        /// Their partitions and offsets.
+        records: Vec<(u32, i64)>,
+    },
+    /// Gives a topic schedule logs, unless it has them. The reply is `Done`.
+    Schedule {
+        /// The name of the topic.
+        topic: String,
+    },
 }
 
 /// The reply to [`QueueRequest`].
@@ -134,10 +156,13 @@ pub enum QueueReply {
     Done,
     /// All settings of the group, and their values.
     Settings(Vec<(String, String)>),
-    /// The partitions that this node leads.
+    /// All partitions of its queues.
     Described(Vec<QueuePartition>),
     /// The groups with queues or settings.
     Listed(Vec<String>),
+    /// The records to redrive that their logs do not have, or those to discard that are not dead. The
+    /// change of the others is on stable storage.
+    LeftOut(Vec<(u32, i64)>),
 }
 
 /// A queue in one partition.

@@ -660,6 +660,9 @@ fn queues_are_laid_out_as_the_page_says() {
         QueueAction::Delete,
         QueueAction::List,
         QueueAction::Reset { topic: "orders".into(), starts: vec![(1, 2), (3, 4)] },
+        QueueAction::Redrive { topic: "orders".into(), records: vec![(1, 2)] },
+        QueueAction::Discard { topic: "orders".into(), records: vec![(1, 2)] },
+        QueueAction::Schedule { topic: "orders".into() },
     ];
     for (number, action) in (0..).zip(actions) {
         let page = by_the_page(Kind::Queue, &QueueRequest { group: "billing".into(), action }, 26);

@@ -9,12 +9,16 @@
 //!                                     reject, last delivery     archived
 //! ```
 //!
+//! In strict key order, an archived record is *parked* instead. A person can make a parked or done record
+//! ready again.
+//!
 //! Invariants:
 //! - Each offset below `end` is open or done. `ahead` has only offsets from `end` on.
 //! - What a crash must not undo waits for a commit: the first delivery, each further one that counts, the
 //!   next record of a key, and a dead letter. Other records go on meanwhile.
 //! - No record is opened while the window is full. So memory is bounded also if no commit ends.
 
+mod reviving;
 mod saving;
 mod scanning;
 mod settling;
@@ -24,6 +28,7 @@ use std::collections::VecDeque;
 
 use ringlog_reactor::marks::mutant;
 
+pub use self::reviving::{Holdup, NotNow};
 pub use self::scanning::Found;
 pub use self::settling::{Letter, Outcome, Refused, Settlement};
 pub use self::taking::Piece;
@@ -49,11 +54,21 @@ pub struct Counts {
     pub delayed: usize,
     /// They wait for their dead letter.
     pub archiving: usize,
+    /// They are dead, and their keys wait for a person.
+    pub parked: usize,
 }
 
 /// What has happened during this leadership, in records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
+    /// Deliveries that a worker has acknowledged.
+    pub acknowledged: u64,
+    /// Those that it has released, or whose lock has ended.
+    pub released: u64,
+    /// Those that it wants again after a delay.
+    pub retried: u64,
+    /// Those that it has rejected.
+    pub rejected: u64,
     /// Deliveries after the first one.
     pub redelivered: u64,
     /// Rejected records, and those that have returned from their last delivery.
@@ -134,7 +149,14 @@ impl Queue {
     pub fn counts(&self) -> Counts {
         let open = &self.open;
         let archiving = open.letters().len();
-        Counts { open: open.len(), ready: open.ready(), out: open.out(), delayed: open.delayed(), archiving }
+        Counts {
+            open: open.len(),
+            ready: open.ready(),
+            out: open.out(),
+            delayed: open.delayed(),
+            archiving,
+            parked: open.parked(),
+        }
     }
 
     /// What has happened during this leadership.

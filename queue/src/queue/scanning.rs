@@ -47,7 +47,7 @@ impl Queue {
             if !self.has_room() {
                 return;
             }
-            self.open_next(key.filter(|_| self.order == Order::Key));
+            self.open_next(key.filter(|_| self.order != Order::None));
         }
         if !mutant("marker-not-done") {
             self.pass_to(offsets.end);
@@ -60,9 +60,9 @@ impl Queue {
         self.log_start = self.log_start.max(offset);
         let removed = self.open.iter().take_while(|(open, _)| *open < offset);
         let waiting =
-            removed.filter(|(_, record)| matches!(record.state, State::Ready | State::Delayed { .. }));
-        for lost in Vec::from_iter(waiting.map(|(offset, _)| offset)) {
-            self.totals.lost += 1;
+            removed.filter(|(_, record)| !matches!(record.state, State::Out { .. } | State::Archiving(_)));
+        for (lost, state) in Vec::from_iter(waiting.map(|(offset, record)| (offset, record.state))) {
+            self.totals.lost += u64::from(state != State::Parked);
             self.finish(lost);
         }
         if !mutant("unread-not-lost") {
@@ -71,7 +71,7 @@ impl Queue {
         self.pass_to(offset);
     }
 
-    fn has_room(&self) -> bool {
+    pub(super) fn has_room(&self) -> bool {
         let in_memory = self.open.len() + self.keys_to_free;
         let is_in_window = in_memory - self.open.delayed() < self.limits.window;
         // Records that were due already are delayed again after a change of leader, until its first tick.
@@ -103,8 +103,12 @@ impl Queue {
     }
 
     fn open_next(&mut self, key: Option<u64>) {
-        self.open.insert(self.end, Record::new(key, self.stored_at_end().map(|(_, stored)| stored)));
-        self.move_end(self.end + 1);
+        let (offset, record) = (self.end, Record::new(key, self.stored_at_end().map(|(_, stored)| stored)));
+        self.open.insert(offset, record);
+        self.move_end(offset + 1);
+        if record.state == State::Parked && self.order != Order::KeyStrict {
+            self.finish(offset);
+        }
     }
 
     fn move_end(&mut self, offset: i64) {

@@ -10,7 +10,7 @@ use thiserror::Error;
 
 use super::{AfterCommit, Queue, Ticket};
 use crate::open::{Record, State, Worker};
-use crate::settings::{MAX_LOCK_MS, Now};
+use crate::settings::{MAX_LOCK_MS, Now, Order};
 use crate::stored::Cause;
 
 /// What a worker says about a record.
@@ -125,8 +125,12 @@ impl Queue {
 
     /// This dead letter is durable, or the queue has no topic for it.
     pub fn archived(&mut self, letter: Letter) {
-        if self.open.get(letter.offset).is_some_and(|record| record.state == State::Archiving(letter.cause)) {
-            self.finish(letter.offset);
+        match self.open.get(letter.offset).filter(|record| record.state == State::Archiving(letter.cause)) {
+            Some(record) if record.key.is_some() && self.order == Order::KeyStrict => {
+                self.save(letter.offset, State::Parked, false)
+            }
+            Some(_) => self.finish(letter.offset),
+            None => {}
         }
     }
 
@@ -162,6 +166,16 @@ impl Queue {
         let record = *self.open.get(offset).expect("a record that is out is open");
         let State::Out { worker, since_ms, .. } = record.state else { unreachable!("{record:?} is not out") };
         match outcome {
+            Outcome::Acknowledge => self.totals.acknowledged += 1,
+            Outcome::Release => self.totals.released += 1,
+            Outcome::RetryAfter(_) => self.totals.retried += 1,
+            Outcome::Reject => self.totals.rejected += 1,
+            Outcome::Unread | Outcome::Extend(_) => {}
+        }
+        match outcome {
+            Outcome::Acknowledge if self.is_last(&record) && mutant("dead-letter-after-done") => {
+                self.save(offset, State::Archiving(Cause::DeliveryLimit), false);
+            }
             Outcome::Acknowledge => self.finish(offset),
             Outcome::Extend(ms) => {
                 let until_ms = now.monotonic_ms.saturating_add(ms).min(since_ms + MAX_LOCK_MS);
@@ -184,6 +198,9 @@ impl Queue {
                 let is_suspect =
                     self.limits.deliveries.is_some_and(|limit| record.deliveries >= limit.div_ceil(2));
                 self.save(offset, State::Ready, is_suspect);
+                if let Some(key) = record.key.filter(|_| mutant("released-to-the-end")) {
+                    self.open.free_key(key, offset);
+                }
             }
             Outcome::RetryAfter(ms) => {
                 self.save(offset, State::Delayed { due_ms: now.unix_ms.saturating_add_unsigned(ms) }, false);

@@ -51,6 +51,8 @@ impl Cluster {
             | Command::Leave { .. }
             | Command::Voters(_)
             | Command::ChangeAccess(_)
+            | Command::ChangeGroup { .. }
+            | Command::AddLogs { .. }
             | Command::SetLevel(_) => return None,
             // Nodes report facts with these, so a refusal would not help.
             Command::Snapshot(_)
@@ -124,6 +126,8 @@ impl Cluster {
                 changes.apply(&mut self.access);
                 Ok(Vec::new())
             }
+            Command::ChangeGroup { name, seen, group } => self.change_group(name, seen, group),
+            Command::AddLogs { topic, logs } => self.add_logs(*topic, *logs),
             Command::Leader { .. } => Ok(Vec::new()),
             Command::SetLevel(level) if *level <= self.level => Ok(Vec::new()),
             Command::SetLevel(level) => {

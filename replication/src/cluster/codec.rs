@@ -16,8 +16,9 @@ use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::cluster::command::{AccessChanges, Command};
 use crate::cluster::first_format::FirstInfo;
+use crate::cluster::groups::Group;
 use crate::cluster::state::Cluster;
-use crate::levels::{self, Level, SECTIONS};
+use crate::levels::{self, Level, QUEUES, SECTIONS};
 use crate::quorum::voter::Voter;
 
 /// The format of packets.
@@ -67,6 +68,10 @@ pub fn encode(command: &Command, level: Level) -> Vec<u8> {
         Command::GrowTopic { topic, present, replicas } => write(18, &(topic, present, replicas)),
         Command::SetLevel(level) => write_for(level, 19, &level),
         Command::ChangeAccess(changes) => write_for(SECTIONS, 20, &changes.0),
+        Command::ChangeGroup { name, seen, group } => {
+            write_for(QUEUES, 21, &(name.to_string(), Group::clone(&seen), Group::clone(&group)))
+        }
+        Command::AddLogs { topic, logs } => write_for(QUEUES, 22, &(topic, logs)),
     }
 }
 
@@ -136,6 +141,11 @@ fn decode_later(bytes: &[u8], level: Level, kind: u8, archive: &[u8]) -> Result<
             Ok(Command::Register { node, info, stopped_in_order, damaged: damaged.into_iter().collect() })
         }
         (SECTIONS, 20) => Ok(Command::ChangeAccess(AccessChanges(read(archive)?))),
+        (QUEUES, 21) => {
+            let (name, seen, group) = read::<(String, Group, Group)>(archive)?;
+            Ok(Command::ChangeGroup { name: name.into(), seen: seen.into(), group: group.into() })
+        }
+        (QUEUES, 22) => read(archive).map(|(topic, logs)| Command::AddLogs { topic, logs }),
         (_, 19) if read::<Level>(archive)? == level => Ok(Command::SetLevel(level)),
         _ => Err(DecodeError::Malformed),
     }

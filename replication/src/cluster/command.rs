@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::Arc;
 
 use rkyv::{Archive, Deserialize, Serialize};
 
+use crate::cluster::groups::{Group, Logs};
 use crate::cluster::state::{Cluster, Generation, NodeInfo, PartitionId, TopicId, TopicSettings};
 use crate::levels::Level;
 use crate::quorum::membership::VoterChangeError;
@@ -155,6 +157,22 @@ pub enum Command {
     SetLevel(Level),
     /// Changes users, access rules and quotas.
     ChangeAccess(AccessChanges),
+    /// Replaces the settings and the queues of a group. The topics of its queues get state logs.
+    ChangeGroup {
+        /// Its name.
+        name: Arc<str>,
+        /// The group that the proposer saw. Two changes at the same time could otherwise undo each other.
+        seen: Arc<Group>,
+        /// The whole group. An empty one is removed.
+        group: Arc<Group>,
+    },
+    /// Gives each partition of a topic further logs, unless it has them.
+    AddLogs {
+        /// Its id.
+        topic: TopicId,
+        /// All logs that it needs.
+        logs: Logs,
+    },
 }
 
 /// Keys and their new values. `None` removes a key.
@@ -185,7 +203,7 @@ impl std::fmt::Debug for AccessChanges {
 pub enum Change {
     /// A node was added, removed, fenced or unfenced.
     Node(NodeId),
-    /// A topic was created, its settings have changed, or it has more partitions.
+    /// A topic was created, its settings have changed, or it has more partitions or logs.
     Topic(TopicId),
     /// A topic was deleted, with all its partitions.
     TopicDeleted(TopicId),

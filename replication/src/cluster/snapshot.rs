@@ -12,8 +12,9 @@ use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::cluster::codec::{DecodeError, archive_of, open_entry, read, write};
 use crate::cluster::first_format::FirstNode;
+use crate::cluster::groups::{Group, Logs};
 use crate::cluster::state::{Cluster, Node, Partition, PartitionId, Topic, TopicId};
-use crate::levels::{self, Level, SECTIONS};
+use crate::levels::{self, Level, QUEUES, SECTIONS};
 use crate::quorum::voter::{Epoch, NodeId, Voter};
 
 /// The kind of this entry.
@@ -31,6 +32,8 @@ const TOPICS: u8 = 2;
 const VOTERS: u8 = 3;
 const COUNTERS: u8 = 4;
 const ACCESS: u8 = 5;
+const GROUPS: u8 = 6;
+const LOGS: u8 = 7;
 
 /// The number of a section, and the length of its archive.
 const SECTION_HEADER_BYTES: usize = 5;
@@ -82,6 +85,13 @@ impl Cluster {
         if !self.access.is_empty() && !mutant("snapshot-without-access") {
             put_section(&mut bytes, ACCESS, &archive_of(&Vec::from_iter(self.access.clone())));
         }
+        if !self.groups.is_empty() {
+            let groups = self.groups.iter().map(|(name, group)| (name.to_string(), Group::clone(group)));
+            put_section(&mut bytes, GROUPS, &archive_of(&Vec::from_iter(groups)));
+        }
+        if !self.logs.is_empty() {
+            put_section(&mut bytes, LOGS, &archive_of(&Vec::from_iter(self.logs.clone())));
+        }
         bytes
     }
 
@@ -119,6 +129,13 @@ impl Cluster {
                 TOPICS => cluster.add_stored(read(archive)?),
                 VOTERS => cluster.voters = read::<Vec<Voter>>(archive)?.into_iter().collect(),
                 ACCESS => cluster.access = read::<Vec<(String, String)>>(archive)?.into_iter().collect(),
+                GROUPS if level >= QUEUES => {
+                    let groups = read::<Vec<(String, Group)>>(archive)?.into_iter();
+                    cluster.groups = groups.map(|(name, group)| (name.into(), group.into())).collect();
+                }
+                LOGS if level >= QUEUES => {
+                    cluster.logs = read::<Vec<(TopicId, Logs)>>(archive)?.into_iter().collect()
+                }
                 COUNTERS => (cluster.last_topic_id, cluster.next_producer_id) = read(archive)?,
                 _ => return Err(DecodeError::Malformed),
             }

@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rkyv::with::AsVec;
 use rkyv::{Archive, Deserialize, Serialize};
 
+use crate::cluster::groups::{Groups, Logs};
 use crate::levels::{self, Level};
 use crate::quorum::voter::{DataId, Epoch, NodeId, Voters};
 
@@ -168,6 +169,10 @@ pub struct Cluster {
     pub next_producer_id: u64,
     /// Users, access rules and quotas. The cluster does not look into these texts.
     pub access: BTreeMap<String, String>,
+    /// The settings and queues of groups.
+    pub groups: Groups,
+    /// The topics with further logs.
+    pub logs: BTreeMap<TopicId, Logs>,
 }
 
 impl Default for Cluster {
@@ -181,6 +186,8 @@ impl Default for Cluster {
             last_topic_id: 0,
             next_producer_id: 0,
             access: BTreeMap::new(),
+            groups: Groups::new(),
+            logs: BTreeMap::new(),
         }
     }
 }
@@ -193,12 +200,36 @@ impl Cluster {
 
     /// Whether another state is equal to this one, if its partitions are. Only their number is compared.
     pub fn is_same_but_for_partitions(&self, other: &Cluster) -> bool {
-        let Cluster { level, nodes, topics, partitions, voters, last_topic_id, next_producer_id, access } =
-            other;
+        let Cluster {
+            level,
+            nodes,
+            topics,
+            partitions,
+            voters,
+            last_topic_id,
+            next_producer_id,
+            access,
+            groups,
+            logs,
+        } = other;
         (&self.level, &self.nodes, &self.topics, self.partitions.len())
             == (level, nodes, topics, partitions.len())
             && (&self.voters, &self.last_topic_id, &self.next_producer_id, &self.access)
                 == (voters, last_topic_id, next_producer_id, access)
+            && (&self.groups, &self.logs) == (groups, logs)
+    }
+
+    /// The logs of each partition of a topic.
+    pub fn logs_of(&self, topic: TopicId) -> Logs {
+        self.logs.get(&topic).copied().unwrap_or_default()
+    }
+
+    /// The number of all logs of all partitions.
+    pub fn count_logs(&self) -> usize {
+        let further = |(topic, logs): (&TopicId, &Logs)| {
+            self.partitions_of(*topic).count() * (logs.count() as usize - 1)
+        };
+        self.partitions.len() + self.logs.iter().map(further).sum::<usize>()
     }
 
     /// The settings of a partition's topic.

@@ -53,6 +53,7 @@ impl Cluster {
     pub(super) fn delete_topic(&mut self, topic: TopicId) -> Result<Vec<Change>, Refusal> {
         self.topics.remove(&topic).ok_or(Refusal::UnknownPartition)?;
         self.partitions.retain(|id, _| id.topic != topic);
+        self.remove_queues(topic);
         Ok(vec![Change::TopicDeleted(topic)])
     }
 

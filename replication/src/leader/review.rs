@@ -12,15 +12,15 @@ use ringlog_reactor::marks::mutant;
 
 use super::{Follower, Leader, Leadership, MAX_SILENCE_MS};
 use crate::isr::{Member, Proposal};
-use crate::messages::Log;
+use crate::messages::{Level, Log};
 
 impl Leader {
     /// Starts to lead another log of the same partition, also in the middle of a leadership.
-    pub fn beside(&self, log: &Log<'_>, now_ms: u64) -> Leader {
+    pub fn beside(&self, log: &Log<'_>, level: Level, now_ms: u64) -> Leader {
         let leadership = Leadership {
             node: self.node,
             leader_epoch: self.leader_epoch,
-            level: self.level,
+            level,
             min_in_sync: self.in_sync.min_in_sync(),
             followers: self.followers.iter().map(|follower| follower.node).collect(),
             in_sync: self.in_sync.committed().clone(),

@@ -115,7 +115,7 @@ impl Replica {
         self.role = match state.leader {
             None => Role::None,
             Some(_) if let Some(Role::Leads(first)) = first => {
-                Role::Leads(first.beside(&self.log.summary(high_watermark), now_ms))
+                Role::Leads(first.beside(&self.log.summary(high_watermark), setup.level, now_ms))
             }
             Some(leader) if leader == self.id => {
                 let leadership = Leadership {

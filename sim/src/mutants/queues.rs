@@ -43,8 +43,30 @@ pub(super) const MUTANTS: &[Mutant] = &[
         "21 nothing lost",
     ),
     walked("snapshot-without-delayed", "a snapshot lacks due times", "23 in time"),
+    walked("released-to-the-end", "a released record loses its place among those of its key", "20 key order"),
+    walked(
+        "dead-letter-after-done",
+        "a record that is acknowledged in its last delivery is dead",
+        "22 dead letters",
+    ),
+    walked("lock-stored", "a lock survives its leader", "24 progress"),
+    mutant("room-wakes-nobody", "a waiting worker is not woken when a record becomes ready", "24 progress")
+        .found_by(Finder::Broker),
+    mutant("old-queue-id-kept", "a new queue has the state of a deleted one of its name", "21 nothing lost")
+        .found_by(Finder::Broker),
     walked("marker-not-done", "a marker at the end of the log is never done", "24 progress"),
     walked("delayed-unbounded", "any number of records can be delayed", "25 bounds"),
+    mutant("due-early", "a scheduled record is moved a second too early", "23 in time")
+        .found_by(Finder::Workers),
+    mutant("due-with-old-timestamp", "a scheduled record keeps the time of its send", "23 in time")
+        .found_by(Finder::Workers),
+    walked("due-twice", "the state log does not say that a move has begun", "23 in time"),
+    mutant(
+        "queue-before-level",
+        "a queue is created while a node cannot read its entry",
+        "nodes of two releases work together",
+    )
+    .found_by(Finder::Broker),
     mutant("aborted-delivered", "a queue of committed records delivers aborted ones", "21 nothing lost")
         .found_by(Finder::Broker),
     mutant(

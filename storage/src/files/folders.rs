@@ -229,7 +229,7 @@ pub async fn remove_partitions(
     ringlog_protocol::TopicName::check(name)?;
     let topic = layout::topic_dir(data_dir, name, id);
     for partition in partitions {
-        remove_folder(&topic.join(partition.to_string())).await?;
+        remove_folder(&topic.join(crate::PartitionId { topic: id, partition }.label())).await?;
     }
     absent_is_fine(fs::sync_dir(&topic).await).map_err(StoreError::io(SYNCING, topic))
 }

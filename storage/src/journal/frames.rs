@@ -88,14 +88,28 @@ pub(crate) struct Journal {
     /// The sequence of the next frame.
     next: u64,
     max_frame_bytes: usize,
-    kept_room: Option<KeptRoom>,
+    kept_room: KeptRoom,
 }
 
-/// Room that only one partition uses.
-#[derive(Clone, Copy)]
+/// The room at the end of the journal that only some logs use.
+#[derive(Clone, Copy, Default)]
 struct KeptRoom {
-    partition: PartitionId,
-    bytes: usize,
+    /// The log that may use all of it, and the bytes that only that one uses.
+    first: Option<(PartitionId, usize)>,
+    /// The bytes before those, for state logs.
+    for_states: usize,
+}
+
+impl KeptRoom {
+    /// The bytes that a log must leave free.
+    fn closed_to(self, log: PartitionId) -> usize {
+        match self.first {
+            Some((first, _)) if first == log => 0,
+            first => {
+                first.map_or(0, |(_, bytes)| bytes) + if !log.is_state_log() { self.for_states } else { 0 }
+            }
+        }
+    }
 }
 
 /// The result of an append to the journal.
@@ -128,7 +142,7 @@ impl Journal {
             durable: 0,
             next: 1,
             max_frame_bytes,
-            kept_room: None,
+            kept_room: KeptRoom::default(),
         }
     }
 
@@ -138,16 +152,21 @@ impl Journal {
         (self.durable, self.next) = (last.0, last.0 + 1);
     }
 
-    /// Keeps the last `bytes` bytes of the journal for one partition. A frame must fit into a file beside
-    /// them.
+    /// Keeps `bytes` bytes at the end of the journal for one partition, or for all state logs. A frame must
+    /// fit into a file beside them.
     pub(crate) fn keep_room(&mut self, partition: PartitionId, bytes: usize, file_bytes: usize) {
-        self.max_frame_bytes = self.max_frame_bytes.min(file_bytes - BLOCK_BYTES - bytes);
-        self.kept_room = Some(KeptRoom { partition, bytes });
+        match partition.is_state_log() {
+            true => self.kept_room.for_states = bytes,
+            false => self.kept_room.first = Some((partition, bytes)),
+        }
+        let kept = self.kept_room.first.map_or(0, |(_, bytes)| bytes) + self.kept_room.for_states;
+        self.max_frame_bytes = self.max_frame_bytes.min(file_bytes - BLOCK_BYTES - kept);
     }
 
     /// Whether the journal keeps room for this partition.
     pub(crate) fn keeps_room_for(&self, partition: PartitionId) -> bool {
-        self.kept_room.is_some_and(|kept| kept.partition == partition)
+        self.kept_room.first.is_some_and(|(first, _)| first == partition)
+            || partition.is_state_log() && self.kept_room.for_states > 0
     }
 
     pub(crate) fn identity(&self) -> JournalIdentity {
@@ -186,7 +205,7 @@ impl Journal {
         need: usize,
         files: &JournalFiles,
     ) -> Result<u64, NoRoom> {
-        let kept = self.kept_room.filter(|kept| kept.partition != partition).map_or(0, |kept| kept.bytes);
+        let kept = self.kept_room.closed_to(partition);
         if self.open.as_ref().is_some_and(|open| self.fits(open, need, kept)) {
             return Ok(0);
         }

@@ -180,6 +180,8 @@ struct Upkeep {
     compacted_end: Cell<i64>,
     /// Compaction removes no deletions.
     keeps_deletes: Cell<bool>,
+    /// The queues that retention waits for have done all records before this offset.
+    held_from: Cell<i64>,
     /// The time at which retention checks the partition.
     retention_due: Cell<i64>,
     /// The time since which there are unflushed entries, in Unix milliseconds. It is as exact as the interval
@@ -261,6 +263,7 @@ impl Partition {
             upkeep: Upkeep {
                 compacted_end: Cell::new(0),
                 // Until the cluster's metadata is known, a replica may be behind.
+                held_from: Cell::new(0),
                 keeps_deletes: Cell::new(is_replicated),
                 retention_due: Cell::new(NEVER),
                 unflushed_since: Cell::new(0),
@@ -377,6 +380,9 @@ impl Partition {
         let depends = |config: &PartitionConfig| (config.ack, config.is_replicated);
         assert_eq!(depends(&config), depends(&self.config()), "{self:?}: these settings cannot change");
         self.config.replace(config);
+        // Other queues may hold the records now. Their task notices the change.
+        self.upkeep.held_from.set(0);
+        self.readers.notify_all();
         self.note_compactable();
         self.shared.agenda.schedule_soon(self.id, &self.upkeep.retention_due);
     }

@@ -72,6 +72,7 @@ impl Partition {
             return Err(StaleEpoch { last, found });
         }
         self.role.set(role);
+        self.upkeep.held_from.set(0);
         let committed = self.ends.high_watermark.get();
         let is_alone = matches!(role, Role::LeadsAlone { .. });
         // What the earlier leader reported is not true for batches that are appended now.

@@ -56,7 +56,7 @@ impl Partition {
     /// Records that a segment was created, and the one before it sealed.
     pub(super) fn note_rolled(&self) {
         self.note_compactable();
-        if self.config().retention_bytes.is_some() {
+        if self.config().retention_bytes.is_some() || self.config().retention_consumed {
             self.shared.agenda.schedule_soon(self.id(), &self.upkeep.retention_due);
         }
     }
@@ -173,7 +173,7 @@ impl Partition {
         let unflushed = self.unflushed_bytes();
         unflushed >= EAGER_FLUSH_BYTES
             || unflushed > 0
-                && self.config().retention_bytes.is_some()
+                && (self.config().retention_bytes.is_some() || self.config().retention_consumed)
                 && !mutant("retention-forgets-journal")
                 && {
                     let written = self.active_segment().map_or(0, |active| active.written());
@@ -197,15 +197,36 @@ impl Partition {
             kept_bytes -= segment.written();
             let is_limit = |limit| kept_bytes >= limit || mutant("retention-ignores-size");
             let too_many = self.retains_by_itself() && self.config().retention_bytes.is_some_and(is_limit);
-            let gone = segment.end_offset() <= self.ends.start.get();
+            let is_done = segment.end_offset() <= self.upkeep.held_from.get();
+            let is_held = !is_done && !self.config().retention_queues.is_empty();
+            let is_consumed = is_done && self.config().retention_consumed;
+            let gone = is_consumed || segment.end_offset() <= self.ends.start.get();
             // Direct writes may have written more than is durable.
             let may_go = segment.end_offset() <= self.ends.durable_end.get().min(self.committed_end());
-            if !may_go || !(gone || too_many || self.is_expired(segment, now_ms).await) {
+            if !may_go || !(gone || !is_held && (too_many || self.is_expired(segment, now_ms).await)) {
                 break;
             }
             expired.push(Rc::clone(segment));
         }
         expired
+    }
+
+    /// The queues of [`retention_queues`](crate::PartitionConfig::retention_queues) have durably done all
+    /// records before this offset, so retention may remove those. A new role or new settings set it back to
+    /// 0.
+    pub fn hold_from(&self, offset: i64) {
+        let before = self.upkeep.held_from.replace(offset);
+        let is_freed = |segment: &Rc<Segment>| (before + 1..=offset).contains(&segment.end_offset());
+        if self
+            .files
+            .segments
+            .borrow()
+            .iter()
+            .take_while(|segment| segment.base_offset() < offset)
+            .any(is_freed)
+        {
+            self.shared.agenda.schedule_soon(self.id(), &self.upkeep.retention_due);
+        }
     }
 
     /// Whether this node decides what is removed, and not a leader.

@@ -145,7 +145,8 @@ impl Inner {
     /// Frees a part of the reserve after this error, if the partition is the metadata log and the disk is
     /// full: until that log follows its leader again, the node cannot learn which topics it may remove.
     pub(super) async fn frees_reserve(&self, partition: &Partition, error: &StoreError) -> bool {
-        let may_use_reserve = self.committer.journal.borrow().keeps_room_for(partition.id());
+        let may_use_reserve =
+            self.committer.journal.borrow().keeps_room_for(partition.id()) && partition.id().is_records();
         error.is_disk_full() && may_use_reserve && give_up_some(self).await
     }
 

@@ -227,12 +227,23 @@ impl Store {
     /// Checks the header, and sets the offsets that the batch gets if it is appended next. Pass the result to
     /// [`Store::append_checked`] or [`Store::append_owned`] before the next await.
     pub fn check(&self, partition: &Rc<Partition>, batch: &[u8]) -> Result<BatchHeader, AppendError> {
+        self.check_up_to(partition, batch, partition.config().max_batch_bytes as usize)
+    }
+
+    /// As [`Store::check`], with another limit than that of the topic.
+    #[inline]
+    pub fn check_up_to(
+        &self,
+        partition: &Rc<Partition>,
+        batch: &[u8],
+        mut limit: usize,
+    ) -> Result<BatchHeader, AppendError> {
         let inner = &*self.inner;
         if inner.closing.get() {
             return Err(AppendError::ShuttingDown);
         }
         inner.check_appendable(partition)?;
-        let mut limit = partition.config().max_batch_bytes as usize;
+
         if batch.len() < inner.config.direct_write_bytes {
             limit = limit.min(inner.committer.journal.borrow().max_batch_bytes());
         }
@@ -353,7 +364,8 @@ impl Store {
     }
 
     /// Keeps some room in the journal for this partition only. So it accepts small batches when the disk is
-    /// full, for as long as there is such room. There is one such partition in a store.
+    /// full, for as long as there is such room. There is one such partition in a store, and all state
+    /// logs share a second such room.
     pub fn keep_room_for(&self, partition: &Partition) {
         let file_bytes = self.inner.config.journal_file_bytes as usize;
         let bytes = KEPT_JOURNAL_BYTES.min(file_bytes / 8) / BLOCK_BYTES * BLOCK_BYTES;

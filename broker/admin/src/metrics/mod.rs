@@ -99,7 +99,7 @@ pub const OF_NODE: &[Metric<Snapshot>] = table! {
     counter throttled_seconds_total [direction] "Time that clients have waited for a quota."
         sums::throttled;
 
-    gauge group_lag_records [group topic] "Records after the committed offsets of a group that this node coordinates."
+    gauge group_lag_records [group topic] "Records after the committed offsets of a group that this node coordinates, or those that a queue has not done in the partitions that it leads."
         |all, to| each_lag(all, to, |lag| lag.records);
     gauge group_lag_seconds [group topic] "The age of the oldest of these records, by its timestamp."
         |all, to| each_lag(all, to, |lag| lag.seconds(wall_clock_ms()));
@@ -107,19 +107,26 @@ pub const OF_NODE: &[Metric<Snapshot>] = table! {
         |all, to| each_group(all, to, |group| group.members as u64);
     counter group_rebalances_total [group] "Rebalances since the group was created."
         |all, to| each_group(all, to, |group| group.rebalances);
-    gauge queue_records [group topic state] "Records of a queue that are not done: ready, out, delayed, or archiving until their dead letter is stored."
+    gauge queue_records [group topic state] "Records of a queue that are not done: ready, out, delayed, archiving until their dead letter is stored, or parked until a person decides."
         |all, to| each_queue(all, |group, topic, sum| {
-            let states = [("ready", sum.ready), ("out", sum.out), ("delayed", sum.delayed), ("archiving", sum.archiving)];
+            let states = [("ready", sum.ready), ("out", sum.out), ("delayed", sum.delayed), ("archiving", sum.archiving), ("parked", sum.parked)];
             states.iter().for_each(|(state, count)| to.add(&[&group, &topic, state], count));
         });
     gauge queue_workers [group topic] "Workers of the queue."
         |all, to| each_queue(all, |group, topic, sum| to.add(&[&group, &topic], sum.workers));
+    counter queue_settled_total [group topic outcome] "Deliveries that have ended: acknowledged, released (also by a time-out), retried after a delay, or rejected."
+        |all, to| each_queue(all, |group, topic, sum| {
+            let outcomes = ["acknowledged", "released", "retried", "rejected"].iter().zip(sum.settled);
+            outcomes.for_each(|(outcome, count)| to.add(&[&group, &topic, outcome], count));
+        });
     counter queue_redelivered_total [group topic] "Deliveries of a record after its first one."
         |all, to| each_queue(all, |group, topic, sum| to.add(&[&group, &topic], sum.redelivered));
     counter queue_dead_total [group topic] "Records that were rejected, or have returned from their last delivery."
         |all, to| each_queue(all, |group, topic, sum| to.add(&[&group, &topic], sum.dead));
     counter queue_lost_total [group topic] "Records that retention has removed before they were done."
         |all, to| each_queue(all, |group, topic, sum| to.add(&[&group, &topic], sum.lost));
+    gauge scheduled_records [topic] "Records that wait for their due time, in the partitions that this node leads."
+        sums::scheduled;
 
     gauge disk_free_bytes [] "Free space on the disk of the data folder."
         |all, to| optional(to, ringlog_reactor::fs::space(&all.config.data_dir).ok().map(|space| space.free_bytes));

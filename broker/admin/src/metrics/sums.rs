@@ -146,6 +146,12 @@ pub fn each_lag<V: Display>(all: &Snapshot, to: &mut Series<'_>, value: fn(&Topi
         let known = group.topics.iter().filter_map(|(id, lag)| all.topic(*id).zip(lag.as_ref()));
         known.for_each(|(topic, lag)| to.add(&[name, &topic], value(lag)));
     }
+    each_queue(all, |group, topic, sum| to.add(&[&group, &topic], value(&sum.lag())));
+}
+
+pub fn scheduled(all: &Snapshot, to: &mut Series<'_>) {
+    let sums = sum_by(whole(all).flat_map(|core| &core.scheduled).map(|(topic, records)| (topic, *records)));
+    sums.into_iter().take(MAX_NAMED_GROUPS).for_each(|(topic, records)| to.add(&[topic], records));
 }
 
 /// The first queues by name, so that clients cannot make the page grow without a limit.

@@ -13,6 +13,7 @@ use ringlog_reactor::marks::reached;
 use ringlog_reactor::{mailbox, spawn};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::{Cluster, NodeInfo, PartitionId};
+use ringlog_replication::errand::Errand;
 use ringlog_replication::introduction::Introduction;
 use ringlog_replication::packet::{Decision, Question};
 use ringlog_security::access::Access;
@@ -20,7 +21,7 @@ use ringlog_storage::{FolderTurn, PreviousGeneration, RecoveryError, RecoverySum
 
 use self::call::Work;
 use crate::config::NodeAddress;
-use crate::metadata::group::Group;
+use crate::metadata::group::{Group, Groups};
 use crate::metadata::hosted_topic::HostedTopic;
 use crate::metadata::identity::{Identity, OtherNode};
 use crate::metadata::load::Metadata;
@@ -120,6 +121,8 @@ pub enum CoreMessage {
     Topics { change: TopicChange, done: ReplyTo<()> },
     /// Answer another node about a transaction, with Kafka's number of an error, or 0.
     Asked { question: Question, done: mailbox::Sender<i16> },
+    /// Do an errand of another node for the queues of this shard.
+    Errand { errand: Errand, done: mailbox::Sender<String> },
     /// About the cluster of this node.
     OfCluster(ClusterMessage),
     /// Finish all commits, write a checkpoint, and stop.
@@ -209,7 +212,7 @@ pub struct RecoveryPlan {
     /// All topics of the cluster.
     pub topics: Vec<Arc<Topic>>,
     /// The settings and queues of groups.
-    pub groups: Vec<(Arc<str>, Arc<Group>)>,
+    pub groups: Groups,
     /// The users, rules and quotas of a node that is alone.
     pub access: Option<Arc<Access>>,
     /// The number of open files that each shard's storage may have.
@@ -234,8 +237,8 @@ pub enum TopicChange {
     Withdraw(Arc<HostedTopic>),
     /// Remove these partitions. The topic stays.
     Remove(Arc<HostedTopic>),
-    /// Create the state logs of the partitions that the shard owns.
-    AddStateLogs(Arc<HostedTopic>),
+    /// Create the further logs that the partitions of the shard lack.
+    AddLogs(Arc<HostedTopic>),
     /// The group with this name has other settings or queues, durably.
     Group(Arc<str>, Arc<Group>),
 }

@@ -90,11 +90,6 @@ impl ClusterFile {
         self.groups.retain(|_, group| *group != Group::default());
     }
 
-    /// The space that the groups take in the file.
-    pub fn bytes_of_groups(&self) -> usize {
-        serde_json::to_vec(&self.groups).expect("it is plain data").len()
-    }
-
     /// Writes both copies durably.
     ///
     /// # Errors If one cannot be written. Each copy then has its old or its new contents.

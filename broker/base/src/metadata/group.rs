@@ -1,51 +1,14 @@
-//! What the metadata has about a group: its settings, and its queues. Members and offsets are elsewhere.
+//! The settings and queues of groups, as a shard has them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
-/// A group. Its settings can exist before its first queue.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Group {
-    /// The settings, with Kafka's names.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub config: BTreeMap<String, String>,
-    /// By the id of the topic.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub queues: BTreeMap<u64, QueueEntry>,
-}
-
-/// The queue of a group on one topic. It exists as long as this entry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct QueueEntry {
-    /// A random number. The state logs name the queue by it, so a new queue never gets the state of a deleted
-    /// one.
-    pub id: u64,
-    /// The number of partitions at its creation. Later partitions begin at their first record.
-    pub partitions: u32,
-    /// Where it begins in these partitions.
-    pub from: QueueStart,
-}
-
-/// The first record of a new queue.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum QueueStart {
-    /// The oldest one.
-    Begin,
-    /// The next one that is produced.
-    End,
-    /// The first one with this timestamp or a later one, in Unix milliseconds.
-    Time(i64),
-}
+pub use ringlog_replication::cluster::groups::{Group, Groups, Logs, QueueEntry, QueueStart};
 
 /// One shard's copy of the groups.
 #[derive(Default)]
 pub struct GroupTable {
-    by_name: BTreeMap<Arc<str>, Arc<Group>>,
+    by_name: Groups,
     /// The topic's id and the group of each queue.
     by_topic: BTreeSet<(u64, Arc<str>)>,
 }

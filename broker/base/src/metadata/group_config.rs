@@ -23,6 +23,8 @@ const WINDOWS: RangeInclusive<usize> = 1..=10_000;
 pub struct GroupConfig {
     /// A record waits until the earlier ones of its key are done.
     pub has_key_order: bool,
+    /// The records of a key also wait for an earlier one that is dead.
+    pub is_strict: bool,
     /// Records of aborted transactions are left out, and those of open ones are waited for.
     pub reads_committed: bool,
     /// How long a worker has a record, unless it extends its lock.
@@ -66,8 +68,12 @@ const SETTINGS: [Setting; 11] = [
     Setting {
         key: "order",
         default: "none",
-        expected: "`none` or `key`",
-        set: |value, config| choose(value, ["none", "key"]).map(|on| config.has_key_order = on),
+        expected: "`none`, `key` or `key-strict`",
+        set: |value, config| {
+            config.is_strict = value.eq_ignore_ascii_case("key-strict");
+            config.has_key_order = config.is_strict || choose(value, ["none", "key"])?;
+            Some(())
+        },
     },
     Setting {
         key: "share.isolation.level",
@@ -239,7 +245,7 @@ mod tests {
         for (key, value, said) in [
             ("oder", "key", "it has order, "),
             ("share.auto.offset.reset", "by_duration:-PT1H", "by_duration:PT1H"),
-            ("order", "yes", "`none` or `key`"),
+            ("order", "yes", "`none`, `key` or `key-strict`"),
             ("share.record.lock.duration.ms", "30", "from 1s to 12h"),
             ("share.delivery.count.limit", "0", "-1 for no limit"),
             ("share.partition.max.record.locks", "10001", "to 10000"),

@@ -8,11 +8,14 @@ use ringlog_protocol::limits::{MAX_BATCH_BYTES, MAX_PARTITIONS_PER_TOPIC};
 use ringlog_storage::{PartitionConfig, PartitionId, PartitionSpec};
 use serde::{Deserialize, Serialize};
 
+use crate::limits::SCHEDULE_MARK_BYTES;
+use crate::metadata::group::Logs;
 use crate::metadata::topic::{NewTopic, Topic, owner};
 use crate::metadata::topic_config::partition_config;
 
-/// A state log is much shorter than a log of records, and space returns in whole segments.
+/// A further log is much shorter than a log of records, and space returns in whole segments.
 const STATE_SEGMENT_BYTES: u64 = 4 << 20;
+const SCHEDULE_SEGMENT_BYTES: u64 = 16 << 20;
 
 /// The partitions of one topic that this node stores.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,6 +35,9 @@ pub struct HostedTopic {
     /// Each partition has a second log, with the state of its queues.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_state_logs: bool,
+    /// Each partition also has a third log, with the records that are not due yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_schedule_logs: bool,
 }
 
 impl HostedTopic {
@@ -45,6 +51,25 @@ impl HostedTopic {
             config,
             is_replicated: false,
             has_state_logs: false,
+            has_schedule_logs: false,
+        }
+    }
+
+    /// The logs of each partition.
+    pub fn logs(&self) -> Logs {
+        match (self.has_state_logs, self.has_schedule_logs) {
+            (_, true) => Logs::WithSchedule,
+            (true, false) => Logs::WithState,
+            (false, false) => Logs::Records,
+        }
+    }
+
+    /// The same partitions with these logs.
+    pub fn with_logs(self, logs: Logs) -> HostedTopic {
+        HostedTopic {
+            has_state_logs: logs >= Logs::WithState,
+            has_schedule_logs: logs >= Logs::WithSchedule,
+            ..self
         }
     }
 
@@ -57,8 +82,7 @@ impl HostedTopic {
         let config = config.expect("checked when the topic was made, or read");
         let config = PartitionConfig { is_replicated: self.is_replicated, ..config };
         let (topic_name, config): (Rc<str>, _) = (self.name.as_str().into(), Rc::new(config));
-        let of_state = self.has_state_logs.then(|| {
-            let (segment_bytes, max_batch_bytes) = (STATE_SEGMENT_BYTES, MAX_BATCH_BYTES as u32);
+        let further = |segment_bytes, max_batch_bytes| {
             let is_replicated = self.is_replicated;
             Rc::new(PartitionConfig {
                 segment_bytes,
@@ -66,11 +90,17 @@ impl HostedTopic {
                 is_replicated,
                 ..PartitionConfig::default()
             })
-        });
-        self.ids_of(shard, shards).map(move |id| PartitionSpec {
-            id,
-            topic_name: Rc::clone(&topic_name),
-            config: Rc::clone(of_state.as_ref().filter(|_| id.is_state_log()).unwrap_or(&config)),
+        };
+        let scheduled_bytes = config.max_batch_bytes.min((MAX_BATCH_BYTES - SCHEDULE_MARK_BYTES) as u32);
+        let of_state = further(STATE_SEGMENT_BYTES, MAX_BATCH_BYTES as u32);
+        let of_schedule = further(SCHEDULE_SEGMENT_BYTES, scheduled_bytes);
+        self.ids_of(shard, shards).map(move |id| {
+            let config = match id {
+                _ if id.is_records() => &config,
+                _ if id.is_state_log() => &of_state,
+                _ => &of_schedule,
+            };
+            PartitionSpec { id, topic_name: Rc::clone(&topic_name), config: Rc::clone(config) }
         })
     }
 
@@ -81,7 +111,7 @@ impl HostedTopic {
             .flat_map(|(first, count)| *first..first + count)
             .filter(move |&partition| owner(self.id, partition, shards) == shard)
             .map(|partition| PartitionId { topic: self.id, partition })
-            .flat_map(|id| std::iter::once(id).chain(self.has_state_logs.then(|| id.state_log())))
+            .flat_map(|id| id.logs(self.logs().count()))
     }
 
     /// The numbers of its partitions.
@@ -125,6 +155,7 @@ mod tests {
             partitions: partitions.to_vec(),
             config,
             is_replicated: false,
+            has_schedule_logs: false,
             has_state_logs: false,
         }
     }

@@ -22,7 +22,7 @@ use ringlog_storage::{partition_has_files, topic_has_files};
 
 use crate::metadata::cluster_file::{CLUSTER_FILE, ClusterFile};
 use crate::metadata::error::MetadataError;
-use crate::metadata::group::Group;
+use crate::metadata::group::Groups;
 use crate::metadata::hosted_topic::{HostedTopic, ranges};
 use crate::metadata::node_file::{NODE_FILE, NodeFile, ReadNode};
 use crate::metadata::old_formats::OldFile;
@@ -99,7 +99,7 @@ impl Metadata {
     }
 
     /// The settings and queues of groups, for the shards.
-    pub fn groups(&self) -> Vec<(Arc<str>, Arc<Group>)> {
+    pub fn groups(&self) -> Groups {
         self.cluster
             .groups
             .iter()

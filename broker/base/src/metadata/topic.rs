@@ -94,7 +94,9 @@ pub fn check_settings(name: &str, config: &BTreeMap<String, String>) -> Result<(
 
 /// The shard that owns a partition.
 pub fn owner(topic_id: u64, partition: u32, shards: u32) -> u32 {
-    ringlog_replication::cluster::state::PartitionId { topic: topic_id, index: partition }.shard(shards)
+    // All logs of a partition have one owner.
+    let index = ringlog_storage::PartitionId { topic: topic_id, partition }.records().partition;
+    ringlog_replication::cluster::state::PartitionId { topic: topic_id, index }.shard(shards)
 }
 
 #[cfg(test)]

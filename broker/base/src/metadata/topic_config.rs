@@ -20,6 +20,10 @@ pub const REPLICAS: &str = "replication.factor";
 /// The setting for the number of replicas that a committed record needs.
 pub const MIN_IN_SYNC: &str = "min.insync.replicas";
 
+const RETENTION_QUEUES: &str = "retention.queues";
+const RETENTION_CONSUMED: &str = "retention.consumed";
+const FOR_DEAD_LETTERS: &str = "errors.deadletterqueue.group.enable";
+
 /// The settings about replicas, which the cluster uses. `None`: not set.
 pub struct ReplicaSettings {
     /// The number of replicas.
@@ -153,7 +157,14 @@ fn range_of(key: &str) -> (i64, i64) {
 
 /// Whether Kafka's topics do not have this setting.
 pub fn is_own(key: &str) -> bool {
-    ["ack", "max.decompressed.bytes", REPLICAS].contains(&key)
+    ["ack", "max.decompressed.bytes", REPLICAS, RETENTION_CONSUMED, RETENTION_QUEUES].contains(&key)
+}
+
+/// One of these settings that a cluster can have only from the level of queues on.
+pub fn first_for_queues(settings: &BTreeMap<String, String>) -> Option<&'static str> {
+    [FOR_DEAD_LETTERS, RETENTION_CONSUMED, RETENTION_QUEUES]
+        .into_iter()
+        .find(|key| settings.contains_key(*key))
 }
 
 /// Whether the setting is kept for Kafka's tools, and has no effect.
@@ -163,7 +174,7 @@ pub fn has_no_effect(key: &str) -> bool {
 
 /// Whether the value is a list, with commas.
 pub fn is_list(key: &str) -> bool {
-    key == CLEANUP_POLICY || key.ends_with(".replication.throttled.replicas")
+    [CLEANUP_POLICY, RETENTION_QUEUES].contains(&key) || key.ends_with(".replication.throttled.replicas")
 }
 
 fn find_setting(key: &str) -> Result<&'static Setting, String> {
@@ -211,11 +222,12 @@ const SEGMENT_MS: &str = "segment.ms";
 
 /// Settings of Kafka's topics that are kept and have no effect, with Kafka's defaults. Kafka's tools set
 /// them, and read them back.
-const WITHOUT_EFFECT: [(&str, &str); 20] = [
+const WITHOUT_EFFECT: [(&str, &str); 21] = [
     ("compression.gzip.level", "-1"),
     ("compression.lz4.level", "9"),
     (COMPRESSION_TYPE, "producer"),
     ("compression.zstd.level", "3"),
+    (FOR_DEAD_LETTERS, "false"),
     ("file.delete.delay.ms", "60000"),
     ("flush.messages", "9223372036854775807"),
     ("flush.ms", "9223372036854775807"),
@@ -263,7 +275,7 @@ pub fn describe_settings(settings: &BTreeMap<String, String>) -> Vec<Described> 
     all
 }
 
-const SETTINGS: [Setting; 11] = [
+const SETTINGS: [Setting; 13] = [
     Setting {
         key: "ack",
         help: "disk or memory: a record can be read after it is there (default: disk)",
@@ -323,10 +335,24 @@ const SETTINGS: [Setting; 11] = [
         show: |config| show_limit(config.retention_bytes),
     },
     Setting {
+        key: RETENTION_CONSUMED,
+        help: "true: a segment is removed as soon as the queues of retention.queues have done it (default: false)",
+        apply: |value, config| {
+            value.trim().to_lowercase().parse().map(|on| config.retention_consumed = on).is_ok()
+        },
+        show: |config| config.retention_consumed.to_string(),
+    },
+    Setting {
         key: "retention.ms",
         help: "milliseconds that a record is kept; -1: for ever (default: 604800000, seven days)",
         apply: |value, config| set_limit(value, &mut config.retention_ms),
         show: |config| show_limit(config.retention_ms),
+    },
+    Setting {
+        key: RETENTION_QUEUES,
+        help: "names of queues, with commas; retention keeps the records that one of them has not done",
+        apply: set_retention_queues,
+        show: |config| config.retention_queues.join(","),
     },
     Setting {
         key: "segment.bytes",
@@ -355,6 +381,12 @@ fn set_ack(value: &str, config: &mut PartitionConfig) -> bool {
         "memory" => TopicAck::Memory,
         _ => return false,
     };
+    true
+}
+
+fn set_retention_queues(value: &str, config: &mut PartitionConfig) -> bool {
+    config.retention_queues =
+        value.split(',').map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned).collect();
     true
 }
 
@@ -413,6 +445,9 @@ pub fn partition_config(settings: &BTreeMap<String, String>) -> Result<Partition
         return Err(format!(
             "setting `{CLEANUP_POLICY}` cannot be `{unknown}`: delete (default), compact, or compact,delete"
         ));
+    }
+    if config.retention_consumed && config.retention_queues.is_empty() {
+        return Err(format!("`{RETENTION_CONSUMED}=true` needs the names of queues in `{RETENTION_QUEUES}`"));
     }
     if policies.contains(&COMPACT) {
         config.compaction = Some(compaction_rules(settings));

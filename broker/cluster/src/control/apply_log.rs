@@ -55,6 +55,11 @@ impl Effects {
 }
 
 impl Quorum {
+    /// The offset of the last entry that this node has applied.
+    pub fn last_applied(&self) -> Offset {
+        self.applied.get() - 1
+    }
+
     /// Waits until this node has applied the entry at this offset.
     pub async fn applied(&self, offset: Offset) {
         loop {

@@ -67,7 +67,7 @@ impl Quorum {
             return place_new(&cluster, request.partitions, replicas).map(drop);
         }
         match request.nodes.iter().flatten().all(|node| cluster.nodes.contains_key(node)) {
-            true => check_room(cluster.partitions.len(), request.partitions),
+            true => check_room(cluster.count_logs(), request.partitions),
             false => Err(TopicError::Quorum(QuorumError::Refused(Refusal::BadReplicas))),
         }
     }
@@ -75,6 +75,7 @@ impl Quorum {
     /// The command that creates a topic. `planned` is the cluster as it will be then, if it changes before.
     async fn plan_topic(&self, request: NewTopic, planned: Option<&Cluster>) -> Result<Command, TopicError> {
         check_request(&request)?;
+        self.check_level_of(&request.config).await?;
         let NewTopic { name, partitions, config, nodes } = request;
         let internal = Some(internal_replicas(&self.cluster())).filter(|_| is_internal(&name));
         let internal = internal.filter(|count| *count > DEFAULT_REPLICAS).map(|count| count as u32);
@@ -134,6 +135,7 @@ impl Quorum {
             let mut config = seen.others.clone();
             config.insert(REPLICAS.to_owned(), replicas.to_string());
             let config = change_settings(&config, changes).map_err(TopicError::Config)?;
+            self.check_level_of(&config).await?;
             let settings = settings_for(&self.cluster(), config, replicas);
             match self.change(Command::AlterTopic { topic, seen, settings }).await {
                 // This node has not seen another change yet.
@@ -243,7 +245,7 @@ pub(super) fn find_topic<'a>(
 
 /// Chooses the nodes of a new topic.
 fn place_new(cluster: &Cluster, partitions: u32, replicas: usize) -> Result<Vec<Vec<NodeId>>, TopicError> {
-    check_room(cluster.partitions.len(), partitions)?;
+    check_room(cluster.count_logs(), partitions)?;
     place(cluster, partitions, replicas).map_err(|error| not_placed(error, replicas))
 }
 
@@ -260,7 +262,7 @@ fn plan_growth(cluster: &Cluster, wanted: &Growth) -> Result<Command, TopicError
     let (topic, _) = find_topic(cluster, name)?;
     let present = cluster.partitions_of(topic).count() as u32;
     let added = added_partitions(name, present, *partitions)?;
-    check_room(cluster.partitions.len(), added)?;
+    check_room(cluster.count_logs(), added * cluster.logs_of(topic).count())?;
     let (first, count) =
         (state::PartitionId { topic, index: present }, fewest_replicas(cluster, topic) as usize);
     let replicas = match nodes.is_empty() {

@@ -1,4 +1,4 @@
-//! Sends each change of topics, users, ACLs and quotas to the one who decides about it.
+//! Sends each change of topics, groups, users, ACLs and quotas to the one who decides about it.
 //!
 //! The futures are boxed. Otherwise each protocol's crate would compile the controller and the quorum again.
 
@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use futures_util::future::LocalBoxFuture;
 use ringlog_broker_base::limits::ACCESS_CHANGES_TOGETHER;
+use ringlog_broker_base::metadata::group::{Group, Logs};
 use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
 use ringlog_replication::cluster::command::{AccessChanges, Command};
 use ringlog_replication::levels;
@@ -80,6 +81,38 @@ impl<'a> Decider<'a> {
                 Decider::Cluster(quorum) => quorum.delete_topics(names).await,
             }
         })
+    }
+
+    /// Changes the settings or queues of a group. `change` gets the group as it is, perhaps more than once.
+    pub fn change_group<E: From<TopicError> + 'a>(
+        self,
+        name: &'a str,
+        change: impl Fn(&mut Group) -> Result<(), E> + 'a,
+    ) -> LocalBoxFuture<'a, Result<(), E>> {
+        Box::pin(async move {
+            match self {
+                Decider::Alone(controller) => controller.change_group(name, change).await,
+                Decider::Cluster(quorum) => quorum.change_group(name, change).await,
+            }
+        })
+    }
+
+    /// Gives each partition of a topic these logs, unless it has them.
+    pub fn add_logs(self, topic: u64, logs: Logs) -> LocalBoxFuture<'a, Result<(), TopicError>> {
+        Box::pin(async move {
+            match self {
+                Decider::Alone(controller) => controller.add_logs(topic, logs).await,
+                Decider::Cluster(quorum) => quorum.add_logs(topic, logs).await,
+            }
+        })
+    }
+
+    /// The space that the settings and queues of groups take in the metadata.
+    pub fn bytes_of_groups(self) -> usize {
+        match self {
+            Decider::Alone(controller) => controller.bytes_of_groups(),
+            Decider::Cluster(quorum) => quorum.bytes_of_groups(),
+        }
     }
 
     /// Whether users, ACLs and quotas can be stored. A cluster needs a feature level for them.

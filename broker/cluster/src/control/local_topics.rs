@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ringlog_broker_base::metadata::group::Logs;
 use ringlog_broker_base::metadata::hosted_topic::{HostedTopic, ranges};
 use ringlog_broker_base::metadata::topic::{METADATA_TOPIC_ID, Topic};
 use ringlog_broker_base::metadata::topic_config::{MIN_IN_SYNC, REPLICAS};
@@ -15,6 +16,7 @@ use super::controller::{Controller, TopicError};
 pub struct WantedTopic {
     topic: Topic,
     partitions: BTreeSet<u32>,
+    logs: Logs,
 }
 
 impl WantedTopic {
@@ -22,7 +24,11 @@ impl WantedTopic {
     pub fn of(cluster: &Cluster, id: TopicId, node: NodeId) -> Option<WantedTopic> {
         let topic = describe(cluster, id, cluster.topics.get(&id)?);
         let here = cluster.partitions_of(id).filter(|(_, partition)| partition.replicas.contains(&node));
-        Some(WantedTopic { topic, partitions: here.map(|(id, _)| id.index).collect() })
+        Some(WantedTopic {
+            topic,
+            partitions: here.map(|(id, _)| id.index).collect(),
+            logs: cluster.logs_of(id),
+        })
     }
 
     /// The id of the topic.
@@ -42,13 +48,13 @@ impl WantedTopic {
                 let topic = wanted.topic.clone();
                 let partitions = ranges(wanted.partitions.clone());
                 let hosted = HostedTopic { partitions, is_replicated: true, ..HostedTopic::of(&topic) };
-                (topic, hosted)
+                (topic, hosted.with_logs(wanted.logs))
             })
             .collect();
         if new.is_empty() { Ok(()) } else { controller.host(new).await }
     }
 
-    /// Creates the topic, or the partitions of it that are missing.
+    /// Creates the topic, or its partitions and logs that are missing.
     ///
     /// # Errors
     /// If that is not possible now.
@@ -57,10 +63,18 @@ impl WantedTopic {
             return WantedTopic::create_new(std::slice::from_ref(self), controller).await;
         };
         controller.publish(&self.topic).await?;
+        if hosted.logs() < self.logs {
+            controller.add_logs(hosted.id, self.logs).await?;
+        }
+        let logs = self.logs.max(hosted.logs());
         let missing: BTreeSet<u32> = self.partitions.difference(&hosted.numbers()).copied().collect();
         match missing.is_empty() {
             true => Ok(()),
-            false => controller.add_partitions(HostedTopic { partitions: ranges(missing), ..hosted }).await,
+            false => {
+                controller
+                    .add_partitions(HostedTopic { partitions: ranges(missing), ..hosted }.with_logs(logs))
+                    .await
+            }
         }
     }
 

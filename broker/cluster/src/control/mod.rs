@@ -15,12 +15,14 @@
 pub mod access;
 mod apply_log;
 mod at_once;
+mod cluster_groups;
 pub mod cluster_topics;
 mod contact;
 pub mod controller;
 pub mod decider;
 mod decisions;
 pub mod found_cluster;
+mod group_checks;
 mod growth;
 mod hold_level;
 pub mod level;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ringlog_broker_base::limits::MAX_PARTITIONS;
 use ringlog_broker_base::metadata::cluster_file::ClusterFile;
+use ringlog_broker_base::metadata::hosted_topic::HostedTopic;
 use ringlog_broker_base::metadata::load::Metadata;
 use ringlog_broker_base::metadata::topic::{NewTopic, Topic};
 use ringlog_broker_base::metadata::topic_config::{ReplicaSettings, check_new, partition_config};
@@ -52,9 +53,16 @@ impl Room {
 
 /// The logs of a node that is alone.
 pub(super) fn logs_of(metadata: &Metadata) -> usize {
-    let with_state = metadata.node.hosted.iter().filter(|topic| topic.has_state_logs);
-    let state_logs = with_state.flat_map(|topic| &topic.partitions).map(|(_, count)| *count);
-    metadata.cluster.topics.iter().map(|topic| topic.partitions).chain(state_logs).sum::<u32>() as usize
+    let further = |topic: &HostedTopic| {
+        topic.partitions.iter().map(|(_, count)| count).sum::<u32>() * (topic.logs().count() - 1)
+    };
+    metadata
+        .cluster
+        .topics
+        .iter()
+        .map(|topic| topic.partitions)
+        .chain(metadata.node.hosted.iter().map(further))
+        .sum::<u32>() as usize
 }
 
 /// Checks the number of replicas for a node without a cluster.

@@ -10,9 +10,10 @@ use std::rc::Rc;
 use bytes::Bytes;
 use ringlog_broker_base::limits::DISK_RETRY_AFTER;
 use ringlog_broker_base::metadata::cluster_file::ClusterFile;
+use ringlog_broker_base::metadata::group::Logs;
 use ringlog_broker_base::metadata::load::Metadata;
 use ringlog_broker_base::metadata::quorum_file::QuorumFile;
-use ringlog_broker_base::metadata::topic_config::name_policy;
+use ringlog_broker_base::metadata::topic_config::{first_for_queues, name_policy};
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::sleep;
 use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId, Topic};
@@ -41,8 +42,8 @@ pub async fn take_over(store: &Store, log: &Rc<Log>, file: &mut QuorumFile, data
     }
 }
 
-/// Appends the snapshot, if this node has just begun a cluster and ever had a topic or a user. Without a
-/// snapshot, the ids of deleted topics would be used again.
+/// Appends the snapshot, if this node has just begun a cluster and ever had a topic, a user or a group.
+/// Without a snapshot, the ids of deleted topics would be used again.
 pub async fn append(store: &Store, log: &Rc<Log>, file: &QuorumFile, controller: &Controller) {
     let batch = {
         let metadata = controller.metadata();
@@ -51,7 +52,11 @@ pub async fn append(store: &Store, log: &Rc<Log>, file: &QuorumFile, controller:
         let cluster = &metadata.cluster;
         let had_topics = cluster.next_topic_id != ClusterFile::first_topic_id(cluster.cluster);
         let has_voted = file.epoch > 0;
-        if log.log_end() > 0 || has_voted || !is_first_node || !had_topics && cluster.access.is_empty() {
+        if log.log_end() > 0
+            || has_voted
+            || !is_first_node
+            || !had_topics && cluster.access.is_empty() && cluster.groups.is_empty()
+        {
             return;
         }
         snapshot(file, &metadata)
@@ -102,6 +107,13 @@ pub fn snapshot(file: &QuorumFile, metadata: &Metadata) -> Bytes {
         cluster.topics.insert(topic.id, Topic { name: topic.name.clone(), settings });
         let ids = (0..topic.partitions).map(|index| PartitionId { topic: topic.id, index });
         cluster.partitions.extend(ids.map(|id| (id, partition.clone())));
+    }
+    let with_logs = metadata.node.hosted.iter().filter(|topic| topic.logs() > Logs::Records);
+    cluster.logs = with_logs.map(|topic| (topic.id, topic.logs())).collect();
+    cluster.groups = metadata.groups();
+    let has_settings = metadata.visible_topics().any(|topic| first_for_queues(&topic.config).is_some());
+    if has_settings || !cluster.logs.is_empty() || !cluster.groups.is_empty() {
+        cluster.level = levels::QUEUES;
     }
     log_entries::snapshot(&cluster)
 }

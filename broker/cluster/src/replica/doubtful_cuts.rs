@@ -141,7 +141,7 @@ impl Replicas {
     fn name_of(&self, id: PartitionId) -> String {
         match self.cluster().topics.get(&id.topic) {
             _ if id == METADATA_PARTITION => "the metadata log".to_owned(),
-            Some(topic) => format!("partition {} of topic `{}`", id.partition, topic.name),
+            Some(topic) => format!("partition {} of topic `{}`", id.label(), topic.name),
             None => format!("partition {id}"),
         }
     }

@@ -12,7 +12,7 @@ use ringlog_replication::packet::Packet;
 use ringlog_storage::{Partition, PartitionId, ReadBatches};
 
 use super::replicas::Replicas;
-use super::role::cluster_id;
+use super::role::packet_id;
 use super::session::{Next, Session};
 use super::turn::Turn;
 
@@ -62,7 +62,7 @@ fn send_next(replicas: &Rc<Replicas>, session: &Rc<Session>, id: PartitionId) {
                 // start.
                 tracing::debug!(partition = %id, %error, "a follower cannot continue here");
                 session.cursors.borrow_mut().retain(|of, at| *of != id || at.attachment != attachment);
-                session.send(&Packet::Detached { partition: cluster_id(id), attachment });
+                session.send(&Packet::Detached { partition: packet_id(id), attachment });
             }
         }
     })
@@ -88,7 +88,7 @@ fn send(session: &Rc<Session>, partition: &Partition, attachment: Attachment, re
         cursor.sent = (high_watermark, start);
         std::mem::replace(&mut cursor.next, read.next_offset) < cursor.awaited_end
     };
-    let packet = Packet::Append { partition: cluster_id(id), attachment, high_watermark, start, is_awaited };
+    let packet = Packet::Append { partition: packet_id(id), attachment, high_watermark, start, is_awaited };
     let has_more = read.next_offset < partition.log_end();
     session.send_batches(&packet, read.batches);
     if has_more {

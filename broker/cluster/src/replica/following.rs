@@ -16,7 +16,7 @@ use ringlog_storage::{AppendError, CutError, Health, Partition, PartitionId};
 
 use super::metadata_log::METADATA_PARTITION;
 use super::replicas::Replicas;
-use super::role::{Asking, Follows, Replica, Role, cluster_id};
+use super::role::{Asking, Follows, Replica, Role, cluster_id, packet_id};
 use super::session::Session;
 
 impl Replicas {
@@ -68,7 +68,7 @@ impl Replicas {
         follows.follower.attach(attachment, log.as_log());
         (follows.asking, follows.reported) = (Asking::Sent(Rc::clone(session)), None);
         let leader_epoch = follows.follower.leader_epoch();
-        session.send(&Packet::Attach { partition: cluster_id(id), attachment, leader_epoch, log });
+        session.send(&Packet::Attach { partition: packet_id(id), attachment, leader_epoch, log });
     }
 
     /// Takes over the leader's high watermark.
@@ -92,7 +92,7 @@ impl Replicas {
         let session = self.session_to(follows.leader, id);
         if let Some(session) = session.filter(|_| follows.reported != Some(ends)) {
             follows.reported = Some(ends);
-            session.send(&Packet::Progress { partition: cluster_id(id), attachment, ends });
+            session.send(&Packet::Progress { partition: packet_id(id), attachment, ends });
         }
     }
 
@@ -220,10 +220,11 @@ impl Replicas {
         cluster.partitions.get(&cluster_id(id)).is_some_and(|known| known.isr.len() > 1)
     }
 
-    fn level_of(&self, id: PartitionId) -> Level {
+    /// When a record of a log counts as committed. Further logs always wait for the disk.
+    pub(super) fn level_of(&self, id: PartitionId) -> Level {
         let cluster = self.cluster.borrow();
         let is_volatile = cluster.topics.get(&id.topic).is_some_and(|topic| topic.settings.is_volatile);
-        if is_volatile { Level::Memory } else { Level::Disk }
+        if is_volatile && id.is_records() { Level::Memory } else { Level::Disk }
     }
 
     /// Without the wait, a crash could undo the reset after the replica was in sync.

@@ -16,7 +16,7 @@ use ringlog_storage::{Partition, PartitionId, TopicAck};
 
 use super::metadata_log::METADATA_PARTITION;
 use super::replicas::Replicas;
-use super::role::{AttachRequest, Leads, Replica, Role, cluster_id};
+use super::role::{AttachRequest, Leads, Replica, Role, cluster_id, packet_id};
 use super::session::{Cursor, Session};
 
 /// The answer of a node that does not lead a partition at all.
@@ -213,9 +213,9 @@ impl Replicas {
             && (self.has_contact() || self.cores.own() == 0)
             && let Some(epoch) = replica.and_then(|replica| self.in_sync_since(&replica))
         {
-            session.notify(&Notice::InSyncSince { partition: cluster_id(id), attachment, epoch });
+            session.notify(&Notice::InSyncSince { partition: packet_id(id), attachment, epoch });
         }
-        session.send(&Packet::Attached { partition: cluster_id(id), attachment, answer });
+        session.send(&Packet::Attached { partition: packet_id(id), attachment, answer });
         session.enqueue(id);
     }
 
@@ -253,11 +253,14 @@ impl Replicas {
         answer
     }
 
-    /// Whether another node knows a leadership of the partition that this shard does not know yet.
+    /// Whether another node knows a leadership or a log of the partition that this shard does not know yet.
     fn is_early(&self, id: PartitionId, leader_epoch: Epoch) -> bool {
         let cluster = self.cluster();
         match cluster.partitions.get(&cluster_id(id)) {
-            Some(known) => known.leader_epoch < leader_epoch,
+            Some(known) => {
+                known.leader_epoch < leader_epoch
+                    || !id.logs(cluster.logs_of(id.topic).count()).any(|log| log == id)
+            }
             None => id != METADATA_PARTITION && id.topic > cluster.last_topic_id,
         }
     }

@@ -12,6 +12,7 @@ mod admission;
 pub mod backlogs;
 pub mod dialer;
 mod doubtful_cuts;
+mod errands;
 pub mod feed;
 mod following;
 mod hand_over;

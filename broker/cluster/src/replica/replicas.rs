@@ -19,6 +19,7 @@ use ringlog_broker_base::health::NodeHealth;
 use ringlog_broker_base::limits::{DEFAULT_REPLICA_STALL, PEER_BEAT_EVERY, PEER_RETRY_AFTER, checkup_every};
 use ringlog_broker_base::metadata::identity::Identity;
 use ringlog_broker_base::metadata::topic::owner;
+use ringlog_broker_base::pending::Pending;
 use ringlog_broker_base::security::node::NodeSecurity;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Instant, Notify, now};
@@ -80,6 +81,8 @@ pub struct Replicas {
     /// Those that were silent for so long that they are not in sync any more.
     pub(super) lost: RefCell<BTreeSet<NodeId>>,
     pub(super) stalls: Stalls,
+    /// The partitions of which this shard has begun to lead a further log. The queues take them.
+    pub led_further_logs: Pending<PartitionId>,
     /// What this shard proposes to the metadata quorum.
     pub proposals: Proposals,
     /// Weak, because the quorum owns these replicas. A circle would keep the files of an ended node open.
@@ -106,6 +109,7 @@ pub struct Replicas {
     pub(super) probes: Questions<()>,
     pub(super) questions: Questions<i16>,
     pub(super) backlog_questions: Questions<Vec<Option<Backlog>>>,
+    pub(super) errands: Questions<String>,
     pub(super) changes: RefCell<Changes>,
     pub(super) cores: Cores,
     /// What is wrong with this node and the others, and the clock by which they are judged.
@@ -155,6 +159,7 @@ impl Replicas {
             lost: RefCell::default(),
             stalls: Stalls::new(security.config.replica_stall.unwrap_or(DEFAULT_REPLICA_STALL)),
             proposals: Proposals::default(),
+            led_further_logs: Pending::default(),
             metadata_log: OnceCell::new(),
             has_contact: Cell::new(true),
             unseen_starts: Cell::new(0),
@@ -169,6 +174,7 @@ impl Replicas {
             probes: Questions::default(),
             questions: Questions::default(),
             backlog_questions: Questions::default(),
+            errands: Questions::default(),
             changes: RefCell::default(),
             cores,
             health: Rc::new(NodeHealth::new(identity.me.node, checkup_every(true))),
@@ -287,6 +293,7 @@ impl Replicas {
             packet if packet == ENVELOPE => {
                 self.received_backlogs(session, &payload);
                 self.received_notice(session, &payload);
+                self.received_errand(session, &payload);
             }
             Packet::Answered { number, error } => self.questions.answered(number, error),
             Packet::Beat { .. } | Packet::Quorum { .. } | Packet::Propose { .. } | Packet::Decided { .. } => {
@@ -315,7 +322,8 @@ impl Replicas {
         self.sessions.borrow().get(&(node, shard)).filter(|session| !session.has_ended()).cloned()
     }
 
-    pub(super) fn shard_of(&self, node: NodeId, id: PartitionId) -> Option<u32> {
+    /// The shard that owns a partition on another node.
+    pub fn shard_of(&self, node: NodeId, id: PartitionId) -> Option<u32> {
         if id == METADATA_PARTITION {
             return Some(METADATA_LANE);
         }

@@ -13,11 +13,11 @@ use std::rc::Rc;
 
 use ringlog_broker_base::limits::{ATTACHED_EACH_WITHIN, FENCED_FIRST_WITHIN};
 use ringlog_reactor::marks::mutant;
-use ringlog_reactor::now;
+use ringlog_reactor::{Instant, now};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::Node;
 use ringlog_replication::isr::{Member, Proposal};
-use ringlog_replication::leader::MAX_SILENCE_MS;
+use ringlog_replication::leader::{Leader, MAX_SILENCE_MS, remove_stalled_from_logs, review_logs};
 use ringlog_replication::packet::Decision;
 use ringlog_replication::quorum::voter::{NodeId, Voter};
 use ringlog_storage::PartitionId;
@@ -100,11 +100,11 @@ impl Replicas {
         }
         if replica.is_leader() && id != METADATA_PARTITION {
             self.give_up_damaged(replica);
+            self.review_leader(id);
         }
         let is_due = match &mut *replica.role.borrow_mut() {
             Role::Leads(leads) if id != METADATA_PARTITION => {
-                let is_unsettled = self.review_leader(replica, leads);
-                return self.find_unreached(id, leads, unreached) || is_unsettled;
+                return self.find_unreached(id, leads, unreached) || !leads.leader.is_settled();
             }
             Role::Follows(follows) if follows.follower.attachment().is_none() => {
                 follows.asking.is_due() && !mutant("never-attached-again")
@@ -118,48 +118,65 @@ impl Replicas {
         matches!(&*replica.role.borrow(), Role::Follows(follows) if self.session_to(follows.leader, id).is_some())
     }
 
-    /// Proposes the changes of an in-sync set that are due. Returns whether time alone can bring more.
-    pub(super) fn review_leader(self: &Rc<Self>, replica: &Rc<Replica>, leads: &mut Leads) -> bool {
-        let id = replica.partition.id();
-        let before = leads.leader.watermarks();
-        if !replica.is_proposing.get() && !self.awaits_followers(replica, leads) {
-            // The quorum refuses a fenced node as a member, even if this leader hears it. A replica on a full
-            // disk does not catch up, so producers must not wait for it.
-            let must_stay_out = |(node, known): (&NodeId, &Node)| {
-                let is_stuck = known.is_disk_full && leads.leader.falls_back(*node, self.now_ms());
-                let is_fenced = known.is_fenced && !mutant("fenced-node-proposed");
-                (is_fenced || is_stuck).then_some(*node)
-            };
-            let out: Vec<NodeId> = self.cluster().nodes.iter().filter_map(must_stay_out).collect();
-            let heard_at = |node| match self.lost.borrow().contains(&node) {
-                _ if out.contains(&node) => 0,
-                // It needs some time to attach to a new leader.
-                true => self.ms_of(leads.since),
-                false => self.now_ms(),
-            };
-            if !mutant("stalled-follower-awaited") {
-                let stalled = leads.leader.remove_stalled(self.now_ms(), |node| self.stalls.limit_ms(node));
-                stalled.into_iter().for_each(|node| self.stalls.log(node, self.now_ms()));
-            }
-            if let Some(proposal) = leads.leader.review(self.now_ms(), heard_at) {
-                replica.is_proposing.set(true);
-                self.propose_in_sync(id, proposal);
+    /// Proposes the changes of an in-sync set that are due, for all logs of a partition together.
+    pub(super) fn review_leader(self: &Rc<Self>, id: PartitionId) {
+        let logs = self.logs_of(id);
+        let mut roles = Vec::from_iter(logs.iter().map(|log| log.role.borrow_mut()));
+        let all = roles
+            .iter_mut()
+            .map(|role| if let Role::Leads(leads) = &mut **role { Some(leads) } else { None });
+        // Without the view of one log, a replica that lacks its records could join.
+        let Some(mut all) = all.collect::<Option<Vec<_>>>().filter(|all| !all.is_empty()) else { return };
+        let before = Vec::from_iter(all.iter().map(|leads| leads.leader.watermarks()));
+        if !logs[0].is_proposing.get() && !self.awaits_followers(&logs, &all) {
+            let since = all[0].since;
+            let mut leaders = Vec::from_iter(all.iter_mut().map(|leads| &mut leads.leader));
+            if let Some(proposal) = self.next_proposal(&mut leaders, since) {
+                logs[0].is_proposing.set(true);
+                self.propose_in_sync(id.records(), proposal);
             }
         }
-        self.advance(replica, leads, before);
-        if std::mem::take(&mut leads.owes_watermark) {
-            leads.sessions.iter().for_each(|session| session.enqueue(id));
+        for ((log, leads), before) in logs.iter().zip(all).zip(before) {
+            self.advance(log, leads, before);
+            let start = log.partition.start_offset();
+            let has_new_start = std::mem::replace(&mut leads.reviewed_start, start) != start;
+            if std::mem::take(&mut leads.owes_watermark) || has_new_start {
+                leads.sessions.iter().for_each(|session| session.enqueue(log.partition.id()));
+            }
         }
-        !leads.leader.is_settled()
+    }
+
+    /// The change that the leaders of a partition's logs want. They have led since `since`.
+    fn next_proposal(&self, leaders: &mut [&mut Leader], since: Instant) -> Option<Proposal> {
+        // The quorum refuses a fenced node as a member, even if this leader hears it. A replica on a full
+        // disk does not catch up, so producers must not wait for it.
+        let must_stay_out = |(node, known): (&NodeId, &Node)| {
+            let is_stuck =
+                known.is_disk_full && leaders.iter().any(|one| one.falls_back(*node, self.now_ms()));
+            let is_fenced = known.is_fenced && !mutant("fenced-node-proposed");
+            (is_fenced || is_stuck).then_some(*node)
+        };
+        let out: Vec<NodeId> = self.cluster().nodes.iter().filter_map(must_stay_out).collect();
+        let heard_at = |node| match self.lost.borrow().contains(&node) {
+            _ if out.contains(&node) => 0,
+            // It needs some time to attach to a new leader.
+            true => self.ms_of(since),
+            false => self.now_ms(),
+        };
+        if !mutant("stalled-follower-awaited") {
+            let stalled = remove_stalled_from_logs(leaders, self.now_ms(), |node| self.stalls.limit_ms(node));
+            stalled.into_iter().for_each(|node| self.stalls.log(node, self.now_ms()));
+        }
+        review_logs(leaders, self.now_ms(), heard_at)
     }
 
     /// Whether the followers of a new leader get more time to attach. With many partitions they need it. As
     /// long as no record waits for them, two entries that remove and add each of them would only delay them.
-    fn awaits_followers(&self, replica: &Replica, leads: &Leads) -> bool {
+    fn awaits_followers(&self, logs: &[Rc<Replica>], all: &[&mut Leads]) -> bool {
         let time = ATTACHED_EACH_WITHIN * self.replicas.borrow().len() as u32;
-        !leads.leader.has_compared_logs()
-            && replica.partition.high_watermark() == replica.partition.log_end()
-            && self.health.attention.since(leads.since) < time
+        all.iter().any(|leads| !leads.leader.has_compared_logs())
+            && logs.iter().all(|log| log.partition.high_watermark() == log.partition.log_end())
+            && self.health.attention.since(all[0].since) < time
     }
 
     fn propose_in_sync(self: &Rc<Self>, id: PartitionId, proposal: Proposal) {
@@ -171,17 +188,18 @@ impl Replicas {
     /// The metadata quorum has decided about a change of an in-sync set. If it has accepted the change, this
     /// shard has the new set already.
     fn in_sync_decided(&self, id: PartitionId, proposal: &Proposal, decision: Decision) {
-        let Some(replica) = self.replica(id) else { return };
-        replica.is_proposing.set(false);
-        if matches!(decision, Decision::Refused(_))
-            && let Role::Leads(leads) = &mut *replica.role.borrow_mut()
-            && leads.leader.leader_epoch() == proposal.leader_epoch
-        {
-            let before = leads.leader.watermarks();
-            leads.leader.proposal_refused(proposal.state.version);
-            self.advance(&replica, leads, before);
+        for replica in self.logs_of(id) {
+            replica.is_proposing.set(false);
+            if matches!(decision, Decision::Refused(_))
+                && let Role::Leads(leads) = &mut *replica.role.borrow_mut()
+                && leads.leader.leader_epoch() == proposal.leader_epoch
+            {
+                let before = leads.leader.watermarks();
+                leads.leader.proposal_refused(proposal.state.version);
+                self.advance(&replica, leads, before);
+            }
+            self.watch(&replica);
         }
-        self.watch(&replica);
     }
 }
 

@@ -16,7 +16,7 @@ use ringlog_storage::{Partition, PartitionId};
 
 use super::session::Session;
 
-/// A partition of this shard that belongs to the cluster.
+/// A log of this shard that belongs to the cluster.
 pub struct Replica {
     /// Its log.
     pub partition: Rc<Partition>,
@@ -24,7 +24,8 @@ pub struct Replica {
     pub role: RefCell<Role>,
     /// The log is being cut or reset. The replica attaches to its leader only after that.
     pub is_shortening: Cell<bool>,
-    /// The metadata quorum has not decided about the last proposal of this leader.
+    /// The metadata quorum has not decided about the last proposal of this leader. Only the log of records
+    /// proposes.
     pub is_proposing: Cell<bool>,
     /// The next review looks at this replica.
     pub is_watched: Cell<bool>,
@@ -58,6 +59,8 @@ pub struct Leads {
     pub folders: BTreeMap<NodeId, u128>,
     /// The followers do not know the last high watermark.
     pub owes_watermark: bool,
+    /// The start of the log at the last review. Without an append, only a review sends a new one.
+    pub reviewed_start: i64,
     /// When this node began to lead. The followers need some time to attach after that.
     pub since: Instant,
     /// Since when it commits nothing for lack of followers, although an eligible one runs.
@@ -187,12 +190,17 @@ fn history(partition: &Partition, start: i64, log_end: i64) -> Vec<EpochStart> {
     epochs
 }
 
-/// The id of a partition in the storage.
+/// The id of a partition or of one of its logs in the storage.
 pub fn stored_id(id: state::PartitionId) -> PartitionId {
     PartitionId { topic: id.topic, partition: id.index }
 }
 
-/// The id of a partition in the cluster's metadata.
+/// The id of a log's partition in the cluster's metadata.
 pub fn cluster_id(id: PartitionId) -> state::PartitionId {
+    packet_id(id.records())
+}
+
+/// The id of a log in packets.
+pub(super) fn packet_id(id: PartitionId) -> state::PartitionId {
     state::PartitionId { topic: id.topic, index: id.partition }
 }

@@ -131,24 +131,25 @@ impl Replicas {
         }
     }
 
-    /// Changes the role for a partition to the one in the metadata.
+    /// Changes the role for all logs of a partition to the one in the metadata.
     fn take_role(self: &Rc<Self>, id: state::PartitionId) {
-        self.change_role(id);
-        self.answer_early(stored_id(id));
+        let logs = stored_id(id).logs(self.cluster().logs_of(id.topic).count());
+        logs.clone().for_each(|log| self.change_role(log));
+        logs.for_each(|log| self.answer_early(log));
     }
 
-    fn change_role(self: &Rc<Self>, id: state::PartitionId) {
+    fn change_role(self: &Rc<Self>, log: PartitionId) {
         if !self.is_member() {
             return;
         }
-        let cluster = self.cluster.borrow();
+        let (cluster, id) = (self.cluster.borrow(), cluster_id(log));
         // Its topic may be deleted since.
         let Some(known) = cluster.partitions.get(&id) else { return };
         let settings = cluster.settings(id);
-        let level = if settings.is_volatile { Level::Memory } else { Level::Disk };
+        let level = self.level_of(log);
         let me = self.identity.me.node;
         let is_here = known.replicas.contains(&me);
-        let Some(replica) = self.replica_of(stored_id(id), is_here) else { return };
+        let Some(replica) = self.replica_of(log, is_here) else { return };
         let is_one_behind = known.isr.len() < known.replicas.len();
         replica.partition.keep_deletes(is_one_behind && !mutant("compaction-forgets-replica"));
         // Nothing is committed without an eligible replica. But it may be one from before its restart.
@@ -170,7 +171,9 @@ impl Replicas {
                         members: known.isr.iter().map(member).collect(),
                     },
                 };
-                self.count_change(&replica, known);
+                if log.is_records() {
+                    self.count_change(&replica, known);
+                }
                 drop(cluster);
                 self.lead(&replica, leadership);
             }
@@ -223,19 +226,40 @@ impl Replicas {
             tracing::error!(partition = %replica.partition.id(), %error, "this node was elected, but its log has a later epoch: the partition has no leader");
             return;
         }
-        let log = replica.log_state();
-        let leader = Leader::new(leadership, &log.as_log(), self.now_ms());
+        let Some(leader) = self.new_leader(replica, leadership) else { return };
         let mut leads = Leads {
             leader,
             sessions: Vec::new(),
             folders: BTreeMap::new(),
             owes_watermark: false,
+            reviewed_start: 0,
             since: now(),
             alone_since: None,
         };
         self.advance(replica, &mut leads, Ends { log_end: 0, durable_end: 0 });
         *replica.role.borrow_mut() = Role::Leads(leads);
         self.watch(replica);
+        if !replica.partition.id().is_records() {
+            self.led_further_logs.add(replica.partition.id().records());
+        }
+    }
+
+    /// A further log takes the in-sync set from the log of records, with a proposal that is open. `None` if
+    /// that log has no leader.
+    fn new_leader(&self, replica: &Replica, leadership: Leadership) -> Option<Leader> {
+        let (id, log) = (replica.partition.id(), replica.log_state());
+        if id.is_records() {
+            return Some(Leader::new(leadership, &log.as_log(), self.now_ms()));
+        }
+        match &*self.replica(id.records())?.role.borrow() {
+            Role::Leads(first) => Some(first.leader.beside(&log.as_log(), leadership.level, self.now_ms())),
+            Role::Idle | Role::Follows(_) => None,
+        }
+    }
+
+    /// The logs of a partition that this node has, the one of records first.
+    pub(super) fn logs_of(&self, id: PartitionId) -> Vec<Rc<Replica>> {
+        id.logs(self.cluster().logs_of(id.topic).count()).filter_map(|log| self.replica(log)).collect()
     }
 
     /// Follows the leader of `epoch`. `unclean_epoch` is that of the last unclean election.
@@ -303,8 +327,8 @@ impl Replicas {
 
     /// A replica has lost records. Its session ends, so that only reports from a new attachment count.
     fn forget_progress(&self, id: PartitionId, node: NodeId) {
-        let Some(replica) = self.replica(id) else { return };
-        if let Role::Leads(leads) = &mut *replica.role.borrow_mut() {
+        for replica in self.logs_of(id) {
+            let Role::Leads(leads) = &mut *replica.role.borrow_mut() else { continue };
             leads.leader.forget(node, self.now_ms());
             let sessions = leads.sessions.iter().filter(|session| session.peer.node == node);
             sessions.for_each(|session| session.end());

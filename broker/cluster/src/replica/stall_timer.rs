@@ -41,13 +41,15 @@ impl Replicas {
             let was_timed = replica.is_timed.replace(false);
             assert!(was_timed, "a replica waits for the timer only once");
             let id = replica.partition.id();
-            let Role::Leads(leads) = &mut *replica.role.borrow_mut() else { continue };
-            let Some(left_ms) = leads.leader.next_stall_ms(self.now_ms(), |node| self.stalls.limit_ms(node))
-            else {
-                continue;
+            let left_ms = match &mut *replica.role.borrow_mut() {
+                Role::Leads(leads) => {
+                    leads.leader.next_stall_ms(self.now_ms(), |node| self.stalls.limit_ms(node))
+                }
+                Role::Idle | Role::Follows(_) => None,
             };
+            let Some(left_ms) = left_ms else { continue };
             if left_ms == 0 && !self.has_due_role(id) {
-                self.review_leader(&replica, leads);
+                self.review_leader(id);
                 self.watch(&replica);
             }
             self.stalls.time(&replica);

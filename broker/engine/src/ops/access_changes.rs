@@ -193,19 +193,19 @@ async fn store(shard: &Shard, changes: &[Change]) -> Result<(), NotChanged> {
     if !decider.can_store_access().await {
         return Err(NotChanged::of(ErrorKind::LevelTooLow));
     }
-    decider.with_access(|entries| check_room(entries, changes))?;
+    decider.with_access(|entries| check_room(entries, changes, decider.bytes_of_groups()))?;
     decider.change_access(changes).await.map_err(NotChanged::of)
 }
 
-fn check_room(entries: &Entries, changes: &[Change]) -> Result<(), NotChanged> {
+fn check_room(entries: &Entries, changes: &[Change], of_groups: usize) -> Result<(), NotChanged> {
     let present: usize = entries.iter().map(|(key, value)| bytes(key, Some(value))).sum();
     let more: usize = changes
         .iter()
         .map(|(key, value)| bytes(key, value.as_ref()).saturating_sub(bytes(key, entries.get(key))))
         .sum();
-    match more > 0 && present + more > MAX_ACCESS_BYTES {
+    match more > 0 && of_groups + present + more > MAX_ACCESS_BYTES {
         true => Err(NotChanged::invalid(format!(
-            "users, rules and quotas may have {} MiB together; remove some, or use prefixed rules",
+            "users, rules, quotas and queues may have {} MiB together; remove some, or use prefixed rules",
             MAX_ACCESS_BYTES >> 20
         ))),
         false => Ok(()),

@@ -147,6 +147,17 @@ pub(crate) async fn append_own(
     append_in_epoch(shard, partition, (batch, Ack::Disk), (Checks::default(), false), epoch).await
 }
 
+/// As [`append_own`], for records from a schedule log.
+pub(crate) async fn append_scheduled(
+    shard: &Shard,
+    partition: &Rc<Partition>,
+    batch: &Bytes,
+    epoch: i32,
+) -> Result<StoredLater, ProduceError> {
+    let checks = Checks { was_scheduled: true, ..Checks::default() };
+    append_in_epoch(shard, partition, (batch, Ack::Disk), (checks, false), Some(epoch)).await
+}
+
 /// Appends a batch, but not if the partition leaves this leader epoch while the batch waits.
 async fn append_in_epoch(
     shard: &Shard,

@@ -65,6 +65,7 @@ kinds! {
     GroupDenied = "the access rules do not allow this for the group";
     TransactionDenied = "the access rules do not allow this for the transactional id";
     ClusterDenied = "the access rules do not allow this for the cluster";
+    TooManyScheduled = "the most records wait for their due time";
     InvalidAccess = "a user, a rule or a quota is invalid";
     LevelTooLow = "users, rules, quotas and audit records need level 2 of the cluster; `ringlog cluster upgrade` shows what holds it back";
 
@@ -190,6 +191,7 @@ impl HasKind for TopicError {
             TopicError::Exists(_) => ErrorKind::TopicExists,
             TopicError::Unknown(_) => ErrorKind::UnknownTopic,
             TopicError::DiskFull(_) => ErrorKind::DiskFull,
+            TopicError::LevelTooLow(_) => ErrorKind::LevelTooLow,
             TopicError::Stopping => ErrorKind::ShuttingDown,
             TopicError::Storage(_) => ErrorKind::StorageFailed,
         }

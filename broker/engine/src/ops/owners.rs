@@ -108,6 +108,11 @@ pub(crate) fn readable(
     led.ok_or(ErrorKind::NotLeader).inspect_err(|_| replicas.note_refusal(id))
 }
 
+/// Whether a partition has no leader, or another one than this node.
+pub fn is_elsewhere(shard: &Shard, id: PartitionId) -> bool {
+    elsewhere(shard, id).is_some()
+}
+
 /// The replicas of this shard, if another node leads a partition.
 pub(crate) fn elsewhere(shard: &Shard, id: PartitionId) -> Option<&Rc<Replicas>> {
     shard.replicas().filter(|replicas| replicas.leader_of(id) != Some(shard.node().number))

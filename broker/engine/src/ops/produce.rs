@@ -13,14 +13,16 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use ringlog_broker_base::limits::MAX_SCHEDULED_RECORDS;
 use ringlog_broker_cluster::inside::Inside;
 use ringlog_broker_cluster::replica::leading::NotAdmitted;
 use ringlog_protocol::Ack;
-use ringlog_protocol::batch::{BatchHeader, Marker, Walked, verify_crc};
+use ringlog_protocol::batch::{BatchHeader, Compression, Marker, Walked, verify_crc};
+use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::wall_clock_ms;
 use ringlog_storage::format::envelope::ENVELOPE_BYTES;
-use ringlog_storage::{AppendError, Appended, Partition, SequenceError};
+use ringlog_storage::{AppendError, Appended, Partition, SequenceError, TimestampType};
 
 use super::error::{ErrorKind, HasKind};
 use super::partitions::{AllowedPartition, LedPartition};
@@ -47,6 +49,8 @@ pub struct Checks {
     pub future_timestamps: bool,
     /// A gap in the sequence numbers is a passing error if this node has just refused batches.
     pub passing_gaps: bool,
+    /// The records were accepted when they were scheduled, so the topic's limits do not apply again.
+    pub was_scheduled: bool,
 }
 
 /// The arguments of a produce.
@@ -131,6 +135,14 @@ pub enum ProduceError {
     /// The producer's name has had all epochs in the partition.
     #[error("this name was used too often in the partition; choose another one")]
     UsedUp,
+    /// The core has the most scheduled records.
+    #[error(
+        "at most {MAX_SCHEDULED_RECORDS} records can wait for their due time on one core; nothing was appended"
+    )]
+    ScheduleFull,
+    /// The broker must be able to take single records out of a scheduled batch.
+    #[error("a scheduled record cannot be compressed, or be a part of a transaction")]
+    NotPlain,
     /// It was appended, and then not acknowledged.
     #[error(transparent)]
     Unacked(#[from] AckError),
@@ -160,7 +172,10 @@ impl HasKind for ProduceError {
                 ErrorKind::NotEnoughReplicas
             }
             ProduceError::Unreadable(error) => error.kind(),
-            ProduceError::NoKey | ProduceError::OtherLargest => ErrorKind::InvalidBatch,
+            ProduceError::NoKey | ProduceError::OtherLargest | ProduceError::NotPlain => {
+                ErrorKind::InvalidBatch
+            }
+            ProduceError::ScheduleFull => ErrorKind::TooManyScheduled,
             ProduceError::UsedUp => ErrorKind::FencedProducer,
             ProduceError::Internal => ErrorKind::InvalidTopicName,
             ProduceError::OtherEnd { .. } => ErrorKind::OtherLogEnd,
@@ -202,6 +217,14 @@ pub fn check_topic(shard: &Shard, partition: &LedPartition) -> Result<(), Produc
     }
 }
 
+/// Refuses a log that cannot be a part of a transaction.
+///
+/// # Errors
+/// As [`check_topic`], or [`ProduceError::NotPlain`].
+pub fn check_for_transaction(shard: &Shard, partition: &LedPartition) -> Result<(), ProduceError> {
+    if partition.id().is_records() { check_topic(shard, partition) } else { Err(ProduceError::NotPlain) }
+}
+
 /// Whether this node takes batches for the partition now.
 fn admit(shard: &Shard, partition: &Partition) -> Result<(), ProduceError> {
     match shard.replicas() {
@@ -239,7 +262,9 @@ pub(super) fn produce_anywhere(
 ) -> Result<Produced, ProduceError> {
     let Produce { ack, batch, verdict, may_begin, is_conditional, checks } = args;
     admit(shard, partition)?;
-    let mut header = shard.store().check(partition, batch.bytes())?;
+    let limit =
+        if checks.was_scheduled { MAX_BATCH_BYTES } else { partition.config().max_batch_bytes as usize };
+    let mut header = shard.store().check_up_to(partition, batch.bytes(), limit)?;
     let found = shard.store().find_duplicate(partition, &header);
     if !matches!(found, Ok(None)) {
         // The producer relies on this reply, so a damaged header must not cause it. An append checks the CRC.
@@ -268,6 +293,10 @@ pub(super) fn produce_anywhere(
         return Err(ProduceError::OtherLargest);
     }
     check_for_topic(partition, &mut header, walked, checks)?;
+    let is_records = partition.id().is_records();
+    if !is_records && !checks.was_scheduled && !partition.id().is_state_log() {
+        check_for_schedule(shard, partition, &header, walked)?;
+    }
     if shard.replicas().is_some_and(|replicas| replicas.holds_back(partition)) {
         return Ok(Produced::NoRoom(Ok(walked)));
     }
@@ -277,7 +306,7 @@ pub(super) fn produce_anywhere(
         Err(AppendError::Full) => return Ok(Produced::NoRoom(Ok(walked))),
         Err(error) => return Err(error.into()),
     };
-    if !partition.id().is_state_log() {
+    if is_records {
         shard.meters().appended(partition.id().topic, header.record_count as u64, bytes);
     }
     if let Some(replicas) = shard.replicas() {
@@ -319,7 +348,10 @@ fn check_for_topic(
     checks: Checks,
 ) -> Result<(), ProduceError> {
     let config = partition.config();
-    if walked.lacks_key && config.compaction.is_some() {
+    if checks.was_scheduled && config.timestamp_type == TimestampType::CreateTime {
+        return Ok(());
+    }
+    if walked.lacks_key && config.compaction.is_some() && !checks.was_scheduled {
         return Err(ProduceError::NoKey);
     }
     let checked =
@@ -328,6 +360,28 @@ fn check_for_topic(
         reached("timestamp refused");
         error.into()
     })
+}
+
+/// Checks a batch for a schedule log.
+#[cold]
+fn check_for_schedule(
+    shard: &Shard,
+    log: &Partition,
+    header: &BatchHeader,
+    walked: Walked,
+) -> Result<(), ProduceError> {
+    let is_compacted = shard
+        .store()
+        .partition(log.id().records())
+        .is_some_and(|records| records.config().compaction.is_some());
+    match header.compression() {
+        _ if walked.lacks_key && is_compacted => Err(ProduceError::NoKey),
+        _ if shard.scheduled().get() + header.record_count as usize > MAX_SCHEDULED_RECORDS => {
+            Err(ProduceError::ScheduleFull)
+        }
+        Some(Compression::None) if !header.is_transactional() => Ok(()),
+        _ => Err(ProduceError::NotPlain),
+    }
 }
 
 /// Appends the end of a transaction. `sink` is notified with `ticket` when it is on stable storage.

@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlog_broker_base::cores::HOME_SHARD;
+use ringlog_broker_base::metadata::group::Logs;
 use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::throttle::Throttle;
@@ -215,7 +216,7 @@ pub async fn delete_all(
     mutate(shard, caller, ("delete", topics), delete).await
 }
 
-/// Finds a partition that this shard leads.
+/// Finds a partition that this shard leads, or its schedule log.
 pub(super) fn find(
     shard: &Shard,
     topic: &str,
@@ -224,9 +225,12 @@ pub(super) fn find(
 ) -> Result<(Arc<Topic>, Rc<Partition>), FindError> {
     let topic = named(shard, topic).ok_or_else(|| FindError::UnknownTopic(topic.to_owned()))?;
     let id = PartitionId { topic: topic.id, partition };
-    if id.is_state_log() {
+    let has_schedule =
+        || shard.replicas().is_none_or(|replicas| replicas.cluster().logs_of(topic.id) == Logs::WithSchedule);
+    if !(id.is_records() || id == id.schedule_log() && has_schedule()) {
         return Err(FindError::UnknownPartition { topic, partition });
     }
+    let partition = id.records().partition;
     match readable(shard, id, || last_resort.is_reached()) {
         Ok(found) => Ok((topic, found)),
         Err(_)

@@ -4,33 +4,31 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use futures_util::future::join_all;
 use ringlog_broker_base::cores::HOME_SHARD;
-use ringlog_broker_base::metadata::group::{Group, QueueEntry, QueueStart};
+use ringlog_broker_base::metadata::group::{Group, Logs, QueueEntry, QueueStart};
 use ringlog_broker_base::metadata::group_config::{self, DEAD_LETTER_TOPIC, GroupConfig};
+use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::metadata::topic_config::SettingChange;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::throttle::Throttle;
 use ringlog_broker_cluster::inside::Inside;
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, is_internal};
-use ringlog_reactor::{mailbox, random_u64};
+use ringlog_reactor::marks::mutant;
+use ringlog_reactor::random_u64;
 use ringlog_security::access::{Rate, Resource};
 use ringlog_storage::PartitionId;
 
-use super::agenda::SettleSink;
+use super::errands::{self, Done, Task, catch_up, everywhere, unless_offline};
 use super::error::QueueError;
-use super::live::LiveQueue;
-use super::registry::Queues;
-use crate::coordinators::groups::coordinator::GroupCoordinator;
-use crate::coordinators::registry::{ask, is_valid};
+use crate::coordinators::registry::is_valid;
 use crate::ops::access::{Allowed, check};
 use crate::ops::error::{ErrorKind, TopicError};
-use crate::ops::owners::named;
+use crate::ops::owners::{log_of, named};
 use crate::ops::permissions::{Action, to};
 use crate::shard::state::Shard;
 
 /// Gives a group a queue on a topic, unless it has one. When this returns, its start in each partition is on
-/// stable storage.
+/// stable storage, unless that partition has no leader.
 pub async fn create(
     shard: &Shard,
     caller: &Arc<Caller>,
@@ -38,57 +36,46 @@ pub async fn create(
     topic: Allowed<to::Consume, &str>,
     from: QueueStart,
 ) -> Result<(), QueueError> {
-    let topic = named(shard, *topic).ok_or_else(|| TopicError::Unknown(topic.to_string()))?;
-    let id = topic.id;
-    if !known(shard, *group).is_ok_and(|known| known.queues.contains_key(&id)) {
-        if is_internal(&topic.name) {
-            return Err(QueueError::invalid(format!(
-                "`{}` belongs to the broker, and can have no queue",
-                topic.name
-            )));
-        }
-        check_name(shard, *group)?;
+    let topic = topic_of_user(shard, *topic, "queue").await?;
+    let (id, partitions) = (topic.id, topic.partitions);
+    let is_new = !topics_of(shard, *group).contains(&id);
+    if is_new {
+        check_name(*group)?;
         refuse_consumer_group(shard, group).await?;
         Throttle::new(shard.security(), Arc::clone(caller)).take(Rate::Mutations, 1).await;
         change(shard, *group, move |home, group| {
-            let topic = home.topics().borrow().find(id).cloned().ok_or(ErrorKind::UnknownTopic)?;
-            group.queues.entry(id).or_insert_with(|| QueueEntry {
-                id: random_u64(),
-                partitions: topic.partitions,
-                from,
-            });
+            if named(home, &topic.name).is_none_or(|now| now.id != id) {
+                return Err(TopicError::Unknown(topic.name.clone()).into());
+            }
+            let new_id = || if mutant("old-queue-id-kept") { 1 } else { random_u64() };
+            group.queues.entry(id).or_insert_with(|| QueueEntry { id: new_id(), partitions, from });
             check_dead_letters(home, group)
         })
         .await?;
         shard.security().audit.changed(caller, "create", Resource::group(*group));
     }
-    let begin = async |queues: &Queues, id, group: &str| {
-        let queue = queues.queue(id, group).await?;
-        if queue.machine().has_begun() { Ok(()) } else { stored(&queue).await }
-    };
-    in_partitions(shard, *group, vec![id], begin).await.map(drop)
+    let outcomes = errands::run(shard, *group, &everywhere(shard, &[id], &Task::Begin)).await;
+    // One partition that cannot be written must not keep a worker from the others.
+    let is_final = |error: &QueueError| is_new || error.0 == ErrorKind::UnknownGroup;
+    outcomes.into_iter().filter_map(Result::err).find(is_final).map_or(Ok(()), Err)
 }
 
-/// Waits until all changes of a queue are on stable storage.
-async fn stored(queue: &LiveQueue) -> Result<(), QueueError> {
-    let (done, stored) = mailbox::channel(1);
-    queue.when_stored(Box::new(done));
-    stored.recv().await.ok_or(ErrorKind::ShuttingDown)?
+/// Lets a topic take scheduled records.
+pub async fn add_schedule(shard: &Shard, topic: Allowed<to::Produce, &str>) -> Result<(), QueueError> {
+    let id = topic_of_user(shard, *topic, "scheduled records").await?.id;
+    let add = async move |home: Rc<Shard>| home.decider().add_logs(id, Logs::WithSchedule).await;
+    Ok(shard.cores().call(HOME_SHARD, add).await.ok_or(ErrorKind::ShuttingDown)??)
 }
 
-impl SettleSink for mailbox::Sender<Result<(), QueueError>> {
-    fn stored(self: Box<Self>, result: Result<(), &QueueError>) {
-        let _ = self.try_send(result.map_err(QueueError::clone));
+async fn topic_of_user(shard: &Shard, name: &str, wanted: &str) -> Result<Arc<Topic>, QueueError> {
+    if is_internal(name) {
+        return Err(QueueError::invalid(format!("`{name}` belongs to the broker, and can have no {wanted}")));
     }
+    catch_up(shard).await;
+    Ok(named(shard, name).ok_or_else(|| TopicError::Unknown(name.to_owned()))?)
 }
 
-fn check_name(shard: &Shard, group: &str) -> Result<(), QueueError> {
-    if !shard.has_queues() {
-        return Err(QueueError(
-            ErrorKind::LevelTooLow,
-            "only a broker without a cluster has queues so far".to_owned(),
-        ));
-    }
+fn check_name(group: &str) -> Result<(), QueueError> {
     if is_valid(group) { Ok(()) } else { Err(QueueError::invalid(ErrorKind::InvalidGroupId.to_string())) }
 }
 
@@ -97,10 +84,8 @@ pub async fn refuse_consumer_group<A: Action>(
     shard: &Shard,
     group: Allowed<A, &str>,
 ) -> Result<(), QueueError> {
-    let exists = async |groups: Rc<GroupCoordinator>, name: Allowed<_, String>| {
-        Ok(groups.look(&name, |_| ()).is_some())
-    };
-    if named(shard, GROUPS_TOPIC).is_some() && ask(shard, group, exists).await? {
+    let Ok((_, log)) = log_of(shard, GROUPS_TOPIC, *group) else { return Ok(()) };
+    if let [Done::Count(1)] = in_partitions(shard, *group, &[(log, Task::FindConsumerGroup)]).await?[..] {
         let name = group.escape_debug();
         let words = format!(
             "`{name}` is a consumer group; choose another name, or remove it with `ringlog group delete`"
@@ -129,7 +114,7 @@ pub fn check_changes(
     group: Allowed<to::AlterGroupConfigs, &str>,
     changes: &[SettingChange],
 ) -> Result<(), QueueError> {
-    check_name(shard, *group)?;
+    check_name(*group)?;
     let only_these = group_config::change(&mut Default::default(), changes).map_err(QueueError::invalid)?;
     if let Some(target) = &only_these.dead_letter_topic {
         // The broker copies records there with its own permissions.
@@ -150,6 +135,7 @@ pub async fn alter(
     group: Allowed<to::AlterGroupConfigs, &str>,
     changes: Vec<SettingChange>,
 ) -> Result<(), QueueError> {
+    catch_up(shard).await;
     check_changes(shard, caller, group, &changes)?;
     if known(shard, *group).is_err() && changes.iter().any(|(_, value)| value.is_some()) {
         refuse_consumer_group(shard, group).await?;
@@ -161,8 +147,9 @@ pub async fn alter(
     })
     .await?;
     shard.security().audit.changed(caller, "alter-configs", Resource::group(*group));
-    let follow = async |queues: &Queues, id, group: &str| queues.queue(id, group).await.map(drop);
-    in_partitions(shard, *group, topics_of(shard, *group), follow).await.map(drop)
+    // A leader that does not answer follows when it has the change.
+    errands::run(shard, *group, &everywhere(shard, &topics_of(shard, *group), &Task::CountWorkers)).await;
+    Ok(())
 }
 
 /// The settings of a group, for a client that is one of its workers.
@@ -179,13 +166,15 @@ pub async fn reset(
     topic: Allowed<to::Consume, &str>,
     starts: BTreeMap<u32, i64>,
 ) -> Result<(), QueueError> {
-    let (topics, starts) = (vec![topic_with_queue(shard, *group, *topic)?], Arc::new(starts));
-    refuse_workers(shard, *group, topics.clone()).await?;
-    let reset = async move |queues: &Queues, id: PartitionId, group: &str| {
-        let Some(start) = starts.get(&id.partition) else { return Ok(()) };
-        stored(&*queues.partition(id).await?.reset(group, *start)?).await
-    };
-    in_partitions(shard, *group, topics, reset).await?;
+    if let Some(start) = starts.values().find(|start| **start < 0) {
+        return Err(QueueError::invalid(format!("a queue cannot start at the negative offset {start}")));
+    }
+    let topic = topic_with_queue(shard, *group, *topic).await?;
+    refuse_workers(shard, *group, &[topic.id]).await?;
+    let starts = starts.into_iter().filter(|(partition, _)| *partition < topic.partitions);
+    let tasks =
+        starts.map(|(partition, start)| (PartitionId { topic: topic.id, partition }, Task::Reset(start)));
+    in_partitions(shard, *group, &Vec::from_iter(tasks)).await?;
     shard.security().audit.changed(caller, "reset", Resource::group(*group));
     Ok(())
 }
@@ -196,6 +185,7 @@ pub async fn delete(
     caller: &Caller,
     group: Allowed<to::DeleteGroup, &str>,
 ) -> Result<(), QueueError> {
+    catch_up(shard).await;
     remove(shard, caller, *group, None).await
 }
 
@@ -206,14 +196,14 @@ pub async fn delete_queue(
     group: Allowed<to::DeleteGroup, &str>,
     topic: Allowed<to::Consume, &str>,
 ) -> Result<(), QueueError> {
-    remove(shard, caller, *group, Some(topic_with_queue(shard, *group, *topic)?)).await
+    remove(shard, caller, *group, Some(topic_with_queue(shard, *group, *topic).await?.id)).await
 }
 
 /// Removes the queue on a topic, or else the whole group.
 async fn remove(shard: &Shard, caller: &Caller, group: &str, topic: Option<u64>) -> Result<(), QueueError> {
-    let entries = known(shard, group)?;
+    known(shard, group)?;
     let topics = topic.map_or_else(|| topics_of(shard, group), |topic| vec![topic]);
-    refuse_workers(shard, group, topics.clone()).await?;
+    refuse_workers(shard, group, &topics).await?;
     change(shard, group, move |_, group| {
         match topic {
             Some(topic) => _ = group.queues.remove(&topic),
@@ -223,33 +213,30 @@ async fn remove(shard: &Shard, caller: &Caller, group: &str, topic: Option<u64>)
     })
     .await?;
     shard.security().audit.changed(caller, "delete", Resource::group(group));
-    let remove = async move |queues: &Queues, id: PartitionId, _: &str| {
-        if let Ok(partition) = queues.partition(id).await {
-            partition.remove(entries.queues[&id.topic].id);
-        }
-        Ok(())
-    };
-    in_partitions(shard, group, topics, remove).await.map(drop)
+    Ok(())
 }
 
-async fn refuse_workers(shard: &Shard, group: &str, topics: Vec<u64>) -> Result<(), QueueError> {
+async fn refuse_workers(shard: &Shard, group: &str, topics: &[u64]) -> Result<(), QueueError> {
     // A queue whose state cannot be read has no workers, and can be deleted.
-    let count = async |queues: &Queues, id, group: &str| {
-        Ok(queues.queue(id, group).await.map_or(0, |queue| queue.workers.get()))
-    };
-    if in_partitions(shard, group, topics, count).await?.iter().all(|workers| *workers == 0) {
-        return Ok(());
+    let counts = errands::run(shard, group, &everywhere(shard, topics, &Task::CountWorkers)).await;
+    match counts.iter().any(|count| matches!(count, Ok(Done::Count(1..)))) {
+        true => Err(QueueError(
+            ErrorKind::GroupInUse,
+            format!("queue `{}` has workers; stop them first", group.escape_debug()),
+        )),
+        false => Ok(()),
     }
-    Err(QueueError(
-        ErrorKind::GroupInUse,
-        format!("queue `{}` has workers; stop them first", group.escape_debug()),
-    ))
 }
 
-fn topic_with_queue(shard: &Shard, group: &str, topic: &str) -> Result<u64, QueueError> {
-    let id = named(shard, topic).map(|topic| topic.id).filter(|id| topics_of(shard, group).contains(id));
+pub(super) async fn topic_with_queue(
+    shard: &Shard,
+    group: &str,
+    topic: &str,
+) -> Result<Arc<Topic>, QueueError> {
+    catch_up(shard).await;
+    let found = named(shard, topic).filter(|topic| topics_of(shard, group).contains(&topic.id));
     let words = || format!("`{}` has no queue on `{}`", group.escape_debug(), topic.escape_debug());
-    id.ok_or_else(|| QueueError(ErrorKind::UnknownTopic, words()))
+    found.ok_or_else(|| QueueError(ErrorKind::UnknownTopic, words()))
 }
 
 pub(super) fn known(shard: &Shard, group: &str) -> Result<Arc<Group>, QueueError> {
@@ -264,34 +251,20 @@ pub(super) fn topics_of(shard: &Shard, group: &str) -> Vec<u64> {
 async fn change(
     shard: &Shard,
     name: &str,
-    change: impl FnOnce(&Shard, &mut Group) -> Result<(), QueueError> + Send + 'static,
+    change: impl Fn(&Shard, &mut Group) -> Result<(), QueueError> + Send + 'static,
 ) -> Result<(), QueueError> {
     let name = name.to_owned();
-    let there = async move |home: Rc<Shard>| {
-        home.controller().change_group(&name, |group| change(&home, group)).await
-    };
+    let there =
+        async move |home: Rc<Shard>| home.decider().change_group(&name, |group| change(&home, group)).await;
     shard.cores().call(HOME_SHARD, there).await.ok_or(ErrorKind::ShuttingDown)?
 }
 
-/// Does some work in each partition of these topics, on its core.
-pub(super) async fn in_partitions<T: Send + 'static>(
+/// Has tasks done that must all succeed.
+pub(super) async fn in_partitions(
     shard: &Shard,
     group: &str,
-    topics: Vec<u64>,
-    work: impl AsyncFn(&Queues, PartitionId, &str) -> Result<T, QueueError> + Clone + Send + 'static,
-) -> Result<Vec<T>, QueueError> {
-    let mut started = Vec::new();
-    for core in 0..shard.cores().count() {
-        let (group, topics, work) = (group.to_owned(), topics.clone(), work.clone());
-        let there = async move |queues: Rc<Queues>| {
-            let ids = topics.iter().flat_map(|topic| queues.own_partitions(*topic));
-            join_all(ids.map(|id| work(&queues, id, &group))).await
-        };
-        started.push(shard.cores().start(core, there).await);
-    }
-    let mut results = Vec::new();
-    for of_core in started {
-        results.extend(of_core.recv().await.ok_or(ErrorKind::ShuttingDown)?);
-    }
-    results.into_iter().collect()
+    tasks: &[(PartitionId, Task)],
+) -> Result<Vec<Done>, QueueError> {
+    let outcomes = errands::run(shard, group, tasks).await;
+    tasks.iter().zip(outcomes).map(|((id, _), outcome)| unless_offline(shard, *id, outcome)).collect()
 }

@@ -1,11 +1,12 @@
 //! What the queues of a partition ask of its task: updates to store, replies to send after that, dead
 //! letters, and timers.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
+use std::rc::Rc;
 
 use ringlog_queue::Now;
-use ringlog_reactor::{Notify, now, wall_clock_ms};
+use ringlog_reactor::{Notify, mailbox, now, wall_clock_ms};
 
 use super::error::QueueError;
 
@@ -13,6 +14,12 @@ use super::error::QueueError;
 pub trait SettleSink {
     /// After an error, they may still be stored later.
     fn stored(self: Box<Self>, result: Result<(), &QueueError>);
+}
+
+impl SettleSink for mailbox::Sender<Result<(), QueueError>> {
+    fn stored(self: Box<Self>, result: Result<(), &QueueError>) {
+        let _ = self.try_send(result.map_err(QueueError::clone));
+    }
 }
 
 #[derive(Default)]
@@ -26,6 +33,8 @@ pub(super) struct Agenda {
     /// The monotonic time of each queue's next tick, and its id.
     pub timers: RefCell<BTreeSet<(u64, u64)>>,
     pub has_work: Notify,
+    /// The records that all queues of the core have in memory.
+    pub open_on_core: Rc<Cell<usize>>,
 }
 
 /// The present time, for the machine.

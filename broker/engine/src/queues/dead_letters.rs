@@ -11,16 +11,18 @@ use ringlog_broker_base::limits::{DEAD_LETTERS_TOGETHER, DISK_RETRY_AFTER};
 use ringlog_broker_base::metadata::topic_config::partition_config;
 use ringlog_protocol::batch::excerpt::IndexedBatch;
 use ringlog_protocol::batch::{BatchBuilder, Header, Record};
+use ringlog_protocol::headers;
 use ringlog_queue::{Cause, Letter};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{sleep, spawn, wall_clock_ms};
 
+use super::errands::{self, unless_offline};
 use super::error::QueueError;
 use super::live::LiveQueue;
 use super::records::header_of;
-use crate::ops::append::{acknowledged, append_own};
-use crate::ops::error::{ErrorKind, HasKind};
-use crate::ops::owners::{led, named, place};
+
+use crate::ops::error::ErrorKind;
+use crate::ops::owners::{named, place};
 use crate::shard::state::Shard;
 
 /// Starts the task for the dead letters of a queue, if it has some and no such task.
@@ -80,7 +82,7 @@ async fn store(shard: &Shard, queue: &LiveQueue, target: &str, letter: Letter) -
         )
     };
     let target = named(shard, target).ok_or_else(missing)?;
-    let (core, id) = place(shard, &target, (queue.records.log().id().partition % target.partitions) as i32)?;
+    let (_, id) = place(shard, &target, (queue.records.log().id().partition % target.partitions) as i32)?;
     let limit = partition_config(&target.config).map_err(QueueError::invalid)?.max_batch_bytes as usize;
     let source = source_of(queue, letter.offset).await?;
     let record = source.as_ref().and_then(|batch| {
@@ -90,12 +92,9 @@ async fn store(shard: &Shard, queue: &LiveQueue, target: &str, letter: Letter) -
             .filter(|record| record.offset(batch.header()) == letter.offset)
     });
     let batch = batch_of(queue, letter, record, limit)?;
-    let append = async move |there: Rc<Shard>| {
-        let log = led(&there, id)?;
-        let stored = async { acknowledged(append_own(&there, &log, &batch).await?).await };
-        stored.await.map(drop).map_err(|error| QueueError(error.kind(), error.to_string()))
-    };
-    shard.cores().call(core, append).await.ok_or(ErrorKind::ShuttingDown)?
+    // The next leader stores the letter, if this one has been replaced during the read.
+    queue.check_running()?;
+    unless_offline(shard, id, errands::append(shard, id, &batch).await).map(drop)
 }
 
 /// The batch with a dead record, if its letter is to have a copy and the log still has it.
@@ -124,21 +123,21 @@ fn batch_of(
         Cause::DeliveryLimit => "it has reached the limit of deliveries".to_owned(),
     });
     let origin = [
-        ("__dlq.errors.topic", log.topic_name().to_string()),
-        ("__dlq.errors.partition", log.id().partition.to_string()),
-        ("__dlq.errors.offset", letter.offset.to_string()),
-        ("__dlq.errors.group", queue.group.to_string()),
-        ("__dlq.errors.delivery.count", letter.deliveries.to_string()),
-        ("__dlq.errors.message", message),
+        (headers::DEAD_TOPIC, log.topic_name().to_string()),
+        (headers::DEAD_PARTITION, log.id().partition.to_string()),
+        (headers::DEAD_OFFSET, letter.offset.to_string()),
+        (headers::DEAD_GROUP, queue.group.to_string()),
+        (headers::DEAD_DELIVERIES, letter.deliveries.to_string()),
+        (headers::DEAD_MESSAGE, message),
+        (headers::DEAD_TOPIC_ID, log.id().topic.to_string()),
     ];
     let origin = origin.iter().map(|(name, value)| Header::new(name, value.as_bytes()));
     let mut builder = BatchBuilder::new(limit);
     for kept in [record, record.map(|record| Record { value: None, ..record }), None] {
         let (key, value) = (kept.and_then(|record| record.key), kept.and_then(|record| record.value));
-        let headers = kept.into_iter().flat_map(|record| record.headers);
+        let own = kept.into_iter().flat_map(|record| record.headers);
         // A dead letter that dies again has only the newest origin.
-        let headers =
-            headers.filter(|one| origin.clone().all(|new| new.key != one.key)).chain(origin.clone());
+        let headers = own.filter(|one| origin.clone().all(|new| new.key != one.key)).chain(origin.clone());
         if builder.push(wall_clock_ms(), key, value, headers).is_ok() {
             return Ok(builder.finish_plain());
         }

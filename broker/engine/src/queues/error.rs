@@ -1,9 +1,11 @@
 //! The errors of queues.
 
+use ringlog_queue::NotNow;
 use ringlog_storage::ReadError;
 
 use crate::ops::access::Denied;
 use crate::ops::error::{ErrorKind, HasKind, TopicError};
+use crate::ops::produce::ProduceError;
 
 /// Why a request about a queue has failed, or a worker has ended.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -18,6 +20,26 @@ impl QueueError {
     pub(super) fn unknown(group: &str) -> QueueError {
         let words = format!("there is no queue `{}`; `ringlog group list` names all", group.escape_debug());
         QueueError(ErrorKind::UnknownGroup, words)
+    }
+
+    /// Whether the partition has another leader, or will be served again in a moment.
+    pub(super) fn is_passing(&self) -> bool {
+        matches!(
+            self.0,
+            ErrorKind::NotLeader
+                | ErrorKind::NotCoordinator
+                | ErrorKind::CoordinatorNotAvailable
+                | ErrorKind::LeadershipLost
+                | ErrorKind::ShuttingDown
+                | ErrorKind::Overloaded
+        )
+    }
+}
+
+impl From<NotNow> for QueueError {
+    fn from(error: NotNow) -> QueueError {
+        let kind = if error == NotNow::Full { ErrorKind::InvalidConfig } else { ErrorKind::Overloaded };
+        QueueError(kind, error.to_string())
     }
 }
 
@@ -37,4 +59,4 @@ macro_rules! from {
     };
 }
 
-from!(ErrorKind, Denied, ReadError, TopicError);
+from!(ErrorKind, Denied, ProduceError, ReadError, TopicError);

@@ -7,23 +7,19 @@ use ringlog_broker_base::metadata::topic_config;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_queue::{Counts, Totals};
 
-use super::administration::{in_partitions, known, topics_of};
+use super::administration::{known, topics_of};
+pub use super::errands::Described;
+use super::errands::{self, Done, Task, everywhere, unless_offline};
 use super::error::QueueError;
-use super::live::LiveQueue;
-use super::records::header_of;
 use super::registry::Queues;
 use crate::ops::access::{Allowed, may};
 use crate::ops::permissions::to;
 use crate::shard::state::Shard;
 
-/// A queue in one partition.
-pub struct Described {
+/// A queue in one partition, for metrics.
+pub struct Figures {
     pub group: Arc<str>,
     pub topic: String,
-    pub partition: u32,
-    pub leader_epoch: i32,
-    /// All records before this offset are done.
-    pub start: i64,
     /// The offsets that are not done.
     pub lag: u64,
     pub counts: Counts,
@@ -31,8 +27,11 @@ pub struct Described {
     pub workers: u32,
     /// The timestamp of the oldest batch that is not done.
     pub oldest_ms: Option<i64>,
-    /// Why dead letters cannot be stored. Empty if they can.
-    pub trouble: String,
+}
+
+/// Waits until this node knows the newest settings and queues.
+pub async fn catch_up(shard: &Shard) {
+    errands::catch_up(shard).await;
 }
 
 /// All settings of a group, and their values.
@@ -66,45 +65,52 @@ pub async fn describe(
     caller: &Caller,
     group: Allowed<to::DescribeGroup, &str>,
 ) -> Result<Vec<Described>, QueueError> {
+    catch_up(shard).await;
     known(shard, *group)?;
-    let look =
-        async |queues: &Queues, id, group: &str| Ok(with_oldest(&*queues.queue(id, group).await?).await);
-    let mut all = in_partitions(shard, *group, topics_of(shard, *group), look).await?;
+    let tasks = everywhere(shard, &topics_of(shard, *group), &Task::Describe);
+    let mut all = Vec::new();
+    for ((id, _), outcome) in tasks.iter().zip(errands::run(shard, *group, &tasks).await) {
+        let Some(topic) = shard.topics().borrow().find(id.topic).map(|topic| topic.name.clone()) else {
+            continue;
+        };
+        let trouble = match unless_offline(shard, *id, outcome) {
+            Ok(Done::Described(described)) => {
+                all.push(described);
+                continue;
+            }
+            other => other.err().map(|error| error.1).unwrap_or_default(),
+        };
+        all.push(Described {
+            topic,
+            partition: id.partition,
+            leader_epoch: -1,
+            start: -1,
+            trouble,
+            ..Described::default()
+        });
+    }
     all.retain(|one| may::<to::DescribeTopic>(shard, caller, &one.topic));
     all.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
     Ok(all)
 }
 
-/// All queues of a core, without the age of their records. It is for the operator's metrics.
-pub fn of_core(queues: &Queues) -> impl Iterator<Item = Described> {
-    queues.running().into_iter().flat_map(|partition| partition.all()).map(|queue| described(&queue))
-}
-
-fn described(queue: &LiveQueue) -> Described {
-    let log = queue.records.log();
-    queue.change(|machine, _| Described {
-        group: Arc::clone(&queue.group),
-        topic: log.topic_name().to_string(),
-        partition: log.id().partition,
-        leader_epoch: log.leader_epoch(),
-        start: machine.start(),
-        lag: machine.lag(queue.records.end()),
-        counts: machine.counts(),
-        totals: machine.totals(),
-        workers: queue.workers.get(),
-        oldest_ms: None,
-        trouble: queue.trouble.borrow().clone(),
+/// All queues of a core, for the operator's metrics.
+pub fn of_core(queues: &Queues) -> impl Iterator<Item = impl Future<Output = Figures>> {
+    queues.running().into_iter().flat_map(|partition| partition.all()).map(async |queue| {
+        let oldest_ms = queue.oldest_ms().await;
+        queue.change(|machine, _| Figures {
+            group: Arc::clone(&queue.group),
+            topic: queue.records.log().topic_name().to_string(),
+            lag: machine.lag(queue.records.end()),
+            counts: machine.counts(),
+            totals: machine.totals(),
+            workers: queue.workers.get(),
+            oldest_ms,
+        })
     })
 }
 
-async fn with_oldest(queue: &LiveQueue) -> Described {
-    let described = described(queue);
-    let oldest = match described.lag {
-        0 => Vec::new(),
-        _ => queue.records.batches(described.start..described.start + 1).await.unwrap_or_default(),
-    };
-    Described {
-        oldest_ms: oldest.first().map(|batch| header_of(batch).max_timestamp).filter(|ms| *ms >= 0),
-        ..described
-    }
+/// How many records wait for their due time in each partition of a core that has a schedule, with its topic.
+pub fn scheduled_on_core(queues: &Queues) -> impl Iterator<Item = (String, usize)> {
+    queues.running().into_iter().filter_map(|partition| partition.scheduled())
 }

@@ -8,15 +8,19 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use ringlog_broker_base::limits::{MAX_DELAYED_RECORDS, QUEUE_TICK_WITHIN_MS};
+use ringlog_broker_base::limits::{
+    LEAST_WINDOW, MAX_DELAYED_RECORDS, MAX_OPEN_RECORDS, QUEUE_TICK_WITHIN_MS,
+};
 use ringlog_broker_base::metadata::group_config::GroupConfig;
 use ringlog_queue::{Limits, Now, Order, Queue, Restored};
-use ringlog_reactor::Notify;
+use ringlog_reactor::marks::mutant;
+use ringlog_reactor::{Notify, mailbox};
 
 use super::agenda::{Agenda, SettleSink, present};
 use super::error::QueueError;
 use super::line::Line;
 use super::records::Records;
+use crate::ops::error::ErrorKind;
 
 pub(super) struct LiveQueue {
     /// That of its entry in the metadata.
@@ -34,6 +38,8 @@ pub(super) struct LiveQueue {
     pub is_archiving: Cell<bool>,
     /// Why they cannot be stored.
     pub trouble: RefCell<String>,
+    /// The start of its last update that is committed.
+    pub stored_start: Cell<i64>,
     machine: RefCell<Queue>,
     config: RefCell<GroupConfig>,
     /// Its time in the agenda.
@@ -41,8 +47,9 @@ pub(super) struct LiveQueue {
     ended: RefCell<Option<Box<QueueError>>>,
 }
 
-fn limits(config: &GroupConfig) -> Limits {
-    Limits { window: config.window, delayed: MAX_DELAYED_RECORDS, deliveries: config.deliveries }
+fn limits(config: &GroupConfig, lacks_memory: bool) -> Limits {
+    let window = if lacks_memory { config.window.min(LEAST_WINDOW) } else { config.window };
+    Limits { window, delayed: MAX_DELAYED_RECORDS, deliveries: config.deliveries }
 }
 
 impl LiveQueue {
@@ -54,7 +61,11 @@ impl LiveQueue {
         records: Records,
         agenda: &Rc<Agenda>,
     ) -> Rc<LiveQueue> {
-        let order = if config.has_key_order { Order::Key } else { Order::None };
+        let order = match config.has_key_order {
+            true if config.is_strict => Order::KeyStrict,
+            true => Order::Key,
+            false => Order::None,
+        };
         let queue = Rc::new(LiveQueue {
             id,
             group,
@@ -66,7 +77,8 @@ impl LiveQueue {
             reasons: RefCell::default(),
             is_archiving: Cell::new(false),
             trouble: RefCell::default(),
-            machine: RefCell::new(Queue::new(order, limits(&config), state)),
+            stored_start: Cell::new(0),
+            machine: RefCell::new(Queue::new(order, limits(&config, false), state)),
             config: RefCell::new(config),
             timer: Cell::new(None),
             ended: RefCell::default(),
@@ -85,20 +97,34 @@ impl LiveQueue {
 
     /// Takes other settings. False if they need a new machine, which reads the log again.
     pub fn configure(&self, config: &GroupConfig) -> bool {
-        let reading = |config: &GroupConfig| (config.has_key_order, config.reads_committed);
+        let reading = |config: &GroupConfig| (config.has_key_order, config.is_strict, config.reads_committed);
         let is_possible = reading(config) == reading(&self.config());
-        if is_possible {
+        if is_possible && *config != *self.config() {
             self.config.replace(config.clone());
-            self.change_and_wake(|machine, _| machine.set_limits(limits(config)));
+            self.change_and_wake(|_, _| ());
         }
         is_possible
+    }
+
+    /// Whether the queues of this core have used up their memory.
+    pub fn lacks_memory(&self) -> bool {
+        self.agenda.open_on_core.get() > MAX_OPEN_RECORDS
+    }
+
+    /// The timestamp of the oldest batch that is not done.
+    pub async fn oldest_ms(&self) -> Option<i64> {
+        let (start, lag) = self.change(|machine, _| (machine.start(), machine.lag(self.records.end())));
+        if lag == 0 { None } else { self.records.log().time_at(start).await.filter(|ms| *ms >= 0) }
     }
 
     /// Changes the machine, which knows the start of the log then.
     pub fn change<T>(&self, change: impl FnOnce(&mut Queue, Now) -> T) -> T {
         let (mut machine, now) = (self.machine.borrow_mut(), present());
+        let before = machine.counts().open;
+        machine.set_limits(limits(&self.config(), self.lacks_memory()));
         machine.log_starts_at(self.records.log().start_offset());
         let result = change(&mut machine, now);
+        self.agenda.open_on_core.update(|all| all + machine.counts().open - before);
         if self.ended.borrow().is_some() {
             return result;
         }
@@ -122,15 +148,27 @@ impl LiveQueue {
 
     /// As [`LiveQueue::change`], if workers may have work afterwards.
     pub fn change_and_wake<T>(&self, change: impl FnOnce(&mut Queue, Now) -> T) -> T {
-        self.changed.notify_all();
+        if !mutant("room-wakes-nobody") {
+            self.changed.notify_all();
+        }
         self.change(change)
     }
 
     /// Notifies `sink` when all changes so far are on stable storage.
     pub fn when_stored(&self, sink: Box<dyn SettleSink>) {
+        if let Err(ended) = self.check_running() {
+            return sink.stored(Err(&ended));
+        }
         self.agenda.replies.borrow_mut().push(sink);
         self.agenda.changed.borrow_mut().insert(self.id);
         self.agenda.has_work.notify_all();
+    }
+
+    /// Waits until all changes so far are on stable storage.
+    pub async fn stored(&self) -> Result<(), QueueError> {
+        let (done, stored) = mailbox::channel(1);
+        self.when_stored(Box::new(done));
+        stored.recv().await.ok_or(ErrorKind::ShuttingDown)?
     }
 
     /// Its timer is due.
@@ -156,5 +194,11 @@ impl LiveQueue {
     /// Why it has ended.
     pub fn check_running(&self) -> Result<(), QueueError> {
         self.ended.borrow().as_deref().cloned().map_or(Ok(()), Err)
+    }
+}
+
+impl Drop for LiveQueue {
+    fn drop(&mut self) {
+        self.agenda.open_on_core.update(|all| all - self.machine.get_mut().counts().open);
     }
 }

@@ -3,10 +3,15 @@
 //!
 //! A record: `Worker::next` → `LiveQueue::scan` → the machine → `Records::read` → the client. Its outcome:
 //! `Worker::settle` → `LiveQueue::change` → `PartitionQueues::store` → `SettleSink::stored`.
+//!
+//! `administration`, `inspection` and `revival` run on any core. They send `errands` to the cores that lead
+//! the partitions, on this node or on others, where `answers` does them.
 
 pub mod administration;
 mod agenda;
+pub mod answers;
 mod dead_letters;
+mod errands;
 pub mod error;
 pub mod inspection;
 mod line;
@@ -14,7 +19,10 @@ mod live;
 mod partition;
 mod records;
 pub mod registry;
+mod restoring;
+pub mod revival;
 mod scanning;
+mod scheduler;
 pub mod worker;
 
 pub use agenda::SettleSink;

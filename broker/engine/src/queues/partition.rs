@@ -8,7 +8,7 @@
 //! Tested by `acknowledged_jobs_stay_done_after_crashes` and
 //! `a_queue_that_is_deleted_and_created_again_begins_again`.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::rc::Rc;
@@ -19,21 +19,24 @@ use futures_util::future::select;
 use ringlog_broker_base::limits::{DISK_RETRY_AFTER, QUEUE_LOG_BYTES};
 use ringlog_broker_base::metadata::group::{QueueEntry, QueueStart};
 use ringlog_broker_base::metadata::group_config::GroupConfig;
-use ringlog_protocol::batch::Record;
-use ringlog_queue::{Restored, Unreadable, Update};
+use ringlog_broker_cluster::inside::Inside;
 
-use ringlog_reactor::{sleep, spawn, timeout};
-use ringlog_storage::{EpochStart, Partition, PartitionId};
+use ringlog_queue::{Restored, Schedule, Target, Update};
+
+use ringlog_reactor::{Notify, sleep, spawn, timeout};
+use ringlog_storage::{Health, Partition, PartitionId};
 
 use super::agenda::{Agenda, present};
 use super::dead_letters;
 use super::error::QueueError;
 use super::live::LiveQueue;
 use super::records::Records;
+use super::restoring::{SCHEDULE, end_of, read_states};
 use super::scanning::catch_up;
+use super::scheduler::Scheduler;
 use crate::ops::error::ErrorKind;
 use crate::ops::offsets::first_record_since;
-use crate::ops::owners::led;
+use crate::ops::owners::{is_deleted, led};
 use crate::ops::partitions::readable_end;
 use crate::ops::state_log::{StateLog, StateRecord};
 use crate::shard::state::Shard;
@@ -44,11 +47,19 @@ pub(super) struct PartitionQueues {
     /// By their ids.
     queues: RefCell<BTreeMap<u64, Rc<LiveQueue>>>,
     agenda: Rc<Agenda>,
+    /// Only if the partition has a schedule log.
+    scheduler: RefCell<Option<Rc<Scheduler>>>,
+    schedule_added: Notify,
+    has_ended: Cell<bool>,
 }
 
 impl PartitionQueues {
     /// Reads the state log, and goes on with the queues that it has.
-    pub async fn load(shard: &Rc<Shard>, id: PartitionId) -> Result<PartitionQueues, QueueError> {
+    pub async fn load(
+        shard: &Rc<Shard>,
+        id: PartitionId,
+        open_on_core: Rc<Cell<usize>>,
+    ) -> Result<PartitionQueues, QueueError> {
         let (log, of_state) = (led(shard, id)?, led(shard, id.state_log())?);
         let failed = |why: String| {
             let words = format!(
@@ -62,8 +73,17 @@ impl PartitionQueues {
             return Err(failed(format!("{why}; `ringlog check` names the damage")));
         }
         let state_log = StateLog::new(shard, of_state);
-        let mut states = read_states(&state_log, &log).await?.map_err(|why| failed(why.to_string()))?;
-        let all = PartitionQueues { log, state_log, queues: RefCell::default(), agenda: Rc::default() };
+        let (mut states, progress) =
+            read_states(&state_log, &log).await?.map_err(|why| failed(why.to_string()))?;
+        let agenda = Rc::new(Agenda { open_on_core, ..Agenda::default() });
+        let (queues, scheduler, schedule_added, has_ended) = Default::default();
+        let all = PartitionQueues { log, state_log, queues, agenda, scheduler, schedule_added, has_ended };
+        if let Some((progress, epoch)) = progress {
+            let of_schedule = led(shard, id.schedule_log())?;
+            let valid_end =
+                |target| end_of(epoch, if target == Target::Records { &all.log } else { &of_schedule });
+            all.begin_schedule(Rc::clone(&of_schedule), Schedule::new(progress, valid_end));
+        }
         let groups = Vec::from_iter(shard.groups().borrow().on_topic(id.topic).cloned());
         for group in groups {
             let (entry, config) = all.entry_of(&group).expect("the table has just named it");
@@ -72,6 +92,39 @@ impl PartitionQueues {
             }
         }
         Ok(all)
+    }
+
+    fn begin_schedule(&self, log: Rc<Partition>, schedule: Schedule) {
+        let scheduler = Scheduler::new(self.state_log.shard(), log, &self.log, schedule);
+        self.scheduler.replace(Some(Rc::new(scheduler)));
+        self.schedule_added.notify_all();
+    }
+
+    /// Begins, changes or ends the queue of a group as the metadata says. Without a group, all queues and
+    /// the schedule.
+    pub async fn follow(&self, group: Option<Arc<str>>) {
+        let (shard, id) = (self.state_log.shard(), self.log.id());
+        if let Some(log) =
+            shard.store().partition(id.schedule_log()).filter(|_| self.scheduler.borrow().is_none())
+        {
+            self.begin_schedule(log, Schedule::default());
+        }
+        let is_meant = |queue: &&Rc<LiveQueue>| group.as_ref().is_none_or(|group| *group == queue.group);
+        let is_deleted = |queue: &&Rc<LiveQueue>| {
+            self.entry_of(&queue.group).is_none_or(|(entry, _)| entry.id != queue.id)
+        };
+        let deleted =
+            Vec::from_iter(self.queues.borrow().values().filter(is_meant).filter(is_deleted).cloned());
+        for queue in deleted {
+            self.queues.borrow_mut().remove(&queue.id);
+            queue.end(QueueError::unknown(&queue.group));
+            self.agenda.has_work.notify_all();
+        }
+        let on_topic = || Vec::from_iter(shard.groups().borrow().on_topic(id.topic).cloned());
+        for group in group.map_or_else(on_topic, |group| vec![group]) {
+            // If it cannot begin now, the first worker tries again.
+            let _ = self.queue(&group).await;
+        }
     }
 
     fn entry_of(&self, group: &str) -> Option<(QueueEntry, GroupConfig)> {
@@ -94,6 +147,7 @@ impl PartitionQueues {
     pub async fn queue(&self, group: &str) -> Result<Rc<LiveQueue>, QueueError> {
         let mut found_start = None;
         loop {
+            self.check_running()?;
             let (entry, config) = self.entry_of(group).ok_or_else(|| QueueError::unknown(group))?;
             let known = self.queues.borrow().get(&entry.id).cloned();
             let state = match (known, found_start) {
@@ -118,7 +172,7 @@ impl PartitionQueues {
     }
 
     async fn start_of(&self, entry: QueueEntry, config: &GroupConfig) -> Result<i64, QueueError> {
-        let end = readable_end(&self.log, config.reads_committed);
+        let end = self.end_for(config).await?;
         let start = match entry.from {
             _ if self.log.id().partition >= entry.partitions => 0,
             QueueStart::Begin => 0,
@@ -130,32 +184,82 @@ impl PartitionQueues {
         Ok(start.max(self.log.start_offset()))
     }
 
+    /// The offset after the last record that a queue may read. A new leader learns it from its followers.
+    async fn end_for(&self, config: &GroupConfig) -> Result<i64, QueueError> {
+        match self.state_log.shard().end_known(&self.log).await {
+            true => Ok(readable_end(&self.log, config.reads_committed)),
+            false => Err(QueueError(
+                ErrorKind::NotLeader,
+                "too few replicas of the partition are in sync".to_owned(),
+            )),
+        }
+    }
+
+    fn check_running(&self) -> Result<(), QueueError> {
+        if self.state_log.is_current() && !self.has_ended.get() { Ok(()) } else { Err(self.why_ended()) }
+    }
+
+    fn why_ended(&self) -> QueueError {
+        let shard = self.state_log.shard();
+        match shard.replicas().is_none() || is_deleted(shard, self.log.id().topic) {
+            true => QueueError(ErrorKind::UnknownTopic, "the topic of the queue was deleted".to_owned()),
+            false => ErrorKind::NotLeader.into(),
+        }
+    }
+
     /// Replaces the queue of a group by one that starts at this offset, or at the nearer end of the log.
-    pub fn reset(&self, group: &str, start: i64) -> Result<Rc<LiveQueue>, QueueError> {
+    pub async fn reset(&self, group: &str, start: i64) -> Result<Rc<LiveQueue>, QueueError> {
         let (entry, config) = self.entry_of(group).ok_or_else(|| QueueError::unknown(group))?;
+        let start = start.min(self.end_for(&config).await?).max(self.log.start_offset());
+        self.check_running()?;
         if let Some(earlier) = self.queues.borrow().get(&entry.id) {
             earlier.end(QueueError(ErrorKind::NotLeader, "the queue was reset; join it again".into()));
         }
-        let start = start.min(readable_end(&self.log, config.reads_committed)).max(self.log.start_offset());
+
         Ok(self.begin((entry.id, group.into()), config, Restored::at(start)))
     }
 
-    /// Ends a queue that was deleted.
-    pub fn remove(&self, id: u64) {
-        if let Some(queue) = self.queues.borrow_mut().remove(&id) {
-            queue.end(QueueError::unknown(&queue.group));
-        }
+    /// The topic, and how many records wait for their due time, if the partition has a schedule.
+    pub fn scheduled(&self) -> Option<(String, usize)> {
+        Some((self.log.topic_name().to_string(), self.scheduler.borrow().as_ref()?.waiting()))
     }
 
     pub fn all(&self) -> Vec<Rc<LiveQueue>> {
         self.queues.borrow().values().cloned().collect()
     }
 
-    /// Runs until the topic is deleted.
-    pub async fn run(&self) {
+    /// Runs while this node leads the partition. Returns why that has ended.
+    pub async fn run(&self) -> QueueError {
+        select(pin!(self.run_queues()), pin!(self.run_schedule())).await;
+        let why = self.why_ended();
+        self.has_ended.set(true);
+        self.scheduler.take();
+        self.queues.take().into_values().for_each(|queue| queue.end(why.clone()));
+        self.agenda.replies.take().into_iter().for_each(|reply| reply.stored(Err(&why)));
+        why
+    }
+
+    async fn run_schedule(&self) {
+        let scheduler = loop {
+            if let Some(scheduler) = self.scheduler.borrow().clone() {
+                break scheduler;
+            }
+            self.schedule_added.notified().await;
+        };
+        let save = async || {
+            self.state_log.write(Vec::from_iter(self.schedule_record())).await?;
+            self.shorten().await;
+            Ok(())
+        };
+        // Boxed, so that a partition without a schedule does not have this state.
+        Box::pin(scheduler.run(self.state_log.epoch(), save)).await;
+    }
+
+    async fn run_queues(&self) {
         while self.state_log.is_current() {
             let (has_work, log_changed) = (self.agenda.has_work.notified(), self.state_log.log_changed());
             let next_tick = self.tick();
+            self.hold_records();
             for id in self.agenda.with_letters.take() {
                 self.queues
                     .borrow()
@@ -172,9 +276,18 @@ impl PartitionQueues {
                 None => _ = select(has_work, log_changed).await,
             }
         }
-        let deleted = QueueError(ErrorKind::UnknownTopic, "the topic of the queue was deleted".to_owned());
-        self.queues.take().into_values().for_each(|queue| queue.end(deleted.clone()));
-        self.agenda.replies.take().into_iter().for_each(|reply| reply.stored(Err(&deleted)));
+    }
+
+    /// Lets retention remove what the queues of `retention.queues` have done. One that does not exist has
+    /// done nothing.
+    fn hold_records(&self) {
+        let start_of = |group: &String| {
+            let id =
+                self.state_log.shard().groups().borrow().get(group)?.queues.get(&self.log.id().topic)?.id;
+            self.queues.borrow().get(&id).map(|queue| queue.stored_start.get().min(queue.machine().start()))
+        };
+        let first = self.log.config().retention_queues.iter().map(|group| start_of(group).unwrap_or(0)).min();
+        first.inspect(|offset| self.log.hold_from(*offset));
     }
 
     /// Runs the timers that are due. Returns the time until the next one.
@@ -195,13 +308,12 @@ impl PartitionQueues {
             let Some(queue) = self.queues.borrow().get(&id).cloned() else { continue };
             if let Some((ticket, update)) = queue.change(|machine, _| machine.update()) {
                 records.push(self.record(id, &update));
-                written.push((queue, ticket));
+                written.push((queue, ticket, update.start));
             }
         }
         let mut replies = self.agenda.replies.take();
         while self.state_log.write(records.clone()).await.is_err() {
-            let words =
-                "the broker cannot write the state of the queue now, and tries again; its disk may be full";
+            let words = "the state of the queue cannot be written now, and the broker tries again; a disk may be full, or too few replicas are in sync";
             let error = QueueError(ErrorKind::Undecided, words.to_owned());
             replies.drain(..).chain(self.agenda.replies.take()).for_each(|reply| reply.stored(Err(&error)));
             if !self.state_log.is_current() {
@@ -210,57 +322,29 @@ impl PartitionQueues {
             sleep(DISK_RETRY_AFTER).await;
         }
         replies.into_iter().for_each(|reply| reply.stored(Ok(())));
-        for (queue, ticket) in written {
+        for (queue, ticket, start) in written {
+            queue.stored_start.set(start);
             queue.change_and_wake(|machine, _| machine.committed(ticket));
         }
+        if self.state_log.shard().store().health() == Health::DiskFull {
+            // The room that is kept for outcomes lasts only for some hundred commits.
+            self.hold_records();
+            return sleep(DISK_RETRY_AFTER).await;
+        }
+        self.shorten().await;
+    }
+
+    async fn shorten(&self) {
         let snapshot = |queue: &Rc<LiveQueue>| self.record(queue.id, &queue.machine().snapshot());
-        self.state_log
-            .shorten(QUEUE_LOG_BYTES, || self.queues.borrow().values().map(snapshot).collect())
-            .await;
+        let state = || self.queues.borrow().values().map(snapshot).chain(self.schedule_record()).collect();
+        self.state_log.shorten(QUEUE_LOG_BYTES, state).await;
+    }
+
+    fn schedule_record(&self) -> Option<StateRecord> {
+        Some((SCHEDULE.to_vec(), Some(self.scheduler.borrow().as_ref()?.progress(self.state_log.epoch()))))
     }
 
     fn record(&self, id: u64, update: &Update) -> StateRecord {
         (id.to_le_bytes().to_vec(), Some(update.encode(self.state_log.epoch())))
-    }
-}
-
-/// The state of each queue in a state log, by its id.
-async fn read_states(
-    state_log: &StateLog,
-    log: &Partition,
-) -> Result<Result<BTreeMap<u64, Restored>, Unreadable>, ErrorKind> {
-    let (epochs, log_end) = (log.epochs(), log.log_end());
-    let (mut states, mut result) = (BTreeMap::new(), Ok(()));
-    let mut apply = |key: &[u8], value: &[u8]| {
-        let (update, epoch) = Update::decode(value)?;
-        let id = u64::from_le_bytes(key.try_into().map_err(|_| Unreadable::Malformed)?);
-
-        states.entry(id).or_insert_with(|| Restored::at(0)).apply(&update, end_of(epoch, &epochs, log_end));
-        Ok(())
-    };
-    let see = |record: &Record<'_>| {
-        result =
-            result.and_then(|()| apply(record.key.unwrap_or_default(), record.value.unwrap_or_default()));
-        true
-    };
-    state_log.read(see).await?;
-    Ok(result.map(|()| states))
-}
-
-/// The offset up to which the log has the records that it had in an epoch. With `ack=memory`, a crash can
-/// take records that are done, and others then get their offsets.
-fn end_of(epoch: i32, epochs: &[EpochStart], log_end: i64) -> i64 {
-    epochs.iter().find(|start| start.leader_epoch > epoch).map_or(log_end, |later| later.first_offset)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_epoch_ends_where_a_later_one_begins_also_if_it_has_no_records() {
-        let epochs =
-            [(2, 0), (5, 40)].map(|(leader_epoch, first_offset)| EpochStart { leader_epoch, first_offset });
-        assert_eq!([1, 2, 3, 5, 6].map(|epoch| end_of(epoch, &epochs, 90)), [0, 40, 40, 90, 90]);
     }
 }

@@ -106,6 +106,50 @@ impl Records {
             .map(move |one| Found { offset: one.offset(batch.header()), key: one.key.map(hash) })
     }
 
+    /// The record at an offset, if the log has one for workers there.
+    pub async fn find(&self, offset: i64) -> Result<Option<Found>, ReadError> {
+        let is_in_log = || (self.log.start_offset()..self.end()).contains(&offset);
+        let batch = match is_in_log() {
+            true => self.batches(offset..offset + 1).await,
+            false => Ok(Vec::new()),
+        };
+        let Some(batch) =
+            batch.or_else(|error| if is_in_log() { Err(error) } else { Ok(Vec::new()) })?.into_iter().next()
+        else {
+            return Ok(None);
+        };
+        Ok(match self.scan(&header_of(&batch), batch).await? {
+            Scanned::Nothing => None,
+            Scanned::Full => Some(Found { offset, key: None }),
+            Scanned::Indexed(batch) => {
+                self.found(&batch, offset).next().filter(|found| found.offset == offset)
+            }
+        })
+    }
+
+    /// Whether compaction has removed all records of these pieces from their batches.
+    pub async fn are_all_removed(&self, pieces: &[Piece], batches: &[Bytes]) -> bool {
+        if self.log.config().compaction.is_none() {
+            return false;
+        }
+        for batch in batches {
+            let header = header_of(batch);
+            let has_wanted = |one: Rc<IndexedBatch>| {
+                within(pieces, header.base_offset..header.next_offset()).any(|wanted| {
+                    self.found(&one, wanted.start).next().is_some_and(|found| found.offset < wanted.end)
+                })
+            };
+            let is_full = header.record_count - 1 == header.last_offset_delta;
+            if is_full
+                || header.record_count > 0
+                    && self.indexed(&header, batch.clone()).await.ok().is_none_or(has_wanted)
+            {
+                return false;
+            }
+        }
+        true
+    }
+
     /// The records of a batch, decompressed.
     pub async fn indexed(&self, header: &BatchHeader, batch: Bytes) -> Result<Rc<IndexedBatch>, ReadError> {
         if let Some(current) = self.current_with(header.base_offset) {

@@ -14,6 +14,8 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use futures_util::future::select;
+use ringlog_broker_base::limits::LEAST_WINDOW;
+use ringlog_broker_cluster::inside::Inside;
 use ringlog_protocol::limits::{LOCK_MS, MAX_REASON_BYTES};
 use ringlog_queue::{Outcome, Piece, Refused, Settlement};
 use ringlog_reactor::marks::mutant;
@@ -25,6 +27,8 @@ use super::error::QueueError;
 use super::live::LiveQueue;
 use super::registry::Queues;
 use crate::ops::access::{Allowed, check};
+use crate::ops::error::ErrorKind;
+use crate::ops::owners::led;
 use crate::ops::partitions::Reader;
 use crate::ops::permissions::to;
 use crate::shard::state::Shard;
@@ -36,6 +40,8 @@ pub struct Worker {
     queue: Rc<LiveQueue>,
     number: ringlog_queue::Worker,
     lock_ms: u64,
+    /// The leader epoch in which it has joined.
+    epoch: i32,
     turn: Notify,
     /// The version of the ACLs that allow it to use the group.
     checked: Cell<Option<u64>>,
@@ -71,7 +77,8 @@ impl Worker {
         let lock_ms = lock_ms.unwrap_or(queue.config().lock_ms);
         let (shard, number) = (Rc::clone(queues.shard()), queues.next_worker());
         let (checked, is_leaving) = Default::default();
-        Ok(Worker { shard, reader, queue, number, lock_ms, turn: Notify::new(), checked, is_leaving })
+        let epoch = reader.log().leader_epoch();
+        Ok(Worker { shard, reader, queue, number, lock_ms, epoch, turn: Notify::new(), checked, is_leaving })
     }
 
     /// How long its locks last.
@@ -93,6 +100,13 @@ impl Worker {
             self.give_back(&mut pieces, end);
             allowed?;
             match read {
+                // A member of a share group would pass only a few of them in each poll.
+                Ok((batches, _)) if self.queue.records.are_all_removed(&pieces, &batches).await => {
+                    pieces.into_iter().for_each(|piece| {
+                        _ = self.settle(piece.offsets, piece.deliveries, Outcome::Acknowledge, "")
+                    });
+                    yield_now().await;
+                }
                 Ok((batches, _)) => {
                     let log = self.queue.records.log().id();
                     self.shard.meters().read(log.topic, batches.iter().map(Bytes::len).sum());
@@ -135,12 +149,13 @@ impl Worker {
             if let Some(offsets) = unscanned.clone() {
                 self.queue.scan(offsets).await?;
             }
+            let most = if self.is_handed_over() { 0 } else { most };
             let pieces = queue.change(|machine, now| machine.take(self.number, most, self.lock_ms, now));
             match unscanned {
                 _ if !pieces.is_empty() => return Ok(pieces),
-                Some(_) => yield_now().await,
-                None if waits => self.wait(changes).await,
-                None => return Ok(pieces),
+                Some(_) if most > 0 => yield_now().await,
+                _ if waits => self.wait(changes).await,
+                _ => return Ok(pieces),
             }
         }
     }
@@ -152,11 +167,17 @@ impl Worker {
             let changes = self.changes();
             let may_find_more = self.queue.machine().counts().ready == 0;
             let has_work = self.queue.machine().has_work_for(self.number);
-            if has_work || may_find_more && self.queue.unscanned().is_some() || self.check().is_err() {
+            let may_take = has_work || may_find_more && self.queue.unscanned().is_some();
+            if may_take && !self.is_handed_over() || self.check().is_err() {
                 return;
             }
             self.wait(changes).await;
         }
+    }
+
+    /// Whether another node is about to lead, which would repeat the jobs that begin now.
+    fn is_handed_over(&self) -> bool {
+        self.shard.replicas().is_some_and(|replicas| replicas.holds_back(self.queue.records.log()))
     }
 
     /// The next change of the queue, and that of its log.
@@ -174,6 +195,12 @@ impl Worker {
     /// Checks that the queue goes on, and that the client may still use it.
     pub fn check(&self) -> Result<(), QueueError> {
         self.queue.check_running()?;
+        // The task of the partition ends the queue too, but it may be waiting for a write.
+        if self.shard.replicas().is_some()
+            && led(&self.shard, self.reader.log().id())?.leader_epoch() != self.epoch
+        {
+            return Err(ErrorKind::NotLeader.into());
+        }
         let version = Some(self.shard.security().version());
         if self.checked.get() != version && !mutant("worker-keeps-rights") {
             self.reader.check_again(&self.shard)?;
@@ -195,6 +222,12 @@ impl Worker {
         outcome: Outcome,
         reason: &str,
     ) -> Result<bool, Refused> {
+        if matches!(outcome, Outcome::RetryAfter(_))
+            && self.queue.lacks_memory()
+            && self.queue.machine().counts().delayed >= LEAST_WINDOW
+        {
+            return Err(Refused::TooManyDelayed(LEAST_WINDOW));
+        }
         let settlement = [Settlement { offsets: offsets.clone(), deliveries: Some(deliveries), outcome }];
         let waits = self.settle_all(&settlement)?;
         if outcome == Outcome::Reject && !reason.is_empty() {

@@ -4,18 +4,20 @@
 use std::cell::{Cell, OnceCell, RefCell};
 use std::path::PathBuf;
 use std::rc::{Rc, Weak};
+use std::sync::Arc;
 
 use ringlog_broker_base::cores::call::Offers;
 use ringlog_broker_base::cores::{CoreError, Cores, JoinCluster, TopicChange};
 use ringlog_broker_base::health::NodeHealth;
 use ringlog_broker_base::limits::{END_KNOWN_WITHIN, checkup_every};
-use ringlog_broker_base::metadata::group::GroupTable;
+use ringlog_broker_base::metadata::group::{Group, GroupTable};
 use ringlog_broker_base::metadata::hosted_topic::HostedTopic;
 use ringlog_broker_base::metadata::this_node::ThisNode;
 use ringlog_broker_base::metadata::topic_table::TopicTable;
 use ringlog_broker_base::meters::Meters;
 use ringlog_broker_base::net::reassembly_budget::ReassemblyBudget;
 use ringlog_broker_base::net::reply_budget::ReplyBudget;
+use ringlog_broker_base::pending::Pending;
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_cluster::control::controller::Controller;
 use ringlog_broker_cluster::control::quorum::{Parts, Quorum};
@@ -24,8 +26,9 @@ use ringlog_broker_cluster::replica::replicas::Replicas;
 use ringlog_protocol::Ack;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{Notified, timeout};
+use ringlog_replication::levels;
 use ringlog_replication::messages::Ends;
-use ringlog_storage::{Appended, Partition, PartitionSpec, Store, StoreError};
+use ringlog_storage::{Appended, Partition, PartitionId, PartitionSpec, Store, StoreError};
 
 use crate::shard::acks::{AckSink, PendingAcks};
 use crate::shard::decompressed::Decompressed;
@@ -39,6 +42,10 @@ pub struct Shard {
     store: Store,
     topics: RefCell<TopicTable>,
     groups: RefCell<GroupTable>,
+    /// The partitions whose queues must follow the metadata: that of one group, or all.
+    changed_queues: Pending<(PartitionId, Option<Arc<str>>)>,
+    /// The records that wait for their due time.
+    scheduled: Cell<usize>,
     /// Produce requests that wait for stable storage.
     disk_acks: PendingAcks,
     /// Produce requests that wait for the memory of other nodes.
@@ -81,6 +88,8 @@ impl Shard {
             store,
             topics: RefCell::new(topics),
             groups: RefCell::default(),
+            changed_queues: Pending::default(),
+            scheduled: Cell::new(0),
             disk_acks: PendingAcks::new(Ack::Disk, &meters),
             memory_acks: PendingAcks::new(Ack::Memory, &meters),
             meters,
@@ -157,9 +166,9 @@ impl Shard {
         self.replicas.as_ref().is_none_or(|replicas| replicas.has_contact())
     }
 
-    /// Whether this node serves queues. One in a cluster does not.
+    /// Whether this node serves queues. A cluster needs a level for them.
     pub fn has_queues(&self) -> bool {
-        self.replicas().is_none()
+        self.replicas().is_none_or(|replicas| replicas.cluster().level >= levels::QUEUES)
     }
 
     /// This core's copy of the topic table.
@@ -170,6 +179,31 @@ impl Shard {
     /// This core's copy of the settings and queues of groups.
     pub fn groups(&self) -> &RefCell<GroupTable> {
         &self.groups
+    }
+
+    /// Replaces a group in this core's copy. Its queues follow.
+    pub fn set_group(&self, _: ByBroker, name: &Arc<str>, group: Arc<Group>) {
+        let before = self.groups.borrow().get(name).cloned().unwrap_or_default();
+        let is_changed = |topic: &&u64| {
+            before.config != group.config || before.queues.get(topic) != group.queues.get(topic)
+        };
+        for topic in before.queues.keys().chain(group.queues.keys()).filter(is_changed) {
+            let count = self.topics.borrow().find(*topic).map_or(0, |known| known.partitions);
+            let ids = (0..count).map(|partition| PartitionId { topic: *topic, partition });
+            for id in ids.filter(|id| self.store.partition(id.state_log()).is_some()) {
+                self.changed_queues.add((id, Some(Arc::clone(name))));
+            }
+        }
+        self.groups.borrow_mut().set(name, group);
+    }
+
+    pub(crate) fn changed_queues(&self) -> &Pending<(PartitionId, Option<Arc<str>>)> {
+        &self.changed_queues
+    }
+
+    /// How many records of this core wait for their due time.
+    pub(crate) fn scheduled(&self) -> &Cell<usize> {
+        &self.scheduled
     }
 
     /// Producers that ask whether their transaction has a partition of this shard.
@@ -316,7 +350,7 @@ impl Shard {
             TopicChange::Prepare(topic) => {
                 let mut has_reset = false;
                 for spec in topic.owned_by(self.index(), shards) {
-                    let partition = self.store.create_partition(spec)?;
+                    let partition = self.create_log(spec)?;
                     // The node had it before, and the journal still has entries of it.
                     if partition.quarantined().is_some() {
                         let reset = self.store.reset(&partition, 0).await;
@@ -329,12 +363,15 @@ impl Shard {
                 }
             }
             TopicChange::Publish(topic) => self.topics.borrow_mut().insert(topic),
-            TopicChange::AddStateLogs(topic) => {
-                for spec in topic.owned_by(self.index(), shards).filter(|spec| spec.id.is_state_log()) {
-                    self.store.create_partition(spec)?;
+            TopicChange::AddLogs(topic) => {
+                for spec in topic
+                    .owned_by(self.index(), shards)
+                    .filter(|spec| self.store.partition(spec.id).is_none())
+                {
+                    self.create_log(spec)?;
                 }
             }
-            TopicChange::Group(name, group) => self.groups.borrow_mut().set(&name, group),
+            TopicChange::Group(name, group) => self.set_group(ByBroker, &name, group),
             TopicChange::Configure(topic) => {
                 for PartitionSpec { id, config, .. } in topic.owned_by(self.index(), shards) {
                     if let Some(partition) = self.store.partition(id) {
@@ -366,6 +403,20 @@ impl Shard {
             }
         }
         Ok(())
+    }
+
+    fn create_log(&self, spec: PartitionSpec) -> Result<Rc<Partition>, StoreError> {
+        self.store.create_partition(spec).inspect(|log| self.note_log(log))
+    }
+
+    /// The store has this log. If it is a further one, its partition has queues or a schedule.
+    pub(crate) fn note_log(&self, log: &Partition) {
+        if log.id().is_state_log() {
+            self.store.keep_room_for(log);
+        }
+        if !log.id().is_records() {
+            self.changed_queues.add((log.id().records(), None));
+        }
     }
 
     async fn remove_partitions(&self, topic: &HostedTopic) -> Result<(), CoreError> {

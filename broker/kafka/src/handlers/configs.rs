@@ -184,8 +184,10 @@ fn type_of(setting: &Described) -> i8 {
     const LONG: i8 = 5;
     const DOUBLE: i8 = 6;
     const LIST: i8 = 7;
-    let is_long =
-        |key: &str| key.ends_with(".ms") || key.ends_with("retention.bytes") || key == "flush.messages";
+    let is_long = |key: &str| {
+        let is_time = key.ends_with(".ms") && !key.starts_with("share.");
+        is_time || key.ends_with("retention.bytes") || key == "flush.messages"
+    };
     let is_list = |key| is_list(key) || ["advertised.listeners", "log.cleanup.policy"].contains(&key);
     match (setting.key, &*setting.value) {
         (_, "true" | "false") => BOOLEAN,

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{Either, select};
-use ringlog_broker_base::limits::{FETCH_BYTES, FETCH_MAX_WAIT};
+use ringlog_broker_base::limits::{FETCH_BYTES, FETCH_MAX_WAIT, PEER_RETRY_AFTER};
 use ringlog_broker_engine::coordinators::topic_id::uuid_of;
 use ringlog_broker_engine::ops::error::ErrorKind;
 use ringlog_broker_engine::queues::Piece;
@@ -128,7 +128,7 @@ async fn fetch(
     limits: Limits,
     all: &mut ByPartition,
 ) {
-    let until = now() + Duration::from_millis(limits.wait_ms.max(0) as u64).min(FETCH_MAX_WAIT);
+    let mut until = now() + Duration::from_millis(limits.wait_ms.max(0) as u64).min(FETCH_MAX_WAIT);
     // A pause after the records are locked would keep them from other workers.
     let throttle = client.throttle();
     let is_over = || !throttle.pause(Rate::Consume).is_zero();
@@ -140,9 +140,12 @@ async fn fetch(
     while !is_over() && !client.replies.has_ended() {
         let cores = take(call, session, room, all).await;
         let has_records = all.values().any(|done| !done.acquired.is_empty());
-        let has_failed = |one| all.get(one).is_some_and(|done: &Done| done.fetch_error.is_some());
-        let have_all_failed = !session.partitions.is_empty() && session.partitions.iter().all(has_failed);
-        if has_records || have_all_failed || now() >= until || call.shard().is_stopping() {
+        if all.values().any(|done| done.fetch_error.is_some()) {
+            // The client must look for the next leader soon. But without any pause, it would ask in a tight
+            // loop.
+            until = until.min(now() + PEER_RETRY_AFTER);
+        }
+        if has_records || now() >= until || call.shard().is_stopping() {
             return;
         }
         let (ready, woken) = mailbox::channel(1);

@@ -14,7 +14,7 @@ use ringlog_broker_engine::coordinators::groups::described::Listed;
 use ringlog_broker_engine::coordinators::topic_id::uuid_of;
 use ringlog_broker_engine::ops::access::{Allowed, allows};
 use ringlog_broker_engine::ops::error::{ErrorKind, HasKind};
-use ringlog_broker_engine::ops::owners::log_of;
+use ringlog_broker_engine::ops::owners::{is_elsewhere, log_of};
 use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::queues::administration::{self, config_of};
 use ringlog_kafka::Code;
@@ -202,7 +202,10 @@ pub async fn list(call: &Call) -> Vec<Listed> {
         protocol_type: "share".to_owned(),
         kind: "share",
     };
-    all.into_iter().filter(|(name, _)| call.may::<to::ListGroup>(name)).map(listed).collect()
+    // Only its coordinator knows the members of a group.
+    let is_here =
+        |name: &str| log_of(shard, GROUPS_TOPIC, name).ok().is_none_or(|(_, log)| !is_elsewhere(shard, log));
+    all.into_iter().filter(|(name, _)| is_here(name) && call.may::<to::ListGroup>(name)).map(listed).collect()
 }
 
 /// Deletes a share group without members. `None`: there is no share group with this name.

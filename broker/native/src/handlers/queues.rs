@@ -1,4 +1,5 @@
-//! Queue: creates, changes, resets, describes and deletes the queues of a group.
+//! Queue: creates, changes, resets, describes and deletes the queues of a group, decides about their dead
+//! records, and lets a topic take scheduled ones.
 
 use std::sync::Arc;
 
@@ -8,6 +9,7 @@ use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_engine::queues::administration;
 use ringlog_broker_engine::queues::error::QueueError;
 use ringlog_broker_engine::queues::inspection::{self, Described};
+use ringlog_broker_engine::queues::revival::{self, Fate};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{Position, QueueAction, QueuePartition, QueueReply, QueueRequest};
 use ringlog_protocol::{ErrorCode, Kind};
@@ -21,22 +23,7 @@ pub const FILE: &str = file!();
 pub fn handle(request: Request<'_>) -> Outcome {
     let QueueRequest { group, action } = request.message()?;
     match action {
-        QueueAction::Create { topic, from } => {
-            let (group, topic) = (request.require(group)?, request.require(topic)?);
-            let from = match from {
-                Position::Begin => QueueStart::Begin,
-                Position::End => QueueStart::End,
-                Position::Time(ms) => QueueStart::Time(ms),
-                Position::Offset(_) => {
-                    let message =
-                        "a queue starts at the beginning, at the end or at a time, and not at an offset";
-                    return Err(request.refuse_with(ErrorCode::InvalidConfig, message));
-                }
-            };
-            change(&request, async move |shard, caller| {
-                administration::create(shard, caller, group.by_name(), topic.by_name(), from).await
-            })
-        }
+        QueueAction::Create { topic, from } => create(&request, (group, topic), from),
         QueueAction::Alter(changes) => {
             let group = request.require(group)?;
             change(&request, async move |shard, caller| {
@@ -56,6 +43,12 @@ pub fn handle(request: Request<'_>) -> Outcome {
                 .await
             })
         }
+        QueueAction::Redrive { topic, records } => decide(&request, (group, topic), records, Fate::Redrive),
+        QueueAction::Discard { topic, records } => decide(&request, (group, topic), records, Fate::Discard),
+        QueueAction::Schedule { topic } => {
+            let topic = request.require(topic)?;
+            change(&request, async move |shard, _| administration::add_schedule(shard, topic.by_name()).await)
+        }
         QueueAction::Delete => {
             let group = request.require(group)?;
             change(&request, async move |shard, caller| {
@@ -65,6 +58,7 @@ pub fn handle(request: Request<'_>) -> Outcome {
         QueueAction::Settings => {
             let group = request.require(group)?;
             answer(&request, async move |shard, _| {
+                inspection::catch_up(shard).await;
                 let all = inspection::settings(shard, group.by_name()).into_iter();
                 Ok(QueueReply::Settings(all.map(|one| (one.key.to_owned(), one.value)).collect()))
             })
@@ -76,10 +70,41 @@ pub fn handle(request: Request<'_>) -> Outcome {
                 Ok(QueueReply::Described(all.into_iter().map(on_wire).collect()))
             })
         }
-        QueueAction::List => {
-            answer(&request, async |shard, caller| Ok(QueueReply::Listed(inspection::list(shard, caller))))
-        }
+        QueueAction::List => answer(&request, async |shard, caller| {
+            inspection::catch_up(shard).await;
+            Ok(QueueReply::Listed(inspection::list(shard, caller)))
+        }),
     }
+}
+
+fn create(request: &Request<'_>, (group, topic): (String, String), from: Position) -> Outcome {
+    let (group, topic) = (request.require(group)?, request.require(topic)?);
+    let from = match from {
+        Position::Begin => QueueStart::Begin,
+        Position::End => QueueStart::End,
+        Position::Time(ms) => QueueStart::Time(ms),
+        Position::Offset(_) => {
+            let message = "a queue starts at the beginning, at the end or at a time, and not at an offset";
+            return Err(request.refuse_with(ErrorCode::InvalidConfig, message));
+        }
+    };
+    change(request, async move |shard, caller| {
+        administration::create(shard, caller, group.by_name(), topic.by_name(), from).await
+    })
+}
+
+fn decide(
+    request: &Request<'_>,
+    (group, topic): (String, String),
+    records: Vec<(u32, i64)>,
+    fate: Fate,
+) -> Outcome {
+    let (group, topic) = (request.require(group)?, request.require(topic)?);
+    answer(request, async move |shard, caller| {
+        revival::decide(shard, caller, (group.by_name(), topic.by_name()), records, fate)
+            .await
+            .map(QueueReply::LeftOut)
+    })
 }
 
 /// Replies in the background.
@@ -108,8 +133,9 @@ fn change(
 }
 
 fn on_wire(described: Described) -> QueuePartition {
-    let Described { topic, partition, start, lag, counts, totals, workers, oldest_ms, trouble, .. } =
-        described;
-    let (out, delayed, dead, lost) = (counts.out as u64, counts.delayed as u64, totals.dead, totals.lost);
+    let Described {
+        topic, partition, start, lag, out, delayed, dead, lost, workers, oldest_ms, trouble, ..
+    } = described;
+
     QueuePartition { topic, partition, start, lag, out, delayed, dead, lost, workers, oldest_ms, trouble }
 }

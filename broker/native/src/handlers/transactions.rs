@@ -8,7 +8,7 @@ use ringlog_broker_engine::coordinators::transactions::joining::TransactionOf;
 use ringlog_broker_engine::ops::access::Allowed;
 use ringlog_broker_engine::ops::error::ErrorKind;
 use ringlog_broker_engine::ops::permissions::to;
-use ringlog_broker_engine::ops::produce::check_topic;
+use ringlog_broker_engine::ops::produce::check_for_transaction;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::Kind;
 use ringlog_protocol::internal_topics::TRANSACTIONS_TOPIC;
@@ -54,7 +54,7 @@ pub fn handle_join(request: Request<'_>) -> Outcome {
     let Join { transaction, producer, epoch } = request.message()?;
     let transaction = TransactionOf::new(request.require(transaction.as_str())?, true);
     let partition = request.partition()?;
-    check_topic(request.shard, &partition).map_err(|error| request.refuse(error))?;
+    check_for_transaction(request.shard, &partition).map_err(|error| request.refuse(error))?;
     let handle = request.header.handle;
 
     request.park(async move |shard, session, number| {

@@ -64,7 +64,7 @@ impl Machines {
     }
 
     /// Stops a node, and starts it with another release.
-    fn restart_with(&self, node: u32, release: Option<u8>) {
+    pub(super) fn restart_with(&self, node: u32, release: Option<u8>) {
         self.kill(node);
         self.hosts[&node].set_release(release);
         self.start(node);
@@ -91,10 +91,10 @@ fn a_new_cluster_has_the_newest_level_and_refuses_earlier_releases() {
             sleep(PAUSE).await;
         }
         let refused = machines.refusal_of_earlier(LATER).await;
-        assert!(refused.contains("level 2") && refused.contains("up to 1"), "{refused}");
+        assert!(refused.contains("level 3") && refused.contains("up to 1"), "{refused}");
         machines.kill(3);
         let refused = machines.refusal_of_earlier(3).await;
-        assert!(refused.contains("data of level 2") && refused.contains("up to 1"), "{refused}");
+        assert!(refused.contains("data of level 3") && refused.contains("up to 1"), "{refused}");
         assert_eq!(machines.open().await.produce("served on").await, 0);
     });
 }
@@ -243,7 +243,7 @@ async fn go_back_while_the_level_rises(machines: &Machines) {
     let reason = machines.try_release(1, EARLIER);
     let _ = timeout(Duration::from_secs(20), machines.hosts[&1].ended()).await;
     let refused = reason.take();
-    assert!(refused.is_empty() || refused.contains("data of level 2"), "{refused}");
+    assert!(refused.is_empty() || refused.contains("data of level 3"), "{refused}");
 }
 
 #[test]

@@ -22,6 +22,7 @@ mod orderly_stops;
 mod own_clients;
 mod planned;
 mod proposals;
+mod queues;
 mod scale;
 mod security;
 mod sickness;

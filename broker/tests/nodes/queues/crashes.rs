@@ -94,7 +94,9 @@ fn a_long_state_log_is_shortened_and_keeps_delays_and_settings_over_a_start() {
         assert!(settings.contains(&("share.delivery.count.limit".to_owned(), "7".to_owned())));
         let mut worker = shop.worker(1).await;
         let job = worker.next().await.unwrap();
-        assert_eq!((number_of(&job), job.deliveries(), began.elapsed().as_secs()), (0, 2, 1_000));
+        // A stored delay is in whole milliseconds.
+        let seconds = (began.elapsed() + SECOND / 500).as_secs();
+        assert_eq!((number_of(&job), job.deliveries(), seconds), (0, 2, 1_000));
         job.ack().await.unwrap();
         assert_eq!(drain(&mut worker).await, [0_u32; 0]);
     });

@@ -15,6 +15,7 @@ async fn letters(shop: &Shop) -> Vec<String> {
         let headers = letter
             .headers
             .iter()
+            .filter(|one| one.name != "__dlq.topic.id")
             .map(|one| format!(" {}={}", one.name.replace("__dlq.errors", ""), text(&one.value)));
         found.push(format!("{}:{}{}", text(&letter.key), text(&letter.value), String::from_iter(headers)));
     }

@@ -23,8 +23,7 @@ fn a_queue_of_committed_records_leaves_out_aborted_ones_and_waits_for_open_ones(
 #[test]
 fn what_retention_removes_counts_as_lost_and_a_job_that_is_out_does_not() {
     run(1, &[], async |shop| {
-        let retention = [("retention.ms".to_owned(), Some("60000".to_owned()))];
-        shop.client.admin().alter_topic(ORDERS, retention).await.unwrap();
+        shop.set_on_topic(&[("retention.ms", "60000")]).await;
         shop.send(0..10, 1).await;
         let mut worker = shop.worker(1).await;
         let job = next(&mut worker).await.unwrap();
@@ -39,19 +38,15 @@ fn what_retention_removes_counts_as_lost_and_a_job_that_is_out_does_not() {
 #[test]
 fn records_that_compaction_removes_are_done() {
     run(1, &[], async |shop| {
-        let compacted = [("cleanup.policy", "compact"), ("segment.ms", "1000")];
-        shop.client
-            .admin()
-            .alter_topic(ORDERS, compacted.map(|(key, value)| (key.to_owned(), Some(value.to_owned()))))
-            .await
-            .unwrap();
+        shop.set_on_topic(&[("cleanup.policy", "compact"), ("segment.ms", "1000")]).await;
         shop.set("share.partition.max.record.locks", "20").await;
         shop.send_all((0..50).map(|number| Record::new(number.to_string()).key((number % 3).to_string())))
             .await;
         // The queue has read the first records before they go.
         next(&mut shop.worker(1).await).await.unwrap().give_back();
         sleep(600 * SECOND).await;
-        shop.worker(1).await.close().await.unwrap();
+        // The first push has a record, although the queue has read twenty that are gone.
+        assert!(shop.bare_worker().await.take(1).await.0[0].first >= 20);
         let done = drain(&mut shop.worker(4).await).await;
         assert!(done.ends_with(&[47, 48, 49]), "{done:?}");
         let QueuePartition { lag, lost, .. } = shop.described().await[0];
@@ -59,22 +54,49 @@ fn records_that_compaction_removes_are_done() {
     });
 }
 
+/// The first offset of partition 0.
+async fn log_start(shop: &Shop) -> i64 {
+    shop.client.admin().offsets(ORDERS, 0, Position::Begin).await.unwrap().offset
+}
+
 #[test]
-fn an_outcome_that_a_full_disk_refuses_is_stored_when_there_is_space() {
+fn retention_waits_for_the_queues_that_the_topic_names() {
     run(1, &[], async |shop| {
-        shop.send(0..3, 1).await;
-        let mut worker = shop.worker(1).await;
-        let job = next(&mut worker).await.unwrap();
+        shop.set_on_topic(&[("retention.ms", "60000"), ("retention.queues", "billing, mails")]).await;
+        shop.send(0..10, 1).await;
+        assert_eq!(drain(&mut shop.worker(1).await).await, all(0..10));
+        sleep(600 * SECOND).await;
+        assert_eq!(log_start(shop).await, 0, "the other queue does not exist yet");
+        assert_eq!(drain(&mut shop.client.queue(ORDERS, "mails").build().await.unwrap()).await, all(0..10));
+        sleep(60 * SECOND).await;
+        assert_eq!(log_start(shop).await, 10);
+    });
+}
+
+#[test]
+fn workers_free_a_full_disk_if_the_topic_removes_what_is_done() {
+    run(1, &[], async |shop| {
+        shop.set_on_topic(&[
+            ("retention.consumed", "true"),
+            ("retention.queues", BILLING),
+            ("segment.bytes", "1048576"),
+        ])
+        .await;
+        shop.worker(1).await.close().await.unwrap();
         let (mut client, handle) = shop.node.open().await;
         leave(&shop.disk, 10 << 20);
         let end = crate::full_disk::fill(&mut client, handle).await;
         while client.try_send_batch(handle, crate::batch_of(&["small"])).await.is_ok() {}
-        assert_eq!(job.ack().await, Err(SettleError::OutcomeUnknown));
-        leave(&shop.disk, 1 << 40);
-        sleep(SILENCE).await;
+        assert_eq!(log_start(shop).await, 0);
+        let mut worker = shop.worker(100).await;
         next(&mut worker).await.unwrap().ack().await.unwrap();
-        let described = shop.described().await.remove(0);
-        assert!(described.start == 2 && described.lag as i64 >= end - 2, "{described:?}");
+        while let Some(job) = next(&mut worker).await {
+            job.ack_later();
+        }
+        worker.close().await.unwrap();
+        sleep(60 * SECOND).await;
+        assert!(log_start(shop).await > end / 2);
+        shop.send(0..1, 1).await;
     });
 }
 

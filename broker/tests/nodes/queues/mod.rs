@@ -5,6 +5,8 @@ mod crashes;
 mod dead_letters;
 mod deliveries;
 mod logs;
+mod redrive;
+mod schedule;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -84,6 +86,11 @@ impl Shop {
 
     async fn set(&self, key: &str, value: &str) {
         self.client.admin().alter_queue(BILLING, [(key.to_owned(), Some(value.to_owned()))]).await.unwrap();
+    }
+
+    async fn set_on_topic(&self, settings: &[(&str, &str)]) {
+        let changes = settings.iter().map(|(key, value)| (key.to_string(), Some(value.to_string())));
+        self.client.admin().alter_topic(ORDERS, changes).await.unwrap();
     }
 
     async fn described(&self) -> Vec<QueuePartition> {

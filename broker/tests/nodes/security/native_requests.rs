@@ -136,6 +136,15 @@ fn of_queues() -> Vec<Row> {
             &[(Read, QUEUE), (Read, ORDERS)],
             QueueAction::Reset { topic: ORDERS.1.into(), starts: vec![(0, 0)] },
         ),
+        queue(
+            &[(Read, QUEUE), (Read, ORDERS)],
+            QueueAction::Redrive { topic: ORDERS.1.into(), records: vec![(0, 0)] },
+        ),
+        queue(
+            &[(Read, QUEUE), (Read, ORDERS)],
+            QueueAction::Discard { topic: ORDERS.1.into(), records: vec![(0, 0)] },
+        ),
+        queue(&[(Write, ORDERS)], QueueAction::Schedule { topic: ORDERS.1.into() }),
         queue(&[(DescribeConfigs, QUEUE)], QueueAction::Settings),
         queue(&[(Describe, QUEUE), (Describe, ORDERS)], QueueAction::Describe).lists_orders(),
         Row {

@@ -1,4 +1,4 @@
-//! Changes the settings and the queues of groups, on a node without a cluster.
+//! Changes the settings and the queues of groups on a node without a cluster, and creates further logs.
 //!
 //! Invariant: the state logs of a topic are durable in `hosted`, and exist, before the cluster's file names
 //! a queue on it. Tested by `acknowledged_jobs_stay_done_after_crashes`.
@@ -6,11 +6,12 @@
 use std::sync::Arc;
 
 use ringlog_broker_base::cores::TopicChange;
-use ringlog_broker_base::limits::MAX_GROUP_ENTRY_BYTES;
+
 use ringlog_broker_base::metadata::copied_file::Space;
-use ringlog_broker_base::metadata::group::Group;
+use ringlog_broker_base::metadata::group::{Group, Logs};
 
 use super::Controller;
+use crate::control::group_checks::{bytes_of, check_growth};
 use crate::control::topic_checks::{check_room, logs_of};
 use crate::control::topic_error::TopicError;
 
@@ -40,32 +41,38 @@ impl Controller {
         let mut cluster = self.metadata().cluster.clone();
         cluster.groups.insert(name.to_owned(), Group::clone(group));
         cluster.groups.retain(|_, group| *group != Group::default());
-        let has_grown = group.queues.len() > before.queues.len() || group.config.len() > before.config.len();
-        if has_grown && cluster.bytes_of_groups() > MAX_GROUP_ENTRY_BYTES {
-            return Err(TopicError::Config(format!(
-                "the names and settings of all queues may have {} MiB; delete some with `ringlog group delete`",
-                MAX_GROUP_ENTRY_BYTES >> 20
-            )));
-        }
+        let has_grown = check_growth(name, (before, group), self.bytes_of_groups(), &cluster.access)?;
         for topic in group.queues.keys().filter(|topic| !before.queues.contains_key(topic)) {
-            self.add_state_logs(*topic).await?;
+            self.create_logs(*topic, Logs::WithState).await?;
         }
         self.store_cluster(cluster, if has_grown { Space::Free } else { Space::Reserved }).await?;
         Ok(self.change_shards(TopicChange::Group(name.into(), Arc::clone(group))).await?)
     }
 
-    /// Gives each partition of a topic a state log, unless they have one. The logs stay as long as the topic.
-    async fn add_state_logs(&self, topic: u64) -> Result<(), TopicError> {
+    pub(in crate::control) fn bytes_of_groups(&self) -> usize {
+        bytes_of(self.metadata().cluster.groups.iter().map(|(name, group)| (name.as_str(), group)))
+    }
+
+    /// Gives each partition of a topic these logs, unless they have them. The logs stay as long as the topic.
+    ///
+    /// # Errors
+    /// If that is not possible now.
+    pub async fn add_logs(&self, topic: u64, logs: Logs) -> Result<(), TopicError> {
+        let _turn = self.take_turn().await?;
+        self.create_logs(topic, logs).await
+    }
+
+    async fn create_logs(&self, topic: u64, logs: Logs) -> Result<(), TopicError> {
         let mut node = self.metadata().node.clone();
-        let taken = logs_of(&self.metadata());
-        let hosted = node.hosted.iter_mut().find(|hosted| hosted.id == topic);
-        let hosted = hosted.expect("a new queue is on a topic that exists");
-        if std::mem::replace(&mut hosted.has_state_logs, true) {
-            return Ok(());
+        let lacking = node.hosted.iter_mut().find(|hosted| hosted.id == topic && hosted.logs() < logs);
+        let Some(hosted) = lacking else { return Ok(()) };
+        if !hosted.is_replicated {
+            let more = hosted.numbers().len() as u32 * (logs.count() - hosted.logs().count());
+            check_room(logs_of(&self.metadata()), more)?;
         }
+        *hosted = hosted.clone().with_logs(logs);
         let hosted = Arc::new(hosted.clone());
-        check_room(taken, hosted.numbers().len() as u32)?;
         self.store_node(node, Space::Free).await?;
-        Ok(self.change_shards(TopicChange::AddStateLogs(hosted)).await?)
+        Ok(self.change_shards(TopicChange::AddLogs(hosted)).await?)
     }
 }

@@ -34,6 +34,7 @@ use ringlog_broker_base::limits::MAX_WAITING_CHANGES;
 use ringlog_broker_base::metadata::cluster_file::ClusterFile;
 use ringlog_broker_base::metadata::copied_file::Space;
 use ringlog_broker_base::metadata::error::MetadataError;
+use ringlog_broker_base::metadata::group::Logs;
 use ringlog_broker_base::metadata::hosted_topic::HostedTopic;
 use ringlog_broker_base::metadata::load::Metadata;
 use ringlog_broker_base::metadata::node_file::NodeFile;
@@ -288,16 +289,15 @@ impl Controller {
             let check = || {
                 let known = self.visible_topic(name)?;
                 let count = added_partitions(name, known.partitions, *partitions)?;
-                let has_state_logs = self.hosted(known.id).is_some_and(|hosted| hosted.has_state_logs);
-                let logs = count << u32::from(has_state_logs);
-                check_room(taken, logs)?;
-                Ok((known, count, has_state_logs, logs))
+                let logs = self.hosted(known.id).map_or(Logs::Records, |hosted| hosted.logs());
+                check_room(taken, count * logs.count())?;
+                Ok((known, count, logs))
             };
-            checked.push(check().map(|(known, count, has_state_logs, logs)| {
-                taken += logs as usize;
+            checked.push(check().map(|(known, count, logs)| {
+                taken += (count * logs.count()) as usize;
                 let ranges = vec![(known.partitions, count)];
                 let added =
-                    Arc::new(HostedTopic { partitions: ranges, has_state_logs, ..HostedTopic::of(&known) });
+                    Arc::new(HostedTopic { partitions: ranges, ..HostedTopic::of(&known) }.with_logs(logs));
                 grown.push((Topic { partitions: *partitions, ..known }, added));
             }));
         }

@@ -131,7 +131,15 @@ impl Controller {
             async move {
                 match whole {
                     true => remove_topic(&folder, &left.name, left.id).await,
-                    false => remove_partitions(&folder, &left.name, left.id, left.numbers()).await,
+                    false => {
+                        remove_partitions(
+                            &folder,
+                            &left.name,
+                            left.id,
+                            left.ids_of(0, 1).map(|id| id.partition),
+                        )
+                        .await
+                    }
                 }
             }
         });

@@ -1,0 +1,124 @@
+//! Does the tasks of an errand, on the core that leads their partitions.
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use ringlog_broker_base::cores::HOME_SHARD;
+use ringlog_broker_base::limits::DECIDED_WITHIN;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_queue::Holdup;
+use ringlog_reactor::timeout;
+use ringlog_replication::errand::Errand;
+use ringlog_storage::PartitionId;
+
+use super::errands::{Described, Done, Outcome, Task, Tasks, encode};
+use super::error::QueueError;
+use super::live::LiveQueue;
+use super::registry::Queues;
+use crate::coordinators::groups::coordinator::GroupCoordinator;
+use crate::coordinators::registry::Coordinators;
+use crate::ops::append::{acknowledged, append_own};
+use crate::ops::error::ErrorKind;
+use crate::ops::owners::led;
+use crate::shard::state::Shard;
+
+/// The results of an errand. It is empty if nothing was done.
+pub async fn answer(_: ByBroker, queues: Rc<Queues>, errand: Errand) -> String {
+    let Ok(Tasks { applied, group, all }) = serde_json::from_str(&errand.tasks) else { return String::new() };
+    if let Some(offset) = applied {
+        let has_applied =
+            async move |home: Rc<Shard>| timeout(DECIDED_WITHIN, home.quorum()?.applied(offset)).await.ok();
+        if queues.shard().cores().call(HOME_SHARD, has_applied).await.flatten().is_none() {
+            return String::new();
+        }
+    }
+    let batch = Bytes::from(errand.batch);
+    let run = |(topic, partition, task)| run(&queues, PartitionId { topic, partition }, &group, task, &batch);
+    encode(join_all(all.into_iter().map(run)).await)
+}
+
+async fn run(queues: &Queues, id: PartitionId, group: &str, task: Task, batch: &Bytes) -> Outcome {
+    let (shard, queue) = (queues.shard(), queues.queue(id, group));
+    match task {
+        Task::Begin => {
+            let queue = queue.await?;
+            if !queue.machine().has_begun() {
+                queue.stored().await?;
+            }
+        }
+        Task::CountWorkers => return Ok(Done::Count(queue.await?.workers.get())),
+        Task::Describe => return Ok(Done::Described(describe(&*queue.await?).await)),
+        Task::Reset(start) => queues.partition(id).await?.reset(group, start).await?.stored().await?,
+        Task::Redrive(offsets) => return Ok(Done::LeftOut(redrive(&*queue.await?, offsets).await?)),
+        Task::Discard(offsets) => {
+            let queue = queue.await?;
+            let mut alive = Vec::new();
+            for offset in offsets {
+                alive.extend((!queue.change(|machine, _| machine.discard(offset))?).then_some(offset));
+            }
+            queue.stored().await?;
+            return Ok(Done::LeftOut(alive));
+        }
+        Task::Append => _ = acknowledged(append_own(shard, &led(shard, id)?, batch).await?).await?,
+        Task::FindConsumerGroup => {
+            let all = shard.offered::<Coordinators<GroupCoordinator>>().ok_or(ErrorKind::ShuttingDown)?;
+            return Ok(Done::Count(all.at(id).await?.look(group, |_| 1).unwrap_or(0)));
+        }
+    }
+    Ok(Done::Count(0))
+}
+
+async fn describe(queue: &LiveQueue) -> Described {
+    let log = queue.records.log();
+    let (start, lag) = queue.change(|machine, _| (machine.start(), machine.lag(queue.records.end())));
+    let (counts, totals) = (queue.machine().counts(), queue.machine().totals());
+    let record = |offset| {
+        format!("the record at offset {offset} of partition {} of `{}`", log.id().partition, log.topic_name())
+    };
+    let trouble = match queue.machine().holdup() {
+        _ if !queue.trouble.borrow().is_empty() => queue.trouble.borrow().clone(),
+        Some(Holdup::Parked(offset)) => format!(
+            "{} is dead, and its key waits for `ringlog queue redrive` or `ringlog queue discard`",
+            record(offset)
+        ),
+        Some(Holdup::Key(offset)) => {
+            format!("records with the key of {} fill the window, so later keys wait too", record(offset))
+        }
+        None => String::new(),
+    };
+    Described {
+        topic: log.topic_name().to_string(),
+        partition: log.id().partition,
+        leader_epoch: log.leader_epoch(),
+        start,
+        lag,
+        out: counts.out as u64,
+        delayed: counts.delayed as u64,
+        dead: totals.dead,
+        lost: totals.lost,
+        workers: queue.workers.get(),
+        oldest_ms: queue.oldest_ms().await,
+        trouble,
+    }
+}
+
+/// Makes records ready again. Returns the offsets at which the log has none for workers.
+async fn redrive(queue: &LiveQueue, offsets: Vec<i64>) -> Result<Vec<i64>, QueueError> {
+    let mut is_found = Vec::new();
+    for offset in &offsets {
+        let found = queue.records.find(*offset).await?;
+        queue.check_running()?;
+        found.map_or(Ok(()), |found| queue.change(|machine, _| machine.revive(found)))?;
+        is_found.push(found.is_some());
+    }
+    queue.stored().await?;
+    // Retention did not wait for them until now.
+    let start = queue.records.log().start_offset();
+    Ok(offsets
+        .into_iter()
+        .zip(is_found)
+        .filter(|(offset, is_found)| !is_found || *offset < start)
+        .map(|(offset, _)| offset)
+        .collect())
+}

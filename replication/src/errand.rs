@@ -1,0 +1,76 @@
+//! What a node asks the leader of a partition about its queues. `docs/wire.md` describes the packets.
+//!
+//! They are the payload of an [`ENVELOPE`](crate::backlog::ENVELOPE), and are sent from level 3 on.
+
+use rkyv::{Archive, Deserialize, Serialize};
+
+use crate::cluster::codec::{DecodeError, open, read, write};
+
+/// The kind of the archive.
+const ERRAND: u8 = 6;
+
+/// Some work for the queues of another shard. Replication does not look into it.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct Errand {
+    /// What to do, as JSON.
+    pub tasks: String,
+    /// The batch to append, if that is the task.
+    pub batch: Vec<u8>,
+}
+
+/// An errand, or its result.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub enum ErrandPacket {
+    /// A number for the answer, and the errand.
+    Ask(u64, Errand),
+    /// The same number, and the results as JSON.
+    Answered(u64, String),
+}
+
+impl ErrandPacket {
+    /// Encodes the payload.
+    pub fn encode(&self) -> Vec<u8> {
+        write(ERRAND, self)
+    }
+
+    /// Decodes a payload. `None` if it is of another kind.
+    ///
+    /// # Errors
+    /// See [`DecodeError`].
+    pub fn decode(payload: &[u8]) -> Result<Option<ErrandPacket>, DecodeError> {
+        match open(payload)? {
+            (ERRAND, archive) => read(archive).map(Some),
+            _ => Ok(None),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn one_of_each() -> [ErrandPacket; 2] {
+        [
+            ErrandPacket::Ask(7, Errand { tasks: "{}".to_owned(), batch: vec![1, 2] }),
+            ErrandPacket::Answered(7, "[]".to_owned()),
+        ]
+    }
+
+    /// Nodes of other releases read them.
+    #[test]
+    fn the_bytes_of_errands_stay_the_same() {
+        let bytes: Vec<u8> = one_of_each().iter().flat_map(ErrandPacket::encode).collect();
+        assert_eq!((bytes.len(), crc32c::crc32c(&bytes)), (56, 3_208_855_646));
+    }
+
+    /// Any bytes are refused, are of another kind, or can be sent again.
+    #[test]
+    fn fuzz_errand() {
+        ringlog_fuzz::Target::new("errand").seeds(one_of_each().map(|seed| seed.encode())).run(|bytes| {
+            if let Some(packet) = ErrandPacket::decode(bytes).map_err(|error| format!("{error:?}"))? {
+                assert_eq!(ErrandPacket::decode(&packet.encode()), Ok(Some(packet)));
+            }
+            Ok(())
+        });
+    }
+}
