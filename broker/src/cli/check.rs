@@ -120,7 +120,7 @@ fn below<'a>(data_dir: &Path, path: &'a Path) -> &'a Path {
 
 fn figures(found: &FolderReport) -> [(&'static str, u64); 7] {
     let partitions = &found.report.partitions;
-    let of_records = || partitions.iter().filter(|partition| !partition.id.is_state_log());
+    let of_records = || partitions.iter().filter(|partition| partition.id.is_records());
     [
         ("topics", found.topics.len() as u64),
         ("partitions", of_records().count() as u64),

@@ -56,7 +56,7 @@ pub struct ConsumeArgs {
     pub group: Option<String>,
     /// Be a worker of this queue: each record goes to one worker, and is acknowledged when it is printed.
     /// --from is for a new queue. --count counts deliveries
-    #[arg(long, value_name = "NAME", conflicts_with_all = ["group", "partition", "reset", "skip_unreadable", "committed", "strict_from"])]
+    #[arg(long, value_name = "NAME", value_parser = parse_queue, conflicts_with_all = ["group", "partition", "reset", "skip_unreadable", "committed", "strict_from"])]
     pub queue: Option<String>,
     #[command(flatten)]
     pub program: ProgramArgs,
@@ -112,6 +112,14 @@ pub struct ConsumeArgs {
     json: bool,
     #[command(flatten)]
     pub broker: BrokerAddress,
+}
+
+/// A name from a file with CRLF would make a second queue, which looks like the first and repeats its jobs.
+fn parse_queue(text: &str) -> Result<String, &'static str> {
+    match text.trim() == text {
+        true => Ok(text.to_owned()),
+        false => Err("the name begins or ends with a space or a line end"),
+    }
 }
 
 /// Default time-out for the next record with `--until-end`.

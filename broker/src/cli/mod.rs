@@ -12,6 +12,7 @@ mod consume;
 mod consume_in_group;
 mod demo;
 mod doctor;
+mod due_time;
 mod failure;
 mod format;
 #[cfg(test)]
@@ -71,6 +72,7 @@ enum Command {
     Produce(produce::ProduceArgs),
     Consume(Box<consume::ConsumeArgs>),
     Group(group::GroupArgs),
+    Queue(queue::dead::QueueArgs),
     User(access::user::UserArgs),
     Acl(access::acl::AclArgs),
     Quota(access::quota::QuotaArgs),
@@ -102,6 +104,7 @@ pub fn main() -> ExitCode {
         Command::Produce(args) => produce::run(&args),
         Command::Consume(args) => run_consume(&args),
         Command::Group(args) => group::run(&args),
+        Command::Queue(args) => queue::dead::run(&args),
         Command::User(args) => access::user::run(&args),
         Command::Acl(args) => access::acl::run(&args),
         Command::Quota(args) => access::quota::run(&args),

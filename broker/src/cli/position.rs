@@ -104,7 +104,7 @@ fn parse_digits(text: &str) -> Option<i64> {
 
 /// Parses a time, in milliseconds since 1970: a date in UTC or with an offset, a number, or a time span
 /// before now.
-fn parse_time(text: &str, now_ms: i64) -> Option<i64> {
+pub fn parse_time(text: &str, now_ms: i64) -> Option<i64> {
     let text = text.trim();
     // `20260131` is a date: as seconds, it would be in 1970.
     if let Some(number) = parse_digits(text)
@@ -117,7 +117,8 @@ fn parse_time(text: &str, now_ms: i64) -> Option<i64> {
     if let Some(span) = parse_span(ago) {
         return now_ms.checked_sub(i64::try_from(span.as_millis()).ok()?);
     }
-    if let Ok(moment) = text.parse::<Timestamp>() {
+    // git and `date` put a space before the offset.
+    if let Ok(moment) = text.replace(" +", "+").replace(" -", "-").parse::<Timestamp>() {
         return Some(moment.as_millisecond());
     }
     let in_utc =

@@ -22,8 +22,8 @@ use clap::Args;
 use clap::builder::PossibleValuesParser;
 use indicatif::{ProgressBar, ProgressStyle};
 use ringlog_client::{
-    Ack, Acked, Client, Compression, Delivery, DeliveryError, Position, Producer, Record, SendError,
-    TrySendError, block_on, block_on_timeout,
+    Ack, Acked, Client, Compression, Delivery, DeliveryError, Position, Producer, Record, Scheduler,
+    SendError, TrySendError, block_on, block_on_timeout,
 };
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use ringlog_reactor::say;
@@ -31,6 +31,7 @@ use ringlog_reactor::stdio::Stdin;
 use ringlog_reactor::units::{grouped, parse_bytes, parse_duration};
 
 use super::broker_address::BrokerAddress;
+use super::due_time::{self, DueTime};
 use super::failure::Failure;
 use super::input::{Input, Stopped};
 use super::internal;
@@ -68,6 +69,7 @@ Examples:
   printf 'ada:NULL\\n' | ringlog produce orders --key-sep : --null NULL
   ringlog consume orders --format json --until-end | ringlog produce orders-2 --format json
   tail -f app.log | ringlog produce logs --linger 5ms --compression zstd
+  echo ann@example.com | ringlog produce reminders --deliver-at +24h
   ringlog produce orders --name import-7 --resume orders.txt   # run it again if it was interrupted
   echo \"$HOSTNAME\" | ringlog produce leader --partition 0 --expect-offset 41   # one succeeds
 
@@ -100,6 +102,10 @@ pub struct ProduceArgs {
     /// Append the first record only if the partition ends at this offset, and the others directly after it
     #[arg(long, value_name = "OFFSET", requires = "partition", conflicts_with = "resume", value_parser = parse_offset)]
     expect_offset: Option<i64>,
+    /// The records appear in the topic at this time (UTC, unless it has an offset), after this delay, or at
+    /// the Unix milliseconds in each one's header `deliver-at`. Until then, the broker keeps them
+    #[arg(long, value_name = "TIME|+DUR|header", conflicts_with_all = ["resume", "expect_offset", "compression"], value_parser = due_time::parse)]
+    deliver_at: Option<DueTime>,
     /// Text between key and value: with `--key-sep :` the line `k:v` has key k and value v; a line without it
     /// has no key. `\t` is a tab
     #[arg(long, value_name = "SEP", value_parser = parse_separator)]
@@ -137,7 +143,7 @@ pub struct ProduceArgs {
     #[arg(long, hide = true)]
     internal: bool,
     /// Print one line for each record: partition and offset, or `- refused`, `- unknown` or `- not sent`.
-    /// With `--ack none`, the offset is -1
+    /// With `--ack none` or --deliver-at, the offset is -1
     #[arg(long)]
     print_acks: bool,
     #[command(flatten)]
@@ -303,18 +309,21 @@ fn build_producer(client: &Client, args: &ProduceArgs) -> Result<Producer, Failu
         .ack(args.ack)
         .linger(args.linger)
         .compression(compression(&args.compression))
-        .stop_on_failure(true)
-        .batch_bytes(match args.batch_bytes {
-            Some(bytes) => usize::try_from(bytes).map_err(Failure::said)?,
-            None => BATCH_BYTES,
-        });
+        .stop_on_failure(true);
+    if let Some(bytes) = args.batch_bytes.or(args.deliver_at.is_none().then_some(BATCH_BYTES as u64)) {
+        builder = builder.batch_bytes(usize::try_from(bytes).map_err(Failure::said)?);
+    }
     if let Some(timeout) = args.delivery_timeout {
         builder = builder.delivery_timeout(timeout);
     }
     if let Some(name) = &args.name {
         builder = builder.name(name);
     }
-    block_on(builder.build()).map_err(|error| misspelled::about(&client.admin(), &args.topic, error))
+    let built = match args.deliver_at {
+        Some(_) => block_on(builder.build_scheduler()).map(Scheduler::into_producer),
+        None => block_on(builder.build()),
+    };
+    built.map_err(|error| misspelled::about(&client.admin(), &args.topic, error))
 }
 
 /// A progress bar on a terminal, and nothing elsewhere. It counts bytes, because the number of lines is not
@@ -420,6 +429,9 @@ fn record(args: &ProduceArgs, number: u64, line: Bytes) -> Result<Option<Record>
     };
     for (name, value) in &args.header {
         record = record.header(name.as_str(), value.clone());
+    }
+    if let Some(due) = args.deliver_at {
+        record = due.set(record)?;
     }
     Ok(Some(match args.partition {
         Some(partition) => record.partition(partition),

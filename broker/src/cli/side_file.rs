@@ -77,6 +77,7 @@ Examples:
 The last two commands append the records again, to the same partition, with new offsets. A record that was
 written compressed may fit only with --compression. If `produce` is interrupted, run it again: with --name and
 --resume it appends no record twice. Choose another name for each side file.
+For the log `N-schedule`, add `--deliver-at header`. The log `N-state` has the states of queues, and no records.
 `ringlog consume --help` describes the formats.")]
 struct PrintArgs {
     /// The side file, as `ringlog side-file list` names it
@@ -157,7 +158,8 @@ fn list(data: &Path, as_json: bool, output: &mut Output) -> Result<bool, Failure
                 "file": path.to_string_lossy(),
                 "topic": header.topic_name,
                 "topic_id": header.id.topic,
-                "partition": header.id.partition,
+                "partition": header.id.records().partition,
+            "log": header.id.label(),
                 "first_offset": header.offsets.start,
                 "end_offset": header.offsets.end,
                 "high_watermark": header.high_watermark,
@@ -172,7 +174,7 @@ fn list(data: &Path, as_json: bool, output: &mut Output) -> Result<bool, Failure
             let time = Timestamp::from_millisecond(header.kept_at_ms);
             [
                 header.topic_name.clone(),
-                header.id.partition.to_string(),
+                header.id.label(),
                 format!("{} to {}", header.offsets.start, header.offsets.end - 1),
                 header.high_watermark.to_string(),
                 time.map_or_else(|_| header.kept_at_ms.to_string(), |time| format!("{time:.0}")),
@@ -206,7 +208,7 @@ fn print(args: &PrintArgs, output: &mut Output) -> Result<bool, Failure> {
             SideItem::Batch(_, header, _) if header.is_control() => continue,
             SideItem::Batch(_, header, _) if args.committed && !is_committed(&markers, &header) => continue,
             SideItem::Batch(id, header, batch) => {
-                match print_batch(args, (&topic, id.partition), &header, &batch, output)? {
+                match print_batch(args, (&topic, id.records().partition), &header, &batch, output)? {
                     Ok(()) => continue,
                     Err(why) => (header.base_offset..header.next_offset(), why),
                 }

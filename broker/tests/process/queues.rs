@@ -90,7 +90,7 @@ fn a_program_gets_each_job_as_input_and_its_exit_code_settles_it() {
     assert_eq!(BTreeSet::from_iter(ran.text().lines()), expected.into());
     let letter = broker.run(&["consume", "dead", "--until-end", "--format", "%v %h"]);
     assert!(
-        letter.text().starts_with("bad ") && letter.text().ends_with("message=exit code 9"),
+        letter.text().starts_with("bad ") && letter.text().contains("message=exit code 9"),
         "{}",
         letter.text()
     );
@@ -159,4 +159,86 @@ fn a_consumer_group_gets_no_settings_of_a_queue() {
     broker.run(&["consume", "orders", "--group", "readers", "--until-end"]);
     let refused = run(&mut broker.ringlog(&["group", "alter", "readers", "--set", "order=key"])).code(1);
     assert!(refused.stderr.contains("is a consumer group"), "{}", refused.stderr);
+}
+
+#[test]
+fn dead_letters_are_listed_redriven_and_discarded_once() {
+    let data = folder();
+    let broker = filled(data.path(), 1, "a\nb\nc\n");
+    broker.create_topic("dead", 1);
+    broker.run(&["group", "alter", "mails", "--set", "errors.deadletterqueue.topic.name=dead"]);
+    broker.run(&with(&["--until-end", "--run", "false"]));
+    broker.run(&["consume", "dead", "--from", "begin", "--count", "3"]);
+    let listed = |flags: &[&str]| {
+        let printed = broker.run(&[&["queue", "dead", "mails", "--json"], flags].concat());
+        serde_json::from_str::<Vec<serde_json::Value>>(printed.text()).unwrap().len()
+    };
+    broker.run(&["queue", "redrive", "mails", "--dry-run"]);
+    assert_eq!(listed(&[]), 3);
+    broker.run(&["queue", "discard", "mails", "--count", "1"]);
+    for expected in ["b\nc\n", ""] {
+        broker.run(&["queue", "redrive", "mails", "--rate", "1000/s"]);
+        assert_eq!(broker.run(&with(&["--until-end"])).text(), expected);
+    }
+    assert_eq!((listed(&[]), listed(&["--all"])), (0, 3));
+    broker.run(&["queue", "redrive", "mails", "--record", "orders:0:0"]);
+    assert_eq!(broker.run(&with(&["--until-end"])).text(), "a\n");
+    assert_eq!(broker.run(&["consume", "orders", "--until-end"]).text(), "a\nb\nc\n", "nothing was copied");
+}
+
+#[test]
+fn scheduled_records_outlive_a_kill_and_appear_when_they_are_due() {
+    let data = folder();
+    let broker = filled(data.path(), 1, "now\n");
+    broker.run_with_input(&["produce", "orders", "--deliver-at", "2100-01-01T00:00:00Z"], "far\n");
+    broker.run_with_input(&["produce", "orders", "--deliver-at", "+1s"], "soon\n");
+    broker.kill();
+    let broker = Broker::start(data.path());
+    assert_eq!(broker.run(&with(&["--count", "2"])).text(), "now\nsoon\n");
+    broker.kill();
+    let broker = Broker::start(data.path());
+    broker.run_with_input(&["produce", "orders", "--deliver-at", "+1s"], "last\n");
+    assert_eq!(broker.run(&with(&["--count", "1"])).text(), "last\n");
+}
+
+#[test]
+fn more_partitions_come_with_a_warning_for_a_queue_in_key_order() {
+    let data = folder();
+    let broker = filled(data.path(), 1, "a\n");
+    broker.run(&with(&["--until-end"]));
+    let warns =
+        |count| broker.run(&["topic", "alter", "orders", "--partitions", count]).stderr.contains("`mails`");
+    assert!(!warns("2"));
+    broker.run(&["group", "alter", "mails", "--set", "order=key"]);
+    assert!(warns("3"));
+}
+
+#[test]
+fn a_redrive_repeats_no_record_of_a_later_topic_and_none_twice() {
+    let data = folder();
+    let broker = filled(data.path(), 1, "old\n");
+    broker.create_topic("dead", 1);
+    broker.run(&["group", "alter", "mails", "--set", "errors.deadletterqueue.topic.name=dead"]);
+    broker.run(&with(&["--until-end", "--run", "false"]));
+    broker.run(&["queue", "redrive", "mails", "--record", "orders:0:0"]);
+    broker.run(&with(&["--until-end", "--run", "false"]));
+    broker.run(&["topic", "delete", "orders"]);
+    broker.create_topic("orders", 1);
+    broker.run_with_input(&["produce", "orders"], "new\nwaits\n");
+    broker.run(&with(&["--count", "1"]));
+    let refused = |args: &[&str]| run(&mut broker.ringlog(args)).code(1).stderr;
+    assert!(refused(&["queue", "discard", "mails", "--record", "orders:0:1"]).contains("is not dead"));
+    assert!(refused(&["queue", "redrive", "mails"]).contains("was deleted"));
+    broker.run(&["queue", "redrive", "mails", "--gone", "copy"]);
+    assert_eq!(broker.run(&with(&["--until-end"])).text(), "waits\nold\n");
+}
+
+#[test]
+fn a_name_that_is_probably_a_mistake_is_pointed_out() {
+    let data = folder();
+    let broker = filled(data.path(), 1, "a\n");
+    let changed = broker.run(&["topic", "alter", "orders", "--set", "retention.queues=mials"]);
+    assert!(changed.stderr.contains("there is no queue `mials`"), "{}", changed.stderr);
+    let refused = run(&mut broker.ringlog(&["consume", "orders", "--queue", "mails\r"])).code(2);
+    assert!(refused.stderr.contains("space"), "{}", refused.stderr);
 }

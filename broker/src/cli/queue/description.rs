@@ -88,7 +88,12 @@ fn write(found: &Description<'_>, output: &mut Output) -> Result<(), Failure> {
                 .map(|count| count.to_string());
         let (partition, start, oldest) =
             (line.partition.to_string(), line.start.to_string(), line.oldest_ms.map_or("-".to_owned(), age));
-        [line.topic.to_owned(), partition, start, ready, out, delayed, lag, oldest, dead, lost]
+        let mut cells =
+            [line.topic.to_owned(), partition, start, ready, out, delayed, lag, oldest, dead, lost];
+        if line.start < 0 {
+            cells[2..].fill("-".to_owned());
+        }
+        cells
     };
     let head = ["TOPIC", "PARTITION", "START", "READY", "OUT", "DELAYED", "LAG", "OLDEST", "DEAD", "LOST"];
     output.write_table(head, found.partitions.iter().map(row))?;

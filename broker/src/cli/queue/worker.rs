@@ -3,11 +3,13 @@
 //! Invariant: a job is acknowledged only after it was written to standard output, or its program has
 //! succeeded. Tested by `jobs_are_not_acknowledged_if_the_output_is_full`.
 
+use std::cell::Cell;
 use std::thread;
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use ringlog_client::{Admin, AdminError, Job, Queue, block_on, block_on_timeout};
+use ringlog_reactor::escape::one_line;
 use ringlog_reactor::{now, say};
 
 use crate::cli::consume::{ConsumeArgs, PRINT_WITHIN, silence_of};
@@ -30,6 +32,8 @@ struct Jobs<'a> {
     queue: Queue,
     stop: &'a Stop,
     left: u64,
+    /// It has said what `--until-end` waits for.
+    has_warned: Cell<bool>,
 }
 
 /// Works until there are enough jobs, or there is a reason to stop.
@@ -51,7 +55,7 @@ pub fn run(args: &ConsumeArgs, group: &str) -> Result<(), Failure> {
     let worker = client.queue(&args.topic, group).from(from).prefetch(at_once.min(left).max(1) as usize);
     let queue = block_on(unless_stopped(&stop, worker.build())).map_err(stopped_by)?;
     let queue = queue.map_err(|error| misspelled::about(&admin, &args.topic, error))?;
-    let mut jobs = Jobs { args, group, admin, queue, stop: &stop, left };
+    let mut jobs = Jobs { args, group, admin, queue, stop: &stop, left, has_warned: Cell::new(false) };
     match &mut output {
         Some(output) => {
             let printed = print(&mut jobs, output);
@@ -93,7 +97,15 @@ impl Jobs<'_> {
     /// Whether all records of the topic are done.
     fn is_empty(&self) -> Result<bool, Failure> {
         match block_on(unless_stopped(self.stop, self.admin.queue(self.group))).map_err(stopped_by)? {
-            Ok(all) => Ok(all.iter().all(|one| one.lag == 0 || one.topic != self.args.topic)),
+            Ok(all) => {
+                let mut own = all.iter().filter(|one| one.topic == self.args.topic);
+                if let Some(trouble) = own.clone().find_map(|one| one.trouble.as_ref())
+                    && !self.has_warned.replace(true)
+                {
+                    say!("ringlog: waiting: {}", one_line(trouble));
+                }
+                Ok(own.all(|one| one.lag == 0 && one.start >= 0))
+            }
             Err(error) if error.is_retryable() || error == AdminError::OutcomeUnknown => Ok(false),
             Err(error) => Err(error.into()),
         }

@@ -211,6 +211,7 @@ pub fn run(args: &TopicArgs) -> Result<(), Failure> {
             // Last, because partitions cannot be removed again if a setting is refused.
             if let Some(partitions) = partitions {
                 block_on(admin.add_partitions(name, *partitions)).map_err(failed)?;
+                settings::warn_about_key_order(&admin, name);
             }
             say!("changed {name}");
             Ok(())

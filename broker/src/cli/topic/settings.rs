@@ -3,6 +3,7 @@
 
 use ringlog_broker::{check_kept_settings, has_no_effect};
 use ringlog_client::{Admin, block_on};
+use ringlog_reactor::escape::one_line;
 use ringlog_reactor::say;
 use ringlog_reactor::units::{parse_bytes, parse_millis};
 
@@ -53,6 +54,20 @@ pub fn warn_without_effect(admin: &Admin, topic: &str, settings: &[(String, Stri
         if has_no_effect(key) {
             say!("ringlog: warning: `{key}` is stored for Kafka's tools, and has no effect");
         }
+        if key == "retention.queues"
+            && let Ok(queues) = block_on(admin.queues())
+        {
+            for name in value
+                .split(',')
+                .map(str::trim)
+                .filter(|name| !name.is_empty() && !queues.iter().any(|queue| queue == name))
+            {
+                say!(
+                    "ringlog: warning: there is no queue `{}`; until there is one, retention removes nothing",
+                    one_line(name)
+                );
+            }
+        }
         if key == "min.insync.replicas"
             && let Ok(cluster) = block_on(admin.cluster(Some(topic)))
             && let Some(replicas) = cluster.partitions.iter().map(|known| known.replicas.len()).min()
@@ -63,6 +78,21 @@ pub fn warn_without_effect(admin: &Admin, topic: &str, settings: &[(String, Stri
                 counted(replicas, "replica")
             );
         }
+    }
+}
+
+/// More partitions move keys. The groups that the user may not describe are left out.
+pub fn warn_about_key_order(admin: &Admin, topic: &str) {
+    let has_order = |group: &&String| {
+        let settings = block_on(admin.queue_settings(group)).unwrap_or_default();
+        settings.iter().any(|(key, value)| key == "order" && value != "none")
+            && block_on(admin.queue(group)).unwrap_or_default().iter().any(|one| one.topic == topic)
+    };
+    for group in block_on(admin.queues()).unwrap_or_default().iter().filter(has_order) {
+        say!(
+            "ringlog: warning: keys move to the new partitions, so in the queue `{}` new records can overtake those that wait",
+            one_line(group)
+        );
     }
 }
 
