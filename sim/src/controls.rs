@@ -1,11 +1,15 @@
 //! Positive controls: each changes one thing in a correct history, and the checker of that invariant must
 //! find it.
 
+mod queues;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use ringlog_client::{Ack, Position};
 
-use crate::history::{Census, Event, History, Job, Nanos, Outcome, Place, Remaining, SegmentGone, Trust};
+use crate::history::{
+    Census, Event, Fate, History, Job, Nanos, Outcome, Place, Remaining, SegmentGone, Trust,
+};
 use crate::invariant::{Invariant, Violation};
 use crate::record::RecordId;
 use crate::run::{self, Order};
@@ -138,6 +142,32 @@ pub const CONTROLS: &[Control] = &[
         apply: lose_newest,
     },
     Control { invariant: Invariant::Processed, change: "a group skips a record", apply: skip_job },
+    Control {
+        invariant: Invariant::StaysDone,
+        change: "a task is done twice",
+        apply: |history| queues::settle_again(history, Fate::Acknowledged),
+    },
+    Control {
+        invariant: Invariant::Tries,
+        change: "a delivery is settled twice",
+        apply: |history| queues::settle_again(history, Fate::Retried),
+    },
+    Control {
+        invariant: Invariant::KeyOrder,
+        change: "all tasks are delivered at once",
+        apply: queues::deliver_at_once,
+    },
+    Control { invariant: Invariant::NothingLost, change: "a task is skipped", apply: queues::skip_task },
+    Control {
+        invariant: Invariant::DeadLetters,
+        change: "the dead letters are missing",
+        apply: queues::lose_letters,
+    },
+    Control {
+        invariant: Invariant::InTime,
+        change: "a task is in its topic twice",
+        apply: queues::double_task,
+    },
 ];
 
 /// Tries a control. Returns the violations that were found in the changed history, or why it failed.

@@ -63,6 +63,8 @@ const OFTEN: &[&str] = &[
 /// States that about one run in fifty reaches.
 const NOW_AND_THEN: &[&str] = &[
     "partition given back by a member of a group",
+    "open move of a schedule searched",
+    "outcome of a share group confirmed",
     "partition revoked from a service",
     "right denied to a service",
     "service connected with a certificate",

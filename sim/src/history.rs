@@ -7,6 +7,7 @@ use std::fmt;
 
 use ringlog_client::{Ack, Position};
 
+use crate::random::Rng;
 use crate::record::{RecordId, Stamp};
 
 /// Virtual time, in nanoseconds.
@@ -314,6 +315,8 @@ pub enum Event {
     },
     /// What a service has done.
     Job(Job),
+    /// A step of a queue.
+    Task(Task),
     /// All records that could be read from a partition.
     Census(Census),
     /// The stored batches of a partition on a copy of a disk.
@@ -420,6 +423,57 @@ pub enum Job {
     Processed(u32),
     /// The group has reached the end of all partitions.
     NoneLeft,
+}
+
+/// A step of a queue. A record is named by its partition and its offset.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "each variant explains its fields")]
+pub enum Task {
+    /// The task with this number was acknowledged to its producer.
+    Acked(u32),
+    /// A worker has got a record, so long before its due time.
+    Delivered { record: (u32, i64), early_ms: i64 },
+    /// A worker sends an outcome.
+    Settling { record: (u32, i64), fate: Fate },
+    /// The broker has confirmed the outcome of this delivery.
+    Settled { record: (u32, i64), fate: Fate, deliveries: u32 },
+    /// The queue has done all these records, in key order or not, and those have a dead letter.
+    NoneLeft { records: Vec<Stored>, has_order: bool, letters: Vec<(u32, i64)> },
+}
+
+/// What a worker says about a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fate {
+    /// It is done.
+    Acknowledged,
+    /// It is to come again.
+    Retried,
+    /// It is dead.
+    Rejected,
+}
+
+impl Fate {
+    /// Most records are acknowledged.
+    pub fn any(rng: &mut Rng) -> Fate {
+        match rng.within(0..12) {
+            0 => Fate::Rejected,
+            1 | 2 => Fate::Retried,
+            _ => Fate::Acknowledged,
+        }
+    }
+}
+
+/// A task in its topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Stored {
+    /// Its partition and its offset.
+    pub record: (u32, i64),
+    /// Its number, which is unique in the run.
+    pub number: u32,
+    /// Its key.
+    pub key: u32,
+    /// Its timestamp is not before its due time.
+    pub is_dated: bool,
 }
 
 /// How far the data on the disk can be trusted.

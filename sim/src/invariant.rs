@@ -37,11 +37,23 @@ pub enum Invariant {
     Compaction,
     /// 16: a consumer group processes each acknowledged record after its start at least once.
     Processed,
+    /// 17: a record of a queue is acknowledged or rejected only once.
+    StaysDone,
+    /// 19: each delivery of a record has its own number, and only one outcome.
+    Tries,
+    /// 20: no record leaves before the earlier ones of its key are done.
+    KeyOrder,
+    /// 21: each acknowledged record of a queue ends with an acknowledgement or a dead letter.
+    NothingLost,
+    /// 22: a rejected record has a dead letter, and an acknowledged one has none.
+    DeadLetters,
+    /// 23: a scheduled record appears once, and not before its due time.
+    InTime,
 }
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Invariant; 16] = [
+    pub const ALL: [Invariant; 22] = [
         Invariant::Acked,
         Invariant::Offset,
         Invariant::Reads,
@@ -58,6 +70,12 @@ impl Invariant {
         Invariant::Transactions,
         Invariant::Compaction,
         Invariant::Processed,
+        Invariant::StaysDone,
+        Invariant::Tries,
+        Invariant::KeyOrder,
+        Invariant::NothingLost,
+        Invariant::DeadLetters,
+        Invariant::InTime,
     ];
 
     /// Its name.
@@ -79,6 +97,12 @@ impl Invariant {
             Invariant::Transactions => "14 transactions",
             Invariant::Compaction => "15 compaction",
             Invariant::Processed => "16 processed",
+            Invariant::StaysDone => "17 done stays done",
+            Invariant::Tries => "19 tries",
+            Invariant::KeyOrder => "20 key order",
+            Invariant::NothingLost => "21 nothing lost",
+            Invariant::DeadLetters => "22 dead letters",
+            Invariant::InTime => "23 in time",
         }
     }
 
@@ -116,6 +140,14 @@ impl Invariant {
             Invariant::Compaction => {
                 "readers of a compacted topic get the newest record of each key, and no deleted key"
             }
+            Invariant::StaysDone => "a record of a queue is acknowledged or rejected only once",
+            Invariant::Tries => "each delivery of a record has its own number, and only one outcome",
+            Invariant::KeyOrder => "no record leaves before the earlier ones of its key are done",
+            Invariant::NothingLost => {
+                "each acknowledged record of a queue ends with an acknowledgement or a dead letter"
+            }
+            Invariant::DeadLetters => "a rejected record has a dead letter, and an acknowledged one has none",
+            Invariant::InTime => "a scheduled record appears once, and not before its due time",
             Invariant::Processed => {
                 "a consumer group processes each acknowledged record after its start at least once"
             }

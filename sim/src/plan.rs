@@ -45,6 +45,8 @@ pub struct Plan {
     pub compaction: bool,
     /// Whether there are services: a producer and a consumer group that use the library as programs do.
     pub services: bool,
+    /// Whether there is a queue with workers and scheduled records, and whether it has `order=key`.
+    pub queue: Option<bool>,
     /// Whether the brokers enforce ACLs, and those of the services come and go.
     pub acls: bool,
     /// Whether they also have TLS, among each other and for the clients of the library, which log in.
@@ -396,7 +398,7 @@ impl fmt::Display for Plan {
         writeln!(f, "  sickness   {:?}", self.sickness)?;
         write!(
             f,
-            "  and        clients {}, killed {}; topics deleted {} ({} in a life); operator {}; malformed clients {}; without the library {}, of Kafka {}; compaction {}; services {}, with ACLs {}, with logins {}; pauses {}; clock jumps {}",
+            "  and        clients {}, killed {}; topics deleted {} ({} in a life); operator {}; malformed clients {}; without the library {}, of Kafka {}; compaction {}; services {}, with ACLs {}, with logins {}; queue in key order {:?}; pauses {}; clock jumps {}",
             self.clients,
             self.kill_clients,
             self.admin,
@@ -409,6 +411,7 @@ impl fmt::Display for Plan {
             self.services,
             self.acls,
             self.logins,
+            self.queue,
             self.pauses,
             self.clock_jumps
         )

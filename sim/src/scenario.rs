@@ -13,6 +13,7 @@ use crate::plan::{Death, KilledStart, LifePlan, TopicPlan};
 use crate::random::Rng;
 use crate::record::{self, RecordId, Stamp};
 use crate::workloads::census::{self, Counted};
+use crate::workloads::queues::Crew;
 use crate::workloads::services::Services;
 use crate::workloads::{
     admin, compaction, connect, connect_as, consumer, dump, kafka, malformed_client, producer, transactions,
@@ -198,6 +199,10 @@ impl Scenario {
                 };
                 spawn(services.run(plan.logins, rng.split(14))).detach();
             }
+            if let Some(has_order) = plan.queue {
+                let crew = Crew { context: context.clone(), client: client.clone(), machine, has_order };
+                spawn(crew.run(rng.split(15))).detach();
+            }
             if plan.malformed_clients {
                 spawn(malformed_client::run(context.clone(), rng.split(3))).detach();
             }
@@ -296,6 +301,15 @@ impl Scenario {
                 kafka::transactions::wait_for_offsets(&self.context).await;
                 let groups = [kafka::member::GROUP, kafka::classic_member::GROUP];
                 kafka::group::wait_until_empty(&self.context, groups).await;
+            }
+            if let Some(has_order) = self.plan.queue {
+                let crew = Crew {
+                    context: self.context.clone(),
+                    client: client.clone(),
+                    machine: usize::MAX,
+                    has_order,
+                };
+                crew.finish(Rng::new(ringlog_reactor::random_u64())).await?;
             }
             if self.plan.services {
                 let services = Services {

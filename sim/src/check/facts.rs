@@ -117,7 +117,8 @@ impl<'a> Facts<'a> {
             | Event::PutAcked { .. }
             | Event::PutAborted(_)
             | Event::ReadCompacted { .. }
-            | Event::Job(_) => {}
+            | Event::Job(_)
+            | Event::Task(_) => {}
             Event::SegmentGone(_) | Event::Remaining(_) | Event::Dumped(_) | Event::Broken(_) => {}
             Event::Late(_) | Event::Refused(_) | Event::Named(_) | Event::Exchanged { .. } => {}
         }

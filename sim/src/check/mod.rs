@@ -15,6 +15,7 @@ mod order;
 mod positions;
 mod processed;
 mod protocol;
+mod queues;
 mod reads;
 mod recovery;
 mod transactions;
@@ -27,7 +28,7 @@ use facts::Facts;
 type Checker = fn(&History, &Facts<'_>) -> Result<(), Violation>;
 
 /// Liveness is last, because it needs a complete run.
-const CHECKERS: [Checker; 17] = [
+const CHECKERS: [Checker; 18] = [
     reads::check,
     offsets::check,
     acked::check,
@@ -44,6 +45,7 @@ const CHECKERS: [Checker; 17] = [
     transactions::check,
     compaction::check,
     processed::check,
+    queues::check,
     liveness::check,
 ];
 

@@ -66,6 +66,10 @@ pub fn draw(seed: u64) -> Plan {
     plan.acls = may_have_acls && Rng::new(seed ^ 0xAC_15).once_in(2);
     // A flipped bit in a certificate would end the start.
     plan.logins = plan.acls && plan.damage.is_none() && Rng::new(seed ^ 0x7_15).once_in(2);
+    // After a jump of the clock, a delayed record may wait for hours.
+    let may_have_queue = may_have_services && !plan.acls && !plan.clock_jumps;
+    let mut rng = Rng::new(seed ^ 0x9_0E0E);
+    plan.queue = (may_have_queue && rng.once_in(3)).then(|| rng.once_in(2));
     let mut rng = Rng::new(seed ^ 0x64_C02E5);
     if plan.nodes.len() == 1 && plan.sizes.open_files.is_none() && rng.once_in(60) {
         plan.lives_mut().for_each(|life| life.shards = *rng.pick(&[life.shards, 16, 16, 64]));
@@ -174,6 +178,7 @@ fn draw_sound(seed: u64) -> Plan {
         kafka_clients: false,
         compaction: false,
         services: false,
+        queue: None,
         acls: false,
         logins: false,
         clients: rng.within(1..3) as usize,

@@ -10,7 +10,7 @@ use ringlog_reactor::{marks, sleep};
 
 use super::compaction::SETTINGS;
 use super::services::JOBS;
-use super::transactions;
+use super::{queues, transactions};
 use crate::context::{Context, LiveTopic};
 use crate::history::{Event, TopicMade};
 use crate::plan::{Plan, TopicPlan};
@@ -143,8 +143,11 @@ pub async fn list(context: &Context, client: &Client, copy: u32) -> Option<Vec<T
     let begun = ringlog_reactor::now().as_nanos();
     let mut topics = context.in_time("listing the topics", client.admin().topics()).await?.ok()?;
     // Their records have checks of their own.
-    let has_own_checks =
-        |name: &str| [SETTINGS, JOBS].contains(&name) || transactions::TOPICS.contains(&name);
+    let has_own_checks = |name: &str| {
+        [SETTINGS, JOBS].contains(&name)
+            || transactions::TOPICS.contains(&name)
+            || queues::TOPICS.contains(&name)
+    };
     topics.retain(|topic| !is_internal(&topic.name) && !has_own_checks(&topic.name));
     let of_topic = |topic: &TopicInfo| {
         let epoch = |info: &PartitionInfo| (context.place(topic.id, info.partition), info.leader_epoch);

@@ -13,6 +13,7 @@ pub mod malformed_client;
 pub mod operator;
 pub mod producer;
 pub mod pulse;
+pub mod queues;
 pub mod services;
 pub mod transactions;
 pub mod wire;

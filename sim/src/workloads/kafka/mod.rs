@@ -6,4 +6,5 @@ pub mod group;
 pub mod member;
 pub mod producer;
 pub mod reader;
+pub mod share_member;
 pub mod transactions;
