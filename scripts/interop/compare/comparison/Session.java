@@ -135,11 +135,11 @@ final class Session {
         if (!connections.get(step.connection()).isWaiting()) {
             return;
         }
-        for (var tries = 0; tries < 100; tries++) {
+        for (var tries = 1; ; tries++) {
             var answer = finish(step.connection());
             var codes = Stream.of("errorCode", "partitionErrorCode")
                 .flatMap(name -> last.findValues(name).stream());
-            if (answer.body() == null || codes.noneMatch(code -> TEMPORARY.contains(code.asInt()))) {
+            if (tries == 100 || answer.body() == null || codes.noneMatch(code -> TEMPORARY.contains(code.asInt()))) {
                 break;
             }
             Thread.sleep(100);
