@@ -1,4 +1,4 @@
-<!-- What scripts/interop/compare/compare-rights fetches: a newer version of Kafka's server. -->
+<!-- What the scripts in this folder fetch: a newer version of Kafka's server. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <parent>
