@@ -13,8 +13,11 @@ import java.util.Set;
 import java.util.regex.MatchResult;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.message.FetchResponseData;
+import org.apache.kafka.common.message.ShareFetchResponseData;
+import org.apache.kafka.common.record.internal.BaseRecords;
 import org.apache.kafka.common.record.internal.MemoryRecords;
 import org.apache.kafka.common.record.internal.Record;
 import org.apache.kafka.common.record.internal.RecordBatch;
@@ -44,7 +47,11 @@ final class Answers {
         Method write = Class.forName(data.getName() + "JsonConverter").getMethod("write", data, short.class);
         var json = (ObjectNode) write.invoke(null, answer.body(), answer.version());
         if (answer.body() instanceof FetchResponseData fetched) {
-            addRecords(fetched, json);
+            var partitions = fetched.responses().stream().flatMap(topic -> topic.partitions().stream());
+            addRecords(partitions.map(partition -> partition.records()), json);
+        } else if (answer.body() instanceof ShareFetchResponseData fetched) {
+            var partitions = fetched.responses().stream().flatMap(topic -> topic.partitions().stream());
+            addRecords(partitions.map(partition -> partition.records()), json);
         }
         if (answer.unread() > 0) {
             json.put("unread bytes", answer.unread());
@@ -52,13 +59,14 @@ final class Answers {
         return json;
     }
 
-    private static void addRecords(FetchResponseData fetched, JsonNode json) {
-        for (var topic = 0; topic < fetched.responses().size(); topic++) {
-            var partitions = fetched.responses().get(topic).partitions();
-            for (var index = 0; index < partitions.size(); index++) {
-                var partition = (ObjectNode) json.at("/responses/" + topic + "/partitions/" + index);
+    /** `all` has the records of each partition, in the order of the answer. */
+    private static void addRecords(Stream<BaseRecords> all, JsonNode json) {
+        var next = all.iterator();
+        for (var topic : json.path("responses")) {
+            for (var element : topic.path("partitions")) {
+                var partition = (ObjectNode) element;
                 partition.remove("recordsSizeInBytes");
-                if (partitions.get(index).records() instanceof MemoryRecords records) {
+                if (next.next() instanceof MemoryRecords records) {
                     var batches = partition.putArray("batches");
                     records.batches().forEach(batch -> describe(batch, batches.addObject()));
                 } else {

@@ -62,7 +62,7 @@ final class Requests {
         }
         return switch (kind.getSimpleName()) {
             case "boolean" -> json.asBoolean();
-            case "byte" -> (byte) json.asInt();
+            case "byte", "Byte" -> (byte) json.asInt();
             case "short" -> (short) json.asInt();
             case "int", "Integer" -> json.asInt();
             case "long", "Long" -> json.asLong();
