@@ -101,6 +101,7 @@ impl Partition {
         self.tail.borrow_mut().cut(if record.is_reset { 0 } else { to });
         self.shared.cache.forget(self.id());
         self.last_cut.set(sequence);
+        self.upkeep.unsynced_start.take();
         if record.is_reset {
             self.ends.start.set(to);
             self.ends.high_watermark.set(to);

@@ -184,6 +184,9 @@ struct Upkeep {
     held_from: Cell<i64>,
     /// The time at which retention checks the partition.
     retention_due: Cell<i64>,
+    /// The leader's start, if it is flushed here and waits for a sync. An idle log has no other reason for
+    /// one.
+    unsynced_start: Cell<Option<i64>>,
     /// The time since which there are unflushed entries, in Unix milliseconds. It is as exact as the interval
     /// of retention, and has no meaning without such entries.
     unflushed_since: Cell<i64>,
@@ -266,6 +269,7 @@ impl Partition {
                 held_from: Cell::new(0),
                 keeps_deletes: Cell::new(is_replicated),
                 retention_due: Cell::new(NEVER),
+                unsynced_start: Cell::new(None),
                 unflushed_since: Cell::new(0),
             },
             role: Cell::new(if is_replicated { Role::Follows } else { leads_alone }),

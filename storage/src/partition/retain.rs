@@ -148,6 +148,10 @@ impl Partition {
         if self.quarantined().is_some() {
             return Ok(Vec::new());
         }
+        if let Some(start) = self.upkeep.unsynced_start.take() {
+            self.sync().await?;
+            self.advance_start(start);
+        }
         let expired = self.expired(now_ms).await;
         let Some(last) = expired.last() else { return Ok(Vec::new()) };
         let named = self.files.synced.get().1.map_or(0, |active| active.base_offset);
@@ -242,7 +246,15 @@ impl Partition {
     /// again with each start offset that the leader sends. Returns the new start offset. Readers below it get
     /// an error, and segments below it are removed soon.
     pub fn advance_start(&self, to: i64) -> i64 {
-        let to = to.min(self.ends.high_watermark.get()).min(self.files.synced.get().0);
+        let (flushed, synced) = (
+            to.min(self.ends.high_watermark.get()).min(self.ends.flushed_end.get()),
+            self.files.synced.get().0,
+        );
+        if flushed > synced {
+            self.upkeep.unsynced_start.set(Some(flushed));
+            self.shared.agenda.schedule_soon(self.id(), &self.upkeep.retention_due);
+        }
+        let to = flushed.min(synced);
         if to > self.ends.start.get() {
             self.ends.start.set(to);
             self.check();

@@ -248,19 +248,19 @@ fn followers_of_an_idle_partition_free_what_a_queue_has_done() {
         machines.begin_in_sync().await;
         let client = machines.client().await;
         let settings =
-            [("segment.bytes", "16k"), ("retention.consumed", "true"), ("retention.queues", BILLING)];
+            [("segment.bytes", "16384"), ("retention.consumed", "true"), ("retention.queues", BILLING)];
         let settings = settings.map(|(key, value)| (key.to_owned(), Some(value.to_owned())));
         client.admin().alter_topic("orders", settings).await.unwrap();
         let producer = client.producer("orders").build().await.unwrap();
-        for _ in 0..6 {
-            producer.send(Record::new("0".repeat(10_000))).await.unwrap().await.unwrap();
+        for _ in 0..100 {
+            producer.send(Record::new("0".repeat(30_000))).await.unwrap().await.unwrap();
         }
-        assert_eq!(drain(&mut worker(&client).await).await.len(), 6);
+        assert_eq!(drain(&mut worker(&client).await).await.len(), 100);
         sleep(90 * SECOND).await;
         machines.kill(machines.open().await.leader);
         machines.open().await;
         let ends =
             machines.client().await.admin().offsets("orders", 0, ringlog_client::Position::Begin).await;
-        assert!(ends.unwrap().start_offset >= 4);
+        assert!(ends.unwrap().start_offset >= 60, "what is not flushed yet stays");
     });
 }
