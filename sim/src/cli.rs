@@ -72,6 +72,9 @@ struct RunArgs {
     /// Run only the seeds that have services: a consumer group whose members come and go
     #[arg(long)]
     services: bool,
+    /// Run only the seeds that have a queue with workers and scheduled records
+    #[arg(long)]
+    queues: bool,
     /// Run only the seeds whose cluster has this incident
     #[arg(long, value_name = "NAME")]
     incident: Option<Incident>,
@@ -172,9 +175,9 @@ fn run_seeds(args: &RunArgs, jobs: usize) -> bool {
     let (twice, mutant) = (args.twice, args.mutant.map(|mutant| mutant.name));
     let bare = args.incident.filter(|_| args.bare);
     let order = move |seed| Order { twice, mutant, bare, ..Order::of(seed) };
-    let (clusters, services, incident) = (args.clusters, args.services, args.incident);
+    let (clusters, services, queues, incident) = (args.clusters, args.services, args.queues, args.incident);
     let is_wanted = move |seed: &u64| match incident {
-        _ if services && !draw(*seed).services => false,
+        _ if services && !draw(*seed).services || queues && draw(*seed).queue.is_none() => false,
         Some(incident) => bare.is_some() || draw(*seed).incidents.contains(&incident),
         None => !clusters || draw(*seed).nodes.len() > 1,
     };

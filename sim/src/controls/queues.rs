@@ -9,8 +9,11 @@ fn tasks(history: &mut History) -> impl Iterator<Item = &mut Task> {
         .filter_map(|(_, event)| if let Event::Task(task) = event { Some(task) } else { None })
 }
 
+/// The records, whether the queue has key order, and the dead letters.
+type End<'a> = (&'a mut Vec<Stored>, &'a mut bool, &'a mut Vec<(u32, i64)>);
+
 /// The records, the order and the dead letters of the first end of the queue.
-fn end(history: &mut History) -> Option<(&mut Vec<Stored>, &mut bool, &mut Vec<(u32, i64)>)> {
+fn end(history: &mut History) -> Option<End<'_>> {
     tasks(history).find_map(|task| match task {
         Task::NoneLeft { records, has_order, letters } if records.len() > 12 => {
             Some((records, has_order, letters))

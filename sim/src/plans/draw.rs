@@ -66,8 +66,8 @@ pub fn draw(seed: u64) -> Plan {
     plan.acls = may_have_acls && Rng::new(seed ^ 0xAC_15).once_in(2);
     // A flipped bit in a certificate would end the start.
     plan.logins = plan.acls && plan.damage.is_none() && Rng::new(seed ^ 0x7_15).once_in(2);
-    // After a jump of the clock, a delayed record may wait for hours.
-    let may_have_queue = may_have_services && !plan.acls && !plan.clock_jumps;
+    // After a jump of the clock, a delayed record may wait for hours. Earlier releases have no queues.
+    let may_have_queue = may_have_services && !plan.acls && !plan.clock_jumps && !has_earlier;
     let mut rng = Rng::new(seed ^ 0x9_0E0E);
     plan.queue = (may_have_queue && rng.once_in(3)).then(|| rng.once_in(2));
     let mut rng = Rng::new(seed ^ 0x64_C02E5);

@@ -6,8 +6,11 @@ use std::error::Error;
 use std::rc::Rc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use ringlog_client::{AdminError, Client, ConsumedRecord, ErrorCode, Job, Position, Queue, Record};
+use ringlog_client::{
+    AdminError, Client, ConsumedRecord, ErrorCode, Job, Position, Queue, Record, UpgradeAction,
+};
 use ringlog_protocol::headers::{DEAD_OFFSET, DEAD_PARTITION, DELIVER_AT};
+
 use ringlog_reactor::{now, sleep, spawn, timeout, wall_clock_ms};
 
 use super::kafka::share_member::ShareMember;
@@ -74,6 +77,8 @@ impl Crew {
             ("errors.deadletterqueue.topic.name", TOPICS[1]),
         ];
         let all = async || {
+            // A cluster whose nodes have restarted before it had its level waits an hour.
+            let _ = admin.upgrade(UpgradeAction::Now).await;
             for topic in TOPICS {
                 match admin.create_topic(topic).partitions(PARTITIONS).send().await {
                     Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::TopicExists => {}
@@ -85,7 +90,10 @@ impl Crew {
                 .await?;
             admin.create_queue(GROUP, TASKS, Position::Begin).await
         };
-        while !admin.queue(GROUP).await.is_ok_and(|known| !known.is_empty()) && all().await.is_err() {
+        while !admin.queue(GROUP).await.is_ok_and(|known| !known.is_empty())
+            && let Err(error) = all().await
+        {
+            tracing::debug!(target: "history", %error, "the queue cannot be created");
             sleep(RETRY_AFTER).await;
         }
     }
@@ -163,6 +171,7 @@ impl Crew {
             let ends = loop {
                 while timeout(Duration::from_secs(1), self.work(&mut worker, &mut rng)).await.is_ok() {}
                 let known = self.client.admin().queue(GROUP).await.unwrap_or_default();
+                tracing::debug!(target: "history", ?known, "the queue has no task ready");
                 if now() > all_due
                     && !known.is_empty()
                     && known.iter().all(|one| one.lag == 0 && one.start >= 0)
