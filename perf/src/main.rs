@@ -14,6 +14,7 @@ mod machine;
 mod peers;
 mod process;
 mod progress;
+mod queues;
 mod stats;
 mod wait;
 mod wire;
@@ -53,6 +54,8 @@ enum Command {
     Goals(goals::Options),
     /// Compare Ringlog with Kafka, NATS, Aeron Archive and Iggy, each with its own client
     Peers(Box<peers::Options>),
+    /// Compare the queues of Ringlog, Kafka, NATS and RabbitMQ: 32 workers with durable acknowledgements
+    Queues(queues::Options),
     /// Draw latency by percentile and latency by load from the results of `peers`, as SVG files
     Charts(peers::charts::Options),
     /// Run a broker for a measurement
@@ -90,6 +93,7 @@ fn main() -> ExitCode {
         Command::Echo { request, reply, wait } => limits::echo::serve(EchoSize { request, reply }, wait),
         Command::Chain { file, followers, wait } => limits::chain::serve(file, followers, wait),
         Command::Peers(options) => peers::run(&options),
+        Command::Queues(options) => queues::run(&options),
         Command::Charts(options) => peers::charts::run(&options),
     };
     let printed = stdio::output_failure()
