@@ -264,3 +264,30 @@ fn followers_of_an_idle_partition_free_what_a_queue_has_done() {
         assert!(ends.unwrap().start_offset >= 60, "what is not flushed yet stays");
     });
 }
+
+async fn create_a_queue_again_without_its_leader(machines: &Machines) {
+    machines.start_all();
+    machines.create_on("orders", 1, ("1", "1")).await;
+    machines.wait_until_sound("orders").await;
+    let leader = machines.open().await.leader;
+    let client = client_at(other_than(leader)).await;
+    send(&client, 0..2).await;
+    let mut working = worker(&client).await;
+    assert_eq!(drain(&mut working).await, [0, 1]);
+    working.close().await.unwrap();
+    machines.kill(leader);
+    sleep(10 * SECOND).await;
+    client.admin().delete_queue(BILLING).await.unwrap();
+    let _may_lack_a_start =
+        client.admin().create_queue(BILLING, "orders", ringlog_client::Position::Begin).await;
+    machines.start(leader);
+    machines.wait_until_sound("orders").await;
+    assert_eq!(drain(&mut worker(&client).await).await, [0, 1]);
+}
+
+#[test]
+fn a_new_queue_does_not_get_the_state_of_a_deleted_one_from_a_node_that_was_away() {
+    run(1, &[], create_a_queue_again_without_its_leader);
+    #[cfg(feature = "mutants")]
+    assert!(finds("old-queue-id-kept", create_a_queue_again_without_its_leader));
+}

@@ -28,7 +28,7 @@ fn a_new_queue_begins_where_its_first_worker_says() {
 
 #[test]
 fn a_queue_that_is_deleted_and_created_again_begins_again() {
-    run(2, &["old-queue-id-kept"], async |shop| {
+    run(2, &[], async |shop| {
         shop.send(0..4, 2).await;
         let (admin, mut worker) = (shop.client.admin(), shop.worker(1).await);
         assert_eq!(drain(&mut worker).await, all(0..4));
