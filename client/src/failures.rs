@@ -14,6 +14,7 @@ use crate::limits::FAILURE_LOGGED_EVERY;
 use crate::platform::marks::mutant;
 use crate::platform::{Instant, now};
 use crate::statistics::Counters;
+use crate::wakes::release_before_callback;
 
 /// Records that have failed together; see
 /// [`ProducerBuilder::on_failure`](crate::ProducerBuilder::on_failure).
@@ -112,6 +113,7 @@ impl Failures {
     /// Calls the application's callback, if it has one.
     pub fn call_back(&self, failed: &FailedBatch) {
         if let Some(OnFailure(callback)) = &self.callback {
+            release_before_callback();
             // The panic hook has reported a panic. Other batches must still get their results.
             let _ = std::panic::catch_unwind(|| callback(failed));
         }

@@ -37,6 +37,14 @@ pub(crate) fn wake(waker: Waker) {
     waker.into_iter().for_each(Waker::wake);
 }
 
+/// Call this before a callback. A shared thread may still be running a client that has just got one.
+pub(crate) fn release_before_callback() {
+    #[cfg(all(target_os = "linux", not(ringlog_portable)))]
+    if HELD.try_with(|held| held.borrow().is_on) == Ok(true) {
+        background::release();
+    }
+}
+
 /// What the background thread of an event loop calls.
 #[cfg(all(target_os = "linux", not(ringlog_portable)))]
 pub(crate) mod background {
