@@ -119,6 +119,7 @@ impl BatchHeader {
     /// Checks that [`HEADER_BYTES`] are there, the length, the magic, and that counts, deltas and offsets are
     /// valid and do not overflow. It does not check the CRC, nor the rules for producers (see
     /// [`check_for_produce`](super::check_for_produce)).
+    #[inline]
     pub fn parse(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
         let Some(bytes) = bytes.first_chunk::<HEADER_BYTES>() else {
             return Err(BatchError::Truncated { have: bytes.len(), need: HEADER_BYTES });

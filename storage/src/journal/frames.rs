@@ -199,6 +199,7 @@ impl Journal {
 
     /// Makes room for `need` bytes of a partition in an open frame. Returns how many chunks of log memory
     /// were evicted for it.
+    #[inline]
     pub(crate) fn make_room(
         &mut self,
         partition: PartitionId,
@@ -234,6 +235,7 @@ impl Journal {
 
     /// Whether `need` more bytes fit into the open frame, its chunk and its file, and leave `kept` bytes of
     /// the file.
+    #[inline]
     fn fits(&self, open: &OpenFrame, need: usize, kept: usize) -> bool {
         let grown = round_up(open.bytes + need + frame::END_BYTES);
         let limit = self.max_frame_bytes.min(CHUNK_BYTES);
@@ -258,6 +260,7 @@ impl Journal {
 
     /// Copies a batch into the open frame, with its final base offset and leader epoch, and checks its CRC in
     /// the same pass. If the CRC is wrong, the journal is unchanged. Call [`Journal::make_room`] first.
+    #[inline]
     pub(crate) fn append_batch(
         &mut self,
         partition: &Rc<Partition>,

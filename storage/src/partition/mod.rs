@@ -418,6 +418,7 @@ impl Partition {
     }
 
     /// Increases the high watermark to the end of what this node and the replicas have.
+    #[inline]
     fn advance_high_watermark(&self) {
         let own_end = match self.config().ack {
             TopicAck::Disk if !mutant("read-past-high-watermark") => self.ends.durable_end.get(),
@@ -480,6 +481,7 @@ impl Partition {
         self.files.folder.get() != Folder::Durable
     }
 
+    #[inline]
     pub(crate) fn check_appendable(&self) -> Result<(), AppendError> {
         if self.is_deleted() {
             return Err(AppendError::Deleted);

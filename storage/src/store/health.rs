@@ -39,6 +39,7 @@ impl HealthState {
         self.now.borrow().clone()
     }
 
+    #[inline]
     pub(crate) fn check_appendable(&self) -> Result<(), AppendError> {
         match &*self.now.borrow() {
             Health::Ok => Ok(()),

@@ -84,6 +84,7 @@ impl Inner {
     }
 
     /// Whether the partition accepts appends. A full disk does not matter if the journal keeps room for it.
+    #[inline]
     pub(crate) fn check_appendable(&self, partition: &Partition) -> Result<(), AppendError> {
         match self.health.check_appendable() {
             Err(AppendError::DiskFull) if self.committer.journal.borrow().keeps_room_for(partition.id()) => {}
@@ -93,6 +94,7 @@ impl Inner {
     }
 
     /// Makes room in the journal for an entry of `need` bytes.
+    #[inline]
     pub(crate) fn make_room(&self, partition: &Partition, need: usize) -> Result<(), AppendError> {
         let files = &self.committer.files;
         let room = self.committer.journal.borrow_mut().make_room(partition.id(), need, files);

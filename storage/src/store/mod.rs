@@ -345,6 +345,7 @@ impl Store {
         }
     }
 
+    #[inline]
     fn appended(
         &self,
         partition: &Partition,
