@@ -254,7 +254,8 @@ fn write_record<'h>(
     headers: impl IntoIterator<Item = Header<'h>>,
 ) {
     put_i32(out, size.bytes as i32);
-    out.put_u8(0);
+    // The attributes, of which there are none.
+    out.extend_from_slice(&[0]);
     put_i64(out, timestamp_delta);
     put_i32(out, offset_delta);
     put_nullable(out, key);
@@ -303,12 +304,13 @@ fn len_nullable(bytes: Option<&[u8]>) -> usize {
     }
 }
 
+#[inline]
 fn put_nullable(out: &mut BytesMut, bytes: Option<&[u8]>) {
     match bytes {
         None => put_i32(out, -1),
         Some(bytes) => {
             put_i64(out, bytes.len() as i64);
-            out.put_slice(bytes);
+            out.extend_from_slice(bytes);
         }
     }
 }

@@ -171,6 +171,16 @@ pub(super) fn take_record<'a>(rest: &mut &'a [u8]) -> Option<Record<'a>> {
     let offset_delta = take_i32(&mut record)?;
     let key = take_nullable(&mut record)?;
     let value = take_nullable(&mut record)?;
+    if record == [0] {
+        // Most records end here, without headers.
+        return Some(Record {
+            offset_delta,
+            timestamp_delta,
+            key,
+            value,
+            headers: Headers { left: 0, rest: &[] },
+        });
+    }
     let headers = take_headers(&mut record)?;
     record.is_empty().then_some(Record { offset_delta, timestamp_delta, key, value, headers })
 }
@@ -189,11 +199,13 @@ fn take_header<'a>(record: &mut &'a [u8]) -> Option<Header<'a>> {
     Some(Header { key: take_bytes(record)?, value: take_nullable(record)? })
 }
 
+#[inline(always)]
 fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     take_nullable(rest)?
 }
 
 /// The outer `None` means malformed, the inner one null.
+#[inline(always)]
 fn take_nullable<'a>(rest: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     match take_i32(rest)? {
         -1 => Some(None),

@@ -13,8 +13,17 @@ pub(super) const fn len_i32(value: i32) -> usize {
     len_i64(value as i64)
 }
 
+/// Adds a number. Most have one or two bytes, and a copy of a known length is not a call.
+#[inline(always)]
 pub(super) fn put_i64(out: &mut BytesMut, value: i64) {
-    let mut rest = zigzag(value);
+    match zigzag(value) {
+        short @ ..0x80 => out.extend_from_slice(&[short as u8]),
+        short @ ..0x4000 => out.extend_from_slice(&[short as u8 | 0x80, (short >> 7) as u8]),
+        long => put_long(out, long),
+    }
+}
+
+fn put_long(out: &mut BytesMut, mut rest: u64) {
     while rest >= 0x80 {
         out.put_u8(rest as u8 | 0x80);
         rest >>= 7;
@@ -22,12 +31,13 @@ pub(super) fn put_i64(out: &mut BytesMut, value: i64) {
     out.put_u8(rest as u8);
 }
 
+#[inline]
 pub(crate) fn put_i32(out: &mut BytesMut, value: i32) {
     put_i64(out, i64::from(value));
 }
 
 /// Removes a number of at most ten bytes and 64 bits from the start. `None` if there is none.
-#[inline]
+#[inline(always)]
 pub(super) fn take_i64(bytes: &mut &[u8]) -> Option<i64> {
     match take_short(bytes) {
         Some(value) => Some(i64::from(value)),
@@ -80,7 +90,7 @@ fn take_long(bytes: &mut &[u8]) -> Option<i64> {
 }
 
 /// Like [`take_i64`], for a number of 32 bits.
-#[inline]
+#[inline(always)]
 pub(super) fn take_i32(bytes: &mut &[u8]) -> Option<i32> {
     match take_short(bytes) {
         Some(value) => Some(value),
