@@ -50,7 +50,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         "22 dead letters",
     ),
     walked("lock-stored", "a lock survives its leader", "24 progress"),
-    mutant("room-wakes-nobody", "a waiting worker is not woken when a record becomes ready", "24 progress")
+    mutant("worker-not-woken", "a waiting worker is not woken when a record becomes ready", "24 progress")
         .found_by(Finder::Broker),
     mutant("old-queue-id-kept", "a new queue has the state of a deleted one of its name", "21 nothing lost")
         .found_by(Finder::Broker),

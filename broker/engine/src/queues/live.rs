@@ -148,7 +148,7 @@ impl LiveQueue {
 
     /// As [`LiveQueue::change`], if workers may have work afterwards.
     pub fn change_and_wake<T>(&self, change: impl FnOnce(&mut Queue, Now) -> T) -> T {
-        if !mutant("room-wakes-nobody") {
+        if !mutant("worker-not-woken") {
             self.changed.notify_all();
         }
         self.change(change)
