@@ -187,7 +187,7 @@ fn dead_letters_are_listed_redriven_and_discarded_once() {
 }
 
 #[test]
-fn scheduled_records_outlive_a_kill_and_appear_when_they_are_due() {
+fn scheduled_records_survive_a_kill_and_appear_when_they_are_due() {
     let data = folder();
     let broker = filled(data.path(), 1, "now\n");
     broker.run_with_input(&["produce", "orders", "--deliver-at", "2100-01-01T00:00:00Z"], "far\n");
@@ -241,4 +241,44 @@ fn a_name_that_is_probably_a_mistake_is_pointed_out() {
     assert!(changed.stderr.contains("there is no queue `mials`"), "{}", changed.stderr);
     let refused = run(&mut broker.ringlog(&["consume", "orders", "--queue", "mails\r"])).code(2);
     assert!(refused.stderr.contains("space"), "{}", refused.stderr);
+}
+
+#[test]
+fn a_record_that_is_scheduled_again_has_only_its_new_due_time() {
+    let data = folder();
+    let broker = filled(data.path(), 1, "");
+    let flags = ["produce", "orders", "--header", "deliver-at=stale", "--deliver-at", "2020-01-01T00:00:00Z"];
+    broker.run_with_input(&flags, "a\n");
+    let headers = broker.run(&["consume", "orders", "--from", "begin", "--count", "1", "--format", "%h"]);
+    assert!(headers.text().contains("deliver-at=1577836800000"), "{}", headers.text());
+    assert!(!headers.text().contains("stale"), "{}", headers.text());
+}
+
+#[test]
+fn a_dead_letter_without_a_value_is_not_given_up_by_a_copy() {
+    let data = folder();
+    let broker = filled(data.path(), 1, "a\n");
+    broker.create_topic("dead", 1);
+    broker.run(&["group", "alter", "mails", "--set", "errors.deadletterqueue.topic.name=dead"]);
+    broker.run(&["group", "alter", "mails", "--set", "errors.deadletterqueue.copy.record.enable=false"]);
+    broker.run(&with(&["--until-end", "--run", "false"]));
+    broker.run(&["consume", "dead", "--from", "begin", "--count", "1"]);
+    broker.run(&["topic", "delete", "orders"]);
+    broker.create_topic("orders", 1);
+    let refused = run(&mut broker.ringlog(&["queue", "redrive", "mails", "--gone", "copy"])).code(1);
+    assert!(refused.stderr.contains("its dead letter has no value"), "{}", refused.stderr);
+    assert!(broker.run(&["queue", "dead", "mails"]).text().contains("orders"));
+}
+
+#[test]
+fn a_worker_says_what_keeps_it_from_the_end() {
+    let data = folder();
+    let broker = filled(data.path(), 1, "a\n");
+    broker.run(&["group", "alter", "mails", "--set", "errors.deadletterqueue.topic.name=missing"]);
+    let waited = run(&mut broker.ringlog(&with(&["--until-end", "--timeout", "3s", "--run", "false"])));
+    assert!(
+        waited.stderr.contains("ringlog: waiting: ") && waited.stderr.contains("missing"),
+        "{}",
+        waited.stderr
+    );
 }

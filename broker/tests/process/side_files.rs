@@ -13,12 +13,17 @@ use serde_json::Value;
 use super::check::check;
 use super::helpers::{Broker, Ran, folder, ringlog, run};
 
+const PARTITION: PartitionId = PartitionId { topic: 7, partition: 1 };
+
 /// Puts a side file of partition 1 of `orders` into a data directory. Its values are `first`, `second`,
 /// `committed`, `aborted` and `open`; the last three belong to transactions.
 fn keep_aside(data: &Path) -> PathBuf {
+    keep_aside_from(data, PARTITION)
+}
+
+fn keep_aside_from(data: &Path, id: PartitionId) -> PathBuf {
     let other = folder();
     let kept = ringlog_reactor::run(CoreConfig::default(), async {
-        let id = PartitionId { topic: 7, partition: 1 };
         let spec =
             PartitionSpec { id, topic_name: "orders".into(), config: PartitionConfig::default().into() };
         let config = StoreConfig { journal_file_bytes: 1 << 20, ..StoreConfig::new(other.path(), 0, 1) };
@@ -82,6 +87,18 @@ fn the_records_of_a_side_file_are_produced_again_while_the_broker_runs() {
     assert_eq!(broker.run(&["consume", "orders", "--until-end", "--format", "json"]).text(), printed.text());
     broker.stop_by("TERM");
     assert!(check(data.path(), &[]).ok().text().contains("ringlog side-file print"));
+}
+
+#[test]
+fn the_side_file_of_a_schedule_has_the_number_of_its_partition() {
+    let data = folder();
+    let _broker = Broker::start(data.path());
+    let file = keep_aside_from(data.path(), PARTITION.schedule_log());
+    assert!(list(data.path(), &[]).ok().text().contains(" 1-schedule "));
+    let listed: Value = serde_json::from_str(list(data.path(), &["--json"]).ok().text()).unwrap();
+    let printed = print(&file, &["--format", "json"]).ok();
+    let first: Value = serde_json::from_str(printed.text().lines().next().unwrap()).unwrap();
+    assert_eq!([&listed[0]["partition"], &first["partition"]], [1, 1]);
 }
 
 #[test]
