@@ -188,6 +188,8 @@ pub struct ClientBuilder {
     spin: Duration,
     listener: Option<Listener>,
     report: Option<(Duration, Callback)>,
+    #[cfg(feature = "tokio")]
+    dialer: Option<crate::dialer::Dialer>,
     #[cfg(feature = "tls")]
     tls: Option<crate::security::Tls>,
     #[cfg(feature = "tls")]
@@ -211,6 +213,8 @@ impl Default for ClientBuilder {
             spin: Duration::ZERO,
             listener: None,
             report: None,
+            #[cfg(feature = "tokio")]
+            dialer: None,
             #[cfg(feature = "tls")]
             tls: None,
             #[cfg(feature = "tls")]
@@ -305,6 +309,14 @@ impl ClientBuilder {
         self
     }
 
+    /// Connects by `dialer`, first to this node. The driver is a task of the current tokio runtime.
+    #[cfg(feature = "tokio")]
+    #[doc(hidden)]
+    pub async fn dial(mut self, dialer: crate::dialer::Dialer, node: u32) -> Result<Client, ConnectError> {
+        self.dialer = Some(dialer);
+        self.driver(Driver::Tokio).connect([crate::dialer::Dialer::address_of(node)]).await
+    }
+
     /// Starts the driver and connects to the first address that answers. One string may have several,
     /// separated by commas. Each address is tried once, unless there is
     /// [`wait_for_broker`](ClientBuilder::wait_for_broker). While a broker waits for its cluster, all are
@@ -339,6 +351,8 @@ impl ClientBuilder {
             request_timeout: self.request_timeout,
             connections: Connections::new(self.listener),
             counters: counters.clone(),
+            #[cfg(feature = "tokio")]
+            dialer: self.dialer,
             #[cfg(feature = "tls")]
             tls: self.tls,
             #[cfg(feature = "tls")]

@@ -35,6 +35,7 @@
 //! - `session`: the protocol of one connection, without I/O and without a clock.
 //! - `driver`: connections, partition senders, subscriptions, reconnects. `driver::runtime` is the thread or
 //!   runtime that it runs on.
+//! - `dialer`: connections that a broker makes for the client inside it.
 //! - `platform`: clock, random numbers and mailbox, with the reactor on Linux and without it elsewhere.
 #![forbid(unsafe_code)]
 
@@ -50,6 +51,9 @@ mod command;
 mod connection;
 mod consumer;
 mod delivery;
+#[cfg(feature = "tokio")]
+#[doc(hidden)]
+pub mod dialer;
 mod doorbell;
 mod driver;
 mod environment;

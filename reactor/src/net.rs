@@ -14,6 +14,8 @@ use std::fmt;
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::IntoRawFd;
+use std::os::unix::net::UnixStream;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
@@ -418,6 +420,17 @@ pub struct SocketParts {
     rest: Bytes,
     descriptor: Descriptor,
     peer: SocketAddr,
+}
+
+impl SocketParts {
+    /// Two connected sockets: one for a core, which gets `peer` as the address of the other side, and one
+    /// for another thread of this process. A simulation has no such threads.
+    ///
+    /// # Errors Those of socketpair(2).
+    pub fn pair(peer: SocketAddr) -> io::Result<(SocketParts, UnixStream)> {
+        let (own, other) = UnixStream::pair()?;
+        Ok((SocketParts { rest: Bytes::new(), descriptor: Descriptor::new(own.into_raw_fd()), peer }, other))
+    }
 }
 
 #[cfg(test)]

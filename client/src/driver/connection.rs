@@ -186,8 +186,12 @@ impl Connection {
         Ok(Arc::clone(connection))
     }
 
-    #[cfg_attr(not(feature = "tls"), expect(unused_variables))]
+    #[cfg_attr(not(any(feature = "tls", feature = "tokio")), expect(unused_variables))]
     fn start_io(self: &Arc<Self>, runtime: &Runtime, config: &DriverConfig) {
+        #[cfg(feature = "tokio")]
+        if let Some(dialer) = &config.dialer {
+            return runtime.start_dialed_io(dialer.dial(&self.name), Arc::clone(self));
+        }
         #[cfg(feature = "tls")]
         if let Some(tls) = &config.tls {
             let host = self.name.rsplit_once(':').map_or(&*self.name, |(host, _)| host);

@@ -33,7 +33,7 @@ use crate::platform::{Instant, now};
 
 pub(crate) struct Pool {
     pub runtime: Arc<Runtime>,
-    config: DriverConfig,
+    pub(super) config: DriverConfig,
     slots: Lock<BTreeMap<SlotKey, Slot>>,
     /// The address that answered last; it is tried first.
     preferred: Lock<Option<Arc<str>>>,
@@ -290,7 +290,10 @@ impl Pool {
     async fn connect_to(&self, name: &Arc<str>, shard: Option<u32>) -> Result<Arc<Connection>, ConnectError> {
         let limit = self.config.connect_timeout;
         let mut failure = unknown_host(name, "it has no address");
-        for address in resolve(name).await? {
+        // A dialer needs only the name.
+        let addresses =
+            if self.config.has_dialer() { vec![([0; 4], 0).into()] } else { resolve(name).await? };
+        for address in addresses {
             let open = || Connection::open(&self.runtime, &self.config, name, address, shard);
             #[cfg(feature = "tls")]
             let opening = super::login::after(open, self.config.login.as_ref(), &self.runtime);

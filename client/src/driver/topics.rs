@@ -269,8 +269,9 @@ impl Pool {
         for node in advertised {
             // A node without an address may have one of those that the application gave.
             let known = nodes.entry(node.node).or_default();
-            if !node.address.is_empty() {
-                known.advertised = Some(node.address.as_str().into());
+            let address = self.config.address_of(node);
+            if !address.is_empty() {
+                known.advertised = Some(address);
             }
         }
     }

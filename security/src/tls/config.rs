@@ -244,6 +244,11 @@ impl Connector {
         Ok(())
     }
 
+    /// The settings, for a client on another runtime.
+    pub fn settings(&self) -> Arc<ClientConfig> {
+        Arc::clone(&self.0)
+    }
+
     /// Begins a connection to a host name or an IP address, which the other side's certificate must have.
     ///
     /// # Errors

@@ -199,6 +199,12 @@ impl Runtime {
         .await
     }
 
+    /// Moves bytes between a connection of the client's owner and `transport`, until one of them ends.
+    #[cfg(feature = "tokio")]
+    pub fn start_dialed_io(&self, dialing: crate::dialer::Dialing, transport: Arc<impl Transport>) {
+        self.tasks.spawn(tokio::carry_dialed(dialing, transport));
+    }
+
     /// Connects, and moves bytes between the socket and `transport` until one of them ends.
     pub fn start_io(&self, address: SocketAddr, transport: Arc<impl Transport>) {
         match &self.kind {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+
 use tokio::time::timeout;
 
 use super::sockets::{RECEIVE_BYTES, gather, keepalive};
@@ -59,6 +59,21 @@ pub(crate) fn start_io(tasks: &Arc<Tasks>, address: SocketAddr, transport: Arc<i
     });
 }
 
+#[cfg(feature = "tokio")]
+pub(super) async fn carry_dialed(dialing: crate::dialer::Dialing, transport: Arc<impl Transport>) {
+    let carry = async {
+        match dialing.await {
+            Ok(stream) => {
+                let (reader, mut writer) = tokio::io::split(stream);
+                let receiving = receive(reader, Arc::clone(&transport));
+                futures_util::future::join(receiving, send(&mut writer, &*transport)).await;
+            }
+            Err(error) => transport.end(Ended::Io(error)),
+        }
+    };
+    while_alive(&*transport, carry).await;
+}
+
 /// Connects with the socket options of the reactor's sockets.
 async fn connect(address: SocketAddr) -> std::io::Result<TcpStream> {
     let stream = TcpStream::connect(address).await?;
@@ -67,7 +82,7 @@ async fn connect(address: SocketAddr) -> std::io::Result<TcpStream> {
     Ok(stream)
 }
 
-async fn receive(mut reader: OwnedReadHalf, transport: Arc<impl Transport>) {
+async fn receive(mut reader: impl AsyncRead + Unpin, transport: Arc<impl Transport>) {
     let mut memory = vec![0; RECEIVE_BYTES];
     while !transport.has_ended() {
         let mut buffer = ReadBuf::new(&mut memory);
@@ -79,12 +94,14 @@ async fn receive(mut reader: OwnedReadHalf, transport: Arc<impl Transport>) {
     }
 }
 
-async fn send(writer: &mut OwnedWriteHalf, transport: &impl Transport) {
+async fn send(writer: &mut (impl AsyncWrite + Unpin), transport: &impl Transport) {
     let mut output = Vec::new();
     while transport.take_output(&mut output).await {
         let sent = gather(&mut output, |context, slices| {
             Pin::new(&mut *writer).poll_write_vectored(context, slices)
         });
-        transport.sent(sent.await);
+        // A stream with TLS keeps bytes until it is flushed.
+        let sent = sent.await.and(poll_fn(|context| Pin::new(&mut *writer).poll_flush(context)).await);
+        transport.sent(sent);
     }
 }
