@@ -26,8 +26,10 @@ fn main() -> ExitCode {
 fn abort_on_panic() {
     let report = panic::take_hook();
     panic::set_hook(Box::new(move |panic| {
-        // These threads only read copies, and a fault in the metrics must not stop the records.
-        if thread::current().name().is_some_and(|name| ringlog_broker::admin::THREADS.contains(&name)) {
+        // These threads only read copies or are clients, and their faults must not stop the records.
+        let is_of_port =
+            |name| ringlog_broker::admin::THREADS.contains(&name) || name == ringlog_broker_http::THREAD;
+        if thread::current().name().is_some_and(is_of_port) {
             return tracing::error!("a request on the admin port has failed: {panic}");
         }
         // The report goes to standard error, and a write there can block.

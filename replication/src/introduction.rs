@@ -29,6 +29,7 @@ pub const MAX_STARTS: usize = 64;
 /// The kinds of the archives. [`Packet`] has kind 0.
 const INTRODUCTION: u8 = 1;
 const RECEPTION: u8 = 2;
+const INNER_CLIENT: u8 = 7;
 /// The first bytes in front of an archive. No archive begins so: the first bytes of one are text, or the
 /// number of a start.
 const IN_FRONT: [u8; 8] = [0xff; 8];
@@ -128,6 +129,24 @@ pub struct Reception {
     pub denial: Option<Denial>,
 }
 
+/// Instead of an [`Introduction`]: the connection is that of a client inside the sender, which acts for a
+/// user. After [`Packet::Welcome`], it speaks the protocol of Ringlog's clients.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct InnerClient {
+    /// The name of the user.
+    pub user: String,
+    /// The groups that the user's token names.
+    pub groups: Vec<String>,
+    /// The token does not name all groups.
+    pub has_unknown_groups: bool,
+    /// `none`, `certificate`, or the name of a SASL mechanism.
+    pub proof: String,
+    /// The IP address of the user.
+    pub address: String,
+    /// Whether the user's connection is encrypted.
+    pub has_tls: bool,
+}
+
 /// The first packets of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Opening {
@@ -137,6 +156,8 @@ pub enum Opening {
     Introduction(Introduction),
     /// See [`Reception`].
     Reception(Reception),
+    /// A client that acts for a user.
+    InnerClient(InnerClient),
 }
 
 impl Opening {
@@ -146,6 +167,7 @@ impl Opening {
             Opening::Packet(packet) => packet.encode(0),
             Opening::Introduction(known) => with_level(known.newest, &write(INTRODUCTION, known)),
             Opening::Reception(known) => with_level(known.newest, &write(RECEPTION, known)),
+            Opening::InnerClient(client) => with_header(&write(INNER_CLIENT, client), 0),
         }
     }
 
@@ -169,6 +191,7 @@ impl Opening {
                 let reception = Reception { newest, ..read(archive)? };
                 Some(reception).filter(|known| has_starts(&known.history)).map(Opening::Reception)
             }
+            (INNER_CLIENT, archive) => return read(archive).map(Opening::InnerClient),
             _ => return Packet::decode(body).map(Opening::Packet),
         }
         .ok_or(DecodeError::Malformed)
@@ -229,6 +252,14 @@ mod tests {
             }),
             Opening::Reception(Reception { newest: 1, from, history: history.clone(), denial }),
             Opening::Reception(Reception { newest: 7, from, history, denial: None }),
+            Opening::InnerClient(InnerClient {
+                user: "alice".to_owned(),
+                groups: vec!["billing".to_owned()],
+                has_unknown_groups: false,
+                proof: "PLAIN".to_owned(),
+                address: "192.0.2.1".to_owned(),
+                has_tls: true,
+            }),
         ]
     }
 
@@ -254,7 +285,7 @@ mod tests {
                     assert_eq!(read(rest), Ok(Introduction { newest: 0, ..known }));
                 }
                 Opening::Reception(known) => assert_eq!(read(rest), Ok(Reception { newest: 0, ..known })),
-                Opening::Packet(_) => {}
+                Opening::Packet(_) | Opening::InnerClient(_) => {}
             }
         }
     }

@@ -11,7 +11,7 @@ use ringlog_broker_base::cores::HOME_SHARD;
 use ringlog_broker_base::net::ports::with_certificate;
 use ringlog_broker_base::security::caller::{Caller, Proof};
 use ringlog_broker_base::security::login::{FAILED, Login, NOT_NOW, Refused};
-use ringlog_broker_base::security::state::NO_LOGIN;
+use ringlog_broker_base::security::state::{NO_LOGIN, Security};
 use ringlog_broker_engine::ops::access;
 use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::shard::state::Shard;
@@ -72,25 +72,37 @@ pub async fn admit(
     if caller.is_local && authorization.is_none() {
         return Ok(());
     }
-    if listener.tls == Mode::Required && !caller.has_tls && !caller.is_local {
-        return Err((StatusCode::FORBIDDEN, "this broker requires TLS; use https".to_owned()));
-    }
+    check_tls(&caller)?;
     if listener.authentication == Mode::Off || mutant("admin-ignores-user") {
         return Ok(());
     }
-    let message = authorization.map(|header| sasl_message(header).ok_or_else(login_needed)).transpose()?;
+    let authorization = authorization.map(str::to_owned);
     let not_now = || {
         let why = format!("logins are not possible now: {}", observer.stage.describe());
         (StatusCode::SERVICE_UNAVAILABLE, why)
     };
     let cores = observer.stage.active_cores().ok_or_else(not_now)?;
-    cores
-        .call(HOME_SHARD, move |home| log_in(home, Visitor { caller, certificate }, message))
-        .await
-        .ok_or_else(not_now)?
+    let check = async move |home: Rc<Shard>| {
+        let caller =
+            log_in(home.security(), Visitor { caller, certificate }, authorization.as_deref()).await?;
+        let has_login = caller.proof != Proof::None;
+        let checked = access::check::<to::DescribeCluster, _>(&home, &caller, ()).map(drop);
+        checked.map_err(
+            |denied| if has_login { (StatusCode::FORBIDDEN, denied.to_string()) } else { login_needed() },
+        )
+    };
+    cores.call(HOME_SHARD, check).await.ok_or_else(not_now)?
 }
 
-fn login_needed() -> Refusal {
+/// Refuses plain HTTP from other machines where the ports for records require TLS.
+pub fn check_tls(caller: &Caller) -> Result<(), Refusal> {
+    if caller.listener.tls == Mode::Required && !caller.has_tls && !caller.is_local {
+        return Err((StatusCode::FORBIDDEN, "this broker requires TLS; use https".to_owned()));
+    }
+    Ok(())
+}
+
+pub fn login_needed() -> Refusal {
     let why = "this broker requires a login: a user and a password (Basic), or a token (Bearer)";
     (StatusCode::UNAUTHORIZED, why.to_owned())
 }
@@ -107,12 +119,12 @@ fn sasl_message(authorization: &str) -> Option<(Mechanism, Vec<u8>)> {
 }
 
 /// Runs on a core, so that failures are slowed down, counted and audited like all others.
-async fn log_in(
-    home: Rc<Shard>,
+pub async fn log_in(
+    security: &Security,
     Visitor { mut caller, certificate }: Visitor,
-    message: Option<(Mechanism, Vec<u8>)>,
-) -> Result<(), Refusal> {
-    let security = home.security();
+    authorization: Option<&str>,
+) -> Result<Caller, Refusal> {
+    let message = authorization.map(|header| sasl_message(header).ok_or_else(login_needed)).transpose()?;
     if let Some(certificate) = certificate {
         caller = with_certificate(caller, &certificate, security).ok_or_else(login_needed)?;
     }
@@ -129,11 +141,7 @@ async fn log_in(
         security.audit.tried(&caller, "login", NO_LOGIN, Some("it does not log in at the admin port"));
         return Err(login_needed());
     }
-    let has_login = caller.proof != Proof::None;
-    let checked = access::check::<to::DescribeCluster, _>(&home, &caller, ()).map(drop);
-    checked.map_err(
-        |denied| if has_login { (StatusCode::FORBIDDEN, denied.to_string()) } else { login_needed() },
-    )
+    Ok(caller)
 }
 
 #[cfg(test)]

@@ -6,6 +6,9 @@
 //! after `guards` has let them in. `observer` collects what the answers need: `core_report` and `lag` run on
 //! the cores. `health`, `metrics` and `top` turn that into pages.
 //!
+//! The port also has the paths of `ringlog_broker_http`. `api` and `logins` let their requests in, and `inner`
+//! connects their handlers with the cluster.
+//!
 //! Invariants:
 //! - No core waits for this thread, and no core works for it for long without a pause (`pace`).
 //! - A core works on at most one report of each kind, however many clients ask (`refreshed`). Only logins are
@@ -15,11 +18,14 @@
 //! `work_that_hangs_is_not_begun_again_and_leaves_the_old_value`.
 #![forbid(unsafe_code)]
 
+mod api;
 mod core_report;
 mod exposition;
 mod guards;
 mod health;
+mod inner;
 mod lag;
+mod logins;
 mod metrics;
 mod observer;
 mod pace;

@@ -1,31 +1,37 @@
-//! Accepts the connections of the admin port, and answers one request on each.
+//! Accepts the connections of the admin port, and answers one request on each. Only a connection that has
+//! used the API is kept open, and has a place that probes do not need.
 //!
 //! Invariant: clients that are slow, or read nothing, hold a bounded number of pages for a bounded time.
-//! Tested by `wrong_requests_and_idle_connections_do_not_keep_probes_out`.
+//! Tested by `wrong_requests_and_idle_connections_do_not_keep_probes_out` and
+//! `streams_and_probes_do_not_replace_each_other`.
 
 use std::convert::Infallible;
-use std::rc::Rc;
+use std::pin::pin;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use clap::ValueEnum;
-use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::header::{self, HeaderName, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
-use hyper_util::rt::TokioIo;
+use hyper_util::rt::{TokioIo, TokioTimer};
 use ringlog_broker_base::config::{ListenerConfig, NodeConfig};
 use ringlog_broker_base::cores::HOME_SHARD;
-use ringlog_broker_base::limits::{ADMIN_REPLY_WITHIN, MAX_ADMIN_PAGE_BYTES, MAX_ADMIN_REQUEST_BYTES};
+use ringlog_broker_base::limits::{
+    ADMIN_REPLY_WITHIN, HTTP_IDLE_FOR, MAX_ADMIN_PAGE_BYTES, MAX_ADMIN_REQUEST_BYTES,
+};
 use ringlog_broker_base::net::ports::refuse_handshake;
 use ringlog_broker_base::security::by_machine::ByMachine;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::state::Security;
+use ringlog_broker_http::{Body, Problem, has_path};
 use ringlog_reactor::Workers;
 use serde_json::json;
+use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
@@ -33,6 +39,7 @@ use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
+use super::api::{Gate, Place};
 use super::exposition::{self, Format};
 use super::guards::{self, Hosts, Refusal, Visitor};
 use super::observer::{Observer, Snapshot};
@@ -48,6 +55,7 @@ const INDEX: &str = "Ringlog
 /metrics             for Prometheus
 /metrics/partitions  the same for each partition
 /api/v1/top/topics   for `ringlog top`; also partitions, groups, clients, cores
+/api/v1/openapi.yaml the requests for records, queues and groups
 ";
 /// The header of all answers that has the broker's `--listen`, so that a command knows which broker it asks.
 pub const LISTEN_HEADER: &str = "ringlog-listen";
@@ -68,6 +76,7 @@ static UNREAD: Semaphore = Semaphore::const_new(MAX_ADMIN_PAGE_BYTES);
 /// The HTTP server of the admin port.
 pub struct Server {
     observer: Observer,
+    gate: Gate,
     hosts: Hosts,
     listener: Arc<ListenerConfig>,
     /// The value of [`LISTEN_HEADER`].
@@ -89,40 +98,55 @@ impl AsRef<[u8]> for Unread {
 impl Server {
     /// For the node that reports to `stage`.
     pub fn new(stage: Stage, config: NodeConfig, hosts: Hosts) -> Rc<Server> {
+        let gate = Gate::new(config.console, stage.clone());
         let (listener, config) = (Arc::new(config.admin_listener()), config.broker);
         let listen = HeaderValue::try_from(config.listen.to_string()).expect("an address is ASCII");
-        Rc::new(Server { observer: Observer::new(stage, config), hosts, listener, listen })
+        Rc::new(Server { observer: Observer::new(stage, config), gate, hosts, listener, listen })
     }
 
     /// Serves at most so many connections at a time, forever.
     pub async fn accept(self: Rc<Self>, listener: TcpListener, most: usize) {
-        let mut open: ByMachine<JoinHandle<_>> = ByMachine::default();
+        let mut open: ByMachine<(JoinHandle<()>, Weak<Place>)> = ByMachine::default();
         loop {
             let Ok((socket, from)) = listener.accept().await else {
                 sleep(ACCEPT_AGAIN_AFTER).await;
                 continue;
             };
-            open.retain(|connection| !connection.is_finished());
+            open.retain(|(_, place)| place.upgrade().is_some_and(|place| place.get().is_none()));
             if open.len() >= most
-                && let Some(oldest) = open.take_oldest_of_largest()
+                && let Some((oldest, _)) = open.take_oldest_of_largest()
             {
                 oldest.abort();
                 let _its_descriptor_is_free = oldest.await;
             }
-            open.add(from.ip(), spawn_local(timeout(ADMIN_REPLY_WITHIN, Rc::clone(&self).connect(socket))));
+            let place = Rc::<Place>::default();
+            let weak = Rc::downgrade(&place);
+            open.add(from.ip(), (spawn_local(Rc::clone(&self).keep(socket, place)), weak));
             assert!(open.len() <= most, "the connections are bounded, and each has one page");
         }
     }
 
+    /// Serves a connection for a limited time, unless it gets a place of the API.
+    async fn keep(self: Rc<Self>, socket: TcpStream, place: Rc<Place>) {
+        let mut serving = pin!(self.connect(socket, &place));
+        if timeout(ADMIN_REPLY_WITHIN, &mut serving).await.is_err() && place.get().is_some() {
+            // The client has its error, or has left.
+            let _ = serving.await;
+        }
+    }
+
     /// The port has plain HTTP, and also TLS if the broker has a certificate.
-    async fn connect(self: Rc<Self>, socket: TcpStream) -> std::io::Result<()> {
+    async fn connect(&self, socket: TcpStream, place: &Place) -> std::io::Result<()> {
+        socket.set_nodelay(true)?;
+        // This also ends a connection whose client is there, and takes no byte.
+        SockRef::from(&socket).set_tcp_user_timeout(Some(HTTP_IDLE_FOR))?;
         let (address, mut first) = (socket.peer_addr()?.ip(), [0]);
         socket.peek(&mut first).await?;
         let acceptor =
             self.observer.stage.security().and_then(|security| security.secrets().acceptor(&self.listener));
         let Some(acceptor) = acceptor.filter(|_| first == [TLS_HANDSHAKE]) else {
             let caller = Caller::new(Arc::clone(&self.listener), address, false);
-            self.serve(socket, Visitor { caller, certificate: None }).await;
+            self.serve(socket, Visitor { caller, certificate: None }, place).await;
             return Ok(());
         };
         let (caller, (settings, explain)) =
@@ -131,7 +155,7 @@ impl Server {
             Ok(stream) => {
                 let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
                 let certificate = chain.first().map(|leaf| leaf.to_vec());
-                self.serve(stream, Visitor { caller, certificate }).await;
+                self.serve(stream, Visitor { caller, certificate }, place).await;
             }
             Err(error) => {
                 if let Some((error, cores)) = explain(&error).zip(self.observer.stage.active_cores()) {
@@ -144,28 +168,35 @@ impl Server {
         Ok(())
     }
 
-    async fn serve(&self, stream: impl AsyncRead + AsyncWrite + Unpin, caller: Visitor) {
-        let answer = |request| {
+    async fn serve(&self, stream: impl AsyncRead + AsyncWrite + Unpin, caller: Visitor, place: &Place) {
+        let answer = |request: Request<Incoming>| {
             let caller = caller.clone();
             async move {
-                let mut response = self.answer(&request, caller).await.unwrap_or_else(refuse);
+                let mut response = match has_path(request.uri().path()) {
+                    true => self
+                        .gate
+                        .answer(request, &self.hosts, caller, place)
+                        .await
+                        .unwrap_or_else(Problem::into_reply),
+                    false => self.answer(&request, caller).await.unwrap_or_else(refuse),
+                };
+                if place.get().is_none() {
+                    response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+                }
                 response.headers_mut().insert(LISTEN_HEADER, self.listen.clone());
                 Ok::<_, Infallible>(response)
             }
         };
         let mut settings = http1::Builder::new();
-        settings.keep_alive(false).half_close(true).max_buf_size(MAX_ADMIN_REQUEST_BYTES);
+        settings.half_close(true).max_buf_size(MAX_ADMIN_REQUEST_BYTES);
+        settings.timer(TokioTimer::new()).header_read_timeout(HTTP_IDLE_FOR);
         // The client has its error, or has left.
         let _ = settings.serve_connection(TokioIo::new(stream), service_fn(answer)).await;
     }
 
-    async fn answer(
-        &self,
-        request: &Request<Incoming>,
-        caller: Visitor,
-    ) -> Result<Response<Full<Bytes>>, Refusal> {
+    async fn answer(&self, request: &Request<Incoming>, caller: Visitor) -> Result<Response<Body>, Refusal> {
         if ![Method::GET, Method::HEAD].contains(request.method()) {
-            return Err((StatusCode::METHOD_NOT_ALLOWED, "this port only answers GET and HEAD".to_owned()));
+            return Err((StatusCode::METHOD_NOT_ALLOWED, "this path only answers GET and HEAD".to_owned()));
         }
         let text =
             |name: HeaderName| request.headers().get(name).map(|value| value.to_str().unwrap_or_default());
@@ -194,7 +225,7 @@ impl Server {
         }
     }
 
-    fn verdict(&self, checked: Result<(), String>) -> Result<Response<Full<Bytes>>, Refusal> {
+    fn verdict(&self, checked: Result<(), String>) -> Result<Response<Body>, Refusal> {
         checked.map_err(|why| (StatusCode::SERVICE_UNAVAILABLE, why))?;
         let verdict = json!({ "ok": true, "reason": self.observer.stage.describe() });
         Ok(reply(StatusCode::OK, JSON, format!("{verdict}\n")))
@@ -205,7 +236,7 @@ async fn long_page(
     content_type: &'static str,
     snapshot: Snapshot,
     write: impl FnOnce(&Snapshot) -> String + Send + 'static,
-) -> Result<Response<Full<Bytes>>, Refusal> {
+) -> Result<Response<Body>, Refusal> {
     let written = WRITER.run(move || {
         let mut page = write(&snapshot);
         page.shrink_to_fit();
@@ -221,7 +252,7 @@ async fn long_page(
     }
 }
 
-fn refuse((status, reason): Refusal) -> Response<Full<Bytes>> {
+fn refuse((status, reason): Refusal) -> Response<Body> {
     let mut response = reply(status, JSON, format!("{}\n", json!({ "ok": false, "reason": reason })));
     let required = match status {
         StatusCode::UNAUTHORIZED => Some((header::WWW_AUTHENTICATE, "Basic realm=\"ringlog\"")),
@@ -232,10 +263,10 @@ fn refuse((status, reason): Refusal) -> Response<Full<Bytes>> {
     response
 }
 
-fn reply(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Response<Full<Bytes>> {
+fn reply(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Response<Body> {
     let response = Response::builder().status(status).header(header::CONTENT_TYPE, content_type);
     // The names of groups and clients may look like markup.
     let response =
         response.header(header::X_CONTENT_TYPE_OPTIONS, "nosniff").header(header::CACHE_CONTROL, "no-store");
-    response.body(Full::new(body.into())).expect("the headers are constants")
+    response.body(Body::from(body.into())).expect("the headers are constants")
 }

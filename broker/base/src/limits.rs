@@ -542,15 +542,58 @@ pub const CHECKSUM_WITHIN: Duration = Duration::from_millis(500);
 /// How often a node counts its side files, while it has some.
 pub const SIDE_FILES_COUNTED_EVERY: Duration = Duration::from_secs(2);
 
+// Records over HTTP.
+
+/// The most connections that have used the API and are kept open.
+pub const MAX_HTTP_CONNECTIONS: usize = 256;
+/// Such a connection ends if its client sends no request, or takes no byte of a reply, for so long.
+pub const HTTP_IDLE_FOR: Duration = Duration::from_secs(60);
+/// The most bytes of the body of a request: a record of 8 MiB in base64 fits.
+pub const MAX_HTTP_BODY_BYTES: usize = 12 << 20;
+/// The most bytes of all bodies whose records are not acknowledged yet. Further requests wait.
+pub const MAX_HTTP_BODIES_BYTES: usize = 96 << 20;
+/// A body must arrive within this time, and its records must be acknowledged within it again.
+pub const HTTP_REQUEST_WITHIN: Duration = Duration::from_secs(30);
+/// The most records of a request or a reply.
+pub const MAX_HTTP_RECORDS: usize = 10_000;
+/// A reply gets no further record when it has so many bytes.
+pub const HTTP_REPLY_BYTES: usize = 4 << 20;
+/// The longest time that a request may wait for records.
+pub const MAX_HTTP_WAIT: Duration = Duration::from_secs(60);
+/// A read with a filter answers with what it has when it has searched so many bytes.
+pub const HTTP_SEARCH_BYTES: usize = 256 << 20;
+/// The most partitions of a read. Their cursor fits into [`MAX_ADMIN_REQUEST_BYTES`].
+pub const MAX_HTTP_READ_PARTITIONS: usize = 2_048;
+/// The most partitions of a stream. Each of its events has a cursor.
+pub const MAX_HTTP_STREAM_PARTITIONS: usize = 256;
+/// The most streams at a time.
+pub const MAX_HTTP_STREAMS: usize = 64;
+/// A stream without records sends something so often, so that proxies keep it open.
+pub const HTTP_STREAM_BEAT: Duration = Duration::from_secs(15);
+/// The most jobs that workers have over HTTP at a time.
+pub const MAX_HTTP_JOBS: usize = 4_096;
+/// No further jobs are taken while those have so many bytes.
+pub const MAX_HTTP_JOBS_BYTES: usize = 128 << 20;
+/// For so long a good password or token is not checked again, and an unused inner client is kept.
+pub const HTTP_USER_KEPT_FOR: Duration = Duration::from_secs(60);
+/// The most logins that are remembered, and the most inner clients that are kept.
+pub const MAX_HTTP_USERS: usize = 1_024;
+/// The most bytes in which a node names the user of an inner client, with all groups of a token.
+pub const MAX_INNER_CLIENT_BYTES: usize = 2 * MAX_ADMIN_REQUEST_BYTES;
+const _: () = assert!(
+    MAX_HTTP_READ_PARTITIONS * 26 < MAX_ADMIN_REQUEST_BYTES && MAX_HTTP_STREAMS < MAX_HTTP_CONNECTIONS
+);
+
 // The admin port.
 
 /// The most connections at a time. A new one replaces the oldest of the machine with the most.
 pub const MAX_ADMIN_CONNECTIONS: usize = 64;
-/// The most bytes of a request. It has no body.
+/// The most bytes of a request, without its body.
 pub const MAX_ADMIN_REQUEST_BYTES: usize = 64 << 10;
 /// The most bytes of pages that clients have not read yet. One longer page is still sent.
 pub const MAX_ADMIN_PAGE_BYTES: usize = 128 << 20;
-/// A connection has one request, and ends after this time, also if its client has not read the reply.
+/// A connection for health checks or metrics has one request, and ends after this time, also if its client
+/// has not read the reply.
 pub const ADMIN_REPLY_WITHIN: Duration = Duration::from_secs(30);
 /// A core that does not answer within this time is missing in the metrics, and its node is not ready.
 pub const CORE_ANSWERS_WITHIN: Duration = Duration::from_secs(2);

@@ -6,7 +6,9 @@ use bytes::Bytes;
 use ringlog_broker_base::cores::ConnectionId;
 use ringlog_broker_base::cores::call::Offers;
 use ringlog_broker_base::cores::forwarding::{Inbox, Message};
+use ringlog_broker_base::cores::inner::InnerPort;
 use ringlog_broker_base::net::stream::Stream;
+use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_engine::shard::clients::Clients;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::spawn;
@@ -14,11 +16,23 @@ use ringlog_reactor::spawn;
 use crate::connection::Connection;
 use crate::forwarded::ForwardedClients;
 use crate::handshake::{Introduced, welcome};
+use crate::inner;
 
 /// Adds what this protocol needs to the offers of a core.
 pub fn add_state(offers: &mut Offers) {
     let core = Core { shard: offers.get(), clients: offers.get(), forwarded: ForwardedClients::default() };
     offers.add(Rc::new(Inbox(Box::new(move |message| core.handle(message)))));
+    let shard: Rc<Shard> = offers.get();
+    let accept = move |stream, caller| spawn(accept_inner(Rc::clone(&shard), stream, caller)).detach();
+    offers.add(Rc::new(InnerPort(Box::new(accept))));
+}
+
+async fn accept_inner(shard: Rc<Shard>, stream: Stream, caller: Caller) {
+    if let Some(introduced) = inner::admit(&shard, &stream, caller).await {
+        shard
+            .cores()
+            .pass_on(introduced.shard, stream, move |offers, stream| serve(offers, stream, &introduced));
+    }
 }
 
 /// Serves a client on this core, after its handshake.

@@ -54,7 +54,18 @@ pub async fn receive(
     if secured == Err(NotSecured::Failed) {
         return None;
     }
-    let (request, error) = match timeout(HANDSHAKE_WITHIN, read_hello(stream, &caller, security)).await {
+    receive_secured(stream, &caller, secured, shards, security).await
+}
+
+/// Waits for the `Hello` of a client after its TLS handshake, whose result is `secured`.
+pub(crate) async fn receive_secured(
+    stream: &Stream,
+    caller: &Caller,
+    secured: Result<Caller, NotSecured>,
+    shards: u32,
+    security: &Security,
+) -> Option<Introduced> {
+    let (request, error) = match timeout(HANDSHAKE_WITHIN, read_hello(stream, caller, security)).await {
         Ok(Ok(Some((request, hello)))) => match (secured, agree(&hello, shards)) {
             (Ok(caller), Ok((version, shard))) => {
                 let logs_in = version >= SECURITY_VERSION && hello.credentials.is_some();

@@ -12,6 +12,7 @@ mod forwarding;
 mod handlers;
 #[doc(hidden)]
 pub mod handshake;
+mod inner;
 #[doc(hidden)]
 pub mod login;
 mod receiver;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::Args;
+use ringlog_broker_http::position::{self, Place};
 use ringlog_client::{
     Admin, AdminError, Client, ConsumeError, Consumer, OffsetInfo, OffsetReset, Position, TopicInfo, block_on,
 };
@@ -16,7 +17,6 @@ use super::format::Format;
 use super::missing;
 use super::misspelled;
 use super::output::Output;
-use super::position::{self, Place};
 use super::queue::program::ProgramArgs;
 use super::stop::{Stop, stopped_by, unless_stopped};
 

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use ringlog_broker_http::position::Place;
 use ringlog_client::{AdminError, GroupBuilder, GroupConsumer, GroupError, block_on, block_on_timeout};
 use ringlog_reactor::{now, say};
 
@@ -13,7 +14,6 @@ use super::failure::Failure;
 use super::group_end::GroupEnd;
 use super::misspelled;
 use super::output::Output;
-use super::position::Place;
 use super::stop::{Stop, stopped_by, unless_stopped};
 
 /// How often offsets are committed.

@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
+use ringlog_broker_http::position::parse_time;
 use ringlog_client::Record;
 use ringlog_protocol::headers::DELIVER_AT;
 use ringlog_reactor::units::parse_span;
 use ringlog_reactor::wall_clock_ms;
-
-use super::position::parse_time;
 
 const YEAR_2000_MS: i64 = 946_684_800_000;
 const CENTURY_MS: i64 = 36_525 * 86_400_000;

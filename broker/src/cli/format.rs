@@ -3,10 +3,9 @@
 use std::io::{self, Write};
 
 use jiff::Timestamp;
+use ringlog_broker_http::json;
 use ringlog_client::{ConsumedRecord, Header};
 use ringlog_reactor::{escape, say};
-
-use super::json;
 
 /// A parsed format.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,5 +1,6 @@
 //! Fuzz targets for command-line arguments and for input lines.
 
+use ringlog_broker_http::position::{self, Place};
 use ringlog_client::Position;
 use ringlog_fuzz::{Target, Verdict};
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
@@ -7,7 +8,6 @@ use ringlog_reactor::units;
 
 use super::format::Format;
 use super::lines::Lines;
-use super::position::{self, Place};
 
 fn text(bytes: &[u8]) -> Result<&str, String> {
     std::str::from_utf8(bytes).map_err(|_| "no text".to_owned())
@@ -83,5 +83,5 @@ fn fuzz_json() {
         r#"{"topic":"orders","partition":3,"offset":41,"timestamp":-1,"key":"k","value":"v","headers":[]}"#,
         r#"{"key":{"base64":"/w=="},"value":null,"headers":[{"name":"a","value":null},{"name":"a","value":""}]}"#,
     ];
-    Target::new("json").seeds(seeds).run(|bytes| super::json::read(bytes).map(drop));
+    Target::new("json").seeds(seeds).run(|bytes| ringlog_broker_http::json::read(bytes, |_| ()).map(drop));
 }

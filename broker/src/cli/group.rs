@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use futures_util::stream::{self, StreamExt};
+use ringlog_broker_http::position::{self, ASKED_AT_ONCE, Place};
 use ringlog_client::{Admin, AdminError, ErrorCode, GroupInfo, GroupMember, OffsetInfo, Position, block_on};
 use ringlog_reactor::escape::one_line;
 use ringlog_reactor::say;
@@ -16,7 +17,6 @@ use super::broker_address::BrokerAddress;
 use super::failure::Failure;
 use super::misspelled::{self, MayLackTopic};
 use super::output::{Output, column_width, counted, joined};
-use super::position::{self, ASKED_AT_ONCE, Place};
 use super::queue::description as queues;
 use super::topic::parse_setting;
 

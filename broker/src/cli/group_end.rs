@@ -5,10 +5,10 @@ use std::mem;
 use std::ops::Range;
 use std::time::Duration;
 
+use ringlog_broker_http::position::Place;
 use ringlog_client::{AdminError, Client, ConsumedRecord, Position, block_on_timeout};
 
 use super::consume::{ConsumeArgs, patience};
-use super::position::Place;
 
 /// How long a look at the group and the log may hold up the next record.
 const LOOK_WITHIN: Duration = Duration::from_secs(2);

@@ -22,14 +22,14 @@ mod group_end;
 mod health;
 mod input;
 mod internal;
-mod json;
+
 mod lines;
 mod log;
 mod manual;
 mod missing;
 mod misspelled;
 mod output;
-mod position;
+
 mod produce;
 mod queue;
 mod resumed;

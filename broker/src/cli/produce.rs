@@ -13,6 +13,7 @@ use std::fs::File;
 use std::io::{self, IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
 use std::pin::pin;
+use std::sync::Once;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread;
 use std::time::Duration;
@@ -21,6 +22,8 @@ use bytes::Bytes;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use indicatif::{ProgressBar, ProgressStyle};
+use ringlog_broker_http::json;
+use ringlog_broker_http::position::LEAST_MILLIS;
 use ringlog_client::{
     Ack, Acked, Client, Compression, Delivery, DeliveryError, Position, Producer, Record, Scheduler,
     SendError, TrySendError, block_on, block_on_timeout,
@@ -35,7 +38,7 @@ use super::due_time::{self, DueTime};
 use super::failure::Failure;
 use super::input::{Input, Stopped};
 use super::internal;
-use super::json;
+
 use super::lines::Lines;
 use super::misspelled;
 use super::output::Output;
@@ -425,7 +428,7 @@ fn record(args: &ProduceArgs, number: u64, line: Bytes) -> Result<Option<Record>
     let mut record = match args.format {
         InputFormat::Lines => text_record(args, line),
         InputFormat::Json if line.trim_ascii().is_empty() => return Ok(None),
-        InputFormat::Json => json::read(&line)?,
+        InputFormat::Json => json::read(&line, warn_of_unit)?,
     };
     for (name, value) in &args.header {
         record = record.header(name.as_str(), value.clone());
@@ -637,6 +640,19 @@ fn print_outcome(output: &mut Output, outcome: &Result<Acked, Refusal>) -> Resul
         Err(Fate::Unknown) => writeln!(out, "- unknown"),
         Err(Fate::NotSent) => writeln!(out, "- not sent"),
     })
+}
+
+/// Warns once of a timestamp that is a likely time in another unit. Retention goes by timestamps.
+fn warn_of_unit(timestamp: i64) {
+    static WARNED: Once = Once::new();
+    let unit = match timestamp / (LEAST_MILLIS / 1_000) {
+        1..1_000 => "seconds",
+        1_000_000.. => "microseconds or nanoseconds",
+        _ => return,
+    };
+    WARNED.call_once(|| {
+        say!("ringlog: warning: the timestamp {timestamp} looks like {unit}, and counts as milliseconds")
+    });
 }
 
 #[cfg(test)]

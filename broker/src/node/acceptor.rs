@@ -3,11 +3,10 @@
 use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use ringlog_broker_base::config::{ListenerConfig, Mode};
-use ringlog_broker_base::cores::call::Offers;
-use ringlog_broker_base::cores::{CoreMessage, Cores, HOME_SHARD};
+
+use ringlog_broker_base::cores::{Cores, HOME_SHARD};
 use ringlog_broker_base::limits::{
     HANDSHAKE_WITHIN, MAX_CONNECTIONS, MAX_CONNECTIONS_PER_ADDRESS, MAX_FURTHER_HANDSHAKES, REFUSED_WITHIN,
     connections_for,
@@ -35,8 +34,7 @@ pub(super) struct Acceptor {
     cores: Cores,
     /// Those of all ports.
     handshakes: Handshakes,
-    /// The most clients after their handshake.
-    most: usize,
+
     /// That of shard 0.
     security: Rc<Security>,
     /// Gets the next client whose protocol chooses no core.
@@ -46,18 +44,12 @@ pub(super) struct Acceptor {
 impl Acceptor {
     /// For as many clients as there are descriptors.
     pub fn new(node: u32, cores: &Cores, share: Share, security: &Rc<Security>) -> Rc<Acceptor> {
-        let counted = cores.clone();
-        let unused = move || share.connections.saturating_sub(counted.connections().load(Ordering::Relaxed));
-        let handshakes = Handshakes::new(move || share.handshakes + unused().min(MAX_FURTHER_HANDSHAKES));
+        let connections = Arc::clone(cores.connections());
+        connections.allow(share.connections);
+        let handshakes =
+            Handshakes::new(move || share.handshakes + connections.unused().min(MAX_FURTHER_HANDSHAKES));
         let (cores, security) = (cores.clone(), Rc::clone(security));
-        Rc::new(Acceptor {
-            node,
-            cores,
-            handshakes,
-            most: share.connections,
-            security,
-            next_core: Cell::new(0),
-        })
+        Rc::new(Acceptor { node, cores, handshakes, security, next_core: Cell::new(0) })
     }
 
     /// Accepts clients on all ports, until the tasks are dropped.
@@ -102,7 +94,7 @@ impl Acceptor {
             caller = known;
         }
         if self.count_client(&caller).is_ok() {
-            self.pass_on(core, stream, move |offers, stream| (row.serve)(offers, stream, caller));
+            self.cores.pass_on(core, stream, move |offers, stream| (row.serve)(offers, stream, caller));
         }
     }
 
@@ -118,6 +110,7 @@ impl Acceptor {
         };
         match self.count_client(&introduced.caller) {
             Ok(()) => self
+                .cores
                 .pass_on(introduced.shard, stream, move |offers, stream| serve(offers, stream, &introduced)),
             Err(why) => handshake::refuse(&stream, introduced.request, (ErrorCode::Overloaded, why)).await,
         }
@@ -146,11 +139,10 @@ impl Acceptor {
 
     /// Counts a client before it moves to its core, because it has a descriptor on its way too.
     fn count_client(&self, caller: &Caller) -> Result<(), String> {
-        let most = self.most;
-        if self.cores.connections().fetch_add(1, Ordering::Relaxed) < most {
+        if self.cores.connections().add() {
             return Ok(());
         }
-        self.cores.connections().fetch_sub(1, Ordering::Relaxed);
+        let most = self.cores.connections().most();
         let because = if most == self.for_all_shards(MAX_CONNECTIONS) {
             ""
         } else {
@@ -169,12 +161,5 @@ impl Acceptor {
         self.security.unserved.note("a client", caller.address, &why);
         self.security.audit.tried(caller, "connect", caller.listener.key(), Some(&why));
         Err(why)
-    }
-
-    /// Ends a handshake. From now on the client is not dropped for a newer one.
-    fn pass_on(&self, core: u32, stream: Stream, serve: impl FnOnce(&Offers, Stream) + Send + 'static) {
-        let (cores, parts) = (self.cores.clone(), stream.into_parts());
-        let client = CoreMessage::Work(Box::new(move |offers| serve(offers, Stream::from_parts(parts))));
-        spawn(async move { cores.send(core, client).await }).detach();
     }
 }

@@ -2,19 +2,25 @@
 
 use std::rc::Rc;
 
-use ringlog_broker_base::cores::{ClusterMessage, CoreMessage, Cores};
-use ringlog_broker_base::limits::{HANDSHAKE_WITHIN, MAX_PEER_HANDSHAKES};
+use ringlog_broker_base::cores::inner::InnerPort;
+use ringlog_broker_base::cores::{ClusterMessage, CoreMessage, Cores, HOME_SHARD};
+use ringlog_broker_base::limits::{HANDSHAKE_WITHIN, MAX_INNER_CLIENT_BYTES, MAX_PEER_HANDSHAKES};
 use ringlog_broker_base::metadata::identity::{Identity, OtherNode};
 use ringlog_broker_base::net::ports::secure_node;
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::state::{NO_LOGIN, Security};
 use ringlog_broker_cluster::control::found_cluster::Founder;
+use ringlog_broker_cluster::inside::Inside;
 use ringlog_broker_cluster::replica::dialer::{answer_to, check_hello};
-use ringlog_broker_cluster::replica::packets::{read_first, read_opening};
+use ringlog_broker_cluster::replica::packets::{read_first, read_opening_up_to};
+use ringlog_broker_engine::shard::state::Shard;
+use ringlog_protocol::limits::MAX_HANDSHAKE_BYTES;
 use ringlog_reactor::net::Listener;
 use ringlog_reactor::timeout;
-use ringlog_replication::introduction::{Denial, History, INTRODUCED, Introduction, Opening, Start};
+use ringlog_replication::introduction::{
+    Denial, History, INTRODUCED, InnerClient, Introduction, Opening, Start,
+};
 use ringlog_replication::levels;
 use ringlog_replication::packet::{Hello, Packet};
 
@@ -68,6 +74,24 @@ impl Host {
         }
     }
 
+    /// Serves the inner client of another node as its user.
+    async fn serve_inner(&self, stream: Stream, checked: Result<(Hello, InnerClient), String>) {
+        let identify = async |home: Rc<Shard>| {
+            let (hello, client) = checked?;
+            home.replicas().expect("only a cluster has this port").caller_of(&hello, client)
+        };
+        let Some(caller) = self.cores.call(HOME_SHARD, identify).await else { return };
+        let answer = match &caller {
+            Ok(_) => Packet::Welcome { from: self.identity.me },
+            Err(reason) => Packet::Refused { reason: reason.clone() },
+        };
+        let sent = timeout(HANDSHAKE_WITHIN, stream.send(vec![answer.encode(0).into()])).await;
+        if let (Ok(Ok(())), Ok(caller)) = (sent, caller) {
+            self.cores
+                .pass_on(HOME_SHARD, stream, |offers, stream| (offers.get::<InnerPort>().0)(stream, caller));
+        }
+    }
+
     /// Passes the connection of another node to the shard that it wants.
     async fn greeted(&self, stream: Stream, hello: Hello) {
         let mut other = OtherNode {
@@ -76,16 +100,20 @@ impl Host {
             newest: levels::FIRST,
             address: None,
         };
+        let checked = check_hello(self.identity, &hello);
         if hello.version == INTRODUCED {
-            let Ok(Ok(Opening::Introduction(introduction))) =
-                timeout(HANDSHAKE_WITHIN, read_opening(&stream)).await
-            else {
-                return;
-            };
-            let Introduction { newest, address, history, .. } = introduction;
-            other = OtherNode { history, newest, address: Some(address), ..other };
+            let most = if checked.is_ok() { MAX_INNER_CLIENT_BYTES } else { MAX_HANDSHAKE_BYTES };
+            match timeout(HANDSHAKE_WITHIN, read_opening_up_to(&stream, most)).await {
+                Ok(Ok(Opening::Introduction(Introduction { newest, address, history, .. }))) => {
+                    other = OtherNode { history, newest, address: Some(address), ..other };
+                }
+                Ok(Ok(Opening::InnerClient(client))) => {
+                    return self.serve_inner(stream, checked.map(|()| (hello, client))).await;
+                }
+                _ => return,
+            }
         }
-        match check_hello(self.identity, &hello) {
+        match checked {
             Ok(()) => {
                 let message = ClusterMessage::NewNode(stream.into_parts(), Box::new(other));
                 self.cores.send(hello.shard % self.cores.count(), CoreMessage::OfCluster(message)).await;

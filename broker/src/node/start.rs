@@ -137,9 +137,9 @@ async fn run_in_folder(
             None => None,
             Some(member) => Some(ports.refuse_during(member.join(&cores, damaged)).await?),
         };
+        let acceptor = Acceptor::new(metadata.node.node, &cores, share, security);
         stage.enter(Phase::Serving);
         ready(summary);
-        let acceptor = Acceptor::new(metadata.node.node, &cores, share, security);
         accepting = Some((membership, acceptor.accept(&open)));
         Err::<(), _>(reason_to_end(&cores, &config.data_dir).await)
     };

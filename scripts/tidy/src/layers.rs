@@ -9,6 +9,7 @@ const FUZZ: &str = "ringlog-fuzz";
 const BASE: &str = "ringlog-broker-base";
 const CLUSTER: &str = "ringlog-broker-cluster";
 const ENGINE: &str = "ringlog-broker-engine";
+const HTTP: &str = "ringlog-broker-http";
 /// What each crate in `broker/` may use besides its own list.
 const BELOW_THE_BROKER: &[&str] = &[
     "ringlog-reactor",
@@ -42,7 +43,9 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     // Without `CLUSTER`, a protocol cannot bypass the operations: see broker/cluster/src/inside.rs.
     ("broker/native", "ringlog-broker-native", &[BASE, ENGINE]),
     ("broker/kafka", "ringlog-broker-kafka", &[BASE, ENGINE]),
-    ("broker/admin", "ringlog-broker-admin", &[BASE, CLUSTER, ENGINE]),
+    // Without `ENGINE`, it reaches records only as a client.
+    ("broker/http", HTTP, &[BASE, "ringlog-client"]),
+    ("broker/admin", "ringlog-broker-admin", &[BASE, CLUSTER, ENGINE, HTTP, "ringlog-client"]),
     (
         "broker",
         "ringlog",
@@ -52,6 +55,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
             ENGINE,
             "ringlog-broker-native",
             "ringlog-broker-kafka",
+            HTTP,
             "ringlog-broker-admin",
             "ringlog-client",
             "ringlog-flags",

@@ -34,10 +34,14 @@ const FLOORS: &[&[&str]] = &[
     &["main"],
 ];
 /// Each of these crates counts as one folder.
-const WHOLE_CRATES: &[&str] = &["native", "kafka", "admin"];
+const WHOLE_CRATES: &[&str] = &["native", "kafka", "http", "admin"];
 /// Paths of other crates, the folders that may name them, and the reason. Tests may name all of them.
 const OUTSIDE: &[(&[&str], Rooms, &str)] = &[
-    (&["tokio", "hyper"], Rooms::Only(&["admin"]), "only `admin/` has a thread without the reactor"),
+    (
+        &["tokio", "hyper"],
+        Rooms::Only(&["http", "admin"]),
+        "only `http/` and `admin/` have threads without the reactor",
+    ),
     (
         &["ringlog_kafka::messages", "ringlog_kafka::request", "ringlog_kafka::reply", "ringlog_kafka::Code"],
         Rooms::Only(&["kafka"]),

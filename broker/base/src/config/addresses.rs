@@ -58,6 +58,23 @@ pub struct AdminConfig {
     pub names: Vec<String>,
 }
 
+/// Who may read and change data through the admin port.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+#[non_exhaustive]
+pub enum Console {
+    /// Programs of this machine. So a port that was opened for metrics shows no records.
+    #[default]
+    Local,
+    /// Other machines too.
+    #[value(alias = "true")]
+    On,
+    /// All machines may read, and none may change anything.
+    ReadOnly,
+    /// The port has only health checks and metrics.
+    #[value(alias = "false")]
+    Off,
+}
+
 /// Where to listen, for a port that can be switched off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OptionalListen {

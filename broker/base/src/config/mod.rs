@@ -25,7 +25,7 @@ use std::path::PathBuf;
 use ringlog_reactor::{Backend, WaitPolicy};
 
 pub use self::addresses::{
-    AdminConfig, KafkaConfig, OptionalListen, parse_advertise, parse_listen, parse_optional_listen,
+    AdminConfig, Console, KafkaConfig, OptionalListen, parse_advertise, parse_listen, parse_optional_listen,
 };
 pub use self::cluster::{Begin, ClusterConfig};
 pub use self::cores::{Cores, parse_wait};

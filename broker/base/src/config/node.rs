@@ -9,6 +9,7 @@ use ringlog_security::sasl::Mechanism;
 use ringlog_security::sasl::jwt::Expected;
 
 use super::BrokerConfig;
+use super::addresses::Console;
 use super::cluster::ClusterConfig;
 use super::error::ConfigError;
 use super::listener::{ADMIN_PORT, ListenerConfig};
@@ -41,6 +42,8 @@ pub struct NodeConfig {
     pub has_spare_memory: bool,
     /// For how long acknowledgements wait for one follower alone. `None`: 20 ms.
     pub replica_stall: Option<Duration>,
+    /// Who may read and change data through the admin port.
+    pub console: Console,
 }
 
 impl From<BrokerConfig> for NodeConfig {

@@ -16,7 +16,7 @@ use ringlog_reactor::units::parse_bytes;
 use ringlog_reactor::{Backend, WaitPolicy};
 
 use super::addresses::{
-    AdminConfig, KafkaConfig, OptionalListen, parse_advertise, parse_listen, parse_optional_listen,
+    AdminConfig, Console, KafkaConfig, OptionalListen, parse_advertise, parse_listen, parse_optional_listen,
 };
 use super::cluster::{ClusterConfig, parse_replica_stall};
 use super::cores::{Cores, parse_wait};
@@ -108,6 +108,10 @@ pub struct Settings {
     /// `localhost` and the host of --advertise always work
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', help_heading = ADMIN_PORT)]
     pub(super) admin_names: Option<Vec<String>>,
+    /// Who may use records, queues and groups over HTTP on the admin port: this machine (`local`), all (`on`),
+    /// all without changes (`read-only`), or none (`off`) [default: local]
+    #[arg(long, value_name = "MODE", ignore_case = true, hide_possible_values = true, help_heading = ADMIN_PORT)]
+    pub(super) console: Option<Console>,
 
     #[command(flatten)]
     pub(super) security: SecurityConfig,
@@ -184,6 +188,7 @@ impl Settings {
             memory,
             replica_stall,
             has_spare_memory: false,
+            console: self.console.unwrap_or_default(),
         })
     }
 }

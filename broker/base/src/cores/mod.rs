@@ -2,12 +2,13 @@
 
 pub mod call;
 mod connection_id;
+pub mod connections;
 pub mod forwarding;
+pub mod inner;
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
 
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::{mailbox, spawn};
@@ -19,7 +20,8 @@ use ringlog_replication::packet::{Decision, Question};
 use ringlog_security::access::Access;
 use ringlog_storage::{FolderTurn, PreviousGeneration, RecoveryError, RecoverySummary, StoreError};
 
-use self::call::Work;
+use self::call::{Offers, Work};
+use self::connections::Connections;
 use crate::config::NodeAddress;
 use crate::metadata::group::{Group, Groups};
 use crate::metadata::hosted_topic::HostedTopic;
@@ -29,7 +31,7 @@ use crate::metadata::quorum_file::QuorumFile;
 use crate::metadata::starts_file::StartsFile;
 use crate::metadata::this_node::ThisNode;
 use crate::metadata::topic::Topic;
-use crate::net::stream::StreamParts;
+use crate::net::stream::{Stream, StreamParts};
 use crate::security::node::NodeSecurity;
 
 pub use self::connection_id::ConnectionId;
@@ -249,7 +251,7 @@ pub struct Cores {
     own: u32,
     mailboxes: Arc<[mailbox::Sender<CoreMessage>]>,
     /// The number of clients on all cores.
-    connections: Arc<AtomicUsize>,
+    connections: Arc<Connections>,
 }
 
 impl Cores {
@@ -264,7 +266,7 @@ impl Cores {
     }
 
     /// The number of clients on all cores.
-    pub fn connections(&self) -> &AtomicUsize {
+    pub fn connections(&self) -> &Arc<Connections> {
         &self.connections
     }
 
@@ -283,6 +285,14 @@ impl Cores {
     pub async fn send(&self, shard: u32, message: CoreMessage) {
         reached("message between cores");
         let _ = self.mailboxes[shard as usize].send(message).await;
+    }
+
+    /// Moves a client to the core that serves it. This does not wait, so a handshake ends here, and the client
+    /// is not dropped for a newer one.
+    pub fn pass_on(&self, core: u32, stream: Stream, serve: impl FnOnce(&Offers, Stream) + Send + 'static) {
+        let (cores, parts) = (self.clone(), stream.into_parts());
+        let client = CoreMessage::Work(Box::new(move |offers| serve(offers, Stream::from_parts(parts))));
+        spawn(async move { cores.send(core, client).await }).detach();
     }
 
     /// As [`send`](Cores::send), for a message about a client that uses partitions of another core.

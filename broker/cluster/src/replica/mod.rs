@@ -17,6 +17,7 @@ pub mod feed;
 mod following;
 mod hand_over;
 mod history_check;
+pub mod inner_clients;
 pub mod leading;
 pub mod metadata_log;
 mod metadata_role;

@@ -79,10 +79,18 @@ pub async fn read_first(stream: &Stream) -> io::Result<Packet> {
 /// # Errors
 /// As [`PacketReader::next`].
 pub async fn read_opening(stream: &Stream) -> io::Result<Opening> {
+    read_opening_up_to(stream, MAX_HANDSHAKE_BYTES).await
+}
+
+/// Reads one packet of at most `most` bytes, and no byte after it.
+///
+/// # Errors
+/// As [`PacketReader::next`].
+pub async fn read_opening_up_to(stream: &Stream, most: usize) -> io::Result<Opening> {
     let header = stream.read_exactly(HEADER_BYTES).await?;
     let header = *header.first_chunk::<HEADER_BYTES>().expect("it was read");
     let (body, _) = lengths(header, 0).map_err(no_packet)?;
-    if body > MAX_HANDSHAKE_BYTES {
+    if body > most {
         return Err(no_packet("a first packet is shorter"));
     }
     Opening::decode(&stream.read_exactly(body).await?).map_err(no_packet)

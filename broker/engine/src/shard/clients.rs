@@ -4,7 +4,6 @@ use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::atomic::Ordering;
 
 use ringlog_broker_base::cores::ConnectionId;
 use ringlog_broker_base::limits::DRAIN_WITHIN;
@@ -50,7 +49,7 @@ impl Clients {
             serving.await;
             let client = this.connected.borrow_mut().remove(&number).expect("it was inserted");
             this.departed.borrow_mut()[client.listener().index()] += client.stream().transferred();
-            this.shard.cores().connections().fetch_sub(1, Ordering::Relaxed);
+            this.shard.cores().connections().remove();
         })
         .detach();
     }

@@ -8,6 +8,7 @@ use std::thread;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use ringlog_broker_http::position::Place;
 use ringlog_client::{Admin, AdminError, Job, Queue, block_on, block_on_timeout};
 use ringlog_reactor::escape::one_line;
 use ringlog_reactor::{now, say};
@@ -16,7 +17,6 @@ use crate::cli::consume::{ConsumeArgs, PRINT_WITHIN, silence_of};
 use crate::cli::failure::Failure;
 use crate::cli::misspelled;
 use crate::cli::output::{Output, counted};
-use crate::cli::position::Place;
 use crate::cli::stop::{Reason, Stop, stopped_by, unless_stopped};
 
 /// The most jobs that are printed together.

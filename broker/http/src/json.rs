@@ -1,4 +1,4 @@
-//! Records as JSON, one object a line, for `--format json` of `consume` and `produce`.
+//! Records as JSON, one object a line, for HTTP and for `--format json` of `consume` and `produce`.
 //!
 //! Invariant: [`read`] returns the record that [`write()`] wrote. Key, value and headers have the same bytes,
 //! null values stay null, and time and partition are the same. The only line feed is the last byte.
@@ -7,17 +7,14 @@
 use std::borrow::Cow;
 use std::fmt;
 use std::io::{self, Write};
-use std::sync::Once;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use ringlog_client::{ConsumedRecord, Record};
-use ringlog_reactor::{escape, say};
+use ringlog_reactor::escape;
 use serde::de::{Error, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-
-use super::position::LEAST_MILLIS;
 
 /// A record as `consume` prints it.
 #[derive(Serialize)]
@@ -132,6 +129,11 @@ impl<'de> Visitor<'de> for DataVisitor {
 ///
 /// # Errors If `out` cannot be written.
 pub fn write(out: &mut impl Write, record: &ConsumedRecord) -> io::Result<()> {
+    write_object(out, record)?;
+    out.write_all(b"\n")
+}
+
+pub(crate) fn write_object(out: &mut impl Write, record: &ConsumedRecord) -> io::Result<()> {
     let headers = record
         .headers
         .iter()
@@ -145,14 +147,13 @@ pub fn write(out: &mut impl Write, record: &ConsumedRecord) -> io::Result<()> {
         value: record.value.as_ref().map(Data::of),
         headers: headers.collect(),
     };
-    serde_json::to_writer(&mut *out, &printed)?;
-    out.write_all(b"\n")
+    Ok(serde_json::to_writer(out, &printed)?)
 }
 
-/// Parses a record.
+/// Parses a record. `on_timestamp` gets its timestamp, if it has one.
 ///
 /// # Errors A description of the problem.
-pub fn read(line: &[u8]) -> Result<Record, String> {
+pub fn read(line: &[u8], on_timestamp: fn(i64)) -> Result<Record, String> {
     // An array with the fields in their order would do as well for the library.
     if line.trim_ascii_start().first() != Some(&b'{') {
         return Err("want an object, such as {\"value\":\"x\"}".to_owned());
@@ -169,26 +170,13 @@ pub fn read(line: &[u8]) -> Result<Record, String> {
         };
     }
     if let Some(timestamp_ms) = given.timestamp {
-        warn_of_unit(timestamp_ms);
+        on_timestamp(timestamp_ms);
         record = record.timestamp_ms(timestamp_ms);
     }
     Ok(match given.partition {
         Some(partition) => record.partition(partition),
         None => record,
     })
-}
-
-/// Warns once of a timestamp that is a likely time in another unit. Retention goes by timestamps.
-fn warn_of_unit(timestamp: i64) {
-    static WARNED: Once = Once::new();
-    let unit = match timestamp / (LEAST_MILLIS / 1_000) {
-        1..1_000 => "seconds",
-        1_000_000.. => "microseconds or nanoseconds",
-        _ => return,
-    };
-    WARNED.call_once(|| {
-        say!("ringlog: warning: the timestamp {timestamp} looks like {unit}, and counts as milliseconds")
-    });
 }
 
 /// The first line of an input, without a byte-order mark. Some programs for Windows write one.
@@ -215,7 +203,20 @@ mod tests {
     use super::*;
 
     fn consumed() -> ConsumedRecord {
-        ConsumedRecord { headers: Vec::new(), ..crate::cli::format::tests::record() }
+        let (key, value) = (Some("k".into()), Some("v".into()));
+        ConsumedRecord {
+            topic: "orders".into(),
+            partition: 3,
+            offset: 41,
+            timestamp_ms: 1_700_000_000_123,
+            key,
+            value,
+            headers: Vec::new(),
+        }
+    }
+
+    fn read(line: &[u8]) -> Result<Record, String> {
+        super::read(line, |_| ())
     }
 
     fn line(record: &ConsumedRecord) -> String {

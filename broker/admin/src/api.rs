@@ -1,0 +1,168 @@
+//! Decides who may use the paths with records, and passes their requests to `ringlog_broker_http`.
+//!
+//! Invariants:
+//! - These paths need a login whenever the ports for records do, also from this machine.
+//! - Other machines get them only with `--console`, so an upgrade opens no records on a port that was opened
+//!   for metrics. Without a login they also need `--insecure`.
+//! - A page of another site cannot make a browser change anything.
+//!
+//! Tested by `this_machine_needs_a_login_for_records`, `other_machines_get_records_only_if_the_operator_says_so`
+//! and `pages_of_other_sites_change_nothing`.
+
+use std::cell::{Cell, OnceCell};
+use std::rc::Rc;
+
+use hyper::body::Incoming;
+use hyper::header::{self, HeaderMap};
+use hyper::{Method, Request, Response, StatusCode};
+use ringlog_broker_base::config::{Console, Mode};
+use ringlog_broker_base::cores::HOME_SHARD;
+use ringlog_broker_base::cores::connections::Reserved;
+use ringlog_broker_base::limits::MAX_HTTP_CONNECTIONS;
+use ringlog_broker_base::security::caller::{Caller, Proof};
+use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_http::{Api, Body, Problem, User};
+use ringlog_reactor::marks::mutant;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use super::guards::{self, Hosts, Refusal, Visitor};
+use super::inner;
+use super::logins::Logins;
+use super::stage::{Phase, Stage};
+
+static CONNECTIONS: Semaphore = Semaphore::const_new(MAX_HTTP_CONNECTIONS);
+
+/// The place of a connection that has used the API. It is kept open, and does not count among those of probes.
+pub type Place = OnceCell<(SemaphorePermit<'static>, Reserved)>;
+
+/// The way to the handlers.
+pub struct Gate {
+    console: Console,
+    stage: Stage,
+    logins: Logins,
+    /// The number of this node.
+    node: Cell<Option<u32>>,
+    /// Started by the first request.
+    api: OnceCell<Api>,
+}
+
+impl Gate {
+    pub fn new(console: Console, stage: Stage) -> Gate {
+        Gate { console, stage, logins: Logins::default(), node: Cell::default(), api: OnceCell::new() }
+    }
+
+    /// Answers a request for a path of the API.
+    pub async fn answer(
+        &self,
+        request: Request<Incoming>,
+        hosts: &Hosts,
+        mut visitor: Visitor,
+        place: &Place,
+    ) -> Result<Response<Body>, Problem> {
+        let headers = request.headers();
+        hosts.check(text(headers, "host")).map_err(problem)?;
+        // A proxy on this machine passes on the requests of others.
+        visitor.caller.is_local &=
+            !["forwarded", "x-forwarded-for", "x-real-ip"].iter().any(|name| headers.contains_key(*name));
+        let changes = ![Method::GET, Method::HEAD].contains(request.method());
+        check_setting(self.console, &visitor.caller, changes)?;
+        if changes && !is_same_origin(headers) && !mutant("origin-unchecked") {
+            return Err(forbidden("a page of another site may change nothing here"));
+        }
+        let not_now = || Problem::unavailable(format!("this broker is {}", self.stage.describe()));
+        let cores =
+            self.stage.active_cores().filter(|_| self.stage.phase() == Phase::Serving).ok_or_else(not_now)?;
+        let is_trusted = visitor.caller.is_local && mutant("console-open-on-loopback");
+        let caller = match visitor.caller.listener.authentication == Mode::Off || is_trusted {
+            true => visitor.caller,
+            false => {
+                let authorization = text(headers, header::AUTHORIZATION.as_str());
+                self.logins
+                    .check(&cores, visitor, authorization)
+                    .await
+                    .ok_or_else(not_now)?
+                    .map_err(problem)?
+            }
+        };
+        check_stranger(&caller)?;
+        if place.get().is_none() && !mutant("stream-evicts-probe") {
+            let free = CONNECTIONS.try_acquire().ok().zip(cores.connections().reserve());
+            let free =
+                free.ok_or_else(|| Problem::unavailable("this broker has no room for another connection"))?;
+            place.get_or_init(|| free);
+        }
+        if self.node.get().is_none() {
+            self.node.set(cores.call(HOME_SHARD, async |home: Rc<Shard>| home.node().number).await);
+        }
+        let node = self.node.get().ok_or_else(not_now)?;
+        let user = User { dialer: inner::dialer(cores, node, caller.clone()), caller, node };
+        Ok(self.api()?.answer(request.map(Body::new), user).await)
+    }
+
+    fn api(&self) -> Result<&Api, Problem> {
+        if let Some(api) = self.api.get() {
+            return Ok(api);
+        }
+        let api =
+            Api::start().map_err(|error| Problem::unavailable(format!("cannot start a thread: {error}")))?;
+        Ok(self.api.get_or_init(|| api))
+    }
+}
+
+fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    headers.get(name).map(|value| value.to_str().unwrap_or_default())
+}
+
+fn forbidden(why: &str) -> Problem {
+    Problem::new(StatusCode::FORBIDDEN, "forbidden", why)
+}
+
+fn problem((status, reason): Refusal) -> Problem {
+    let code = match status {
+        StatusCode::UNAUTHORIZED => "authentication_required",
+        StatusCode::SERVICE_UNAVAILABLE => "unavailable",
+        _ => "forbidden",
+    };
+    Problem { status, code, reason }
+}
+
+fn check_setting(console: Console, caller: &Caller, changes: bool) -> Result<(), Problem> {
+    match console {
+        Console::On => {}
+        Console::ReadOnly if !changes => {}
+        Console::ReadOnly => {
+            return Err(forbidden("this broker changes nothing over HTTP: it has --console read-only"));
+        }
+        Console::Local if caller.is_local || mutant("console-open-after-upgrade") => {}
+        Console::Local => {
+            return Err(forbidden(
+                "only the broker's own machine has these paths; give the broker --console on",
+            ));
+        }
+        _ => return Err(forbidden("this broker has --console off")),
+    }
+    guards::check_tls(caller).map_err(problem)
+}
+
+/// A client without a login must not get more here than the operator has opened on purpose.
+fn check_stranger(caller: &Caller) -> Result<(), Problem> {
+    match caller.listener.authentication {
+        _ if caller.proof != Proof::None || caller.is_local || caller.listener.is_insecure => Ok(()),
+        Mode::Off => Err(forbidden(
+            "this broker has no authentication, so other machines get no records over HTTP; see docs/security.md, or give it --insecure",
+        )),
+        _ => Err(problem(guards::login_needed())),
+    }
+}
+
+/// Browsers state where a request comes from, and a page cannot change that. Other programs state nothing.
+fn is_same_origin(headers: &HeaderMap) -> bool {
+    match (text(headers, "sec-fetch-site"), text(headers, "origin")) {
+        (Some(site), _) => ["same-origin", "none"].contains(&site),
+        (None, Some(origin)) => {
+            let host = origin.split_once("://").map(|(_, host)| host).zip(text(headers, "host"));
+            host.is_some_and(|(stated, own)| stated.eq_ignore_ascii_case(own))
+        }
+        (None, None) => true,
+    }
+}

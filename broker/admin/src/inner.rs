@@ -1,0 +1,140 @@
+//! Makes the connections of inner clients: a pair of sockets to this node, and to another node a connection
+//! to its port for nodes. Both ends count among the connections of their nodes.
+
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use ringlog_broker_base::cores::connections::Reserved;
+use ringlog_broker_base::cores::inner::InnerPort;
+use ringlog_broker_base::cores::{Cores, HOME_SHARD};
+use ringlog_broker_base::limits::PEER_CONNECT_WITHIN;
+use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_engine::shard::state::Shard;
+use ringlog_client::dialer::{Dialer, Duplex};
+use ringlog_protocol::limits::MAX_HANDSHAKE_BYTES;
+use ringlog_reactor::net::{self, SocketParts};
+use ringlog_replication::packet::{HEADER_BYTES, Packet, lengths};
+use ringlog_security::tls::Connector;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
+use tokio::net::{TcpStream, UnixStream};
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+
+/// Connects as `caller`. `own` is the number of this node.
+pub fn dialer(cores: Cores, own: u32, caller: Caller) -> Dialer {
+    // Each request is authenticated, so the connection need not end with one login.
+    let caller = Caller { expires: None, ..caller };
+    Dialer(Arc::new(move |node| {
+        let (cores, caller) = (cores.clone(), caller.clone());
+        Box::pin(async move {
+            let reserved = cores.connections().reserve();
+            let reserved =
+                reserved.ok_or_else(|| io::Error::other("this broker has no room for another connection"))?;
+            let stream = match node == own {
+                true => to_this_node(&cores, caller).await?,
+                false => to_other_node(&cores, node, caller).await?,
+            };
+            Ok(Box::new(Counted(stream, reserved)) as Box<dyn Duplex>)
+        })
+    }))
+}
+
+fn stopping() -> io::Error {
+    io::Error::other("this broker stops")
+}
+
+async fn to_this_node(cores: &Cores, caller: Caller) -> io::Result<Box<dyn Duplex>> {
+    let (of_core, own) = SocketParts::pair((caller.address, 0).into())?;
+    own.set_nonblocking(true)?;
+    let accept = async |port: Rc<InnerPort>| (port.0)(net::TcpStream::from_parts(of_core).into(), caller);
+    cores.call(HOME_SHARD, accept).await.ok_or_else(stopping)?;
+    Ok(Box::new(UnixStream::from_std(own)?))
+}
+
+async fn to_other_node(cores: &Cores, node: u32, caller: Caller) -> io::Result<Box<dyn Duplex>> {
+    let find = async move |home: Rc<Shard>| {
+        let route =
+            home.replicas().ok_or("this broker belongs to no cluster")?.route_to(node, &caller).await?;
+        Ok::<_, &str>((route, home.security().node().connector()))
+    };
+    let (route, tls) = cores.call(HOME_SHARD, find).await.ok_or_else(stopping)?.map_err(io::Error::other)?;
+    let mut failure = None;
+    for address in route.addresses {
+        let connected = timeout(PEER_CONNECT_WITHIN, connect(address, tls.as_ref(), &route.opening)).await;
+        match connected.unwrap_or_else(|late| Err(late.into())) {
+            Ok(stream) => return Ok(stream),
+            Err(error) => failure = failure.or(Some(error)),
+        }
+    }
+    Err(failure.unwrap_or_else(|| io::Error::other("its address is not known")))
+}
+
+async fn connect(
+    address: SocketAddr,
+    tls: Option<&Connector>,
+    opening: &[u8],
+) -> io::Result<Box<dyn Duplex>> {
+    let socket = TcpStream::connect(address).await?;
+    socket.set_nodelay(true)?;
+    let mut stream: Box<dyn Duplex> = match tls {
+        Some(tls) => Box::new(TlsConnector::from(tls.settings()).connect(address.ip().into(), socket).await?),
+        None => Box::new(socket),
+    };
+    stream.write_all(opening).await?;
+    stream.flush().await?;
+    let mut header = [0; HEADER_BYTES];
+    stream.read_exact(&mut header).await?;
+    let no_node = || io::Error::other("its answer is not that of a node");
+    let length = lengths(header, 0).ok().map(|(body, _)| body).filter(|body| *body <= MAX_HANDSHAKE_BYTES);
+    let mut body = vec![0; length.ok_or_else(no_node)?];
+    stream.read_exact(&mut body).await?;
+    match Packet::decode(&body) {
+        Ok(Packet::Welcome { .. }) => Ok(stream),
+        Ok(Packet::Refused { reason }) => Err(io::Error::other(reason)),
+        _ => Err(no_node()),
+    }
+}
+
+/// A stream that counts among the connections of this node until it is dropped.
+struct Counted(Box<dyn Duplex>, #[expect(dead_code, reason = "it is only dropped")] Reserved);
+
+impl AsyncRead for Counted {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_read(context, buffer)
+    }
+}
+
+impl AsyncWrite for Counted {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write(context, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write_vectored(context, slices)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_shutdown(context)
+    }
+}

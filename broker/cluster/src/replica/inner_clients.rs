@@ -1,0 +1,78 @@
+//! How an inner client reaches another node: through its port for nodes, with the name of its user.
+//!
+//! Invariant: a node believes that name only if a member of its cluster states it.
+
+use std::net::SocketAddr;
+
+use ringlog_broker_base::metadata::identity::Identity;
+use ringlog_broker_base::security::caller::{Caller, Proof};
+use ringlog_broker_base::security::state::{CERTIFICATE, NO_LOGIN};
+use ringlog_replication::introduction::{INTRODUCED, InnerClient, Opening};
+use ringlog_replication::levels;
+use ringlog_replication::packet::{Hello, Packet};
+use ringlog_replication::quorum::voter::NodeId;
+use ringlog_security::access::Principal;
+
+use super::replicas::Replicas;
+
+/// The way to another node.
+pub struct Route {
+    /// Where it may be, the most probable address first.
+    pub addresses: Vec<SocketAddr>,
+    /// The first bytes of the connection.
+    pub opening: Vec<u8>,
+}
+
+impl Replicas {
+    /// The way to a node for an inner client of this user.
+    ///
+    /// # Errors
+    /// Why there is none.
+    pub async fn route_to(&self, to: NodeId, caller: &Caller) -> Result<Route, &'static str> {
+        if self.cluster().level < levels::INNER_CLIENTS {
+            return Err(
+                "other brokers are reached only from feature level 3 on; see `ringlog cluster upgrade`",
+            );
+        }
+        let mut addresses = Vec::new();
+        for address in self.addresses().find(to) {
+            addresses.extend(address.find().await);
+        }
+        let Identity { cluster, me, generation, .. } = self.identity;
+        let hello = Packet::Hello(Hello { version: INTRODUCED, cluster, from: me, generation, to, shard: 0 });
+        let Principal { user, groups, has_unknown_groups } = caller.principal.clone();
+        let proof = match caller.proof {
+            Proof::None => NO_LOGIN,
+            Proof::Certificate => CERTIFICATE,
+            Proof::Login(mechanism) => mechanism.name(),
+        };
+        let (proof, address) = (proof.to_owned(), caller.address.to_string());
+        let client =
+            InnerClient { user, groups, has_unknown_groups, proof, address, has_tls: caller.has_tls };
+        Ok(Route { addresses, opening: [hello.encode(0), Opening::InnerClient(client).encode()].concat() })
+    }
+
+    /// The user of an inner client of another node. Its `Hello` was checked.
+    ///
+    /// # Errors
+    /// Why it is refused.
+    pub fn caller_of(&self, hello: &Hello, client: InnerClient) -> Result<Caller, String> {
+        if self.registered_start(hello.from).is_none() {
+            return Err(format!("node {} is not a member of the cluster", hello.from.node));
+        }
+        let InnerClient { user, groups, has_unknown_groups, proof, address, has_tls } = client;
+        let proof = match &*proof {
+            NO_LOGIN => Proof::None,
+            CERTIFICATE => Proof::Certificate,
+            mechanism => Proof::Login(mechanism.parse()?),
+        };
+        let address = address.parse().map_err(|_| "the address of the user is not valid")?;
+        let stranger = Caller::new(self.security.config.admin_listener().into(), address, has_tls);
+        Ok(Caller {
+            principal: Principal { user, groups, has_unknown_groups },
+            proof,
+            is_local: false,
+            ..stranger
+        })
+    }
+}

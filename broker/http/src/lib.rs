@@ -1,0 +1,97 @@
+//! Internal to Ringlog: the API of this crate changes without notice.
+//!
+//! Records, queues and the offsets of groups over HTTP. `docs/http.md` and `openapi.yaml` describe them.
+//!
+//! The admin port accepts and authenticates. It passes each request to [`Api`], which has a thread of its
+//! own, so that a search does not delay a health check. `routes` names a handler for each path, and `call`
+//! is what a handler gets. Handlers reach the cluster only through an inner client (`users`): the client
+//! library, which acts as the user. So the leader of a partition checks ACLs and quotas, as for any client.
+//!
+//! `json` and `position` are the forms of records and offsets that the command line has too.
+#![forbid(unsafe_code)]
+
+mod call;
+mod cursor;
+mod filter;
+mod groups;
+mod jobs;
+pub mod json;
+pub mod position;
+mod problem;
+mod produce;
+mod query;
+mod read;
+mod reading;
+mod routes;
+mod stream;
+mod users;
+
+use std::{future, io, thread};
+
+use axum::Router;
+pub use axum::body::Body;
+use axum::http::{HeaderValue, Request, StatusCode, header};
+use axum::response::Response;
+use tokio::runtime::{Builder, Handle};
+use tokio::task::AbortHandle;
+use tower_service::Service;
+
+pub use self::problem::Problem;
+pub use self::routes::has_path;
+pub use self::users::User;
+
+/// The name of the thread that runs the handlers.
+pub const THREAD: &str = "admin-api";
+
+/// The handlers, and their thread.
+pub struct Api {
+    runtime: Handle,
+    router: Router,
+}
+
+/// Ends a task when it is dropped.
+struct Cancel(AbortHandle);
+
+impl Drop for Cancel {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+impl Api {
+    /// Starts the thread.
+    ///
+    /// # Errors If there is no room for a thread or its descriptors.
+    pub fn start() -> io::Result<Api> {
+        let runtime = Builder::new_current_thread().enable_all().build()?;
+        let api = Api { runtime: runtime.handle().clone(), router: routes::router() };
+        thread::Builder::new()
+            .name(THREAD.to_owned())
+            .spawn(move || runtime.block_on(future::pending::<()>()))?;
+        Ok(api)
+    }
+
+    /// Answers the request of an authenticated user. Dropping the future ends the work for it.
+    pub async fn answer(&self, mut request: Request<Body>, user: User) -> Response {
+        request.extensions_mut().insert(user);
+        let mut router = self.router.clone();
+        let answering = self.runtime.spawn(async move { router.call(request).await });
+        let _cancel = Cancel(answering.abort_handle());
+        let mut response = match answering.await {
+            Ok(Ok(response)) => response,
+            Err(_) => {
+                let why = "the request has failed; the broker's log has the cause";
+                Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", why).into_reply()
+            }
+        };
+        // Records may look like markup, and must stay out of shared caches.
+        for (name, value) in [
+            (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+            (header::CONTENT_SECURITY_POLICY, "default-src 'none'; frame-ancestors 'none'"),
+            (header::CACHE_CONTROL, "no-store"),
+        ] {
+            response.headers_mut().insert(name, HeaderValue::from_static(value));
+        }
+        response
+    }
+}
