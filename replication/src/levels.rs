@@ -7,7 +7,7 @@
 //!   [`Command::SetLevel`](crate::cluster::command::Command::SetLevel), users, rules, quotas and audit
 //!   records.
 //! - **3**: queues and scheduled records: the entries of groups, further logs, errands between nodes, and the
-//!   settings of topics for queues. Inner clients.
+//!   settings of topics for queues.
 //!
 //! # Invariants
 //! - A new kind of entry, a new field of one, and a new rule for applying one need a new level. Until the
@@ -32,8 +32,6 @@ pub const FIRST: Level = 1;
 pub const SECTIONS: Level = 2;
 /// The level that has queues.
 pub const QUEUES: Level = 3;
-/// The level at which the port for nodes takes inner clients.
-pub const INNER_CLIENTS: Level = 3;
 
 /// The newest level that this release knows.
 pub const NEWEST: Level = QUEUES;

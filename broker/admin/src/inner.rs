@@ -58,8 +58,7 @@ async fn to_this_node(cores: &Cores, caller: Caller) -> io::Result<Box<dyn Duple
 
 async fn to_other_node(cores: &Cores, node: u32, caller: Caller) -> io::Result<Box<dyn Duplex>> {
     let find = async move |home: Rc<Shard>| {
-        let route =
-            home.replicas().ok_or("this broker belongs to no cluster")?.route_to(node, &caller).await?;
+        let route = home.replicas().ok_or("this broker belongs to no cluster")?.route_to(node, &caller).await;
         Ok::<_, &str>((route, home.security().node().connector()))
     };
     let (route, tls) = cores.call(HOME_SHARD, find).await.ok_or_else(stopping)?.map_err(io::Error::other)?;
@@ -88,7 +87,8 @@ async fn connect(
     stream.write_all(opening).await?;
     stream.flush().await?;
     let mut header = [0; HEADER_BYTES];
-    stream.read_exact(&mut header).await?;
+    let closed = |error| io::Error::other(format!("it stops, or its version has no HTTP API: {error}"));
+    stream.read_exact(&mut header).await.map_err(closed)?;
     let no_node = || io::Error::other("its answer is not that of a node");
     let length = lengths(header, 0).ok().map(|(body, _)| body).filter(|body| *body <= MAX_HANDSHAKE_BYTES);
     let mut body = vec![0; length.ok_or_else(no_node)?];

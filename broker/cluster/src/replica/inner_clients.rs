@@ -1,6 +1,7 @@
 //! How an inner client reaches another node: through its port for nodes, with the name of its user.
 //!
-//! Invariant: a node believes that name only if a member of its cluster states it.
+//! Invariant: a node believes that name only if a member of its cluster states it. Tested by
+//! `only_a_member_of_the_cluster_can_name_a_user`.
 
 use std::net::SocketAddr;
 
@@ -8,7 +9,6 @@ use ringlog_broker_base::metadata::identity::Identity;
 use ringlog_broker_base::security::caller::{Caller, Proof};
 use ringlog_broker_base::security::state::{CERTIFICATE, NO_LOGIN};
 use ringlog_replication::introduction::{INTRODUCED, InnerClient, Opening};
-use ringlog_replication::levels;
 use ringlog_replication::packet::{Hello, Packet};
 use ringlog_replication::quorum::voter::NodeId;
 use ringlog_security::access::Principal;
@@ -25,15 +25,7 @@ pub struct Route {
 
 impl Replicas {
     /// The way to a node for an inner client of this user.
-    ///
-    /// # Errors
-    /// Why there is none.
-    pub async fn route_to(&self, to: NodeId, caller: &Caller) -> Result<Route, &'static str> {
-        if self.cluster().level < levels::INNER_CLIENTS {
-            return Err(
-                "other brokers are reached only from feature level 3 on; see `ringlog cluster upgrade`",
-            );
-        }
+    pub async fn route_to(&self, to: NodeId, caller: &Caller) -> Route {
         let mut addresses = Vec::new();
         for address in self.addresses().find(to) {
             addresses.extend(address.find().await);
@@ -49,7 +41,7 @@ impl Replicas {
         let (proof, address) = (proof.to_owned(), caller.address.to_string());
         let client =
             InnerClient { user, groups, has_unknown_groups, proof, address, has_tls: caller.has_tls };
-        Ok(Route { addresses, opening: [hello.encode(0), Opening::InnerClient(client).encode()].concat() })
+        Route { addresses, opening: [hello.encode(0), Opening::InnerClient(client).encode()].concat() }
     }
 
     /// The user of an inner client of another node. Its `Hello` was checked.
