@@ -6,8 +6,8 @@
 //!   for metrics. Without a login they also need `--insecure`.
 //! - A page of another site cannot make a browser change anything.
 //!
-//! Tested by `this_machine_needs_a_login_for_records`, `other_machines_get_records_only_if_the_operator_says_so`
-//! and `pages_of_other_sites_change_nothing`.
+//! Tested by `this_machine_needs_a_login_for_records`,
+//! `other_machines_get_records_only_if_the_operator_says_so` and `pages_of_other_sites_change_nothing`.
 
 use std::cell::{Cell, OnceCell};
 use std::rc::Rc;
@@ -32,7 +32,8 @@ use super::stage::{Phase, Stage};
 
 static CONNECTIONS: Semaphore = Semaphore::const_new(MAX_HTTP_CONNECTIONS);
 
-/// The place of a connection that has used the API. It is kept open, and does not count among those of probes.
+/// The place of a connection that has used the API. It is kept open, and does not count among those of
+/// probes.
 pub type Place = OnceCell<(SemaphorePermit<'static>, Reserved)>;
 
 /// The way to the handlers.

@@ -6,8 +6,8 @@
 //! after `guards` has let them in. `observer` collects what the answers need: `core_report` and `lag` run on
 //! the cores. `health`, `metrics` and `top` turn that into pages.
 //!
-//! The port also has the paths of `ringlog_broker_http`. `api` and `logins` let their requests in, and `inner`
-//! connects their handlers with the cluster.
+//! The port also has the paths of `ringlog_broker_http`. `api` and `logins` let their requests in, and
+//! `inner` connects their handlers with the cluster.
 //!
 //! Invariants:
 //! - No core waits for this thread, and no core works for it for long without a pause (`pace`).

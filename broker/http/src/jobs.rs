@@ -19,9 +19,10 @@ use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 use crate::call::{Answer, Call};
+use crate::cancel::Cancel;
+use crate::json;
 use crate::problem::{Problem, reply};
 use crate::reading::bytes_of;
-use crate::{Cancel, json};
 
 const LOCKS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_hours(12);
 const USUAL_LOCK: Duration = Duration::from_secs(30);

@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 
 mod call;
+mod cancel;
 mod cursor;
 mod filter;
 mod groups;
@@ -33,9 +34,9 @@ pub use axum::body::Body;
 use axum::http::{HeaderValue, Request, StatusCode, header};
 use axum::response::Response;
 use tokio::runtime::{Builder, Handle};
-use tokio::task::AbortHandle;
 use tower_service::Service;
 
+use self::cancel::Cancel;
 pub use self::problem::Problem;
 pub use self::routes::has_path;
 pub use self::users::User;
@@ -47,15 +48,6 @@ pub const THREAD: &str = "admin-api";
 pub struct Api {
     runtime: Handle,
     router: Router,
-}
-
-/// Ends a task when it is dropped.
-struct Cancel(AbortHandle);
-
-impl Drop for Cancel {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
 }
 
 impl Api {

@@ -4,7 +4,8 @@
 //! - A record gets an offset in the reply only when it is on stable storage.
 //! - A request with a line that is no record appends nothing.
 //!
-//! Tested by `what_was_answered_is_there_after_a_kill` and `wrong_requests_get_their_cause_and_append_nothing`.
+//! Tested by `what_was_answered_is_there_after_a_kill` and
+//! `wrong_requests_get_their_cause_and_append_nothing`.
 
 use axum::body::Body;
 use axum::http::{StatusCode, header};

@@ -64,8 +64,8 @@ pub async fn open(call: Call) -> Answer {
 async fn send(mut reading: Reading, chunks: &mpsc::Sender<Bytes>) -> Option<()> {
     let mut chunk = Vec::new();
     loop {
-        // This is no event for the application, but a browser keeps its id. So it misses nothing if the stream
-        // ends before the first record, and does not search the same records again.
+        // This is no event for the application, but a browser keeps its id. So it misses nothing if the
+        // stream ends before the first record, and does not search the same records again.
         if chunk.is_empty() {
             write!(chunk, ":\nid: {}\n\n", reading.cursor).ok()?;
         }

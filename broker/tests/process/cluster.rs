@@ -17,21 +17,30 @@ pub fn free_addresses(count: usize) -> Vec<String> {
 
 pub struct Cluster {
     data: TempDir,
-    nodes: Vec<String>,
+    /// Where the brokers listen for each other.
+    pub nodes: Vec<String>,
     /// Where the brokers listen for clients.
     pub clients: Vec<String>,
     /// Their admin ports.
     pub admins: Vec<String>,
     /// The running ones. A broker is killed when it is dropped.
     pub brokers: Vec<Option<Running>>,
+    /// The file with the password of `admin`, if the cluster has logins.
+    password: Option<String>,
 }
 
 impl Cluster {
     pub fn start() -> Cluster {
+        Cluster::start_with_password(None)
+    }
+
+    pub fn start_with_password(file: Option<&str>) -> Cluster {
+        let password = file.map(str::to_owned);
         let mut addresses = free_addresses(9);
         let admins = addresses.split_off(6);
         let clients = addresses.split_off(3);
-        let mut cluster = Cluster { data: folder(), nodes: addresses, clients, admins, brokers: Vec::new() };
+        let mut cluster =
+            Cluster { data: folder(), nodes: addresses, clients, admins, brokers: Vec::new(), password };
         for node in 1..=3 {
             let broker = Running::spawn(&mut cluster.serve(node));
             cluster.brokers.push(Some(broker));
@@ -44,12 +53,18 @@ impl Cluster {
         let data = self.data.path().join(node.to_string());
         let mut command = serve(&data, &node.to_string(), &self.nodes.join(","), &self.clients[node - 1]);
         command.env("RINGLOG_ADMIN_LISTEN", &self.admins[node - 1]);
+        command.args(self.password.iter().flat_map(|file| ["--admin-password-file", file]));
         command
     }
 
     pub fn ringlog(&self, arguments: &[&str]) -> Command {
         let mut command = ringlog();
         command.env("RINGLOG_BROKER", self.clients.join(",")).args(arguments);
+        command.envs(
+            self.password
+                .iter()
+                .flat_map(|file| [("RINGLOG_USER", "admin"), ("RINGLOG_PASSWORD_FILE", file)]),
+        );
         command
     }
 

@@ -15,6 +15,7 @@ const README: &str = include_str!("../../../README.md");
 const CLI: &str = include_str!("../../../docs/cli.md");
 const TOPICS: &str = include_str!("../../../docs/topics.md");
 const QUEUES: &str = include_str!("../../../docs/queues.md");
+const HTTP: &str = include_str!("../../../docs/http.md");
 const OPERATING: &str = include_str!("../../../docs/operating.md");
 const MONITORING: &str = include_str!("../../../docs/monitoring.md");
 const KAFKA: &str = include_str!("../../../docs/kafka.md");
@@ -122,6 +123,25 @@ fn those_of_the_pages_for_reference_work_after_the_readme() {
 #[test]
 fn those_of_the_page_for_queues_work_after_the_readme() {
     has(&run(&[README, QUEUES]), &["ann@example.com\nsenders: a queue", "\nbob __dlq.errors.topic=mails"]);
+}
+
+#[test]
+fn those_of_the_page_for_http_work_after_the_readme() {
+    if Command::new("curl").arg("--version").output().is_err() {
+        return eprintln!("docs/http.md was not run: curl is not installed");
+    }
+    let output = run(&[README, HTTP]);
+    assert!(!output.contains(r#""ok":false"#), "{output}");
+    has(
+        &output,
+        &[
+            r#"\"status\":\"failed\""#,
+            r#""value":"next""#,
+            "\ndata: {",
+            "\n{\"ok\":true}\n",
+            r#""offset":1,"#,
+        ],
+    );
 }
 
 /// Pages whose commands need a build, root, a container runtime or minutes, and what runs them.

@@ -28,4 +28,35 @@ pub const MUTANTS: &[Mutant] = &[
         .found_by(Finder::Machine),
     mutant("moved-socket-kept", "a socket stays in the epoll of the core that it has left", "7 liveness")
         .found_by(Finder::Machine),
+    mutant(
+        "inner-client-shared",
+        "all users of the HTTP API share one inner client",
+        "the access rules decide",
+    )
+    .found_by(Finder::Machine),
+    mutant("stream-resumes-with-gap", "a cursor is one record too far", "2 offset").found_by(Finder::Machine),
+    mutant(
+        "origin-unchecked",
+        "a request from a page of another site is taken",
+        "a web page cannot change records",
+    )
+    .found_by(Finder::Machine),
+    mutant(
+        "console-open-on-loopback",
+        "this machine gets records without a login",
+        "the access rules decide",
+    )
+    .found_by(Finder::Machine),
+    mutant(
+        "console-open-after-upgrade",
+        "other machines get records without --console",
+        "an upgrade opens no records",
+    )
+    .found_by(Finder::Machine),
+    mutant(
+        "stream-evicts-probe",
+        "streams have the places of probes",
+        "probes and streams do not end each other",
+    )
+    .found_by(Finder::Machine),
 ];

@@ -287,8 +287,8 @@ impl Cores {
         let _ = self.mailboxes[shard as usize].send(message).await;
     }
 
-    /// Moves a client to the core that serves it. This does not wait, so a handshake ends here, and the client
-    /// is not dropped for a newer one.
+    /// Moves a client to the core that serves it. This does not wait, so a handshake ends here, and the
+    /// client is not dropped for a newer one.
     pub fn pass_on(&self, core: u32, stream: Stream, serve: impl FnOnce(&Offers, Stream) + Send + 'static) {
         let (cores, parts) = (self.clone(), stream.into_parts());
         let client = CoreMessage::Work(Box::new(move |offers| serve(offers, Stream::from_parts(parts))));
