@@ -30,6 +30,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     ("kafka", "ringlog-kafka", &[]),
     ("replication", "ringlog-replication", &["ringlog-reactor", "ringlog-protocol"]),
     ("queue", "ringlog-queue", &["ringlog-reactor"]),
+    ("schemas", "ringlog-schemas", &[]),
     ("storage", "ringlog-storage", &["ringlog-reactor", "ringlog-protocol"]),
     (
         "client",

@@ -1,0 +1,198 @@
+//! The formats of schemas behind one type, [`Schema`].
+//!
+//! - `avro/`: the format of Apache Avro.
+//! - `json`: JSON that keeps the order of members and the digits of numbers.
+//! - `proof`: the search that all checks of compatibility share.
+//! - `line`: the JSON that a decoder writes.
+
+mod avro;
+mod json;
+mod line;
+mod proof;
+
+use std::fmt;
+use std::str::FromStr;
+
+use crate::limits::{MAX_BYTES_WITH_REFERENCES, MAX_REFERENCES, MAX_SCHEMA_BYTES};
+
+/// The format of a schema.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum Kind {
+    /// Apache Avro.
+    Avro,
+    /// Protocol Buffers, with the syntax `proto2` or `proto3`.
+    Protobuf,
+    /// JSON Schema, from draft 4 to 2020-12.
+    Json,
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.pad(match self {
+            Kind::Avro => "AVRO",
+            Kind::Protobuf => "PROTOBUF",
+            Kind::Json => "JSON",
+        })
+    }
+}
+
+impl FromStr for Kind {
+    type Err = Invalid;
+
+    fn from_str(name: &str) -> Result<Kind, Invalid> {
+        match name {
+            "AVRO" => Ok(Kind::Avro),
+            "PROTOBUF" => Ok(Kind::Protobuf),
+            "JSON" => Ok(Kind::Json),
+            _ => Err(Invalid(format!("the schema type {} is not AVRO, PROTOBUF or JSON", quoted(name)))),
+        }
+    }
+}
+
+/// A schema that another schema refers to.
+#[derive(Clone, Copy, Debug)]
+pub struct Source<'a> {
+    /// The name in the reference: the full name of an Avro type, the path of an import, or the URI of a `$ref`.
+    pub name: &'a str,
+    /// The referenced schema.
+    pub text: &'a str,
+}
+
+/// Why a text is not a schema. The message is for the author of the schema.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct Invalid(String);
+
+impl Invalid {
+    fn in_reference(self, name: &str) -> Invalid {
+        Invalid(format!("in the reference {}: {}", quoted(name), self.0))
+    }
+}
+
+/// Why the bytes of a record cannot be shown with a schema.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct Undecodable(String);
+
+/// A valid schema, with all that it refers to.
+pub struct Schema {
+    text: String,
+    parsed: Parsed,
+}
+
+enum Parsed {
+    Avro(avro::Types),
+}
+
+impl Schema {
+    /// Parses a schema. For Protobuf, `text` may also be a `FileDescriptorProto` in base64. `references` has
+    /// all schemas that it refers to, directly or not, and each comes after those that it refers to.
+    ///
+    /// # Errors
+    /// If the schema or a reference is invalid, or beyond one of the [`limits`](crate::limits).
+    pub fn parse(kind: Kind, text: &str, references: &[Source<'_>]) -> Result<Schema, Invalid> {
+        check_sizes(text, references)?;
+        let (text, parsed) = match kind {
+            Kind::Avro => avro::parse(text, references).map(|(text, types)| (text, Parsed::Avro(types)))?,
+            Kind::Protobuf | Kind::Json => return Err(Invalid(format!("{kind} is not supported"))),
+        };
+        // The stored form can be longer than the input, and it must be accepted when it is read again.
+        check_sizes(&text, references)?;
+        Ok(Schema { text, parsed })
+    }
+
+    /// The format.
+    pub fn kind(&self) -> Kind {
+        match self.parsed {
+            Parsed::Avro(_) => Kind::Avro,
+        }
+    }
+
+    /// The form that is stored, returned, and compared for identity. It does not depend on spaces or on the
+    /// choice between equal notations. It keeps defaults, docs, custom properties, and their order.
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// The form for `?normalize=true`. Unlike [`Schema::text`], it does not depend on any order that has no
+    /// effect on records.
+    pub fn normalized(&self) -> String {
+        match &self.parsed {
+            Parsed::Avro(_) => avro::normalized(&self.text),
+        }
+    }
+
+    /// For Protobuf, the `FileDescriptorProto` in base64, for `?format=serialized`.
+    pub fn serialized(&self) -> Option<String> {
+        match &self.parsed {
+            Parsed::Avro(_) => None,
+        }
+    }
+
+    /// The reasons why a reader with this schema cannot read all that `writer` can write, each with its path.
+    /// There are none if the two are compatible.
+    pub fn cannot_read(&self, writer: &Schema) -> Vec<String> {
+        match (&self.parsed, &writer.parsed) {
+            (Parsed::Avro(reader), Parsed::Avro(writer)) => avro::cannot_read(reader, writer),
+        }
+    }
+
+    /// Turns a record into one line of JSON, with exact numbers, and with fields in the order of the schema.
+    /// `payload` is what [`schema_id`] returns: for Protobuf, it begins with the message indexes.
+    ///
+    /// # Errors
+    /// If the bytes do not fit the schema, or the result is beyond one of the [`limits`](crate::limits).
+    pub fn decode(&self, payload: &[u8]) -> Result<String, Undecodable> {
+        match &self.parsed {
+            Parsed::Avro(types) => avro::decode(types, payload),
+        }
+    }
+}
+
+impl fmt::Debug for Schema {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{} {}", self.kind(), self.text)
+    }
+}
+
+/// Splits a key or value in Confluent's wire format into the id of its schema and the payload. The header is a
+/// zero byte and the id, as four bytes in big-endian order.
+pub fn schema_id(value: &[u8]) -> Option<(u32, &[u8])> {
+    let (id, payload) = value.strip_prefix(&[0])?.split_first_chunk()?;
+    Some((u32::from_be_bytes(*id), payload))
+}
+
+fn check_sizes(text: &str, references: &[Source<'_>]) -> Result<(), Invalid> {
+    let sizes = || references.iter().map(|source| source.text.len()).chain([text.len()]);
+    if sizes().any(|bytes| bytes > MAX_SCHEMA_BYTES) {
+        return Err(Invalid(format!("a schema may have at most {MAX_SCHEMA_BYTES} bytes")));
+    }
+    if references.len() > MAX_REFERENCES {
+        return Err(Invalid(format!("a schema may refer to at most {MAX_REFERENCES} others")));
+    }
+    if sizes().sum::<usize>() > MAX_BYTES_WITH_REFERENCES {
+        let limit = MAX_BYTES_WITH_REFERENCES;
+        return Err(Invalid(format!("a schema with its references may have at most {limit} bytes")));
+    }
+    Ok(())
+}
+
+/// A part of the input for a message: in quotes, without control characters, and cut if it is long.
+fn quoted(text: &str) -> String {
+    format!("\"{}\"", shortened(text, 100).replace('"', "\\\""))
+}
+
+/// At most `limit` characters of a text, with its control characters escaped.
+fn shortened(text: &str, limit: usize) -> String {
+    let mut short = String::new();
+    let mut characters = text.chars();
+    for character in characters.by_ref().take(limit) {
+        if character.is_control() {
+            short.extend(character.escape_default());
+        } else {
+            short.push(character);
+        }
+    }
+    short.extend(characters.next().map(|_| '…'));
+    short
+}

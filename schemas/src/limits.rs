@@ -1,0 +1,31 @@
+//! The bounds of sizes, depths and work. An input beyond one of them is refused with a message that names it.
+
+/// The size of one schema's text.
+pub const MAX_SCHEMA_BYTES: usize = 1 << 20;
+/// The size of a schema together with all schemas that it refers to.
+pub const MAX_BYTES_WITH_REFERENCES: usize = 8 << 20;
+/// The number of schemas that a schema refers to, directly or not.
+pub const MAX_REFERENCES: usize = 1_000;
+/// The levels of nesting in a schema or a record. The parsers are recursive, and a thread has a stack of 2 MiB.
+pub const MAX_DEPTH: usize = 64;
+/// The length of a name with its namespace or package, and of a URI. Each member of a namespace has a copy of
+/// its name, so a long one would multiply the memory of a schema.
+pub const MAX_NAME_BYTES: usize = 1_024;
+/// The types, fields and subschemas of a schema together with its references.
+pub const MAX_PARTS: usize = 100_000;
+/// The aliases of one type or field in Avro.
+pub const MAX_ALIASES: usize = 1_000;
+
+/// The work of one check of compatibility. A step takes about as long as one look-up in a hash table.
+pub const MAX_COMPARISON_STEPS: usize = 4_000_000;
+/// The number of reasons that a check of compatibility returns.
+pub const MAX_REASONS: usize = 20;
+
+/// The size of a decoded record.
+pub const MAX_DECODED_BYTES: usize = 64 << 20;
+
+/// The size of the JSON for a record of this size. Some values take no bytes in a record, so a few bytes can
+/// describe an array of any length.
+pub(crate) fn decoded_bytes(payload_bytes: usize) -> usize {
+    payload_bytes.saturating_mul(1_024).saturating_add(MAX_SCHEMA_BYTES).min(MAX_DECODED_BYTES)
+}
