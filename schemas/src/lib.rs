@@ -8,11 +8,13 @@
 //!
 //! # Map
 //! - `format/`: Avro, Protobuf and JSON Schema. Each can parse a schema, compare two, and decode a record.
+//! - `registry/`: subjects, versions and ids as a state machine over the records of the topic `_schemas`.
 //! - `limits`: the bounds of sizes, depths and work.
 
 #![forbid(unsafe_code)]
 
 mod format;
 pub mod limits;
+pub mod registry;
 
 pub use format::{Invalid, Kind, Schema, Source, Undecodable, schema_id};

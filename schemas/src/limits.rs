@@ -2,6 +2,21 @@
 
 /// The size of one schema's text.
 pub const MAX_SCHEMA_BYTES: usize = 1 << 20;
+/// The size of the stored record of a version, with its metadata and rules.
+pub const MAX_VERSION_BYTES: usize = 4 << 20;
+/// The size of the records of all versions. Stored ones beyond it are still read.
+pub const MAX_REGISTRY_BYTES: usize = 256 << 20;
+/// The number of versions in all subjects, with the soft-deleted ones.
+pub const MAX_VERSIONS: usize = 500_000;
+/// The length of the name of a new subject.
+pub const MAX_SUBJECT_BYTES: usize = 1_024;
+/// The number of configurations and modes of subjects.
+pub const MAX_SETTINGS: usize = 100_000;
+/// The size of one configuration.
+pub const MAX_CONFIG_BYTES: usize = 2 << 10;
+/// The size of the texts whose parsed schemas are kept.
+pub const MAX_PARSED_BYTES: usize = 8 << 20;
+
 /// The size of a schema together with all schemas that it refers to.
 pub const MAX_BYTES_WITH_REFERENCES: usize = 8 << 20;
 /// The number of schemas that a schema refers to, directly or not.

@@ -30,7 +30,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     ("kafka", "ringlog-kafka", &[]),
     ("replication", "ringlog-replication", &["ringlog-reactor", "ringlog-protocol"]),
     ("queue", "ringlog-queue", &["ringlog-reactor"]),
-    ("schemas", "ringlog-schemas", &[]),
+    ("schemas", "ringlog-schemas", &["ringlog-reactor"]),
     ("storage", "ringlog-storage", &["ringlog-reactor", "ringlog-protocol"]),
     (
         "client",
@@ -45,7 +45,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     ("broker/native", "ringlog-broker-native", &[BASE, ENGINE]),
     ("broker/kafka", "ringlog-broker-kafka", &[BASE, ENGINE]),
     // Without `ENGINE`, it reaches records only as a client.
-    ("broker/http", HTTP, &[BASE, "ringlog-client"]),
+    ("broker/http", HTTP, &[BASE, "ringlog-schemas", "ringlog-client"]),
     ("broker/admin", "ringlog-broker-admin", &[BASE, CLUSTER, ENGINE, HTTP, "ringlog-client"]),
     (
         "broker",

@@ -1,0 +1,132 @@
+//! A schema as requests, replies and stored records have it, and a version of a subject.
+
+use std::sync::{Arc, OnceLock};
+
+use serde_json::{Map, Value, json};
+
+/// The kind of a schema without `schemaType`.
+const USUAL_KIND: &str = "AVRO";
+
+/// A version of another subject that a schema uses.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Reference {
+    /// What the schema calls it: the name of a type, the path of an import, or a `$ref`.
+    pub name: String,
+    /// The subject that has it.
+    pub subject: Arc<str>,
+    /// In a request, -1 means the latest one.
+    pub version: i32,
+}
+
+/// All that an id stands for.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Content {
+    /// `AVRO`, `PROTOBUF` or `JSON`. Another registry may have stored further kinds.
+    pub kind: String,
+    /// The schema itself.
+    pub text: String,
+    /// The versions that it uses directly.
+    pub references: Vec<Reference>,
+    /// Stored and returned.
+    pub metadata: Option<Value>,
+    /// Stored and returned. Only clients run rules.
+    pub rule_set: Option<Value>,
+}
+
+/// A version of a subject.
+#[derive(Clone, Debug)]
+pub struct Version {
+    /// The name of its subject.
+    pub subject: Arc<str>,
+    /// From 1 on.
+    pub number: i32,
+    /// What records name in their header.
+    pub id: u32,
+    /// Its schema.
+    pub content: Content,
+    /// It is soft-deleted: lists leave it out, and its id still resolves.
+    pub is_deleted: bool,
+    /// The fields of its record that this registry does not know.
+    pub(super) other: Map<String, Value>,
+    /// The length of its record.
+    pub(super) bytes: usize,
+    /// Hashes of its parsed and its normalized text, so that a search parses it only once.
+    pub(super) forms: OnceLock<[u64; 2]>,
+}
+
+/// A subject and the number of a version.
+pub(super) type Place = (Arc<str>, i32);
+
+impl Reference {
+    fn from_json(value: &Value) -> Option<Reference> {
+        let (name, subject) = (value["name"].as_str()?.to_owned(), value["subject"].as_str()?.into());
+        Some(Reference { name, subject, version: value["version"].as_i64()?.try_into().ok()? })
+    }
+
+    pub(super) fn place(&self) -> Place {
+        (Arc::clone(&self.subject), self.version)
+    }
+}
+
+impl Content {
+    /// Removes its fields from a JSON object. A field with `null` counts as missing.
+    pub(super) fn take_from(fields: &mut Map<String, Value>) -> Result<Content, &'static str> {
+        let mut take = |name| fields.remove(name).filter(|value| !value.is_null());
+        let Some(Value::String(text)) = take("schema") else {
+            return Err("`schema` must be a string with the text of the schema");
+        };
+        let kind = match take("schemaType") {
+            Some(Value::String(kind)) if !kind.is_empty() => kind,
+            Some(Value::String(_)) | None => USUAL_KIND.to_owned(),
+            Some(_) => return Err("`schemaType` must be AVRO, PROTOBUF or JSON"),
+        };
+        let references = match take("references") {
+            Some(list) => list.as_array().and_then(|list| list.iter().map(Reference::from_json).collect()),
+            None => Some(Vec::new()),
+        };
+        let references = references
+            .ok_or("`references` must be a list of objects with `name`, `subject` and `version`")?;
+        let [metadata, rule_set] =
+            ["metadata", "ruleSet"].map(|name| take(name).filter(|value| *value != json!({})));
+        Ok(Content { kind, text, references, metadata, rule_set })
+    }
+
+    /// The JSON object with its fields. Those with a default value are left out.
+    pub fn to_json(&self) -> Value {
+        let reference =
+            |one: &Reference| json!({ "name": one.name, "subject": *one.subject, "version": one.version });
+        let references = Value::from_iter(self.references.iter().map(reference));
+        let fields = [
+            ("schema", Some(json!(self.text))),
+            ("schemaType", (self.kind != USUAL_KIND).then(|| json!(self.kind))),
+            ("references", (!self.references.is_empty()).then_some(references)),
+            ("metadata", self.metadata.clone()),
+            ("ruleSet", self.rule_set.clone()),
+        ];
+        fields.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
+    }
+}
+
+impl Version {
+    /// One that is not stored yet.
+    pub(super) fn new((subject, number): Place, id: u32, content: Content) -> Version {
+        let (is_deleted, other, bytes, forms) = Default::default();
+        Version { subject, number, id, content, is_deleted, other, bytes, forms }
+    }
+
+    pub(super) fn place(&self) -> Place {
+        (Arc::clone(&self.subject), self.number)
+    }
+
+    /// The JSON object of replies. `deleted` is only there if it is true.
+    pub fn to_json(&self) -> Value {
+        let mut fields = self.content.to_json();
+        fields["subject"] = json!(*self.subject);
+        fields["version"] = json!(self.number);
+        fields["id"] = json!(self.id);
+        if self.is_deleted {
+            fields["deleted"] = json!(true);
+        }
+        fields
+    }
+}

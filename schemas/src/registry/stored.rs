@@ -1,0 +1,131 @@
+//! The records of the topic `_schemas`, in the format of Confluent's registry. docs/on_disk.md describes it.
+//!
+//! Invariant: a key has exactly the bytes that Confluent's registry writes, because compaction compares bytes.
+//! Tested by `records_have_confluents_format`.
+
+use std::sync::Arc;
+
+use serde_json::{Map, Value, json};
+
+use super::content::{Content, Place, Version};
+
+/// The fields of a JSON object.
+pub type Fields = Map<String, Value>;
+
+/// The subject of the placeholder that keeps the highest id in the topic. No request shows it.
+pub(super) const PLACEHOLDER: &str = "_ringlog_highest_id";
+/// The beginning of a subject in one of Confluent's contexts.
+pub(super) const CONTEXT: &str = ":.";
+/// Clients keep ids in signed integers of 32 bits.
+pub(super) const LAST_ID: u32 = i32::MAX as u32;
+
+/// A record to append.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Record {
+    /// A JSON object.
+    pub key: Vec<u8>,
+    /// A JSON object. `None` deletes the key.
+    pub value: Option<Vec<u8>>,
+}
+
+/// How a request is carried out.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Plan<T> {
+    /// They must directly follow the records that the decision has seen. If another record comes between, the
+    /// request is decided again.
+    pub records: Vec<Record>,
+    /// They remove the settings of a deleted subject, and are appended afterwards without a condition.
+    pub cleanup: Vec<Record>,
+    /// What the client gets when all are stored.
+    pub answer: T,
+}
+
+impl<T> Plan<T> {
+    pub(super) fn new(records: impl IntoIterator<Item = Record>, answer: T) -> Plan<T> {
+        Plan { records: Vec::from_iter(records), cleanup: Vec::new(), answer }
+    }
+}
+
+/// What a record is about. Settings without a subject are global.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Key {
+    Schema(Place),
+    Config(Option<Arc<str>>),
+    Mode(Option<Arc<str>>),
+    DeleteSubject(Arc<str>),
+    /// Confluent's registry writes it to find the end of the topic.
+    Noop,
+}
+
+impl Key {
+    /// The order of the fields does not matter, and further ones are ignored. `None`: the key is unknown.
+    pub fn parse(bytes: &[u8]) -> Option<Key> {
+        let fields: Value = serde_json::from_slice(bytes).ok()?;
+        let subject = match &fields["subject"] {
+            Value::Null => None,
+            // Each context has ids of its own, which would be taken for those of other schemas.
+            subject => Some(Arc::from(subject.as_str().filter(|name| !name.starts_with(CONTEXT))?)),
+        };
+        Some(match fields["keytype"].as_str()? {
+            "SCHEMA" => Key::Schema((subject?, version_in(&fields["version"])?)),
+            "CONFIG" => Key::Config(subject),
+            "MODE" => Key::Mode(subject),
+            "DELETE_SUBJECT" => Key::DeleteSubject(subject?),
+            "NOOP" => Key::Noop,
+            _ => return None,
+        })
+    }
+
+    pub fn to_bytes(&self) -> Vec<u8> {
+        let of = |kind, subject: Option<&str>| {
+            format!(r#"{{"keytype":"{kind}","subject":{},"magic":0}}"#, json!(subject))
+        };
+        let text = match self {
+            Key::Schema((subject, version)) => {
+                format!(
+                    r#"{{"keytype":"SCHEMA","subject":{},"version":{version},"magic":1}}"#,
+                    json!(**subject)
+                )
+            }
+            Key::Config(subject) => of("CONFIG", subject.as_deref()),
+            Key::Mode(subject) => of("MODE", subject.as_deref()),
+            Key::DeleteSubject(subject) => of("DELETE_SUBJECT", Some(subject)),
+            Key::Noop => r#"{"keytype":"NOOP","magic":0}"#.to_owned(),
+        };
+        text.into_bytes()
+    }
+
+    /// The record that gives this key a value.
+    pub fn with(&self, value: &Value) -> Record {
+        Record { key: self.to_bytes(), value: Some(value.to_string().into_bytes()) }
+    }
+}
+
+pub(super) fn version_in(value: &Value) -> Option<i32> {
+    value.as_i64()?.try_into().ok().filter(|number| *number > 0)
+}
+
+pub(super) fn id_in(value: &Value) -> Option<u32> {
+    value.as_u64()?.try_into().ok().filter(|id| *id <= LAST_ID)
+}
+
+impl Version {
+    /// Reads the value of a record, which had so many bytes. `None`: it lacks a field.
+    pub(super) fn from_stored(place: Place, mut fields: Fields, bytes: usize) -> Option<Version> {
+        let content = Content::take_from(&mut fields).ok()?;
+        let [id, deleted, ..] = ["id", "deleted", "subject", "version"].map(|name| fields.remove(name));
+        // An emptied map keeps its memory.
+        let other = fields.into_iter().collect();
+        let is_deleted = deleted == Some(json!(true));
+        Some(Version { is_deleted, other, bytes, ..Version::new(place, id_in(&id?)?, content) })
+    }
+
+    pub(super) fn to_record(&self, is_deleted: bool) -> Record {
+        let mut value = self.to_json();
+        for (name, field) in &self.other {
+            value[name] = field.clone();
+        }
+        value["deleted"] = json!(is_deleted);
+        Key::Schema(self.place()).with(&value)
+    }
+}
