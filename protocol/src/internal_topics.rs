@@ -6,6 +6,8 @@ pub const GROUPS_TOPIC: &str = "__consumer_offsets";
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 /// The topic with logins, refusals and changes.
 pub const AUDIT_TOPIC: &str = "__audit";
+/// The topic of the schema registry. While that is off, another registry may write to it.
+pub const SCHEMAS_TOPIC: &str = "_schemas";
 
 /// Whether the broker alone writes to a topic.
 pub fn is_internal(topic: &str) -> bool {

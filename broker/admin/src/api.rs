@@ -21,6 +21,7 @@ use ringlog_broker_base::cores::connections::Reserved;
 use ringlog_broker_base::limits::MAX_HTTP_CONNECTIONS;
 use ringlog_broker_base::security::caller::{Caller, Proof};
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_http::registry::Port;
 use ringlog_broker_http::{Api, Body, Problem, User};
 use ringlog_reactor::marks::mutant;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -52,13 +53,14 @@ impl Gate {
         Gate { console, stage, logins: Logins::default(), node: Cell::default(), api: OnceCell::new() }
     }
 
-    /// Answers a request for a path of the API.
+    /// Answers a request for a path of the API, or with `registry` for the schema registry.
     pub async fn answer(
         &self,
         request: Request<Incoming>,
         hosts: &Hosts,
         mut visitor: Visitor,
         place: &Place,
+        registry: Option<Port>,
     ) -> Result<Response<Body>, Problem> {
         let headers = request.headers();
         hosts.check(text(headers, "host")).map_err(problem)?;
@@ -66,7 +68,10 @@ impl Gate {
         visitor.caller.is_local &=
             !["forwarded", "x-forwarded-for", "x-real-ip"].iter().any(|name| headers.contains_key(*name));
         let changes = ![Method::GET, Method::HEAD].contains(request.method());
-        check_setting(self.console, &visitor.caller, changes)?;
+        // An operator who switches the registry on means it to be used.
+        let console =
+            if registry.is_some() && self.stage.registry().is_on() { Console::On } else { self.console };
+        check_setting(console, &visitor.caller, changes)?;
         if changes && !is_same_origin(headers) && !mutant("origin-unchecked") {
             return Err(forbidden("a page of another site may change nothing here"));
         }
@@ -88,24 +93,28 @@ impl Gate {
         check_stranger(&caller)?;
         if place.get().is_none() && !mutant("stream-evicts-probe") {
             let free = CONNECTIONS.try_acquire().ok().zip(cores.connections().reserve());
-            let free =
-                free.ok_or_else(|| Problem::unavailable("this broker has no room for another connection"))?;
-            place.get_or_init(|| free);
+            // Without a place, a client of the registry gets its answer, and its connection ends.
+            if free.map(|free| place.get_or_init(|| free)).is_none() && registry.is_none() {
+                return Err(Problem::unavailable("this broker has no room for another connection"));
+            }
         }
         if self.node.get().is_none() {
             self.node.set(cores.call(HOME_SHARD, async |home: Rc<Shard>| home.node().number).await);
         }
         let node = self.node.get().ok_or_else(not_now)?;
         let user = User { dialer: inner::dialer(cores, node, caller.clone()), caller, node };
-        Ok(self.api()?.answer(request.map(Body::new), user).await)
+        Ok(match registry {
+            Some(port) => self.stage.registry().answer(request.map(Body::new), &user, port).await,
+            None => self.api()?.answer(request.map(Body::new), user).await,
+        })
     }
 
     fn api(&self) -> Result<&Api, Problem> {
         if let Some(api) = self.api.get() {
             return Ok(api);
         }
-        let api =
-            Api::start().map_err(|error| Problem::unavailable(format!("cannot start a thread: {error}")))?;
+        let api = Api::start(self.stage.registry())
+            .map_err(|error| Problem::unavailable(format!("cannot start a thread: {error}")))?;
         Ok(self.api.get_or_init(|| api))
     }
 }

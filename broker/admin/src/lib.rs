@@ -32,13 +32,15 @@ mod pace;
 mod process;
 mod queues;
 mod refreshed;
+mod registry;
 mod server;
 mod stage;
 pub mod top;
 
 use std::io;
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener};
 
+use ringlog_broker_http::registry::Port;
 use ringlog_reactor::probe;
 
 use self::guards::Hosts;
@@ -73,9 +75,33 @@ pub fn start_with(config: &mut NodeConfig, stage: &Stage) {
     }
 }
 
+/// Starts the schema registry and opens its port, as far as the settings have them.
+///
+/// # Errors
+/// If the port is taken, or there is no room for a thread.
+pub fn start_registry(config: &mut NodeConfig, stage: &Stage) -> io::Result<()> {
+    if let Some(listener) = registry::start(config, stage)? {
+        let address = serve(listener, Port::Own, &config.registry.names.clone(), config, stage)?;
+        tracing::info!("the schema registry listens on {address}");
+    }
+    Ok(())
+}
+
 fn try_start(admin: &AdminConfig, all: &mut NodeConfig, stage: &Stage) -> io::Result<()> {
+    let address = serve(TcpListener::bind(admin.listen)?, Port::Admin, &admin.names, all, stage)?;
+    tracing::info!("health checks and metrics are at http://{address}/");
+    Ok(())
+}
+
+/// Serves a port on a thread of its own. `names` are its host names.
+fn serve(
+    listener: TcpListener,
+    port: Port,
+    names: &[String],
+    all: &mut NodeConfig,
+    stage: &Stage,
+) -> io::Result<SocketAddr> {
     let (settings, config) = (all.clone(), &mut all.broker);
-    let listener = TcpListener::bind(admin.listen)?;
     listener.set_nonblocking(true)?;
     let address = listener.local_addr()?;
     let files = config.open_files.min(usize::try_from(probe::open_files()?.soft).unwrap_or(usize::MAX));
@@ -87,13 +113,12 @@ fn try_start(admin: &AdminConfig, all: &mut NodeConfig, stage: &Stage) -> io::Re
         let _entered = runtime.enter();
         tokio::net::TcpListener::from_std(listener)?
     };
-    let hosts = Hosts::new(admin.names.iter().chain(&config.advertise));
+    let hosts = Hosts::new(names.iter().chain(&config.advertise));
     let stage = stage.clone();
     std::thread::Builder::new().name(THREADS[0].to_owned()).spawn(move || {
-        let server = Server::new(stage, settings, hosts);
+        let server = Server::new(stage, settings, hosts, port);
         tokio::task::LocalSet::new().block_on(&runtime, server.accept(listener, connections));
     })?;
     config.open_files = if has_many { files - connections } else { files };
-    tracing::info!("health checks and metrics are at http://{address}/");
-    Ok(())
+    Ok(address)
 }

@@ -28,6 +28,7 @@ use ringlog_broker_base::net::ports::refuse_handshake;
 use ringlog_broker_base::security::by_machine::ByMachine;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::state::Security;
+use ringlog_broker_http::registry::{self, Port, Registry};
 use ringlog_broker_http::{Body, Problem, has_path};
 use ringlog_reactor::Workers;
 use serde_json::json;
@@ -56,6 +57,7 @@ const INDEX: &str = "Ringlog
 /metrics/partitions  the same for each partition
 /api/v1/top/topics   for `ringlog top`; also partitions, groups, clients, cores
 /api/v1/openapi.yaml the requests for records, queues and groups
+/registry/subjects   the schema registry, with --registry on
 ";
 /// The header of all answers that has the broker's `--listen`, so that a command knows which broker it asks.
 pub const LISTEN_HEADER: &str = "ringlog-listen";
@@ -81,6 +83,8 @@ pub struct Server {
     listener: Arc<ListenerConfig>,
     /// The value of [`LISTEN_HEADER`].
     listen: HeaderValue,
+    /// That of `--registry-listen` has only the registry.
+    port: Port,
 }
 
 /// A page that counts in [`UNREAD`] until it is dropped.
@@ -97,11 +101,11 @@ impl AsRef<[u8]> for Unread {
 
 impl Server {
     /// For the node that reports to `stage`.
-    pub fn new(stage: Stage, config: NodeConfig, hosts: Hosts) -> Rc<Server> {
+    pub fn new(stage: Stage, config: NodeConfig, hosts: Hosts, port: Port) -> Rc<Server> {
         let gate = Gate::new(config.console, stage.clone());
         let (listener, config) = (Arc::new(config.admin_listener()), config.broker);
         let listen = HeaderValue::try_from(config.listen.to_string()).expect("an address is ASCII");
-        Rc::new(Server { observer: Observer::new(stage, config), gate, hosts, listener, listen })
+        Rc::new(Server { observer: Observer::new(stage, config), gate, hosts, listener, listen, port })
     }
 
     /// Serves at most so many connections at a time, forever.
@@ -172,10 +176,12 @@ impl Server {
         let answer = |request: Request<Incoming>| {
             let caller = caller.clone();
             async move {
+                let is_for_registry = self.port == Port::Own || Registry::has_path(request.uri().path());
                 let mut response = match has_path(request.uri().path()) {
+                    _ if is_for_registry => self.answer_for_registry(request, caller, place).await,
                     true => self
                         .gate
-                        .answer(request, &self.hosts, caller, place)
+                        .answer(request, &self.hosts, caller, place, None)
                         .await
                         .unwrap_or_else(Problem::into_reply),
                     false => self.answer(&request, caller).await.unwrap_or_else(refuse),
@@ -192,6 +198,18 @@ impl Server {
         settings.timer(TokioTimer::new()).header_read_timeout(HTTP_IDLE_FOR);
         // The client has its error, or has left.
         let _ = settings.serve_connection(TokioIo::new(stream), service_fn(answer)).await;
+    }
+
+    async fn answer_for_registry(
+        &self,
+        request: Request<Incoming>,
+        caller: Visitor,
+        place: &Place,
+    ) -> Response<Body> {
+        let answered = self.gate.answer(request, &self.hosts, caller, place, Some(self.port)).await;
+        let response = answered.unwrap_or_else(registry::refuse);
+        self.observer.stage.registry().count(self.port, response.status());
+        response
     }
 
     async fn answer(&self, request: &Request<Incoming>, caller: Visitor) -> Result<Response<Body>, Refusal> {

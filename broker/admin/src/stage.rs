@@ -5,6 +5,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use ringlog_broker_base::cores::Cores;
 use ringlog_broker_base::security::node::NodeSecurity;
+use ringlog_broker_http::registry::Registry;
 
 use super::process;
 
@@ -34,6 +35,7 @@ struct State {
     recovery: Option<Duration>,
     security: Option<Arc<NodeSecurity>>,
     cores: Option<Cores>,
+    registry: Registry,
 }
 
 impl Default for Stage {
@@ -46,6 +48,7 @@ impl Default for Stage {
             recovery: None,
             security: None,
             cores: None,
+            registry: Registry::default(),
         })))
     }
 }
@@ -115,6 +118,15 @@ impl Stage {
     /// The certificates, once they are read.
     pub(super) fn security(&self) -> Option<Arc<NodeSecurity>> {
         self.state().security.clone()
+    }
+
+    pub(super) fn set_registry(&self, registry: Registry) {
+        self.state().registry = registry;
+    }
+
+    /// The schema registry, which may be off.
+    pub(super) fn registry(&self) -> Registry {
+        self.state().registry.clone()
     }
 
     /// When the node has started, and how long its recovery has taken.

@@ -584,6 +584,23 @@ const _: () = assert!(
     MAX_HTTP_READ_PARTITIONS * 26 < MAX_ADMIN_REQUEST_BYTES && MAX_HTTP_STREAMS < MAX_HTTP_CONNECTIONS
 );
 
+// The schema registry. The limits of schemas are in `schemas/src/limits.rs`.
+
+/// A request waits so long for the end of `_schemas`, and then answers with what this node knows, or fails.
+pub const REGISTRY_READ_WITHIN: Duration = Duration::from_secs(5);
+/// A record of the registry must be acknowledged within this time.
+pub const REGISTRY_APPEND_WITHIN: Duration = Duration::from_secs(10);
+/// A change is not decided again after this time.
+pub const REGISTRY_CHANGE_WITHIN: Duration = Duration::from_secs(20);
+/// The most bytes of the body of a request: a schema of 1 MiB fits, with its quotes escaped.
+pub const MAX_REGISTRY_BODY_BYTES: usize = 4 << 20;
+/// A core checks the permissions for so many subjects without a pause.
+pub const MAX_SUBJECTS_IN_A_CHECK: usize = 128;
+/// For so long, records are decoded without a further check of a user's permission for a schema.
+pub const DECODING_ALLOWED_FOR: Duration = Duration::from_secs(1);
+/// The most pairs of a user and a schema for which that is remembered.
+pub const MAX_DECODING_PERMISSIONS: usize = 1_024;
+
 // The admin port.
 
 /// The most connections at a time. A new one replaces the oldest of the machine with the most.

@@ -4,33 +4,30 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{FromRequestParts, RawPathParams, Request};
-use axum::http::{HeaderMap, HeaderName, StatusCode, header};
+use axum::http::{HeaderMap, HeaderName};
 use axum::response::Response;
-use bytes::{Bytes, BytesMut};
-use futures_util::StreamExt;
-use ringlog_broker_base::limits::{HTTP_REQUEST_WITHIN, MAX_HTTP_BODIES_BYTES, MAX_HTTP_BODY_BYTES};
-use ringlog_reactor::units::{size, span};
-use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::timeout;
+use bytes::Bytes;
+use ringlog_broker_base::limits::MAX_HTTP_BODY_BYTES;
+use tokio::sync::SemaphorePermit;
 
+use crate::body;
 use crate::problem::Problem;
 use crate::query::Query;
+use crate::registry::Registry;
 use crate::users::{Inner, User, Users};
 
 /// What a handler returns.
 pub type Answer = Result<Response, Problem>;
 
-/// The bytes of the bodies that handlers have.
-static BODIES: Semaphore = Semaphore::const_new(MAX_HTTP_BODIES_BYTES);
-
 /// One request.
 pub struct Call {
     pub user: User,
     pub query: Query,
+    pub registry: Registry,
     users: Arc<Users>,
     path: RawPathParams,
     headers: HeaderMap,
-    /// Its part of [`BODIES`].
+    /// Its part of the memory for bodies.
     room: Option<SemaphorePermit<'static>>,
 }
 
@@ -46,7 +43,8 @@ impl Call {
         let path = path.map_err(|_| Problem::invalid("the path is not UTF-8"))?;
         let query = Query::parse(parts.uri.query().unwrap_or_default(), parameters)?;
         let user = parts.extensions.remove().expect("`Api::answer` adds the user");
-        Ok((Call { user, query, users, path, headers: parts.headers, room: None }, body))
+        let registry = parts.extensions.remove().expect("`Api::answer` adds the registry");
+        Ok((Call { user, query, registry, users, path, headers: parts.headers, room: None }, body))
     }
 
     /// The part of the path that the route has as `{name}`.
@@ -69,43 +67,8 @@ impl Call {
 
     /// Receives the body. Its memory counts until this call ends.
     pub async fn receive(&mut self, body: Body) -> Result<Bytes, Problem> {
-        if !["", "identity"].contains(&&*self.header(header::CONTENT_ENCODING).to_lowercase()) {
-            let why = "a compressed body is not supported; send it without Content-Encoding";
-            return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "invalid_request", why));
-        }
-        let too_large = || {
-            Problem::too_large(format!(
-                "a body has at most {}; send several requests",
-                size(MAX_HTTP_BODY_BYTES as u64)
-            ))
-        };
-        let stated = self.header(header::CONTENT_LENGTH).parse::<usize>().ok();
-        if stated.is_some_and(|bytes| bytes > MAX_HTTP_BODY_BYTES) {
-            return Err(too_large());
-        }
-        let room =
-            timeout(HTTP_REQUEST_WITHIN, BODIES.acquire_many(stated.unwrap_or(MAX_HTTP_BODY_BYTES) as u32))
-                .await;
-        let room = room.map_err(|_| Problem::unavailable("other requests have all memory for bodies"))?;
-        let room = self.room.insert(room.expect("it is never closed"));
-        let receiving = async {
-            let (mut pieces, mut bytes) =
-                (body.into_data_stream(), BytesMut::with_capacity(stated.unwrap_or(0)));
-            while let Some(piece) = pieces.next().await {
-                let piece =
-                    piece.map_err(|error| Problem::invalid(format!("the body is incomplete: {error}")))?;
-                if bytes.len() + piece.len() > MAX_HTTP_BODY_BYTES {
-                    return Err(too_large());
-                }
-                bytes.extend_from_slice(&piece);
-            }
-            Ok(bytes.freeze())
-        };
-        let bytes = timeout(HTTP_REQUEST_WITHIN, receiving).await.map_err(|_| {
-            let why = format!("the body has not arrived within {}", span(HTTP_REQUEST_WITHIN));
-            Problem::new(StatusCode::REQUEST_TIMEOUT, "invalid_request", why)
-        })??;
-        drop(room.split(room.num_permits().saturating_sub(bytes.len())));
+        let (bytes, room) = body::receive(&self.headers, body, MAX_HTTP_BODY_BYTES).await?;
+        self.room = Some(room);
         Ok(bytes)
     }
 }

@@ -7,9 +7,11 @@
 //! is what a handler gets. Handlers reach the cluster only through an inner client (`users`): the client
 //! library, which acts as the user. So the leader of a partition checks ACLs and quotas, as for any client.
 //!
-//! `json` and `position` are the forms of records and offsets that the command line has too.
+//! `json` and `position` are the forms of records and offsets that the command line has too. `registry` is
+//! the schema registry.
 #![forbid(unsafe_code)]
 
+mod body;
 mod call;
 mod cancel;
 mod cursor;
@@ -23,6 +25,7 @@ mod produce;
 mod query;
 mod read;
 mod reading;
+pub mod registry;
 mod routes;
 mod stream;
 mod users;
@@ -31,13 +34,14 @@ use std::{future, io, thread};
 
 use axum::Router;
 pub use axum::body::Body;
-use axum::http::{HeaderValue, Request, StatusCode, header};
+use axum::http::{Request, StatusCode};
 use axum::response::Response;
 use tokio::runtime::{Builder, Handle};
 use tower_service::Service;
 
 use self::cancel::Cancel;
 pub use self::problem::Problem;
+use self::registry::Registry;
 pub use self::routes::has_path;
 pub use self::users::User;
 
@@ -48,15 +52,16 @@ pub const THREAD: &str = "admin-api";
 pub struct Api {
     runtime: Handle,
     router: Router,
+    registry: Registry,
 }
 
 impl Api {
     /// Starts the thread.
     ///
     /// # Errors If there is no room for a thread or its descriptors.
-    pub fn start() -> io::Result<Api> {
+    pub fn start(registry: Registry) -> io::Result<Api> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
-        let api = Api { runtime: runtime.handle().clone(), router: routes::router() };
+        let api = Api { runtime: runtime.handle().clone(), router: routes::router(), registry };
         thread::Builder::new()
             .name(THREAD.to_owned())
             .spawn(move || runtime.block_on(future::pending::<()>()))?;
@@ -66,6 +71,7 @@ impl Api {
     /// Answers the request of an authenticated user. Dropping the future ends the work for it.
     pub async fn answer(&self, mut request: Request<Body>, user: User) -> Response {
         request.extensions_mut().insert(user);
+        request.extensions_mut().insert(self.registry.clone());
         let mut router = self.router.clone();
         let answering = self.runtime.spawn(async move { router.call(request).await });
         let _cancel = Cancel(answering.abort_handle());
@@ -76,14 +82,7 @@ impl Api {
                 Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", why).into_reply()
             }
         };
-        // Records may look like markup, and must stay out of shared caches.
-        for (name, value) in [
-            (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-            (header::CONTENT_SECURITY_POLICY, "default-src 'none'; frame-ancestors 'none'"),
-            (header::CACHE_CONTROL, "no-store"),
-        ] {
-            response.headers_mut().insert(name, HeaderValue::from_static(value));
-        }
+        problem::guard(&mut response);
         response
     }
 }

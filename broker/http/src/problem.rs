@@ -103,6 +103,18 @@ pub fn reply(status: StatusCode, body: &Value) -> Response {
     response
 }
 
+/// Adds the headers of all replies. Records and schemas may look like markup, and must stay out of shared
+/// caches.
+pub fn guard(response: &mut Response) {
+    for (name, value) in [
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::CONTENT_SECURITY_POLICY, "default-src 'none'; frame-ancestors 'none'"),
+        (header::CACHE_CONTROL, "no-store"),
+    ] {
+        response.headers_mut().insert(name, HeaderValue::from_static(value));
+    }
+}
+
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         self.into_reply()

@@ -98,6 +98,7 @@ pub fn run(args: &ServeArgs) -> Result<(), Failure> {
     }
     let stage = Stage::default();
     service_manager::ask_for_time(&stage);
+    admin::start_registry(&mut all, &stage).map_err(Failure::cannot("start the schema registry"))?;
     admin::start_with(&mut all, &stage);
     let node = Node::start_with(all, stage).map_err(Failure::said)?;
     match args.ready_line_ends_with_time {

@@ -10,6 +10,6 @@ mod words;
 pub use entries::{Access, Change, Entries, Key};
 pub use host::Host;
 pub use quota::{Entity, Name, Quotas};
-pub use rule::{CLUSTER_NAME, Principal, Resource, Rule};
+pub use rule::{CLUSTER_NAME, Principal, Resource, Rule, SUBJECT_PREFIX};
 pub use rules::{Decision, Rules};
 pub use words::{Operation, Pattern, Permission, Rate, ResourceKind};

@@ -10,6 +10,8 @@ use super::words::{Operation, Pattern, Permission, ResourceKind};
 
 /// The name of the cluster in rules, as in Kafka.
 pub const CLUSTER_NAME: &str = "kafka-cluster";
+/// A resource of the kind topic whose name begins with this is a subject of the schema registry.
+pub const SUBJECT_PREFIX: &str = "subject:";
 
 /// Who a client is.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use super::rule::{Principal, Resource, Rule};
-use super::words::{Operation, Pattern, Permission};
+use super::rule::{Principal, Resource, Rule, SUBJECT_PREFIX};
+use super::words::{Operation, Pattern, Permission, ResourceKind};
 use crate::platform::marks::mutant;
 
 /// All rules.
@@ -52,7 +52,11 @@ impl Rules {
         operation: Operation,
         Resource(kind, name): Resource<'_>,
     ) -> Decision<'_> {
-        let prefixes = self.prefix_lengths.range(..name.len()).filter_map(|length| name.get(..*length));
+        // A rule for the topics that begin with `sub` is not one for all subjects.
+        let is_subject = kind == ResourceKind::Topic && name.starts_with(SUBJECT_PREFIX);
+        let shortest = if is_subject { SUBJECT_PREFIX.len() } else { 0 };
+        let prefixes =
+            self.prefix_lengths.range(shortest..name.len()).filter_map(|length| name.get(..*length));
         let named = [name, "*"].into_iter().chain(prefixes).filter_map(|name| self.by_name.get(name));
         let mut decision = Decision::NoRule;
         for rule in named.flatten().filter(|rule| rule.resource == kind && rule.covers(name)) {

@@ -128,6 +128,15 @@ pub const OF_NODE: &[Metric<Snapshot>] = table! {
     gauge scheduled_records [topic] "Records that wait for their due time, in the partitions that this node leads."
         sums::scheduled;
 
+    gauge schema_versions [] "Versions in the schema registry, with the soft-deleted ones."
+        |all, to| optional(to, all.stage.registry().figures().map(|figures| figures.versions));
+    counter schema_records_skipped_total [] "Records of the topic _schemas that the registry could not read."
+        |all, to| optional(to, all.stage.registry().figures().map(|figures| figures.skipped));
+    counter schema_requests_total [listener status] "Requests to the registry, on the admin port or on its own, by the HTTP status of their reply."
+        |all, to| all.stage.registry().figures().into_iter().flat_map(|figures| figures.requests).for_each(|((port, status), count)| {
+            to.add(&[&port.name(), &status], count);
+        });
+
     gauge disk_free_bytes [] "Free space on the disk of the data folder."
         |all, to| optional(to, ringlog_reactor::fs::space(&all.config.data_dir).ok().map(|space| space.free_bytes));
     gauge disk_total_bytes [] "The size of that disk."

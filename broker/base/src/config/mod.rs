@@ -12,6 +12,7 @@ mod node_address;
 #[cfg(test)]
 mod page;
 mod protocols;
+mod registry;
 mod security;
 mod settings;
 mod sources;
@@ -37,6 +38,7 @@ pub use self::named_listener::NamedListener;
 pub use self::node::NodeConfig;
 pub use self::node_address::NodeAddress;
 pub use self::protocols::{DEFAULT_KAFKA_LISTEN, KAFKA, NamedPorts, PROTOCOLS, Port, Protocol};
+pub use self::registry::{RegistryConfig, RegistryMode};
 pub use self::security::{Mode, PeerTls, SecurityConfig};
 pub use self::trust::TrustConfig;
 // For the command line.

@@ -15,6 +15,7 @@ use super::error::ConfigError;
 use super::listener::{ADMIN_PORT, ListenerConfig};
 use super::named_listener::NamedListener;
 use super::protocols::Protocol;
+use super::registry::RegistryConfig;
 use super::security::Mode;
 use super::storage::StorageSizes;
 use super::trust::TrustConfig;
@@ -44,6 +45,8 @@ pub struct NodeConfig {
     pub replica_stall: Option<Duration>,
     /// Who may read and change data through the admin port.
     pub console: Console,
+    /// The schema registry.
+    pub registry: RegistryConfig,
 }
 
 impl From<BrokerConfig> for NodeConfig {
@@ -152,7 +155,13 @@ impl NodeConfig {
             let ip = cluster.listen.ip().unwrap_or([0; 4].into());
             ("--peer-listen", SocketAddr::new(ip, cluster.listen.port()))
         });
-        self.broker.admin.iter().map(|admin| ("--admin-listen", admin.listen)).chain(for_nodes)
+        let for_schemas = self.registry.listen.map(|address| ("--registry-listen", address));
+        self.broker
+            .admin
+            .iter()
+            .map(|admin| ("--admin-listen", admin.listen))
+            .chain(for_nodes)
+            .chain(for_schemas)
     }
 
     /// Checks that the settings fit together.

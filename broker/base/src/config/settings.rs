@@ -25,6 +25,7 @@ use super::named_listener::NamedListener;
 use super::node::NodeConfig;
 use super::node_address::NodeAddress;
 use super::protocols::{KAFKA, NamedPorts};
+use super::registry::{RegistryConfig, RegistryMode};
 use super::security::SecurityConfig;
 use super::storage::data_folder;
 use super::trust::TrustConfig;
@@ -32,6 +33,7 @@ use super::{BrokerConfig, DEFAULT_ADMIN_LISTEN};
 
 const CLUSTER: &str = "Cluster (see docs/cluster.md)";
 const ADMIN_PORT: &str = "Admin port (see docs/monitoring.md)";
+const REGISTRY: &str = "Schema registry (see docs/registry.md)";
 
 #[derive(Args, Clone, Debug, Default)]
 #[allow(missing_docs, reason = "it would replace the help of `serve`")]
@@ -113,6 +115,14 @@ pub struct Settings {
     #[arg(long, value_name = "MODE", ignore_case = true, hide_possible_values = true, help_heading = ADMIN_PORT)]
     pub(super) console: Option<Console>,
 
+    /// Serve a schema registry under /registry on the admin port: `on`, `read-only` while another registry
+    /// writes the topic _schemas, or `off` [default: off; on with --registry-listen]
+    #[arg(long, value_name = "MODE", ignore_case = true, hide_possible_values = true, help_heading = REGISTRY)]
+    pub(super) registry: Option<RegistryMode>,
+    /// Also serve it at the root of this address, whose port is usually 8081 [default: none]
+    #[arg(long, value_name = "HOST:PORT|none", value_parser = parse_optional_listen, help_heading = REGISTRY)]
+    pub(super) registry_listen: Option<OptionalListen>,
+
     #[command(flatten)]
     pub(super) security: SecurityConfig,
     #[command(flatten)]
@@ -156,12 +166,12 @@ impl Settings {
         let listen = self.listen.unwrap_or(default.listen);
         let default_admin =
             || parse_optional_listen(DEFAULT_ADMIN_LISTEN).expect("the default address is one");
+        let names = self.admin_names.unwrap_or_default();
         let admin = match self.admin_listen.unwrap_or_else(default_admin) {
-            OptionalListen::On(listen) => {
-                Some(AdminConfig { listen, names: self.admin_names.unwrap_or_default() })
-            }
+            OptionalListen::On(listen) => Some(AdminConfig { listen, names: names.clone() }),
             OptionalListen::Off => None,
         };
+        let registry = RegistryConfig::new((self.registry, self.registry_listen), names, admin.is_some())?;
         let broker = BrokerConfig {
             data_dir: data_folder(self.data.unwrap_or(default.data_dir))?,
             listen,
@@ -189,6 +199,7 @@ impl Settings {
             replica_stall,
             has_spare_memory: false,
             console: self.console.unwrap_or_default(),
+            registry,
         })
     }
 }

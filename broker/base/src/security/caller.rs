@@ -41,6 +41,8 @@ pub enum Proof {
     None,
     Certificate,
     Login(Mechanism),
+    /// It is the schema registry of a node of this cluster. No client can show this.
+    Registry,
 }
 
 impl Caller {
@@ -70,7 +72,7 @@ impl Caller {
     /// Whether it must log in before its first request.
     pub fn needs_login(&self) -> bool {
         let lacks_proof = match self.proof {
-            Proof::Login(_) => false,
+            Proof::Login(_) | Proof::Registry => false,
             Proof::Certificate => self.listener.requires_sasl && !mutant("certificate-replaces-login"),
             Proof::None => true,
         };

@@ -15,6 +15,9 @@ use ringlog_security::access::Principal;
 
 use super::replicas::Replicas;
 
+/// Stands for [`Proof::Registry`] where other inner clients name the mechanism of their login.
+const REGISTRY: &str = "registry";
+
 /// The way to another node.
 pub struct Route {
     /// Where it may be, the most probable address first.
@@ -36,6 +39,7 @@ impl Replicas {
         let proof = match caller.proof {
             Proof::None => NO_LOGIN,
             Proof::Certificate => CERTIFICATE,
+            Proof::Registry => REGISTRY,
             Proof::Login(mechanism) => mechanism.name(),
         };
         let (proof, address) = (proof.to_owned(), caller.address.to_string());
@@ -56,6 +60,7 @@ impl Replicas {
         let proof = match &*proof {
             NO_LOGIN => Proof::None,
             CERTIFICATE => Proof::Certificate,
+            REGISTRY => Proof::Registry,
             mechanism => Proof::Login(mechanism.parse()?),
         };
         let address = address.parse().map_err(|_| "the address of the user is not valid")?;

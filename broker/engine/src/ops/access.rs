@@ -8,11 +8,12 @@ use std::marker::PhantomData;
 use std::ops::Deref;
 use std::sync::Arc;
 
+use ringlog_broker_base::config::RegistryMode;
 use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
-use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_base::security::caller::{Caller, Proof};
 use ringlog_broker_base::security::secrets::ADMIN;
 use ringlog_broker_base::security::state::Security;
-use ringlog_protocol::internal_topics::AUDIT_TOPIC;
+use ringlog_protocol::internal_topics::{AUDIT_TOPIC, SCHEMAS_TOPIC};
 use ringlog_protocol::messages::GroupOffset;
 use ringlog_reactor::marks::mutant;
 use ringlog_security::access::{
@@ -119,8 +120,20 @@ impl HasKind for Denied {
     }
 }
 
+/// Why no user may change the topic of the schema registry.
+const OF_THE_REGISTRY: &str =
+    "the schema registry alone changes this topic while the broker has --registry on";
+
+/// Whether an operation would change the topic of a running schema registry, which could then give an id twice.
+fn disturbs_registry(security: &Security, operation: Operation, resource: Resource<'_>) -> bool {
+    use Operation::{Alter, AlterConfigs, Delete, Write};
+    security.node().config.registry.mode == RegistryMode::On
+        && resource == Resource::topic(SCHEMAS_TOPIC)
+        && matches!(operation, Write | Delete | Alter | AlterConfigs)
+}
+
 /// Whether a client may do something, and the rule or the other reason that decides.
-fn decide<'a>(
+pub(super) fn decide<'a>(
     security: &Security,
     rules: &'a Rules,
     caller: &Caller,
@@ -128,6 +141,13 @@ fn decide<'a>(
     resource: Resource<'_>,
 ) -> (bool, Result<&'a Rule, &'static str>) {
     let (config, principal) = (security.config(), &caller.principal);
+    if caller.proof == Proof::Registry {
+        let is_needed = resource == Resource::topic(SCHEMAS_TOPIC) || operation == Operation::IdempotentWrite;
+        return (is_needed, Err("the schema registry uses its own topic, and no other"));
+    }
+    if disturbs_registry(security, operation, resource) {
+        return (false, Err(OF_THE_REGISTRY));
+    }
     if !security.is_enforced() {
         return (true, Err("the broker runs without authentication"));
     }
@@ -207,9 +227,12 @@ pub(super) fn decide_with_reason(
 }
 
 #[cold]
-fn deny(shard: &Shard, caller: &Caller, operation: Operation, resource: Resource<'_>) -> Denied {
+pub(super) fn deny(shard: &Shard, caller: &Caller, operation: Operation, resource: Resource<'_>) -> Denied {
     let (_, reason) = decide_with_reason(shard, caller, operation, resource);
     shard.security().audit.tried(caller, operation, resource, Some(&reason));
+    if disturbs_registry(shard.security(), operation, resource) {
+        return Denied(resource.0, format!("no user may {operation} {resource}: {OF_THE_REGISTRY}"));
+    }
     let words = format!(
         "{} has no right to {operation} {resource}; an administrator sees why with `ringlog acl test`",
         caller.principal

@@ -25,6 +25,7 @@ pub mod replicas;
 pub mod seek;
 pub(crate) mod state_log;
 pub mod status;
+pub mod subjects;
 pub mod subscribe;
 pub mod timestamps;
 pub mod topics;
