@@ -4,6 +4,7 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::{fmt, io};
 
+use ringlog_broker_http::Problem;
 use ringlog_client::AdminError;
 use ringlog_reactor::say;
 use ringlog_reactor::signal::Signal;
@@ -27,6 +28,12 @@ pub enum Failure {
 impl From<AdminError> for Failure {
     fn from(error: AdminError) -> Failure {
         Failure::said(error)
+    }
+}
+
+impl From<Problem> for Failure {
+    fn from(problem: Problem) -> Failure {
+        Failure::Said(problem.reason)
     }
 }
 

@@ -1,21 +1,19 @@
 //! `ringlog group`: lists, describes, changes and deletes consumer groups and queues, also Kafka's groups.
 
-use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use futures_util::stream::{self, StreamExt};
-use ringlog_broker_http::position::{self, ASKED_AT_ONCE, Place};
-use ringlog_client::{Admin, AdminError, ErrorCode, GroupInfo, GroupMember, OffsetInfo, Position, block_on};
+use ringlog_broker_http::describe::group::{self, Described, Description, PartitionLine, is_queue, reader};
+use ringlog_broker_http::position::{self, Place};
+use ringlog_client::{Admin, AdminError, ErrorCode, OffsetInfo, block_on};
 use ringlog_reactor::escape::one_line;
 use ringlog_reactor::say;
-use serde::Serialize;
 
 use super::broker_address::BrokerAddress;
 use super::failure::Failure;
-use super::misspelled::{self, MayLackTopic};
+use super::misspelled;
 use super::output::{Output, column_width, counted, joined};
 use super::queue::description as queues;
 use super::topic::parse_setting;
@@ -115,37 +113,6 @@ Example:
     },
 }
 
-/// A group in a list.
-#[derive(Serialize)]
-struct GroupLine {
-    name: String,
-    state: String,
-}
-
-/// A partition that a group reads.
-#[derive(Serialize)]
-struct PartitionLine {
-    topic: String,
-    partition: u32,
-    /// The next offset to read, if one is committed.
-    committed: Option<i64>,
-    /// Without a leader, this and the lag are not known.
-    end: Option<i64>,
-    /// How many records are left.
-    lag: Option<i64>,
-    /// The member that reads it: its client and its address.
-    member: Option<String>,
-}
-
-#[derive(Serialize)]
-struct Description {
-    name: String,
-    state: String,
-    assignor: String,
-    members: usize,
-    partitions: Vec<PartitionLine>,
-}
-
 /// Refuses an empty name, which a script gives when its variable is not set.
 pub fn check_name(name: &str) -> Result<(), Failure> {
     if name.is_empty() { Err(Failure::said("the name of the group is empty")) } else { Ok(()) }
@@ -199,7 +166,9 @@ pub fn run(args: &GroupArgs) -> Result<(), Failure> {
         }
         Action::Delete { name } => {
             match block_on(admin.delete_group(name)) {
-                Err(error) if is_queue(&admin, name, &error)? => block_on(admin.delete_queue(name))?,
+                Err(error) if block_on(is_queue(&admin, name, &error))? => {
+                    block_on(admin.delete_queue(name))?
+                }
                 deleted => deleted.map_err(|error| explain(&admin, name, error))?,
             }
             say!("deleted {}", one_line(name));
@@ -224,12 +193,6 @@ fn set_offsets(
     }
 }
 
-/// Whether a request about a consumer group has failed because the name is that of a queue.
-fn is_queue(admin: &Admin, name: &str, error: &AdminError) -> Result<bool, AdminError> {
-    let is_unknown = matches!(error, AdminError::Refused(refusal) if refusal.code == ErrorCode::UnknownGroup);
-    Ok(is_unknown && queues::names(admin)?.iter().any(|queue| queue == name))
-}
-
 /// The failure of a request about a group. It names the members that are in the way, or a similar group.
 fn explain(admin: &Admin, name: &str, error: AdminError) -> Failure {
     let is = |code| matches!(&error, AdminError::Refused(refusal) if refusal.code == code);
@@ -251,11 +214,6 @@ fn explain(admin: &Admin, name: &str, error: AdminError) -> Failure {
             one_line(&joined(names, ", "))
         )),
     }
-}
-
-/// A member's name for people: its client and its address.
-fn reader(member: &GroupMember) -> String {
-    format!("{} {}", member.client, member.host.trim_start_matches('/')).trim_end().to_owned()
 }
 
 async fn find_offsets(
@@ -282,11 +240,7 @@ async fn find_offsets(
 }
 
 fn list(admin: &Admin, json: bool) -> Result<(), Failure> {
-    // A consumer group can have taken a name that had only the settings of a queue.
-    let mut groups =
-        BTreeMap::from_iter(queues::names(admin)?.into_iter().map(|name| (name, queues::STATE.to_owned())));
-    groups.extend(block_on(admin.groups())?);
-    let lines: Vec<GroupLine> = groups.into_iter().map(|(name, state)| GroupLine { name, state }).collect();
+    let lines = block_on(group::list(admin))?;
     let mut output = Output::open()?;
     if json {
         return output.write_json(&lines);
@@ -295,12 +249,21 @@ fn list(admin: &Admin, json: bool) -> Result<(), Failure> {
 }
 
 fn describe(admin: &Admin, name: &str, json: bool) -> Result<(), Failure> {
-    let found = match block_on(look_at(admin, name)) {
-        Err(error) if is_queue(admin, name, &error)? => return queues::show(admin, name, json),
-        found => found.map_err(|error| explain(admin, name, error))?,
-    };
+    let found =
+        block_on(group::describe(admin, name, PATIENCE)).map_err(|error| explain(admin, name, error))?;
+    if let Described::Group(found) = &found {
+        found
+            .partitions
+            .iter()
+            .filter_map(|line| line.trouble.as_ref())
+            .for_each(|why| say!("ringlog: {why}"));
+    }
     let mut output = Output::open()?;
-    if json { output.write_json(&found) } else { output.print(|out| write_description(&found, out)) }
+    match &found {
+        _ if json => output.write_json(&found),
+        Described::Group(found) => output.print(|out| write_description(found, out)),
+        Described::Queue(found) => queues::write(found, &mut output),
+    }
 }
 
 fn write_description(found: &Description, out: &mut impl Write) -> std::io::Result<()> {
@@ -309,60 +272,11 @@ fn write_description(found: &Description, out: &mut impl Write) -> std::io::Resu
     writeln!(out, "{}", one_line(&format!("{name}: {state}, {}{how}", counted(*members, "member"))))?;
     let width = column_width("TOPIC", partitions.iter().map(|line| line.topic.as_str()));
     writeln!(out, "{:width$}  PARTITION     COMMITTED           END           LAG  MEMBER", "TOPIC")?;
-    for PartitionLine { topic, partition, committed, end, lag, member } in partitions {
+    for PartitionLine { topic, partition, committed, end, lag, member, .. } in partitions {
         let [committed, end, lag] =
             [committed, end, lag].map(|number| number.map_or("-".to_owned(), |number| number.to_string()));
         let member = one_line(member.as_deref().unwrap_or("-"));
         writeln!(out, "{topic:width$}  {partition:9}  {committed:>12}  {end:>12}  {lag:>12}  {member}")?;
     }
     Ok(())
-}
-
-async fn look_at(admin: &Admin, name: &str) -> Result<Description, AdminError> {
-    let GroupInfo { state, assignor, members, offsets } = admin.group(name).await?;
-    let mut readers = BTreeMap::new();
-    for member in &members {
-        let name = reader(member);
-        for (topic, partitions) in &member.partitions {
-            readers.extend(partitions.iter().map(|partition| ((topic.clone(), *partition), name.clone())));
-        }
-    }
-    let mut all: BTreeSet<_> = offsets.keys().chain(readers.keys()).cloned().collect();
-    // Partitions without an offset have records left too.
-    for topic in BTreeSet::from_iter(offsets.keys().map(|(topic, _)| topic)) {
-        let count = admin.topic(topic).await.map_or(0, |found| found.partitions.len() as u32);
-        all.extend((0..count).map(|partition| (topic.clone(), partition)));
-    }
-    let (mut partitions, patience) = (Vec::new(), &Cell::new(PATIENCE));
-    let ask = |(topic, partition): (String, u32)| async move {
-        let answer = admin.offsets_within(&topic, partition, Position::End, patience.get()).await;
-        (topic, partition, answer)
-    };
-    let mut answers = stream::iter(all).map(ask).buffered(ASKED_AT_ONCE);
-    while let Some((topic, partition, answer)) = answers.next().await {
-        let found = match answer {
-            Ok(found) => Some(found),
-            // It was deleted just now, and its offsets go with it.
-            Err(error) if error.lacks_topic() => continue,
-            // The other partitions are still of interest. Elections had their time.
-            Err(error) if error.is_retryable() => {
-                say!("ringlog: {error}");
-                patience.set(Duration::ZERO);
-                None
-            }
-            Err(error) => return Err(error),
-        };
-        let key = (topic, partition);
-        let committed = offsets.get(&key).copied();
-        let left = |found: &OffsetInfo| found.high_watermark - committed.unwrap_or(0).max(found.start_offset);
-        partitions.push(PartitionLine {
-            committed,
-            end: found.as_ref().map(|found| found.high_watermark),
-            lag: found.as_ref().map(|found| left(found).max(0)),
-            member: readers.remove(&key),
-            topic: key.0,
-            partition,
-        });
-    }
-    Ok(Description { name: name.to_owned(), state, assignor, members: members.len(), partitions })
 }

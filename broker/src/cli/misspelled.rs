@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use ringlog_broker_http::describe::lacks_topic;
 use ringlog_client::{Admin, AdminError, ErrorCode, OpenError, TopicInfo, block_on};
 use ringlog_protocol::TopicName;
 use ringlog_protocol::internal_topics::is_internal;
@@ -20,11 +21,7 @@ pub trait MayLackTopic: fmt::Display {
 
 impl MayLackTopic for AdminError {
     fn lacks_topic(&self) -> bool {
-        match self {
-            AdminError::UnknownTopic { .. } => true,
-            AdminError::Refused(refusal) => refusal.code == ErrorCode::UnknownTopic,
-            _ => false,
-        }
+        lacks_topic(self)
     }
 }
 

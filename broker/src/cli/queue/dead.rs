@@ -1,28 +1,23 @@
 //! `ringlog queue`: lists the dead records of a queue, tries them again, or gives them up.
 
-use std::collections::BTreeSet;
 use std::thread;
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
+use futures_util::future::BoxFuture;
 use jiff::Timestamp;
-use ringlog_broker_base::limits::MAX_REDRIVE_COPIES;
-use ringlog_client::{Client, Record, block_on};
+use ringlog_broker_base::metadata::group_config::DEAD_LETTER_TOPIC;
+use ringlog_broker_http::letters::{self, Decision, Letter, Letters, NO_TOPIC, Outcome, STORED_EVERY};
+use ringlog_client::{Client, block_on};
 use ringlog_reactor::escape::one_line;
-use ringlog_reactor::{now, say, wall_clock_ms};
+use ringlog_reactor::{now, say};
 
-use super::letters::{Letter, Letters};
 use crate::cli::broker_address::BrokerAddress;
 use crate::cli::failure::Failure;
 use crate::cli::group::check_name;
+use crate::cli::misspelled;
 use crate::cli::output::{Output, counted};
 use crate::cli::stop::{Stop, stopped_by};
-
-/// The header that counts how often a record was copied back.
-const COPIES: &str = "__dlq.redrives";
-
-/// After a crash of the command, the letters of so much time are decided again.
-const STORED_EVERY: Duration = Duration::from_millis(200);
 
 /// List the dead records of a queue, try them again, or give them up
 #[derive(Args)]
@@ -134,25 +129,53 @@ pub fn run(args: &QueueArgs) -> Result<(), Failure> {
     check_name(name)?;
     let client = args.broker.connect()?;
     match &args.action {
-        Action::Dead { all, json, .. } => list(Letters::open(&client, name, *all)?, None, *json),
+        Action::Dead { all, json, .. } => list(open(&client, name, *all)?, None, *json),
         Action::Redrive { chosen, .. } | Action::Discard { chosen } if chosen.dry_run => {
-            list(Letters::open(&client, name, false)?, chosen.count, false)?;
+            list(open(&client, name, false)?, chosen.count, false)?;
             say!("nothing was changed");
             Ok(())
         }
         Action::Redrive { chosen, rate, gone } => {
-            decide(&client, chosen, ("redrove", *rate), |record, letter| {
-                redrive(&client, name, record, letter, *gone)
-            })
+            let gone = match gone {
+                Gone::Stop => letters::Gone::Stop,
+                Gone::Copy => letters::Gone::Copy,
+                Gone::Skip => letters::Gone::Skip,
+            };
+            decide(&client, chosen, ("redrove", *rate), Decision::Redrive(gone))
         }
-        Action::Discard { chosen } => decide(&client, chosen, ("discarded", None), |record, letter| {
-            discard(&client, name, record, letter)
-        }),
+        Action::Discard { chosen } => decide(&client, chosen, ("discarded", None), Decision::Discard),
     }
 }
 
+fn open<'a>(client: &'a Client, group: &'a str, all: bool) -> Result<Letters<'a>, Failure> {
+    block_on(Letters::open(client, group, all, timer)).map_err(|problem| {
+        if problem.code != NO_TOPIC {
+            return problem.into();
+        }
+        let advice = format!(
+            "; set one with `ringlog group alter {} --set {DEAD_LETTER_TOPIC}=TOPIC`",
+            one_line(group)
+        );
+        Failure::said(problem.reason + &misspelled::hint_for_group(&client.admin(), group).unwrap_or(advice))
+    })
+}
+
+/// Ready after `time`. Its thread ends when the future is dropped.
+fn timer(time: Duration) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let (ring, rung) = flume::bounded::<()>(0);
+        let (_kept, dropped) = flume::bounded::<()>(0);
+        let wait = move || drop((dropped.recv_timeout(time), ring));
+        if thread::Builder::new().name("timer".to_owned()).spawn(wait).is_err() {
+            // Without a thread, there is no time limit.
+            std::future::pending::<()>().await;
+        }
+        let _ = rung.recv_async().await;
+    })
+}
+
 fn list(mut letters: Letters<'_>, count: Option<usize>, json: bool) -> Result<(), Failure> {
-    let all = std::iter::from_fn(|| letters.next().transpose()).take(count.unwrap_or(usize::MAX));
+    let all = std::iter::from_fn(|| block_on(letters.next()).transpose()).take(count.unwrap_or(usize::MAX));
     let without_copy = |mut letter: Letter| {
         // Each of them would keep its whole batch in memory.
         (letter.copy.key, letter.copy.value, letter.copy.headers) = Default::default();
@@ -173,121 +196,38 @@ fn list(mut letters: Letters<'_>, count: Option<usize>, json: bool) -> Result<()
     )
 }
 
-/// Calls `act` for each chosen record, and its letter. It returns whether the record counts.
+/// Applies the decision to each chosen record, with a pause between them.
 fn decide(
     client: &Client,
     chosen: &Chosen,
     (verb, pause): (&str, Option<Duration>),
-    act: impl Fn((&str, u32, i64), Option<&Letter>) -> Result<bool, Failure>,
+    decision: Decision,
 ) -> Result<(), Failure> {
     let (stop, mut done, mut due) = (Stop::at_signals(None)?, 0, now());
-    let mut paced = |record: (&str, u32, i64), letter: Option<&Letter>| {
+    let mut before = || {
         while now() < due && stop.reason().is_none() {
             thread::sleep((due - now()).min(STORED_EVERY));
         }
-        stop.reason().map_or(Ok(()), |reason| Err(stopped_by(reason)))?;
         due = now() + pause.unwrap_or_default();
-        act(record, letter).map(|counts| done += usize::from(counts))
+        stop.reason().map_or(Ok(()), |reason| Err(stopped_by(reason)))
+    };
+    let mut after = |outcome| match outcome {
+        Outcome::Done => done += 1,
+        Outcome::Unchanged => {}
+        Outcome::Skipped(missing) => say!("skipped: {missing}"),
     };
     let result = match chosen.record.is_empty() {
-        false => chosen
-            .record
-            .iter()
-            .try_for_each(|(topic, partition, offset)| paced((topic, *partition, *offset), None)),
+        false => chosen.record.iter().try_for_each(|(topic, partition, offset)| {
+            before()?;
+            after(block_on(decision.apply(client, &chosen.name, (topic, *partition, *offset), None))?);
+            Ok(())
+        }),
         true => {
-            let (mut letters, mut stored_at) = (Letters::open(client, &chosen.name, false)?, now());
-            letters.prepare()?;
-            let mut seen = BTreeSet::new();
-            let mut all = || {
-                for _ in 0..chosen.count.unwrap_or(usize::MAX) {
-                    let Some(letter) = letters.next()? else { break };
-                    // A record can have several letters, and a worker may be done with it before the next
-                    // one.
-                    if seen.insert((letter.topic.clone(), letter.is_orphan, letter.partition, letter.offset))
-                    {
-                        paced((&letter.topic, letter.partition, letter.offset), Some(&letter))?;
-                    }
-                    letters.note_decided(&letter);
-                    if now() - stored_at > STORED_EVERY {
-                        letters.store_decisions()?;
-                        stored_at = now();
-                    }
-                }
-                Ok(())
-            };
-            all().and(letters.store_decisions().map_err(Failure::from))
+            let mut letters = open(client, &chosen.name, false)?;
+            block_on(letters.prepare())?;
+            block_on(letters.decide(chosen.count.unwrap_or(usize::MAX), decision, before, after))
         }
     };
     say!("{verb} {}", counted(done, "record"));
     result
-}
-
-fn discard(
-    client: &Client,
-    group: &str,
-    (topic, partition, offset): (&str, u32, i64),
-    letter: Option<&Letter>,
-) -> Result<bool, Failure> {
-    let is_done = letter.is_some_and(|letter| letter.is_orphan)
-        || block_on(client.admin().discard(group, topic, &[(partition, offset)]))?.is_empty();
-    // A record with a letter may have been redriven since.
-    match is_done || letter.is_some() {
-        true => Ok(is_done),
-        false => Err(Failure::said(format!(
-            "the record at offset {offset} of partition {partition} of `{}` is not dead",
-            one_line(topic)
-        ))),
-    }
-}
-
-fn redrive(
-    client: &Client,
-    group: &str,
-    (topic, partition, offset): (&str, u32, i64),
-    letter: Option<&Letter>,
-    gone: Gone,
-) -> Result<bool, Failure> {
-    let is_orphan = letter.is_some_and(|letter| letter.is_orphan);
-    if !is_orphan && block_on(client.admin().redrive(group, topic, &[(partition, offset)]))?.is_empty() {
-        return Ok(true);
-    }
-    let missing = match is_orphan {
-        true => {
-            format!("the topic `{}` with the record at {partition}:{offset} was deleted", one_line(topic))
-        }
-        false => format!("partition {partition} of `{}` has no record at offset {offset}", one_line(topic)),
-    };
-    let cannot_copy = |why: &str| {
-        Failure::said(format!(
-            "{missing}, and {why}; `ringlog queue discard {} --count 1` gives it up",
-            one_line(group)
-        ))
-    };
-    let Some(letter) = letter else { return Err(Failure::said(missing)) };
-    let copies =
-        letter.copy.header(COPIES).and_then(|text| str::from_utf8(text).ok()?.parse().ok()).unwrap_or(0);
-    match gone {
-        Gone::Stop => {
-            return Err(Failure::said(format!(
-                "{missing}; `--gone copy` appends its dead letter to the topic, where other readers get it too, and `--gone skip` gives it up"
-            )));
-        }
-        Gone::Skip => say!("skipped: {missing}"),
-        Gone::Copy if letter.copy.value.is_none() => return Err(cannot_copy("its dead letter has no value")),
-        Gone::Copy if copies >= MAX_REDRIVE_COPIES => {
-            return Err(cannot_copy(&format!("it was copied {MAX_REDRIVE_COPIES} times")));
-        }
-        Gone::Copy => {
-            let mut copy = letter.copy.clone();
-            copy.headers.retain(|header| !header.name.starts_with("__dlq."));
-            let copy = Record::from(copy)
-                .header(COPIES, (copies + 1).to_string())
-                .partition(partition)
-                .timestamp_ms(wall_clock_ms());
-            let producer = block_on(client.producer(topic).build()).map_err(Failure::said)?;
-            block_on(producer.send(copy)).map_err(Failure::said)?.wait().map_err(Failure::said)?;
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }

@@ -2,6 +2,5 @@
 
 pub mod dead;
 pub mod description;
-mod letters;
 pub mod program;
 pub mod worker;

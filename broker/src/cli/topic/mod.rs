@@ -8,8 +8,9 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use ringlog_broker::config::data_folder;
 use ringlog_broker::offline;
+use ringlog_broker_http::describe::has_code;
+use ringlog_broker_http::describe::topic::{self, TopicLine};
 use ringlog_client::{Admin, AdminError, ErrorCode, block_on};
-use ringlog_protocol::internal_topics::is_internal;
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
 use ringlog_reactor::say;
 
@@ -18,7 +19,6 @@ use super::failure::Failure;
 use super::internal;
 use super::misspelled::{self, MayLackTopic};
 use super::output::{Output, counted};
-use description::TopicLine;
 
 /// The setting for the number of replicas.
 const REPLICAS: &str = "replication.factor";
@@ -227,10 +227,6 @@ pub fn run(args: &TopicArgs) -> Result<(), Failure> {
     }
 }
 
-fn has_code(error: &AdminError, code: ErrorCode) -> bool {
-    matches!(error, AdminError::Refused(refusal) if refusal.code == code)
-}
-
 /// The failure of a request with these settings.
 fn refusal(admin: &Admin, name: &str, settings: &[(String, String)], error: AdminError) -> Failure {
     match has_code(&error, ErrorCode::InvalidConfig) {
@@ -271,9 +267,7 @@ fn create(
 }
 
 fn list(admin: &Admin, internal: bool, json: bool) -> Result<(), Failure> {
-    let topics = block_on(admin.topics())?;
-    let shown = topics.iter().filter(|topic| internal || !is_internal(&topic.name));
-    let lines: Vec<TopicLine> = shown.map(TopicLine::of).collect();
+    let lines = block_on(topic::list(admin, internal))?;
     let mut output = Output::open()?;
     if json {
         return output.write_json(&lines);
