@@ -11,6 +11,7 @@ use ringlog_broker::doctor;
 use ringlog_broker::node::{Node, StartSummary, StopError};
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
 use ringlog_reactor::{Backend, probe, signal};
+use rustix::process::{Signal, set_parent_process_death_signal};
 use tracing::{info, warn};
 
 use super::failure::Failure;
@@ -58,6 +59,9 @@ pub struct ServeArgs {
     /// Log the line "ready" with Kafka's address as its second part, and the time as its last
     #[arg(long)]
     ready_line_ends_with_time: bool,
+    /// Stop when the parent process ends, so that a killed `demo --live` leaves no brokers
+    #[arg(long, hide = true)]
+    stop_with_parent: bool,
     /// Not an option: clap would suggest one that is about Kafka
     #[arg(long, value_name = "PORT", hide = true, value_parser = refuse_port)]
     port: Option<u16>,
@@ -74,6 +78,10 @@ fn refuse_port(port: &str) -> Result<u16, String> {
 pub fn run(args: &ServeArgs) -> Result<(), Failure> {
     // Every thread must inherit the blocked signals, so this comes before any other thread starts.
     signal::block_termination().map_err(Failure::cannot("block signals"))?;
+    if args.stop_with_parent {
+        set_parent_process_death_signal(Some(Signal::TERM))
+            .map_err(|error| Failure::cannot("watch the parent")(error.into()))?;
+    }
     raise_limits();
     let settings =
         read_settings(args.config.as_deref(), args.ignore_unknown_settings).map_err(Failure::said)?;

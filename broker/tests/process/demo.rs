@@ -1,12 +1,14 @@
 //! `ringlog demo`: its output, and that it removes all its files.
 
 use std::fs;
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::helpers::{PATIENCE, Running, folder, ringlog, run, run_with_input};
+use super::helpers::{PATIENCE, Running, folder, next_of, patiently, ringlog, run, run_with_input};
+use super::web::Web;
 
 fn demo(dir: &Path, records: &str) -> Command {
     let mut command = ringlog();
@@ -60,4 +62,54 @@ fn an_interrupt_leaves_nothing_behind() {
     running.signal("INT");
     running.finish().code(130);
     assert!(is_empty(dir.path()), "something was left behind");
+}
+
+/// A live demo that has printed the address of its console, and a client for that port.
+fn live(dir: &Path) -> (Running, Web) {
+    let mut running =
+        Running::spawn(ringlog().args(["demo", "--live", "--admin-listen", "127.0.0.1:0", "--dir"]).arg(dir));
+    let lines = running.lines();
+    let admin = std::iter::from_fn(|| next_of(&lines, || "no address".to_owned()))
+        .find_map(|line| Some(line.trim().strip_prefix("http://")?.strip_suffix("/console")?.to_owned()));
+    match admin {
+        Some(admin) => (running, Web::at(&admin)),
+        None => panic!("it has ended: {}", running.finish().stderr),
+    }
+}
+
+#[test]
+fn the_live_demo_has_traffic_lag_and_dead_letters_and_leaves_nothing_behind() {
+    let dir = folder();
+    let (running, web) = live(dir.path());
+    for query in
+        ["orders/records?filter=status=failed", "mails.dead/records?", "clicks/records?from=end&wait=10s"]
+    {
+        web.until(&format!("/api/v1/topics/{query}"), |reply| reply.ok()["records"][0].is_object());
+    }
+    let is_past_the_backlog = |group: &str| {
+        let path = format!("/api/v1/groups/{group}/offsets");
+        let found =
+            web.until(&path, |reply| reply.status == 200 && reply.ok()["offsets"][5].is_object()).ok();
+        found["offsets"].as_array().unwrap().iter().all(|one| one["offset"].as_i64() > Some(1000))
+    };
+    let caught_up = patiently(|wait| {
+        thread::sleep(wait);
+        is_past_the_backlog("shipping").then_some(())
+    });
+    assert!(caught_up.is_some() && !is_past_the_backlog("billing"));
+    running.signal("TERM");
+    running.finish().ok();
+    assert!(is_empty(dir.path()), "something was left behind");
+}
+
+#[test]
+fn the_brokers_of_a_killed_live_demo_end() {
+    let dir = folder();
+    let (running, web) = live(dir.path());
+    running.signal("KILL");
+    let ended = patiently(|wait| {
+        thread::sleep(wait);
+        TcpStream::connect(&web.admin).err()
+    });
+    assert!(ended.is_some(), "the first broker still listens");
 }

@@ -4,11 +4,13 @@
 //! latencies would mostly be waiting time. Then records are sent one at a time to an idle broker, which
 //! measures latency. In both phases, every received record is compared with the one that was acknowledged.
 
+mod live;
 mod source;
 mod workspace;
 
 use std::collections::VecDeque;
 use std::io::{self, Write};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
@@ -45,10 +47,15 @@ const ROUND_BYTES: usize = 256 << 20;
 /// of --file, or of standard input if something comes from there, or text of Ringlog's own repository. A
 /// subscriber reads them, and the demo checks that every record arrives unchanged. Removes all files at the
 /// end.
+///
+/// With --live, it keeps a cluster of three brokers running until Ctrl-C, and prints the address of the
+/// console. The cluster has the traffic of a small shop: several topics, groups that keep up, a group that
+/// falls behind, and a queue with retries and dead letters. It takes about 1 GB of the disk.
 #[derive(Args)]
 #[command(after_help = "\
 Examples:
   ringlog demo
+  ringlog demo --live
   ringlog demo --file /var/log/syslog
   ringlog demo --dir /mnt/nvme --records 1000000")]
 pub struct DemoArgs {
@@ -68,6 +75,12 @@ pub struct DemoArgs {
     /// One shard per core: `all`, a count, or a list
     #[arg(long, value_name = "N|all|LIST", default_value = "all")]
     cores: Cores,
+    /// Keep a cluster with live traffic running until Ctrl-C, to look at it in the console
+    #[arg(long, conflicts_with_all = ["file", "records", "partitions", "cores"])]
+    live: bool,
+    /// With --live: the address of the console [default: 127.0.0.1:9644 if it is free, or else a free port]
+    #[arg(long, value_name = "IP:PORT", requires = "live")]
+    admin_listen: Option<SocketAddr>,
 }
 
 /// Runs the demo, and removes its files even after an error.
@@ -79,9 +92,12 @@ pub fn run(args: &DemoArgs) -> Result<(), Failure> {
     let workspace = Workspace::create(args.dir.as_deref())?;
     let io = backend();
     doctor::refuse_if_unfit(workspace.path(), io).map_err(Failure::said)?;
+    if args.live {
+        return live::run(&workspace, io, args.admin_listen, &mut output);
+    }
     workspace.remove_on_signal()?;
     let mut source = Source::open(args.file.as_deref(), args.records)?;
-    let listen = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
+    let listen = SocketAddr::from(([127, 0, 0, 1], 0));
     let cores = args.cores.clone();
     let config =
         BrokerConfig { data_dir: workspace.path().into(), listen, cores, io, ..BrokerConfig::default() };

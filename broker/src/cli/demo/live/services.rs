@@ -1,0 +1,136 @@
+//! The programs of the live demo's shop: a producer, consumer groups, and the workers of a queue.
+//!
+//! Each is a thread that runs until the process ends. It goes on after errors, because the user may kill a
+//! broker on purpose.
+
+use std::error::Error;
+use std::thread::{self, sleep};
+use std::time::Duration;
+
+use ringlog_broker_base::metadata::group_config::DEAD_LETTER_TOPIC;
+use ringlog_client::{Client, GroupConsumer, MultiProducer, OffsetReset, Position, Queue, block_on};
+use ringlog_reactor::{Random, wall_clock_ms};
+
+use super::shop::{CLICKS, MAILS, ORDERS, PAYMENTS, STREAMS, Stream};
+
+/// They bound the use of the disk.
+const SETTINGS: [(&str, &str); 3] =
+    [("retention.ms", "21600000"), ("retention.bytes", "4194304"), ("segment.bytes", "1048576")];
+const QUEUE: &str = "mailer";
+const DEAD_LETTERS: &str = "mails.dead";
+const WORKERS: u32 = 3;
+const SENT_EVERY: Duration = Duration::from_millis(200);
+const AGAIN_AFTER: Duration = Duration::from_secs(1);
+
+/// Name, topic, members, and the share of the topic's records that the group manages if it is too slow.
+/// A slow member stays with one partition for a long time, so the slow group has a member for each.
+const GROUPS: [(&str, Stream, u32, Option<f64>); 4] = [
+    ("billing", ORDERS, ORDERS.partitions, Some(0.5)),
+    ("shipping", ORDERS, 2, None),
+    ("fraud-check", PAYMENTS, 1, None),
+    ("analytics", CLICKS, 3, None),
+];
+
+/// Creates the topics with their past records, and starts the threads.
+pub async fn start(addresses: &[String]) -> Result<(), Box<dyn Error>> {
+    let connect = |name: &str| Client::builder().client_id(name).connect(addresses.to_vec());
+    let client = connect("shop").await?;
+    let admin = client.admin();
+    let topics = STREAMS.iter().map(|stream| (stream.topic, stream.partitions, stream.settings));
+    for (topic, partitions, own) in topics.chain([(DEAD_LETTERS, 1, &[][..])]) {
+        let usual = SETTINGS.iter().filter(|(key, _)| own.iter().all(|(other, _)| other != key));
+        let request = admin.create_topic(topic).partitions(partitions);
+        usual.chain(own).fold(request, |request, (key, value)| request.config(*key, *value)).send().await?;
+    }
+    let mut shop =
+        Shop { producer: client.multi_producer().build()?, random: Random::from_entropy(), sent: [0; _] };
+    shop.send_past().await?;
+    spawn("shop", move || shop.send_live())?;
+
+    for (group, stream, members, share) in GROUPS {
+        let pause = share.map(|share| Duration::from_secs_f64(f64::from(members) / stream.rate / share));
+        let client = connect(group).await?;
+        for _ in 0..members {
+            let member = client.consumer_group(group).topics([stream.topic]).from(Position::Begin);
+            let member = member.offset_reset(OffsetReset::Earliest).commit_interval(AGAIN_AFTER);
+            let mut member = member.prefetch_bytes(1 << 20).build().await?;
+            spawn(group, move || consume(&mut member, pause))?;
+        }
+    }
+
+    admin.alter_queue(QUEUE, [(DEAD_LETTER_TOPIC.to_owned(), Some(DEAD_LETTERS.to_owned()))]).await?;
+    let client = connect(QUEUE).await?;
+    for _ in 0..WORKERS {
+        let mut queue = client.queue(MAILS.topic, QUEUE).from(Position::Begin).prefetch(2).build().await?;
+        let random = Random::from_entropy();
+        spawn(QUEUE, move || work(&mut queue, &random))?;
+    }
+    Ok(())
+}
+
+/// Starts a thread that repeats `step`.
+fn spawn(name: &str, mut step: impl FnMut() + Send + 'static) -> std::io::Result<()> {
+    let repeat = move || {
+        loop {
+            step();
+        }
+    };
+    thread::Builder::new().name(name.to_owned()).spawn(repeat).map(drop)
+}
+
+struct Shop {
+    producer: MultiProducer,
+    random: Random,
+    /// The number of records of each stream so far.
+    sent: [u64; STREAMS.len()],
+}
+
+impl Shop {
+    async fn send_past(&mut self) -> Result<(), Box<dyn Error>> {
+        let now_ms = wall_clock_ms();
+        for (index, stream) in STREAMS.iter().enumerate() {
+            for ago_s in (1..=stream.past_s).rev() {
+                self.send(index, now_ms - ago_s * 1000, Duration::from_secs(1)).await?;
+            }
+        }
+        Ok(self.producer.flush_checked().await?)
+    }
+
+    fn send_live(&mut self) {
+        sleep(SENT_EVERY);
+        for index in 0..STREAMS.len() {
+            // Records that the cluster does not take are left out.
+            let _ = block_on(self.send(index, wall_clock_ms() - SENT_EVERY.as_millis() as i64, SENT_EVERY));
+        }
+    }
+
+    /// Sends the records that a stream has in `span` from `time_ms` on.
+    async fn send(&mut self, index: usize, time_ms: i64, span: Duration) -> Result<(), Box<dyn Error>> {
+        let stream = &STREAMS[index];
+        let count = stream.count(&self.random, time_ms, span.as_secs_f64());
+        for number in 1..=count {
+            self.sent[index] += 1;
+            let record = (stream.record)(&self.random, self.sent[index]);
+            let time_ms = time_ms + (span.as_millis() as u64 * number / count) as i64;
+            self.producer.send(stream.topic, record.timestamp_ms(time_ms)).await?;
+        }
+        Ok(())
+    }
+}
+
+fn consume(member: &mut GroupConsumer, pause: Option<Duration>) {
+    sleep(block_on(member.next()).map_or(AGAIN_AFTER, |_| pause.unwrap_or_default()));
+}
+
+/// Works on one job. Most succeed, some come again later, and a few become dead letters.
+fn work(queue: &mut Queue, random: &Random) {
+    let Ok(job) = block_on(queue.next()) else { return sleep(AGAIN_AFTER) };
+    sleep(Duration::from_millis(150 + random.below(600)));
+    // A job that is not settled is delivered again.
+    let _ = match random.below(100) {
+        0..3 => block_on(job.reject("550 the mailbox does not exist")),
+        3 => block_on(job.reject("the template has no text in the customer's language")),
+        4..16 => block_on(job.retry_after(Duration::from_secs(10 + random.below(50)))),
+        _ => block_on(job.ack()),
+    };
+}
