@@ -31,6 +31,17 @@ pub const MAX_PARTS: usize = 100_000;
 /// The aliases of one type or field in Avro.
 pub const MAX_ALIASES: usize = 1_000;
 
+/// The fields of one message, and the values of one enum in Protobuf.
+pub const MAX_MEMBERS: usize = 10_000;
+/// The ranges of numbers in one message or enum, and all extensions. The linker searches them one by one.
+pub const MAX_RANGES: usize = 1_000;
+/// The dots in a name in Protobuf. In the name of an option, each is a level of nesting.
+pub const MAX_NAME_DOTS: usize = 32;
+/// The values in a `FileDescriptorProto`. A field of a message has about six.
+pub const MAX_DESCRIPTOR_VALUES: usize = 300_000;
+// `prost` decodes 100 levels, and `prost-reflect` panics if it cannot decode an option that it has encoded.
+const _: () = assert!(MAX_DEPTH + MAX_NAME_DOTS < 100);
+
 /// The work of one check of compatibility. A step takes about as long as one look-up in a hash table.
 pub const MAX_COMPARISON_STEPS: usize = 4_000_000;
 /// The number of reasons that a check of compatibility returns.
@@ -38,6 +49,8 @@ pub const MAX_REASONS: usize = 20;
 
 /// The size of a decoded record.
 pub const MAX_DECODED_BYTES: usize = 64 << 20;
+/// The fields in a Protobuf record. The decoder keeps them in memory to put them in order.
+pub const MAX_DECODED_FIELDS: usize = 1_000_000;
 
 /// The size of the JSON for a record of this size. Some values take no bytes in a record, so a few bytes can
 /// describe an array of any length.

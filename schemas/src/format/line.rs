@@ -15,12 +15,13 @@ use crate::limits::{MAX_DEPTH, decoded_bytes};
 pub struct Line {
     text: String,
     max_bytes: usize,
+    skipped: usize,
     depth: usize,
 }
 
 impl Line {
     pub fn for_payload(payload: &[u8]) -> Line {
-        Line { text: String::new(), max_bytes: decoded_bytes(payload.len()), depth: 0 }
+        Line { text: String::new(), max_bytes: decoded_bytes(payload.len()), skipped: 0, depth: 0 }
     }
 
     pub fn finish(self) -> String {
@@ -30,7 +31,18 @@ impl Line {
     /// Adds a value that is JSON as it is, after a comma if it needs one.
     pub fn value(&mut self, value: impl fmt::Display) -> Result<(), Undecodable> {
         let comma = if self.text.is_empty() || self.text.ends_with(['[', '{', ':']) { "" } else { "," };
-        if write!(self.text, "{comma}{value}").is_err() || self.text.len() > self.max_bytes {
+        _ = write!(self.text, "{comma}{value}");
+        self.check_size()
+    }
+
+    /// Counts a field that is not shown as one byte, so that its time has a bound too.
+    pub fn skip(&mut self) -> Result<(), Undecodable> {
+        self.skipped += 1;
+        self.check_size()
+    }
+
+    fn check_size(&self) -> Result<(), Undecodable> {
+        if self.text.len() + self.skipped > self.max_bytes {
             return Err(Undecodable(format!("as JSON, the record has more than {} bytes", self.max_bytes)));
         }
         Ok(())

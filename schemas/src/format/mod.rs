@@ -1,6 +1,7 @@
 //! The formats of schemas behind one type, [`Schema`].
 //!
 //! - `avro/`: the format of Apache Avro.
+//! - `protobuf/`: Protocol Buffers.
 //! - `json`: JSON that keeps the order of members and the digits of numbers.
 //! - `proof`: the search that all checks of compatibility share.
 //! - `line`: the JSON that a decoder writes.
@@ -9,6 +10,7 @@ mod avro;
 mod json;
 mod line;
 mod proof;
+mod protobuf;
 
 use std::fmt;
 use std::str::FromStr;
@@ -82,6 +84,7 @@ pub struct Schema {
 
 enum Parsed {
     Avro(avro::Types),
+    Protobuf(protobuf::File),
 }
 
 impl Schema {
@@ -94,7 +97,10 @@ impl Schema {
         check_sizes(text, references)?;
         let (text, parsed) = match kind {
             Kind::Avro => avro::parse(text, references).map(|(text, types)| (text, Parsed::Avro(types)))?,
-            Kind::Protobuf | Kind::Json => return Err(Invalid(format!("{kind} is not supported"))),
+            Kind::Protobuf => {
+                protobuf::parse(text, references).map(|(text, file)| (text, Parsed::Protobuf(file)))?
+            }
+            Kind::Json => return Err(Invalid(format!("{kind} is not supported"))),
         };
         // The stored form can be longer than the input, and it must be accepted when it is read again.
         check_sizes(&text, references)?;
@@ -105,6 +111,7 @@ impl Schema {
     pub fn kind(&self) -> Kind {
         match self.parsed {
             Parsed::Avro(_) => Kind::Avro,
+            Parsed::Protobuf(_) => Kind::Protobuf,
         }
     }
 
@@ -119,13 +126,15 @@ impl Schema {
     pub fn normalized(&self) -> String {
         match &self.parsed {
             Parsed::Avro(_) => avro::normalized(&self.text),
+            Parsed::Protobuf(file) => file.normalized().unwrap_or_else(|| self.text.clone()),
         }
     }
 
     /// For Protobuf, the `FileDescriptorProto` in base64, for `?format=serialized`.
     pub fn serialized(&self) -> Option<String> {
         match &self.parsed {
-            Parsed::Avro(_) => None,
+            Parsed::Protobuf(file) => Some(file.serialized()),
+            _ => None,
         }
     }
 
@@ -134,6 +143,10 @@ impl Schema {
     pub fn cannot_read(&self, writer: &Schema) -> Vec<String> {
         match (&self.parsed, &writer.parsed) {
             (Parsed::Avro(reader), Parsed::Avro(writer)) => avro::cannot_read(reader, writer),
+            (Parsed::Protobuf(reader), Parsed::Protobuf(writer)) => protobuf::cannot_read(reader, writer),
+            _ => {
+                vec![format!("the reader's schema is {}, and the writer's is {}", self.kind(), writer.kind())]
+            }
         }
     }
 
@@ -145,6 +158,7 @@ impl Schema {
     pub fn decode(&self, payload: &[u8]) -> Result<String, Undecodable> {
         match &self.parsed {
             Parsed::Avro(types) => avro::decode(types, payload),
+            Parsed::Protobuf(file) => protobuf::decode(file, payload),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Tests of the formats through `Schema`. They run on threads with a stack of 2 MiB, as the registry does.
 
 mod avro;
+mod protobuf;
 
 use ringlog_schemas::{Kind, Schema, Source, schema_id};
 
