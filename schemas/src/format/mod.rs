@@ -2,12 +2,14 @@
 //!
 //! - `avro/`: the format of Apache Avro.
 //! - `protobuf/`: Protocol Buffers.
+//! - `json_schema/`: JSON Schema.
 //! - `json`: JSON that keeps the order of members and the digits of numbers.
 //! - `proof`: the search that all checks of compatibility share.
 //! - `line`: the JSON that a decoder writes.
 
 mod avro;
 mod json;
+mod json_schema;
 mod line;
 mod proof;
 mod protobuf;
@@ -85,6 +87,7 @@ pub struct Schema {
 enum Parsed {
     Avro(avro::Types),
     Protobuf(protobuf::File),
+    Json(json_schema::Graph),
 }
 
 impl Schema {
@@ -100,7 +103,9 @@ impl Schema {
             Kind::Protobuf => {
                 protobuf::parse(text, references).map(|(text, file)| (text, Parsed::Protobuf(file)))?
             }
-            Kind::Json => return Err(Invalid(format!("{kind} is not supported"))),
+            Kind::Json => {
+                json_schema::parse(text, references).map(|(text, graph)| (text, Parsed::Json(graph)))?
+            }
         };
         // The stored form can be longer than the input, and it must be accepted when it is read again.
         check_sizes(&text, references)?;
@@ -112,6 +117,7 @@ impl Schema {
         match self.parsed {
             Parsed::Avro(_) => Kind::Avro,
             Parsed::Protobuf(_) => Kind::Protobuf,
+            Parsed::Json(_) => Kind::Json,
         }
     }
 
@@ -127,6 +133,7 @@ impl Schema {
         match &self.parsed {
             Parsed::Avro(_) => avro::normalized(&self.text),
             Parsed::Protobuf(file) => file.normalized().unwrap_or_else(|| self.text.clone()),
+            Parsed::Json(_) => json_schema::normalized(&self.text),
         }
     }
 
@@ -144,6 +151,7 @@ impl Schema {
         match (&self.parsed, &writer.parsed) {
             (Parsed::Avro(reader), Parsed::Avro(writer)) => avro::cannot_read(reader, writer),
             (Parsed::Protobuf(reader), Parsed::Protobuf(writer)) => protobuf::cannot_read(reader, writer),
+            (Parsed::Json(reader), Parsed::Json(writer)) => json_schema::cannot_read(reader, writer),
             _ => {
                 vec![format!("the reader's schema is {}, and the writer's is {}", self.kind(), writer.kind())]
             }
@@ -159,6 +167,7 @@ impl Schema {
         match &self.parsed {
             Parsed::Avro(types) => avro::decode(types, payload),
             Parsed::Protobuf(file) => protobuf::decode(file, payload),
+            Parsed::Json(_) => json_schema::decode(payload),
         }
     }
 }

@@ -1,7 +1,9 @@
 //! Tests of the formats through `Schema`. They run on threads with a stack of 2 MiB, as the registry does.
 
 mod avro;
+mod json_schema;
 mod protobuf;
+mod random_json;
 
 use ringlog_schemas::{Kind, Schema, Source, schema_id};
 
