@@ -259,6 +259,30 @@ fn the_deepest_schema_and_the_longest_tokens_fit_on_the_stack() {
 }
 
 #[test]
+fn no_long_token_overflows_the_stack_of_a_lexer() {
+    for (start, part, end) in [
+        ("", "a", ""),
+        ("", "é", ""),
+        ("", "1", ""),
+        ("0", "7", ""),
+        ("0x", "f", ""),
+        ("1.", "0", ""),
+        ("1e", "0", "1"),
+        ("", "-", "1"),
+        ("", "\n\t", "1"),
+        ("'", "é\\n€", "'"),
+        ("", "'a' ", ""),
+        ("/*", "é*", "/ 1"),
+    ] {
+        let token = format!("{start}{}{end}", part.repeat(30_000));
+        for value in [format!("{{ r: {token} }}"), token] {
+            let text = format!("{RECURSIVE_OPTION} message M {{ option (r) = {value}; }}");
+            assert!(parse_with(Kind::Protobuf, &text, &[]).is_err(), "{start}{part}{end}");
+        }
+    }
+}
+
+#[test]
 fn invalid_descriptors_are_refused_with_their_reason() {
     let named = |name: &str| DescriptorProto { name: Some(name.into()), ..Default::default() };
     let with = |message_type| FileDescriptorProto { message_type, ..Default::default() };

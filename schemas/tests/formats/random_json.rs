@@ -89,13 +89,19 @@ fn change(schema: &mut Map<String, Value>, random: &mut Random) {
     }
 }
 
+/// `RINGLOG_SEEDS=from..to` selects other seeds.
+fn seeds() -> std::ops::Range<u64> {
+    let Ok(given) = std::env::var("RINGLOG_SEEDS") else { return 0..1_000 };
+    let (from, to) = given.split_once("..").expect("RINGLOG_SEEDS is a range like 100..200");
+    from.parse().unwrap()..to.parse().unwrap()
+}
+
 #[test]
 fn a_compatible_reader_accepts_all_values_of_its_writer() {
     let mut random = Random::new(0);
     let values: Vec<Value> = (0..300).map(|_| value(&mut random, 3)).collect();
-    let seeds = std::env::var("RINGLOG_SEEDS").map_or(1_000, |seeds| seeds.parse().unwrap());
     let mut compatible = 0;
-    for seed in 0..seeds {
+    for seed in seeds() {
         let mut random = Random::new(seed);
         let Value::Object(mut one) = schema(&mut random, 2) else { continue };
         let mut other = one.clone();
@@ -116,5 +122,5 @@ fn a_compatible_reader_accepts_all_values_of_its_writer() {
             }
         }
     }
-    assert!(compatible > seeds / 2, "only {compatible} pairs were compatible");
+    assert!(compatible > seeds().count() / 2, "only {compatible} pairs were compatible");
 }

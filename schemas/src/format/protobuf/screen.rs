@@ -58,7 +58,11 @@ impl Screen {
             if dots > MAX_NAME_DOTS {
                 return Err(at(&format!("a name has more than {MAX_NAME_DOTS} dots")));
             }
-            plain.push_str(token);
+            if token.is_ascii() {
+                plain.push_str(token);
+            } else {
+                plain += &escaped(token).map_err(at)?;
+            }
         }
         match plain.trim_start() {
             "" => Err(Invalid("the schema is empty".into())),
@@ -133,6 +137,21 @@ fn token_bytes(rest: &str, first: char) -> Result<usize, &'static str> {
         is_escaped = sign == '\\' && !is_escaped;
     }
     Err("a string has no end")
+}
+
+/// Writes a string with ASCII only. Without optimization, the lexer of `protox` takes a stack frame for each
+/// other byte.
+fn escaped(token: &str) -> Result<String, &'static str> {
+    let (mut ascii, mut is_escaped) = (String::new(), false);
+    for byte in token.bytes() {
+        match byte {
+            ..0x80 => ascii.push(char::from(byte)),
+            _ if is_escaped || ascii.is_empty() => return Err("a character is not allowed at its place"),
+            _ => ascii += &format!("\\{byte:03o}"),
+        }
+        is_escaped = byte == b'\\' && !is_escaped;
+    }
+    Ok(ascii)
 }
 
 /// Each field of an `extend` has a copy of the name of the extended message, so that name has a limit too.
