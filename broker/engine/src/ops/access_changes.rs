@@ -10,7 +10,7 @@ use ringlog_protocol::{NameError, TopicName};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::wall_clock_ms;
 use ringlog_security::access::{
-    Access, Change, Entries, Key, Operation, Pattern, Quotas, Resource, ResourceKind, Rule,
+    Access, Change, Entries, Key, Operation, Pattern, Quotas, Resource, ResourceKind, Rule, SUBJECT_PREFIX,
 };
 use ringlog_security::sasl::credential::Credential;
 
@@ -124,6 +124,7 @@ fn check_new_rule(rule: &Rule) -> Result<(), String> {
     let is_prefix = rule.pattern == Pattern::Prefixed;
     match TopicName::check(&rule.name) {
         _ if rule.resource != ResourceKind::Topic || rule.name == "*" && !is_prefix => Ok(()),
+        _ if rule.name.starts_with(SUBJECT_PREFIX) => Ok(()),
         Err(NameError::Dots) if is_prefix => Ok(()),
         checked => checked.map_err(|why| {
             let name = rule.name.escape_debug();

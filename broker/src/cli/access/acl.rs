@@ -7,7 +7,7 @@ use ringlog_client::access::{Operation, Pattern, Permission, Resource, ResourceK
 use ringlog_client::{Admin, block_on};
 use ringlog_protocol::{NameError, TopicName};
 use ringlog_reactor::say;
-use ringlog_security::access::{Host, Principal};
+use ringlog_security::access::{Host, Principal, SUBJECT_PREFIX};
 use serde_json::json;
 
 use super::user::warn_if_unknown;
@@ -63,7 +63,8 @@ struct Wish {
     /// commas
     #[arg(required = true, value_delimiter = ',')]
     operations: Vec<Operation>,
-    /// A topic, or `*` for all; may be given more than once, like the next ones
+    /// A topic, `*` for all, or `subject:NAME` in the schema registry; may be given more than once, like the
+    /// next ones
     #[arg(long, value_name = "NAME", group = "resources")]
     topic: Vec<String>,
     /// A consumer group
@@ -187,6 +188,7 @@ impl Rules {
         for name in topic.iter().map(|name| name.trim()).filter(|name| *name != "*") {
             match TopicName::check(name) {
                 Ok(()) => {}
+                Err(_) if name.starts_with(SUBJECT_PREFIX) => {}
                 Err(NameError::Dots) if self.prefixed => {}
                 Err(why) => {
                     return Err(Failure::refused(format!(
