@@ -594,6 +594,8 @@ pub const REGISTRY_APPEND_WITHIN: Duration = Duration::from_secs(10);
 pub const REGISTRY_CHANGE_WITHIN: Duration = Duration::from_secs(20);
 /// The most bytes of the body of a request: a schema of 1 MiB fits, with its quotes escaped.
 pub const MAX_REGISTRY_BODY_BYTES: usize = 4 << 20;
+/// The most bytes of long replies that clients have not read yet. One longer reply is still sent.
+pub const MAX_REGISTRY_REPLIES_BYTES: usize = 128 << 20;
 /// A core checks the permissions for so many subjects without a pause.
 pub const MAX_SUBJECTS_IN_A_CHECK: usize = 128;
 /// For so long, records are decoded without a further check of a user's permission for a schema.

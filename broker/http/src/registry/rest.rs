@@ -5,11 +5,13 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::http::{HeaderValue, Request, StatusCode, header};
 use axum::response::Response;
+use bytes::Bytes;
 use percent_encoding::percent_decode_str;
-use ringlog_broker_base::limits::MAX_REGISTRY_BODY_BYTES;
+use ringlog_broker_base::limits::{MAX_REGISTRY_BODY_BYTES, MAX_REGISTRY_REPLIES_BYTES};
 use ringlog_schemas::registry::{Code, Fields, Mode, Pick, Proposal, Refusal, State, Version};
 use ringlog_security::access::Operation;
 use serde_json::{Value, json};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::visit::Visit;
 use crate::body;
@@ -18,6 +20,20 @@ use crate::problem::{self, Problem};
 /// Where the registry is on the admin port.
 pub const PREFIX: &str = "/registry";
 const CONTENT_TYPE: &str = "application/vnd.schemaregistry.v1+json";
+/// A reply of this size takes no more memory than the buffers of its connection.
+const SHORT_REPLY_BYTES: usize = 64 << 10;
+
+/// The bytes of long replies that clients have not read yet.
+static UNREAD: Semaphore = Semaphore::const_new(MAX_REGISTRY_REPLIES_BYTES);
+
+/// A reply that counts in [`UNREAD`] until it is dropped.
+struct Unread(String, #[expect(dead_code, reason = "it is only dropped")] SemaphorePermit<'static>);
+
+impl AsRef<[u8]> for Unread {
+    fn as_ref(&self) -> &[u8] {
+        self.0.as_bytes()
+    }
+}
 
 /// What a handler returns. A string is sent as it is, and not as JSON.
 type Reply = Result<Value, Refusal>;
@@ -27,7 +43,7 @@ struct Call {
     visit: Visit,
     /// Newer clients send parameters that older registries lack, so unknown ones are ignored.
     query: Vec<(String, String)>,
-    body: bytes::Bytes,
+    body: Bytes,
 }
 
 /// Answers a request. `path` is without [`PREFIX`].
@@ -51,9 +67,18 @@ pub async fn answer(visit: Visit, request: Request<Body>, path: &str) -> Respons
     let method = if parts.method == "HEAD" { "GET" } else { parts.method.as_str() };
     let names = Vec::from_iter(names.iter().map(|name| &**name));
     match route(Call { visit, query, body }, method, &names).await {
-        Ok(Value::String(text)) => with_type(Response::new(text.into())),
-        Ok(value) => with_type(Response::new(value.to_string().into())),
+        Ok(Value::String(text)) => reply(text),
+        Ok(value) => reply(value.to_string()),
         Err(refusal) => error_reply(&refusal),
+    }
+}
+
+fn reply(text: String) -> Response {
+    // Short replies need no room, so that slow readers of long lists do not stop serializers.
+    let bytes = if text.len() <= SHORT_REPLY_BYTES { 0 } else { text.len().min(MAX_REGISTRY_REPLIES_BYTES) };
+    match UNREAD.try_acquire_many(bytes as u32) {
+        Ok(room) => with_type(Response::new(Bytes::from_owner(Unread(text, room)).into())),
+        Err(_) => refuse(Problem::unavailable("other clients have not read their replies yet")),
     }
 }
 

@@ -60,7 +60,12 @@ impl Visit {
             return Ok(true);
         }
         let subjects = self.log.view().state.dependents(versions);
-        Ok(!self.readable(subjects, |subject| subject).await?.is_empty())
+        for part in subjects.chunks(MAX_SUBJECTS_IN_A_CHECK) {
+            if !self.readable(part.to_vec(), |subject| subject).await?.is_empty() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Answers a question with all changes that any node has made.
@@ -107,12 +112,16 @@ impl Visit {
         }
         // A deserializer fetches the references of a schema by their numbers.
         let found = self.known(ask).await;
-        if !self.needs(found.as_ref().map_or(&[], std::slice::from_ref)).await? {
-            self.log.catch_up().await?;
-            if !self.needs(found.as_ref().map_or(&[], std::slice::from_ref)).await? {
-                self.check(Operation::Read, Some(subject)).await?;
+        if let Ok(version) = &found {
+            let versions = std::slice::from_ref(version);
+            // The version that refers to it may be new.
+            if self.needs(versions).await?
+                || self.log.catch_up().await.is_ok() && self.needs(versions).await?
+            {
+                return found;
             }
         }
+        self.check(Operation::Read, Some(subject)).await?;
         found
     }
 
