@@ -66,6 +66,7 @@ paths:
         - $ref: '#/components/parameters/partition'
         - $ref: '#/components/parameters/filter'
         - $ref: '#/components/parameters/committed'
+        - $ref: '#/components/parameters/decode'
         - name: limit
           in: query
           schema: {type: integer, minimum: 1, maximum: 10000, default: 100}
@@ -115,6 +116,7 @@ paths:
         - $ref: '#/components/parameters/partition'
         - $ref: '#/components/parameters/filter'
         - $ref: '#/components/parameters/committed'
+        - $ref: '#/components/parameters/decode'
       responses:
         '200':
           description: Each event has a Record as its data and a cursor as its id. An event `failure` has a Problem, and is the last.
@@ -268,6 +270,11 @@ components:
       in: query
       description: Leave out the records of aborted transactions, and wait before those of open ones.
       schema: {type: boolean, default: false}
+    decode:
+      name: decode
+      in: query
+      description: Replace keys and values that begin with a schema id by their JSON. If that fails, the record gets a header `ringlog-undecoded` with the reason.
+      schema: {type: string, enum: [schema]}
     wait:
       name: wait
       in: query

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use ringlog_broker_base::limits::HTTP_REQUEST_WITHIN;
-use ringlog_client::{AdminError, ConsumedRecord, Consumer, ConsumerEvent, Position};
+use ringlog_client::{AdminError, ConsumedRecord, Consumer, ConsumerEvent, Header, Position};
 use ringlog_reactor::marks::mutant;
 
 use crate::call::Call;
@@ -14,9 +14,14 @@ use crate::cursor::Cursor;
 use crate::filter::Filter;
 use crate::position::{self, Place};
 use crate::problem::Problem;
+use crate::registry::Registry;
+use crate::users::User;
 
 /// A read often takes a few records and ends, so less is received in advance than a consumer would.
 const PREFETCH_BYTES: usize = 256 << 10;
+
+/// The header with the reason why a key or a value is not decoded.
+const UNDECODED: &str = "ringlog-undecoded";
 
 /// What a reader gets next.
 pub enum Step {
@@ -32,6 +37,10 @@ pub struct Reading {
     filters: Vec<Filter>,
     /// The partitions that may have more records now.
     unfinished: BTreeSet<u32>,
+    /// With `decode=schema`.
+    decoder: Option<(Registry, User)>,
+    /// A record that waits for its schema. It is here so that a dropped future does not lose it.
+    undecoded: Option<ConsumedRecord>,
 }
 
 impl Reading {
@@ -51,6 +60,11 @@ impl Reading {
             .map_err(|why| Problem::invalid(format!("`partition`: {why}")))?;
         let from = query.get("from", position::parse)?.unwrap_or(Place::At(usual));
         let is_committed = query.switch("committed")?;
+        let decoder = query.get("decode", |text| match text.trim().eq_ignore_ascii_case("schema") {
+            true if call.registry.is_on() => Ok((call.registry.clone(), call.user.clone())),
+            true => Err("this broker has no schema registry; give it --registry on"),
+            false => Err("expected `schema`"),
+        })?;
 
         let client = call.inner().await?.client;
         let topic = match client.admin().topic(name).await {
@@ -98,7 +112,8 @@ impl Reading {
         if is_committed {
             consumer = consumer.read_committed();
         }
-        Ok(Reading { cursor, consumer: consumer.build().await?, filters, unfinished: partitions })
+        let consumer = consumer.build().await?;
+        Ok(Reading { cursor, consumer, filters, unfinished: partitions, decoder, undecoded: None })
     }
 
     /// Whether all records were read that the partitions had a moment ago.
@@ -108,8 +123,7 @@ impl Reading {
 
     /// Waits for the next step. Dropping the future loses nothing.
     pub async fn next(&mut self) -> Result<Step, Problem> {
-        let ended = || Problem::unavailable("the broker's inner client has ended");
-        match self.consumer.next_event().await.ok_or_else(ended)?? {
+        match self.next_event().await? {
             ConsumerEvent::Record(record) => {
                 self.unfinished.insert(record.partition);
                 let gap = i64::from(mutant("stream-resumes-with-gap"));
@@ -125,6 +139,32 @@ impl Reading {
             }
             _ => Ok(Step::Passed(0)),
         }
+    }
+
+    /// The next event of the consumer, with its record decoded if that is wanted.
+    async fn next_event(&mut self) -> Result<ConsumerEvent, Problem> {
+        let ended = || Problem::unavailable("the broker's inner client has ended");
+        let Some((registry, user)) = &self.decoder else {
+            return Ok(self.consumer.next_event().await.ok_or_else(ended)??);
+        };
+        let mut record = match &self.undecoded {
+            Some(record) => record.clone(),
+            None => match self.consumer.next_event().await.ok_or_else(ended)?? {
+                ConsumerEvent::Record(record) => self.undecoded.insert(record).clone(),
+                other => return Ok(other),
+            },
+        };
+        for data in [&mut record.key, &mut record.value].into_iter().flatten() {
+            match registry.decode(user, data).await {
+                Some(Ok(decoded)) => *data = decoded.json.into(),
+                Some(Err(why)) => {
+                    record.headers.push(Header { name: UNDECODED.into(), value: Some(why.into()) })
+                }
+                None => {}
+            }
+        }
+        self.undecoded = None;
+        Ok(ConsumerEvent::Record(record))
     }
 }
 

@@ -25,9 +25,9 @@ type Handler = fn(Call, Body) -> BoxFuture<'static, Answer>;
 #[rustfmt::skip]
 const ROUTES: &[(Method, &str, &str, Handler)] = &[
     (Method::POST, "/topics/{topic}/records", "key partition header offset", |call, body| produce::append(call, body).boxed()),
-    (Method::GET, "/topics/{topic}/records", "cursor from partition filter committed limit wait", |call, _| read::records(call).boxed()),
+    (Method::GET, "/topics/{topic}/records", "cursor from partition filter committed decode limit wait", |call, _| read::records(call).boxed()),
     (Method::GET, "/topics/{topic}/partitions/{partition}/records/{offset}", "", |call, _| read::value(call).boxed()),
-    (Method::GET, "/topics/{topic}/stream", "cursor from partition filter committed", |call, _| stream::open(call).boxed()),
+    (Method::GET, "/topics/{topic}/stream", "cursor from partition filter committed decode", |call, _| stream::open(call).boxed()),
     (Method::POST, "/topics/{topic}/queues/{queue}/jobs", "limit wait lock", |call, _| jobs::take(call).boxed()),
     (Method::POST, "/jobs/{job}/ack", "", |call, _| jobs::ack(call).boxed()),
     (Method::POST, "/jobs/{job}/retry", "delay", |call, _| jobs::retry(call).boxed()),
