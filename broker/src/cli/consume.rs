@@ -18,6 +18,7 @@ use super::missing;
 use super::misspelled;
 use super::output::Output;
 use super::queue::program::ProgramArgs;
+use super::schema::decoder::DecodeArgs;
 use super::stop::{Stop, stopped_by, unless_stopped};
 
 /// Print the records of a topic
@@ -35,6 +36,7 @@ Examples:
   ringlog consume orders --partition 3 --from 1000 --count 10 --format '%o %k %v\\n'
   ringlog consume orders --until-end --format json > orders.jsonl
   ringlog consume orders --until-end --null NULL --format '%k %v\\n'
+  ringlog consume orders --decode schema                 # Avro and Protobuf as JSON
   ringlog consume orders --group billing                 # two of them share the partitions
   ringlog consume orders --queue mails --run ./mail.sh -j 8   # a work queue, with retries
   ringlog consume orders --from time:2026-01-31T12:00:00Z --format '%T %h %v\\n'
@@ -111,6 +113,8 @@ pub struct ConsumeArgs {
     #[arg(long, conflicts_with = "format")]
     json: bool,
     #[command(flatten)]
+    pub decode: DecodeArgs,
+    #[command(flatten)]
     pub broker: BrokerAddress,
 }
 
@@ -151,7 +155,7 @@ pub fn run(args: &ConsumeArgs) -> Result<(), Failure> {
         return Err(Failure::refused("--reset latest cannot be used with --until-end"));
     }
     let stop = Stop::at_signals(Some(PRINT_WITHIN))?;
-    let mut output = Output::open()?;
+    let mut output = Output::for_records(&args.decode)?;
     stop.when_output_closes()?;
     let client = args.broker.connect_unless(&stop)?;
     if args.count == Some(0) {

@@ -33,7 +33,7 @@ pub fn run(args: &ConsumeArgs, group: &str) -> Result<(), Failure> {
         ));
     };
     let stop = Stop::at_signals(Some(PRINT_WITHIN))?;
-    let mut output = Output::open()?;
+    let mut output = Output::for_records(&args.decode)?;
     stop.when_output_closes()?;
     let client = args.broker.connect_unless(&stop)?;
     let admin = client.admin();

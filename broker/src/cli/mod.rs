@@ -33,6 +33,7 @@ mod output;
 mod produce;
 mod queue;
 mod resumed;
+mod schema;
 mod serve;
 mod service_files;
 mod service_manager;
@@ -73,6 +74,7 @@ enum Command {
     Consume(Box<consume::ConsumeArgs>),
     Group(group::GroupArgs),
     Queue(queue::dead::QueueArgs),
+    Schema(schema::import::SchemaArgs),
     User(access::user::UserArgs),
     Acl(access::acl::AclArgs),
     Quota(access::quota::QuotaArgs),
@@ -105,6 +107,7 @@ pub fn main() -> ExitCode {
         Command::Consume(args) => run_consume(&args),
         Command::Group(args) => group::run(&args),
         Command::Queue(args) => queue::dead::run(&args),
+        Command::Schema(args) => schema::import::run(&args),
         Command::User(args) => access::user::run(&args),
         Command::Acl(args) => access::acl::run(&args),
         Command::Quota(args) => access::quota::run(&args),

@@ -19,6 +19,7 @@ use serde::Serialize;
 
 use super::failure::Failure;
 use super::format::Format;
+use super::schema::decoder::{DecodeArgs, Decoder};
 
 /// Large enough for about a thousand records, so that system calls cost little.
 const BUFFER_BYTES: usize = 128 << 10;
@@ -49,6 +50,7 @@ pub struct Output {
     /// After a failed write, bytes can be missing although the buffer is empty: long texts bypass it.
     has_failed: bool,
     is_terminal: bool,
+    decoder: Option<Decoder>,
 }
 
 type Buffer = BufWriter<Stdout>;
@@ -62,7 +64,13 @@ impl Output {
             out: BufWriter::with_capacity(BUFFER_BYTES, out),
             has_failed: false,
             is_terminal: io::stdout().is_terminal(),
+            decoder: None,
         })
+    }
+
+    /// Opens standard output for records, which are decoded as these flags say.
+    pub fn for_records(args: &DecodeArgs) -> Result<Output, Failure> {
+        Ok(Output { decoder: args.decoder()?, ..Output::open()? })
     }
 
     /// Writes with `print`. The bytes may stay in the buffer.
@@ -108,6 +116,8 @@ impl Output {
         record: &ConsumedRecord,
         null: &str,
     ) -> Result<(), Failure> {
+        let decoded = self.decoder.as_mut().map(|decoder| decoder.decode(record)).transpose()?;
+        let record = decoded.as_ref().unwrap_or(record);
         match self.is_terminal {
             true => self.write(|out| out.write_all(format.escaped(record, null)?.as_bytes())),
             false => self.write(|out| format.write(out, record, null)),

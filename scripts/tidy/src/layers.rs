@@ -58,6 +58,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
             "ringlog-broker-kafka",
             HTTP,
             "ringlog-broker-admin",
+            "ringlog-schemas",
             "ringlog-client",
             "ringlog-flags",
         ],

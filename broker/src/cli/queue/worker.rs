@@ -46,7 +46,7 @@ pub fn run(args: &ConsumeArgs, group: &str) -> Result<(), Failure> {
     let has_program = args.program.run.is_some();
     // A program may need any time for the job that it has.
     let stop = Stop::at_signals((!has_program).then_some(PRINT_WITHIN))?;
-    let mut output = (!has_program).then(Output::open).transpose()?;
+    let mut output = (!has_program).then(|| Output::for_records(&args.decode)).transpose()?;
     // The programs write there too, and would fail for each job.
     stop.when_output_closes()?;
     let client = args.broker.connect_unless(&stop)?;

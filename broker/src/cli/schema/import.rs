@@ -1,0 +1,148 @@
+//! `ringlog schema import`: copies another registry, with its ids and versions.
+//!
+//! Invariant: the new registry stays in the mode IMPORT until it has all versions, because it would otherwise
+//! give away their ids. Tested by `an_import_that_fails_leaves_no_id_to_give_away`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clap::{Args, Subcommand};
+use ringlog_reactor::say;
+use serde_json::{Value, json};
+
+use super::remote::{DEFAULT_URL, Refused, Remote, URL_VARIABLE, path_of};
+use crate::cli::failure::Failure;
+use crate::cli::output::counted;
+
+/// Work with the schema registry
+#[derive(Args)]
+#[command(after_help = "\
+Examples:
+  ringlog schema import http://old-registry:8081
+  ringlog schema import http://old-registry:8081 --registry http://broker:8081 --force")]
+pub struct SchemaArgs {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Copy the subjects, versions, ids and compatibility levels of another registry
+    ///
+    /// Stop registrations at the old registry first. The command can be run again, also after a failure.
+    Import {
+        /// The old registry, with USER:PASSWORD@ if it needs a login
+        #[arg(value_name = "URL", env = "RINGLOG_IMPORT_URL", hide_env_values = true)]
+        from: String,
+        /// The new registry
+        #[arg(long, value_name = "URL", env = URL_VARIABLE, hide_env_values = true, default_value = DEFAULT_URL)]
+        registry: String,
+        /// Import also if the new registry has schemas. Their ids and versions are not changed
+        #[arg(long)]
+        force: bool,
+    },
+}
+
+/// A subject and the number of a version.
+type Place = (String, i64);
+
+/// What the old registry has.
+#[derive(Default)]
+struct Export {
+    versions: BTreeMap<Place, Value>,
+    deleted: BTreeSet<Place>,
+    /// By their paths.
+    configs: BTreeMap<String, Value>,
+}
+
+pub fn run(
+    SchemaArgs { command: Command::Import { from, registry, force } }: &SchemaArgs,
+) -> Result<(), Failure> {
+    let registry = Some(registry.trim()).filter(|url| !url.is_empty()).unwrap_or(DEFAULT_URL);
+    let (old, new) = (Remote::at(from)?, Remote::at(registry)?);
+    if old.to_string() == new.to_string() {
+        return Err(Failure::refused("the URL is that of the new registry; name that one with --registry"));
+    }
+    let export = Export::fetch(&old)?;
+    let import = json!({ "mode": "IMPORT" });
+    new.send::<Value>("PUT", &format!("/mode?force={force}"), Some(&import))
+        .map_err(|refused| Failure::said(refused.why.replace("?force=true", "--force")))?;
+    let mut failures = 0;
+    let mut send = |what: String, method, path: String, body| match new.send::<Value>(method, &path, body) {
+        // These are about one item. After any other error, the next request would fail too.
+        Err(Refused { status: Some(404 | 409 | 413 | 422), why }) => {
+            say!("ringlog: cannot {what}: {why}");
+            failures += 1;
+            Ok(())
+        }
+        sent => sent.map(drop),
+    };
+    let order = export.references_first();
+    for place @ (subject, number) in &order {
+        let path = format!("{}/versions", path_of("subjects", subject));
+        send(format!("import version {number} of `{subject}`"), "POST", path, Some(&export.versions[place]))?;
+    }
+    for (subject, number) in order.iter().rev().filter(|place| export.deleted.contains(place)) {
+        let path = format!("{}/versions/{number}", path_of("subjects", subject));
+        send(format!("delete version {number} of `{subject}`"), "DELETE", path, None)?;
+    }
+    for (path, config) in &export.configs {
+        send(format!("set {path}"), "PUT", path.clone(), Some(config))?;
+    }
+    if failures > 0 {
+        return Err(Failure::said(format!(
+            "{} failed, so {new} stays in the mode IMPORT; run this again, or end that mode with DELETE /mode",
+            counted(failures, "request")
+        )));
+    }
+    new.send::<Value>("DELETE", "/mode", None)?;
+    let subjects = BTreeSet::from_iter(order.iter().map(|(subject, _)| subject)).len();
+    say!("imported {} of {}", counted(order.len(), "version"), counted(subjects, "subject"));
+    Ok(())
+}
+
+/// `None` for the status 404.
+fn if_there<T>(answer: Result<T, Refused>) -> Result<Option<T>, Refused> {
+    match answer {
+        Err(Refused { status: Some(404), .. }) => Ok(None),
+        answer => answer.map(Some),
+    }
+}
+
+impl Export {
+    fn fetch(old: &Remote) -> Result<Export, Refused> {
+        let mut export = Export::default();
+        export.configs.insert("/config".to_owned(), old.get("/config")?);
+        for subject in old.get::<Vec<String>>("/subjects?deleted=true")? {
+            let (path, config) = (path_of("subjects", &subject), path_of("config", &subject));
+            let live: BTreeSet<i64> = if_there(old.get(&format!("{path}/versions")))?.unwrap_or_default();
+            for number in old.get::<Vec<i64>>(&format!("{path}/versions?deleted=true"))? {
+                export.versions.insert(
+                    (subject.clone(), number),
+                    old.get(&format!("{path}/versions/{number}?deleted=true"))?,
+                );
+                export.deleted.extend((!live.contains(&number)).then(|| (subject.clone(), number)));
+            }
+            export.configs.extend(if_there(old.get(&config))?.map(|value| (config, value)));
+        }
+        Ok(export)
+    }
+
+    /// All versions, each after those that it refers to.
+    fn references_first(&self) -> Vec<Place> {
+        let (mut order, mut seen) = (Vec::new(), BTreeSet::new());
+        // With `true`, the references of the version are in `order` already.
+        let mut waiting = Vec::from_iter(self.versions.keys().rev().map(|place| (place.clone(), false)));
+        while let Some((place, is_ready)) = waiting.pop() {
+            if is_ready {
+                order.push(place);
+            } else if let Some(version) = self.versions.get(&place).filter(|_| seen.insert(place.clone())) {
+                let target = |one: &Value| {
+                    Some(((one["subject"].as_str()?.to_owned(), one["version"].as_i64()?), false))
+                };
+                waiting.push((place, true));
+                waiting.extend(version["references"].as_array().into_iter().flatten().filter_map(target));
+            }
+        }
+        order
+    }
+}
