@@ -27,6 +27,8 @@ pub struct Cluster {
     pub brokers: Vec<Option<Running>>,
     /// The file with the password of `admin`, if the cluster has logins.
     password: Option<String>,
+    /// Further flags of all brokers.
+    flags: &'static [&'static str],
 }
 
 impl Cluster {
@@ -35,12 +37,23 @@ impl Cluster {
     }
 
     pub fn start_with_password(file: Option<&str>) -> Cluster {
+        Cluster::start_with(file, &[])
+    }
+
+    pub fn start_with(file: Option<&str>, flags: &'static [&'static str]) -> Cluster {
         let password = file.map(str::to_owned);
         let mut addresses = free_addresses(9);
         let admins = addresses.split_off(6);
         let clients = addresses.split_off(3);
-        let mut cluster =
-            Cluster { data: folder(), nodes: addresses, clients, admins, brokers: Vec::new(), password };
+        let mut cluster = Cluster {
+            data: folder(),
+            nodes: addresses,
+            clients,
+            admins,
+            brokers: Vec::new(),
+            password,
+            flags,
+        };
         for node in 1..=3 {
             let broker = Running::spawn(&mut cluster.serve(node));
             cluster.brokers.push(Some(broker));
@@ -52,7 +65,7 @@ impl Cluster {
     pub fn serve(&self, node: usize) -> Command {
         let data = self.data.path().join(node.to_string());
         let mut command = serve(&data, &node.to_string(), &self.nodes.join(","), &self.clients[node - 1]);
-        command.env("RINGLOG_ADMIN_LISTEN", &self.admins[node - 1]);
+        command.env("RINGLOG_ADMIN_LISTEN", &self.admins[node - 1]).args(self.flags);
         command.args(self.password.iter().flat_map(|file| ["--admin-password-file", file]));
         command
     }
@@ -73,7 +86,7 @@ impl Cluster {
     }
 
     /// The leader of the first partition of a topic.
-    fn leader_of(&self, topic: &str) -> usize {
+    pub fn leader_of(&self, topic: &str) -> usize {
         let described = self.run(&["topic", "describe", topic, "--json"]);
         let leader = described.text().split("\"leader\": ").nth(1);
         leader.and_then(|rest| rest[..1].parse().ok()).expect("the partition has a leader")

@@ -31,6 +31,8 @@ mod quotas;
 mod random_damage;
 mod readers;
 mod readme;
+mod registry;
+mod registry_tools;
 mod rescue;
 mod side_files;
 mod startup;

@@ -16,6 +16,7 @@ const CLI: &str = include_str!("../../../docs/cli.md");
 const TOPICS: &str = include_str!("../../../docs/topics.md");
 const QUEUES: &str = include_str!("../../../docs/queues.md");
 const HTTP: &str = include_str!("../../../docs/http.md");
+const REGISTRY: &str = include_str!("../../../docs/registry.md");
 const OPERATING: &str = include_str!("../../../docs/operating.md");
 const MONITORING: &str = include_str!("../../../docs/monitoring.md");
 const KAFKA: &str = include_str!("../../../docs/kafka.md");
@@ -123,6 +124,21 @@ fn those_of_the_pages_for_reference_work_after_the_readme() {
 #[test]
 fn those_of_the_page_for_queues_work_after_the_readme() {
     has(&run(&[README, QUEUES]), &["ann@example.com\nsenders: a queue", "\nbob __dlq.errors.topic=mails"]);
+}
+
+#[test]
+fn those_of_the_page_for_the_schema_registry_work() {
+    if Command::new("curl").arg("--version").output().is_err() {
+        return eprintln!("docs/registry.md was not run: curl is not installed");
+    }
+    let parts = [
+        r#"{"id":1}"#,
+        r#""version":1"#,
+        r#""error_code":409"#,
+        r#"{"compatibility":"FULL"}"#,
+        r#"{"cents":7}"#,
+    ];
+    has(&run(&[REGISTRY]), &parts);
 }
 
 #[test]

@@ -59,4 +59,12 @@ pub const MUTANTS: &[Mutant] = &[
         "probes and streams do not end each other",
     )
     .found_by(Finder::Machine),
+    mutant("id-without-condition", "the registry appends at any offset", "an id stands for one schema")
+        .found_by(Finder::Machine),
+    mutant(
+        "id-reused-after-compaction",
+        "a hard delete leaves no record with the highest id",
+        "an id stands for one schema",
+    )
+    .found_by(Finder::Machine),
 ];
