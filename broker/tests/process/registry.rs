@@ -99,7 +99,10 @@ fn the_paths_answer_as_those_of_confluents_registry() {
         json!({ "compatibility": "NONE" })
     );
     assert_eq!(check("inner/versions/1").ok(), json!({ "is_compatible": true }));
-    assert_eq!(delete(&web, "/config/inner").ok(), json!({ "compatibilityLevel": "NONE" }));
+    assert_eq!(
+        delete(&web, "/config/inner").ok(),
+        json!({ "compatibilityLevel": "NONE", "compatibility": "NONE" })
+    );
 
     delete(&web, "/subjects/inner").is(422, "42206");
     assert_eq!(delete(&web, "/subjects/a%2Fb%20c/versions/latest").ok(), json!(2));
@@ -131,6 +134,7 @@ fn wrong_requests_get_confluents_error_codes_and_write_nothing() {
         ("GET /mode/a", String::new(), 40409),
         ("GET /associations/resources/-/t", String::new(), 404),
         ("DELETE /subjects/a?permanent=true", String::new(), 40405),
+        ("POST /compatibility/subjects/b/versions/1", schema("\"long\""), 40402),
         ("POST /subjects/a", schema("\"long\""), 40403),
         ("POST /subjects/b/versions", String::new(), 400),
         ("POST /subjects/b/versions", "[".repeat(100_000), 400),

@@ -158,7 +158,12 @@ impl State {
         let (schema, level) = (self.check(proposal, Form::Parsed)?.schema, self.level(Some(subject)));
         Ok(match with {
             Some(pick @ Pick::Number(_)) => {
-                self.conflicts_with(self.version(subject, pick, false)?, &schema, level)
+                let version = self.version(subject, pick, false);
+                self.conflicts_with(
+                    version.map_err(|why| Code::UNKNOWN_VERSION.because(why))?,
+                    &schema,
+                    level,
+                )
             }
             Some(Pick::Latest) => {
                 self.conflicts_in(subject, &schema, Level { is_transitive: false, ..level })

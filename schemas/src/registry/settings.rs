@@ -152,7 +152,9 @@ impl State {
     /// Removes a configuration. The answer is what it was.
     pub fn delete_config(&self, subject: Option<&str>) -> Result<Plan<Fields>, Refusal> {
         self.check_writable(subject)?;
-        let before = self.config(subject, false).map_err(|why| Code::UNKNOWN_SUBJECT.because(why))?;
+        let mut before = self.config(subject, false).map_err(|why| Code::UNKNOWN_SUBJECT.because(why))?;
+        // Clients differ in the name under which they read the level here.
+        before.insert("compatibility".to_owned(), json!(self.level(subject).name));
         Ok(Plan::new(self.unset(&config_key(subject)), before))
     }
 
