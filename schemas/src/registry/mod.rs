@@ -2,8 +2,8 @@
 //!
 //! [`State::apply`] takes the records of the topic `_schemas`, whose format is in `stored`. `read` answers
 //! questions. `register`, `delete` and `settings` decide a request without changing the state: they return a
-//! [`Plan`] with the records to append, or a [`Refusal`] with Confluent's error code. `parsed` parses a stored
-//! schema when it is needed.
+//! [`Plan`] with the records to append, or a [`Refusal`] with Confluent's error code. `parsed` parses a
+//! stored schema when it is needed.
 
 mod content;
 mod delete;

@@ -1,7 +1,7 @@
 //! The records of the topic `_schemas`, in the format of Confluent's registry. docs/on_disk.md describes it.
 //!
-//! Invariant: a key has exactly the bytes that Confluent's registry writes, because compaction compares bytes.
-//! Tested by `records_have_confluents_format`.
+//! Invariant: a key has exactly the bytes that Confluent's registry writes, because compaction compares
+//! bytes. Tested by `records_have_confluents_format`.
 
 use std::sync::Arc;
 

@@ -124,7 +124,8 @@ impl HasKind for Denied {
 const OF_THE_REGISTRY: &str =
     "the schema registry alone changes this topic while the broker has --registry on";
 
-/// Whether an operation would change the topic of a running schema registry, which could then give an id twice.
+/// Whether an operation would change the topic of a running schema registry, which could then give an id
+/// twice.
 fn disturbs_registry(security: &Security, operation: Operation, resource: Resource<'_>) -> bool {
     use Operation::{Alter, AlterConfigs, Delete, Write};
     security.node().config.registry.mode == RegistryMode::On

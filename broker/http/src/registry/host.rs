@@ -22,7 +22,8 @@ pub trait Host: Send + Sync {
     /// For each subject, whether the caller may read it. A refusal gets no audit record.
     fn may_read(&self, caller: Caller, subjects: Vec<Arc<str>>) -> Asked<'_, Vec<bool>>;
 
-    /// Checks an operation on a subject, or with `None` on the whole registry. A refusal gets an audit record.
+    /// Checks an operation on a subject, or with `None` on the whole registry. A refusal gets an audit
+    /// record.
     fn check(
         &self,
         caller: Caller,

@@ -5,7 +5,8 @@
 //!   twice, although the registry has no leader.
 //! - A change is answered only when its records are on stable storage.
 //!
-//! Tested by `three_nodes_register_at_once_and_give_no_id_twice` and `what_was_registered_is_there_after_a_kill`.
+//! Tested by `three_nodes_register_at_once_and_give_no_id_twice` and
+//! `what_was_registered_is_there_after_a_kill`.
 
 use std::sync::{OnceLock, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
@@ -221,7 +222,8 @@ impl Log {
         Err(Code::TIMED_OUT.because(format!("the change {outcome}: {cause}; send it again")))
     }
 
-    /// Appends one record after the other: of two that are sent together, the second could follow a foreign one.
+    /// Appends one record after the other: of two that are sent together, the second could follow a foreign
+    /// one.
     async fn append<T>(
         &self,
         producer: &mut Option<Producer>,

@@ -1,8 +1,9 @@
 //! The schema registry, with Confluent's REST API. docs/registry.md describes it.
 //!
 //! `ringlog_schemas::registry` decides. `log` follows the topic `_schemas` and appends to it, `rest` has the
-//! paths, and `visit` checks a user's permissions with the help of the [`Host`]. `handle` starts all that on a
-//! thread of its own, so that a search for records does not delay a serializer. `decoding` is for other handlers.
+//! paths, and `visit` checks a user's permissions with the help of the [`Host`]. `handle` starts all that on
+//! a thread of its own, so that a search for records does not delay a serializer. `decoding` is for other
+//! handlers.
 
 mod decoding;
 mod handle;

@@ -82,7 +82,8 @@ fn reply(text: String) -> Response {
     }
 }
 
-/// The reply for a request that a guard of the port has refused, in the shape that clients of a registry know.
+/// The reply for a request that a guard of the port has refused, in the shape that clients of a registry
+/// know.
 pub fn refuse(problem: Problem) -> Response {
     let code = match problem.status {
         StatusCode::FORBIDDEN => Code::NOT_AUTHORIZED,
