@@ -35,9 +35,9 @@ impl Line {
         self.check_size()
     }
 
-    /// Counts a field that is not shown as one byte, so that its time has a bound too.
+    /// Counts a field that is not shown like a short one that is, so that its time has a bound too.
     pub fn skip(&mut self) -> Result<(), Undecodable> {
-        self.skipped += 1;
+        self.skipped += 8;
         self.check_size()
     }
 

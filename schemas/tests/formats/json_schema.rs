@@ -43,6 +43,10 @@ fn invalid_schemas_are_refused_with_their_reason() {
         ("{", "not JSON"),
         ("7", "at /:"),
         (r#"{"properties":{"a":{"type":"text"}}}"#, "at /properties/a/type:"),
+        (
+            &format!(r#"{{"not":{{"type":[{}1]}}}}"#, "1,".repeat(400_000)),
+            "at /not: the subschema is not valid",
+        ),
         (r#"{"minimum":0,"exclusiveMinimum":true}"#, "at /exclusiveMinimum:"),
         (r#"{"$ref":"https://example.com/a.json"}"#, "neither in the schema nor in a reference"),
         (r#"{"$ref":"Cargo.toml"}"#, "neither in the schema nor in a reference"),
@@ -73,7 +77,7 @@ fn the_deepest_schema_of_each_draft_fits_on_the_stack() {
             )
         };
         assert_verdict(&deep("null").unwrap(), &deep("string").unwrap(), "the type string");
-        assert_refused(deep("text"), "at /items");
+        assert_refused(deep("text"), &"/items".repeat(40));
     }
 }
 

@@ -240,7 +240,16 @@ fn invalid_schemas_are_refused_with_their_reason() {
         (&format!("enum E {{ {} }}", "A=1;".repeat(10_001)), "at most 10000 values"),
         (&"message M {}".repeat(50_000), "defined twice"),
         (&";".repeat(500_000), "at most 100000 declarations"),
-        ("AAAA", "not a valid file descriptor"),
+        (
+            &format!("extend {} {{ {} }}", "a".repeat(500_000), "optional A a = 1;".repeat(20_000)),
+            "more than 1024 bytes",
+        ),
+        ("message M { extensions 1 to 2, 3 to 4 [a = 1]; }", "a statement with one range"),
+        (
+            &(option(" = {}") + "extend google.protobuf.MessageOptions { optional bool b = 5000; }"),
+            "another extension",
+        ),
+        ("AAAA", "in the file descriptor"),
     ] {
         assert_refused(parse_with(Kind::Protobuf, text, &[]), reason);
     }
@@ -252,6 +261,8 @@ fn the_deepest_schema_and_the_longest_tokens_fit_on_the_stack() {
     let option = format!("option (r) = {}{};", "{ r: ".repeat(32) + "{", "}".repeat(33));
     let deep = RECURSIVE_OPTION.to_owned() + &"message M {".repeat(31) + &option + &"}".repeat(31);
     let long = format!("{}option go_package = \"{}\";", " ".repeat(300_000), "é".repeat(300_000));
+    let groups = "message M {".to_owned() + &"optional group G = 1 {".repeat(63) + &"}".repeat(64);
+    assert_refused(parse_with(Kind::Protobuf, &groups, &[]), "recursion limit");
     for text in [deep, long] {
         let schema = parse_stable(Kind::Protobuf, text.as_bytes()).unwrap();
         assert_eq!(protobuf(&schema.serialized().unwrap()).text(), schema.text());

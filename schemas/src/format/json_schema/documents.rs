@@ -3,9 +3,11 @@
 use std::collections::HashMap;
 use std::rc::Rc;
 
+use serde_json::Value;
+
 use crate::format::json::Json;
 use crate::format::{Invalid, quoted, shortened};
-use crate::limits::{MAX_NAME_BYTES, MAX_PARTS};
+use crate::limits::{MAX_EXPLAINED_BYTES, MAX_NAME_BYTES, MAX_PARTS};
 
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 pub enum Draft {
@@ -29,21 +31,39 @@ impl Draft {
         }
     }
 
-    /// Checks a document against the meta-schema.
-    pub fn check(self, text: &str) -> Result<(), Invalid> {
-        let value = serde_json::from_str(text)
+    /// Checks a document against the meta-schema. `text` is the same document.
+    pub fn check(self, mut json: &Json, text: &str) -> Result<(), Invalid> {
+        let document: Value = serde_json::from_str(text)
             .map_err(|error| Invalid(format!("the schema is not JSON: {error}")))?;
-        let verdict = match self {
-            Draft::Four => jsonschema::draft4::meta::validate(&value),
-            Draft::Six => jsonschema::draft6::meta::validate(&value),
-            Draft::Seven => jsonschema::draft7::meta::validate(&value),
-            Draft::Of2019 => jsonschema::draft201909::meta::validate(&value),
-            Draft::Of2020 => jsonschema::draft202012::meta::validate(&value),
+        let meta = match self {
+            Draft::Four => jsonschema::draft4::meta::validator(),
+            Draft::Six => jsonschema::draft6::meta::validator(),
+            Draft::Seven => jsonschema::draft7::meta::validator(),
+            Draft::Of2019 => jsonschema::draft201909::meta::validator(),
+            Draft::Of2020 => jsonschema::draft202012::meta::validator(),
         };
-        verdict.map_err(|error| {
-            let path = shortened(error.instance_path().as_str().trim_start_matches('/'), 300);
-            Invalid(format!("at /{path}: {}", shortened(&error.to_string(), 300)))
-        })
+        if meta.is_valid(&document) {
+            return Ok(());
+        }
+        // An error of the crate has a copy of the schema for each level. So only the innermost invalid
+        // subschema is asked for its error.
+        let (mut value, mut path) = (&document, String::new());
+        while let Some((step, inner_json, inner_value)) = subschemas(json).find_map(|(step, inner)| {
+            let invalid = value.pointer(&step).filter(|inner| inner.is_object() && !meta.is_valid(inner));
+            invalid.map(|invalid| (step, inner, invalid))
+        }) {
+            (json, value, path) = (inner_json, inner_value, path + &step);
+        }
+        let error =
+            if json.to_string().len() > MAX_EXPLAINED_BYTES { None } else { meta.validate(value).err() };
+        path.extend(error.iter().map(|error| error.instance_path().as_str()));
+        let reason =
+            error.map_or("the subschema is not valid in its draft".into(), |error| error.to_string());
+        Err(Invalid(format!(
+            "at /{}: {}",
+            shortened(path.trim_start_matches('/'), 300),
+            shortened(&reason, 300)
+        )))
     }
 }
 
@@ -93,7 +113,7 @@ impl<'a> Documents<'a> {
         if self.places.len() > MAX_PARTS {
             return Err(too_many());
         }
-        for inner in json.members().iter().flat_map(|(keyword, value)| subschemas(keyword, value)) {
+        for (_, inner) in subschemas(json) {
             self.walk(Place { json: inner, ..place.clone() })?;
         }
         Ok(place)
@@ -139,18 +159,32 @@ pub fn too_many() -> Invalid {
     Invalid(format!("the schema has more than {MAX_PARTS} subschemas"))
 }
 
-/// The subschemas in the value of a keyword of any draft.
-fn subschemas<'a>(keyword: &str, value: &'a Json) -> Vec<&'a Json> {
-    match keyword {
+/// The subschemas under the keywords of all drafts, each with its JSON pointer.
+fn subschemas(schema: &Json) -> impl Iterator<Item = (String, &Json)> {
+    schema.members().iter().flat_map(|(keyword, value)| match keyword.as_str() {
         "properties" | "patternProperties" | "definitions" | "$defs" | "dependencies"
-        | "dependentSchemas" => value.members().iter().map(|(_, inner)| inner).collect(),
-        "allOf" | "anyOf" | "oneOf" | "prefixItems" | "items" if matches!(value, Json::Array(_)) => {
-            value.items().iter().collect()
+        | "dependentSchemas" => {
+            let pointer = |name: &str| format!("/{keyword}/{}", name.replace('~', "~0").replace('/', "~1"));
+            value.members().iter().map(|(name, inner)| (pointer(name), inner)).collect()
         }
-        "items" | "additionalItems" | "unevaluatedItems" | "contains" | "additionalProperties" => vec![value],
-        "unevaluatedProperties" | "propertyNames" | "not" | "if" | "then" | "else" => vec![value],
+        "allOf" | "anyOf" | "oneOf" | "prefixItems" | "items" if matches!(value, Json::Array(_)) => {
+            (0..).zip(value.items()).map(|(index, inner)| (format!("/{keyword}/{index}"), inner)).collect()
+        }
+        "items"
+        | "additionalItems"
+        | "unevaluatedItems"
+        | "contains"
+        | "additionalProperties"
+        | "unevaluatedProperties"
+        | "propertyNames"
+        | "not"
+        | "if"
+        | "then"
+        | "else" => {
+            vec![(format!("/{keyword}"), value)]
+        }
         _ => Vec::new(),
-    }
+    })
 }
 
 /// Resolves a URI without a fragment against a base, as in section 5.2 of RFC 3986.

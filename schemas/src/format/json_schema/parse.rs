@@ -28,7 +28,7 @@ pub fn parse(text: &str, references: &[Source<'_>]) -> Result<(String, Graph), I
     }
     let root = builder.documents.add("", &schema, draft)?;
     let stored = schema.to_string();
-    draft.check(&stored)?;
+    draft.check(&schema, &stored)?;
     builder.id(root)?;
     let mut nodes = Vec::new();
     while let Some(place) = builder.found.get(nodes.len()).cloned() {

@@ -16,6 +16,9 @@ use crate::format::Undecodable;
 use crate::format::line::{Input, Line, too_deep, utf8};
 use crate::limits::{MAX_DECODED_FIELDS, MAX_DEPTH};
 
+/// What a value in an option counts in [`check_size`].
+const OPTION_WEIGHT: usize = 8;
+
 /// A value as it is in a record.
 #[derive(Clone, Copy)]
 enum Wire<'a> {
@@ -39,12 +42,15 @@ pub fn decode(file: &File, payload: &[u8]) -> Result<String, Undecodable> {
 
 /// Checks the depth of a message and the number of its values, before `prost-reflect` decodes it.
 pub fn check_size(message: &MessageDescriptor, bytes: &[u8], limit: usize) -> Result<(), Undecodable> {
-    let (mut open, mut values) = (vec![(Some(message.clone()), bytes, 0)], 0);
-    while let Some((message, bytes, depth)) = open.pop() {
+    let (mut open, mut values) = (vec![(Some(message.clone()), bytes, 0, 1)], 0);
+    while let Some((message, bytes, depth, weight)) = open.pop() {
         // The file is one level above its messages, and a field with its options is two below.
         if depth > MAX_DEPTH + 2 {
             return Err(too_deep());
         }
+        // In the text, each value of an option can have long names.
+        let is_options = message.as_ref().is_some_and(|message| message.name().ends_with("Options"));
+        let weight = if is_options { OPTION_WEIGHT } else { weight };
         let mut input = Input(bytes);
         while let Some((number, wire)) = next(&mut input)? {
             let kind = message.as_ref().and_then(|message| match message.get_field(number) {
@@ -53,12 +59,15 @@ pub fn check_size(message: &MessageDescriptor, bytes: &[u8], limit: usize) -> Re
             });
             match (kind, wire) {
                 (Some(Kind::Message(inner)), Wire::Sized(bytes) | Wire::Group(bytes)) => {
-                    open.push((Some(inner), bytes, depth + 1));
+                    open.push((Some(inner), bytes, depth + 1, weight));
                 }
-                (_, Wire::Group(bytes)) => open.push((None, bytes, depth + 1)),
+                (_, Wire::Group(bytes)) => open.push((None, bytes, depth + 1, weight)),
+                (Some(kind), Wire::Sized(packed)) if weight > 1 && packed_wire_type(&kind).is_some() => {
+                    values += weight * packed.len()
+                }
                 _ => {}
             }
-            values += 1;
+            values += weight;
             if values > limit {
                 return Err(Undecodable(format!("it has more than {limit} values")));
             }

@@ -73,7 +73,7 @@ fn descriptor_to_text(encoded: &[u8], pool: &DescriptorPool) -> Result<String, I
 /// Decodes a `FileDescriptorProto`, with the custom options that `pool` defines.
 fn read_descriptor(encoded: &[u8], pool: &DescriptorPool) -> Result<DynamicMessage, Invalid> {
     const NAME: &str = "google.protobuf.FileDescriptorProto";
-    let invalid = |reason: String| Invalid(format!("the schema is not a valid file descriptor: {reason}"));
+    let invalid = |reason: String| Invalid(format!("in the file descriptor of the schema: {reason}"));
     let kind = pool.get_message_by_name(NAME).or_else(|| DescriptorPool::global().get_message_by_name(NAME));
     let kind = kind.expect("`prost-reflect` has the descriptors built in");
     // A value of two bytes takes hundreds of bytes once it is decoded.

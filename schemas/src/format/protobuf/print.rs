@@ -3,6 +3,7 @@
 //! # Invariant
 //! Each message keeps its index among the messages of its scope, because records name their type by these
 //! indexes. A map or a group declares a message at the place of its field, and that message has an index too.
+//! The test `messages_keep_their_indexes_between_maps` checks this.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -173,10 +174,14 @@ impl<'a> Printer<'a> {
         self.reserved(message, 1, MAX_FIELD_NUMBER)?;
         let ranges = self.ranges(message.parts("extension_range"), 1, MAX_FIELD_NUMBER);
         for (range, declared) in ranges {
-            self.line(&format!(
-                "extensions {range}{};",
-                brackets(assignments(declared, &self.names, &scope.name))
-            ))?;
+            let options = brackets(assignments(declared, &self.names, &scope.name));
+            // The parser takes options only after a range with two ends.
+            let end = if options.is_empty() || range.contains(' ') {
+                String::new()
+            } else {
+                format!(" to {range}")
+            };
+            self.line(&format!("extensions {range}{end}{options};"))?;
         }
         let oneofs = message.parts("oneof_decl");
         let oneof_of = |field: Part<'_>| {

@@ -1,5 +1,7 @@
 //! Refuses what would make `protox` or `prost-reflect` overflow the stack, panic, or take too long.
 
+use std::collections::HashSet;
+
 use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 use prost_reflect::prost_types::{
     DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto,
@@ -13,7 +15,8 @@ use crate::limits::{MAX_DEPTH, MAX_MEMBERS, MAX_NAME_BYTES, MAX_NAME_DOTS, MAX_P
 #[derive(Default)]
 pub struct Screen {
     parts: usize,
-    extensions: usize,
+    /// The number of each extension, with the last name of the message that it extends.
+    extensions: HashSet<(String, i32)>,
 }
 
 impl Screen {
@@ -26,7 +29,8 @@ impl Screen {
     /// disagree with this check on which brackets count.
     pub fn text(&mut self, text: &str) -> Result<String, Invalid> {
         let mut plain = String::with_capacity(text.len());
-        let (mut rest, mut closers, mut dots) = (text.trim_start_matches('\u{feff}'), Vec::new(), 0);
+        let (mut rest, mut closers) = (text.trim_start_matches('\u{feff}'), Vec::new());
+        let mut clause = Clause::default();
         while let Some(first) = rest.chars().next() {
             let at = |reason: &str| Invalid(format!("line {}: {reason}", 1 + plain.matches('\n').count()));
             let (token, after) = rest.split_at(token_bytes(rest, first).map_err(at)?);
@@ -42,21 +46,15 @@ impl Screen {
                 '}' | ']' | '>' if closers.pop() != Some(first) => {
                     return Err(at(&format!("unexpected {first}")));
                 }
-                '.' => dots += 1,
                 _ => {}
             }
-            if matches!(first, ';' | ',' | '=' | ':' | '{' | '[' | '<') {
-                dots = 0;
-            }
+            clause.add(token).map_err(|reason| at(&reason))?;
             if matches!(first, ';' | ',' | ':' | '{' | '<') {
                 // The parser stores the whole path of each declaration, so a deep one needs more memory.
                 self.count(1 + closers.len() / 8)?;
             }
             if closers.len() > MAX_DEPTH {
                 return Err(at(&format!("the schema is nested more than {MAX_DEPTH} levels deep")));
-            }
-            if dots > MAX_NAME_DOTS {
-                return Err(at(&format!("a name has more than {MAX_NAME_DOTS} dots")));
             }
             if token.is_ascii() {
                 plain.push_str(token);
@@ -89,9 +87,15 @@ impl Screen {
         enums: &[EnumDescriptorProto],
         extensions: &[FieldDescriptorProto],
     ) -> Result<(), Invalid> {
-        self.extensions += extensions.len();
-        at_most(self.extensions, MAX_RANGES, "extensions in a schema with its imports")?;
-        extensions.iter().try_for_each(|extension| field(scope, extension))?;
+        for extension in extensions {
+            let name = full_name(scope, extension.name())?;
+            // The linker does not check this, and panics when an option mixes the types of two extensions.
+            let extended = extension.extendee().rsplit('.').next().unwrap_or_default();
+            if !self.extensions.insert((extended.to_owned(), extension.number())) {
+                return Err(Invalid(format!("{name} has the number of another extension of {extended}")));
+            }
+            at_most(self.extensions.len(), MAX_RANGES, "extensions in a schema with its imports")?;
+        }
         for declared in enums {
             let name = full_name(scope, declared.name())?;
             at_most(declared.value.len(), MAX_MEMBERS, "values in an enum")?;
@@ -106,7 +110,7 @@ impl Screen {
                 return Err(Invalid(format!("{name} is built in, and cannot be defined again")));
             }
             at_most(message.field.len(), MAX_MEMBERS, "fields in a message")?;
-            message.field.iter().try_for_each(|declared| field(&name, declared))?;
+            message.field.iter().try_for_each(|field| full_name(&name, field.name()).map(drop))?;
             message.oneof_decl.iter().try_for_each(|oneof| full_name(&name, oneof.name()).map(drop))?;
             let reserved = message.reserved_range.iter().map(|range| (range.start(), range.end()));
             let extensible = message.extension_range.iter().map(|range| (range.start(), range.end()));
@@ -118,13 +122,59 @@ impl Screen {
     }
 }
 
-/// The length of the comment, string or other character at the start of `rest`.
+/// Watches the names and lists in a text, because the parser makes many copies of some of them.
+#[derive(Default)]
+struct Clause {
+    name_bytes: usize,
+    dots: usize,
+    ends_with_word: bool,
+    /// The number of ranges so far, in a statement `extensions`.
+    extension_ranges: usize,
+}
+
+impl Clause {
+    fn add(&mut self, token: &str) -> Result<(), String> {
+        match token {
+            // Each range would get a copy of the options.
+            "[" if self.extension_ranges > 1 => return Err("options need a statement with one range".into()),
+            "," if self.extension_ranges > 0 => self.extension_ranges += 1,
+            ";" | "," | "=" | ":" | "{" | "[" | "<" => *self = Clause::default(),
+            "." => {
+                (self.dots, self.name_bytes, self.ends_with_word) =
+                    (self.dots + 1, self.name_bytes + 1, false)
+            }
+            word if word.starts_with(is_in_word) => {
+                self.name_bytes = word.len() + if self.ends_with_word { 0 } else { self.name_bytes };
+                self.ends_with_word = true;
+                self.extension_ranges += usize::from(word == "extensions" && self.extension_ranges == 0);
+            }
+            _ => {}
+        }
+        if self.dots > MAX_NAME_DOTS {
+            return Err(format!("a name has more than {MAX_NAME_DOTS} dots"));
+        }
+        // A full name can have a dot before it.
+        if self.name_bytes > MAX_NAME_BYTES + 1 {
+            return Err(format!("a name or number has more than {MAX_NAME_BYTES} bytes"));
+        }
+        Ok(())
+    }
+}
+
+fn is_in_word(sign: char) -> bool {
+    sign.is_ascii_alphanumeric() || sign == '_'
+}
+
+/// The length of the comment, word, string or other character at the start of `rest`.
 fn token_bytes(rest: &str, first: char) -> Result<usize, &'static str> {
     if first == '#' || rest.starts_with("//") {
         return Ok(rest.find('\n').unwrap_or(rest.len()));
     }
     if let Some(comment) = rest.strip_prefix("/*") {
         return comment.find("*/").map(|end| end + 4).ok_or("a comment has no end");
+    }
+    if is_in_word(first) {
+        return Ok(rest.find(|sign| !is_in_word(sign)).unwrap_or(rest.len()));
     }
     if first != '"' && first != '\'' {
         return Ok(first.len_utf8());
@@ -152,11 +202,6 @@ fn escaped(token: &str) -> Result<String, &'static str> {
         is_escaped = byte == b'\\' && !is_escaped;
     }
     Ok(ascii)
-}
-
-/// Each field of an `extend` has a copy of the name of the extended message, so that name has a limit too.
-fn field(scope: &str, field: &FieldDescriptorProto) -> Result<(), Invalid> {
-    full_name(scope, field.name()).and(full_name("", field.extendee())).map(drop)
 }
 
 fn full_name(scope: &str, name: &str) -> Result<String, Invalid> {
