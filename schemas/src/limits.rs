@@ -21,7 +21,8 @@ pub const MAX_PARSED_BYTES: usize = 8 << 20;
 pub const MAX_BYTES_WITH_REFERENCES: usize = 8 << 20;
 /// The number of schemas that a schema refers to, directly or not.
 pub const MAX_REFERENCES: usize = 1_000;
-/// The levels of nesting in a schema or a record. The parsers are recursive, and a thread has a stack of 2 MiB.
+/// The levels of nesting in a schema or a record. The parsers are recursive, and a thread has a stack of 2
+/// MiB.
 pub const MAX_DEPTH: usize = 64;
 /// The length of a name with its namespace or package, and of a URI. Each member of a namespace has a copy of
 /// its name, so a long one would multiply the memory of a schema.

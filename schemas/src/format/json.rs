@@ -5,7 +5,7 @@
 use std::collections::HashMap;
 use std::fmt;
 
-use super::Invalid;
+use super::errors::Invalid;
 use crate::limits::MAX_DEPTH;
 
 /// A value. It is nested at most [`MAX_DEPTH`] levels deep, so recursion over it is safe.
@@ -105,7 +105,8 @@ impl fmt::Display for Quoted<'_> {
     }
 }
 
-/// Checks the syntax and the depth of a text, and removes its spaces. The error is a sentence without a subject.
+/// Checks the syntax and the depth of a text, and removes its spaces. The error is a sentence without a
+/// subject.
 pub fn compact(text: &str) -> Result<String, String> {
     // `serde_json` skips an ignored value without recursion.
     serde_json::from_str::<serde::de::IgnoredAny>(text).map_err(|error| format!("is not JSON: {error}"))?;

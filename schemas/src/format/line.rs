@@ -7,7 +7,7 @@ use std::fmt::{self, Write};
 use base64::display::Base64Display;
 use base64::prelude::BASE64_STANDARD;
 
-use super::Undecodable;
+use super::errors::Undecodable;
 use super::json::Quoted;
 use crate::limits::{MAX_DEPTH, decoded_bytes};
 

@@ -8,14 +8,20 @@
 //! - `line`: the JSON that a decoder writes.
 
 mod avro;
+mod errors;
 mod json;
 mod json_schema;
 mod line;
 mod proof;
 mod protobuf;
+mod source;
 
 use std::fmt;
 use std::str::FromStr;
+
+use errors::quoted;
+pub use errors::{Invalid, Undecodable};
+pub use source::Source;
 
 use crate::limits::{MAX_BYTES_WITH_REFERENCES, MAX_REFERENCES, MAX_SCHEMA_BYTES};
 
@@ -52,31 +58,6 @@ impl FromStr for Kind {
         }
     }
 }
-
-/// A schema that another schema refers to.
-#[derive(Clone, Copy, Debug)]
-pub struct Source<'a> {
-    /// The name in the reference: the full name of an Avro type, the path of an import, or the URI of a `$ref`.
-    pub name: &'a str,
-    /// The referenced schema.
-    pub text: &'a str,
-}
-
-/// Why a text is not a schema. The message is for the author of the schema.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct Invalid(String);
-
-impl Invalid {
-    fn in_reference(self, name: &str) -> Invalid {
-        Invalid(format!("in the reference {}: {}", quoted(name), self.0))
-    }
-}
-
-/// Why the bytes of a record cannot be shown with a schema.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct Undecodable(String);
 
 /// A valid schema, with all that it refers to.
 pub struct Schema {
@@ -150,7 +131,9 @@ impl Schema {
     pub fn cannot_read(&self, writer: &Schema) -> Vec<String> {
         match (&self.parsed, &writer.parsed) {
             (Parsed::Avro(reader), Parsed::Avro(writer)) => avro::cannot_read(reader, writer),
-            (Parsed::Protobuf(reader), Parsed::Protobuf(writer)) => protobuf::cannot_read(reader, writer),
+            (Parsed::Protobuf(reader), Parsed::Protobuf(writer)) => {
+                protobuf::cannot_read(&reader.linked, &writer.linked)
+            }
             (Parsed::Json(reader), Parsed::Json(writer)) => json_schema::cannot_read(reader, writer),
             _ => {
                 vec![format!("the reader's schema is {}, and the writer's is {}", self.kind(), writer.kind())]
@@ -166,7 +149,7 @@ impl Schema {
     pub fn decode(&self, payload: &[u8]) -> Result<String, Undecodable> {
         match &self.parsed {
             Parsed::Avro(types) => avro::decode(types, payload),
-            Parsed::Protobuf(file) => protobuf::decode(file, payload),
+            Parsed::Protobuf(file) => protobuf::decode(&file.linked, payload),
             Parsed::Json(_) => json_schema::decode(payload),
         }
     }
@@ -178,8 +161,8 @@ impl fmt::Debug for Schema {
     }
 }
 
-/// Splits a key or value in Confluent's wire format into the id of its schema and the payload. The header is a
-/// zero byte and the id, as four bytes in big-endian order.
+/// Splits a key or value in Confluent's wire format into the id of its schema and the payload. The header is
+/// a zero byte and the id, as four bytes in big-endian order.
 pub fn schema_id(value: &[u8]) -> Option<(u32, &[u8])> {
     let (id, payload) = value.strip_prefix(&[0])?.split_first_chunk()?;
     Some((u32::from_be_bytes(*id), payload))
@@ -198,24 +181,4 @@ fn check_sizes(text: &str, references: &[Source<'_>]) -> Result<(), Invalid> {
         return Err(Invalid(format!("a schema with its references may have at most {limit} bytes")));
     }
     Ok(())
-}
-
-/// A part of the input for a message: in quotes, without control characters, and cut if it is long.
-fn quoted(text: &str) -> String {
-    format!("\"{}\"", shortened(text, 100).replace('"', "\\\""))
-}
-
-/// At most `limit` characters of a text, with its control characters escaped.
-fn shortened(text: &str, limit: usize) -> String {
-    let mut short = String::new();
-    let mut characters = text.chars();
-    for character in characters.by_ref().take(limit) {
-        if character.is_control() {
-            short.extend(character.escape_default());
-        } else {
-            short.push(character);
-        }
-    }
-    short.extend(characters.next().map(|_| '…'));
-    short
 }

@@ -10,7 +10,7 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::hash::Hash;
 
-use super::shortened;
+use super::errors::shortened;
 use crate::limits::{MAX_COMPARISON_STEPS, MAX_REASONS};
 
 /// What the search itself spends on a need, and on each claim in it.

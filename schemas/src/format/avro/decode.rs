@@ -1,13 +1,15 @@
 //! Turns Avro's binary encoding into JSON for people.
 //!
 //! This is not Avro's JSON encoding. A union is the value of its branch, without the name of the type around
-//! it. Bytes are in base64, and a decimal is a number. Other logical types are shown as their underlying type.
+//! it. Bytes are in base64, and a decimal is a number. Other logical types are shown as their underlying
+//! type.
 
 use super::{Id, Type, Types};
-use crate::format::Undecodable;
+use crate::format::errors::Undecodable;
 use crate::format::line::{Input, Line, utf8};
 
-/// A decimal with more bytes or a larger scale is shown as bytes, because the conversion takes quadratic time.
+/// A decimal with more bytes or a larger scale is shown as bytes, because the conversion takes quadratic
+/// time.
 const MAX_DECIMAL_BYTES: usize = 128;
 const MAX_DECIMAL_SCALE: u32 = 300;
 
@@ -31,7 +33,8 @@ struct Decoder<'a> {
 }
 
 impl<'a> Decoder<'a> {
-    /// The recursion ends at the depth limit of the line: only a union opens no bracket, and none is in another.
+    /// The recursion ends at the depth limit of the line: only a union opens no bracket, and none is in
+    /// another.
     fn value(&mut self, id: Id) -> Result<(), Undecodable> {
         match &self.types.all[id] {
             Type::Null => self.line.value("null"),

@@ -1,8 +1,9 @@
 //! Apache Avro, by version 1.12 of its specification.
 //!
 //! Where the specification leaves a choice, this module does what Avro's Java library does, because
-//! Confluent's registry uses that library. The crate `apache-avro` does not fit a registry: it loses the order
-//! of custom properties, and its check of compatibility does not look inside named types that it has seen.
+//! Confluent's registry uses that library. The crate `apache-avro` does not fit a registry: it loses the
+//! order of custom properties, and its check of compatibility does not look inside named types that it has
+//! seen.
 
 mod compare;
 mod decode;

@@ -9,8 +9,9 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use super::{Field, Id, Name, Type, Types, split};
+use crate::format::errors::{Invalid, quoted};
 use crate::format::json::Json;
-use crate::format::{Invalid, Source, quoted};
+use crate::format::source::Source;
 use crate::limits::{MAX_ALIASES, MAX_NAME_BYTES, MAX_PARTS};
 
 const PRIMITIVES: [&str; 8] = ["null", "boolean", "int", "long", "float", "double", "string", "bytes"];
@@ -168,7 +169,8 @@ impl Parser {
         let owner = format!("the {kind} {}", name.full);
         // The fields of a record can refer to the record, so it gets its place first.
         let id = self.add(Type::Record { name: name.clone(), fields: Vec::new(), places: HashMap::new() })?;
-        // Two references often contain the same type, so only a second definition in one document is an error.
+        // Two references often contain the same type, so only a second definition in one document is an
+        // error.
         if self.named.insert(name.full.clone(), id).is_some_and(|earlier| earlier >= self.first) {
             return Err(Invalid(format!("the type {} is defined twice", name.full)));
         }
@@ -292,7 +294,8 @@ fn name_of(schema: &Json, outer: &str) -> Result<Name, Invalid> {
     if PRIMITIVES.contains(&full.as_str()) {
         return Err(Invalid(format!("{full} is a primitive type, and cannot be the name of another")));
     }
-    // Connectors make namespaces from the names of topics and hosts, and the Java library took them until 1.12.
+    // Connectors make namespaces from the names of topics and hosts, and the Java library took them until
+    // 1.12.
     let is_allowed = |sign: char| sign.is_alphanumeric() || matches!(sign, '_' | '-' | '$');
     if !space.is_empty() && space.split('.').any(|part| part.is_empty() || !part.chars().all(is_allowed)) {
         return Err(Invalid(format!("{} is not a valid namespace", quoted(space))));

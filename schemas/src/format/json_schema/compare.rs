@@ -1,14 +1,14 @@
 //! Decides whether one JSON Schema accepts all values that another allows.
 //!
-//! A yes is certain. A no can also mean that no rule here can judge a change, and its reason says so. `format`
-//! and `default` are annotations, so they play no part. In particular, a default does not make up for a required
-//! property, although it does in Confluent's registry.
+//! A yes is certain. A no can also mean that no rule here can judge a change, and its reason says so.
+//! `format` and `default` are annotations, so they play no part. In particular, a default does not make up
+//! for a required property, although it does in Confluent's registry.
 
+use super::graph::{ARRAY, At, Constant, FRACTION, Graph, Keyword, NUMBER, OBJECT, TYPE_NAMES, Types};
 use super::same::Same;
 use super::writer::{Patterns, Writer};
-use super::{ARRAY, At, Constant, FRACTION, Graph, Keyword, NUMBER, OBJECT, TYPE_NAMES, Types};
+use crate::format::errors::quoted;
 use crate::format::proof::{self, Budget, Need, TooComplex};
-use crate::format::quoted;
 
 /// The reader accepts all values of the writer.
 pub type Claim<'a> = (At<'a>, Writer<'a>);
@@ -58,8 +58,8 @@ impl<'a> Judge<'a, '_> {
         Ok(())
     }
 
-    /// Adds the claim for a property that only the reader names. Its failure surprises many users, so it has a
-    /// reason of its own.
+    /// Adds the claim for a property that only the reader names. Its failure surprises many users, so it has
+    /// a reason of its own.
     pub fn new_in_open_object(&mut self, name: &str, reader: At<'a>, writer: Writer<'a>) {
         let reason = format!(
             "the reader adds the property {}, but the writer's object is open, so its records may have that \
@@ -187,7 +187,8 @@ impl<'a> Judge<'a, '_> {
         Ok(())
     }
 
-    /// A value that matches one branch of the writer's `oneOf` matches no other. Drops the copies of those others.
+    /// A value that matches one branch of the writer's `oneOf` matches no other. Drops the copies of those
+    /// others.
     fn without_rivals(&mut self, candidates: Vec<At<'a>>) -> Result<Vec<At<'a>>, TooComplex> {
         let mut left = Vec::new();
         'candidates: for candidate in candidates {

@@ -5,8 +5,8 @@ use std::rc::Rc;
 
 use serde_json::Value;
 
+use crate::format::errors::{Invalid, quoted, shortened};
 use crate::format::json::Json;
-use crate::format::{Invalid, quoted, shortened};
 use crate::limits::{MAX_EXPLAINED_BYTES, MAX_NAME_BYTES, MAX_PARTS};
 
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
@@ -81,7 +81,8 @@ pub struct Documents<'a> {
     named: HashMap<String, Place<'a>>,
     /// The subschemas by their addresses.
     places: HashMap<*const Json, Place<'a>>,
-    /// The members of each object that a pointer has led through. A search in thousands of them would be slow.
+    /// The members of each object that a pointer has led through. A search in thousands of them would be
+    /// slow.
     members: HashMap<*const Json, HashMap<&'a str, &'a Json>>,
 }
 

@@ -1,16 +1,16 @@
 //! Turns the documents of a JSON Schema into a [`Graph`], in which all drafts look alike.
 //!
-//! A `$ref` can lead into an unknown keyword, which the meta-schema does not check. So a keyword can have a value
-//! of the wrong type here, and is ignored then.
+//! A `$ref` can lead into an unknown keyword, which the meta-schema does not check. So a keyword can have a
+//! value of the wrong type here, and is ignored then.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use super::decimal::Decimal;
 use super::documents::{Documents, Draft, Place, too_many};
-use super::{
-    ANY, ARRAY, Bound, Checks, Constant, Count, Decimal, Graph, Keyword, Node, OBJECT, TYPE_NAMES, normalized,
-};
+use super::graph::{ANY, ARRAY, Bound, Checks, Constant, Count, Graph, Keyword, Node, OBJECT, TYPE_NAMES};
+use crate::format::errors::Invalid;
 use crate::format::json::Json;
-use crate::format::{Invalid, Source};
+use crate::format::source::Source;
 use crate::limits::{MAX_DEPTH, MAX_PARTS};
 
 /// Returns the stored form and the graph.
@@ -44,7 +44,15 @@ pub fn parse(text: &str, references: &[Source<'_>]) -> Result<(String, Graph), I
     Ok((stored, Graph { nodes, dynamic_scope }))
 }
 
-/// The longest chain of subschemas that apply to the same value. A validator would never leave a circle of them.
+/// Sorts the members of all objects.
+pub fn normalized(stored: &str) -> String {
+    let Ok(mut schema) = Json::parse(stored) else { return stored.to_owned() };
+    schema.sort();
+    schema.to_string()
+}
+
+/// The longest chain of subschemas that apply to the same value. A validator would never leave a circle of
+/// them.
 fn height(nodes: &[Node], id: usize, above: usize, heights: &mut [Option<usize>]) -> Result<usize, Invalid> {
     let mut longest = heights[id].unwrap_or_default();
     if above + longest > MAX_DEPTH {

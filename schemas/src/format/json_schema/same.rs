@@ -4,7 +4,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::{At, Constant};
+use super::graph::{At, Constant};
 use crate::format::proof::{Budget, TooComplex};
 
 type Pair<'a> = (At<'a>, At<'a>);

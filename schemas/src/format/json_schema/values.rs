@@ -4,12 +4,13 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
 use super::compare::Judge;
-use super::writer::Writer;
-use super::{
-    ANY, ARRAY, At, Bound, Constant, Count, Decimal, FRACTION, Keyword, NUMBER, OBJECT, STRING, Types,
+use super::decimal::Decimal;
+use super::graph::{
+    ANY, ARRAY, At, Bound, Constant, Count, FRACTION, Keyword, NUMBER, OBJECT, STRING, Types,
 };
+use super::writer::Writer;
+use crate::format::errors::{quoted, shortened};
 use crate::format::proof::TooComplex;
-use crate::format::{quoted, shortened};
 
 impl<'a> Judge<'a, '_> {
     /// `constants` has all values of the writer, if it lists them.

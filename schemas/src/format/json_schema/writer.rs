@@ -1,12 +1,13 @@
 //! What is known about the values that a writer can produce at one place.
 //!
-//! Each answer may describe more values than the writer has, never fewer. That keeps a yes of the comparison true.
+//! Each answer may describe more values than the writer has, never fewer. That keeps a yes of the comparison
+//! true.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use regex_lite::{Regex, RegexBuilder};
 
-use super::{ANY, At, BOOLEAN, Checks, Constant, Count, Keyword, NULL, OBJECT, Types};
+use super::graph::{ANY, At, BOOLEAN, Checks, Constant, Count, Keyword, NULL, OBJECT, Types};
 use crate::format::proof::{Budget, TooComplex};
 
 /// The levels of properties and choices in which [`Writer::excludes`] looks for a difference.

@@ -1,16 +1,18 @@
 //! Decides whether one Protobuf schema can read the records of another, by the rules of Confluent's registry.
 //!
-//! Messages match by name, and fields by number. A field may be added, removed or renamed, and enums may change
-//! freely. Two changes that Confluent accepts are refused here, because they lose data or fail in the reader:
-//! a repeated number that becomes a single one in `proto3`, and a string or message that becomes required.
+//! Messages match by name, and fields by number. A field may be added, removed or renamed, and enums may
+//! change freely. Two changes that Confluent accepts are refused here, because they lose data or fail in the
+//! reader: a repeated number that becomes a single one in `proto3`, and a string or message that becomes
+//! required.
 
 use std::collections::HashMap;
 
-use prost_reflect::{Cardinality, FieldDescriptor, Kind, MessageDescriptor, OneofDescriptor, Syntax};
+use prost_reflect::{
+    Cardinality, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, OneofDescriptor, Syntax,
+};
 
-use super::File;
+use crate::format::errors::quoted;
 use crate::format::proof::{self, Budget, Need, TooComplex};
-use crate::format::quoted;
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 enum Claim {
@@ -21,8 +23,7 @@ enum Claim {
 
 type Needs = Vec<Need<Claim>>;
 
-pub fn cannot_read(reader: &File, writer: &File) -> Vec<String> {
-    let (reader, writer) = (&reader.linked, &writer.linked);
+pub fn cannot_read(reader: &FileDescriptor, writer: &FileDescriptor) -> Vec<String> {
     proof::failures(Claim::File, |claim, budget| match claim {
         Claim::File if reader.package_name() != writer.package_name() => {
             let (reader, writer) = (quoted(reader.package_name()), quoted(writer.package_name()));

@@ -1,18 +1,17 @@
 //! Turns Protobuf's binary encoding into JSON for people.
 //!
-//! This is not Protobuf's JSON mapping. Fields have their names from the schema, all integers are numbers, and
-//! well-known types are shown as the messages that they are. A field without presence is shown also if it has
-//! its default. Unknown fields and extensions are left out. Bytes are in base64.
+//! This is not Protobuf's JSON mapping. Fields have their names from the schema, all integers are numbers,
+//! and well-known types are shown as the messages that they are. A field without presence is shown also if it
+//! has its default. Unknown fields and extensions are left out. Bytes are in base64.
 //!
 //! The decoder writes the line directly, because a `DynamicMessage` can be hundreds of times as large as its
 //! record.
 
 use std::collections::{HashMap, HashSet};
 
-use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
+use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
 
-use super::File;
-use crate::format::Undecodable;
+use crate::format::errors::Undecodable;
 use crate::format::line::{Input, Line, too_deep, utf8};
 use crate::limits::{MAX_DECODED_FIELDS, MAX_DEPTH};
 
@@ -32,7 +31,7 @@ enum Wire<'a> {
 /// The values of a message by the numbers of their fields.
 type Values<'a> = HashMap<u32, Vec<Wire<'a>>>;
 
-pub fn decode(file: &File, payload: &[u8]) -> Result<String, Undecodable> {
+pub fn decode(file: &FileDescriptor, payload: &[u8]) -> Result<String, Undecodable> {
     let mut input = Input(payload);
     let message = message_by_indexes(file, &mut input)?;
     let mut decoder = Decoder { line: Line::for_payload(payload), fields_left: MAX_DECODED_FIELDS };
@@ -76,14 +75,17 @@ pub fn check_size(message: &MessageDescriptor, bytes: &[u8], limit: usize) -> Re
     Ok(())
 }
 
-/// Reads the path to the type of the record: a count, and that many indexes. No indexes mean the first message.
-fn message_by_indexes(file: &File, input: &mut Input<'_>) -> Result<MessageDescriptor, Undecodable> {
+/// Reads the path to the type of the record: a count, and that many indexes. No indexes mean the first
+/// message.
+fn message_by_indexes(
+    file: &FileDescriptor,
+    input: &mut Input<'_>,
+) -> Result<MessageDescriptor, Undecodable> {
     let unknown =
         || Undecodable("the message indexes of the record do not lead to a message of the schema".into());
     let count = usize::try_from(input.zigzag()?).map_err(|_| unknown())?;
     let mut index = || usize::try_from(input.zigzag()?).map_err(|_| unknown());
-    let mut message =
-        file.linked.messages().nth(if count == 0 { 0 } else { index()? }).ok_or_else(unknown)?;
+    let mut message = file.messages().nth(if count == 0 { 0 } else { index()? }).ok_or_else(unknown)?;
     for _ in 1..count {
         let index = index()?;
         let declared = || message.child_messages().filter(|inner| !inner.is_map_entry()).nth(index);
@@ -165,7 +167,8 @@ impl Decoder {
         Ok(())
     }
 
-    /// Collects the known fields of a message. A message that occurs several times is the merge of its pieces.
+    /// Collects the known fields of a message. A message that occurs several times is the merge of its
+    /// pieces.
     fn values<'a>(
         &mut self,
         message: &MessageDescriptor,

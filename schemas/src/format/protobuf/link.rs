@@ -5,17 +5,26 @@ use std::collections::{BTreeSet, HashMap};
 
 use prost_reflect::prost::Message;
 use prost_reflect::prost_types::FileDescriptorProto;
-use prost_reflect::{DescriptorPool, Value};
+use prost_reflect::{DescriptorPool, FileDescriptor, Value};
 
+use super::built_in;
+use super::descriptor::{descriptor_to_text, from_base64, read_descriptor};
 use super::screen::Screen;
-use super::{File, built_in, descriptor_to_text, from_base64, read_descriptor};
-use crate::format::{Invalid, Source, quoted, shortened};
+use crate::format::errors::{Invalid, quoted, shortened};
+use crate::format::source::Source;
 use crate::limits::MAX_DEPTH;
 
 /// The path of the schema itself while it is linked.
 const ROOT: &str = "<schema>";
 /// The path of the schema in its descriptor, as in Confluent's registry.
 const SERIALIZED_ROOT: &str = "default";
+
+/// A schema, linked with its imports.
+pub struct File {
+    pub linked: FileDescriptor,
+    /// The `FileDescriptorProto` for clients.
+    pub encoded: Vec<u8>,
+}
 
 pub fn link(text: &str, references: &[Source<'_>]) -> Result<File, Invalid> {
     let references = references.iter().map(|source| (source.name, source.text)).collect();
@@ -92,8 +101,8 @@ impl Linker<'_> {
             }
         }
         self.open.pop();
-        // `prost-reflect` misses a public import of a public import, and takes exponential time if several lead
-        // to the same file. So it gets all visible files as plain imports.
+        // `prost-reflect` misses a public import of a public import, and takes exponential time if several
+        // lead to the same file. So it gets all visible files as plain imports.
         file.dependency.extend(visible.difference(&direct).cloned());
         file.public_dependency.clear();
         file.name = Some(path.to_owned());

@@ -5,7 +5,7 @@ use std::fmt::Write;
 
 use prost_reflect::{DescriptorPool, DynamicMessage, Kind, MapKey, Value};
 
-use super::Part;
+use super::part::Part;
 
 /// The packages, types and extensions that a name in a text can stand for.
 pub struct Names {

@@ -3,7 +3,7 @@
 //! # Invariant
 //! Each message keeps its index among the messages of its scope, because records name their type by these
 //! indexes. A map or a group declares a message at the place of its field, and that message has an index too.
-//! The test `messages_keep_their_indexes_between_maps` checks this.
+//! Tested by `messages_keep_their_indexes_between_maps`.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -11,8 +11,9 @@ use prost_reflect::DescriptorPool;
 use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 
 use super::options::{Names, assignments, string};
-use super::{Part, no_editions};
-use crate::format::Invalid;
+use super::part::Part;
+use super::screen::no_editions;
+use crate::format::errors::Invalid;
 use crate::limits::{MAX_BYTES_WITH_REFERENCES, MAX_NAME_BYTES};
 
 const MAX_FIELD_NUMBER: i32 = (1 << 29) - 1;

@@ -7,8 +7,7 @@ use prost_reflect::prost_types::{
     DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto,
 };
 
-use super::no_editions;
-use crate::format::{Invalid, quoted};
+use crate::format::errors::{Invalid, quoted};
 use crate::limits::{MAX_DEPTH, MAX_MEMBERS, MAX_NAME_BYTES, MAX_NAME_DOTS, MAX_PARTS, MAX_RANGES};
 
 /// Counts the parts of a schema and its imports.
@@ -240,6 +239,10 @@ fn map_entry(name: &str, message: &DescriptorProto) -> Result<(), Invalid> {
         return Err(Invalid(format!("{name} has the option map_entry, but not the key and value of a map")));
     }
     Ok(())
+}
+
+pub fn no_editions() -> Invalid {
+    Invalid("Protobuf editions are not supported: use the syntax \"proto2\" or \"proto3\"".into())
 }
 
 fn at_most(count: usize, limit: usize, things: &str) -> Result<(), Invalid> {
