@@ -8,7 +8,7 @@ use ringlog_broker_cluster::control::quorum::Quorum;
 use ringlog_broker_cluster::inside::Inside;
 use ringlog_protocol::messages::{ClusterNode, DescribeClusterReply, PartitionReplicas};
 use ringlog_reactor::marks::mutant;
-use ringlog_replication::cluster::state::{Cluster, Node};
+use ringlog_replication::cluster::state::{Cluster, NATIVE, Node};
 use ringlog_storage::Health;
 
 use super::access::Allowed;
@@ -33,7 +33,8 @@ pub async fn status(
         named(shard, &name).ok_or_else(|| FindError::UnknownTopic(name.into_inner()))
     };
     let topic = topic.map(find).transpose()?;
-    let listener = &listener.key();
+    // An inner client comes through the admin port, whose address the cluster does not store.
+    let listener = &if listener.protocol == NATIVE { listener.key() } else { NATIVE.to_owned() };
     Ok(match shard.quorum() {
         Some(quorum) => describe_cluster(quorum, listener, is_current, topic.map(|topic| topic.id)).await,
         None => alone(shard, listener, topic.map_or(0, |topic| topic.partitions)),
