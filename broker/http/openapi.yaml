@@ -228,6 +228,103 @@ paths:
       responses:
         '200': {$ref: '#/components/responses/Done'}
         default: {$ref: '#/components/responses/Problem'}
+  /topics:
+    get:
+      operationId: topics
+      summary: The topics, as `ringlog topic list --json`
+      parameters:
+        - name: internal
+          in: query
+          description: Also the topics of the broker itself.
+          schema: {type: boolean, default: false}
+      responses:
+        '200':
+          description: Those that the user may describe.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: '#/components/schemas/Topic'}}
+        default: {$ref: '#/components/responses/Problem'}
+  /topics/{topic}:
+    parameters:
+      - $ref: '#/components/parameters/topic'
+    get:
+      operationId: topic
+      summary: A topic, as `ringlog topic describe --json`
+      responses:
+        '200':
+          description: Its settings and partitions.
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - {$ref: '#/components/schemas/Topic'}
+                  - required: [partition_offsets]
+                    properties:
+                      partition_offsets: {type: array, items: {$ref: '#/components/schemas/TopicPartition'}}
+        default: {$ref: '#/components/responses/Problem'}
+  /groups:
+    get:
+      operationId: groups
+      summary: The consumer groups and queues, as `ringlog group list --json`
+      responses:
+        '200':
+          description: The state of a queue is `Queue`.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: '#/components/schemas/GroupName'}}
+        default: {$ref: '#/components/responses/Problem'}
+  /groups/{group}:
+    parameters:
+      - {name: group, in: path, required: true, schema: {type: string, minLength: 1}}
+    get:
+      operationId: group
+      summary: A consumer group or a queue, as `ringlog group describe --json`
+      responses:
+        '200':
+          description: How far it is in each partition.
+          content:
+            application/json:
+              schema:
+                oneOf: [{$ref: '#/components/schemas/Group'}, {$ref: '#/components/schemas/Queue'}]
+        default: {$ref: '#/components/responses/Problem'}
+  /cluster:
+    get:
+      operationId: cluster
+      summary: The nodes, as `ringlog cluster status --json`
+      responses:
+        '200':
+          description: Also if the cluster is not healthy.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Cluster'}
+        default: {$ref: '#/components/responses/Problem'}
+  /v3/clusters/{cluster}/topics/{topic}/records:
+    parameters:
+      - {name: cluster, in: path, required: true, description: Any text., schema: {type: string, minLength: 1}}
+      - $ref: '#/components/parameters/topic'
+    post:
+      operationId: restProxyProduce
+      summary: Append records as with version 3 of Confluent's REST Proxy
+      servers:
+        - url: /
+      requestBody:
+        required: true
+        description: One object, or several after each other.
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ProxyRecord'}
+      responses:
+        '200':
+          description: A line with a report for each record, also for one that has failed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ProxyReport'}
+        default:
+          description: Nothing was appended.
+          content:
+            application/json:
+              schema:
+                oneOf: [{$ref: '#/components/schemas/ProxyReport'}, {$ref: '#/components/schemas/Problem'}]
   /openapi.yaml:
     get:
       operationId: openapi
@@ -364,3 +461,141 @@ components:
               topic: {type: string}
               partition: {type: integer, minimum: 0, maximum: 4294967295}
               offset: {type: integer, format: int64, minimum: 0}
+    Topic:
+      type: object
+      required: [name, id, partitions, config]
+      properties:
+        name: {type: string}
+        id: {type: integer}
+        partitions: {type: integer}
+        config: {type: object, additionalProperties: {type: string}}
+    TopicPartition:
+      type: object
+      required: [partition, leader, shard, leader_epoch, replicas, in_sync, start_offset, end_offset, size_bytes, lag, quarantined]
+      properties:
+        partition: {type: integer}
+        leader: {type: [integer, 'null'], description: Without a leader the offsets are null too.}
+        shard: {type: integer}
+        leader_epoch: {type: integer}
+        replicas: {type: array, items: {type: integer}}
+        in_sync: {type: array, items: {type: integer}}
+        start_offset: {type: [integer, 'null']}
+        end_offset: {type: [integer, 'null']}
+        size_bytes: {type: [integer, 'null']}
+        lag: {type: [integer, 'null'], description: The records that the slowest running replica lacks.}
+        quarantined: {type: boolean}
+    GroupName:
+      type: object
+      required: [name, state]
+      properties:
+        name: {type: string}
+        state: {type: string}
+    Group:
+      type: object
+      required: [name, state, assignor, members, partitions]
+      properties:
+        name: {type: string}
+        state: {type: string}
+        assignor: {type: string}
+        members: {type: integer}
+        partitions: {type: array, items: {$ref: '#/components/schemas/GroupPartition'}}
+    GroupPartition:
+      type: object
+      required: [topic, partition, committed, end, lag, member]
+      properties:
+        topic: {type: string}
+        partition: {type: integer}
+        committed: {type: [integer, 'null']}
+        end: {type: [integer, 'null'], description: Null without a leader.}
+        lag: {type: [integer, 'null']}
+        member: {type: [string, 'null']}
+    Queue:
+      type: object
+      required: [name, state, workers, settings, partitions]
+      properties:
+        name: {type: string}
+        state: {const: Queue}
+        workers: {type: integer}
+        settings: {type: object, additionalProperties: {type: string}}
+        partitions: {type: array, items: {$ref: '#/components/schemas/QueuePartition'}}
+    QueuePartition:
+      type: object
+      required: [topic, partition, start, ready, out, delayed, lag, oldest_ms, dead, lost, trouble]
+      properties:
+        topic: {type: string}
+        partition: {type: integer}
+        start: {type: integer, format: int64, description: Negative if the figures are not known.}
+        ready: {type: integer}
+        out: {type: integer}
+        delayed: {type: integer}
+        lag: {type: integer}
+        oldest_ms: {type: [integer, 'null'], description: Unix milliseconds.}
+        dead: {type: integer}
+        lost: {type: integer}
+        trouble: {type: [string, 'null']}
+    Cluster:
+      type: object
+      required: [state, controller, voters, nodes, survives, survives_because, symptoms]
+      properties:
+        state: {enum: [healthy, degraded, no_quorum]}
+        controller: {type: [integer, 'null']}
+        voters: {type: array, items: {type: integer}}
+        nodes: {type: array, items: {$ref: '#/components/schemas/Node'}}
+        survives: {type: [integer, 'null'], description: How many nodes the cluster can lose.}
+        survives_because: {type: string}
+        symptoms: {type: [array, 'null'], items: {$ref: '#/components/schemas/Symptom'}}
+    Node:
+      type: object
+      required: [node, state, running, draining, disk_full, address, shards, generation, leads, replicas, out_of_sync]
+      properties:
+        node: {type: integer}
+        state: {enum: [running, drained, full, sick, away, unknown]}
+        running: {type: boolean}
+        draining: {type: boolean}
+        disk_full: {type: boolean}
+        address: {type: string}
+        shards: {type: integer}
+        generation: {type: integer}
+        leads: {type: integer}
+        replicas: {type: integer}
+        out_of_sync: {type: integer}
+    Symptom:
+      type: object
+      required: [node, cause, fault, message]
+      properties:
+        node: {type: integer}
+        cause: {type: string}
+        fault: {type: boolean}
+        message: {type: string}
+    ProxyRecord:
+      type: object
+      additionalProperties: false
+      properties:
+        partition_id: {type: [integer, 'null'], minimum: 0}
+        headers:
+          type: [array, 'null']
+          items:
+            type: object
+            required: [name]
+            properties: {name: {type: string}, value: {type: [string, 'null'], contentEncoding: base64}}
+        key: {$ref: '#/components/schemas/ProxyData'}
+        value: {$ref: '#/components/schemas/ProxyData'}
+        timestamp: {type: [string, 'null'], format: date-time}
+    ProxyData:
+      type: [object, 'null']
+      properties:
+        type: {enum: [BINARY, JSON, STRING]}
+        data: {description: 'By its type: a string in base64, any JSON, or a string.'}
+    ProxyReport:
+      type: object
+      required: [error_code]
+      properties:
+        error_code: {type: integer, description: A status of HTTP. With 200 the record is on stable storage.}
+        message: {type: string}
+        cluster_id: {type: string}
+        topic_name: {type: string}
+        partition_id: {type: integer}
+        offset: {type: integer, format: int64}
+        timestamp: {type: string, format: date-time}
+        key: {type: object, properties: {type: {type: string}, size: {type: integer}}}
+        value: {type: object, properties: {type: {type: string}, size: {type: integer}}}

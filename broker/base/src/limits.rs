@@ -554,6 +554,8 @@ pub const MAX_HTTP_BODY_BYTES: usize = 12 << 20;
 pub const MAX_HTTP_BODIES_BYTES: usize = 96 << 20;
 /// A body must arrive within this time, and its records must be acknowledged within it again.
 pub const HTTP_REQUEST_WITHIN: Duration = Duration::from_secs(30);
+/// How long the description of a group over HTTP waits for a partition without a leader.
+pub const HTTP_LEADER_WITHIN: Duration = Duration::from_secs(2);
 /// The most records of a request or a reply.
 pub const MAX_HTTP_RECORDS: usize = 10_000;
 /// A reply gets no further record when it has so many bytes.

@@ -42,11 +42,7 @@ pub async fn append(mut call: Call, body: Body) -> Answer {
         *record = record.clone().partition(partition).offset(offset);
     }
     let (producer, topic) = (call.inner().await?.producer, call.part("topic"));
-    let mut results = send(&producer, topic, &records).await;
-    // The producer is older than this request, and may have known an earlier topic of that name.
-    if results.iter().all(|result| result.as_ref().is_err_and(|problem| problem.status == StatusCode::GONE)) {
-        results = send(&producer, topic, &records).await;
-    }
+    let results = deliver(&producer, topic, &records).await;
     // The status must not invite a retry if a record may have been written.
     let problems = results.iter().filter_map(|result| result.as_ref().err());
     let worst = problems.min_by_key(|problem| problem.status != StatusCode::GATEWAY_TIMEOUT);
@@ -65,6 +61,20 @@ pub async fn append(mut call: Call, body: Body) -> Answer {
     };
     answer["records"] = Value::from_iter(results.iter().map(result));
     Ok(reply(status, &answer))
+}
+
+/// Appends records, and returns the result of each.
+pub async fn deliver(
+    producer: &MultiProducer,
+    topic: &str,
+    records: &[Record],
+) -> Vec<Result<Acked, Problem>> {
+    let mut results = send(producer, topic, records).await;
+    // The producer is older than this request, and may have known an earlier topic of that name.
+    if results.iter().all(|result| result.as_ref().is_err_and(|problem| problem.status == StatusCode::GONE)) {
+        results = send(producer, topic, records).await;
+    }
+    results
 }
 
 async fn send(producer: &MultiProducer, topic: &str, records: &[Record]) -> Vec<Result<Acked, Problem>> {

@@ -14,7 +14,7 @@ use futures_util::future::BoxFuture;
 use crate::call::{Answer, Call};
 use crate::problem::Problem;
 use crate::users::Users;
-use crate::{groups, jobs, produce, read, stream};
+use crate::{descriptions, groups, jobs, produce, read, rest_proxy, stream};
 
 const PREFIX: &str = "/api/v1";
 const OPENAPI: &str = include_str!("../openapi.yaml");
@@ -35,13 +35,20 @@ const ROUTES: &[(Method, &str, &str, Handler)] = &[
     (Method::POST, "/jobs/{job}/extend", "lock", |call, _| jobs::extend(call).boxed()),
     (Method::GET, "/groups/{group}/offsets", "", |call, _| groups::offsets(call).boxed()),
     (Method::PUT, "/groups/{group}/offsets", "", |call, body| groups::set_offsets(call, body).boxed()),
+    (Method::GET, "/topics", "internal", |call, _| descriptions::topics(call).boxed()),
+    (Method::GET, "/topics/{topic}", "", |call, _| descriptions::topic(call).boxed()),
+    (Method::GET, "/groups", "", |call, _| descriptions::groups(call).boxed()),
+    (Method::GET, "/groups/{group}", "", |call, _| descriptions::group(call).boxed()),
+    (Method::GET, "/cluster", "", |call, _| descriptions::cluster(call).boxed()),
+    (Method::POST, "/v3/clusters/{cluster}/topics/{topic}/records", "", |call, body| rest_proxy::append(call, body).boxed()),
     (Method::GET, "/openapi.yaml", "", |_, _| openapi().boxed()),
 ];
 
 /// Whether a path is for the API. `/api/v1/top/` is older, and belongs to the metrics.
 pub fn has_path(path: &str) -> bool {
     let first = path.strip_prefix(PREFIX).and_then(|rest| rest.strip_prefix('/')?.split('/').next());
-    first.is_some_and(|first| ROUTES.iter().any(|(_, path, ..)| path.split('/').nth(1) == Some(first)))
+    path.starts_with(rest_proxy::PREFIX)
+        || first.is_some_and(|first| ROUTES.iter().any(|(_, path, ..)| path.split('/').nth(1) == Some(first)))
 }
 
 pub fn router() -> Router {
@@ -53,7 +60,8 @@ pub fn router() -> Router {
             handler(call, body).await
         };
         let method = MethodFilter::try_from(method.clone()).expect("a usual method");
-        router = router.route(&format!("{PREFIX}{path}"), on(method, handle));
+        let prefix = if path.starts_with(rest_proxy::PREFIX) { "" } else { PREFIX };
+        router = router.route(&format!("{prefix}{path}"), on(method, handle));
     }
     let unknown = |status, what| {
         async move || {

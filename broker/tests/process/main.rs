@@ -17,6 +17,7 @@ mod faults;
 mod groups;
 mod helpers;
 mod http;
+mod http_descriptions;
 mod issuer;
 mod kafka;
 mod killed_workers;

@@ -156,6 +156,8 @@ fn those_of_the_page_for_http_work_after_the_readme() {
             "\ndata: {",
             "\n{\"ok\":true}\n",
             r#""offset":1,"#,
+            r#""state": "healthy""#,
+            r#""error_code":200"#,
         ],
     );
 }
