@@ -93,6 +93,7 @@ kinds! {
     DescribeGroupsRequest => DescribeGroupsResponse.throttle_time_ms,
     DescribeLogDirsRequest => DescribeLogDirsResponse.throttle_time_ms,
     DescribeProducersRequest => DescribeProducersResponse.throttle_time_ms,
+    DescribeQuorumRequest => DescribeQuorumResponse,
     DescribeShareGroupOffsetsRequest => DescribeShareGroupOffsetsResponse.throttle_time_ms,
     DescribeTopicPartitionsRequest => DescribeTopicPartitionsResponse.throttle_time_ms,
     DescribeTransactionsRequest => DescribeTransactionsResponse.throttle_time_ms,

@@ -18,8 +18,8 @@ use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 use super::client::{Call, Client};
 use super::handlers::{
     acls, cluster, configs, consumer_groups, epochs, fetch, group_members, group_offsets, group_questions,
-    log_dirs, metadata, moves, offsets, partitions, produce, quotas, records, share_fetch, share_groups,
-    share_offsets, topics, transaction_tools, transactions, users,
+    log_dirs, metadata, moves, offsets, partitions, produce, quorum, quotas, records, share_fetch,
+    share_groups, share_offsets, topics, transaction_tools, transactions, users,
 };
 use super::quota;
 use super::receiver::Ending;
@@ -120,6 +120,7 @@ const TABLE: &[(ApiKey, i16, i16, Runs)] = &[
     (AlterClientQuotas, 0, 1, on!(Controller, quotas::alter)),
     (DescribeUserScramCredentials, 0, 0, on!(Controller, users::describe)),
     (AlterUserScramCredentials, 0, 0, on!(Controller, users::alter)),
+    (DescribeQuorum, 0, 2, on!(Controller, quorum::describe)),
     (DescribeCluster, 0, 1, on!(Socket, cluster::describe)),
     (DescribeProducers, 0, 0, on!(Socket, transaction_tools::describe_producers)),
     (DescribeTransactions, 0, 0, on!(Socket, transaction_tools::describe)),

@@ -7,17 +7,19 @@ use std::thread;
 use std::time::Duration;
 
 use ringlog_kafka::client::{Replies, request};
+use ringlog_kafka::messages::describe_quorum_request::{PartitionData, TopicData};
 use ringlog_kafka::messages::fetch_request::{FetchPartition, FetchTopic};
 use ringlog_kafka::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use ringlog_kafka::messages::{
-    FetchRequest, FindCoordinatorRequest, GroupId, OffsetCommitRequest, TopicName,
+    DescribeQuorumRequest, FetchRequest, FindCoordinatorRequest, GroupId, OffsetCommitRequest, TopicName,
 };
 use ringlog_kafka::protocol::Request;
 use ringlog_kafka::{Code, StrBytes};
 
-use super::helpers::{Broker, folder, patiently};
+use super::cluster::Cluster;
+use super::helpers::{Broker, Running, folder, free_address, patiently, run};
 
 /// A connection to the port for Kafka's clients.
 struct KafkaClient {
@@ -188,4 +190,45 @@ fn clients_that_make_up_groups_need_little_memory() {
     assert!(grown < 768 << 20, "{} MiB more, {refused} of {groups} groups were refused", grown >> 20);
     client.commit("first", 2);
     assert_eq!(client.committed(), 0, "a group that was there goes on");
+}
+
+#[test]
+fn the_quorum_is_described_with_its_leader_and_the_node_that_is_away() {
+    let (mut cluster, address) = (Cluster::start(), free_address());
+    cluster.brokers[0] = None;
+    cluster.brokers[0] = Some(Running::spawn(cluster.serve(1).env("RINGLOG_KAFKA_LISTEN", &address)));
+    // A node that starts closes the connections of Kafka's clients.
+    run(&mut cluster.ringlog(&[
+        "topic",
+        "list",
+        "--broker",
+        &cluster.clients[0],
+        "--connect-timeout",
+        "20s",
+    ]))
+    .ok();
+    let asked = TopicData::default().with_topic_name(TopicName(text("__cluster_metadata")));
+    let asked = DescribeQuorumRequest::default()
+        .with_topics(vec![asked.with_partitions(vec![PartitionData::default()])]);
+    // Waits for an error code, and for the voters with whether each is at the high watermark.
+    let wait_for = |code: i16, voters: &[(i32, bool)]| {
+        let found = patiently(|wait| {
+            thread::sleep(wait);
+            let mut client = KafkaClient::connect(address.parse().expect("an address"));
+            client.send(2, &asked);
+            let found = client.next::<DescribeQuorumRequest>(2).topics[0].partitions.remove(0);
+            let shown = found
+                .current_voters
+                .iter()
+                .map(|one| (one.replica_id.0, one.log_end_offset == found.high_watermark));
+            (found.error_code == code && shown.eq(voters.iter().copied())).then_some(found)
+        });
+        found.unwrap_or_else(|| panic!("no answer has the error {code} and the voters {voters:?}"))
+    };
+    let before = wait_for(0, &[(1, true), (2, true), (3, true)]);
+    cluster.brokers[2] = None;
+    let after = wait_for(0, &[(1, true), (2, true), (3, false)]);
+    assert!([1, 2].contains(&after.leader_id.0) && after.high_watermark > before.high_watermark, "{after:?}");
+    cluster.brokers[1] = None;
+    wait_for(Code::NotLeaderOrFollower.code(), &[]);
 }

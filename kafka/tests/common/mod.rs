@@ -53,6 +53,7 @@ macro_rules! with_kinds {
             DescribeGroups: DescribeGroupsRequest, DescribeGroupsResponse;
             DescribeLogDirs: DescribeLogDirsRequest, DescribeLogDirsResponse;
             DescribeProducers: DescribeProducersRequest, DescribeProducersResponse;
+            DescribeQuorum: DescribeQuorumRequest, DescribeQuorumResponse;
             DescribeShareGroupOffsets: DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse;
             DescribeTopicPartitions: DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse;
             DescribeTransactions: DescribeTransactionsRequest, DescribeTransactionsResponse;

@@ -147,3 +147,46 @@ fn alone(shard: &Shard, listener: &str, partitions: u32) -> DescribeClusterReply
         partitions: (0..partitions).map(replica).collect(),
     }
 }
+
+/// The metadata quorum.
+pub struct QuorumStatus {
+    pub leader: u32,
+    pub epoch: i32,
+    /// The offset after the last committed entry of the metadata log.
+    pub high_watermark: i64,
+    /// All nodes follow that log, also those that do not vote.
+    pub nodes: Vec<QuorumNode>,
+}
+
+/// A node in [`QuorumStatus`].
+pub struct QuorumNode {
+    pub node: u32,
+    /// The id of its data folder.
+    pub data: u128,
+    pub is_voter: bool,
+    pub is_running: bool,
+}
+
+/// The newest state of the quorum. `None`: this node hears no leader. A node without a cluster is the only
+/// voter of an empty log.
+pub async fn quorum(shard: &Shard, _: Allowed<to::DescribeCluster>) -> Option<QuorumStatus> {
+    let Some(quorum) = shard.quorum() else {
+        let (node, epoch) = (shard.node().number, shard.store().leader_epoch());
+        let nodes = vec![QuorumNode { node, data: 0, is_voter: true, is_running: true }];
+        return Some(QuorumStatus { leader: node, epoch, high_watermark: 0, nodes });
+    };
+    let is_current = quorum.catch_up().await;
+    let ((epoch, leader), cluster) = (quorum.leader(), quorum.cluster());
+    let leader = leader.filter(|_| is_current)?;
+    // A voter that has never joined is not among the nodes.
+    let voters = cluster.voters.iter().map(|voter| (voter.node, voter.data));
+    let all =
+        BTreeMap::from_iter(cluster.nodes.iter().map(|(node, known)| (*node, known.info.data)).chain(voters));
+    let nodes = all.into_iter().map(|(node, data)| QuorumNode {
+        node,
+        data,
+        is_voter: cluster.voters.iter().any(|voter| voter.node == node),
+        is_running: node == leader || cluster.is_active(node),
+    });
+    Some(QuorumStatus { leader, epoch, high_watermark: quorum.last_applied() + 1, nodes: nodes.collect() })
+}

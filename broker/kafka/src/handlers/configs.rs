@@ -159,6 +159,8 @@ fn settings_of_broker(core: &Core) -> Vec<Described> {
         setting("delete.topic.enable", true.to_string()),
         setting("group.max.session.timeout.ms", classic::SESSION.end().as_millis().to_string()),
         setting("group.min.session.timeout.ms", classic::SESSION.start().as_millis().to_string()),
+        // Kafka 4 has no such setting. Consoles still choose their requests by it.
+        setting("inter.broker.protocol.version", "4.0".to_owned()),
         setting("log.cleanup.policy", default("cleanup.policy")),
         setting("log.message.timestamp.type", default("message.timestamp.type")),
         setting("log.retention.bytes", default("retention.bytes")),

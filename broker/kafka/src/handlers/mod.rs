@@ -17,6 +17,7 @@ pub mod moves;
 pub mod offsets;
 pub mod partitions;
 pub mod produce;
+pub mod quorum;
 pub mod quotas;
 pub mod records;
 pub mod share_fetch;

@@ -359,6 +359,11 @@ fn of_the_cluster() -> Vec<Row> {
         row::<DescribeClusterRequest>(DESCRIBE, |it, _| it.include_cluster_authorized_operations = true)
             .served_if(|answer| !answer.text.contains("operations: 0,")),
         row::<DescribeLogDirsRequest>(DESCRIBE, |it, _| it.topics = None).since(3),
+        row::<DescribeQuorumRequest>(DESCRIBE, |it, _| {
+            let topic = one(&mut it.topics);
+            topic.topic_name = TopicName(StrBytes::from_static_str("__cluster_metadata"));
+            one(&mut topic.partitions);
+        }),
         row::<ElectLeadersRequest>(ALTER, |it, _| {
             orders!(*it.topic_partitions.insert(Vec::new()), topic, partitions)
         }),

@@ -1,0 +1,67 @@
+//! DescribeQuorum: the leader and the voters of the metadata quorum. Consoles take a cluster that does not
+//! answer it for one with ZooKeeper.
+
+use ringlog_broker_engine::ops::status::{self, QuorumStatus};
+use ringlog_kafka::messages::describe_quorum_response::{Node, PartitionData, ReplicaState, TopicData};
+use ringlog_kafka::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
+use ringlog_kafka::{Code, Uuid};
+
+use crate::brokers::id_of;
+use crate::client::Call;
+use crate::errors::refused;
+
+/// Kafka's name for the metadata log, which has one partition.
+const METADATA_TOPIC: &str = "__cluster_metadata";
+/// From this version on, the reply has the nodes and the ids of their folders.
+const WITH_NODES: i16 = 2;
+
+/// Describes the quorum.
+pub async fn describe(call: &Call, asked: DescribeQuorumRequest) -> DescribeQuorumResponse {
+    let mut response = DescribeQuorumResponse::default();
+    let status = match call.check(()) {
+        Ok(allowed) => status::quorum(call.shard(), allowed).await,
+        Err(denied) => return refused!(response, denied),
+    };
+    // As in Kafka, a request names nothing else. So the reply cannot repeat the nodes many times.
+    let is_known = matches!(&asked.topics[..], [topic] if &*topic.topic_name.0 == METADATA_TOPIC
+        && matches!(&topic.partitions[..], [partition] if partition.partition_index == 0));
+    for topic in asked.topics {
+        let partitions = topic.partitions.iter().map(|partition| {
+            let data = PartitionData::default().with_partition_index(partition.partition_index);
+            match &status {
+                _ if !is_known => refused!(data, Code::UnknownTopicOrPartition),
+                None => refused!(data, Code::NotLeaderOrFollower),
+                Some(status) => partition_of(status, call.version),
+            }
+        });
+        let partitions = partitions.collect();
+        response
+            .topics
+            .push(TopicData::default().with_topic_name(topic.topic_name).with_partitions(partitions));
+    }
+    // The voters have no listeners in it, because they do not use Kafka's protocol with each other.
+    let nodes = status.iter().flat_map(|status| &status.nodes).filter(|node| node.is_voter);
+    if is_known && call.version >= WITH_NODES {
+        response.nodes.extend(nodes.map(|node| Node::default().with_node_id(id_of(node.node))));
+    }
+    response
+}
+
+/// Only the leader knows the log ends of the others, and any node answers. A node that runs follows the log
+/// closely, so it is shown at the high watermark.
+fn partition_of(status: &QuorumStatus, version: i16) -> PartitionData {
+    let replicas = |are_voters: bool| {
+        Vec::from_iter(status.nodes.iter().filter(|node| node.is_voter == are_voters).map(|node| {
+            ReplicaState::default()
+                .with_replica_id(id_of(node.node))
+                .with_replica_directory_id(Uuid::from_u128(if version >= WITH_NODES { node.data } else { 0 }))
+                .with_log_end_offset(if node.is_running { status.high_watermark } else { -1 })
+        }))
+    };
+    PartitionData::default()
+        .with_leader_id(id_of(status.leader))
+        .with_leader_epoch(status.epoch)
+        .with_high_watermark(status.high_watermark)
+        .with_current_voters(replicas(true))
+        .with_observers(replicas(false))
+}
