@@ -9,7 +9,9 @@ use ringlog_schemas::{Kind, Schema, Source, schema_id};
 
 fn parse_with(kind: Kind, text: &str, references: &[(&str, &str)]) -> Result<Schema, String> {
     let sources: Vec<Source> = references.iter().map(|&(name, text)| Source { name, text }).collect();
-    Schema::parse(kind, text, &sources).map_err(|error| error.to_string())
+    let parsed = Schema::parse(kind, text, &sources).map_err(|error| error.to_string());
+    assert!(!parsed.as_ref().is_err_and(|error| error.contains("has panicked")), "{text:.500}");
+    parsed
 }
 
 #[track_caller]

@@ -30,6 +30,13 @@ use super::source::Source;
 
 /// Returns the stored form and the linked schema.
 pub fn parse(text: &str, references: &[Source<'_>]) -> Result<(String, File), Invalid> {
+    // `screen` refuses each input that is known to make the two crates panic, but they assume more of their
+    // input than they check. A further case should fail only its request.
+    std::panic::catch_unwind(|| link_and_print(text, references))
+        .unwrap_or_else(|_| Err(Invalid("the Protobuf parser has panicked on this schema".into())))
+}
+
+fn link_and_print(text: &str, references: &[Source<'_>]) -> Result<(String, File), Invalid> {
     let file = match from_base64(text) {
         None => link::link(text, references)?,
         Some(encoded) => {
