@@ -56,6 +56,7 @@ import "google/protobuf/descriptor.proto";
 
 message Old {
   option (rule) = { limit: -1.5, Part: { n: 1 }, [more]: "x" };
+  option (scale) = -1e999;
   extensions 100 to max;
   required string text = 1 [default = "a\"b"];
   optional bytes raw = 2 [default = "\000\377"];
@@ -76,6 +77,7 @@ message Old {
 
 extend google.protobuf.MessageOptions {
   optional Old rule = 5000;
+  optional float scale = 5001;
 }
 
 extend Old {

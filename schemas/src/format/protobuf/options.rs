@@ -68,7 +68,11 @@ pub fn assignments(declaration: Part<'_>, names: &Names, scope: &str) -> Vec<Str
     for (extension, value) in options.extensions() {
         let absolute = format!(".{}", extension.full_name());
         let name = names.short(&absolute, scope, None);
-        list.extend(literals(value, &extension.kind()).iter().map(|value| format!("({name}) = {value}")));
+        let is_float = matches!(extension.kind(), Kind::Float | Kind::Double);
+        for value in literals(value, &extension.kind()) {
+            // Outside of braces, `prost-reflect` takes infinity only as a number that is too large.
+            list.push(format!("({name}) = {}", if is_float { value.replace("inf", "1e999") } else { value }));
+        }
     }
     list
 }
