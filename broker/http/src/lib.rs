@@ -31,6 +31,7 @@ mod reading;
 pub mod registry;
 mod rest_proxy;
 mod routes;
+pub mod setting_values;
 mod stream;
 mod users;
 
