@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use memchr::memmem;
 use ringlog_client::ConsumedRecord;
-use serde_json::Value;
+use serde::de::IgnoredAny;
 
 /// A condition for a record.
 #[derive(Debug, PartialEq)]
@@ -67,13 +67,44 @@ impl Filter {
     }
 }
 
+/// The JSON value at the beginning of a text, as it is written there, and the rest.
+fn split_value(text: &str) -> Option<(&str, &str)> {
+    let mut values = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
+    values.next()?.ok()?;
+    let (value, rest) = text.split_at(values.byte_offset());
+    Some((value.trim_ascii(), rest.trim_ascii()))
+}
+
+/// A field of an object, or an item of an array.
+fn child<'a>(parent: &'a str, step: &str) -> Option<&'a str> {
+    let (mut rest, mut place) = (parent.strip_prefix(['{', '['])?, 0);
+    loop {
+        let mut is_wanted = step.parse() == Ok(place);
+        if parent.starts_with('{') {
+            let (name, after) = split_value(rest)?;
+            (is_wanted, rest) =
+                (serde_json::from_str::<String>(name).ok()? == step, after.strip_prefix(':')?);
+        }
+        match split_value(rest)? {
+            (value, _) if is_wanted => return Some(value),
+            (_, after) => (rest, place) = (after.strip_prefix(',')?, place + 1),
+        }
+    }
+}
+
+/// A value that is no JSON can have `PATH=VALUE` as a text, as the lines of many logs do.
 fn has_field(value: &[u8], path: &[String], wanted: &str) -> bool {
-    let Ok(document) = serde_json::from_slice::<Value>(value) else { return false };
-    let found = path.iter().try_fold(&document, |value, step| match value {
-        Value::Array(items) => items.get(step.parse::<usize>().ok()?),
-        _ => value.get(step),
-    });
-    found.is_some_and(|found| found == wanted || wanted.parse::<Value>().is_ok_and(|wanted| *found == wanted))
+    let text = str::from_utf8(value).unwrap_or_default().trim_start_matches('\u{feff}');
+    let Some((document, _)) = split_value(text).filter(|(_, rest)| rest.is_empty()) else {
+        return memmem::find(value, format!("{}={wanted}", path.join(".")).as_bytes()).is_some();
+    };
+    let Some(found) = path.iter().try_fold(document, |value, step| child(value, step)) else { return false };
+    // Longer numbers can differ although their nearest floats are the same.
+    let number = |text: &str| serde_json::from_str::<f64>(text).ok().filter(|_| text.len() <= 15);
+    let text = |text: &str| serde_json::from_str::<String>(text).ok();
+    found == wanted
+        || text(found).is_some_and(|found| found == wanted || Some(found) == text(wanted))
+        || number(found).is_some_and(|found| Some(found) == number(wanted))
 }
 
 #[cfg(test)]
@@ -125,6 +156,18 @@ mod tests {
         for text in ["=x", "a..b=x", "id!=1", "id>=1", "id==1"] {
             assert!(text.parse::<Filter>().is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn a_field_is_found_as_people_write_it() {
+        let has = |value: &str, wanted| has_field(value.as_bytes(), &["n".to_owned()], wanted);
+        assert!(
+            has("\u{feff}{\"n\": 1.0}", "1") && has("at=5 n=error", "error") && has(r#"{"n":"\u00e9"}"#, "é")
+        );
+        assert!(
+            !has(r#"{"n":12345678901234567890123}"#, "12345678901234567890124")
+                && !has(r#"{"a":"n=1"}"#, "1")
+        );
     }
 
     #[test]

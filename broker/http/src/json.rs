@@ -112,12 +112,12 @@ impl<'de> Visitor<'de> for DataVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
-        let Some((name, text)) = map.next_entry::<String, String>()? else {
-            return Err(A::Error::missing_field("base64"));
-        };
+        let name: String = map.next_key()?.ok_or_else(|| A::Error::missing_field("base64"))?;
         if name != "base64" {
-            return Err(A::Error::unknown_field(&name, &["base64"]));
+            let wrong = A::Error::unknown_field(&name, &["base64"]);
+            return Err(A::Error::custom(format!("{wrong}; other JSON must be inside of a string")));
         }
+        let text: String = map.next_value()?;
         if map.next_key::<IgnoredAny>()?.is_some() {
             return Err(A::Error::custom("one field is expected: `base64`"));
         }
