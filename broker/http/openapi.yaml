@@ -175,7 +175,7 @@ paths:
         - name: delay
           in: query
           description: A time with its unit, up to 365d.
-          schema: {type: string, default: 0s}
+          schema: {type: string, pattern: '^[0-9.]+(ms|s|m|h|d)$', default: 0s}
       responses:
         '200': {$ref: '#/components/responses/Done'}
         default: {$ref: '#/components/responses/Problem'}
@@ -376,12 +376,12 @@ components:
       name: wait
       in: query
       description: How long to wait if there is nothing, with a unit, up to 60s.
-      schema: {type: string, default: 0s}
+      schema: {type: string, pattern: '^[0-9.]+(ms|s|m|h|d)$', default: 0s}
     lock:
       name: lock
       in: query
       description: The job is delivered again if it is not settled within this time from now, from 1s to 12h.
-      schema: {type: string, default: 30s}
+      schema: {type: string, pattern: '^[0-9.]+(ms|s|m|h|d)$', default: 30s}
   responses:
     Done:
       description: It is done.
@@ -452,6 +452,7 @@ components:
       additionalProperties: false
       properties:
         offsets:
+          description: A PUT needs at least one.
           type: array
           items:
             type: object

@@ -5,7 +5,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
 use ringlog_broker_base::limits::{HTTP_REQUEST_WITHIN, MAX_HTTP_BODIES_BYTES};
-use ringlog_reactor::units::{size, span};
+use ringlog_reactor::units::span;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
@@ -26,7 +26,7 @@ pub async fn receive(
         return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "invalid_request", why));
     }
     let too_large =
-        || Problem::too_large(format!("a body has at most {}; send several requests", size(most as u64)));
+        || Problem::too_large(format!("a body has at most {} MiB; send several requests", most >> 20));
     let stated = text(header::CONTENT_LENGTH).parse::<usize>().ok();
     if stated.is_some_and(|bytes| bytes > most) {
         return Err(too_large());

@@ -13,7 +13,7 @@ use std::time::Duration;
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use ringlog_broker_base::limits::{HTTP_REPLY_BYTES, MAX_HTTP_JOBS, MAX_HTTP_JOBS_BYTES, MAX_HTTP_WAIT};
-use ringlog_client::{Job, SettleError};
+use ringlog_client::{Client, Job, SettleError};
 use ringlog_reactor::random_u64;
 use serde_json::json;
 use tokio::time::{sleep, timeout};
@@ -31,6 +31,7 @@ const MOST_AT_ONCE: usize = 500;
 const LEAST_WAIT: Duration = Duration::from_millis(250);
 /// After the first job, a request waits so long for each further one.
 const NEXT_WITHIN: Duration = Duration::from_millis(5);
+const LEADERS_WITHIN: Duration = Duration::from_secs(5);
 
 static TAKEN: Mutex<Taken> = Mutex::new(Taken { jobs: BTreeMap::new(), bytes: 0 });
 
@@ -116,8 +117,21 @@ pub async fn take(call: Call) -> Answer {
         taken.hold(id, job, &call, lock);
         count += 1;
     }
+    if count == 0 {
+        check_leaders(&client, &call).await?;
+    }
     body.extend_from_slice(b"\n]}\n");
     Ok(([(header::CONTENT_TYPE, "application/json")], body).into_response())
+}
+
+/// A queue without any leader is not an empty one.
+async fn check_leaders(client: &Client, call: &Call) -> Result<(), Problem> {
+    let silent = || Problem::unavailable("no leader of the queue answers; see `ringlog cluster status`");
+    let all =
+        timeout(LEADERS_WITHIN, client.admin().queue(call.part("queue"))).await.map_err(|_| silent())??;
+    let has_leader =
+        all.iter().any(|partition| partition.topic == call.part("topic") && partition.start >= 0);
+    if has_leader { Ok(()) } else { Err(silent()) }
 }
 
 pub async fn ack(call: Call) -> Answer {

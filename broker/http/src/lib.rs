@@ -48,6 +48,7 @@ use self::cancel::Cancel;
 pub use self::problem::Problem;
 use self::registry::Registry;
 pub use self::routes::has_path;
+pub use self::stream::keep_event_source;
 pub use self::users::User;
 
 /// The name of the thread that runs the handlers.

@@ -10,6 +10,8 @@ use ringlog_client::{Admin, AdminError, OffsetInfo, Position};
 use ringlog_reactor::units::parse_span;
 use ringlog_reactor::wall_clock_ms;
 
+use crate::problem::Problem;
+
 /// Numbers below this are seconds since 1970, as date(1) prints them. As milliseconds they would be before
 /// March 1973.
 pub const LEAST_MILLIS: i64 = 100_000_000_000;
@@ -64,6 +66,13 @@ impl Place {
 /// Parses one number of a list of partitions.
 pub fn parse_partition(text: &str) -> Result<u32, &'static str> {
     text.trim().parse().map_err(|_| "expected a number from 0 on, or several with commas, such as 0,1,2")
+}
+
+/// Parses lists of partitions. An empty text has none.
+pub(crate) fn parse_partitions<'a>(lists: impl IntoIterator<Item = &'a str>) -> Result<Vec<u32>, Problem> {
+    let all = lists.into_iter().filter(|list| !list.trim().is_empty()).flat_map(|list| list.split(','));
+    all.map(|one| parse_partition(one).map_err(|why| Problem::invalid(format!("`partition`: {why}"))))
+        .collect()
 }
 
 /// Parses a place: a word, an offset, `-N` for the last N records, or a time.

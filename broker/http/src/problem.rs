@@ -79,9 +79,11 @@ impl Problem {
         Problem::new(status, code.name(), reason)
     }
 
-    /// The whole reply.
+    /// The whole reply. It has this problem as an extension.
     pub fn into_reply(self) -> Response {
-        reply(self.status, &self.to_json())
+        let mut response = reply(self.status, &self.to_json());
+        response.extensions_mut().insert(self);
+        response
     }
 
     /// The body of the reply.
@@ -111,7 +113,7 @@ pub fn guard(response: &mut Response) {
         (header::CONTENT_SECURITY_POLICY, "default-src 'none'; frame-ancestors 'none'"),
         (header::CACHE_CONTROL, "no-store"),
     ] {
-        response.headers_mut().insert(name, HeaderValue::from_static(value));
+        response.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));
     }
 }
 
@@ -133,6 +135,9 @@ impl From<ConnectError> for Problem {
             ConnectError::Refused { refusal, .. } => refusal.into(),
             ConnectError::NoBroker { address, reason } => {
                 Problem::unavailable(format!("cannot reach {address}: {reason}"))
+            }
+            ConnectError::OtherNode { wanted, .. } => {
+                Problem::unavailable(format!("cannot reach node {wanted}, which leads the partition"))
             }
             other => Problem::unavailable(other),
         }

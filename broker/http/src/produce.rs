@@ -51,7 +51,11 @@ pub async fn append(mut call: Call, body: Body) -> Answer {
         None => (StatusCode::OK, json!({ "ok": true })),
         Some(problem) if written == 0 => (problem.status, problem.to_json()),
         Some(problem) => {
-            let why = format!("{written} of {} records were written: {}", results.len(), problem.reason);
+            let why = format!(
+                "{written} of {} records were written. For another one: {}",
+                results.len(),
+                problem.reason
+            );
             (StatusCode::CONFLICT, Problem::new(StatusCode::CONFLICT, "partly_written", why).to_json())
         }
     };

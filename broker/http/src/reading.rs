@@ -3,11 +3,16 @@
 //! Invariant: the cursor is directly after the last record of each partition that [`Reading::next`] has
 //! returned or filtered out. Tested by `a_stream_goes_on_at_another_node_without_a_gap`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::time::Duration;
 
 use ringlog_broker_base::limits::HTTP_REQUEST_WITHIN;
-use ringlog_client::{AdminError, ConsumedRecord, Consumer, ConsumerEvent, Header, Position};
+use ringlog_client::{
+    AdminError, Client, ConsumedRecord, Consumer, ConsumerEvent, Header, Position, TopicInfo,
+};
 use ringlog_reactor::marks::mutant;
+use tokio::time::{Instant, timeout};
 
 use crate::call::Call;
 use crate::cursor::Cursor;
@@ -18,7 +23,11 @@ use crate::registry::Registry;
 use crate::users::User;
 
 /// A read often takes a few records and ends, so less is received in advance than a consumer would.
-const PREFETCH_BYTES: usize = 256 << 10;
+pub const PREFETCH_BYTES: usize = 256 << 10;
+/// No event says that a reader has reached an open transaction, so it looks at its positions so often.
+const LOOK_EVERY: Duration = Duration::from_millis(20);
+/// The other partitions wait so long for a preferred one, which may have no leader.
+const PREFERRED_FOR: Duration = Duration::from_millis(200);
 
 /// The header with the reason why a key or a value is not decoded.
 const UNDECODED: &str = "ringlog-undecoded";
@@ -41,6 +50,10 @@ pub struct Reading {
     decoder: Option<(Registry, User)>,
     /// A record that waits for its schema. It is here so that a dropped future does not lose it.
     undecoded: Option<ConsumedRecord>,
+    /// With `committed`: where the first open transaction of each partition began, or else its end.
+    stable_ends: BTreeMap<u32, i64>,
+    /// The only partition that is read, and until when.
+    preferred: Option<(u32, Instant)>,
 }
 
 impl Reading {
@@ -54,30 +67,13 @@ impl Reading {
         let (query, name) = (&call.query, call.part("topic"));
         let filters = query.all("filter").map(str::parse).collect::<Result<_, _>>();
         let filters = filters.map_err(|why| Problem::invalid(format!("`filter`: {why}")))?;
-        let chosen = query.all("partition").flat_map(|list| list.split(',')).map(position::parse_partition);
-        let chosen: BTreeSet<_> = chosen
-            .collect::<Result<_, _>>()
-            .map_err(|why| Problem::invalid(format!("`partition`: {why}")))?;
+        let chosen = BTreeSet::from_iter(position::parse_partitions(query.all("partition"))?);
         let from = query.get("from", position::parse)?.unwrap_or(Place::At(usual));
         let is_committed = query.switch("committed")?;
-        let decoder = query.get("decode", |text| match text.trim().eq_ignore_ascii_case("schema") {
-            true if call.registry.is_on() => Ok((call.registry.clone(), call.user.clone())),
-            true => Err("this broker has no schema registry; give it --registry on"),
-            false => Err("expected `schema`"),
-        })?;
+        let decoder = decoder(call)?;
 
         let client = call.inner().await?.client;
-        let topic = match client.admin().topic(name).await {
-            Err(AdminError::UnknownTopic { .. }) if cursor.is_some() => None,
-            found => {
-                Some(found?).filter(|topic| cursor.as_ref().is_none_or(|cursor| cursor.topic_id == topic.id))
-            }
-        };
-        let topic = topic.ok_or_else(|| {
-            Problem::topic_deleted(format!(
-                "the cursor is of a deleted topic, or of another one than `{name}`; begin again without it"
-            ))
-        })?;
+        let topic = find_topic(&client, name, cursor.as_ref()).await?;
         let has_all = cursor.as_ref().map_or(chosen.is_empty(), |cursor| cursor.has_all);
         let mut partitions =
             cursor.as_ref().map_or(chosen, |cursor| cursor.offsets.keys().copied().collect());
@@ -91,6 +87,8 @@ impl Reading {
             );
             return Err(Problem::invalid(why));
         }
+        let stable_ends =
+            if is_committed { stable_ends(&client, name, &partitions).await? } else { BTreeMap::new() };
         let offsets = match cursor {
             Some(cursor) => {
                 partitions.iter().map(|&one| (one, cursor.offsets.get(&one).copied().unwrap_or(0))).collect()
@@ -98,7 +96,12 @@ impl Reading {
             None => {
                 let all = partitions.iter().copied().collect();
                 let found = from.find_all(&client.admin(), name, all, HTTP_REQUEST_WITHIN / 3).await?;
-                found.into_iter().map(|(partition, found)| (partition, found.offset)).collect()
+                let mut offsets = BTreeMap::from_iter(
+                    found.into_iter().map(|(partition, found)| (partition, found.offset)),
+                );
+                // A later start would deliver a part of a transaction.
+                offsets.extend(stable_ends.iter().filter(|_| from == Place::At(Position::End)));
+                offsets
             }
         };
         let cursor = Cursor { topic_id: topic.id, has_all, offsets };
@@ -113,7 +116,29 @@ impl Reading {
             consumer = consumer.read_committed();
         }
         let consumer = consumer.build().await?;
-        Ok(Reading { cursor, consumer, filters, unfinished: partitions, decoder, undecoded: None })
+        Ok(Reading {
+            cursor,
+            consumer,
+            filters,
+            unfinished: partitions,
+            stable_ends,
+            preferred: None,
+            decoder,
+            undecoded: None,
+        })
+    }
+
+    /// Reads one partition before the others, and with each cursor another one. Otherwise the one that
+    /// answers first could fill every page.
+    pub fn prefer_one_partition(&mut self) {
+        let (mut hasher, count) = (DefaultHasher::new(), self.unfinished.len().max(1));
+        self.cursor.offsets.hash(&mut hasher);
+        let Some(&chosen) = self.unfinished.iter().nth(hasher.finish() as usize % count) else { return };
+        self.unfinished
+            .iter()
+            .filter(|other| **other != chosen)
+            .for_each(|other| drop(self.consumer.pause(*other)));
+        self.preferred = Some((chosen, Instant::now() + PREFERRED_FOR));
     }
 
     /// Whether all records were read that the partitions had a moment ago.
@@ -123,6 +148,28 @@ impl Reading {
 
     /// Waits for the next step. Dropping the future loses nothing.
     pub async fn next(&mut self) -> Result<Step, Problem> {
+        if self
+            .preferred
+            .take_if(|(one, until)| !self.unfinished.contains(one) || *until < Instant::now())
+            .is_some()
+        {
+            self.unfinished.iter().for_each(|partition| drop(self.consumer.resume(*partition)));
+        }
+        if self.preferred.is_none() && (self.stable_ends.is_empty() || self.is_at_end()) {
+            return self.next_step().await;
+        }
+        timeout(LOOK_EVERY, self.next_step()).await.unwrap_or_else(|_| {
+            let is_stable = |partition: &u32| {
+                self.stable_ends.get(partition).is_some_and(|end| {
+                    self.undecoded.is_none() && self.consumer.position(*partition) >= Some(*end)
+                })
+            };
+            self.unfinished.retain(|partition| !is_stable(partition));
+            Ok(Step::Passed(0))
+        })
+    }
+
+    async fn next_step(&mut self) -> Result<Step, Problem> {
         match self.next_event().await? {
             ConsumerEvent::Record(record) => {
                 self.unfinished.insert(record.partition);
@@ -166,6 +213,35 @@ impl Reading {
         self.undecoded = None;
         Ok(ConsumerEvent::Record(record))
     }
+}
+
+fn decoder(call: &Call) -> Result<Option<(Registry, User)>, Problem> {
+    call.query.get("decode", |text| match text.trim().eq_ignore_ascii_case("schema") {
+        true if call.registry.is_on() => Ok((call.registry.clone(), call.user.clone())),
+        true => Err("this broker has no schema registry; give it --registry on"),
+        false => Err("expected `schema`"),
+    })
+}
+
+async fn find_topic(client: &Client, name: &str, cursor: Option<&Cursor>) -> Result<TopicInfo, Problem> {
+    let topic = match client.admin().topic(name).await {
+        Err(AdminError::UnknownTopic { .. }) if cursor.is_some() => None,
+        found => Some(found?).filter(|topic| cursor.is_none_or(|cursor| cursor.topic_id == topic.id)),
+    };
+    let why = || {
+        format!("the cursor is of a deleted topic, or of another one than `{name}`; begin again without it")
+    };
+    topic.ok_or_else(|| Problem::topic_deleted(why()))
+}
+
+async fn stable_ends(
+    client: &Client,
+    topic: &str,
+    partitions: &BTreeSet<u32>,
+) -> Result<BTreeMap<u32, i64>, Problem> {
+    let consumer = client.consumer(topic).partitions(partitions.iter().copied()).read_committed();
+    let consumer = consumer.from(Position::End).build().await?;
+    Ok(partitions.iter().filter_map(|one| Some((*one, consumer.position(*one)?))).collect())
 }
 
 /// About the memory of a record.
