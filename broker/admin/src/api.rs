@@ -9,26 +9,32 @@
 //! Tested by `this_machine_needs_a_login_for_records`,
 //! `other_machines_get_records_only_if_the_operator_says_so` and `pages_of_other_sites_change_nothing`.
 
-use std::cell::{Cell, OnceCell};
+use std::cell::OnceCell;
 use std::rc::Rc;
+use std::sync::Arc;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use hyper::body::Incoming;
 use hyper::header::{self, HeaderMap};
 use hyper::{Method, Request, Response, StatusCode};
 use ringlog_broker_base::config::{Console, Mode};
-use ringlog_broker_base::cores::HOME_SHARD;
 use ringlog_broker_base::cores::connections::Reserved;
+use ringlog_broker_base::cores::{Cores, HOME_SHARD};
 use ringlog_broker_base::limits::MAX_HTTP_CONNECTIONS;
 use ringlog_broker_base::security::caller::{Caller, Proof};
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_http::console::{self, HasSession, LOGIN, LOGOUT};
 use ringlog_broker_http::registry::Port;
 use ringlog_broker_http::{Api, Body, Problem, User};
 use ringlog_reactor::marks::mutant;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
+use super::console::Node;
 use super::guards::{self, Hosts, Refusal, Visitor};
 use super::inner;
 use super::logins::Logins;
+use super::sessions::Sessions;
 use super::stage::{Phase, Stage};
 
 static CONNECTIONS: Semaphore = Semaphore::const_new(MAX_HTTP_CONNECTIONS);
@@ -42,55 +48,41 @@ pub struct Gate {
     console: Console,
     stage: Stage,
     logins: Logins,
-    /// The number of this node.
-    node: Cell<Option<u32>>,
+    sessions: Sessions,
+    /// The number of this node, and what its pages share.
+    node: OnceCell<(u32, Arc<console::Console>)>,
     /// Started by the first request.
     api: OnceCell<Api>,
 }
 
 impl Gate {
     pub fn new(console: Console, stage: Stage) -> Gate {
-        Gate { console, stage, logins: Logins::default(), node: Cell::default(), api: OnceCell::new() }
+        let (logins, sessions, node, api) = Default::default();
+        Gate { console, stage, logins, sessions, node, api }
     }
 
-    /// Answers a request for a path of the API, or with `registry` for the schema registry.
+    /// Answers a request for a path of the API or of the console, or with `registry` for the schema registry.
     pub async fn answer(
         &self,
         request: Request<Incoming>,
         hosts: &Hosts,
-        mut visitor: Visitor,
+        visitor: Visitor,
         place: &Place,
         registry: Option<Port>,
     ) -> Result<Response<Body>, Problem> {
-        let headers = request.headers();
-        hosts.check(text(headers, "host")).map_err(problem)?;
-        // A proxy on this machine passes on the requests of others.
-        visitor.caller.is_local &=
-            !["forwarded", "x-forwarded-for", "x-real-ip"].iter().any(|name| headers.contains_key(*name));
-        let changes = ![Method::GET, Method::HEAD].contains(request.method());
+        let mut request = request.map(Body::new);
         // An operator who switches the registry on means it to be used.
         let console =
             if registry.is_some() && self.stage.registry().is_on() { Console::On } else { self.console };
-        check_setting(console, &visitor.caller, changes)?;
-        if changes && !is_same_origin(headers) && !mutant("origin-unchecked") {
-            return Err(forbidden("a page of another site may change nothing here"));
+        let changes = ![Method::GET, Method::HEAD].contains(request.method());
+        let visitor = check_request(request.headers(), hosts, visitor, changes, console)?;
+        if !request.headers().contains_key(header::AUTHORIZATION)
+            && let Some(authorization) = self.sessions.open(request.headers())
+        {
+            request.headers_mut().insert(header::AUTHORIZATION, authorization);
+            request.extensions_mut().insert(HasSession);
         }
-        let not_now = || Problem::unavailable(format!("this broker is {}", self.stage.describe()));
-        let cores =
-            self.stage.active_cores().filter(|_| self.stage.phase() == Phase::Serving).ok_or_else(not_now)?;
-        let is_trusted = visitor.caller.is_local && mutant("console-open-on-loopback");
-        let caller = match visitor.caller.listener.authentication == Mode::Off || is_trusted {
-            true => visitor.caller,
-            false => {
-                let authorization = text(headers, header::AUTHORIZATION.as_str());
-                self.logins
-                    .check(&cores, visitor, authorization)
-                    .await
-                    .ok_or_else(not_now)?
-                    .map_err(problem)?
-            }
-        };
-        check_stranger(&caller)?;
+        let (cores, caller) = self.authenticate(request.headers(), visitor).await?;
         if place.get().is_none() && !mutant("stream-evicts-probe") {
             let free = CONNECTIONS.try_acquire().ok().zip(cores.connections().reserve());
             // Without a place, a client of the registry gets its answer, and its connection ends.
@@ -98,15 +90,103 @@ impl Gate {
                 return Err(Problem::unavailable("this broker has no room for another connection"));
             }
         }
-        if self.node.get().is_none() {
-            self.node.set(cores.call(HOME_SHARD, async |home: Rc<Shard>| home.node().number).await);
-        }
-        let node = self.node.get().ok_or_else(not_now)?;
+        let (node, shared) = self.node(&cores).await.ok_or_else(|| self.not_now())?;
+        request.extensions_mut().insert(shared);
         let user = User { dialer: inner::dialer(cores, node, caller.clone()), caller, node };
         Ok(match registry {
-            Some(port) => self.stage.registry().answer(request.map(Body::new), &user, port).await,
-            None => self.api()?.answer(request.map(Body::new), user).await,
+            Some(port) => self.stage.registry().answer(request, &user, port).await,
+            None => self.api()?.answer(request, user).await,
         })
+    }
+
+    /// Answers a request for the console. A browser without a login gets the form for one.
+    pub async fn answer_with_page(
+        &self,
+        request: Request<Incoming>,
+        hosts: &Hosts,
+        visitor: Visitor,
+        place: &Place,
+    ) -> Response<Body> {
+        let (uri, is_post) = (request.uri().clone(), request.method() == Method::POST);
+        let answered = match console::file(uri.path()).filter(|_| self.console != Console::Off) {
+            Some(file) => Ok(file),
+            None if [LOGIN, LOGOUT].contains(&uri.path()) => {
+                self.log_in_or_out(request, hosts, visitor).await
+            }
+            None => self.answer(request, hosts, visitor, place, None).await,
+        };
+        answered.unwrap_or_else(|problem| match problem.status {
+            StatusCode::UNAUTHORIZED if !is_post => {
+                console::redirect(LOGIN, &[("next", uri.path_and_query().map_or("", |next| next.as_str()))])
+            }
+            _ => console::refusal_page(&problem),
+        })
+    }
+
+    async fn log_in_or_out(
+        &self,
+        request: Request<Incoming>,
+        hosts: &Hosts,
+        visitor: Visitor,
+    ) -> Result<Response<Body>, Problem> {
+        let (mut head, body) = request.into_parts();
+        let is_post = head.method == Method::POST;
+        // A login changes no data.
+        let console = if self.console == Console::ReadOnly { Console::On } else { self.console };
+        let visitor = check_request(&head.headers, hosts, visitor, is_post, console)?;
+        let next = field(head.uri.query().unwrap_or_default().as_bytes(), "next");
+        let cookie = match head.uri.path() {
+            _ if visitor.caller.listener.authentication == Mode::Off => None,
+            _ if !is_post => return Ok(console::login_page(&next, None)),
+            LOGOUT => Some(self.sessions.end(&head.headers)),
+            _ => {
+                let form = console::read_form(Body::new(body)).await?;
+                let authorization = match (field(&form, "user").trim(), field(&form, "password")) {
+                    ("", token) => format!("Bearer {}", token.trim()),
+                    (user, password) => format!("Basic {}", STANDARD.encode(format!("{user}:{password}"))),
+                };
+                head.headers
+                    .insert(header::AUTHORIZATION, authorization.try_into().map_err(Problem::invalid)?);
+                match self.authenticate(&head.headers, visitor).await {
+                    Ok((_, caller)) => {
+                        self.sessions.begin(&head.headers, &caller.principal.user, caller.has_tls)
+                    }
+                    Err(problem) => return Ok(console::login_page(&next, Some(&problem.reason))),
+                }
+            }
+        };
+        let mut response = console::redirect(&next, &[]);
+        response.headers_mut().extend(cookie.map(|cookie| (header::SET_COOKIE, cookie)));
+        Ok(response)
+    }
+
+    fn not_now(&self) -> Problem {
+        Problem::unavailable(format!("this broker is {}", self.stage.describe()))
+    }
+
+    async fn authenticate(&self, headers: &HeaderMap, visitor: Visitor) -> Result<(Cores, Caller), Problem> {
+        let cores = self.stage.active_cores().filter(|_| self.stage.phase() == Phase::Serving);
+        let cores = cores.ok_or_else(|| self.not_now())?;
+        let is_trusted = visitor.caller.is_local && mutant("console-open-on-loopback");
+        let caller = match visitor.caller.listener.authentication == Mode::Off || is_trusted {
+            true => visitor.caller,
+            false => {
+                let checked = self.logins.check(&cores, visitor, text(headers, "authorization")).await;
+                checked.ok_or_else(|| self.not_now())?.map_err(problem)?
+            }
+        };
+        check_stranger(&caller)?;
+        Ok((cores, caller))
+    }
+
+    async fn node(&self, cores: &Cores) -> Option<(u32, Arc<console::Console>)> {
+        if let Some(node) = self.node.get() {
+            return Some(node.clone());
+        }
+        let number = cores.call(HOME_SHARD, async |home: Rc<Shard>| home.node().number).await?;
+        let host = Box::new(Node { number, cores: cores.clone(), stage: self.stage.clone() });
+        let shared = console::Console::new(host, self.console == Console::ReadOnly);
+        Some(self.node.get_or_init(|| (number, shared)).clone())
     }
 
     fn api(&self) -> Result<&Api, Problem> {
@@ -117,6 +197,30 @@ impl Gate {
             .map_err(|error| Problem::unavailable(format!("cannot start a thread: {error}")))?;
         Ok(self.api.get_or_init(|| api))
     }
+}
+
+/// The checks that need no login.
+fn check_request(
+    headers: &HeaderMap,
+    hosts: &Hosts,
+    mut visitor: Visitor,
+    changes: bool,
+    console: Console,
+) -> Result<Visitor, Problem> {
+    hosts.check(text(headers, "host")).map_err(problem)?;
+    // A proxy on this machine passes on the requests of others.
+    visitor.caller.is_local &=
+        !["forwarded", "x-forwarded-for", "x-real-ip"].iter().any(|name| headers.contains_key(*name));
+    check_setting(console, &visitor.caller, changes)?;
+    if changes && !is_same_origin(headers) && !mutant("origin-unchecked") {
+        return Err(forbidden("a page of another site may change nothing here"));
+    }
+    Ok(visitor)
+}
+
+/// A field of a form or of a query.
+fn field(encoded: &[u8], name: &str) -> String {
+    form_urlencoded::parse(encoded).find(|(own, _)| own == name).unwrap_or_default().1.into_owned()
 }
 
 fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {

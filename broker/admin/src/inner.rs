@@ -11,13 +11,15 @@ use std::task::{Context, Poll};
 use ringlog_broker_base::cores::connections::Reserved;
 use ringlog_broker_base::cores::inner::InnerPort;
 use ringlog_broker_base::cores::{Cores, HOME_SHARD};
-use ringlog_broker_base::limits::PEER_CONNECT_WITHIN;
+use ringlog_broker_base::limits::{MAX_FIGURES_BYTES, PEER_CONNECT_WITHIN};
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::replica::inner_clients::opening_for;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_client::dialer::{Dialer, Duplex};
 use ringlog_protocol::limits::MAX_HANDSHAKE_BYTES;
 use ringlog_reactor::net::{self, SocketParts};
+use ringlog_replication::introduction::Opening;
 use ringlog_replication::packet::{HEADER_BYTES, Packet, lengths};
 use ringlog_security::tls::Connector;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
@@ -37,7 +39,7 @@ pub fn dialer(cores: Cores, own: u32, caller: Caller) -> Dialer {
                 reserved.ok_or_else(|| io::Error::other("this broker has no room for another connection"))?;
             let stream = match node == own {
                 true => to_this_node(&cores, caller).await?,
-                false => to_other_node(&cores, node, caller).await?,
+                false => to_other_node(&cores, node, opening_for(&caller)).await?,
             };
             Ok(Box::new(Counted(stream, reserved)) as Box<dyn Duplex>)
         })
@@ -56,9 +58,18 @@ async fn to_this_node(cores: &Cores, caller: Caller) -> io::Result<Box<dyn Duple
     Ok(Box::new(UnixStream::from_std(own)?))
 }
 
-async fn to_other_node(cores: &Cores, node: u32, caller: Caller) -> io::Result<Box<dyn Duplex>> {
+/// Asks another node for figures of the console.
+pub async fn ask(cores: &Cores, node: u32, question: String) -> io::Result<Vec<u8>> {
+    let mut stream = to_other_node(cores, node, Opening::Question(question)).await?;
+    let mut answer = vec![0; (stream.read_u32_le().await? as usize).min(MAX_FIGURES_BYTES)];
+    stream.read_exact(&mut answer).await?;
+    Ok(answer)
+}
+
+async fn to_other_node(cores: &Cores, node: u32, opening: Opening) -> io::Result<Box<dyn Duplex>> {
     let find = async move |home: Rc<Shard>| {
-        let route = home.replicas().ok_or("this broker belongs to no cluster")?.route_to(node, &caller).await;
+        let route =
+            home.replicas().ok_or("this broker belongs to no cluster")?.route_to(node, &opening).await;
         Ok::<_, &str>((route, home.security().node().connector()))
     };
     let (route, tls) = cores.call(HOME_SHARD, find).await.ok_or_else(stopping)?.map_err(io::Error::other)?;

@@ -7,7 +7,8 @@
 //! the cores. `health`, `metrics` and `top` turn that into pages.
 //!
 //! The port also has the paths of `ringlog_broker_http`. `api` and `logins` let their requests in, and
-//! `inner` connects their handlers with the cluster.
+//! `inner` connects their handlers with the cluster. For the console, `recorder` keeps a `history`,
+//! `sessions` has the logins of browsers, and `console` lends it the node.
 //!
 //! Invariants:
 //! - No core waits for this thread, and no core works for it for long without a pause (`pace`).
@@ -19,10 +20,13 @@
 #![forbid(unsafe_code)]
 
 mod api;
+mod console;
 mod core_report;
 mod exposition;
 mod guards;
+mod half_close;
 mod health;
+mod history;
 mod inner;
 mod lag;
 mod logins;
@@ -31,14 +35,16 @@ mod observer;
 mod pace;
 mod process;
 mod queues;
+mod recorder;
 mod refreshed;
 mod registry;
 mod server;
+mod sessions;
 mod stage;
 pub mod top;
 
 use std::io;
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
 use ringlog_broker_http::registry::Port;
 use ringlog_reactor::probe;
@@ -47,7 +53,7 @@ use self::guards::Hosts;
 use self::server::Server;
 pub use self::server::{LISTEN_HEADER, THREADS};
 pub use self::stage::{Phase, Stage};
-use ringlog_broker_base::config::{AdminConfig, BrokerConfig, NodeConfig};
+use ringlog_broker_base::config::{AdminConfig, BrokerConfig, Console, NodeConfig};
 use ringlog_broker_base::limits::MAX_ADMIN_CONNECTIONS;
 
 /// Opens the admin port, if the settings have one, and takes its descriptors from those of the node. If that
@@ -90,6 +96,14 @@ pub fn start_registry(config: &mut NodeConfig, stage: &Stage) -> io::Result<()> 
 fn try_start(admin: &AdminConfig, all: &mut NodeConfig, stage: &Stage) -> io::Result<()> {
     let address = serve(TcpListener::bind(admin.listen)?, Port::Admin, &admin.names, all, stage)?;
     tracing::info!("health checks and metrics are at http://{address}/");
+    if all.console != Console::Off {
+        let local = if address.ip().is_unspecified() {
+            (Ipv4Addr::LOCALHOST, address.port()).into()
+        } else {
+            address
+        };
+        tracing::info!("the console is at http://{local}/console");
+    }
     Ok(())
 }
 

@@ -5,6 +5,7 @@
 //! Tested by `wrong_requests_and_idle_connections_do_not_keep_probes_out` and
 //! `streams_and_probes_do_not_replace_each_other`.
 
+use std::cell::Cell;
 use std::convert::Infallible;
 use std::pin::pin;
 use std::rc::{Rc, Weak};
@@ -19,7 +20,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use ringlog_broker_base::config::{ListenerConfig, NodeConfig};
+use ringlog_broker_base::config::{Console, ListenerConfig, NodeConfig};
 use ringlog_broker_base::cores::HOME_SHARD;
 use ringlog_broker_base::limits::{
     ADMIN_REPLY_WITHIN, HTTP_IDLE_FOR, MAX_ADMIN_PAGE_BYTES, MAX_ADMIN_REQUEST_BYTES,
@@ -29,7 +30,7 @@ use ringlog_broker_base::security::by_machine::ByMachine;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_http::registry::{self, Port, Registry};
-use ringlog_broker_http::{Body, Problem, has_path};
+use ringlog_broker_http::{Body, Problem, console, has_path, keep_event_source};
 use ringlog_reactor::Workers;
 use serde_json::json;
 use socket2::SockRef;
@@ -43,12 +44,15 @@ use tokio_rustls::TlsAcceptor;
 use super::api::{Gate, Place};
 use super::exposition::{self, Format};
 use super::guards::{self, Hosts, Refusal, Visitor};
+use super::half_close::Receiving;
 use super::observer::{Observer, Snapshot};
+use super::recorder::Recorder;
 use super::stage::Stage;
 use super::top::{self, View};
 use super::{health, metrics};
 
 const INDEX: &str = "Ringlog
+/console             topics, records, groups and nodes, for a browser
 /health/live         the process works, also during a recovery
 /health/ready        it serves clients
 /health/cluster      all nodes run, and all replicas are in sync
@@ -85,6 +89,17 @@ pub struct Server {
     listen: HeaderValue,
     /// That of `--registry-listen` has only the registry.
     port: Port,
+    has_console: bool,
+}
+
+/// What a request is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    /// Health or metrics.
+    Probe,
+    Api,
+    Console,
+    Registry,
 }
 
 /// A page that counts in [`UNREAD`] until it is dropped.
@@ -103,13 +118,26 @@ impl Server {
     /// For the node that reports to `stage`.
     pub fn new(stage: Stage, config: NodeConfig, hosts: Hosts, port: Port) -> Rc<Server> {
         let gate = Gate::new(config.console, stage.clone());
+        let has_console = port == Port::Admin && config.console != Console::Off;
         let (listener, config) = (Arc::new(config.admin_listener()), config.broker);
         let listen = HeaderValue::try_from(config.listen.to_string()).expect("an address is ASCII");
-        Rc::new(Server { observer: Observer::new(stage, config), gate, hosts, listener, listen, port })
+        Rc::new(Server {
+            observer: Observer::new(stage, config),
+            gate,
+            hosts,
+            listener,
+            listen,
+            port,
+            has_console,
+        })
     }
 
     /// Serves at most so many connections at a time, forever.
     pub async fn accept(self: Rc<Self>, listener: TcpListener, most: usize) {
+        if self.has_console {
+            let (this, questions) = (Rc::clone(&self), self.observer.stage.questions());
+            spawn_local(async move { Recorder::run(&this.observer, questions).await });
+        }
         let mut open: ByMachine<(JoinHandle<()>, Weak<Place>)> = ByMachine::default();
         loop {
             let Ok((socket, from)) = listener.accept().await else {
@@ -173,20 +201,13 @@ impl Server {
     }
 
     async fn serve(&self, stream: impl AsyncRead + AsyncWrite + Unpin, caller: Visitor, place: &Place) {
+        let is_patient = Cell::new(false);
         let answer = |request: Request<Incoming>| {
-            let caller = caller.clone();
+            let (caller, kind) = (caller.clone(), self.kind_of(request.uri().path()));
+            is_patient.set(kind == Kind::Probe);
             async move {
-                let is_for_registry = self.port == Port::Own || Registry::has_path(request.uri().path());
-                let mut response = match has_path(request.uri().path()) {
-                    _ if is_for_registry => self.answer_for_registry(request, caller, place).await,
-                    true => self
-                        .gate
-                        .answer(request, &self.hosts, caller, place, None)
-                        .await
-                        .unwrap_or_else(Problem::into_reply),
-                    false => self.answer(&request, caller).await.unwrap_or_else(refuse),
-                };
-                if place.get().is_none() {
+                let mut response = self.answer_any(kind, request, caller, place).await;
+                if place.get().is_none() || kind == Kind::Probe {
                     response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
                 }
                 response.headers_mut().insert(LISTEN_HEADER, self.listen.clone());
@@ -194,10 +215,44 @@ impl Server {
             }
         };
         let mut settings = http1::Builder::new();
-        settings.half_close(true).max_buf_size(MAX_ADMIN_REQUEST_BYTES);
-        settings.timer(TokioTimer::new()).header_read_timeout(HTTP_IDLE_FOR);
+        settings
+            .max_buf_size(MAX_ADMIN_REQUEST_BYTES)
+            .timer(TokioTimer::new())
+            .header_read_timeout(HTTP_IDLE_FOR);
+        let (stream, sending) = tokio::io::split(stream);
+        let stream = tokio::io::join(Receiving { stream, is_patient: &is_patient }, sending);
         // The client has its error, or has left.
         let _ = settings.serve_connection(TokioIo::new(stream), service_fn(answer)).await;
+    }
+
+    fn kind_of(&self, path: &str) -> Kind {
+        match path {
+            _ if self.port == Port::Own || Registry::has_path(path) => Kind::Registry,
+            _ if console::has_path(path) => Kind::Console,
+            _ if has_path(path) => Kind::Api,
+            _ => Kind::Probe,
+        }
+    }
+
+    async fn answer_any(
+        &self,
+        kind: Kind,
+        request: Request<Incoming>,
+        caller: Visitor,
+        place: &Place,
+    ) -> Response<Body> {
+        match kind {
+            Kind::Registry => self.answer_for_registry(request, caller, place).await,
+            Kind::Console => self.gate.answer_with_page(request, &self.hosts, caller, place).await,
+            Kind::Api => {
+                let is_event_source =
+                    request.headers().get(header::ACCEPT).is_some_and(|it| it == "text/event-stream");
+                let answered = self.gate.answer(request, &self.hosts, caller, place, None).await;
+                let response = answered.unwrap_or_else(Problem::into_reply);
+                if is_event_source { keep_event_source(response) } else { response }
+            }
+            Kind::Probe => self.answer(&request, caller).await.unwrap_or_else(refuse),
+        }
     }
 
     async fn answer_for_registry(
@@ -222,6 +277,10 @@ impl Server {
         let path = request.uri().path().trim_end_matches('/');
         let view = path.strip_prefix("/api/v1/top/").and_then(|name| View::from_str(name, true).ok());
         let table = match path {
+            // Only a browser that opens a page sends this.
+            "" if self.has_console && request.headers().contains_key(header::UPGRADE_INSECURE_REQUESTS) => {
+                return Ok(console::redirect("/console", &[]));
+            }
             "" => return Ok(reply(StatusCode::OK, "text/plain; charset=utf-8", INDEX)),
             "/health/live" => return self.verdict(health::live(&self.observer).await),
             "/health/ready" => return self.verdict(health::ready(&self.observer).await),

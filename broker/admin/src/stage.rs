@@ -6,8 +6,15 @@ use std::time::{Duration, Instant, SystemTime};
 use ringlog_broker_base::cores::Cores;
 use ringlog_broker_base::security::node::NodeSecurity;
 use ringlog_broker_http::registry::Registry;
+use ringlog_reactor::mailbox::{Receiver, Sender, channel};
 
 use super::process;
+
+/// A question for the figures of the console, as JSON, and where its answer goes.
+pub(super) type Asked = (String, Sender<Vec<u8>>);
+
+/// Further questions get no answer while so many wait.
+const WAITING_QUESTIONS: usize = 64;
 
 /// The steps in the life of a node, in their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +43,7 @@ struct State {
     security: Option<Arc<NodeSecurity>>,
     cores: Option<Cores>,
     registry: Registry,
+    recorder: Option<Sender<Asked>>,
 }
 
 impl Default for Stage {
@@ -49,6 +57,7 @@ impl Default for Stage {
             security: None,
             cores: None,
             registry: Registry::default(),
+            recorder: None,
         })))
     }
 }
@@ -127,6 +136,21 @@ impl Stage {
     /// The schema registry, which may be off.
     pub(super) fn registry(&self) -> Registry {
         self.state().registry.clone()
+    }
+
+    /// The questions of [`Stage::figures`], from now on.
+    pub(super) fn questions(&self) -> Receiver<Asked> {
+        let (sender, receiver) = channel(WAITING_QUESTIONS);
+        self.state().recorder = Some(sender);
+        receiver
+    }
+
+    /// Answers a question of a console. `None`: this node records no figures, or is too busy.
+    #[doc(hidden)]
+    pub async fn figures(&self, question: String) -> Option<Vec<u8>> {
+        let (sender, answer) = channel(1);
+        self.state().recorder.as_ref()?.try_send((question, sender)).ok()?;
+        answer.recv().await
     }
 
     /// When the node has started, and how long its recovery has taken.

@@ -52,7 +52,12 @@ fn alarms(all: &Snapshot) -> Vec<String> {
     if all.stage.phase() != Phase::Serving {
         return vec![all.stage.describe()];
     }
-    let mut alarms = all.cluster.as_deref().map(health::faults).unwrap_or_default();
+    [all.cluster.as_deref().map(health::faults).unwrap_or_default(), alarms_of_cores(all)].concat()
+}
+
+/// What is wrong with the cores of this node.
+pub(super) fn alarms_of_cores(all: &Snapshot) -> Vec<String> {
+    let mut alarms = Vec::new();
     for (number, core) in all.cores.iter().enumerate() {
         match core.as_deref().map(|core| (&core.health, core.logs.quarantined)) {
             None => alarms.push(format!("core {number} does not answer")),

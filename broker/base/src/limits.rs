@@ -605,6 +605,38 @@ pub const DECODING_ALLOWED_FOR: Duration = Duration::from_secs(1);
 /// The most pairs of a user and a schema for which that is remembered.
 pub const MAX_DECODING_PERMISSIONS: usize = 1_024;
 
+// The console.
+
+/// A page waits so long for the figures of a node, and twice as long for the cluster.
+pub const CONSOLE_ANSWER_WITHIN: Duration = Duration::from_secs(2);
+/// For so long all pages show the same figures.
+pub const CONSOLE_FIGURES_SHARED_FOR: Duration = Duration::from_secs(1);
+/// After this time a search shows what it has, and its next request goes on.
+pub const CONSOLE_SEARCH_STEP: Duration = Duration::from_millis(500);
+/// A search asks after each so many records whether it should go on.
+pub const CONSOLE_SEARCH_RECORDS: i64 = 2_000_000;
+/// The most partitions whose records a page reads.
+pub const MAX_CONSOLE_PARTITIONS: usize = 256;
+/// The busiest clients of a node that are listed.
+pub const MAX_CONSOLE_CLIENTS: usize = 2_000;
+/// The longest time of a login with the form.
+pub const CONSOLE_SESSION_FOR: Duration = Duration::from_hours(12);
+/// A further login of a user ends the oldest one.
+pub const MAX_CONSOLE_SESSIONS_OF_USER: usize = 32;
+/// A node takes a sample so often while no page is open.
+pub const HISTORY_EVERY: Duration = Duration::from_secs(10);
+/// The least time of a point of the history, and how many such points are kept.
+pub const HISTORY_TIERS: [(Duration, usize); 3] =
+    [(Duration::from_millis(1_900), 160), (Duration::from_secs(19), 190), (Duration::from_secs(295), 295)];
+/// A point has so many topics, the busiest ones, and so many groups.
+pub const HISTORY_NAMES: usize = 200;
+/// The most memory of the history.
+pub const MAX_HISTORY_BYTES: usize = 8 << 20;
+/// The most slots that one question asks for.
+pub const MAX_HISTORY_SLOTS: usize = 10_000;
+/// The most bytes of the figures of one node.
+pub const MAX_FIGURES_BYTES: usize = 64 << 20;
+
 // The admin port.
 
 /// The most connections at a time. A new one replaces the oldest of the machine with the most.

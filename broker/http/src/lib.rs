@@ -8,15 +8,17 @@
 //! library, which acts as the user. So the leader of a partition checks ACLs and quotas, as for any client.
 //!
 //! `json` and `position` are the forms of records and offsets that the command line has too. `registry` is
-//! the schema registry.
+//! the schema registry, and `console` has the pages for people, with the `figures` of all nodes.
 #![forbid(unsafe_code)]
 
 mod body;
 mod call;
 mod cancel;
+pub mod console;
 mod cursor;
 pub mod describe;
 mod descriptions;
+pub mod figures;
 mod filter;
 mod groups;
 mod jobs;

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::time::Duration;
 
-use ringlog_reactor::units::{parse_span, span};
+use ringlog_reactor::units::parse_span;
 
 use crate::problem::Problem;
 
@@ -33,6 +33,12 @@ impl Query {
     /// All values of a parameter that may be repeated.
     pub fn all(&self, name: &str) -> impl Iterator<Item = &str> {
         self.0.iter().filter(move |(own, _)| own == name).map(|(_, value)| &**value)
+    }
+
+    /// All parameters but these.
+    pub fn without(&self, names: &[&str]) -> Vec<(&str, &str)> {
+        let all = self.0.iter().map(|(name, value)| (&**name, &**value));
+        all.filter(|(name, _)| !names.contains(name)).collect()
     }
 
     /// The value of a parameter.
@@ -70,9 +76,9 @@ impl Query {
             let time = if text.trim() == "0" { Some(Duration::ZERO) } else { parse_span(text) };
             time.filter(|time| range.contains(time)).ok_or_else(|| {
                 format!(
-                    "expected a time from {} to {} with its unit, such as 5s",
-                    span(*range.start()),
-                    span(*range.end())
+                    "expected a time with its unit, such as 5s or 2m, from {} to {} seconds",
+                    range.start().as_secs(),
+                    range.end().as_secs()
                 )
             })
         })

@@ -197,8 +197,8 @@ impl GivenData {
     }
 }
 
-/// The text of a field of a compact object. The library's `RawValue` would do this, but its feature changes how
-/// the whole binary parses a `Value`, and lets input pass the limit on depth.
+/// The text of a field of a compact object. The library's `RawValue` would do this, but its feature changes
+/// how the whole binary parses a `Value`, and lets input pass the limit on depth.
 fn field<'a>(object: &'a [u8], name: &str) -> Option<&'a [u8]> {
     // `rest` begins with the brace or the comma before a field.
     let mut rest = object;

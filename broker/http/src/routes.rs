@@ -14,7 +14,7 @@ use futures_util::future::BoxFuture;
 use crate::call::{Answer, Call};
 use crate::problem::Problem;
 use crate::users::Users;
-use crate::{descriptions, groups, jobs, produce, read, rest_proxy, stream};
+use crate::{console, descriptions, groups, jobs, produce, read, rest_proxy, stream};
 
 const PREFIX: &str = "/api/v1";
 const OPENAPI: &str = include_str!("../openapi.yaml");
@@ -68,7 +68,7 @@ pub fn router() -> Router {
             Problem::new(status, "unknown_route", format!("{what}; {PREFIX}/openapi.yaml lists the requests"))
         }
     };
-    router
+    console::add_routes(router, &users)
         .fallback(unknown(StatusCode::NOT_FOUND, "there is no such path"))
         .method_not_allowed_fallback(unknown(StatusCode::METHOD_NOT_ALLOWED, "this path has other methods"))
 }

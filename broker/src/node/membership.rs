@@ -4,6 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::rc::Rc;
 
+use ringlog_broker_admin::Stage;
 use ringlog_broker_base::config::{Begin, BrokerConfig, ClusterConfig, NodeAddress};
 use ringlog_broker_base::cores::{Cores, JoinCluster, Membership};
 use ringlog_broker_base::metadata::cluster_file::ClusterFile;
@@ -259,7 +260,12 @@ impl Member {
     ///
     /// # Panics
     /// If the start was not [begun](Member::begin).
-    pub(super) async fn join(self, cores: &Cores, damaged: Vec<PartitionId>) -> Result<Task<()>, StartError> {
+    pub(super) async fn join(
+        self,
+        cores: &Cores,
+        stage: &Stage,
+        damaged: Vec<PartitionId>,
+    ) -> Result<Task<()>, StartError> {
         let Membership { identity, introduction, .. } = self.membership.expect("the start was begun");
         let listeners = self
             .addresses
@@ -281,6 +287,7 @@ impl Member {
             founder: self.founder,
             security: self.security,
             cores: cores.clone(),
+            stage: stage.clone(),
         };
         let accepting = spawn(peer_acceptor::accept(self.listener, host));
         let join = JoinCluster { file: self.file, starts: self.starts, info, damaged };

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_admin::Stage;
 use ringlog_broker_base::cores::inner::InnerPort;
 use ringlog_broker_base::cores::{ClusterMessage, CoreMessage, Cores, HOME_SHARD};
 use ringlog_broker_base::limits::{HANDSHAKE_WITHIN, MAX_INNER_CLIENT_BYTES, MAX_PEER_HANDSHAKES};
@@ -38,6 +39,8 @@ pub struct Host {
     pub cores: Cores,
     /// Its certificates.
     pub security: Rc<Security>,
+    /// Has the figures for the console.
+    pub stage: Stage,
 }
 
 /// Accepts nodes forever.
@@ -92,6 +95,16 @@ impl Host {
         }
     }
 
+    /// Gives the console of another node the figures of this one. Any other asker gets no answer.
+    async fn answer(&self, stream: Stream, hello: Hello, question: String) -> Option<()> {
+        let check = async move |home: Rc<Shard>| home.replicas()?.check_member(&hello).ok();
+        self.cores.call(HOME_SHARD, check).await??;
+        let figures = self.stage.figures(question).await?;
+        let length = u32::try_from(figures.len()).ok()?.to_le_bytes().to_vec();
+        let answer = [Packet::Welcome { from: self.identity.me }.encode(0), length, figures];
+        stream.send(answer.map(Into::into).into()).await.ok()
+    }
+
     /// Passes the connection of another node to the shard that it wants.
     async fn greeted(&self, stream: Stream, hello: Hello) {
         let mut other = OtherNode {
@@ -109,6 +122,10 @@ impl Host {
                 }
                 Ok(Ok(Opening::InnerClient(client))) => {
                     return self.serve_inner(stream, checked.map(|()| (hello, client))).await;
+                }
+                Ok(Ok(Opening::Question(question))) if checked.is_ok() => {
+                    let _sent = timeout(HANDSHAKE_WITHIN, self.answer(stream, hello, question)).await;
+                    return;
                 }
                 _ => return,
             }

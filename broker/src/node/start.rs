@@ -135,7 +135,7 @@ async fn run_in_folder(
     let serving = async {
         let membership = match member {
             None => None,
-            Some(member) => Some(ports.refuse_during(member.join(&cores, damaged)).await?),
+            Some(member) => Some(ports.refuse_during(member.join(&cores, stage, damaged)).await?),
         };
         let acceptor = Acceptor::new(metadata.node.node, &cores, share, security);
         stage.enter(Phase::Serving);

@@ -4,26 +4,18 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::ops::Range;
 
+use ringlog_client::{Client, Record, block_on};
 use ringlog_replication::introduction::{INTRODUCED, InnerClient, Opening};
 use ringlog_replication::packet::{Hello, Packet};
 use ringlog_replication::quorum::voter::Voter;
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
 use super::cluster::Cluster;
-use super::helpers::{Broker, folder, ringlog, run};
-use super::web::{Reply, Web, password_file};
+use super::helpers::{Broker, folder, patiently, ringlog, run};
+use super::web::{Reply, Web, password_file, started, with_users};
 
 const RECORDS: &str = "/api/v1/topics/t/records";
 const STREAM: &str = "/api/v1/topics/t/stream";
-
-/// A broker with the topic `t`.
-fn started(partitions: u32, flags: &[&str]) -> (Web, Broker, TempDir) {
-    let data = folder();
-    let broker = Broker::start_with(data.path(), &[&["--cores", "2"], flags].concat());
-    broker.create_topic("t", partitions);
-    (Web::of(&broker), broker, data)
-}
 
 fn send_lines(web: &Web, lines: &str) -> Reply {
     web.with("content-type", "application/x-ndjson").post(RECORDS, lines)
@@ -122,7 +114,7 @@ fn a_stream_goes_on_at_another_node_without_a_gap() {
     send_numbers(&webs[1], 0..300);
     let mut numbers = Vec::new();
     let mut take = |events: &mut dyn Iterator<Item = (String, String)>, last_id: &mut String, count| {
-        for (id, data) in events.filter(|(_, data)| !data.is_empty()).take(count) {
+        for (id, data) in events.filter(|(_, data)| data != "{}").take(count) {
             numbers.push(number_of(&serde_json::from_str(&data).expect("it is JSON")));
             *last_id = id;
         }
@@ -158,26 +150,6 @@ fn streams_and_probes_do_not_replace_each_other() {
     for stream in &mut streams {
         assert!(stream.any(|(_, data)| data.contains("\"value\":\"7\"")));
     }
-}
-
-/// A broker with logins and the topic `t`, on which `ann` and `bob` may do everything.
-fn with_users() -> (Web, impl Fn(&[&str]) + use<>) {
-    let data = folder();
-    let password = password_file(data.path());
-    let flags = ["--cores", "1", "--admin-password-file", &password];
-    let broker = Broker::start_with(&data.path().join("data"), &flags);
-    let web = Web::of(&broker);
-    let as_admin = move |arguments: &[&str]| {
-        let password = password_file(data.path());
-        broker.run(&[arguments, &["--user", "admin", "--password-file", &password]].concat());
-    };
-    as_admin(&["topic", "create", "t"]);
-    for user in ["ann", "bob"] {
-        as_admin(&["user", "add", user, "--new-password-file", &password]);
-        as_admin(&["acl", "add", user, "all", "--topic", "t"]);
-        as_admin(&["acl", "add", user, "all", "--group", "q"]);
-    }
-    (web, as_admin)
 }
 
 #[test]
@@ -309,4 +281,79 @@ fn pages_of_other_sites_change_nothing() {
     web.with("host", "other.example").get(RECORDS).is(421, "--admin-names");
     web.with("origin", &format!("http://{}", web.admin)).post(RECORDS, "1").ok();
     assert_eq!(read_all(&web, "").len(), 1);
+}
+
+#[test]
+fn a_client_that_has_left_takes_no_job_and_keeps_no_place() {
+    let (web, _broker, _data) = started(1, &[]);
+    let request = |line: &str| {
+        let mut stream = TcpStream::connect(&web.admin).expect("it accepts");
+        stream.write_all(format!("{line} HTTP/1.1\r\n\r\n").as_bytes()).expect("it reads");
+        stream
+    };
+    let waiting = request("POST /api/v1/topics/t/queues/q/jobs?wait=60s&lock=1h");
+    let workers = |count: u64| move |reply: &Reply| reply.status == 200 && reply.ok()["workers"] == count;
+    web.until("/api/v1/groups/q", workers(1));
+    drop(waiting);
+    web.until("/api/v1/groups/q", workers(0));
+    send_numbers(&web, 0..1);
+    assert_eq!(web.post("/api/v1/topics/t/queues/q/jobs?wait=50s", "").ok()["jobs"][0]["deliveries"], 1);
+
+    // A script that has sent a probe still gets the answer.
+    let (mut probe, mut answer) = (request("GET /metrics"), String::new());
+    probe
+        .shutdown(std::net::Shutdown::Write)
+        .and_then(|()| probe.read_to_string(&mut answer))
+        .expect("it answers");
+    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+}
+
+#[test]
+fn a_busy_partition_does_not_starve_the_others() {
+    let (web, _broker, _data) = started(2, &[]);
+    let mut cursor = web.get(RECORDS).ok()["cursor"].take();
+    send_lines(&web, &"{\"partition\":0,\"value\":\"0\"}\n".repeat(200)).ok();
+    web.post(&format!("{RECORDS}?partition=1"), "1").ok();
+    let mut pages = (0..50).map(|_| {
+        let mut page =
+            web.get(&format!("{RECORDS}?limit=1&cursor={}", cursor.as_str().expect("a text"))).ok();
+        cursor = page["cursor"].take();
+        number_of(&page["records"][0])
+    });
+    assert!(pages.any(|number| number == 1));
+}
+
+#[test]
+fn a_committed_read_ends_at_an_open_transaction_and_gets_all_of_it_later() {
+    let (web, broker, _data) = started(1, &[]);
+    let client = block_on(Client::connect([broker.address.to_string()])).expect("it connects");
+    let mut transaction = block_on(client.transaction("x").build()).expect("it begins");
+    let send = |transaction: &mut ringlog_client::Transaction, value: &'static str, end: i64| {
+        block_on(transaction.send("t", Record::new(value))).map(drop).expect("it is taken");
+        web.until("/api/v1/topics/t", |reply| {
+            reply.ok()["partition_offsets"][0]["end_offset"].as_i64() >= Some(end)
+        });
+    };
+    send(&mut transaction, "1", 1);
+    block_on(transaction.commit()).expect("it commits");
+    send(&mut transaction, "2", 3);
+    assert_eq!(read_all(&web, "committed").len(), 1);
+    let cursor = web.get(&format!("{RECORDS}?committed&from=end")).ok()["cursor"].take();
+    send(&mut transaction, "3", 4);
+    block_on(transaction.commit()).expect("it commits");
+    let page =
+        web.get(&format!("{RECORDS}?committed&wait=50s&cursor={}", cursor.as_str().expect("a text"))).ok();
+    assert_eq!(number_of(&page["records"][0]), 2);
+}
+
+#[test]
+fn an_event_source_gets_a_status_only_for_what_does_not_pass() {
+    let (web, as_admin) = with_users();
+    as_admin(&["acl", "add", "bob", "read", "--topic", "t", "--deny"]);
+    let [ann, bob] = ["ann", "bob"].map(|user| web.user(user).with("accept", "text/event-stream"));
+    bob.get(STREAM).is(403, "not_authorized");
+    let streams = Vec::from_iter((0..64).map(|_| ann.events(STREAM)));
+    ann.get(STREAM).is(200, "event: failure\ndata: {\"code\":\"unavailable\"");
+    drop(streams);
+    assert!(patiently(|_| ann.events(STREAM).next().filter(|(_, data)| data == "{}")).is_some());
 }

@@ -9,6 +9,7 @@ mod bank;
 mod check;
 mod cluster;
 mod compat;
+mod console;
 mod consume;
 mod crash;
 mod damage;

@@ -1,4 +1,4 @@
-//! A client for the admin port of real brokers.
+//! Real brokers, and a client for their admin port.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -7,10 +7,11 @@ use std::{fs, thread};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
+use tempfile::TempDir;
 use ureq::http::{HeaderMap, Request, Response};
 use ureq::{Agent, Body};
 
-use super::helpers::{Broker, PATIENCE, patiently};
+use super::helpers::{Broker, PATIENCE, folder, patiently};
 use super::monitoring::admin_of;
 
 /// The password of all users.
@@ -21,6 +22,34 @@ pub fn password_file(folder: &Path) -> String {
     let path = folder.join("password");
     fs::write(&path, PASSWORD).expect("a file can be written");
     path.to_str().expect("it is text").to_owned()
+}
+
+/// A broker with the topic `t`.
+pub fn started(partitions: u32, flags: &[&str]) -> (Web, Broker, TempDir) {
+    let data = folder();
+    let broker = Broker::start_with(data.path(), &[&["--cores", "2"], flags].concat());
+    broker.create_topic("t", partitions);
+    (Web::of(&broker), broker, data)
+}
+
+/// A broker with logins and the topic `t`, on which `ann` and `bob` may do everything.
+pub fn with_users() -> (Web, impl Fn(&[&str]) + use<>) {
+    let data = folder();
+    let password = password_file(data.path());
+    let flags = ["--cores", "1", "--admin-password-file", &password];
+    let broker = Broker::start_with(&data.path().join("data"), &flags);
+    let web = Web::of(&broker);
+    let as_admin = move |arguments: &[&str]| {
+        let password = password_file(data.path());
+        broker.run(&[arguments, &["--user", "admin", "--password-file", &password]].concat());
+    };
+    as_admin(&["topic", "create", "t"]);
+    for user in ["ann", "bob"] {
+        as_admin(&["user", "add", user, "--new-password-file", &password]);
+        as_admin(&["acl", "add", user, "all", "--topic", "t"]);
+        as_admin(&["acl", "add", user, "all", "--group", "q"]);
+    }
+    (web, as_admin)
 }
 
 /// Sends requests with the same headers.

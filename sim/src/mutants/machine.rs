@@ -67,4 +67,10 @@ pub const MUTANTS: &[Mutant] = &[
         "an id stands for one schema",
     )
     .found_by(Finder::Machine),
+    mutant(
+        "csv-formula-kept",
+        "a value that begins like a formula stays one in a download",
+        "records stay text",
+    )
+    .found_by(Finder::Machine),
 ];

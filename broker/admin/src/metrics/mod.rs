@@ -7,9 +7,10 @@ use ringlog_reactor::wall_clock_ms;
 use ringlog_replication::levels;
 use ringlog_storage::Health;
 
+pub use self::sums::{TopicSum, each_queue};
 use self::sums::{
     cluster, each_core, each_follower, each_group, each_lag, each_listener, each_login, each_partition,
-    each_queue, each_request, each_topic, of_nodes, of_quorum, total,
+    each_request, each_topic, of_nodes, of_quorum, total,
 };
 use super::exposition::{Metric, Series};
 use super::observer::Snapshot;

@@ -110,7 +110,7 @@ pub struct Settings {
     /// `localhost` and the host of --advertise always work
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', help_heading = ADMIN_PORT)]
     pub(super) admin_names: Option<Vec<String>>,
-    /// Who may use records, queues and groups over HTTP on the admin port: this machine (`local`), all
+    /// Who may use the console and records over HTTP on the admin port: this machine (`local`), all
     /// (`on`), all without changes (`read-only`), or none (`off`) [default: local]
     #[arg(long, value_name = "MODE", ignore_case = true, hide_possible_values = true, help_heading = ADMIN_PORT)]
     pub(super) console: Option<Console>,

@@ -26,26 +26,39 @@ pub struct Route {
     pub opening: Vec<u8>,
 }
 
+/// Begins the connection of an inner client of this user.
+pub fn opening_for(caller: &Caller) -> Opening {
+    let Principal { user, groups, has_unknown_groups } = caller.principal.clone();
+    let proof = match caller.proof {
+        Proof::None => NO_LOGIN,
+        Proof::Certificate => CERTIFICATE,
+        Proof::Registry => REGISTRY,
+        Proof::Login(mechanism) => mechanism.name(),
+    };
+    let (proof, address) = (proof.to_owned(), caller.address.to_string());
+    let client = InnerClient { user, groups, has_unknown_groups, proof, address, has_tls: caller.has_tls };
+    Opening::InnerClient(client)
+}
+
 impl Replicas {
-    /// The way to a node for an inner client of this user.
-    pub async fn route_to(&self, to: NodeId, caller: &Caller) -> Route {
+    /// The way to a node, for a connection that begins with `opening`.
+    pub async fn route_to(&self, to: NodeId, opening: &Opening) -> Route {
         let mut addresses = Vec::new();
         for address in self.addresses().find(to) {
             addresses.extend(address.find().await);
         }
         let Identity { cluster, me, generation, .. } = self.identity;
         let hello = Packet::Hello(Hello { version: INTRODUCED, cluster, from: me, generation, to, shard: 0 });
-        let Principal { user, groups, has_unknown_groups } = caller.principal.clone();
-        let proof = match caller.proof {
-            Proof::None => NO_LOGIN,
-            Proof::Certificate => CERTIFICATE,
-            Proof::Registry => REGISTRY,
-            Proof::Login(mechanism) => mechanism.name(),
-        };
-        let (proof, address) = (proof.to_owned(), caller.address.to_string());
-        let client =
-            InnerClient { user, groups, has_unknown_groups, proof, address, has_tls: caller.has_tls };
-        Route { addresses, opening: [hello.encode(0), Opening::InnerClient(client).encode()].concat() }
+        Route { addresses, opening: [hello.encode(0), opening.encode()].concat() }
+    }
+
+    /// Checks the sender of a `Hello` that names this cluster.
+    ///
+    /// # Errors
+    /// If it is no member.
+    pub fn check_member(&self, hello: &Hello) -> Result<(), String> {
+        let refusal = || format!("node {} is not a member of the cluster", hello.from.node);
+        self.registered_start(hello.from).map(drop).ok_or_else(refusal)
     }
 
     /// The user of an inner client of another node. Its `Hello` was checked.
@@ -53,9 +66,7 @@ impl Replicas {
     /// # Errors
     /// Why it is refused.
     pub fn caller_of(&self, hello: &Hello, client: InnerClient) -> Result<Caller, String> {
-        if self.registered_start(hello.from).is_none() {
-            return Err(format!("node {} is not a member of the cluster", hello.from.node));
-        }
+        self.check_member(hello)?;
         let InnerClient { user, groups, has_unknown_groups, proof, address, has_tls } = client;
         let proof = match &*proof {
             NO_LOGIN => Proof::None,

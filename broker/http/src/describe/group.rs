@@ -134,7 +134,8 @@ pub async fn find_ends(
 ) -> Result<BTreeMap<Partition, Ends>, AdminError> {
     let (mut found, mut counts) = (BTreeMap::new(), BTreeMap::<String, usize>::new());
     wanted.iter().for_each(|(topic, _)| *counts.entry(topic.clone()).or_default() += 1);
-    // A large topic takes one request for each node. What that leaves open is asked for below, with its error.
+    // A large topic takes one request for each node. What that leaves open is asked for below, with its
+    // error.
     for (name, _) in counts.into_iter().filter(|(_, count)| *count > ASKED_AT_ONCE) {
         for line in topic::describe(admin, &name).await.map_or(Vec::new(), |topic| topic.partitions) {
             if let Some(ends) = line.start_offset.zip(line.end_offset) {

@@ -66,6 +66,7 @@ impl Brokers {
                 format!("--cores={cores}"),
                 format!("--io={}", if io == Backend::Epoll { "epoll" } else { "uring" }),
                 format!("--memory={}MiB", 64 * cores),
+                "--registry=on".to_owned(),
                 // The brokers share a disk and cores with other programs, where short pauses are normal.
                 "--replica-stall=off".to_owned(),
             ]);
@@ -76,7 +77,8 @@ impl Brokers {
         Ok(brokers)
     }
 
-    /// Waits for all three, because a topic that is created earlier gets fewer replicas. False after a signal.
+    /// Waits for all three, because a topic that is created earlier gets fewer replicas. False after a
+    /// signal.
     pub fn wait_until_healthy(&mut self, stop: &Stop) -> Result<bool, Failure> {
         let (begin, addresses) = (now(), self.addresses());
         while block_on_timeout(ASKED_EVERY, stop.raised()).is_none() {

@@ -1,4 +1,5 @@
-//! `ringlog demo --live`: a cluster of three with the traffic of a small shop, to be looked at in the console.
+//! `ringlog demo --live`: a cluster of three with the traffic of a small shop, to be looked at in the
+//! console.
 //!
 //! `brokers` starts the cluster, `shop` makes the records, and `services` writes and reads them.
 

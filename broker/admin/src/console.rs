@@ -1,0 +1,44 @@
+//! Lends the console the ACLs of this node and the figures of all nodes.
+
+use std::pin::Pin;
+use std::rc::Rc;
+
+use ringlog_broker_base::cores::{Cores, HOME_SHARD};
+use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_engine::ops::access::allowed_operations;
+use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_http::console::Host;
+use ringlog_security::access::{Operation, Resource, ResourceKind};
+
+use super::inner;
+use super::stage::Stage;
+
+type Answer<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// This node.
+pub struct Node {
+    pub number: u32,
+    pub cores: Cores,
+    pub stage: Stage,
+}
+
+impl Host for Node {
+    fn may(
+        &self,
+        caller: Caller,
+        operation: Operation,
+        (kind, name): (ResourceKind, String),
+    ) -> Answer<'_, bool> {
+        let check = async move |home: Rc<Shard>| {
+            allowed_operations(&home, &caller, &[operation], Resource(kind, &name)).count() == 1
+        };
+        Box::pin(async move { self.cores.call(HOME_SHARD, check).await == Some(true) })
+    }
+
+    fn ask(&self, node: u32, question: String) -> Answer<'_, Option<Vec<u8>>> {
+        match node == self.number {
+            true => Box::pin(self.stage.figures(question)),
+            false => Box::pin(async move { inner::ask(&self.cores, node, question).await.ok() }),
+        }
+    }
+}

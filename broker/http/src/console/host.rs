@@ -1,0 +1,48 @@
+//! What the console needs from its node, besides the inner client.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use ringlog_broker_base::security::caller::Caller;
+use ringlog_client::access::{Operation, ResourceKind};
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+use crate::figures::Present;
+
+/// The figures of the nodes that have answered, by their numbers.
+pub(super) type Figures = BTreeMap<u32, Present>;
+
+/// The node that serves the console.
+pub trait Host: Send + Sync {
+    /// Whether the ACLs allow this. A refusal gets no audit record.
+    fn may(
+        &self,
+        caller: Caller,
+        operation: Operation,
+        resource: (ResourceKind, String),
+    ) -> BoxFuture<'_, bool>;
+
+    /// The answer of a node to a [`Question`](crate::figures::Question), both as JSON.
+    fn ask(&self, node: u32, question: String) -> BoxFuture<'_, Option<Vec<u8>>>;
+}
+
+/// What all pages of a node share. It is an extension of their requests.
+pub struct Console {
+    pub(super) host: Box<dyn Host>,
+    pub(super) is_read_only: bool,
+    /// The newest figures, and when they were asked for.
+    pub(super) figures: Mutex<Option<(Instant, Arc<Figures>)>>,
+}
+
+impl Console {
+    /// The console of this node.
+    pub fn new(host: Box<dyn Host>, is_read_only: bool) -> Arc<Console> {
+        Arc::new(Console { host, is_read_only, figures: Mutex::default() })
+    }
+}
+
+/// An extension of a request whose user has logged in with the form, and so can log out.
+#[derive(Clone, Copy)]
+pub struct HasSession;

@@ -1,0 +1,24 @@
+//! The cells that tables of groups share.
+
+use crate::console::table::{Cell, Look};
+use crate::console::verdict::progress;
+use crate::console::words::{self, group_path};
+use crate::figures::Reader;
+
+pub fn name_cell(name: &str) -> Cell {
+    Cell::text(name).link(group_path(name))
+}
+
+pub fn kind_cell(is_queue: bool) -> Cell {
+    Cell::text(if is_queue { "queue" } else { "consumers" }).look(Look::Dim)
+}
+
+/// How it is doing, and its lag as a time and in records.
+pub fn lag_cells(reader: Option<&Reader>) -> [Cell; 3] {
+    let (lag, state) = (reader.and_then(|reader| reader.lag), reader.map(progress));
+    [
+        state.map_or(Cell::figure(None, words::count), |(state, words)| Cell::state(state, &words)),
+        Cell::figure(lag.map(|(_, seconds)| seconds), words::time),
+        Cell::figure(lag.map(|(records, _)| records as f64), words::count),
+    ]
+}

@@ -1,0 +1,15 @@
+//! A function for each page.
+
+pub mod access;
+mod group;
+pub mod groups;
+pub mod jump;
+mod lag;
+pub mod nodes;
+pub mod overview;
+mod queue;
+pub mod record;
+mod records;
+pub mod schemas;
+pub mod topic;
+pub mod topics;

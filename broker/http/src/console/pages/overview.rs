@@ -1,0 +1,88 @@
+//! The first page: the verdict, the traffic, the nodes, and what is busy or late.
+
+use ringlog_protocol::internal_topics::is_internal;
+
+use super::{lag, nodes, topics};
+use crate::console::table::{Cell, Link, Table};
+use crate::console::view::{Block, Page};
+use crate::console::visit::{Visit, soon};
+use crate::console::words::{self, counted, topic_path};
+use crate::figures::{Subject, quantile};
+use crate::problem::Problem;
+
+/// The rows of the short tables.
+const TOP: usize = 5;
+
+pub async fn page(visit: &Visit) -> Result<Page, Problem> {
+    let (mut page, survey) = (Page::new("Overview"), &visit.survey);
+    let mut names = match survey.figures.values().next() {
+        Some(node) => Vec::from_iter(node.topics.keys().cloned()),
+        None => soon(visit.admin.topics()).await.into_iter().flatten().map(|topic| topic.name).collect(),
+    };
+    names.retain(|name| !is_internal(name));
+    let mut summary = vec![counted(names.len(), "topic")];
+    if let Ok(status) = &survey.status {
+        summary.insert(0, counted(status.nodes.len(), "node"));
+        let survives = status.health.survives.filter(|count| *count > 0);
+        summary.extend(survives.map(|count| format!("survives the loss of {}", counted(count, "node"))));
+    }
+    page.blocks.push(Block::Verdict(summary.join(" · ")));
+    if let Some(now) = survey.now() {
+        let history = survey.history(Subject::Node, visit.range()).await;
+        let value = |value: f32| Some(f64::from(value));
+        page.blocks.push(Block::Charts(vec![
+            history
+                .amounts("In", words::byte_rate, &[("", 0, |slot| slot.bytes_in)])
+                .now(value(now.bytes_in), words::byte_rate),
+            history
+                .amounts("Out", words::byte_rate, &[("", 1, |slot| slot.bytes_out)])
+                .now(value(now.bytes_out), words::byte_rate),
+            history
+                .latencies("Acknowledgement", |slot| &slot.acks)
+                .now(quantile(&now.acks, 0.99), words::latency),
+            history.lag("Largest lag").now(value(now.lag_seconds), words::time),
+        ]));
+    }
+    if let Ok(status) = &survey.status {
+        page.add(nodes::table(status, survey, None));
+    }
+    if survey.may_describe {
+        page.add(busiest(visit, names).await);
+        page.add(latest(visit));
+    }
+    Ok(page)
+}
+
+async fn busiest(visit: &Visit, mut names: Vec<String>) -> Table {
+    let figures = |name: &str| visit.survey.topic(name).unwrap_or_default();
+    names.sort_by_cached_key(|name| std::cmp::Reverse(figures(name).bytes_in as u64));
+    names.truncate(TOP);
+    let rates = topics::rates_in(visit, &names).await;
+    let rows = names.iter().zip(rates).map(|(name, rate)| {
+        let topic = figures(name);
+        let (records, size) = (Some(f64::from(topic.records_in)), Some(topic.stored_bytes as f64));
+        vec![
+            Cell::text(name).link(topic_path(name)),
+            rate,
+            Cell::figure(records, words::rate),
+            Cell::figure(size, words::bytes),
+        ]
+    });
+    let table = Table::new("Busiest topics", &["*Topic", "#In", "#Records", "#Size"], rows);
+    let table = table.or("There are no topics yet.", "ringlog topic create orders --partitions 4");
+    Table { is_half: true, links: vec![Link::new("All topics →", "/console/topics")], ..table }
+}
+
+fn latest(visit: &Visit) -> Table {
+    let mut all = Vec::from_iter(visit.survey.groups().into_values());
+    all.sort_by_cached_key(|group| {
+        std::cmp::Reverse(group.lag.map_or(u64::MAX, |(_, seconds)| seconds as u64))
+    });
+    let rows = all.iter().take(TOP).map(|group| {
+        let [state, seconds, records] = lag::lag_cells(Some(group));
+        vec![lag::name_cell(&group.name), state, seconds, records]
+    });
+    let table = Table::new("Groups with the most lag", &["*Group", "State", "#Lag", "#Records"], rows);
+    let table = table.or("No group has read yet.", "ringlog consume orders --group billing");
+    Table { is_half: true, links: vec![Link::new("All groups →", "/console/groups")], ..table }
+}

@@ -1,0 +1,202 @@
+//! Finds the next records of a topic in the order of their times, towards the past or the present.
+//!
+//! Each round reads a window at the near end of each partition. A record is taken only when no unread one can
+//! be nearer.
+//!
+//! Invariant: the offsets that are left have exactly the records that were neither returned nor filtered out.
+//! Tested by `pages_of_records_have_each_record_once`.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+
+use axum::http::StatusCode;
+use futures_util::{StreamExt, stream};
+use ringlog_broker_base::limits::{CONSOLE_ANSWER_WITHIN, CONSOLE_SEARCH_STEP};
+use ringlog_client::{Client, ConsumeError, ConsumedRecord, ConsumerEvent, OffsetReset};
+use tokio::time::{Instant, timeout};
+
+use super::value::preview;
+use crate::call::Call;
+use crate::filter::Filter;
+use crate::problem::Problem;
+use crate::reading::bytes_of;
+
+/// The records of a page.
+pub const PAGE: usize = 50;
+/// The first round reads about so many records.
+const FIRST_RECORDS: usize = 2_000;
+/// Later rounds read about so many bytes.
+const ROUND_BYTES: usize = 16 << 20;
+const READ_AT_ONCE: usize = 16;
+const PREFETCH_BYTES: usize = 128 << 10;
+
+/// A record in a table. It does not keep its batch in memory.
+pub struct Row {
+    pub partition: u32,
+    pub offset: i64,
+    pub time_ms: i64,
+    pub key: (String, bool),
+    pub value: (String, bool),
+}
+
+pub struct Search<'a> {
+    pub call: &'a Call,
+    pub client: &'a Client,
+    /// Its name and its id.
+    pub topic: (&'a str, u64),
+    pub filter: Option<Filter>,
+    pub is_backward: bool,
+    /// The offsets that are left, by partition.
+    pub left: BTreeMap<u32, Range<i64>>,
+}
+
+#[derive(Default)]
+pub struct Found {
+    pub rows: Vec<Row>,
+    /// How many offsets were passed.
+    pub seen: i64,
+    pub troubles: Vec<String>,
+}
+
+/// What a round has read of one partition.
+#[derive(Default)]
+struct Window {
+    partition: u32,
+    offsets: Range<i64>,
+    /// The nearest first. One more than a page can take, so that the last one says where to go on.
+    rows: VecDeque<Row>,
+    /// The largest distance of any record.
+    reach: Option<i64>,
+    bytes: usize,
+    troubles: Vec<String>,
+    has_failed: bool,
+}
+
+/// The record with its key and its value as JSON, where the schema registry can decode them.
+pub async fn decoded(call: &Call, mut record: ConsumedRecord) -> ConsumedRecord {
+    for bytes in [&mut record.key, &mut record.value].into_iter().flatten() {
+        if let Some(Ok(decoded)) = call.registry.decode(&call.user, bytes).await {
+            *bytes = decoded.json.into();
+        }
+    }
+    record
+}
+
+impl Search<'_> {
+    /// Searches until it has a page, or for a moment.
+    pub async fn run(&mut self) -> Result<Found, Problem> {
+        let (began, mut found) = (Instant::now(), Found::default());
+        self.left.retain(|_, offsets| !offsets.is_empty());
+        let mut width = (FIRST_RECORDS / self.left.len().max(1)).clamp(2, PAGE);
+        while found.rows.len() < PAGE && !self.left.is_empty() && began.elapsed() < CONSOLE_SEARCH_STEP {
+            let reads = Vec::from_iter(
+                self.left.iter().map(|(partition, left)| self.read(*partition, left, width as i64)),
+            );
+            let windows: Vec<_> = stream::iter(reads).buffer_unordered(READ_AT_ONCE).collect().await;
+            let mut windows = windows.into_iter().collect::<Result<Vec<_>, _>>()?;
+            let bytes = windows.iter().map(|window| window.bytes).sum::<usize>();
+            width = width.saturating_mul((ROUND_BYTES / bytes.max(1)).clamp(1, 8)).min(1 << 24);
+            self.take(&mut windows, &mut found.rows);
+            windows.into_iter().for_each(|window| self.pass(window, &mut found));
+        }
+        Ok(found)
+    }
+
+    /// Grows with the way from the beginning of the search.
+    fn distance(&self, time_ms: i64) -> i64 {
+        if self.is_backward { time_ms.saturating_neg() } else { time_ms }
+    }
+
+    fn take(&self, windows: &mut [Window], rows: &mut Vec<Row>) {
+        let has_more =
+            |window: &&Window| !window.has_failed && window.offsets != self.left[&window.partition];
+        let reach =
+            windows.iter().filter(has_more).filter_map(|window| window.reach).min().unwrap_or(i64::MAX);
+        while rows.len() < PAGE {
+            let fronts =
+                windows.iter_mut().filter_map(|one| Some((self.distance(one.rows.front()?.time_ms), one)));
+            let nearest =
+                fronts.filter(|(distance, _)| *distance <= reach).min_by_key(|(distance, _)| *distance);
+            let Some(row) = nearest.and_then(|(_, window)| window.rows.pop_front()) else { return };
+            rows.push(row);
+        }
+    }
+
+    /// Moves over a window, up to its first row that was not taken.
+    fn pass(&mut self, window: Window, found: &mut Found) {
+        let mut left = self.left.remove(&window.partition).expect("it was read");
+        let (before, next) = (left.end - left.start, window.rows.front().map(|row| row.offset));
+        match self.is_backward {
+            true => left.end = next.map_or(window.offsets.start, |offset| offset + 1),
+            false => left.start = next.unwrap_or(window.offsets.end),
+        }
+        found.troubles.extend(
+            window.troubles.into_iter().filter(|new| !found.troubles.contains(new)).collect::<Vec<_>>(),
+        );
+        if !window.has_failed {
+            found.seen += before - (left.end - left.start);
+            self.left.extend((!left.is_empty()).then_some((window.partition, left)));
+        }
+    }
+
+    async fn read(&self, partition: u32, left: &Range<i64>, width: i64) -> Result<Window, Problem> {
+        let offsets = match self.is_backward {
+            true => left.start.max(left.end - width)..left.end,
+            false => left.start..left.end.min(left.start.saturating_add(width)),
+        };
+        let mut window = Window { partition, offsets, ..Window::default() };
+        match self.fill(&mut window).await {
+            Err(problem) if [StatusCode::FORBIDDEN, StatusCode::GONE].contains(&problem.status) => {
+                return Err(problem);
+            }
+            Err(problem) => {
+                window.troubles.push(format!("Partition {partition} is left out: {}", problem.reason));
+                (window.has_failed, window.rows) = (true, VecDeque::new());
+            }
+            Ok(()) => {}
+        }
+        Ok(window)
+    }
+
+    async fn fill(&self, window: &mut Window) -> Result<(), Problem> {
+        let silent = || Problem::unavailable("its leader does not answer");
+        let consumer =
+            self.client.consumer(self.topic.0).topic_id(self.topic.1).partitions([window.partition]);
+        let consumer = consumer.from_offsets([(window.partition, window.offsets.start)]).end_events();
+        let consumer =
+            consumer.offset_reset(OffsetReset::Earliest).skip_unreadable(true).prefetch_bytes(PREFETCH_BYTES);
+        let mut consumer = timeout(CONSOLE_ANSWER_WITHIN, consumer.build()).await.map_err(|_| silent())??;
+        while consumer.position(window.partition).is_none_or(|next| next < window.offsets.end) {
+            let event = timeout(2 * CONSOLE_ANSWER_WITHIN, consumer.next_event()).await.ok().flatten();
+            let record = match event.ok_or_else(silent)? {
+                Ok(ConsumerEvent::Record(record)) if record.offset < window.offsets.end => record,
+                Ok(_) => break,
+                Err(error @ ConsumeError::BadBatch { .. }) if error.next_offset().is_some() => {
+                    window.troubles.push(error.to_string());
+                    continue;
+                }
+                Err(error) => return Err(error.into()),
+            };
+            window.bytes += bytes_of(&record);
+            window.reach = window.reach.max(Some(self.distance(record.timestamp_ms)));
+            let record = decoded(self.call, record).await;
+            if self.filter.as_ref().is_none_or(|filter| filter.matches(&record)) {
+                let (key, value) = (preview(record.key.as_deref()), preview(record.value.as_deref()));
+                let row = Row {
+                    partition: window.partition,
+                    offset: record.offset,
+                    time_ms: record.timestamp_ms,
+                    key,
+                    value,
+                };
+                if self.is_backward {
+                    window.rows.push_front(row)
+                } else {
+                    window.rows.push_back(row)
+                }
+                window.rows.truncate(PAGE + 1);
+            }
+        }
+        Ok(())
+    }
+}

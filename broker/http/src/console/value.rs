@@ -1,0 +1,173 @@
+//! Keys, values and schemas for people: JSON with indentation, other text as it is, and else hexadecimal.
+
+use ringlog_reactor::escape;
+use serde::de::IgnoredAny;
+
+use super::words::{self, SHOWN_CHARS, shown};
+
+/// More of a value is a download.
+pub const SHOWN_BYTES: usize = 64 << 10;
+/// Deeper JSON is not indented further.
+const MOST_INDENTS: usize = 24;
+
+/// A text in parts, each with the name of its colour.
+#[derive(Default)]
+pub struct Code {
+    pub title: String,
+    pub parts: Vec<(&'static str, String)>,
+    pub is_half: bool,
+}
+
+/// One line for a table. A missing value differs from an empty one by the second result, and not by a text
+/// that a value could have too.
+pub fn preview(bytes: Option<&[u8]>) -> (String, bool) {
+    let Some(bytes) = bytes.filter(|bytes| !bytes.is_empty()) else {
+        return (if bytes.is_some() { "empty" } else { "null" }.to_owned(), false);
+    };
+    match beginning(bytes, 4 * SHOWN_CHARS + 4) {
+        Some(text) => (shown(text), true),
+        None => (
+            format!("{}: {}", words::bytes(bytes.len() as f64), hexadecimal(&bytes[..bytes.len().min(32)])),
+            false,
+        ),
+    }
+}
+
+/// The first bytes, if they are text.
+fn beginning(bytes: &[u8], most: usize) -> Option<&str> {
+    match str::from_utf8(&bytes[..bytes.len().min(most)]) {
+        Err(error) if bytes.len() > most && error.error_len().is_none() => {
+            str::from_utf8(&bytes[..error.valid_up_to()]).ok()
+        }
+        text => text.ok(),
+    }
+    .filter(|text| !text.contains('\0'))
+}
+
+fn hexadecimal(bytes: &[u8]) -> String {
+    Vec::from_iter(bytes.iter().map(|byte| format!("{byte:02x}"))).join(" ")
+}
+
+impl Code {
+    pub fn of(title: &str, bytes: Option<&[u8]>) -> Code {
+        let mut code = Code { title: shown(title), ..Code::default() };
+        let Some(bytes) = bytes.filter(|bytes| !bytes.is_empty()) else {
+            code.parts.push(("mark", preview(bytes).0));
+            return code;
+        };
+        let (text, is_json) =
+            (beginning(bytes, SHOWN_BYTES), serde_json::from_slice::<IgnoredAny>(bytes).is_ok());
+        let most = if text.is_some() { SHOWN_BYTES } else { SHOWN_BYTES / 16 };
+        match text {
+            Some(text) if is_json => code.add_json(text),
+            Some(text) => code.parts.push(("", escape::columns(text).into_owned())),
+            None => code.add_dump(&bytes[..bytes.len().min(most)]),
+        }
+        if bytes.len() > most {
+            code.parts.push(("mark", format!("\n… and {} more", words::bytes((bytes.len() - most) as f64))));
+        }
+        code
+    }
+
+    fn add_dump(&mut self, bytes: &[u8]) {
+        for (number, line) in bytes.chunks(8).enumerate() {
+            let letters =
+                line.iter().map(|byte| if byte.is_ascii_graphic() { char::from(*byte) } else { '.' });
+            self.parts.push(("mark", format!("{:04x}  ", number * 8)));
+            self.parts.push(("", format!("{:25}", hexadecimal(line))));
+            self.parts.push(("mark", letters.chain(['\n']).collect()));
+        }
+    }
+
+    /// Indents the beginning of valid JSON. It is not parsed, so numbers and the order of fields stay.
+    fn add_json(&mut self, text: &str) {
+        let (mut rest, mut depth) = (text.trim_start(), 0_usize);
+        let new_line = |depth: usize| format!("\n{}", "  ".repeat(depth.min(MOST_INDENTS)));
+        while let Some(first) = rest.chars().next() {
+            let mut is_escaped = false;
+            let ends_text = |letter| {
+                !std::mem::replace(&mut is_escaped, false) && {
+                    is_escaped = letter == '\\';
+                    letter == '"'
+                }
+            };
+            let length = match first {
+                '"' => rest[1..].find(ends_text).map(|end| end + 2),
+                '{' | '}' | '[' | ']' | ',' | ':' => Some(1),
+                _ => rest.find([',', '}', ']', ' ', '\n', '\r', '\t']),
+            };
+            let (token, after) = rest.split_at(length.unwrap_or(rest.len()));
+            rest = after.trim_ascii_start();
+            self.parts.push(match first {
+                '{' | '[' if rest.starts_with(['}', ']']) => {
+                    rest = rest[1..].trim_ascii_start();
+                    ("mark", if first == '{' { "{}" } else { "[]" }.to_owned())
+                }
+                '{' | '[' | ',' => {
+                    depth += usize::from(first != ',');
+                    ("mark", format!("{token}{}", new_line(depth)))
+                }
+                '}' | ']' => {
+                    depth -= 1;
+                    ("mark", format!("{}{token}", new_line(depth)))
+                }
+                ':' => ("mark", ": ".to_owned()),
+                '"' => (if rest.starts_with(':') { "name" } else { "text" }, escape::json(token)),
+                _ => ("", token.to_owned()),
+            });
+        }
+    }
+
+    pub fn text(&self) -> String {
+        self.parts.iter().map(|(_, text)| &**text).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn text(bytes: &[u8]) -> String {
+        Code::of("", Some(bytes)).text()
+    }
+
+    #[test]
+    fn json_keeps_its_numbers_and_its_order() {
+        let json = br#" {"z":[ ],"a":[12345678901234567890123,1.10,"\\\"}"]} "#;
+        let lines = [
+            "{",
+            r#"  "z": [],"#,
+            r#"  "a": ["#,
+            "    12345678901234567890123,",
+            "    1.10,",
+            r#"    "\\\"}""#,
+            "  ]",
+            "}",
+        ];
+        assert_eq!(text(json), lines.join("\n"));
+    }
+
+    #[test]
+    fn other_values_show_each_byte() {
+        assert_eq!(text("a\u{202e}\x1b\n".as_bytes()), "a\\u{202e}\\u{1b}\n");
+        assert!(text(b"\0A\xff").starts_with("0000  00 41 ff"));
+        assert!(text("é".repeat(SHOWN_BYTES).as_bytes()).ends_with("é\n… and 65.5 kB more"));
+        assert_ne!(preview(None), preview(Some(b"null")));
+    }
+
+    #[test]
+    fn fuzz_shown_value() {
+        ringlog_fuzz::Target::new("shown-value").seeds([br#"{"a":[1,{},"\u00e9\"",null]}"#.to_vec()]).run(
+            |bytes| {
+                let (shown, _) = (text(bytes), preview(Some(bytes)));
+                let parsed =
+                    serde_json::from_slice::<serde_json::Value>(bytes).map_err(|error| error.to_string())?;
+                assert!(
+                    bytes.len() > SHOWN_BYTES || serde_json::from_str(&shown).ok() == Some(parsed),
+                    "{shown}"
+                );
+                Ok::<_, String>(())
+            },
+        );
+    }
+}

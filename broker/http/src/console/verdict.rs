@@ -1,0 +1,240 @@
+//! Whether the cluster is well, and why not.
+//!
+//! Invariant: what cannot be asked is unknown, and never well. Tested by
+//! `the_overview_names_a_lost_node_at_any_other`.
+
+use std::cmp::Reverse;
+
+use ringlog_reactor::wall_clock_ms;
+
+use super::survey::Survey;
+use super::table::{Link, State};
+use super::words::{self, address, counted, group_path, sentence, shown};
+use crate::describe::cluster::{self, Status};
+use crate::figures::{Present, Reader};
+
+/// A group with members is late with so many seconds of lag, as in the alerts for Prometheus.
+const GROUP_LATE: f64 = 600.0;
+const QUEUE_LATE: f64 = 3600.0;
+/// A group is stuck if its oldest unread record stays the same for so many seconds.
+const STUCK_AFTER: f64 = 60.0;
+/// Groups commit every few seconds, so a smaller lag says nothing.
+const KEEPS_UP_WITHIN: f64 = 15.0;
+const DISK_FULL_SHARE: f64 = 0.9;
+const DISK_FULL_WITHIN: f64 = 4.0 * 3600.0;
+const CERTIFICATE_ENDS_WITHIN_MS: i64 = 14 * 86_400_000;
+/// Further findings about groups are one line.
+const MOST_GROUPS: usize = 5;
+
+pub struct Finding {
+    pub state: State,
+    pub text: String,
+    pub link: Link,
+}
+
+pub struct Verdict {
+    pub state: State,
+    pub headline: &'static str,
+    /// The worst first.
+    pub findings: Vec<Finding>,
+}
+
+/// How a group or a queue is doing.
+pub fn progress(reader: &Reader) -> (State, String) {
+    let Some((records, seconds)) = reader.lag else { return (State::Unknown, "lag unknown".to_owned()) };
+    let is_late = seconds >= if reader.is_queue { QUEUE_LATE } else { GROUP_LATE };
+    let state = if is_late { State::Warn } else { State::Plain };
+    let (state, words) = match reader {
+        Reader { is_queue: true, members: 0, .. } => (state, "no workers"),
+        Reader { members: 0, .. } => (State::Plain, "no members"),
+        _ if records <= reader.delayed as i64 || seconds < KEEPS_UP_WITHIN => (State::Good, "keeping up"),
+        Reader { is_queue: false, standing: STUCK_AFTER.., .. } => (State::Warn, "stuck"),
+        Reader { growth: ..0.0, .. } => {
+            return (state, format!("catching up in {}", words::time(records as f64 / -reader.growth)));
+        }
+        Reader { growth: 0.0, .. } => (state, "lag is steady"),
+        _ => (state, "lag is growing"),
+    };
+    (state, words.to_owned())
+}
+
+/// Whether a disk needs attention.
+pub fn disk_state(node: &Present) -> Option<(f64, State)> {
+    let disk = node.disk.filter(|disk| disk.total_bytes > 0)?;
+    let used = 1.0 - disk.free_bytes as f64 / disk.total_bytes as f64;
+    let is_filling =
+        used >= DISK_FULL_SHARE || disk.full_in.is_some_and(|seconds| seconds < DISK_FULL_WITHIN);
+    Some((used, if is_filling { State::Warn } else { State::Plain }))
+}
+
+impl Verdict {
+    pub fn of(survey: &Survey) -> Verdict {
+        let mut verdict = Verdict { state: State::Good, headline: "All is well", findings: Vec::new() };
+        match &survey.status {
+            Ok(status) => verdict.add_cluster(status, survey),
+            Err(problem) => {
+                let text = format!("The state of the cluster is not known: {}", problem.reason);
+                verdict.add(State::Unknown, &text, Link::default());
+            }
+        }
+        if !survey.may_describe {
+            let text = "Figures, lag and charts need the permission `describe` on the cluster";
+            verdict.add(State::Unknown, text, Link::default());
+        }
+        verdict.add_partitions(survey);
+        survey.figures.iter().for_each(|(number, node)| verdict.add_node(*number, node));
+        verdict.add_groups(survey);
+        verdict.findings.sort_by_key(|finding| Reverse(finding.state));
+        (verdict.state, verdict.headline) = match verdict.findings.first().map(|worst| worst.state) {
+            Some(State::Bad) => (State::Bad, "Not serving"),
+            Some(State::Warn) => (State::Warn, "Needs attention"),
+            Some(State::Unknown) => (State::Unknown, "Partly unknown"),
+            _ => (verdict.state, verdict.headline),
+        };
+        verdict
+    }
+
+    fn add(&mut self, state: State, text: &str, link: Link) {
+        self.findings.push(Finding { state, text: sentence(text), link });
+    }
+
+    fn add_cluster(&mut self, status: &Status, survey: &Survey) {
+        if status.state == cluster::State::NoQuorum {
+            let text = "The metadata quorum has no leader, so topics and leaders cannot change. Start a majority of the nodes";
+            self.add(State::Bad, text, Link::new("Nodes", "/console/nodes"));
+        }
+        for node in &status.nodes {
+            let link = || node_link(node.node);
+            let symptoms =
+                Vec::from_iter(status.health.symptoms.iter().flatten().filter(|one| one.node == node.node));
+            for symptom in &symptoms {
+                let state = match &*symptom.cause {
+                    // In a cluster, the other nodes take over. If they cannot, partitions have no leader.
+                    _ if symptom.fault && status.nodes.len() == 1 => State::Bad,
+                    "unknown" => State::Unknown,
+                    "recovering" => State::Plain,
+                    _ => State::Warn,
+                };
+                let link = if symptom.cause == "disk_full" { largest_topics() } else { link() };
+                self.add(state, &format!("Node {}: {}", node.node, symptom.message), link);
+            }
+            let is_explained = symptoms.iter().any(|symptom| symptom.fault);
+            let alarms = survey.figures.get(&node.node).into_iter().flat_map(|figures| &figures.alarms);
+            for alarm in alarms.filter(|alarm| !is_explained || alarm.contains("quarantined")) {
+                self.add(State::Warn, &format!("Node {}: {alarm}", node.node), link());
+            }
+            if !node.running && !is_explained {
+                self.add(State::Warn, &format!("Node {} is down", node.node), link());
+            } else if node.running && survey.may_describe && !survey.figures.contains_key(&node.node) {
+                let why = "it is slow, has an earlier version, or has no console";
+                self.add(State::Unknown, &format!("Node {} gives no figures: {why}", node.node), link());
+            }
+        }
+        if status.health.symptoms.is_none() && survey.may_describe {
+            let text = format!("The symptoms of the nodes are not known: {}", status.health.survives_because);
+            self.add(State::Unknown, &text, Link::default());
+        }
+    }
+
+    fn add_partitions(&mut self, survey: &Survey) {
+        let most = |count: fn(&Present) -> u64| survey.figures.values().map(count).max().unwrap_or(0);
+        for (state, count, words) in [
+            (State::Bad, most(|node| node.without_leader), "Without a leader, so neither written nor read"),
+            (State::Bad, most(|node| node.under_min_insync), "With too few replicas in sync to take records"),
+            (State::Warn, most(|node| node.under_replicated), "With a replica that is not in sync"),
+        ] {
+            if count > 0 {
+                let link =
+                    Link::new("Topics", address("/console/topics", &[("sort", "-State"), ("internal", "1")]));
+                self.add(state, &format!("{words}: {}", counted(count, "partition")), link);
+            }
+        }
+    }
+
+    fn add_node(&mut self, number: u32, node: &Present) {
+        if let Some((used, State::Warn)) = disk_state(node) {
+            let when = node.disk.and_then(|disk| disk.full_in).filter(|seconds| *seconds < 7.0 * 86_400.0);
+            let when = when.map(|seconds| format!(", and has space for about {}", words::time(seconds)));
+            let text = format!(
+                "The disk of node {number} is {} full{}",
+                words::percent(used),
+                when.unwrap_or_default()
+            );
+            self.add(State::Warn, &text, largest_topics());
+        }
+        for (file, start, end) in &node.certificates {
+            let left = end.saturating_sub(wall_clock_ms());
+            if left < CERTIFICATE_ENDS_WITHIN_MS.min(end.saturating_sub(*start) / 5) {
+                let when = if left > 0 {
+                    format!("expires in {}", words::time(left as f64 / 1e3))
+                } else {
+                    "has expired".to_owned()
+                };
+                self.add(
+                    State::Warn,
+                    &format!("Node {number}: a certificate in {file} {when}"),
+                    node_link(number),
+                );
+            }
+        }
+    }
+
+    fn add_groups(&mut self, survey: &Survey) {
+        let mut findings = Vec::new();
+        for (name, group) in survey.groups() {
+            let (kind, seconds) =
+                (if group.is_queue { "queue" } else { "group" }, group.lag.unwrap_or_default().1);
+            let (subject, (state, words)) = (format!("The {kind} {}", shown(name)), progress(&group));
+            let text = match group {
+                Reader { lost: count @ 1.., .. } => {
+                    format!("{subject} has lost {} to retention", counted(count, "record"))
+                }
+                Reader { archiving: 1.., standing: STUCK_AFTER.., .. } => {
+                    format!("{subject} cannot store its dead letters")
+                }
+                _ if state != State::Warn => continue,
+                _ => format!("{subject} is {} late in {}: {words}", words::time(seconds), group.topic),
+            };
+            findings.push((
+                seconds,
+                text,
+                Link::new(if group.is_queue { "Queue" } else { "Partitions" }, group_path(name)),
+            ));
+        }
+        findings.sort_by(|one, other| other.0.total_cmp(&one.0));
+        let others = findings.len().saturating_sub(MOST_GROUPS);
+        findings.into_iter().take(MOST_GROUPS).for_each(|(_, text, link)| self.add(State::Warn, &text, link));
+        if others > 0 {
+            let link = Link::new("Groups", address("/console/groups", &[("sort", "-State")]));
+            self.add(State::Warn, &format!("Also late: {}", counted(others, "other group")), link);
+        }
+    }
+}
+
+pub fn node_link(number: u32) -> Link {
+    Link::new(&format!("Node {number}"), format!("/console/nodes/{number}"))
+}
+
+fn largest_topics() -> Link {
+    Link::new("Largest topics", address("/console/topics", &[("sort", "-Size")]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_group_gets_a_word_for_its_progress() {
+        let late = Reader { members: 1, lag: Some((1200, 700.0)), ..Reader::default() };
+        for (reader, state, words) in [
+            (Reader { lag: Some((5, 3.0)), growth: 1.0, ..late.clone() }, State::Good, "keeping up"),
+            (Reader { growth: -5.0, ..late.clone() }, State::Warn, "catching up in 4 min"),
+            (Reader { lag: Some((9, 90.0)), growth: 0.1, ..late.clone() }, State::Plain, "lag is growing"),
+            (Reader { lag: Some((9, 90.0)), standing: 61.0, ..late.clone() }, State::Warn, "stuck"),
+            (Reader { members: 0, ..late.clone() }, State::Plain, "no members"),
+            (Reader { lag: None, ..late }, State::Unknown, "lag unknown"),
+        ] {
+            assert_eq!(progress(&reader), (state, words.to_owned()));
+        }
+    }
+}

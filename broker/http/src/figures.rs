@@ -1,0 +1,232 @@
+//! What a node measures for the console, and the questions for it. Nodes send each other both as JSON, so a
+//! new field must have a default.
+
+use std::collections::BTreeMap;
+
+use ringlog_reactor::Latencies;
+use serde::{Deserialize, Serialize};
+
+/// The buckets of [`Latencies`], with the one that has no bound.
+pub const BUCKETS: usize = 17;
+
+/// What one node is asked.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Question {
+    /// The answer is a [`Present`].
+    Present,
+    /// The answer is a list of [`Client`]s.
+    Clients,
+    /// The answer has a [`Line`] for each subject.
+    Lines(Vec<Subject>, Window),
+}
+
+/// What a history is about.
+#[derive(Clone, Debug, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Subject {
+    /// The whole node.
+    Node,
+    /// A topic, by its name.
+    Topic(String),
+    /// A consumer group or a queue, by its name.
+    Group(String),
+}
+
+/// The times of a history. They are relative, so the clocks of nodes need not agree.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Window {
+    /// The length of a slot.
+    pub step_ms: u32,
+    /// How many slots there are.
+    pub slots: u16,
+    /// How long ago the last one has ended.
+    pub ago_ms: u32,
+}
+
+/// The slots of a [`Window`], the oldest first. `None`: the node does not know.
+pub type Line = Vec<Option<Slot>>;
+
+/// The figures of some time. Rates are for a second.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[allow(missing_docs, reason = "the names say it")]
+pub struct Slot {
+    pub records_in: f32,
+    pub bytes_in: f32,
+    pub bytes_out: f32,
+    pub lag_records: f32,
+    pub lag_seconds: f32,
+    /// The jobs of a queue that workers have.
+    pub out: f32,
+    /// The jobs that wait for a delay.
+    pub delayed: f32,
+    /// The share of the time in which the busiest core has worked.
+    pub busy: f32,
+    /// The rate of acknowledgements in each bucket of [`Latencies`].
+    pub acks: Vec<f32>,
+    /// The rate of synced writes in each bucket.
+    pub syncs: Vec<f32>,
+}
+
+impl Slot {
+    /// Adds the figures that another node has for the same time.
+    pub fn add(&mut self, other: &Slot) {
+        self.records_in += other.records_in;
+        self.bytes_in += other.bytes_in;
+        self.bytes_out += other.bytes_out;
+        self.lag_records += other.lag_records;
+        self.out += other.out;
+        self.delayed += other.delayed;
+        self.lag_seconds = self.lag_seconds.max(other.lag_seconds);
+        self.busy = self.busy.max(other.busy);
+        for (own, more) in [(&mut self.acks, &other.acks), (&mut self.syncs, &other.syncs)] {
+            own.resize(own.len().max(more.len()), 0.0);
+            own.iter_mut().zip(more).for_each(|(own, more)| *own += more);
+        }
+    }
+}
+
+/// The seconds within which this share of a histogram lies, as Prometheus estimates them.
+pub fn quantile(buckets: &[f32], share: f64) -> Option<f64> {
+    let mut left = share * buckets.iter().map(|rate| f64::from(*rate)).sum::<f64>();
+    if left <= 0.0 {
+        return None;
+    }
+    let mut low = 0.0;
+    for ((bound, _), rate) in Latencies::default().buckets().zip(buckets.iter().map(|rate| f64::from(*rate)))
+    {
+        if left <= rate {
+            return Some(low + (bound.as_secs_f64() - low) * left / rate);
+        }
+        (left, low) = (left - rate, bound.as_secs_f64());
+    }
+    Some(low)
+}
+
+/// A node, as it is now.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Present {
+    /// The version of its software.
+    pub version: String,
+    /// For how many seconds it has run.
+    pub uptime: f64,
+    /// Its figures in the last seconds.
+    pub now: Slot,
+    /// The share of the time in which each core has worked.
+    pub cores: Vec<f32>,
+    /// The disk of its data directory.
+    pub disk: Option<Disk>,
+    /// What is wrong with its cores.
+    pub alarms: Vec<String>,
+    /// Each file with certificates, and from when until when they are valid, in Unix milliseconds.
+    pub certificates: Vec<(String, i64, i64)>,
+    /// The partitions of the cluster without a leader.
+    pub without_leader: u64,
+    /// The partitions that refuse records, because too few replicas are in sync.
+    pub under_min_insync: u64,
+    /// The partitions with a replica that is not in sync.
+    pub under_replicated: u64,
+    /// By name.
+    pub topics: BTreeMap<String, Topic>,
+    /// The consumer groups that it coordinates, and the queues in the partitions that it leads.
+    pub readers: Vec<Reader>,
+}
+
+/// The space on a disk.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[allow(missing_docs, reason = "the names say it")]
+pub struct Disk {
+    pub free_bytes: u64,
+    pub total_bytes: u64,
+    /// The seconds until it is full, if it goes on as in the last hour.
+    pub full_in: Option<f64>,
+}
+
+/// A topic on one node, or on all.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[allow(missing_docs, reason = "the names say it")]
+pub struct Topic {
+    pub records_in: f32,
+    pub bytes_in: f32,
+    pub bytes_out: f32,
+    /// With the replicas.
+    pub stored_bytes: u64,
+    /// The seconds since its last record. `None`: it had none since the start of the node.
+    pub idle: Option<f32>,
+}
+
+/// A consumer group or a queue, in one topic.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[allow(missing_docs, reason = "the names say it")]
+pub struct Reader {
+    pub name: String,
+    pub topic: String,
+    pub is_queue: bool,
+    /// Members or workers.
+    pub members: u64,
+    /// The records that are left, and the age of the oldest one in seconds. `None`: not known.
+    pub lag: Option<(i64, f64)>,
+    /// By how many records that has grown in a second, in about the last minute.
+    pub growth: f64,
+    /// For how many seconds the oldest record has been the same one.
+    pub standing: f64,
+    /// The jobs that workers have.
+    pub out: u64,
+    /// The jobs that wait for a delay.
+    pub delayed: u64,
+    /// The jobs whose dead letters are not stored yet.
+    pub archiving: u64,
+    /// The jobs that retention has removed.
+    pub lost: u64,
+}
+
+/// The connections of one user and client id from one machine.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[allow(missing_docs, reason = "the names say it")]
+pub struct Client {
+    pub id: String,
+    pub user: String,
+    pub host: String,
+    pub listener: String,
+    pub connections: u64,
+    pub bytes_in: f32,
+    pub bytes_out: f32,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_percentiles_of_nodes_come_from_the_sum_of_their_histograms() {
+        assert_eq!(Latencies::default().buckets().count() + 1, BUCKETS);
+        let mut busy = Slot { acks: vec![1000.0], ..Slot::default() };
+        let idle = Slot { acks: [vec![0.0; BUCKETS - 1], vec![1.0]].concat(), ..Slot::default() };
+        assert_eq!(quantile(&idle.acks, 0.99), Some(5.0));
+        busy.add(&idle);
+        assert!(quantile(&busy.acks, 0.99).is_some_and(|seconds| (24e-6..25e-6).contains(&seconds)));
+        assert_eq!(quantile(&[0.0], 0.5), None);
+    }
+
+    #[test]
+    fn fuzz_figures() {
+        let window = Window { step_ms: 1, slots: 2, ago_ms: 3 };
+        let seeds = [
+            serde_json::to_vec(&Question::Lines(vec![Subject::Topic("t".to_owned())], window)).unwrap(),
+            serde_json::to_vec(&[Some(Slot { acks: vec![1.0, 2.0], ..Slot::default() }), None]).unwrap(),
+        ];
+        ringlog_fuzz::Target::new("figures").seeds(seeds).run(|bytes| {
+            let mut sum = Slot::default();
+            let line = serde_json::from_slice::<Line>(bytes).map_err(|error| error.to_string());
+            line.iter().flatten().flatten().for_each(|slot| sum.add(slot));
+            quantile(&sum.acks, 0.99);
+            serde_json::from_slice::<Question>(bytes).map(drop).or(line.map(drop))
+        });
+    }
+}
