@@ -42,8 +42,7 @@ async fn on_node(shard: &Shard, topic: u64) -> Result<Vec<ReplicaState>, CoreErr
 
 /// The replicas of a topic on this shard.
 fn on_shard(shard: &Shard, topic: u64) -> Vec<ReplicaState> {
-    let count =
-        shard.topics().borrow().iter().find(|known| known.id == topic).map_or(0, |known| known.partitions);
+    let count = shard.topics().borrow().find(topic).map_or(0, |known| known.partitions);
     let ids = (0..count).map(|partition| PartitionId { topic, partition });
     ids.filter_map(|id| Some(describe(&*shard.store().partition(id)?))).collect()
 }

@@ -1,5 +1,10 @@
 //! DescribeLogDirs: the sizes of the partitions on this node, and the space of its disk.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use futures_util::stream::{self, StreamExt};
+use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_engine::ops::replicas::of_any_topic;
 use ringlog_kafka::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
@@ -10,24 +15,32 @@ use ringlog_reactor::fs;
 
 use crate::client::Call;
 
+/// For so many topics the other cores are asked together, so that they wake up once for all.
+const ASKED_AT_ONCE: usize = 64;
+
 /// Describes the data folder. A node has one.
 pub async fn answer(call: &Call, asked: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
     let allowed = match call.check(()) {
         Ok(allowed) => allowed,
         Err(denied) => return DescribeLogDirsResponse::default().with_error_code(denied.code()),
     };
-    let is_asked = |name: &str, partition: u32| match &asked.topics {
-        None => true,
-        Some(topics) => topics
-            .iter()
-            .any(|topic| &*topic.topic.0 == name && topic.partitions.contains(&(partition as i32))),
+    // Consoles name each partition of the cluster.
+    let mut named = BTreeMap::<&str, BTreeSet<i32>>::new();
+    for topic in asked.topics.iter().flatten() {
+        named.entry(&topic.topic.0).or_default().extend(&topic.partitions);
+    }
+    let is_all = asked.topics.is_none();
+    let is_asked = |topic: &&Arc<Topic>| is_all || named.contains_key(&*topic.name);
+    let known: Vec<_> = call.shard().topics().borrow().iter().filter(is_asked).cloned().collect();
+    // A node that is stopping has nothing to describe.
+    let ask = |topic: Arc<Topic>| async move {
+        (of_any_topic(call.shard(), allowed, topic.id).await.unwrap_or_default(), topic)
     };
-    let known: Vec<_> = call.shard().topics().borrow().iter().cloned().collect();
-    let mut topics = Vec::new();
-    for topic in known {
-        // A node that is stopping has nothing to describe.
-        let replicas = of_any_topic(call.shard(), allowed, topic.id).await.unwrap_or_default();
-        let asked = replicas.iter().filter(|replica| is_asked(&topic.name, replica.partition));
+    let (mut topics, mut answers) = (Vec::new(), stream::iter(known).map(ask).buffered(ASKED_AT_ONCE));
+    while let Some((replicas, topic)) = answers.next().await {
+        let asked = replicas
+            .iter()
+            .filter(|replica| is_all || named[&*topic.name].contains(&(replica.partition as i32)));
         let partitions: Vec<_> = asked
             .map(|replica| {
                 DescribeLogDirsPartition::default()
