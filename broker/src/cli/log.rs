@@ -18,7 +18,8 @@ const VARIABLE: &str = "RINGLOG_LOG";
 pub fn to_stderr(serves: bool) {
     // The subcommands report failed records and lost connections in their own words.
     let problems = "warn,ringlog_client::failures=off,ringlog_client::connection=off";
-    let default = if serves { "info" } else { problems };
+    // Inner clients report failures in their replies, and the registry expects some: it loses races.
+    let default = if serves { "info,ringlog_client=off" } else { problems };
     let wanted = env::var_os(VARIABLE).filter(|wanted| !wanted.is_empty());
     let filter = wanted
         .as_ref()
