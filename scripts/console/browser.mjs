@@ -56,6 +56,9 @@ async function work(page, address) {
   await see("There are no records here");
   await send(page, "Produce", { key: MARKUP, value: MARKUP });
   await see("on stable storage");
+  // The second request begins when the first one has been used.
+  for (const _ of [1, 2]) await page.waitForResponse("**/console/verdict");
+  await see("tried/0/0");
 
   await page.keyboard.press("Control+k");
   await page.keyboard.type("tried\n");

@@ -126,8 +126,8 @@ mod tests {
 
     #[test]
     fn fuzz_cookie() {
-        ringlog_fuzz::Target::new("cookie")
-            .seeds([b"a=b; ringlog-1=YWJj".to_vec()])
-            .run(|bytes| key_in(&headers("a:1", header::COOKIE, bytes)).map(drop).ok_or("no cookie"));
+        ringlog_fuzz::Target::new("cookie").seeds([b"a=b; ringlog-1=YWJj".to_vec()]).run(|bytes| {
+            key_in(&headers("a:1", header::COOKIE, bytes)).map(drop).ok_or("no cookie".to_owned())
+        });
     }
 }

@@ -37,7 +37,7 @@ const reasonOf = (error) => (error instanceof Error && error.name === "Error" ? 
 function isInUse(part) {
   const selection = getSelection();
   const isSelected = !!selection && !selection.isCollapsed && part.contains(selection.anchorNode);
-  return isSelected || !!one("tbody:hover, .plot:hover, :focus, :popover-open", part);
+  return isSelected || !!one("tbody:hover, .plot:hover, :focus-visible, :popover-open", part);
 }
 
 async function keepLive() {
@@ -51,11 +51,13 @@ async function keepLive() {
     await pause(REFRESH_MS);
     if (document.hidden || isPressed(one("#pause"))) continue;
     try {
-      const page = await load(document.body.dataset.source || location.href);
-      const parts = all("main [data-live]");
-      // A note has come or gone, so the parts are not the same ones.
-      const hasChanged = parts.length && parts.map((part) => part.id).join() !== all("main [data-live]", page).map((part) => part.id).join();
-      for (const part of hasChanged ? all(".blocks, header [data-live], head [data-live]") : all("[data-live]")) {
+      const source = document.body.dataset.source;
+      const page = await load(source || location.href);
+      /** @type {(within: Document) => string} */
+      const outline = (within) => all("main [data-live]", within).map((part) => part.id).join();
+      // If a note has come or gone, the parts are not the same ones.
+      const blocks = outline(document) === outline(page) ? "main [data-live]" : "#blocks";
+      for (const part of all(source ? "#icon, #verdict" : `#icon, #verdict, ${blocks}`)) {
         const fresh = page.getElementById(part.id);
         if (fresh && !isInUse(part) && !fresh.isEqualNode(part)) part.replaceWith(fresh);
       }
@@ -121,11 +123,13 @@ function addRows(page, place) {
   for (const note of all("#troubles > *").slice(0, -5)) note.remove();
 }
 
-let isSearching = false;
+let [isSearching, isLoading] = [false, false];
 
 /** Follows the link to further records, and goes on while the broker says that the search is not done. */
 async function goOn() {
   isSearching = !isSearching;
+  if (isLoading) return;
+  isLoading = true;
   while (isSearching) {
     const more = one("#more");
     if (!more) break;
@@ -140,7 +144,7 @@ async function goOn() {
       [more.textContent, isSearching] = [`${reasonOf(error)} Try again`, false];
     }
   }
-  isSearching = false;
+  [isSearching, isLoading] = [false, false];
 }
 
 /** @type {(button: HTMLElement) => Promise<void>} */

@@ -216,7 +216,7 @@ impl Table {
         if !self.rows.is_empty() {
             self.empty = (format!("No row has “{}”.", shown(find)), String::new());
             let kept = query
-                .without(&["find", "page"])
+                .without(&["find", "page", "done"])
                 .into_iter()
                 .map(|(name, value)| (name.to_owned(), value.to_owned()));
             // A browser would change the line ends in a hidden field.
@@ -225,7 +225,7 @@ impl Table {
         }
         self.rows.retain(|row| row.iter().any(|cell| cell.text.to_lowercase().contains(&wanted)));
         let link = |name: &str, value: &str| {
-            address(path, &[query.without(&[name, "page"]), vec![(name, value)]].concat())
+            address(path, &[query.without(&[name, "page", "done"]), vec![(name, value)]].concat())
         };
         for (at, column) in self.columns.iter_mut().enumerate().filter(|(_, column)| !column.name.is_empty())
         {

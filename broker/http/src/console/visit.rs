@@ -70,7 +70,7 @@ impl Visit {
 
     /// The address of this page with another value of a parameter.
     pub fn with(&self, name: &str, value: &str) -> String {
-        address(&self.path, &[self.call.query.without(&[name]), vec![(name, value)]].concat())
+        address(&self.path, &[self.call.query.without(&[name, "done"]), vec![(name, value)]].concat())
     }
 
     /// Links to the parts of this page, and the name of the chosen one.

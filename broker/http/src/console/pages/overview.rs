@@ -1,7 +1,5 @@
 //! The first page: the verdict, the traffic, the nodes, and what is busy or late.
 
-use ringlog_protocol::internal_topics::is_internal;
-
 use super::{lag, nodes, topics};
 use crate::console::table::{Cell, Link, Table};
 use crate::console::view::{Block, Page};
@@ -19,7 +17,7 @@ pub async fn page(visit: &Visit) -> Result<Page, Problem> {
         Some(node) => Vec::from_iter(node.topics.keys().cloned()),
         None => soon(visit.admin.topics()).await.into_iter().flatten().map(|topic| topic.name).collect(),
     };
-    names.retain(|name| !is_internal(name));
+    names.retain(|name| !topics::is_internal(name));
     let mut summary = vec![counted(names.len(), "topic")];
     if let Ok(status) = &survey.status {
         summary.insert(0, counted(status.nodes.len(), "node"));

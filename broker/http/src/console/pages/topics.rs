@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use futures_util::{StreamExt, stream};
 use ringlog_broker_base::limits::HISTORY_NAMES;
 use ringlog_client::TopicInfo;
-use ringlog_protocol::internal_topics::is_internal;
+use ringlog_protocol::internal_topics::{self, SCHEMAS_TOPIC};
 
 use crate::console::form::{Field, Form, Input};
 use crate::console::survey::SPARKS;
@@ -54,6 +54,10 @@ pub async fn page(visit: &Visit) -> Result<Page, Problem> {
     let mut page = Page { forms: vec![create().unless(visit.read_only())], ..Page::new("Topics") };
     page.add(table);
     Ok(page)
+}
+
+pub fn is_internal(topic: &str) -> bool {
+    internal_topics::is_internal(topic) || topic == SCHEMAS_TOPIC
 }
 
 fn last_write(seconds: f64) -> String {
