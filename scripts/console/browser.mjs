@@ -76,6 +76,9 @@ async function work(page, address) {
   await page.locator("#panel").getByText(MARKUP).filter({ visible: true }).first().waitFor();
   assert.equal(await page.locator("img").count(), 0);
   await checkLook(page, "the side panel");
+  await page.getByRole("button", { name: "Add partitions" }).press("Enter");
+  await page.locator("[name=partitions]:focus").waitFor();
+  await page.keyboard.press("Escape");
   await send(page, "Delete", { confirm: "tried" });
   await see("The topic is deleted");
 
@@ -90,6 +93,7 @@ async function work(page, address) {
   await page.locator("[data-old]").waitFor({ state: "detached" });
   await page.context().setOffline(true);
   await page.locator(".stale").getByText("The broker does not answer").waitFor();
+  await page.locator("#verdict").getByText("Unknown").waitFor();
 }
 
 /** @type {(browser: import("playwright-core").Browser, address: string) => Promise<void>} */

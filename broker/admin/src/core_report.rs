@@ -1,6 +1,6 @@
 //! The copies of its state that a core makes for the admin port. All functions here run on that core.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::ops::Bound;
 use std::rc::Rc;
@@ -64,6 +64,8 @@ pub struct ClientReport {
 #[derive(Default)]
 pub struct Logs {
     pub quarantined: u64,
+    /// The ids of their topics.
+    pub quarantined_topics: BTreeSet<u64>,
     /// By the id of the topic.
     pub bytes: BTreeMap<u64, u64>,
     pub followers: BTreeMap<NodeId, FollowerLag>,
@@ -168,6 +170,7 @@ async fn logs(shard: &Shard, pace: &mut Pace) -> Logs {
     while let Some(partition) = shard.store().partition_after(last) {
         last = Some(partition.id());
         logs.quarantined += u64::from(partition.quarantined().is_some());
+        logs.quarantined_topics.extend(partition.quarantined().map(|_| partition.id().topic));
         *logs.bytes.entry(partition.id().topic).or_default() += partition.stored_bytes();
         shard.replicas().inspect(|replicas| replicas.add_follower_lags(&partition, &mut logs.followers));
         pace.step().await;

@@ -198,6 +198,9 @@ impl Recorder {
             ..Reader::default()
         };
         for (name, group) in all.lags.groups.iter().take(2 * MAX_NAMED_GROUPS) {
+            if group.topics.is_empty() && group.members > 0 {
+                add(reader(name, "", group.members as u64), None);
+            }
             for (topic, lag) in group.topics.iter().filter_map(|(id, lag)| Some((all.topic(*id)?, *lag))) {
                 add(reader(name, topic, group.members as u64), lag);
             }
@@ -220,10 +223,12 @@ fn outline(all: &Snapshot) -> Present {
         (name.to_owned(), Topic { stored_bytes: sum.bytes, ..Topic::default() })
     };
     let cluster = all.cluster.as_deref().filter(|cluster| cluster.has_leader);
+    let quarantined = all.cores().flat_map(|(_, core)| &core.logs.quarantined_topics);
     Present {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         uptime: all.stage.times().0.elapsed().unwrap_or_default().as_secs_f64(),
         alarms: top::alarms_of_cores(all),
+        quarantined: quarantined.filter_map(|id| Some(all.topic(*id)?.to_owned())).collect(),
         certificates: certificates
             .map(|(file, valid)| (file.display().to_string(), *valid.start(), *valid.end()))
             .collect(),

@@ -46,6 +46,11 @@ async function keepLive() {
     const [age, label] = [Date.now() - updated, one("#age")];
     document.body.classList.toggle("stale", age > STALE_MS);
     if (label) label.textContent = age > STALE_MS ? `${Math.round(age / 1000)} s old. ${reason}` : "";
+    // An old verdict must not look like a present one. The next answer replaces these parts.
+    if (age <= STALE_MS || !reason) return;
+    for (const verdict of all("#verdict, .verdict h2")) verdict.textContent = "Unknown";
+    for (const icon of all(".verdict > div:first-child .icon")) icon.remove();
+    one("#icon")?.setAttribute("href", "/console/files/unknown.svg");
   }, 1000);
   for (;;) {
     await pause(REFRESH_MS);
@@ -152,8 +157,9 @@ async function tail(button) {
   for (;;) {
     await pause(1000);
     if (!isPressed(button) || document.hidden || one("#rows:hover") || isPressed(one("#pause"))) continue;
-    const page = await load(button.dataset.newer ?? "").catch(() => undefined);
-    if (!page) continue;
+    const page = await load(button.dataset.newer ?? "").catch(reasonOf);
+    for (const failure of all("#tail-failure")) failure.textContent = typeof page === "string" ? page : "";
+    if (typeof page === "string") continue;
     addRows(page, "prepend");
     button.dataset.newer = one("#tail", page)?.dataset.newer ?? button.dataset.newer;
     const surplus = all("#rows tr").slice(TAIL_ROWS);
@@ -177,7 +183,16 @@ function showCommand(form) {
   // `[ --flag {name}]` is left out without a value, and is repeated for each line.
   command.textContent = (command.dataset.pattern ?? "").replace(/\[([^{]*)\{(\w+)\}\]|\{(\w+)\}/g, (_, flag, lines, name) =>
     name ? quoted(value(name)) : value(lines).split("\n").filter((line) => line.trim()).map((line) => flag + quoted(line.trim())).join(""),
-  );
+  ).replaceAll("{''", "{");
+}
+
+// An open form has the focus, and keeps it.
+for (const kind of ["toggle", "focusin"]) {
+  const keepFocus = () => {
+    const form = one(".sheet:popover-open");
+    if (form && !form.contains(document.activeElement)) one("input, select, textarea, button", form)?.focus();
+  };
+  document.addEventListener(kind, keepFocus, true);
 }
 
 document.addEventListener("input", (event) => {

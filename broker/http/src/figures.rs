@@ -1,7 +1,7 @@
 //! What a node measures for the console, and the questions for it. Nodes send each other both as JSON, so a
 //! new field must have a default.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ringlog_reactor::Latencies;
 use serde::{Deserialize, Serialize};
@@ -120,6 +120,8 @@ pub struct Present {
     pub disk: Option<Disk>,
     /// What is wrong with its cores.
     pub alarms: Vec<String>,
+    /// The topics with a partition that is corrupt on this node.
+    pub quarantined: BTreeSet<String>,
     /// Each file with certificates, and from when until when they are valid, in Unix milliseconds.
     pub certificates: Vec<(String, i64, i64)>,
     /// The partitions of the cluster without a leader.
@@ -159,7 +161,7 @@ pub struct Topic {
     pub idle: Option<f32>,
 }
 
-/// A consumer group or a queue, in one topic.
+/// A consumer group or a queue, in one topic. A group without offsets has an empty name as its topic.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 #[allow(missing_docs, reason = "the names say it")]

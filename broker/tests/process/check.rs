@@ -40,7 +40,7 @@ fn filled(data: &Path) -> Broker {
     broker
 }
 
-fn segment(data: &Path) -> PathBuf {
+pub fn segment(data: &Path) -> PathBuf {
     let mut segments = files(data).into_keys().filter(|path| path.to_string_lossy().ends_with(".log"));
     segments.next().expect("there is a segment")
 }

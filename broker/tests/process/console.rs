@@ -69,6 +69,26 @@ fn pages_of_records_have_each_record_once() {
 }
 
 #[test]
+fn a_corrupt_batch_is_named_and_hides_no_other_record() {
+    let (_, broker, data) = started(1, &[]);
+    for line in ["first", "to be corrupt", "last"] {
+        broker.run_with_input(&["produce", "t"], line);
+    }
+    broker.stop_by("TERM");
+    let path = super::check::segment(data.path());
+    let mut bytes = std::fs::read(&path).expect("a file");
+    let at = bytes.windows(13).position(|part| part == b"to be corrupt").expect("the record is there");
+    bytes[at] ^= 1;
+    std::fs::write(&path, bytes).expect("it can be written");
+    let broker = Broker::start(data.path());
+    let web = Web::of(&broker);
+    assert_eq!([walk(&web, ""), walk(&web, "from=oldest")], [["0/2", "0/0"], ["0/0", "0/2"]]);
+    web.get("/console/topics/t").is(200, "Partition 0 is corrupt at offset 1.");
+    web.until("/console", has("The topic t has a corrupt partition"));
+    web.get("/console/topics").is(200, ">quarantined<");
+}
+
+#[test]
 fn markup_in_names_and_records_stays_text() {
     const MARKUP: &str = "=1+\"'><img src=x>\u{202e}\x1b</textarea>";
     let (web, broker, _data) = started(1, &[]);
@@ -243,7 +263,7 @@ fn the_overview_names_a_lost_node_at_any_other() {
     webs[0].get("/console/topics").is(200, "no leader");
     webs[0].get("/console/topics/t").is(200, "no leader answers: 1 partition");
     drop(cluster.brokers[1].take());
-    webs[0].until("/console", has("quorum has no leader"));
+    webs[0].until("/console", has("quorum has no leader")).is(200, "Groups may be missing");
 }
 
 #[test]

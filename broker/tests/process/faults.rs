@@ -73,6 +73,9 @@ fn a_full_disk_refuses_produces_serves_reads_and_heals() {
     let (code, words) = refused.expect("160 MB do not fit");
     assert_eq!(code, Some(1), "{words}");
     assert!(words.contains("disk is full") || words.contains("no space"), "the words say why: {words}");
+    let web = super::web::Web::of(&broker);
+    web.until("/console", |page| page.text().contains("<h2>Not serving"))
+        .is(200, "The disk of node 1 is full");
     assert!(broker.run(&["consume", "t", "--count", "1"]).text() == "before\n", "reads go on");
     std::fs::remove_file(&ballast).expect("it is there");
     let healed = patiently(|wait| {

@@ -3,10 +3,12 @@
 
 use axum::body::{Body, to_bytes};
 use axum::http::{Method, Request, StatusCode, header};
-use ringlog_broker_base::limits::{HTTP_REPLY_BYTES, HTTP_REQUEST_WITHIN, MAX_HTTP_RECORDS};
+use ringlog_broker_base::limits::{
+    CONSOLE_ANSWER_WITHIN, HTTP_REPLY_BYTES, HTTP_REQUEST_WITHIN, MAX_HTTP_RECORDS,
+};
 use ringlog_broker_base::metadata::topic_config::REPLICAS;
 use ringlog_client::access::{Entity, Name, Rate};
-use ringlog_client::{ChangeCluster, Record};
+use ringlog_client::{ChangeCluster, ErrorCode, Record};
 use ringlog_reactor::units::parse_bytes;
 use serde_json::{Value, json};
 use tokio::time::timeout;
@@ -14,7 +16,7 @@ use tokio::time::timeout;
 use super::pages::access::rule_of;
 use super::pages::schemas::subject_path;
 use super::visit::Visit;
-use super::words::{address, group_path, record_path, shown, topic_path};
+use super::words::{address, group_path, in_path, record_path, shown, topic_path};
 use crate::cursor::Cursor;
 use crate::letters::{self, Decision, Gone};
 use crate::problem::Problem;
@@ -78,7 +80,7 @@ pub async fn make(visit: &Visit, body: &[u8]) -> Result<String, Problem> {
     };
     let late =
         |_| Problem::outcome_unknown("the cluster has not answered in time; the change may be made or not");
-    let next = timeout(HTTP_REQUEST_WITHIN, making).await.map_err(late)??;
+    let next = timeout(HTTP_REQUEST_WITHIN + CONSOLE_ANSWER_WITHIN, making).await.map_err(late)??;
     Ok(match done(change) {
         Some(_) => format!("{next}{}done={change}", if next.contains('?') { '&' } else { '?' }),
         None => next,
@@ -163,6 +165,20 @@ impl Sent<'_> {
                 .delete_topic(self.confirmed("topic")?)
                 .await
                 .map(|()| "/console/topics".to_owned())?),
+            // The producer would wait for space until its time is over.
+            "produce"
+                if self
+                    .visit
+                    .survey
+                    .status
+                    .as_ref()
+                    .is_ok_and(|all| all.nodes.iter().all(|one| one.disk_full)) =>
+            {
+                Err(Problem::of(
+                    ErrorCode::DiskFull,
+                    "the disk is full; delete a topic, or lower a retention",
+                ))
+            }
             "produce" => {
                 let mut record = Record::new(self.exact("value").to_owned());
                 if !self.exact("key").is_empty() {
@@ -304,7 +320,7 @@ impl Sent<'_> {
 
     async fn change_subject(&self, change: &str) -> Result<String, Problem> {
         let (call, name) = (&self.visit.call, self.text("name"));
-        let subject = String::from_iter(form_urlencoded::byte_serialize(name.as_bytes())).replace('+', "%20");
+        let subject = in_path(name);
         if change == "delete-subject" {
             self.confirmed("name")?;
             return self

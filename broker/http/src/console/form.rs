@@ -66,9 +66,14 @@ pub struct Form {
     pub refusal: Option<String>,
 }
 
-/// A name as a part of [`Form::pattern`]. A shell reads `{''` as `{`, and a pattern does not.
+/// A name as a part of [`Form::pattern`]. `{''` stands for a `{` that begins no field.
 pub fn word(name: &str) -> String {
     quoted(name).replace('{', "{''")
+}
+
+/// A name at the end of [`Form::pattern`]. It may look like a flag.
+pub fn last_word(name: &str) -> String {
+    format!("{}{}", if name.starts_with('-') { "-- " } else { "" }, word(name))
 }
 
 impl Form {

@@ -12,7 +12,7 @@ use std::ops::Range;
 use axum::http::StatusCode;
 use futures_util::{StreamExt, stream};
 use ringlog_broker_base::limits::{CONSOLE_ANSWER_WITHIN, CONSOLE_SEARCH_STEP};
-use ringlog_client::{Client, ConsumeError, ConsumedRecord, ConsumerEvent, OffsetReset};
+use ringlog_client::{Client, ConsumeError, ConsumedRecord, ConsumerEvent, ErrorCode, OffsetReset};
 use tokio::time::{Instant, timeout};
 
 use super::value::preview;
@@ -27,6 +27,8 @@ pub const PAGE: usize = 50;
 const FIRST_RECORDS: usize = 2_000;
 /// Later rounds read about so many bytes.
 const ROUND_BYTES: usize = 16 << 20;
+/// After so many corrupt offsets, the rest of a window is given up.
+const MOST_CORRUPT: usize = 200;
 const READ_AT_ONCE: usize = 16;
 const PREFETCH_BYTES: usize = 128 << 10;
 
@@ -158,25 +160,50 @@ impl Search<'_> {
         Ok(window)
     }
 
+    /// Reads a window. A broker does not say where a corrupt batch ends, so the next offsets are tried.
     async fn fill(&self, window: &mut Window) -> Result<(), Problem> {
+        let (mut from, mut corrupt) = (window.offsets.start, Vec::new());
+        while from < window.offsets.end
+            && let Some(offset) = self.fill_from(window, from).await?
+        {
+            corrupt.push(offset);
+            from = if corrupt.len() < MOST_CORRUPT { offset + 1 } else { window.offsets.end };
+            corrupt.extend((from > offset + 1).then_some(from - 1));
+        }
+        if let Some((first, last)) = corrupt.first().zip(corrupt.last()) {
+            let offsets =
+                if first == last { format!("offset {first}") } else { format!("offsets {first} to {last}") };
+            window.troubles.push(format!("Partition {} is corrupt at {offsets}", window.partition));
+        }
+        Ok(())
+    }
+
+    /// Reads until the end of the window, or else returns the first offset that is corrupt.
+    async fn fill_from(&self, window: &mut Window, from: i64) -> Result<Option<i64>, Problem> {
         let silent = || Problem::unavailable("its leader does not answer");
         let consumer =
             self.client.consumer(self.topic.0).topic_id(self.topic.1).partitions([window.partition]);
-        let consumer = consumer.from_offsets([(window.partition, window.offsets.start)]).end_events();
+        let consumer = consumer.from_offsets([(window.partition, from)]).end_events();
         let consumer =
             consumer.offset_reset(OffsetReset::Earliest).skip_unreadable(true).prefetch_bytes(PREFETCH_BYTES);
         let mut consumer = timeout(CONSOLE_ANSWER_WITHIN, consumer.build()).await.map_err(|_| silent())??;
-        while consumer.position(window.partition).is_none_or(|next| next < window.offsets.end) {
+        let mut next = from;
+        while next < window.offsets.end {
             let event = timeout(2 * CONSOLE_ANSWER_WITHIN, consumer.next_event()).await.ok().flatten();
             let record = match event.ok_or_else(silent)? {
                 Ok(ConsumerEvent::Record(record)) if record.offset < window.offsets.end => record,
                 Ok(_) => break,
                 Err(error @ ConsumeError::BadBatch { .. }) if error.next_offset().is_some() => {
                     window.troubles.push(error.to_string());
+                    next = error.next_offset().unwrap_or(next);
                     continue;
+                }
+                Err(ConsumeError::Refused { refusal, .. }) if refusal.code == ErrorCode::Quarantined => {
+                    return Ok(Some(next));
                 }
                 Err(error) => return Err(error.into()),
             };
+            next = record.offset + 1;
             window.bytes += bytes_of(&record);
             window.reach = window.reach.max(Some(self.distance(record.timestamp_ms)));
             let record = decoded(self.call, record).await;
@@ -197,6 +224,6 @@ impl Search<'_> {
                 window.rows.truncate(PAGE + 1);
             }
         }
-        Ok(())
+        Ok(None)
     }
 }

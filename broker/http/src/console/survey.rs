@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 
 use super::chart::History;
 use super::host::{Console, Figures};
-use crate::describe::cluster::Status;
+use crate::describe::cluster::{NodeStatus, Status};
 use crate::figures::{Line, Question, Reader, Slot, Subject, Topic, Window};
 use crate::problem::Problem;
 
@@ -101,6 +101,14 @@ impl Survey {
     /// Asks the nodes that have given their figures.
     pub async fn ask<T: DeserializeOwned>(&self, question: &Question) -> BTreeMap<u32, T> {
         ask(&self.console, &Vec::from_iter(self.figures.keys().copied()), question).await
+    }
+
+    /// Whether each group has a coordinator that has given its figures.
+    pub fn knows_all_groups(&self) -> bool {
+        let has_answered = |node: &NodeStatus| !node.running || self.figures.contains_key(&node.node);
+        self.status
+            .as_ref()
+            .is_ok_and(|status| status.controller.is_some() && status.nodes.iter().all(has_answered))
     }
 
     /// The figures of the last seconds.

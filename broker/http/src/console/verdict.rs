@@ -9,7 +9,7 @@ use ringlog_reactor::wall_clock_ms;
 
 use super::survey::Survey;
 use super::table::{Link, State};
-use super::words::{self, address, counted, group_path, sentence, shown};
+use super::words::{self, address, counted, group_path, sentence, shown, topic_path};
 use crate::describe::cluster::{self, Status};
 use crate::figures::{Present, Reader};
 
@@ -20,11 +20,13 @@ const QUEUE_LATE: f64 = 3600.0;
 const STUCK_AFTER: f64 = 60.0;
 /// Groups commit every few seconds, so a smaller lag says nothing.
 const KEEPS_UP_WITHIN: f64 = 15.0;
+/// A lag is steady if it changes by less than this share in a minute.
+const STEADY_SHARE: f64 = 0.01;
 const DISK_FULL_SHARE: f64 = 0.9;
 const DISK_FULL_WITHIN: f64 = 4.0 * 3600.0;
 const CERTIFICATE_ENDS_WITHIN_MS: i64 = 14 * 86_400_000;
-/// Further findings about groups are one line.
-const MOST_GROUPS: usize = 5;
+/// Only so many groups, or topics of a node, get a finding.
+const MOST_NAMED: usize = 5;
 
 pub struct Finding {
     pub state: State,
@@ -41,6 +43,9 @@ pub struct Verdict {
 
 /// How a group or a queue is doing.
 pub fn progress(reader: &Reader) -> (State, String) {
+    if reader.topic.is_empty() {
+        return (State::Unknown, "has never committed".to_owned());
+    }
     let Some((records, seconds)) = reader.lag else { return (State::Unknown, "lag unknown".to_owned()) };
     let is_late = seconds >= if reader.is_queue { QUEUE_LATE } else { GROUP_LATE };
     let state = if is_late { State::Warn } else { State::Plain };
@@ -49,10 +54,10 @@ pub fn progress(reader: &Reader) -> (State, String) {
         Reader { members: 0, .. } => (State::Plain, "no members"),
         _ if records <= reader.delayed as i64 || seconds < KEEPS_UP_WITHIN => (State::Good, "keeping up"),
         Reader { is_queue: false, standing: STUCK_AFTER.., .. } => (State::Warn, "stuck"),
+        _ if reader.growth.abs() * 60.0 < records as f64 * STEADY_SHARE => (state, "lag is steady"),
         Reader { growth: ..0.0, .. } => {
             return (state, format!("catching up in {}", words::time(records as f64 / -reader.growth)));
         }
-        Reader { growth: 0.0, .. } => (state, "lag is steady"),
         _ => (state, "lag is growing"),
     };
     (state, words.to_owned())
@@ -82,7 +87,14 @@ impl Verdict {
             verdict.add(State::Unknown, text, Link::default());
         }
         verdict.add_partitions(survey);
-        survey.figures.iter().for_each(|(number, node)| verdict.add_node(*number, node));
+        let is_full = |number| {
+            survey
+                .status
+                .iter()
+                .flat_map(|status| &status.nodes)
+                .any(|one| one.node == number && one.disk_full)
+        };
+        survey.figures.iter().for_each(|(number, node)| verdict.add_node(*number, node, is_full(*number)));
         verdict.add_groups(survey);
         verdict.findings.sort_by_key(|finding| Reverse(finding.state));
         (verdict.state, verdict.headline) = match verdict.findings.first().map(|worst| worst.state) {
@@ -118,13 +130,23 @@ impl Verdict {
                 let link = if symptom.cause == "disk_full" { largest_topics() } else { link() };
                 self.add(state, &format!("Node {}: {}", node.node, symptom.message), link);
             }
-            let is_explained = symptoms.iter().any(|symptom| symptom.fault);
+            let mut is_explained = symptoms.iter().any(|symptom| symptom.fault);
+            if node.disk_full && !is_explained {
+                let state = if status.nodes.len() == 1 { State::Bad } else { State::Warn };
+                self.add(
+                    state,
+                    &format!("The disk of node {} is full, so it takes no records", node.node),
+                    largest_topics(),
+                );
+                is_explained = true;
+            }
             let alarms = survey.figures.get(&node.node).into_iter().flat_map(|figures| &figures.alarms);
-            for alarm in alarms.filter(|alarm| !is_explained || alarm.contains("quarantined")) {
+            for alarm in alarms.filter(|alarm| !is_explained && !alarm.contains("quarantined")) {
                 self.add(State::Warn, &format!("Node {}: {alarm}", node.node), link());
             }
             if !node.running && !is_explained {
-                self.add(State::Warn, &format!("Node {} is down", node.node), link());
+                let words = if status.controller.is_some() { "is down" } else { "is not heard" };
+                self.add(State::Warn, &format!("Node {} {words}", node.node), link());
             } else if node.running && survey.may_describe && !survey.figures.contains_key(&node.node) {
                 let why = "it is slow, has an earlier version, or has no console";
                 self.add(State::Unknown, &format!("Node {} gives no figures: {why}", node.node), link());
@@ -151,8 +173,17 @@ impl Verdict {
         }
     }
 
-    fn add_node(&mut self, number: u32, node: &Present) {
-        if let Some((used, State::Warn)) = disk_state(node) {
+    fn add_node(&mut self, number: u32, node: &Present, is_full: bool) {
+        for topic in node.quarantined.iter().take(MOST_NAMED) {
+            let text =
+                format!("The topic {topic} has a corrupt partition on node {number}, which is quarantined");
+            self.add(
+                State::Warn,
+                &text,
+                Link::new("Partitions", address(&topic_path(topic), &[("tab", "partitions")])),
+            );
+        }
+        if let Some((used, State::Warn)) = disk_state(node).filter(|_| !is_full) {
             let when = node.disk.and_then(|disk| disk.full_in).filter(|seconds| *seconds < 7.0 * 86_400.0);
             let when = when.map(|seconds| format!(", and has space for about {}", words::time(seconds)));
             let text = format!(
@@ -193,7 +224,7 @@ impl Verdict {
                     format!("{subject} cannot store its dead letters")
                 }
                 _ if state != State::Warn => continue,
-                _ => format!("{subject} is {} late in {}: {words}", words::time(seconds), group.topic),
+                _ => format!("{subject} has a lag of {} in {} ({words})", words::time(seconds), group.topic),
             };
             findings.push((
                 seconds,
@@ -202,8 +233,8 @@ impl Verdict {
             ));
         }
         findings.sort_by(|one, other| other.0.total_cmp(&one.0));
-        let others = findings.len().saturating_sub(MOST_GROUPS);
-        findings.into_iter().take(MOST_GROUPS).for_each(|(_, text, link)| self.add(State::Warn, &text, link));
+        let others = findings.len().saturating_sub(MOST_NAMED);
+        findings.into_iter().take(MOST_NAMED).for_each(|(_, text, link)| self.add(State::Warn, &text, link));
         if others > 0 {
             let link = Link::new("Groups", address("/console/groups", &[("sort", "-State")]));
             self.add(State::Warn, &format!("Also late: {}", counted(others, "other group")), link);
@@ -225,11 +256,14 @@ mod tests {
 
     #[test]
     fn a_group_gets_a_word_for_its_progress() {
-        let late = Reader { members: 1, lag: Some((1200, 700.0)), ..Reader::default() };
+        let late =
+            Reader { topic: "t".to_owned(), members: 1, lag: Some((1200, 700.0)), ..Reader::default() };
         for (reader, state, words) in [
             (Reader { lag: Some((5, 3.0)), growth: 1.0, ..late.clone() }, State::Good, "keeping up"),
             (Reader { growth: -5.0, ..late.clone() }, State::Warn, "catching up in 4 min"),
             (Reader { lag: Some((9, 90.0)), growth: 0.1, ..late.clone() }, State::Plain, "lag is growing"),
+            (Reader { growth: 0.1, ..late.clone() }, State::Warn, "lag is steady"),
+            (Reader { topic: String::new(), ..late.clone() }, State::Unknown, "has never committed"),
             (Reader { lag: Some((9, 90.0)), standing: 61.0, ..late.clone() }, State::Warn, "stuck"),
             (Reader { members: 0, ..late.clone() }, State::Plain, "no members"),
             (Reader { lag: None, ..late }, State::Unknown, "lag unknown"),

@@ -62,6 +62,12 @@ impl Visit {
         self.call.query.all(name).next().unwrap_or_default()
     }
 
+    /// The address of this port, for commands.
+    pub fn origin(&self) -> String {
+        let scheme = if self.call.user.caller.has_tls { "https" } else { "http" };
+        format!("{scheme}://{}", self.call.header(axum::http::header::HOST))
+    }
+
     pub fn range(&self) -> TimeRange {
         let is_young = self.survey.figures.values().all(|node| node.uptime < YOUNG_FOR);
         let chosen = RANGES.into_iter().find(|range| range.word == self.text("range"));

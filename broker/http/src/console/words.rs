@@ -1,7 +1,7 @@
 //! Figures, names and addresses, as pages show them.
 
 use jiff::Timestamp;
-use ringlog_reactor::escape::one_line;
+use ringlog_reactor::escape::{is_special, one_line};
 use ringlog_reactor::units::{grouped, micros};
 use ringlog_reactor::wall_clock_ms;
 
@@ -114,7 +114,13 @@ pub fn quoted(text: &str) -> String {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "_@%+=:,./-".contains(letter);
     match !text.is_empty() && text.chars().all(is_plain) {
         true => text.to_owned(),
-        false => format!("'{}'", one_line(text).replace('\'', r"'\''")),
+        false if text.contains(is_special) => {
+            let byte = |byte: u8| {
+                if is_plain(byte.into()) { char::from(byte).into() } else { format!("\\x{byte:02x}") }
+            };
+            format!("$'{}'", String::from_iter(text.bytes().map(byte)))
+        }
+        false => format!("'{}'", text.replace('\'', r"'\''")),
     }
 }
 
@@ -125,8 +131,13 @@ pub fn address(path: &str, parameters: &[(&str, &str)]) -> String {
     if query.is_empty() { path.to_owned() } else { format!("{path}?{query}") }
 }
 
+/// A name as one part of a path.
+pub fn in_path(name: &str) -> String {
+    String::from_iter(form_urlencoded::byte_serialize(name.as_bytes())).replace('+', "%20")
+}
+
 pub fn topic_path(topic: &str) -> String {
-    format!("/console/topics/{}", String::from_iter(form_urlencoded::byte_serialize(topic.as_bytes())))
+    format!("/console/topics/{}", in_path(topic))
 }
 
 pub fn record_path(topic: &str, partition: u32, offset: i64) -> String {
@@ -155,6 +166,9 @@ mod tests {
 
     #[test]
     fn a_name_stays_one_word_of_a_command() {
-        assert_eq!(["a-b", "", "it's $(x)\n"].map(quoted), ["a-b", "''", r"'it'\''s $(x)\n'"]);
+        assert_eq!(
+            ["a-b", "", "it's $(x)", "a'\n"].map(quoted),
+            ["a-b", "''", r"'it'\''s $(x)'", r"$'a\x27\x0a'"]
+        );
     }
 }

@@ -6,7 +6,7 @@ use ringlog_protocol::internal_topics::AUDIT_TOPIC;
 use ringlog_security::access::{Name, Principal, Rate};
 use serde_json::Value;
 
-use crate::console::form::{Field, Form, Input, word};
+use crate::console::form::{Field, Form, Input, last_word, word};
 use crate::console::table::{Cell, Link, Look, State, Table};
 use crate::console::view::{Block, Page};
 use crate::console::visit::{Visit, soon};
@@ -64,11 +64,11 @@ async fn users(visit: &Visit) -> Result<Table, Problem> {
             &[("name", name)],
         )
         .fields([password()])
-        .like(format!("ringlog user passwd {} < FILE", word(name)));
+        .like(format!("ringlog user passwd {} < FILE", last_word(name)));
         let remove = Form::new("Remove", &format!("Remove {name}"), "remove-user", &[("name", name)])
             .text("This user cannot log in any more. The ACLs stay.")
             .confirmed(name)
-            .like(format!("ringlog user remove {}", word(name)));
+            .like(format!("ringlog user remove {}", last_word(name)));
         let [change, remove] = [change, remove].map(|form| Cell::form(form.unless(refusal.clone())));
         vec![Cell::text(name), Cell::text(mechanisms.join(", ")).look(Look::Dim), change, remove]
     });

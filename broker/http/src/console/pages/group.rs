@@ -6,7 +6,7 @@ use ringlog_broker_base::limits::{CONSOLE_ANSWER_WITHIN, MAX_HTTP_READ_PARTITION
 use ringlog_client::access::{Operation, Resource};
 
 use super::lag::lag_cells;
-use crate::console::form::{Field, Form, Input, word};
+use crate::console::form::{Field, Form, Input, last_word, word};
 use crate::console::table::{Cell, Link, Look, State, Table};
 use crate::console::view::{Block, ONLY_VERDICT, Page};
 use crate::console::visit::{Visit, soon};
@@ -27,7 +27,7 @@ pub async fn page(visit: &Visit, group: &Description) -> Result<Page, Problem> {
     let delete = Form::new("Delete", &format!("Delete {name}"), "delete-group", &[("name", name)])
         .text("Its offsets are lost. The records stay.")
         .confirmed(name)
-        .like(format!("ringlog group delete {}", word(name)));
+        .like(format!("ringlog group delete {}", last_word(name)));
     let delete = delete.unless(visit.cannot(Operation::Delete, resource).await).unless(in_use);
     let mut page =
         Page { forms: vec![set_offsets(group).unless(cannot_set), delete], ..Page::below("Groups", name) };
@@ -90,8 +90,8 @@ fn set_offsets(group: &Description) -> Form {
         Field::new("partition", "Partitions", Input::Line).hint("all"),
     ];
     let command = format!(
-        "ringlog group reset-offsets {} --topic {{topic}} --to {{from}}[ --partition {{partition}}] --dry-run",
-        word(&group.name)
+        "ringlog group reset-offsets --topic {{topic}} --to {{from}}[ --partition {{partition}}] --dry-run {}",
+        last_word(&group.name)
     );
     Form::new(
         "Set offsets",
@@ -149,11 +149,11 @@ async fn preview(visit: &Visit, group: &Description, refusal: Option<String>) ->
     let about = [("name", name), ("topic", &topic.name), ("offsets", &cursor.to_string())];
     let apply =
         Form::new("Apply", &format!("Set these offsets for {name}"), "set-offsets", &about).like(format!(
-            "ringlog group reset-offsets {} --topic {} --to {}{}",
-            word(name),
+            "ringlog group reset-offsets --topic {} --to {}{} {}",
             word(&topic.name),
             word(to),
-            chosen.unwrap_or_default()
+            chosen.unwrap_or_default(),
+            last_word(name)
         ));
     let mut page = Page { source: ONLY_VERDICT, ..Page::below("Groups", "New offsets") };
     page.path.push(Link::new(name, group_path(name)));

@@ -4,13 +4,15 @@ use ringlog_broker_base::limits::CONSOLE_ANSWER_WITHIN;
 
 use super::lag::{kind_cell, lag_cells, name_cell};
 use super::{group, queue};
-use crate::console::table::{Cell, Look, Table};
-use crate::console::view::Page;
+use crate::console::table::{Cell, Look, State, Table};
+use crate::console::view::{Block, Page};
 use crate::console::visit::{Visit, soon};
 use crate::console::words::{counted, topic_path};
 use crate::describe;
 use crate::describe::group::Described;
 use crate::problem::Problem;
+
+pub const SOME_MISSING: &str = "Groups may be missing, because not all nodes could be asked.";
 
 pub async fn list(visit: &Visit) -> Result<Page, Problem> {
     let (groups, known) = (soon(describe::group::list(&visit.admin)).await?, visit.survey.groups());
@@ -22,6 +24,7 @@ pub async fn list(visit: &Visit) -> Result<Page, Problem> {
             kind_cell(line.state == describe::queue::STATE),
             if reader.is_some() { state } else { Cell::text(line.state.to_lowercase()).look(Look::Dim) },
             reader
+                .filter(|reader| !reader.topic.is_empty())
                 .map_or(Cell::default(), |reader| Cell::text(&reader.topic).link(topic_path(&reader.topic))),
             Cell::number(reader.map(|reader| reader.members)),
             seconds,
@@ -31,6 +34,9 @@ pub async fn list(visit: &Visit) -> Result<Page, Problem> {
     let columns = ["*Group", "Kind", "State", "Topic with most lag", "#Members", "#Lag", "#Records"];
     let table = Table::new(&counted(groups.len(), "group"), &columns, rows);
     let mut page = Page::new("Groups");
+    if visit.survey.may_describe && !visit.survey.knows_all_groups() {
+        page.blocks.push(Block::Note(State::Unknown, SOME_MISSING.to_owned()));
+    }
     page.add(visit.arranged(
         table.or("There are no groups that you may see.", "ringlog consume orders --group billing"),
     )?);

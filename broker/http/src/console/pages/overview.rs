@@ -1,6 +1,6 @@
 //! The first page: the verdict, the traffic, the nodes, and what is busy or late.
 
-use super::{lag, nodes, topics};
+use super::{groups, lag, nodes, topics};
 use crate::console::table::{Cell, Link, Table};
 use crate::console::view::{Block, Page};
 use crate::console::visit::{Visit, soon};
@@ -38,7 +38,9 @@ pub async fn page(visit: &Visit) -> Result<Page, Problem> {
             history
                 .latencies("Acknowledgement", |slot| &slot.acks)
                 .now(quantile(&now.acks, 0.99), words::latency),
-            history.lag("Largest lag").now(value(now.lag_seconds), words::time),
+            history
+                .lag("Lag of running groups")
+                .now(value(now.lag_seconds).filter(|_| survey.knows_all_groups()), words::time),
         ]));
     }
     if let Ok(status) = &survey.status {
@@ -81,6 +83,9 @@ fn latest(visit: &Visit) -> Table {
         vec![lag::name_cell(&group.name), state, seconds, records]
     });
     let table = Table::new("Groups with the most lag", &["*Group", "State", "#Lag", "#Records"], rows);
-    let table = table.or("No group has read yet.", "ringlog consume orders --group billing");
+    let table = match visit.survey.knows_all_groups() {
+        true => table.or("No group has read yet.", "ringlog consume orders --group billing"),
+        false => Table { foot: groups::SOME_MISSING.to_owned(), ..table.or("No group is known.", "") },
+    };
     Table { is_half: true, links: vec![Link::new("All groups →", "/console/groups")], ..table }
 }

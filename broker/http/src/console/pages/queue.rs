@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use ringlog_client::access::{Operation, Resource};
 
 use super::lag::lag_cells;
-use crate::console::form::{Field, Form, word};
+use crate::console::form::{Field, Form, last_word};
 use crate::console::table::{Cell, Look, State, Table};
 use crate::console::view::{Block, Page};
 use crate::console::visit::{Visit, soon};
@@ -27,11 +27,11 @@ pub async fn page(visit: &Visit, queue: &Description) -> Result<Page, Problem> {
         &[("name", name)],
     )
     .fields([Field::required("set", "KEY=VALUE").hint("share.delivery.count.limit=10")])
-    .like(format!("ringlog group alter {} --set {{set}}", word(name)));
+    .like(format!("ringlog group alter --set {{set}} {}", last_word(name)));
     let delete = Form::new("Delete", &format!("Delete {name}"), "delete-queue", &[("name", name)])
         .text("Which records are done is lost, with the settings of the queue. The records stay.")
         .confirmed(name)
-        .like(format!("ringlog group delete {}", word(name)))
+        .like(format!("ringlog group delete {}", last_word(name)))
         .unless((queue.workers > 0).then(|| "Stop the workers of the queue first".to_owned()));
     let forms = vec![
         alter.unless(visit.cannot(Operation::AlterConfigs, resource).await),
@@ -80,7 +80,9 @@ pub async fn page(visit: &Visit, queue: &Description) -> Result<Page, Problem> {
     let settings = queue.settings.iter().map(|(key, value)| {
         vec![Cell::text(key).look(Look::Mono), Cell::text(value).look(Look::Mono), Cell::meaning(key, value)]
     });
-    page.add(Table::new("Settings", &["Setting", "Value", "*Meaning"], settings).or("You may see none.", ""));
+    page.add(
+        Table::new("Settings", &["Setting", "Value", "*In units"], settings).or("You may see none.", ""),
+    );
     Ok(page)
 }
 
@@ -127,8 +129,9 @@ async fn letters(visit: &Visit, name: &str) -> Result<Table, Problem> {
         let verb = button.to_lowercase();
         Form::new(button, &format!("{button} dead letters of {name}"), &verb, &[("name", name)])
             .text(text)
-            .fields([Field::required("count", "The first so many").value(rows.len())])
-            .like(format!("ringlog queue {verb} {} --count {{count}}", word(name)))
+            .fields([Field::required("count", "How many, from the top of the list")
+                .value(if verb == "discard" { 1 } else { rows.len() })])
+            .like(format!("ringlog queue {verb} --count {{count}} {}", last_word(name)))
             .unless(refusal.clone())
     };
     let forms = [

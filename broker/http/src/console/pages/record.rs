@@ -68,7 +68,7 @@ fn headers(record: &ConsumedRecord) -> Code {
         let (value, is_text) = preview(header.value.as_deref());
         code.parts.extend([
             ("name", shown(&header.name)),
-            ("mark", ": ".to_owned()),
+            ("mark", "=".to_owned()),
             (if is_text { "" } else { "mark" }, value + "\n"),
         ]);
     }
@@ -112,12 +112,10 @@ pub async fn produce(visit: &Visit, topic: &str, copy: Option<&ConsumedRecord>) 
             .hint("source=console"),
         Field::new("partition", "Partition", Input::Line).hint("chosen by the key"),
     ];
+    let address = word(&format!("{}/api/v1/topics/{topic}/records", visit.origin()));
     Form::new(button, &format!("Append a record to {topic}"), "produce", &[("topic", topic)])
         .fields(fields)
-        .like(format!(
-            "ringlog produce {}[ --partition {{partition}}][ --header {{headers}}] --key-sep : <<< KEY:VALUE",
-            word(topic)
-        ))
+        .like(format!("curl {address} --data-raw {{value}}[ --url-query key={{key}}][ --url-query header={{headers}}][ --url-query partition={{partition}}]"))
         .unless(visit.cannot(Operation::Write, Resource::topic(topic)).await)
         .unless(refusal)
 }

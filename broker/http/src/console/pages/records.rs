@@ -111,6 +111,7 @@ fn show(visit: &Visit, search: &Search<'_>, found: Found, list: &mut Records) {
             format!("{} found in {searched} of {all} records", grouped(matches as u64)),
             Some(100 * seen / (seen + left).max(1)),
         ),
+        None if left == 0 => (counted(matches, "record"), None),
         None => (format!("{} of up to {all} records", grouped(matches as u64)), None),
     };
     let download = |(words, format)| {
@@ -133,6 +134,9 @@ fn show(visit: &Visit, search: &Search<'_>, found: Found, list: &mut Records) {
     list.table = match (&search.filter, left) {
         (Some(_), 1..) => table.or("No record has matched so far.", ""),
         (Some(_), _) => table.or("No record matches.", ""),
+        (None, _) if !search.is_backward || !list.troubles.is_empty() => {
+            table.or("There is no record to show from here on.", "")
+        }
         (None, _) => table.or("There are no records here.", format!("echo hello | ringlog produce {name}")),
     };
 }

@@ -10,7 +10,7 @@ use crate::console::table::{Cell, Look, State, Table};
 use crate::console::value::Code;
 use crate::console::view::{Block, ONLY_VERDICT, Page};
 use crate::console::visit::{Visit, soon};
-use crate::console::words::{address, counted};
+use crate::console::words::{address, counted, in_path};
 use crate::problem::Problem;
 
 pub fn subject_path(subject: &str, version: Option<i32>) -> String {
@@ -40,7 +40,7 @@ fn register(visit: &Visit, button: &'static str, change: &str, last: Option<&Ver
         fields.insert(0, Field::required("name", "Subject").hint("orders-value"));
     }
     let path = if change == "check-schema" { "compatibility/subjects" } else { "subjects" };
-    let name = last.map_or("{name}".to_owned(), |last| word(&last.subject));
+    let name = last.map_or("{name}".to_owned(), |last| in_path(&last.subject));
     Form::new(button, &format!("{button} a schema"), change, &[("name", subject)])
         .text(if last.is_some_and(|last| !last.content.references.is_empty()) {
             "It gets the references of the newest version."
@@ -48,7 +48,7 @@ fn register(visit: &Visit, button: &'static str, change: &str, last: Option<&Ver
             ""
         })
         .fields(fields)
-        .like(format!("curl --json @FILE $ADMIN/registry/{path}/{name}/versions"))
+        .like(format!("curl --json @FILE {}/registry/{path}/{name}/versions", word(&visit.origin())))
         .unless(visit.read_only())
 }
 
@@ -125,7 +125,7 @@ pub async fn page(visit: &Visit) -> Result<Page, Problem> {
     let delete = Form::new("Delete", &format!("Delete {name}"), "delete-subject", &[("name", name)])
         .text("Its versions are hidden. Their ids stay valid, so records can still be decoded.")
         .confirmed(name)
-        .like(format!("curl -X DELETE $ADMIN/registry/subjects/{}", word(name)));
+        .like(format!("curl -X DELETE {}/registry/subjects/{}", word(&visit.origin()), in_path(name)));
     let forms = [("Check", "check-schema"), ("Register", "register-schema")]
         .map(|(button, change)| register(visit, button, change, Some(last)));
     let forms = forms.into_iter().chain([delete.unless(visit.read_only())]).collect();

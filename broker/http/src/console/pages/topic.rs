@@ -1,10 +1,10 @@
 //! One topic, and its tabs.
 
-use ringlog_broker_base::metadata::topic_config::describe_settings;
+use ringlog_broker_base::metadata::topic_config::{REPLICAS, describe_settings};
 use ringlog_client::access::{Operation, Resource, ResourceKind};
 
 use super::{access, groups, record, records, schemas};
-use crate::console::form::{Field, Form, Input, word};
+use crate::console::form::{Field, Form, Input, last_word, word};
 use crate::console::table::{Cell, Link, Look, State, Table};
 use crate::console::view::{Block, Facts, ONLY_VERDICT, Page, Square};
 use crate::console::visit::{Visit, soon};
@@ -67,12 +67,12 @@ async fn forms(visit: &Visit, topic: &Description) -> Vec<Form> {
             "They cannot be removed again. Records with a key may then go to another partition than before.",
         )
         .fields([Field::required("partitions", "Partitions in all").value(count + 1)])
-        .like(format!("ringlog topic alter {} --partitions {{partitions}}", word(name)));
+        .like(format!("ringlog topic alter --partitions {{partitions}} {}", last_word(name)));
     let records = counted(topic.partitions.iter().filter_map(records_of).sum::<i64>(), "record");
     let delete = Form::new("Delete", &format!("Delete {name}"), "delete-topic", &about)
         .text(format!("Its records are lost, with the offsets and the queues of all groups in it. It has up to {records}."))
         .confirmed(name)
-        .like(format!("ringlog topic delete {}", word(name)));
+        .like(format!("ringlog topic delete {}", last_word(name)));
     vec![
         record::produce(visit, name, None).await,
         grow.unless(visit.cannot(Operation::Alter, resource).await),
@@ -177,14 +177,22 @@ async fn settings(visit: &Visit, topic: &Description) -> Result<Table, Problem> 
             )
             .text("An empty value brings the default back. A shorter retention removes records.")
             .fields([Field::new("value", "Value", Input::Line).value(&value)])
-            .like(format!("ringlog topic alter {} --set {}={{value}}", word(name), word(&key)));
+            .like(format!(
+                "ringlog topic alter --set {}={{value}} {}",
+                word(&key),
+                last_word(name)
+            ));
             vec![
                 Cell::text(&key).look(Look::Mono),
                 Cell::text(&value).look(Look::Mono),
                 Cell::meaning(&key, &value),
                 if is_set { Cell::text("changed") } else { Cell::text("default").look(Look::Dim) },
-                Cell::form(change.unless(refusal.clone())),
+                if [REPLICAS, "ack"].contains(&&*key) {
+                    Cell::default()
+                } else {
+                    Cell::form(change.unless(refusal.clone()))
+                },
             ]
         });
-    Ok(Table::new("Settings", &["Setting", "Value", "Meaning", "*Source", ""], rows))
+    Ok(Table::new("Settings", &["Setting", "Value", "In units", "*Source", ""], rows))
 }

@@ -28,17 +28,19 @@ pub async fn page(visit: &Visit) -> Result<Page, Problem> {
         (*count, *seconds) = (*count + 1, seconds.max(reader.lag.unwrap_or_default().1));
     }
     let rates = rates_in(visit, &Vec::from_iter(topics.iter().map(|topic| topic.name.clone()))).await;
+    let knows_groups = visit.survey.knows_all_groups();
     let rows = topics.iter().zip(states(visit, &topics).await).zip(rates).map(|((topic, state), rate)| {
         let (now, lag) = (visit.survey.topic(&topic.name), lags.get(&*topic.name));
+        let is_corrupt = visit.survey.figures.values().any(|node| node.quarantined.contains(&topic.name));
         vec![
             Cell::text(&topic.name).link(topic_path(&topic.name)),
-            state,
+            if is_corrupt { Cell::state(State::Bad, "quarantined") } else { state },
             Cell::number(Some(topic.partitions.len())),
             Cell::figure(now.map(|now| now.stored_bytes as f64), words::bytes),
             rate,
             Cell::figure(now.map(|now| f64::from(now.bytes_out)), words::byte_rate),
             Cell::figure(now.and_then(|now| now.idle).map(f64::from), last_write),
-            Cell::number(now.map(|_| lag.map_or(0, |(count, _)| *count))),
+            Cell::number(knows_groups.then(|| lag.map_or(0, |(count, _)| *count))),
             Cell::figure(lag.map(|(_, seconds)| *seconds), words::time),
         ]
     });
