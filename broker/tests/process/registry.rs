@@ -373,7 +373,6 @@ fn subjects_have_the_permissions_of_their_topics_and_their_own() {
         post(&other, "orders-value", "\"int\""),
         delete(&writer, "/subjects/orders-key"),
         delete(&writer, "/subjects/orders-key/versions/1"),
-        writer.get("/registry/config/orders-key"),
         put(&writer, "/config/orders-key", json!({ "compatibility": "NONE" })),
         put(&writer, "/mode/orders-key", json!({ "mode": "READONLY" })),
         put(&writer, "/config", json!({ "compatibility": "NONE" })),
@@ -387,4 +386,23 @@ fn subjects_have_the_permissions_of_their_topics_and_their_own() {
     let has_all = |text: &str| wanted.iter().all(|part| text.contains(part));
     let found = patiently(|_| has_all(as_admin("consume __audit --until-end").text()).then_some(()));
     assert!(found.is_some(), "the audit topic has the change and the refusal");
+}
+
+#[test]
+fn a_reader_or_writer_of_a_subject_sees_its_configuration_unless_that_is_denied() {
+    let data = folder();
+    let password = password_file(data.path());
+    let (web, broker) = started(&data.path().join("data"), "on", &["--admin-password-file", &password]);
+    for line in [
+        &format!("user add ann --new-password-file {password}"),
+        "acl add ann write --topic written",
+        "acl add ann read --topic read",
+        "acl add ann describe-configs --topic subject:read-key --deny",
+    ] {
+        broker.run(&Vec::from_iter(line.split(' ').chain(["--user", "admin", "--password-file", &password])));
+    }
+    let ann = web.user("ann");
+    let status = |path: &str| ann.get(&format!("/registry/config{path}?defaultToGlobal=true")).status;
+    assert_eq!(["/written-value", "/read-value"].map(status), [200; 2]);
+    assert_eq!(["/read-key", "/other-value", ""].map(status), [403; 3]);
 }

@@ -31,11 +31,14 @@ fn verdict(shard: &Shard, caller: &Caller, operation: Operation, subject: &str) 
     (has_rule || is_open).then_some(true)
 }
 
-/// Whether a client may do something with a subject. A serializer reads what it may write.
+/// Whether a client may do something with a subject. A serializer reads what it may write, and some read
+/// the configuration of a subject before they register.
 pub fn may(shard: &Shard, caller: &Caller, operation: Operation, subject: &str) -> bool {
-    let by_writing =
-        || verdict(shard, caller, Operation::Write, subject).filter(|_| operation == Operation::Read);
-    verdict(shard, caller, operation, subject).or_else(by_writing) == Some(true)
+    verdict(shard, caller, operation, subject).unwrap_or_else(|| match operation {
+        Operation::Read => may(shard, caller, Operation::Write, subject),
+        Operation::DescribeConfigs => may(shard, caller, Operation::Read, subject),
+        _ => false,
+    })
 }
 
 /// Checks what a client has asked for: with a subject, or without one for the whole registry, which the ACLs
