@@ -168,6 +168,8 @@ fn imports_that_no_client_registers_are_built_in() {
     );
     let without_import = message(r#"int32 a = 1 [(confluent.field_meta).tags = "PII"];"#);
     assert!(without_import.text().contains("import \"confluent/meta.proto\";"));
+    let rule = message(r#"int32 a = 1 [(confluent.field_meta) = {rules: [{name: "a", expr: "this>0"}]}];"#);
+    assert!(rule.text().contains(r#"rules: { name: "a", expr: "this>0" }"#), "{}", rule.text());
 }
 
 #[test]

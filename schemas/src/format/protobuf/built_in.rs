@@ -20,7 +20,9 @@ pub fn text(path: &str) -> Option<String> {
 
 fn meta() -> String {
     let mut text = import("descriptor");
-    text += "message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; }";
+    text += "message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; \
+             repeated Rule rules = 4; }";
+    text += &message("Rule", "string name, string doc, string expr, string sql");
     for (options, name) in [
         ("File", "file"),
         ("Message", "message"),
