@@ -5,7 +5,7 @@
 //! reader: a repeated number that becomes a single one in `proto3`, and a string or message that becomes
 //! required.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use prost_reflect::{
     Cardinality, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, OneofDescriptor, Syntax,
@@ -82,20 +82,22 @@ fn message(
             needs.push(Need::Never(format!("the reader does not have the required {}", describe(&written))));
         }
     }
-    let kept: HashMap<String, OneofDescriptor> =
-        reader.oneofs().map(|oneof| (oneof.name().to_owned(), oneof)).collect();
-    for written in writer.fields() {
-        let Some(read) = oneof(&written).and_then(|oneof| kept.get(oneof.name())) else { continue };
-        if reader.get_field(written.number()).and_then(|field| oneof(&field)).as_ref() != Some(read) {
-            needs.push(Need::Never(format!(
-                "the reader's oneof {} lacks {}",
-                read.name(),
-                describe(&written)
-            )));
-        }
+    let names: HashSet<String> = reader.oneofs().map(|read| read.name().to_owned()).collect();
+    for written in writer.oneofs() {
+        needs.extend(complete(reader, &written, names.contains(written.name())));
     }
     needs.extend(reader.oneofs().filter_map(|read| exclusive(&read, writer)));
     Ok(needs)
+}
+
+/// A reader that has a oneof must have all its fields, because it would take a missing one for "not set".
+/// They may be outside of it. A renamed oneof is known by its fields.
+fn complete(reader: &MessageDescriptor, written: &OneofDescriptor, has_name: bool) -> Option<Need<Claim>> {
+    let is_read = |field: &FieldDescriptor| reader.get_field(field.number()).is_some();
+    let missing = written.fields().find(|field| oneof(field).is_some() && !is_read(field))?;
+    (has_name || written.fields().any(|field| is_read(&field))).then(|| {
+        Need::Never(format!("the reader lacks {} of the oneof {}", describe(&missing), written.name()))
+    })
 }
 
 /// A reader keeps only one field of a oneof, so the writer must not be able to set two of them.
