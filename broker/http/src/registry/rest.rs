@@ -161,6 +161,13 @@ impl Call {
         self.text(switch).trim().eq_ignore_ascii_case("true")
     }
 
+    /// The beginning of the subjects of a list. Clients put `:*:` before it for all contexts, or `:.:` for
+    /// the default context, which is the only one here.
+    fn prefix(&self) -> &str {
+        let prefix = self.text("subjectPrefix");
+        [":*:", ":.:"].into_iter().find_map(|context| prefix.strip_prefix(context)).unwrap_or(prefix)
+    }
+
     /// Whether a list has soft-deleted items.
     fn with_deleted(&self) -> bool {
         self.has("deleted") || self.has("deletedOnly")
@@ -206,7 +213,7 @@ impl Call {
     }
 
     async fn all_versions(&self) -> Reply {
-        let (prefix, deleted) = (self.text("subjectPrefix"), self.has("deleted"));
+        let (prefix, deleted) = (self.prefix(), self.has("deleted"));
         let subjects = self.visit.subjects(prefix, deleted).await?;
         let most = if self.has("latestOnly") { 1 } else { usize::MAX };
         let state = &self.visit.log.view().state;
@@ -235,7 +242,7 @@ impl Call {
     }
 
     async fn subjects(&self) -> Reply {
-        let mut subjects = self.visit.subjects(self.text("subjectPrefix"), self.with_deleted()).await?;
+        let mut subjects = self.visit.subjects(self.prefix(), self.with_deleted()).await?;
         if self.has("deletedOnly") {
             let state = &self.visit.log.view().state;
             subjects.retain(|subject| state.visible(subject, false).next().is_none());
