@@ -272,6 +272,7 @@ fn a_compacted_copy_of_the_topic_is_served_and_gives_no_id_again() {
     assert_eq!(value(&web.get("/metrics").text(), "schema_records_skipped_total"), Some(1.0));
     assert_eq!(register(&web, "a", "\"int\""), 1);
     post(&web, "c", "\"string\"").is(422, "--registry read-only");
+    assert_eq!(web.get("/registry/mode").ok(), json!({ "mode": "READONLY" }));
     drop(broker);
     assert!(register(&started(new.path(), "on", &[]).0, "c", "\"string\"") > 2);
 }

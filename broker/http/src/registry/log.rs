@@ -46,7 +46,8 @@ pub struct View {
 
 /// The topic, as this node knows it.
 pub struct Log {
-    is_writable: bool,
+    /// `false` with `--registry read-only`.
+    pub is_writable: bool,
     client: OnceLock<Client>,
     view: RwLock<View>,
     /// The view has changed, or the client is there.

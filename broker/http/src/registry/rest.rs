@@ -370,6 +370,7 @@ impl Call {
         self.visit.check(Operation::DescribeConfigs, subject).await?;
         let ask = |state: &State| match subject {
             Some(subject) if !self.has("defaultToGlobal") => state.own_mode(subject),
+            _ if !self.visit.log.is_writable => Ok(Mode::ReadOnly),
             _ => Ok(state.mode(subject)),
         };
         Ok(json!({ "mode": self.visit.current(ask).await?.name() }))
