@@ -70,6 +70,10 @@ fn records_are_decoded_for_a_user_who_may_read_their_schemas() {
     let printed = run(consume.env("RINGLOG_REGISTRY_URL", url)).ok();
     assert_eq!(printed.text(), "{\"inner\":{\"x\":7}}\nplain\n\0\0\0\0\x03\n\0\0\0\0\x09\n1\n");
     assert!(printed.stderr.contains("offset 3 is not decoded") && !printed.stderr.contains(PASSWORD));
+    let url = url_of(&web).replace("://", &format!("://reader:{PASSWORD}@"));
+    let printed = run(consume.env("RINGLOG_REGISTRY_URL", url)).ok();
+    assert!(printed.text().ends_with("\n\0\0\0\0\x02\x02\n"), "{}", printed.text());
+    assert!(printed.stderr.contains("may read no subject with schema 2"), "{}", printed.stderr);
 }
 
 #[test]

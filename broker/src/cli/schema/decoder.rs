@@ -69,7 +69,8 @@ impl Decoder {
     fn schema(&mut self, id: u32) -> Result<&Result<Schema, String>, Failure> {
         if !self.schemas.contains_key(&id) {
             let schema = match self.fetch(id) {
-                Err(Refused { status: Some(404), why }) => Err(why),
+                // These are about one id. A failed login (401) is about all of them.
+                Err(Refused { status: Some(403 | 404), why }) => Err(why),
                 fetched => fetched?,
             };
             if self.schemas.len() == KEPT_IDS {
