@@ -201,11 +201,13 @@ impl Reading {
                 other => return Ok(other),
             },
         };
-        for data in [&mut record.key, &mut record.value].into_iter().flatten() {
+        for (part, data) in [("key", &mut record.key), ("value", &mut record.value)] {
+            let Some(data) = data else { continue };
             match registry.decode(user, data).await {
                 Some(Ok(decoded)) => *data = decoded.json.into(),
                 Some(Err(why)) => {
-                    record.headers.push(Header { name: UNDECODED.into(), value: Some(why.into()) })
+                    let why = format!("{part}: {why}");
+                    record.headers.push(Header { name: UNDECODED.into(), value: Some(why.into()) });
                 }
                 None => {}
             }

@@ -105,6 +105,14 @@ fn piece(letter: Option<char>) -> Result<Piece, String> {
 }
 
 impl Format {
+    /// Whether this part of a record is printed.
+    pub fn prints(&self, piece: &Piece) -> bool {
+        match self {
+            Format::Json => true,
+            Format::Text(pieces) => pieces.contains(piece),
+        }
+    }
+
     /// Warns of a text that has words but no placeholder, such as `{value}\n`.
     pub fn warn_if_constant(&self) {
         if let Format::Text(pieces) = self

@@ -116,7 +116,7 @@ impl Output {
         record: &ConsumedRecord,
         null: &str,
     ) -> Result<(), Failure> {
-        let decoded = self.decoder.as_mut().map(|decoder| decoder.decode(record)).transpose()?;
+        let decoded = self.decoder.as_mut().map(|decoder| decoder.decode(record, format)).transpose()?;
         let record = decoded.as_ref().unwrap_or(record);
         match self.is_terminal {
             true => self.write(|out| out.write_all(format.escaped(record, null)?.as_bytes())),

@@ -50,7 +50,7 @@ fn records_are_decoded_for_a_user_who_may_read_their_schemas() {
     let shown =
         |at: usize| (&page["records"][at]["value"], page["records"][at]["headers"][0]["value"].as_str());
     assert_eq!([shown(0), shown(1)], [(&json!(r#"{"inner":{"x":7}}"#), None), (&json!("plain"), None)]);
-    for (at, why) in [(2, "does not fit schema 3"), (3, "Schema 9 not found"), (4, "may read no subject")] {
+    for (at, why) in [(2, "does not fit schema 3"), (3, "value: Schema 9 not"), (4, "may read no subject")] {
         assert!(shown(at).1.is_some_and(|text| text.contains(why)), "{page}");
     }
     assert_eq!(admin.get(&format!("{RECORDS}?decode=schema&from=4")).ok()["records"][0]["value"], "1");
@@ -74,6 +74,25 @@ fn records_are_decoded_for_a_user_who_may_read_their_schemas() {
     let printed = run(consume.env("RINGLOG_REGISTRY_URL", url)).ok();
     assert!(printed.text().ends_with("\n\0\0\0\0\x02\x02\n"), "{}", printed.text());
     assert!(printed.stderr.contains("may read no subject with schema 2"), "{}", printed.stderr);
+}
+
+#[test]
+fn a_key_that_is_not_decoded_is_named_and_only_if_it_is_printed() {
+    let data = folder();
+    let (web, broker) = started(data.path(), "on", &[]);
+    broker.create_topic("t", 1);
+    // Two numbers of eight bytes. The second one begins like the id 9.
+    let lines = "\0\0\0\0\0\0\0\x07:a\n\0\0\0\0\x09\0\0\x07:b\n";
+    broker.run_with_input(&["produce", "t", "--key-sep", ":"], lines);
+    let page = web.get(&format!("{RECORDS}?decode=schema")).ok();
+    let reasons = [0, 1].map(|at| page["records"][at]["headers"][0]["value"].as_str());
+    assert_eq!(reasons, [None, Some("key: Schema 9 not found")]);
+    let url = url_of(&web);
+    let consume = ["consume", "t", "--until-end", "--decode", "schema", "--registry", &url, "--format"];
+    let said = |format: &str| broker.run(&[&consume[..], &[format]].concat()).stderr;
+    let (with_keys, without) = (said("%k %v\\n"), said("%v\\n"));
+    assert!(with_keys.contains("the key at partition 0, offset 1 is not decoded"), "{with_keys}");
+    assert_eq!([with_keys, without].map(|text| text.matches("not decoded").count()), [1, 0]);
 }
 
 #[test]

@@ -162,10 +162,11 @@ impl fmt::Debug for Schema {
 }
 
 /// Splits a key or value in Confluent's wire format into the id of its schema and the payload. The header is
-/// a zero byte and the id, as four bytes in big-endian order.
+/// a zero byte and the id, as four bytes in big-endian order. No schema has the id 0, and a small number of
+/// eight bytes, which is a common key, begins like that id.
 pub fn schema_id(value: &[u8]) -> Option<(u32, &[u8])> {
     let (id, payload) = value.strip_prefix(&[0])?.split_first_chunk()?;
-    Some((u32::from_be_bytes(*id), payload))
+    (*id != [0; 4]).then_some((u32::from_be_bytes(*id), payload))
 }
 
 fn check_sizes(text: &str, references: &[Source<'_>]) -> Result<(), Invalid> {

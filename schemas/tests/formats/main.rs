@@ -62,6 +62,7 @@ fn the_header_of_a_value_is_a_zero_and_the_id() {
     assert_eq!(schema_id(&[0, 0, 0, 0, 7]), Some((7, &[][..])));
     assert_eq!(schema_id(&[1, 0, 0, 0, 7]), None);
     assert_eq!(schema_id(&[0, 0, 0, 7]), None);
+    assert_eq!(schema_id(&42_u64.to_be_bytes()), None);
 }
 
 #[test]

@@ -52,7 +52,7 @@ impl Decoder {
         let version = self.find(visit, id).await.map_err(|refusal| refusal.message)?;
         let schema = visit.log.view().state.parsed(&version).map_err(|why| format!("schema {id}: {why}"))?;
         let json =
-            schema.decode(payload).map_err(|why| format!("the value does not fit schema {id}: {why}"))?;
+            schema.decode(payload).map_err(|why| format!("the data does not fit schema {id}: {why}"))?;
         Ok(Decoded { json, id, kind: schema.kind() })
     }
 

@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use super::remote::{DEFAULT_URL, Refused, Remote, URL_VARIABLE, path_of};
 use crate::cli::failure::Failure;
+use crate::cli::format::{Format, Piece};
 
 /// So many ids are remembered. Any value that begins with a zero looks like one with an id.
 const KEPT_IDS: usize = 10_000;
@@ -41,23 +42,27 @@ pub struct Decoder {
     registry: Remote,
     /// Or why there is none.
     schemas: BTreeMap<u32, Result<Schema, String>>,
-    /// The ids about which there was a message.
-    reported: BTreeSet<u32>,
+    /// The ids about which there was a message, each with "key" or "value".
+    reported: BTreeSet<(u32, &'static str)>,
 }
 
 impl Decoder {
-    /// Fails if the registry does not answer, because the output would silently be another one.
-    pub fn decode(&mut self, record: &ConsumedRecord) -> Result<ConsumedRecord, Failure> {
+    /// Decodes what the format prints. Fails if the registry does not answer, because the output would
+    /// silently be another one.
+    pub fn decode(&mut self, record: &ConsumedRecord, format: &Format) -> Result<ConsumedRecord, Failure> {
         let mut decoded = record.clone();
-        for data in [&mut decoded.key, &mut decoded.value].into_iter().flatten() {
+        let parts = [("key", Piece::Key, &mut decoded.key), ("value", Piece::Value, &mut decoded.value)];
+        for (part, piece, data) in parts {
+            let Some(data) = data.as_mut().filter(|_| format.prints(&piece)) else { continue };
             let Some((id, payload)) = schema_id(data) else { continue };
             let schema = self.schema(id)?.as_ref().map_err(String::clone);
             match schema.and_then(|schema| schema.decode(payload).map_err(|why| why.to_string())) {
                 Ok(json) => *data = Bytes::from(json),
-                Err(why) if self.reported.len() < KEPT_IDS && self.reported.insert(id) => {
+                Err(why) if self.reported.len() < KEPT_IDS && self.reported.insert((id, part)) => {
                     let (partition, offset) = (record.partition, record.offset);
                     say!(
-                        "ringlog: partition {partition}, offset {offset} is not decoded with schema {id}: {why}"
+                        "ringlog: the {part} at partition {partition}, offset {offset} is not decoded with \
+                         schema {id}: {why}"
                     );
                 }
                 Err(_) => {}
