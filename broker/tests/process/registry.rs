@@ -149,6 +149,8 @@ fn wrong_requests_get_confluents_error_codes_and_write_nothing() {
         ("POST /subjects/b/versions", r#"{"schema":"\"long\"","id":7}"#.to_owned(), 42205),
         ("POST /subjects/:.team:b/versions", schema("\"int\""), 42208),
         ("POST /subjects/b%00/versions", schema("\"int\""), 42208),
+        ("PUT /schemas/reserved", r#"{"maxId":9}"#.to_owned(), 42205),
+        ("PUT /schemas/reserved", r#"{"maxId":4294967295}"#.to_owned(), 42201),
         ("PUT /config", r#"{"compatibility":1}"#.to_owned(), 42203),
         ("PUT /mode", r#"{"mode":"OPEN"}"#.to_owned(), 42204),
         ("PUT /mode", r#"{"mode":"IMPORT"}"#.to_owned(), 42205),
@@ -381,6 +383,7 @@ fn subjects_have_the_permissions_of_their_topics_and_their_own() {
         put(&writer, "/config/orders-key", json!({ "compatibility": "NONE" })),
         put(&writer, "/mode/orders-key", json!({ "mode": "READONLY" })),
         put(&writer, "/config", json!({ "compatibility": "NONE" })),
+        put(&writer, "/schemas/reserved", json!({ "maxId": 9 })),
         // No ACL names this subject, so only the import is refused.
         put(&writer, "/mode/free", json!({ "mode": "IMPORT" })),
         writer.post(&format!("{SUBJECTS}/free/versions"), r#"{"schema":"\"int\"","id":9}"#),

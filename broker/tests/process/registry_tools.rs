@@ -133,3 +133,21 @@ fn an_import_that_fails_leaves_no_id_to_give_away() {
     assert_eq!(new.get(SUBJECTS).ok(), json!(["b", "own"]));
     post(&new, "c", "\"bytes\"").is(422, "IMPORT");
 }
+
+#[test]
+fn an_import_reserves_the_ids_that_the_old_registry_has_deleted() {
+    let data = [folder(), folder()];
+    let [(old, _first), (new, second)] = data.each_ref().map(|data| started(data.path(), "on", &[]));
+    // Without a schema, a registry cannot be asked for its highest id.
+    assert!(import(&old, &new, &[]).ok().stderr.contains("does not report its highest id"));
+    assert_eq!([register(&old, "a", "\"int\""), register(&old, "gone", "\"long\"")], [1, 2]);
+    assert_eq!(old.get("/registry/schemas/ids/1?fetchMaxId=true").ok()["maxId"], 2);
+    for path in ["/subjects/gone", "/subjects/gone?permanent=true"] {
+        delete(&old, path).ok();
+    }
+    assert!(!import(&old, &new, &[]).ok().stderr.contains("warning"));
+    second.kill();
+    let (new, _second) = started(data[1].path(), "on", &[]);
+    assert_eq!(new.get(SUBJECTS).ok(), json!(["a"]));
+    assert!(register(&new, "b", "\"string\"") > 2);
+}

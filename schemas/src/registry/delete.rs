@@ -14,8 +14,9 @@ use serde_json::json;
 use super::content::{Content, Version};
 use super::read::Pick;
 use super::refusal::{Code, Refusal};
+use super::settings::Mode;
 use super::state::State;
-use super::stored::{Key, LAST_ID, PLACEHOLDER, Plan, Record};
+use super::stored::{Fields, Key, LAST_ID, PLACEHOLDER, Plan, Record, id_in};
 
 /// An error names so many of the ids that prevent a delete.
 const NAMED_REFERRERS: usize = 10;
@@ -72,6 +73,17 @@ impl State {
         };
         let answer = versions.iter().map(|version| version.number).collect();
         Ok(Plan { records, cleanup: self.unset_all(subject), answer })
+    }
+
+    /// Keeps the ids up to the `maxId` of a request from new schemas. An import needs this for the ids that
+    /// the old registry has deleted, because records may still have them. The answer is that id.
+    pub fn reserve_ids(&self, request: &Fields) -> Result<Plan<u32>, Refusal> {
+        let wrong = || Code::INVALID_SCHEMA.because(format!("`maxId` must be a number up to {LAST_ID}"));
+        let id = request.get("maxId").and_then(id_in).ok_or_else(wrong)?;
+        if self.mode(None) != Mode::Import {
+            return Err(Code::NOT_PERMITTED.because("ids are reserved only in the mode IMPORT"));
+        }
+        Ok(Plan::new((id > self.highest_id).then(|| placeholder((id + 1).min(LAST_ID))), id))
     }
 
     /// A soft-deleted referrer prevents only a hard delete, because its id must still resolve.

@@ -160,6 +160,11 @@ impl State {
         self.by_id.0.len()
     }
 
+    /// No id up to this one is given to a new schema.
+    pub fn highest_id(&self) -> u32 {
+        self.highest_id
+    }
+
     /// How many records could not be read.
     pub fn skipped(&self) -> u64 {
         self.skipped

@@ -114,6 +114,7 @@ async fn route(call: Call, method: &str, path: &[&str]) -> Reply {
         ("GET", ["schemas", "ids", id, "schema"]) => Ok(call.schema(id).await?["schema"].take()),
         ("GET", ["schemas", "ids", id, "subjects"]) => call.uses_of(id, |one| json!(*one.subject)).await,
         ("GET", ["schemas", "ids", id, "versions"]) => call.uses_of(id, place_of).await,
+        ("PUT", ["schemas", "reserved"]) => call.reserve_ids().await,
         ("GET", ["subjects"]) => call.subjects().await,
         ("POST", ["subjects", subject]) => call.look_up(subject).await,
         ("DELETE", ["subjects", subject]) => call.delete_subject(subject).await,
@@ -227,7 +228,19 @@ impl Call {
 
     async fn schema(&self, id: &str) -> Reply {
         let version = self.visit.schema(parse_id(id)?).await?;
-        self.formatted(&version, version.content.to_json())
+        let mut reply = version.content.to_json();
+        if self.has("fetchMaxId") {
+            reply["maxId"] = json!(self.visit.current(|state| Ok(state.highest_id())).await?);
+        }
+        self.formatted(&version, reply)
+    }
+
+    async fn reserve_ids(&self) -> Reply {
+        self.visit.check(Operation::AlterConfigs, None).await?;
+        let fields = self.fields()?;
+        let decide = move |state: &State| state.reserve_ids(&fields);
+        let describe = |id: &u32| format!("ids up to {id} of {}", named(None));
+        Ok(json!({ "maxId": self.visit.change("alter-configs", decide, describe).await? }))
     }
 
     async fn uses_of(&self, id: &str, item: fn(&Version) -> Value) -> Reply {

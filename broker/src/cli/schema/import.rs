@@ -52,6 +52,8 @@ struct Export {
     deleted: BTreeSet<Place>,
     /// By their paths.
     configs: BTreeMap<String, Value>,
+    /// The highest id that it has given, if that is higher than those of `versions`.
+    deleted_id: Option<u64>,
 }
 
 pub fn run(
@@ -80,6 +82,10 @@ pub fn run(
     for place @ (subject, number) in &order {
         let path = format!("{}/versions", path_of("subjects", subject));
         send(format!("import version {number} of `{subject}`"), "POST", path, Some(&export.versions[place]))?;
+    }
+    let reserved = export.deleted_id.map(|id| json!({ "maxId": id }));
+    if let Some(body) = &reserved {
+        send("reserve the deleted ids".to_owned(), "PUT", "/schemas/reserved".to_owned(), Some(body))?;
     }
     for (subject, number) in order.iter().rev().filter(|place| export.deleted.contains(place)) {
         let path = format!("{}/versions/{number}", path_of("subjects", subject));
@@ -124,7 +130,26 @@ impl Export {
             }
             export.configs.extend(if_there(old.get(&config))?.map(|value| (config, value)));
         }
+        export.deleted_id = export.fetch_deleted_id(old)?;
         Ok(export)
+    }
+
+    fn fetch_deleted_id(&self, old: &Remote) -> Result<Option<u64>, Refused> {
+        let copied = self.versions.values().filter_map(|version| version["id"].as_u64()).max();
+        // A registry reports its highest id only together with a schema, and some hide soft-deleted ones.
+        let shown = self.versions.iter().min_by_key(|(place, _)| self.deleted.contains(place));
+        let ask = |(_, version): (_, &Value)| {
+            if_there(old.get::<Value>(&format!("/schemas/ids/{}?fetchMaxId=true", version["id"])))
+        };
+        let highest = shown.map(ask).transpose()?.flatten().and_then(|answer| answer["maxId"].as_u64());
+        if highest.is_none() {
+            say!(
+                "ringlog: warning: {old} does not report its highest id. If it has permanently deleted ids \
+                 above {}, new schemas will get them again",
+                copied.unwrap_or(0)
+            );
+        }
+        Ok(highest.filter(|id| Some(*id) > copied))
     }
 
     /// All versions, each after those that it refers to.
