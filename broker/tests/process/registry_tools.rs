@@ -111,15 +111,17 @@ fn an_import_copies_ids_versions_deletes_and_levels_and_can_be_repeated() {
     }
     put(&old, "/config/a", json!({ "compatibility": "NONE" })).ok();
     put(&old, "/config", json!({ "compatibility": "FULL" })).ok();
+    put(&old, "/mode/a", json!({ "mode": "READONLY" })).ok();
     let shown = |web: &Web| {
-        let paths = ["schemas?deleted=true", "config", "config/a", "mode"];
+        let paths = ["schemas?deleted=true", "config", "config/a", "mode", "mode/a"];
         Value::from_iter(paths.map(|path| web.get(&format!("/registry/{path}")).ok()))
     };
     assert_eq!(import(&old, &new, &[]).ok().last_words(), "imported 4 versions of 3 subjects");
     assert_eq!(shown(&new), shown(&old));
+    import(&old, &new, &[]).ok();
+    assert_eq!((shown(&new), register(&new, "b", "\"int\"")), (shown(&old), 5));
     assert!(import(&old, &new, &[]).code(1).last_words().contains("--force"));
     import(&old, &new, &["--force"]).ok();
-    assert_eq!((shown(&new), register(&new, "b", "\"int\"")), (shown(&old), 5));
 }
 
 #[test]
@@ -127,10 +129,12 @@ fn an_import_that_fails_leaves_no_id_to_give_away() {
     let data = [folder(), folder()];
     let [(old, _first), (new, _second)] = data.each_ref().map(|data| started(data.path(), "on", &[]));
     assert_eq!([register(&old, "a", "\"int\""), register(&old, "b", "\"long\"")], [1, 2]);
-    register(&new, "own", "\"string\"");
+    // It has the subject, the number and the id of another schema.
+    register(&new, "a", "\"string\"");
+    assert!(import(&old, &new, &[]).code(1).last_words().contains("--force"));
     let failed = import(&old, &new, &["--force"]).code(1);
     assert!(failed.stderr.contains("version 1 of `a`: another schema has the id 1"), "{}", failed.stderr);
-    assert_eq!(new.get(SUBJECTS).ok(), json!(["b", "own"]));
+    assert_eq!(new.get(SUBJECTS).ok(), json!(["a", "b"]));
     post(&new, "c", "\"bytes\"").is(422, "IMPORT");
 }
 

@@ -26,7 +26,7 @@ pub struct SchemaArgs {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Copy the subjects, versions, ids and compatibility levels of another registry
+    /// Copy the subjects, versions, ids, compatibility levels and read-only modes of another registry
     ///
     /// Stop registrations at the old registry first. The command can be run again, also after a failure.
     Import {
@@ -36,7 +36,7 @@ enum Command {
         /// The new registry
         #[arg(long, value_name = "URL", env = URL_VARIABLE, hide_env_values = true, default_value = DEFAULT_URL)]
         registry: String,
-        /// Import also if the new registry has schemas. Their ids and versions are not changed
+        /// Import also if the new registry has other schemas. Their ids and versions are not changed
         #[arg(long)]
         force: bool,
     },
@@ -52,6 +52,8 @@ struct Export {
     deleted: BTreeSet<Place>,
     /// By their paths.
     configs: BTreeMap<String, Value>,
+    /// The modes of read-only subjects, by their paths.
+    modes: BTreeMap<String, Value>,
     /// The highest id that it has given, if that is higher than those of `versions`.
     deleted_id: Option<u64>,
 }
@@ -65,9 +67,14 @@ pub fn run(
         return Err(Failure::refused("the URL is that of the new registry; name that one with --registry"));
     }
     let export = Export::fetch(&old)?;
+    let force = *force || export.covers(&new)?;
     let import = json!({ "mode": "IMPORT" });
     new.send::<Value>("PUT", &format!("/mode?force={force}"), Some(&import))
         .map_err(|refused| Failure::said(refused.why.replace("?force=true", "--force")))?;
+    // After an earlier run, these subjects would refuse all changes.
+    for path in export.modes.keys() {
+        if_there(new.send::<Value>("DELETE", path, None))?;
+    }
     let mut failures = 0;
     let mut send = |what: String, method, path: String, body| match new.send::<Value>(method, &path, body) {
         // These are about one item. After any other error, the next request would fail too.
@@ -91,8 +98,8 @@ pub fn run(
         let path = format!("{}/versions/{number}", path_of("subjects", subject));
         send(format!("delete version {number} of `{subject}`"), "DELETE", path, None)?;
     }
-    for (path, config) in &export.configs {
-        send(format!("set {path}"), "PUT", path.clone(), Some(config))?;
+    for (path, setting) in export.configs.iter().chain(&export.modes) {
+        send(format!("set {path}"), "PUT", path.clone(), Some(setting))?;
     }
     if failures > 0 {
         return Err(Failure::said(format!(
@@ -114,12 +121,52 @@ fn if_there<T>(answer: Result<T, Refused>) -> Result<Option<T>, Refused> {
     }
 }
 
+/// The modes of the read-only subjects, by their paths.
+fn read_only_modes(old: &Remote, subjects: &[String]) -> Result<BTreeMap<String, Value>, Refused> {
+    let mut modes = BTreeMap::new();
+    let global = match old.get::<Value>("/mode") {
+        Ok(global) => global,
+        // Not all registries have modes.
+        Err(Refused { why, .. }) => {
+            say!("ringlog: warning: the modes of subjects are not copied: {why}");
+            return Ok(modes);
+        }
+    };
+    for path in subjects.iter().map(|subject| path_of("mode", subject)) {
+        modes.extend(if_there(old.get::<Value>(&path))?.map(|mode| (path, mode)));
+    }
+    // Some registries answer with the global mode for each subject, and it may be READONLY only for the move.
+    if modes.len() == subjects.len() && modes.values().all(|mode| *mode == global) {
+        modes.clear();
+    }
+    modes.retain(|_, mode| mode["mode"].as_str().is_some_and(|name| name.starts_with("READONLY")));
+    Ok(modes)
+}
+
 impl Export {
+    /// Whether the new registry has only versions of this export, as after an earlier run.
+    fn covers(&self, new: &Remote) -> Result<bool, Refused> {
+        for subject in new.get::<Vec<String>>("/subjects")? {
+            let path = path_of("subjects", &subject);
+            for number in new.get::<Vec<i64>>(&format!("{path}/versions"))? {
+                let Some(version) = self.versions.get(&(subject.clone(), number)) else { return Ok(false) };
+                // The registry compares the schemas, because it may store them in another spelling.
+                match new.send::<Value>("POST", &path, Some(version)) {
+                    Ok(found) if found["id"] == version["id"] => {}
+                    Ok(_) | Err(Refused { status: Some(404 | 413 | 422), .. }) => return Ok(false),
+                    Err(refused) => return Err(refused),
+                }
+            }
+        }
+        Ok(true)
+    }
+
     fn fetch(old: &Remote) -> Result<Export, Refused> {
         let mut export = Export::default();
         export.configs.insert("/config".to_owned(), old.get("/config")?);
-        for subject in old.get::<Vec<String>>("/subjects?deleted=true")? {
-            let (path, config) = (path_of("subjects", &subject), path_of("config", &subject));
+        let subjects: Vec<String> = old.get("/subjects?deleted=true")?;
+        for subject in &subjects {
+            let (path, config) = (path_of("subjects", subject), path_of("config", subject));
             let live: BTreeSet<i64> = if_there(old.get(&format!("{path}/versions")))?.unwrap_or_default();
             for number in old.get::<Vec<i64>>(&format!("{path}/versions?deleted=true"))? {
                 export.versions.insert(
@@ -130,6 +177,7 @@ impl Export {
             }
             export.configs.extend(if_there(old.get(&config))?.map(|value| (config, value)));
         }
+        export.modes = read_only_modes(old, &subjects)?;
         export.deleted_id = export.fetch_deleted_id(old)?;
         Ok(export)
     }
