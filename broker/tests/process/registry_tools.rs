@@ -55,9 +55,7 @@ fn records_are_decoded_for_a_user_who_may_read_their_schemas() {
     }
     assert_eq!(admin.get(&format!("{RECORDS}?decode=schema&from=4")).ok()["records"][0]["value"], "1");
     let mut events = reader.events("/api/v1/topics/t/stream?decode=schema&from=begin&filter=inner.x=7");
-    assert!(
-        events.find(|(_, data)| !data.is_empty()).is_some_and(|(_, data)| data.contains(r#""offset":0"#))
-    );
+    assert!(events.find(|(_, data)| data != "{}").is_some_and(|(_, data)| data.contains(r#""offset":0"#)));
 
     let mut consume = command("consume t --until-end --decode schema");
     assert!(
