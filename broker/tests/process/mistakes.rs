@@ -243,8 +243,10 @@ fn the_pages_of_a_package_link_only_to_its_files() {
     let share = folder();
     run(Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../packages/documents")).arg(share.path())).ok();
     for pages in ["doc/ringlog", "doc/ringlog/decisions"].map(|name| share.path().join(name)) {
-        for page in
-            fs::read_dir(&pages).unwrap().map(|entry| entry.unwrap().path()).filter(|path| path.is_file())
+        for page in fs::read_dir(&pages)
+            .unwrap()
+            .map(|entry| entry.unwrap().path())
+            .filter(|path| path.extension().is_some_and(|end| end == "md"))
         {
             for rest in fs::read_to_string(&page).unwrap().split("](").skip(1) {
                 let target = rest.split([')', '#']).next().unwrap();
