@@ -78,7 +78,7 @@ fn live(dir: &Path) -> (Running, Web) {
 }
 
 #[test]
-fn the_live_demo_has_traffic_lag_and_dead_letters_and_leaves_nothing_behind() {
+fn the_live_demo_has_traffic_lag_and_dead_letters_and_removes_its_files() {
     let dir = folder();
     let (running, web) = live(dir.path());
     for query in

@@ -1,4 +1,4 @@
-//! The formats of schemas behind one type, [`Schema`].
+//! One type for all formats of schemas: [`Schema`].
 //!
 //! - `avro/`: the format of Apache Avro.
 //! - `protobuf/`: Protocol Buffers.

@@ -1,6 +1,6 @@
 //! How an inner client reaches another node: through its port for nodes, with the name of its user.
 //!
-//! Invariant: a node believes that name only if a member of its cluster states it. Tested by
+//! Invariant: a node accepts that name only if a member of its cluster states it. Tested by
 //! `only_a_member_of_the_cluster_can_name_a_user`.
 
 use std::net::SocketAddr;

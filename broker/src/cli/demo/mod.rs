@@ -50,7 +50,7 @@ const ROUND_BYTES: usize = 256 << 20;
 ///
 /// With --live, it keeps a cluster of three brokers running until Ctrl-C, and prints the address of the
 /// console. The cluster has the traffic of a small shop: several topics, groups that keep up, a group that
-/// falls behind, and a queue with retries and dead letters. It takes about 1 GB of the disk.
+/// is too slow, and a queue with retries and dead letters. It takes about 1 GB of the disk.
 #[derive(Args)]
 #[command(after_help = "\
 Examples:
