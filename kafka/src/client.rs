@@ -1,17 +1,32 @@
-//! The client's side of the protocol, for tests and simulations: requests to bytes, and bytes to replies.
+//! The client's side of the protocol, for mirrors and tests: requests to bytes, and bytes to replies.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::{RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request};
 
 use crate::request::LENGTH_BYTES;
+use crate::shape::{after_tags, check_reply};
 
 /// A request with its length and its header.
 ///
 /// # Panics
 /// If the version does not have a field that is set.
 pub fn request<R: Request>(version: i16, correlation: i32, body: &R) -> Bytes {
+    request_of(None, version, correlation, body)
+}
+
+/// As [`request`], of a client that names itself.
+///
+/// # Panics
+/// If the version does not have a field that is set.
+pub fn request_of<R: Request>(
+    client: Option<&'static str>,
+    version: i16,
+    correlation: i32,
+    body: &R,
+) -> Bytes {
     let header = RequestHeader::default()
+        .with_client_id(client.map(Into::into))
         .with_request_api_key(R::KEY)
         .with_request_api_version(version)
         .with_correlation_id(correlation);
@@ -22,6 +37,22 @@ pub fn request<R: Request>(version: i16, correlation: i32, body: &R) -> Bytes {
     let length = (frame.len() - LENGTH_BYTES) as i32;
     frame[..LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());
     frame.freeze()
+}
+
+/// Decodes a reply of another cluster, without its length. Returns its correlation id too.
+///
+/// # Errors
+/// If it is invalid. Its counts are checked before any memory is taken for them.
+pub fn checked_reply<R: Request>(version: i16, mut reply: Bytes) -> Result<(i32, R::Response), String> {
+    let correlation = reply.try_get_i32().map_err(|error| error.to_string())?;
+    if R::Response::header_version(version) > 0 {
+        let body = after_tags(&reply).map_err(|error| error.to_string())?.len();
+        reply.advance(reply.len() - body);
+    }
+    check_reply(R::KEY, version, &reply)
+        .ok_or("its version is unknown")?
+        .map_err(|_| "its lengths are wrong")?;
+    Ok((correlation, R::Response::decode(&mut reply, version).map_err(|error| error.to_string())?))
 }
 
 /// Bytes from a broker.
@@ -59,5 +90,61 @@ impl Replies {
             0 => Ok(Some((correlation, body))),
             left => Err(format!("version {version}: {left} bytes are left")),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
+    use kafka_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
+    use kafka_protocol::messages::*;
+
+    use super::*;
+
+    fn seed<R: Request>(version: i16, reply: &R::Response) -> Vec<u8> {
+        let mut bytes = BytesMut::new();
+        ResponseHeader::default().encode(&mut bytes, R::Response::header_version(version)).unwrap();
+        reply.encode(&mut bytes, version).unwrap();
+        checked_reply::<R>(version, bytes.clone().freeze()).unwrap();
+        [&[R::KEY as u8, version as u8], &bytes[..]].concat()
+    }
+
+    /// No bytes make the decoder panic, or take much memory.
+    #[test]
+    fn fuzz_replies() {
+        let partition = PartitionData::default().with_records(Some(Bytes::from_static(b"batch")));
+        let fetched = FetchResponse::default()
+            .with_responses(vec![FetchableTopicResponse::default().with_partitions(vec![partition])]);
+        let topic =
+            MetadataResponseTopic::default().with_partitions(vec![MetadataResponsePartition::default()]);
+        let metadata = MetadataResponse::default().with_topics(vec![topic]);
+        let seeds = [
+            seed::<FetchRequest>(11, &fetched),
+            seed::<FetchRequest>(13, &fetched),
+            seed::<MetadataRequest>(7, &metadata),
+            seed::<MetadataRequest>(12, &metadata),
+            seed::<ListOffsetsRequest>(7, &Default::default()),
+            seed::<OffsetFetchRequest>(7, &Default::default()),
+            seed::<ListGroupsRequest>(4, &Default::default()),
+            seed::<DescribeAclsRequest>(3, &Default::default()),
+            seed::<DescribeConfigsRequest>(4, &Default::default()),
+            seed::<ApiVersionsRequest>(0, &Default::default()),
+            seed::<SaslHandshakeRequest>(1, &Default::default()),
+            seed::<SaslAuthenticateRequest>(2, &Default::default()),
+        ];
+        ringlog_fuzz::Target::new("replies").seeds(seeds).run(|bytes| {
+            let [key, version, reply @ ..] = bytes else { return Err("it is too short".to_owned()) };
+            macro_rules! decode {
+                ($($request:ty)*) => {
+                    $(if i16::from(*key) == <$request>::KEY {
+                        return checked_reply::<$request>((*version).into(), Bytes::copy_from_slice(reply)).map(drop);
+                    })*
+                };
+            }
+            decode!(FetchRequest MetadataRequest ListOffsetsRequest OffsetFetchRequest ListGroupsRequest);
+            decode!(DescribeAclsRequest DescribeConfigsRequest ApiVersionsRequest SaslHandshakeRequest);
+            decode!(SaslAuthenticateRequest);
+            Err("no mirror asks for it".to_owned())
+        });
     }
 }

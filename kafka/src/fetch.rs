@@ -41,6 +41,8 @@ pub struct Fetch<'a> {
     pub partitions: Items<'a, Asked<'a>>,
     /// What it removes from its session.
     pub forgotten: Items<'a, Forgotten<'a>>,
+    /// The rack of the client; empty if it names none.
+    pub rack: &'a str,
 }
 
 /// A partition that a client reads.
@@ -85,7 +87,7 @@ impl<'a> Fetch<'a> {
         let (session, epoch) = from.in_versions(7.., (0, -1), |from| Some((from.i32()?, from.i32()?)))?;
         let partitions = Items::read(from, MAX_ELEMENTS)?;
         let forgotten = from.in_versions(7.., Items::none(from), |from| Items::read(from, MAX_ELEMENTS))?;
-        let _rack = from.in_versions(11.., None, Cursor::text)?;
+        let rack = from.in_versions(11.., None, Cursor::text)?.unwrap_or_default();
         from.tags()?;
         Some(Fetch {
             header,
@@ -98,6 +100,7 @@ impl<'a> Fetch<'a> {
             epoch,
             partitions,
             forgotten,
+            rack,
         })
     }
 }
@@ -151,6 +154,8 @@ pub struct Fetched<'a> {
     /// The aborted transactions in the batches: their producers, and their first offsets. `None` if the
     /// client reads them as well.
     pub aborted: Option<&'a [(i64, i64)]>,
+    /// The broker at which the client is to read instead (KIP-392).
+    pub nearer: Option<i32>,
     /// The size of its batches.
     pub bytes: usize,
 }
@@ -187,8 +192,7 @@ pub fn put_reply<'a>(
             reply.end_struct();
         }
         if version >= 11 {
-            // No other replica is preferred.
-            reply.to.put_i32(-1);
+            reply.to.put_i32(fetched.nearer.unwrap_or(-1));
         }
         // Without batches there are zero bytes. Clients refuse null.
         reply.length(Some(fetched.bytes));

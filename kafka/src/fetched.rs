@@ -57,6 +57,7 @@ pub fn encode(
         last_stable_offset: one.last_stable_offset,
         start_offset: one.start_offset,
         aborted: one.aborted.as_deref(),
+        nearer: None,
         bytes: bytes_of(one),
     });
     let (mut around, mut gaps) = (BytesMut::new(), Vec::new());

@@ -94,6 +94,7 @@ kinds! {
     DescribeLogDirsRequest => DescribeLogDirsResponse.throttle_time_ms,
     DescribeProducersRequest => DescribeProducersResponse.throttle_time_ms,
     DescribeQuorumRequest => DescribeQuorumResponse,
+    UnregisterBrokerRequest => UnregisterBrokerResponse.throttle_time_ms,
     DescribeShareGroupOffsetsRequest => DescribeShareGroupOffsetsResponse.throttle_time_ms,
     DescribeTopicPartitionsRequest => DescribeTopicPartitionsResponse.throttle_time_ms,
     DescribeTransactionsRequest => DescribeTransactionsResponse.throttle_time_ms,

@@ -13,10 +13,13 @@
 //! Bytes after the last field are ignored, as Kafka does. librdkafka 2.16 sends three of them when it asks
 //! for the metadata of all topics.
 
-use crate::shapes::SHAPES;
+use crate::shapes::{REPLIES, SHAPES};
 
 /// The most elements of all arrays in a request. One for each partition of the largest node is allowed.
 pub const MAX_ELEMENTS: usize = 200_000;
+
+/// The same for a reply, in which each partition has a few lists of nodes.
+const MAX_REPLY_ELEMENTS: usize = 2_000_000;
 
 /// The longest string, as in Kafka.
 pub const MAX_STRING_BYTES: usize = i16::MAX as usize;
@@ -58,9 +61,19 @@ pub enum ShapeError {
 
 /// The fields of a request of this kind and version. `None` if there is none.
 pub fn find(key: i16, version: i16) -> Option<Shape> {
+    find_in(SHAPES, key, version)
+}
+
+/// Checks a reply without its header. `None`: no mirror reads such replies.
+pub(crate) fn check_reply(key: i16, version: i16, body: &[u8]) -> Option<Result<(), ShapeError>> {
+    let fields = find_in(REPLIES, key, version)?.fields;
+    Some(Walk { left: body, elements_left: MAX_REPLY_ELEMENTS }.fields(fields.as_bytes()))
+}
+
+fn find_in(all: &[(i16, i16, i16, &'static str)], key: i16, version: i16) -> Option<Shape> {
     let is_this =
         |(kind, first, last, _): &&(i16, i16, i16, _)| *kind == key && (*first..=*last).contains(&version);
-    SHAPES.iter().find(is_this).map(|(_, _, _, fields)| Shape { fields })
+    all.iter().find(is_this).map(|(_, _, _, fields)| Shape { fields })
 }
 
 impl Shape {
@@ -74,21 +87,21 @@ impl Shape {
     /// # Errors
     /// [`ShapeError`], if it must not be decoded.
     pub fn check(&self, body: &[u8]) -> Result<(), ShapeError> {
-        let mut walk = Walk { left: body, elements: 0 };
+        let mut walk = Walk { left: body, elements_left: MAX_ELEMENTS };
         walk.fields(self.fields.as_bytes())
     }
 }
 
 /// Skips the tagged fields at the start of `bytes`, and returns what follows.
 pub(crate) fn after_tags(bytes: &[u8]) -> Result<&[u8], ShapeError> {
-    let mut walk = Walk { left: bytes, elements: 0 };
+    let mut walk = Walk { left: bytes, elements_left: MAX_ELEMENTS };
     walk.tags(&[])?;
     Ok(walk.left)
 }
 
 struct Walk<'a> {
     left: &'a [u8],
-    elements: usize,
+    elements_left: usize,
 }
 
 impl Walk<'_> {
@@ -143,12 +156,11 @@ impl Walk<'_> {
 
     /// Each element has at least one byte.
     fn count(&mut self, count: usize) -> Result<(), ShapeError> {
-        self.elements = self.elements.saturating_add(count);
-        match count > self.left.len() {
-            true => Err(ShapeError::TooShort),
-            false if self.elements > MAX_ELEMENTS => Err(ShapeError::TooManyElements),
-            false => Ok(()),
+        if count > self.left.len() {
+            return Err(ShapeError::TooShort);
         }
+        self.elements_left = self.elements_left.checked_sub(count).ok_or(ShapeError::TooManyElements)?;
+        Ok(())
     }
 
     fn skip(&mut self, bytes: usize) -> Result<(), ShapeError> {

@@ -8,7 +8,8 @@ use crate::limits::{
 };
 use crate::messages::{
     ChangeClusterReply, Credit, Delivery, DescribeReplicas, Fetch, Fetched, ListOffsets, ListOffsetsReply,
-    Opened, Produced, Resumed, Subscribe, Subscribed, TransactionReply, Unsubscribe, Upgrade, Want, Working,
+    Opened, OpenedNear, Produced, Resumed, Subscribe, Subscribed, TransactionReply, Unsubscribe, Upgrade,
+    Want, Working,
 };
 
 impl Kind {
@@ -24,17 +25,22 @@ impl Kind {
             | Kind::DescribeReplicasReply
             | Kind::DescribeHealthReply
             | Kind::OperateReply
+            | Kind::MirrorReply
             | Kind::UpgradeReply
             | Kind::AccessReply
             | Kind::GroupReply
             | Kind::QueueReply => MAX_LONG_BODY_BYTES,
-            Kind::CreateTopic | Kind::AlterTopic | Kind::Work | Kind::Queue | Kind::Operate => {
-                MAX_CREATE_BODY_BYTES
-            }
+            Kind::CreateTopic
+            | Kind::AlterTopic
+            | Kind::Work
+            | Kind::Queue
+            | Kind::Operate
+            | Kind::Mirror => MAX_CREATE_BODY_BYTES,
             Kind::Authenticate | Kind::Authenticated => MAX_LOGIN_BYTES,
             Kind::Group | Kind::Access | Kind::Settle | Kind::Settled | Kind::Jobs => MAX_BODY_BYTES,
             Kind::DeleteTopic
             | Kind::Open
+            | Kind::OpenNear
             | Kind::DescribeCluster
             | Kind::ChangeCluster
             | Kind::Transaction
@@ -43,6 +49,7 @@ impl Kind {
             Kind::Error => MAX_ERROR_BODY_BYTES,
             Kind::Upgrade => fixed_body_bytes::<Upgrade>(),
             Kind::Opened => fixed_body_bytes::<Opened>(),
+            Kind::OpenedNear => fixed_body_bytes::<OpenedNear>(),
             Kind::Produced => fixed_body_bytes::<Produced>(),
             Kind::Fetch => fixed_body_bytes::<Fetch>(),
             Kind::Fetched => fixed_body_bytes::<Fetched>(),

@@ -84,6 +84,10 @@ kinds! {
     Queue = 0x1D,
     /// Asks about the settings, racks and moves of the cluster, or changes them.
     Operate = 0x1E,
+    /// Opens a partition for a consumer in a rack, also at a follower.
+    OpenNear = 0x1F,
+    /// Asks about mirrors, or changes one.
+    Mirror = 0x20,
     /// The reply to `Hello`.
     Welcome = 0x81,
     /// The reply to `Metadata`.
@@ -144,6 +148,10 @@ kinds! {
     QueueReply = 0x9D,
     /// The reply to `Operate`.
     OperateReply = 0x9E,
+    /// The reply to `OpenNear`; the header has the new handle.
+    OpenedNear = 0x9F,
+    /// The reply to `Mirror`.
+    MirrorReply = 0xA0,
     /// The reply to a failed request, or the end of a subscription or a connection.
     Error = 0xFF,
 }

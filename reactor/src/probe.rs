@@ -55,6 +55,11 @@ pub fn kernel_version() -> io::Result<KernelVersion> {
     KernelVersion::parse(&release).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, words()))
 }
 
+/// The name of this machine, as `hostname` prints it. Empty if the kernel does not say.
+pub fn host_name() -> String {
+    fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_string()
+}
+
 /// The sysctl `kernel.io_uring_disabled`. 0: all processes may use io_uring; 1: only privileged ones and the
 /// group `kernel.io_uring_group`; 2: none. `None` if the kernel does not have this setting (before 6.6).
 pub fn io_uring_disabled() -> Option<u32> {

@@ -86,12 +86,13 @@ pub(crate) fn try_lock(fd: RawFd) -> io::Result<bool> {
 }
 
 /// Free (to this user) and total bytes of the file system that holds `path`.
-pub(crate) fn file_system_space(path: &CStr) -> io::Result<(u64, u64)> {
+pub(crate) fn file_system_space(path: &CStr) -> io::Result<[u64; 3]> {
     // SAFETY: a statvfs is plain numbers, so zero is a value of it.
     let mut found: libc::statvfs = unsafe { mem::zeroed() };
     // SAFETY: `path` is a C string and `found` a valid place for the result.
     check(unsafe { libc::statvfs(path.as_ptr(), &raw mut found) })?;
-    Ok((found.f_bavail * found.f_frsize, found.f_blocks * found.f_frsize))
+    Ok([found.f_bavail, found.f_blocks.saturating_sub(found.f_bfree), found.f_blocks]
+        .map(|blocks| blocks * found.f_frsize))
 }
 
 /// The magic number of the file system that holds `path` (statfs(2)).

@@ -14,6 +14,8 @@
 
 use ringlog_reactor::marks::mutant;
 
+use crate::minimum::Minimum;
+
 /// A proposal without an answer is sent again after this time, in milliseconds.
 const RESEND_MS: u64 = 500;
 
@@ -60,29 +62,29 @@ pub struct InSyncSet {
     /// Members that were proposed since that version, and are not in the committed set.
     joining: Vec<Member>,
     pending: Option<Pending>,
-    min_in_sync: usize,
+    minimum: Minimum,
+    /// The committed set does not meet the minimum.
+    is_too_small: bool,
 }
 
 impl InSyncSet {
     /// Starts with the committed set at an election.
-    pub fn new(committed: InSyncState, min_in_sync: usize) -> InSyncSet {
-        InSyncSet { committed, joining: Vec::new(), pending: None, min_in_sync }
+    pub fn new(committed: InSyncState, minimum: Minimum) -> InSyncSet {
+        let nodes = committed.members.iter().map(|member| member.node);
+        let is_met = minimum.is_met(nodes.clone())
+            || mutant("racks-only-in-apply") && nodes.count() >= minimum.replicas();
+        InSyncSet { committed, joining: Vec::new(), pending: None, minimum, is_too_small: !is_met }
     }
 
-    /// The setting of the topic has changed. Returns false if it is as before.
-    pub fn needs(&mut self, min_in_sync: usize) -> bool {
-        std::mem::replace(&mut self.min_in_sync, min_in_sync) != min_in_sync
-    }
-
-    /// The setting of the topic.
-    pub fn min_in_sync(&self) -> usize {
-        self.min_in_sync
+    /// The settings of the topic.
+    pub fn minimum(&self) -> &Minimum {
+        &self.minimum
     }
 
     /// Whether there are too few in-sync replicas to commit anything. Otherwise the loss of one disk could
     /// lose acknowledged records.
     pub fn is_too_small(&self) -> bool {
-        self.committed.members.len() < self.min_in_sync
+        self.is_too_small
     }
 
     /// The incarnation of `node` that the high watermark waits for. `None`: it does not wait for this node.
@@ -103,7 +105,7 @@ impl InSyncSet {
     /// Whether both wait for the same replicas, and need equally many.
     pub fn is_like(&self, other: &InSyncSet) -> bool {
         let (ours, theirs) = ((&self.committed, &self.joining), (&other.committed, &other.joining));
-        ours == theirs && self.is_pending() == other.is_pending() && self.min_in_sync == other.min_in_sync
+        ours == theirs && self.is_pending() == other.is_pending() && self.minimum == other.minimum
     }
 
     /// The members of the committed set.
@@ -152,14 +154,17 @@ impl InSyncSet {
         self.pending = Some(Pending { members: self.committed.members.clone(), sent_at_ms: None });
     }
 
-    /// The metadata has a new committed set. Returns false if `state` is not newer.
-    pub fn commit(&mut self, state: InSyncState) -> bool {
-        if state.version <= self.committed.version {
+    /// The metadata has this set and this minimum. They change together: a new minimum may be met by the old
+    /// set, although a replica is eligible. Returns false if neither is new.
+    pub fn commit(&mut self, state: InSyncState, minimum: Minimum) -> bool {
+        if state.version > self.committed.version {
+            *self = InSyncSet::new(state, minimum);
+        } else if state.version == self.committed.version && minimum != self.minimum {
+            let (joining, pending) = (std::mem::take(&mut self.joining), self.pending.take());
+            *self = InSyncSet { joining, pending, ..InSyncSet::new(self.committed.clone(), minimum) };
+        } else {
             return false;
         }
-        self.committed = state;
-        self.joining.clear();
-        self.pending = None;
         true
     }
 }
@@ -177,7 +182,7 @@ mod tests {
     }
 
     fn set(nodes: &[u32]) -> InSyncSet {
-        InSyncSet::new(InSyncState { version: 7, members: members(nodes) }, 2)
+        InSyncSet::new(InSyncState { version: 7, members: members(nodes) }, Minimum::of(2))
     }
 
     #[test]
@@ -185,7 +190,7 @@ mod tests {
         let mut set = set(&[1, 2, 3]);
         set.propose(members(&[1, 2]));
         assert_eq!(set.awaited(3), Some(1));
-        assert!(set.commit(InSyncState { version: 8, members: members(&[1, 2]) }));
+        assert!(set.commit(InSyncState { version: 8, members: members(&[1, 2]) }, Minimum::of(2)));
         assert_eq!(set.awaited(3), None);
     }
 
@@ -198,7 +203,7 @@ mod tests {
         assert_eq!(set.awaited(3), Some(1));
         let proposal = set.due(4, 1).expect("the set as it is");
         assert_eq!(proposal.state, InSyncState { version: 7, members: members(&[1, 2]) });
-        assert!(set.commit(InSyncState { version: 8, members: members(&[1, 2]) }));
+        assert!(set.commit(InSyncState { version: 8, members: members(&[1, 2]) }, Minimum::of(2)));
         assert_eq!((set.awaited(3), set.is_pending()), (None, false));
     }
 
@@ -212,10 +217,18 @@ mod tests {
     }
 
     #[test]
+    fn a_lower_minimum_does_not_count_for_an_earlier_set() {
+        let state = |version, nodes| InSyncState { version, members: members(nodes) };
+        let mut set = InSyncSet::new(state(7, &[1, 2]), Minimum::of(3));
+        assert!(set.commit(state(8, &[1]), Minimum::of(2)) && set.is_too_small());
+        assert!(set.commit(state(8, &[1]), Minimum::of(1)) && !set.is_too_small());
+    }
+
+    #[test]
     fn an_old_version_changes_nothing() {
         let mut set = set(&[1, 2]);
         set.propose(members(&[1]));
-        assert!(!set.commit(InSyncState { version: 7, members: members(&[1, 2]) }));
+        assert!(!set.commit(InSyncState { version: 7, members: members(&[1, 2]) }, Minimum::of(2)));
         assert!(set.is_pending());
     }
 }

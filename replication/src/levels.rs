@@ -10,6 +10,7 @@
 //!   settings of topics for queues.
 //! - **4**: the settings of topics that demand schema ids.
 //! - **5**: the settings and the goals of the cluster.
+//! - **6**: `min.insync.racks` and `leader.racks`, mirrors, readers at followers, and reports of nodes.
 //!
 //! # Invariants
 //! - A new kind of entry, a new field of one, and a new rule for applying one need a new level. Until the
@@ -38,9 +39,11 @@ pub const QUEUES: Level = 3;
 pub const SCHEMA_IDS: Level = 4;
 /// The level that has settings and goals of the cluster.
 pub const SETTINGS: Level = 5;
+/// The level that has mirrors, and rules about the racks of a topic.
+pub const SITES: Level = 6;
 
 /// The newest level that this release knows.
-pub const NEWEST: Level = SETTINGS;
+pub const NEWEST: Level = SITES;
 
 /// The newest level that the running software knows. In tests, a simulated machine can have an earlier
 /// release.

@@ -13,10 +13,11 @@
 //! - `leader`: how far records are committed, for `disk` and for `memory`; whether a batch may be appended;
 //!   where a follower goes on; who joins and who leaves the in-sync set, which several logs can share.
 //! - `follower`: which batches a follower takes, what it cuts off, how far it may be read.
-//! - `isr`: for whom the leader has to wait while the quorum has a change of the in-sync set.
+//! - `isr`: for whom the leader has to wait while the quorum has a change of the in-sync set. `minimum`:
+//!   whether such a set is enough.
 //! - `epochs`: up to where two logs are equal. `lag`: since when a follower lacks something.
 //! - `messages`, `packet`: what nodes say to each other, and its bytes. `notice`: about their health.
-//!   `errand`: what one asks of another for a queue.
+//!   `errand`: what one asks of another for a queue. `report`: about its disk, its mirrors and its readers.
 //!
 //! A batch: `Leader::admit` → the leader's log → `Leader::appended` → `Follower::check_append` → the
 //! follower's log → `Follower::stored` → its report → `Leader::progress`; meanwhile `Leader::synced` →
@@ -35,7 +36,9 @@ mod lag;
 pub mod leader;
 pub mod levels;
 pub mod messages;
+pub mod minimum;
 pub mod notice;
 pub mod packet;
 pub mod quorum;
 pub mod readiness;
+pub mod report;

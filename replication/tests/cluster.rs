@@ -11,7 +11,8 @@ use ringlog_reactor::random_u64;
 use ringlog_reactor::sim::Simulation;
 use ringlog_replication::cluster::codec::{decode, encode};
 use ringlog_replication::cluster::command::{Change, Command, Refusal};
-use ringlog_replication::cluster::placement::{Move, balance, empty, place};
+use ringlog_replication::cluster::placement::{Move, Usage, balance, empty, place};
+use ringlog_replication::cluster::spread::MIN_IN_SYNC_RACKS;
 use ringlog_replication::cluster::state::{Cluster, NodeInfo, Partition, PartitionId, TopicSettings};
 use ringlog_replication::cluster::survivor::{Remnant, survivor};
 use ringlog_replication::levels;
@@ -111,7 +112,7 @@ impl World {
         let Some(id) = one_of(self.cluster.partitions.keys().copied()) else { return };
         let partition = &self.cluster.partitions[&id];
         let Some(leader) = partition.leader else { return };
-        let is_enough = partition.isr.len() >= self.cluster.settings(id).min_insync as usize;
+        let is_enough = self.cluster.is_committing(id, partition);
         if is_enough {
             self.logs.entry((id, leader)).or_default().push(random_u64());
         }
@@ -196,7 +197,7 @@ impl World {
             self.cluster.nodes.get(node).is_some_and(|node| !node.is_fenced && !node.is_draining)
         };
         let is_possible = self.cluster.nodes.len() >= replicas && (1..=NODES).any(|node| may_lead(&node));
-        let placed = place(&self.cluster, 1 + below(4) as u32, replicas);
+        let placed = place(&self.cluster, 1 + below(4) as u32, replicas, &settings.others);
         assert_eq!(placed.is_ok(), is_possible, "one node that runs is enough: {placed:?}");
         if let Ok(replicas) = placed {
             assert!(replicas.iter().all(|replicas| may_lead(&replicas[0])), "who leads? {replicas:?}");
@@ -209,7 +210,7 @@ impl World {
     /// Moves all replicas of a node to other nodes.
     fn empty(&mut self, node: NodeId) {
         let _ = self.apply(Command::Drain { node, on: true });
-        let Ok(moves) = empty(&self.cluster, node) else { return };
+        let Ok(moves) = empty(&self.cluster, node, &Usage::default()) else { return };
         for Move { partition, replicas } in moves {
             assert!(!replicas.contains(&node), "{partition:?} stays on node {node}: {replicas:?}");
             self.apply(Command::Reassign { partition, replicas }).expect("the new nodes are valid");
@@ -221,7 +222,7 @@ impl World {
     /// Each move makes the distribution better, so there is an end.
     fn balance(&mut self) {
         for _ in 0..100 {
-            let moves = balance(&self.cluster);
+            let moves = balance(&self.cluster, &Usage::default());
             if moves.is_empty() {
                 return;
             }
@@ -273,7 +274,8 @@ impl World {
                 let min_insync = below(4) as u32;
                 let Some(topic) = self.cluster.topics.get(&partition.topic) else { return };
                 let seen = topic.settings.clone();
-                let settings = TopicSettings { min_insync, ..seen.clone() };
+                let others = [(MIN_IN_SYNC_RACKS.to_owned(), (1 + below(2)).to_string())].into();
+                let settings = TopicSettings { min_insync, others, ..seen.clone() };
                 Command::AlterTopic { topic: partition.topic, seen, settings }
             }
             18 if below(4) == 0 => {
@@ -416,7 +418,7 @@ fn cluster(nodes: u32, partitions: u32, replicas: usize) -> Cluster {
     };
     (1..=replicas as NodeId).for_each(|node| start(&mut cluster, node));
     let settings = TopicSettings { min_insync: 1, is_volatile: false, others: BTreeMap::new() };
-    let placed = place(&cluster, partitions, replicas).expect("there are enough nodes");
+    let placed = place(&cluster, partitions, replicas, &BTreeMap::new()).expect("there are enough nodes");
     let create = Command::CreateTopic { name: "t".to_owned(), settings, replicas: placed };
     cluster.apply(&create).expect("the command is valid");
     (replicas as NodeId + 1..=nodes).for_each(|node| start(&mut cluster, node));
@@ -438,7 +440,7 @@ fn new_nodes_take_over_their_share() {
     let mut cluster = cluster(5, 20, 3);
     let mut moved = 0;
     loop {
-        let moves = balance(&cluster);
+        let moves = balance(&cluster, &Usage::default());
         if moves.is_empty() {
             break;
         }

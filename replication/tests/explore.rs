@@ -25,6 +25,7 @@ const DEMANDED: &[&str] = &[
     "stale registration refused",
     "produce refused: not enough replicas",
     "disk lost",
+    "disks of a rack lost",
     "healed",
 ];
 

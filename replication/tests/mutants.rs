@@ -30,6 +30,7 @@ const MACHINES: &[&str] = &[
     "old-epoch-appended",
     "old-watermark-taken",
     "watermark-before-cut",
+    "racks-only-in-apply",
 ];
 /// Bugs in elections, in the model of the controller. The checks must see the loss that they cause.
 const CONTROLLER: &[&str] = &["epoch-kept-over-restart", "elected-outside", "elr-kept-after-damage"];

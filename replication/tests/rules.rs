@@ -8,6 +8,7 @@ use ringlog_replication::leader::{
     remove_stalled_from_logs, review_logs,
 };
 use ringlog_replication::messages::{Answer, Attach, Attachment, Ends, Level, Log};
+use ringlog_replication::minimum::Minimum;
 
 const EPOCH: i32 = 7;
 const EPOCHS: &[EpochStart] = &[EpochStart { epoch: 5, first_offset: 0 }];
@@ -31,7 +32,7 @@ fn leader(min_in_sync: usize, followers: &[u32], in_sync: &[u32]) -> Leader {
         node: 1,
         leader_epoch: EPOCH,
         level: Level::Disk,
-        min_in_sync,
+        minimum: Minimum::of(min_in_sync),
         followers: followers.to_vec(),
         in_sync: InSyncState { version: 1, members: members(in_sync) },
     };
@@ -86,7 +87,7 @@ fn uncommitted_epochs_are_not_merged() {
         node: 1,
         leader_epoch: count,
         level: Level::Disk,
-        min_in_sync: 1,
+        minimum: Minimum::of(1),
         followers: vec![2],
         in_sync: InSyncState { version: 1, members: members(&[1, 2]) },
     };
@@ -113,7 +114,12 @@ fn a_member_leaves_after_its_lag_or_silence_and_counts_until_the_quorum_has_agre
     let proposal = leader.review(101 + MAX_LAG_MS, |_| 101 + MAX_LAG_MS).expect("it lags");
     assert_eq!(proposal.state.members, members(&[1]));
     assert_eq!(leader.high_watermark(), 10);
-    leader.replicas_committed(&[2], InSyncState { version: 2, members: members(&[1]) }, 101 + MAX_LAG_MS);
+    leader.replicas_committed(
+        &[2],
+        InSyncState { version: 2, members: members(&[1]) },
+        Minimum::of(2),
+        101 + MAX_LAG_MS,
+    );
     assert_eq!(leader.high_watermark(), 20);
 
     let mut leader = self::leader(1, &[2], &[1, 2]);
@@ -243,7 +249,7 @@ fn review_and_commit(leader: &mut Leader, now_ms: u64) -> Option<usize> {
     leader.remove_stalled(now_ms, |_| 20);
     let mut state = leader.review(now_ms, |_| now_ms)?.state;
     state.version += 1;
-    leader.replicas_committed(&[2, 3], state.clone(), now_ms);
+    leader.replicas_committed(&[2, 3], state.clone(), leader.minimum().clone(), now_ms);
     Some(state.members.len())
 }
 
@@ -348,4 +354,15 @@ fn stalls_in_two_logs_remove_only_one_follower() {
     let logs = &mut [&mut records, &mut state];
     assert_eq!(remove_stalled_from_logs(logs, 120, |_| 20), [3]);
     assert_eq!(proposed(logs, 120), Some(members(&[1, 2])));
+}
+
+#[test]
+fn the_only_follower_in_another_rack_is_not_removed_for_a_stall() {
+    for (racks, members) in [(["a", "a", "b"], None), (["a", "b", "b"], Some(2))] {
+        let mut leader = three_in_sync(2);
+        let in_sync = InSyncState { version: 1, members: self::members(&[1, 2, 3]) };
+        leader.replicas_committed(&[2, 3], in_sync, Minimum::of(2).in_racks(2, (1..).zip(racks)), 0);
+        commit_one(&mut leader, 11, true, 100);
+        assert_eq!(review_and_commit(&mut leader, 200), members, "{racks:?}");
+    }
 }

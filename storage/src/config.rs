@@ -108,6 +108,8 @@ pub struct PartitionConfig {
     pub retention_consumed: bool,
     /// Of each key, only the newest record is kept; `None`: all records are.
     pub compaction: Option<CompactionRules>,
+    /// The batches come from another cluster, with their offsets, and not from producers.
+    pub is_imported: bool,
     /// Other nodes have replicas of the partitions. Each partition then begins in the role
     /// [`Follows`](crate::Role::Follows), with the last high watermark that was stored.
     pub is_replicated: bool,
@@ -146,6 +148,7 @@ impl Default for PartitionConfig {
             retention_queues: Vec::new(),
             retention_consumed: false,
             compaction: None,
+            is_imported: false,
             is_replicated: false,
         }
     }

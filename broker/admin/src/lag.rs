@@ -9,14 +9,13 @@ use std::rc::Rc;
 use std::time::Instant;
 
 use ringlog_broker_base::cores::Cores;
-use ringlog_broker_base::limits::{MAX_BACKLOGS, MAX_NAMED_GROUPS};
-use ringlog_broker_base::metadata::topic::owner;
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
-use ringlog_broker_cluster::replica::backlogs::measure;
-use ringlog_broker_cluster::replica::role::{cluster_id, stored_id};
+use ringlog_broker_base::limits::MAX_NAMED_GROUPS;
+use ringlog_broker_cluster::inside::ByBroker;
+use ringlog_broker_cluster::replica::role::cluster_id;
 use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
 use ringlog_broker_engine::coordinators::groups::group::Group;
 use ringlog_broker_engine::coordinators::registry::Coordinators;
+use ringlog_broker_engine::ops::backlogs;
 use ringlog_broker_engine::ops::owners::{locate, logs_on};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::internal_topics::GROUPS_TOPIC;
@@ -112,23 +111,13 @@ pub async fn measure_all(cores: &Cores, before: &Lags) -> Option<Lags> {
     for core in 0..cores.count() {
         groups.extend(cores.call(core, copy_groups).await?);
     }
-    let mut by_core: BTreeMap<u32, BTreeSet<(PartitionId, i64)>> = BTreeMap::new();
-    for (id, offset) in groups.iter().flat_map(|group| &group.offsets) {
-        by_core.entry(owner(id.topic, id.partition, cores.count())).or_default().insert((*id, *offset));
-    }
-    let mut backlogs = BTreeMap::new();
-    for (core, offsets) in by_core {
-        for some in Vec::from_iter(offsets).chunks(MAX_BACKLOGS) {
-            let reader = |key @ (id, offset): &(PartitionId, i64)| Reader {
-                partition: cluster_id(*id),
-                offset: *offset,
-                known: before.backlogs.get(key).copied(),
-            };
-            let readers = some.iter().map(reader).collect();
-            let found = cores.call(core, move |shard| find_backlogs(shard, readers)).await?;
-            backlogs.extend(some.iter().zip(found).filter_map(|(key, found)| Some((*key, found?))));
-        }
-    }
+    let offsets = BTreeSet::from_iter(groups.iter().flat_map(|group| &group.offsets).copied());
+    let reader = |key @ (id, offset): (PartitionId, i64)| Reader {
+        partition: cluster_id(id),
+        offset,
+        known: before.backlogs.get(&key).copied(),
+    };
+    let backlogs = backlogs::find(ByBroker, cores, offsets.into_iter().map(reader)).await?;
     let waits = waits(&groups, &backlogs, &before.waits, Instant::now());
     Some(Lags { groups: sum(groups, &backlogs, &waits), backlogs, waits })
 }
@@ -183,22 +172,6 @@ fn copy(shard: &Shard, name: &str, group: &Group) -> Committed {
     }
     let (name, (members, epoch)) = (&name[..name.floor_char_boundary(NAME_BYTES)], group.size_and_epoch());
     Committed { name: name.to_owned(), members, epoch, offsets, is_new }
-}
-
-/// Runs on the core that owns the partitions of these readers.
-async fn find_backlogs(shard: Rc<Shard>, readers: Vec<Reader>) -> Vec<Option<Backlog>> {
-    if let Some(replicas) = shard.replicas() {
-        return replicas.backlogs(&readers).await;
-    }
-    let (mut all, mut pace) = (Vec::new(), Pace::new());
-    for reader in readers {
-        all.push(match shard.store().partition(stored_id(reader.partition)) {
-            Some(partition) => Some(measure(&partition, reader).await),
-            None => None,
-        });
-        pace.step().await;
-    }
-    all
 }
 
 fn sum(

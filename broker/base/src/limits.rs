@@ -249,6 +249,8 @@ pub const MAX_PARTITIONS: usize = 100_000;
 pub const MAX_REPLICAS: u32 = 5;
 /// The name of a rack or of a machine.
 pub const MAX_PLACE_BYTES: usize = 255;
+/// The most brokers that share a machine by `--share`.
+pub const MAX_SHARES: u16 = 64;
 
 /// Shards of one node: the upper eight bits of a handle name the shard.
 pub const MAX_SHARDS: usize = 256;
@@ -327,7 +329,56 @@ pub const DECIDED_WITHIN: Duration = Duration::from_secs(10);
 pub const QUORUM_TICK: Duration = Duration::from_millis(100);
 
 /// The most partitions that move to other nodes at the same time when a node is emptied.
-pub const MAX_MOVES: usize = 100;
+pub const MAX_MOVES: usize = 1_000;
+/// No further move to a node begins while so many bytes are on their way to it.
+pub const MOVING_BYTES: u64 = 10 << 30;
+/// The plans for a cluster with more partitions are made beside the core.
+pub const PLANNED_ON_CORE: usize = 1_000;
+/// How long a node has to answer an inquiry.
+pub const INQUIRY_WITHIN: Duration = Duration::from_secs(3);
+/// For how long the reports of the disks are used for further moves.
+pub const USAGE_KNOWN_FOR: Duration = Duration::from_secs(5);
+/// How often a shard notes the ends of its logs, for their load.
+pub const LOAD_SAMPLED_EVERY: Duration = Duration::from_secs(10);
+/// The load is a mean over at most this time.
+pub const LOAD_MEAN_OVER: Duration = Duration::from_secs(300);
+/// How often `balance.auto` looks at the cluster.
+pub const AUTO_BALANCE_EVERY: Duration = Duration::from_secs(600);
+/// For how long it leaves a partition where a balance has put it.
+pub const MOVED_STAYS_FOR: Duration = Duration::from_secs(3_600);
+/// The longest time for which batches wait for a planned election.
+pub const HELD_BACK_FOR: Duration = Duration::from_millis(250);
+/// For how long a follower with readers gets each high watermark at once. It asks again after a third of it.
+pub const READERS_NOTED_FOR: Duration = Duration::from_secs(9);
+/// The most mirrors of a cluster. Each shard has connections for each of them.
+pub const MAX_MIRRORS: usize = 32;
+/// The longest name of a mirror, and of its file of properties.
+pub const MAX_MIRROR_NAME_BYTES: usize = 64;
+/// The most problems of one kind that a mirror reports. A pattern can match thousands of topics.
+pub const MAX_MIRROR_PROBLEMS: usize = 20;
+/// How often a mirror looks for new topics, settings, ACLs and offsets of groups at its source.
+pub const MIRROR_LOOKS_EVERY: Duration = Duration::from_secs(5);
+/// How often it does so during a promotion, and after an error.
+pub const MIRROR_RETRY_AFTER: Duration = Duration::from_secs(1);
+/// How long a fetch of a mirror waits for records, and how often a shard looks which partitions it leads.
+pub const MIRROR_FETCH_WAIT: Duration = Duration::from_millis(500);
+/// The most bytes of such a fetch, and of one partition in it.
+pub const MIRROR_FETCH_BYTES: (usize, usize) = (8 << 20, 2 << 20);
+/// The longest reply of a source.
+pub const MAX_SOURCE_REPLY_BYTES: usize = 128 << 20;
+/// How long a source has to accept a connection and its login, and to answer a request.
+pub const SOURCE_WITHIN: (Duration, Duration) = (Duration::from_secs(8), Duration::from_secs(30));
+/// A promotion waits until the source has had no new record for so long.
+pub const SOURCE_QUIET_FOR: Duration = Duration::from_secs(3);
+/// A new leader of the source needs a moment to learn its end. If it ends before the copy for longer than
+/// this, it has lost records.
+pub const SOURCE_SHORT_FOR: Duration = Duration::from_secs(30);
+/// The most offsets that a mirror fills at once, because the source has no records for them.
+pub const MAX_FILLED_OFFSETS: i64 = 1 << 44;
+/// The most bytes of the ACLs that one mirror copies.
+pub const MAX_MIRRORED_ACL_BYTES: usize = 512 << 10;
+/// How often a reader that waits at a follower checks that the follower is still in sync.
+pub const FOLLOWER_CHECKED_EVERY: Duration = Duration::from_secs(1);
 
 /// A node that stops waits this long after its fence and its resignation, so that all nodes learn of it.
 pub const HEARD_WITHIN: Duration = Duration::from_millis(10);

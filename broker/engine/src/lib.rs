@@ -1,11 +1,13 @@
 //! Internal to Ringlog: the API of this crate changes without notice.
 //!
 //! What the broker does for clients of all protocols: the state of a core, the operations on topics and
-//! records, the coordinators of groups and transactions, and queues. It knows no frames.
+//! records, the coordinators of groups and transactions, queues, and mirrors. It knows no frames.
 #![forbid(unsafe_code)]
 
 #[doc(hidden)]
 pub mod coordinators;
+#[doc(hidden)]
+pub mod mirrors;
 #[doc(hidden)]
 pub mod ops;
 #[doc(hidden)]

@@ -86,7 +86,7 @@ pub fn code_of(kind: ErrorKind) -> Code {
         InvalidTransaction => Code::InvalidTxnState,
         InvalidTransactionTimeout => Code::InvalidTransactionTimeout,
         ConcurrentTransactions => Code::ConcurrentTransactions,
-        TooManyTransactions | OnlyCompacted => Code::PolicyViolation,
+        TooManyTransactions | OnlyCompacted | Mirrored => Code::PolicyViolation,
         ReplacedProducer => Code::ProducerFenced,
         OtherProducer => Code::InvalidProducerIdMapping,
         FencedCoordinator => Code::TransactionCoordinatorFenced,

@@ -1,14 +1,13 @@
 //! Refuses a reader that knows another leader epoch than that of the partition (KIP-320).
 
-use ringlog_broker_engine::ops::partitions::LedPartition;
 use ringlog_kafka::Code;
 
 /// Checks the epoch of the leader that a client knows. Negative: it knows none.
 ///
 /// # Errors
 /// If it is not the current one.
-pub fn check_epoch(partition: &LedPartition, known: i32) -> Result<(), Code> {
-    match known.cmp(&partition.leader_epoch()) {
+pub fn check_epoch(current: i32, known: i32) -> Result<(), Code> {
+    match known.cmp(&current) {
         _ if known < 0 => Ok(()),
         std::cmp::Ordering::Less => Err(Code::FencedLeaderEpoch),
         std::cmp::Ordering::Equal => Ok(()),

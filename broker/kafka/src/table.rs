@@ -121,6 +121,7 @@ const TABLE: &[(ApiKey, i16, i16, Runs)] = &[
     (DescribeUserScramCredentials, 0, 0, on!(Controller, users::describe)),
     (AlterUserScramCredentials, 0, 0, on!(Controller, users::alter)),
     (DescribeQuorum, 0, 2, on!(Controller, quorum::describe)),
+    (UnregisterBroker, 0, 0, on!(Controller, quorum::unregister)),
     (DescribeCluster, 0, 1, on!(Socket, cluster::describe)),
     (DescribeProducers, 0, 0, on!(Socket, transaction_tools::describe_producers)),
     (DescribeTransactions, 0, 0, on!(Socket, transaction_tools::describe)),

@@ -12,7 +12,7 @@ pub fn code_of(kind: ErrorKind) -> ErrorCode {
         InvalidTopicName => ErrorCode::InvalidTopicName,
         InvalidPartitionCount => ErrorCode::InvalidPartitionCount,
         TopicDenied | GroupDenied | TransactionDenied | ClusterDenied => ErrorCode::NotAuthorized,
-        InvalidConfig | InvalidAccess | OnlyCompacted => ErrorCode::InvalidConfig,
+        InvalidConfig | InvalidAccess | OnlyCompacted | Mirrored => ErrorCode::InvalidConfig,
         InvalidClusterChange | LevelTooLow => ErrorCode::InvalidClusterChange,
         TooManyScheduled => ErrorCode::TooManyDelayed,
         NoQuorum => ErrorCode::NoQuorum,

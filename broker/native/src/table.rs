@@ -7,8 +7,8 @@ use ringlog_protocol::{ErrorCode, Frame, Kind};
 use ringlog_security::access::Rate;
 
 use crate::handlers::{
-    access, cluster, fetch, groups, health, metadata, offsets, open, operation, produce, queues, replicas,
-    resume, subscribe, topics, transactions, upgrade, work,
+    access, cluster, fetch, groups, health, metadata, mirrors, offsets, open, operation, produce, queues,
+    replicas, resume, subscribe, topics, transactions, upgrade, work,
 };
 use crate::request::{Handled, Outcome, Request};
 use crate::session::shard_of;
@@ -62,6 +62,8 @@ pub const fn row(kind: Kind) -> Option<Row> {
         Kind::Authenticate => (Scope::Any, login::FILE, login::handle),
         Kind::Access => (Scope::Controller, access::FILE, access::handle),
         Kind::Open => (Scope::Named, open::FILE, open::handle),
+        Kind::OpenNear => (Scope::Named, open::FILE, open::handle_near),
+        Kind::Mirror => (Scope::Controller, mirrors::FILE, mirrors::handle),
         Kind::Close => (Scope::Handle, open::FILE, open::handle_close),
         Kind::Produce => (Scope::Handle, produce::FILE, produce::handle),
         Kind::Fetch => (Scope::Handle, fetch::FILE, fetch::handle),
@@ -91,6 +93,8 @@ pub const fn row(kind: Kind) -> Option<Row> {
         | Kind::GroupReply
         | Kind::DescribeHealthReply
         | Kind::OperateReply
+        | Kind::OpenedNear
+        | Kind::MirrorReply
         | Kind::UpgradeReply
         | Kind::AccessReply
         | Kind::Authenticated

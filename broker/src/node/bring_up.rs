@@ -11,6 +11,7 @@ use ringlog_broker_base::metadata::node_file::NodeFile;
 use ringlog_broker_base::metadata::this_node::{Addresses, ThisNode};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{fs, memory};
+use ringlog_replication::cluster::settings::Settings;
 use ringlog_security::access::Access;
 use ringlog_storage::{
     Damage, FolderTurn, PreviousGeneration, RecoveryError, RecoverySummary, Way, abandon_generations,
@@ -95,6 +96,7 @@ pub(super) async fn bring_up(
         hosted: metadata.node.hosted.clone(),
         topics: metadata.visible_topics().cloned().map(Arc::new).collect(),
         groups: metadata.groups(),
+        settings: Arc::new(Settings(metadata.cluster.settings.clone())),
         open_files,
         folder_turn: FolderTurn::default(),
     });

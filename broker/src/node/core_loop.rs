@@ -21,7 +21,9 @@ use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
 use ringlog_broker_engine::coordinators::registry::Coordinators;
 use ringlog_broker_engine::coordinators::transactions::coordinator::TransactionCoordinator;
 use ringlog_broker_engine::coordinators::transactions::node_requests;
+use ringlog_broker_engine::mirrors::registry::Mirrors;
 use ringlog_broker_engine::ops::audit;
+use ringlog_broker_engine::ops::usage::Loads;
 use ringlog_broker_engine::queues::answers;
 use ringlog_broker_engine::queues::registry::Queues;
 use ringlog_broker_engine::shard::clients::Clients;
@@ -58,6 +60,9 @@ impl Core {
             }
             CoreMessage::Errand { errand, done } => {
                 reply_later(done, answers::answer(ByBroker, self.offers.get(), errand))
+            }
+            CoreMessage::Inquiry { inquiry, done } => {
+                reply_later(done, replication::answer(self.shard.clone(), inquiry))
             }
             CoreMessage::Topics { change, done } => {
                 let shard = self.shard.clone();
@@ -100,7 +105,7 @@ pub async fn run(
     let (following, freeing) = (shard.clone(), shard.clone());
     let (clients, log_bytes) = (Clients::new(&shard), config.storage.coordinator_log_bytes);
     let transactions = Coordinators::<TransactionCoordinator>::new(&shard, log_bytes);
-    let queues = Queues::new(&shard);
+    let (queues, mirrors, loads) = (Queues::new(&shard), Mirrors::new(&shard), Loads::new(&shard));
     let mut offers = Offers::new([
         shard.clone() as Rc<dyn Any>,
         shard.security().clone(),
@@ -108,6 +113,8 @@ pub async fn run(
         Coordinators::<GroupCoordinator>::new(&shard, log_bytes),
         transactions.clone(),
         queues.clone(),
+        mirrors.clone(),
+        loads.clone(),
     ]);
     protocols::add_state(&mut offers, &shard.security().node().config);
     let offers = Rc::new(offers);
@@ -132,6 +139,8 @@ pub async fn run(
     // Readers wait for the end of transactions whose producers do not come back.
     let coordinators = spawn(async move { transactions.start_all().await });
     let _queues = spawn(async move { queues.follow().await });
+    let _mirrors = spawn(async move { mirrors.follow().await });
+    let _loads = spawn(async move { loads.sample().await });
     let _auditing = spawn(audit::write(core.shard.clone()));
     let store = core.shard.store().clone();
     let _present = spawn(async move { store.directory_gone().await });
@@ -210,6 +219,7 @@ async fn await_activation(
         .iter()
         .filter(|_| plan.membership.is_none())
         .for_each(|(name, group)| shard.groups().borrow_mut().set(name, group.clone()));
+    shard.note_settings(ByBroker, Some(Arc::clone(&plan.settings)));
     if let Some(access) = &plan.access {
         shard.security().set_access(access.clone());
     }

@@ -4,16 +4,21 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use futures_util::future::join_all;
 use ringlog_broker_base::cores::{ClusterChange, ClusterMessage, CoreError, Cores, HOME_SHARD, reply_later};
 use ringlog_broker_base::limits::{DISK_FULL_FOR, DISK_RETRY_AFTER, IN_SYNC_CHECK_EVERY};
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_broker_cluster::replica::dialer;
 use ringlog_broker_cluster::replica::replicas::Replicas;
+use ringlog_broker_cluster::replica::role::stored_id;
+use ringlog_broker_engine::mirrors::reports;
+use ringlog_broker_engine::ops::usage;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::{now, sleep, spawn};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::Cluster;
+use ringlog_replication::report::Inquiry;
 use ringlog_storage::{Health, Store};
 
 /// Handles a message about the cluster.
@@ -35,9 +40,16 @@ pub(super) fn handle(shard: &Rc<Shard>, data_dir: &Path, message: ClusterMessage
                             Vec::from_iter(shard.groups().borrow().iter().map(|(name, _)| Arc::clone(name)));
                         take_groups(&shard, &cluster, known.iter().chain(cluster.groups.keys()));
                         replicas.install((*cluster).clone()).await;
+                        shard.note_settings(ByBroker, None);
                     }
                     ClusterChange::Apply(commands) => {
                         replicas.apply(&commands).await;
+                        if commands
+                            .iter()
+                            .any(|one| matches!(one, Command::ChangeSettings(_) | Command::Snapshot(_)))
+                        {
+                            shard.note_settings(ByBroker, None);
+                        }
                         let changed = commands.iter().filter_map(|command| {
                             if let Command::ChangeGroup { name, .. } = command { Some(name) } else { None }
                         });
@@ -67,6 +79,23 @@ pub(super) fn handle(shard: &Rc<Shard>, data_dir: &Path, message: ClusterMessage
             reply_later(done, async move { quorum.change_all(&commands).await });
         }
     }
+}
+
+/// Answers another node, or the quorum of this one. It runs on shard 0.
+pub(super) async fn answer(shard: Rc<Shard>, inquiry: Inquiry) -> Vec<u8> {
+    let partitions = match inquiry {
+        Inquiry::Usage => return usage::of_node(ByBroker, &shard).await.encode(),
+        Inquiry::Mirrors => return reports::of_node(ByBroker, &shard).await,
+        Inquiry::HandOver(partitions) => Vec::from_iter(partitions.into_iter().map(stored_id)),
+    };
+    let hand_over = |core| {
+        let partitions = partitions.clone();
+        shard.cores().call(core, async move |there: Rc<Shard>| {
+            there.replicas()?.hand_over_for_election(&partitions).await.into()
+        })
+    };
+    let _: Vec<Option<Option<()>>> = join_all((0..shard.cores().count()).map(hand_over)).await;
+    Vec::new()
 }
 
 /// Gives the shard these groups as the cluster has them.

@@ -29,6 +29,7 @@ use ringlog_protocol::batch::BatchHeader;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{CoreConfig, fs};
 use ringlog_replication::cluster::command::Command;
+use ringlog_replication::cluster::spread::{MIN_IN_SYNC_RACKS, min_racks};
 use ringlog_replication::cluster::state::{Cluster, Partition, Topic};
 use ringlog_replication::cluster::survivor::{Remnant, is_complete, survivor};
 use ringlog_replication::levels;
@@ -155,6 +156,7 @@ pub async fn look(data_dir: &Path, accepts_loss: bool) -> Result<Remains, Recove
         }
         let mut next = survivor(&known, file.me(), &remnants);
         for topic in next.topics.values_mut() {
+            topic.settings.others.remove(MIN_IN_SYNC_RACKS);
             let replicas = ReplicaSettings::of(&topic.settings.others).replicas;
             topic.settings = settings(topic.settings.others.clone(), replicas.unwrap_or(1), 1);
         }
@@ -263,7 +265,10 @@ impl Remains {
     fn describe(&mut self, known: &Cluster, logs: &BTreeMap<PartitionId, OfflineLog>) {
         self.voters = known.voters.iter().map(|voter| voter.node).collect();
         self.others = known.nodes.keys().copied().filter(|node| *node != self.node).collect();
-        let safer = known.topics.values().filter(|topic| topic.settings.min_insync > 1);
+        let safer = known
+            .topics
+            .values()
+            .filter(|topic| topic.settings.min_insync > 1 || min_racks(&topic.settings.others) > 1);
         self.safer_topics = safer.map(|topic| topic.name.clone()).collect();
         for (id, partition) in &known.partitions {
             let log = logs.get(&PartitionId { topic: id.topic, partition: id.index });

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_protocol::messages::{Hello, Jobs, Opened, Position, Want, Welcome, Work};
 use ringlog_protocol::{
-    Ack, Body, FrameError, Kind, MEMBERS_VERSION, OPERATE_VERSION, QUEUES_VERSION, messages,
+    Ack, Body, FrameError, Kind, MEMBERS_VERSION, QUEUES_VERSION, SITES_VERSION, messages,
 };
 
 use super::config::DriverConfig;
@@ -146,8 +146,7 @@ impl Connection {
         shard: Option<u32>,
     ) -> Result<Arc<Self>, ConnectError> {
         let credentials = config.has_login().then(Vec::new);
-        let hello =
-            Hello { version_max: OPERATE_VERSION, credentials, ..Hello::new(&config.client_id, shard) };
+        let hello = Hello { version_max: SITES_VERSION, credentials, ..Hello::new(&config.client_id, shard) };
         let session = Session::new(&hello, config.request_timeout, now()).map_err(|error| {
             ConnectError::NotABroker { address: Arc::clone(name), reason: error.to_string().into() }
         })?;

@@ -83,6 +83,7 @@ macro_rules! with_kinds {
             ShareGroupHeartbeat: ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse;
             SyncGroup: SyncGroupRequest, SyncGroupResponse;
             TxnOffsetCommit: TxnOffsetCommitRequest, TxnOffsetCommitResponse;
+            UnregisterBroker: UnregisterBrokerRequest, UnregisterBrokerResponse;
             WriteTxnMarkers: WriteTxnMarkersRequest, WriteTxnMarkersResponse;
         }
     };

@@ -2,7 +2,7 @@
 
 use rkyv::{Archive, Deserialize, Serialize};
 
-use crate::{OPERATE_VERSION, PROTOCOL_VERSION, PROTOCOL_VERSION_MIN};
+use crate::{PROTOCOL_VERSION, PROTOCOL_VERSION_MIN, SITES_VERSION};
 
 /// The start of every `Hello`. It shows that the peer is a Ringlog client.
 pub const HELLO_MAGIC: [u8; 8] = *b"RINGLOG\0";
@@ -40,7 +40,7 @@ impl Hello {
 
     /// The protocol version for this client: the newest one that both support, if there is one.
     pub fn agree_version(&self) -> Option<u16> {
-        let version = self.version_max.min(OPERATE_VERSION);
+        let version = self.version_max.min(SITES_VERSION);
         (version >= self.version_min.max(PROTOCOL_VERSION_MIN)).then_some(version)
     }
 }
@@ -77,12 +77,12 @@ mod tests {
         assert_eq!(speaking(1, 1), Some(1));
         assert_eq!(speaking(2, 2), Some(2));
         assert_eq!(speaking(2, 3), Some(3));
-        assert_eq!(speaking(0, 9), Some(8));
+        assert_eq!(speaking(0, 10), Some(9));
     }
 
     #[test]
     fn without_a_version_in_common_there_is_no_agreement() {
-        assert_eq!(speaking(9, 10), None);
+        assert_eq!(speaking(10, 11), None);
         assert_eq!(speaking(0, 0), None);
         assert_eq!(speaking(9, 1), None);
     }

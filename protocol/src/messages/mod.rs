@@ -8,6 +8,7 @@ mod cluster;
 mod groups;
 mod handshake;
 mod health;
+mod mirrors;
 mod operation;
 mod partition;
 mod queues;
@@ -31,13 +32,18 @@ pub use groups::{
 };
 pub use handshake::{ArchivedHello, ArchivedWelcome, HELLO_MAGIC, Hello, Welcome};
 pub use health::{ArchivedDescribeHealthReply, ArchivedNodeSymptom, DescribeHealthReply, NodeSymptom};
+pub use mirrors::{
+    ArchivedMirrorAction, ArchivedMirrorReply, ArchivedMirrorRequest, ArchivedMirrorSpec,
+    ArchivedMirrorStage, ArchivedMirrorState, ArchivedMirroredPartition, ArchivedMirroredTopic, MirrorAction,
+    MirrorReply, MirrorRequest, MirrorSpec, MirrorStage, MirrorState, MirroredPartition, MirroredTopic,
+};
 pub use operation::{
     ArchivedOperate, ArchivedOperateReply, ArchivedPartitionMove, Operate, OperateReply, PartitionMove,
 };
 pub use partition::{
     ArchivedFetch, ArchivedFetched, ArchivedListOffsets, ArchivedListOffsetsReply, ArchivedOpen,
-    ArchivedOpened, ArchivedPosition, ArchivedProduced, Fetch, Fetched, FirstOpened, ListOffsets,
-    ListOffsetsReply, Open, Opened, Position, Produced,
+    ArchivedOpenNear, ArchivedOpened, ArchivedOpenedNear, ArchivedPosition, ArchivedProduced, Fetch, Fetched,
+    FirstOpened, ListOffsets, ListOffsetsReply, Open, OpenNear, Opened, OpenedNear, Position, Produced,
 };
 pub use queues::{
     JobOutcome, JobRange, Jobs, QueueAction, QueuePartition, QueueReply, QueueRequest, SCHEDULE_LOG, Settle,
@@ -118,6 +124,9 @@ bodies! {
     QueueReply: QueueReply;
     Operate: Operate;
     OperateReply: OperateReply;
+    OpenNear: OpenNear;
+    MirrorRequest: Mirror;
+    MirrorReply: MirrorReply;
     ErrorReply: Error;
 }
 
@@ -128,6 +137,7 @@ fixed_bodies! {
     Upgrade: Upgrade;
     Opened: Opened;
     FirstOpened: Opened;
+    OpenedNear: OpenedNear;
     Produced: Produced;
     Fetch: Fetch;
     Fetched: Fetched;

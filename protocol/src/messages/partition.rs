@@ -30,6 +30,26 @@ pub struct Opened {
     pub quarantined: bool,
 }
 
+/// Opens a partition for a consumer, at its leader or at a follower that is in sync. It needs version 9.
+#[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct OpenNear {
+    /// The partition.
+    pub open: Open,
+    /// The rack of the consumer.
+    pub rack: String,
+}
+
+/// The reply to `OpenNear`. The header has the handle.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct OpenedNear {
+    /// The partition on this node.
+    pub opened: Opened,
+    /// The node in that rack at which the consumer is to read. It may be this one; 0 if there is none.
+    pub node: u32,
+    /// The shard of the partition on that node.
+    pub shard: u32,
+}
+
 /// [`Opened`] in version 1 of the protocol. Bodies are read from their end, so a client of version 1 would
 /// mistake the last field of `Opened` for `ack`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Archive, Serialize, Deserialize)]

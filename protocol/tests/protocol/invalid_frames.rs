@@ -202,6 +202,26 @@ fn of_a_cluster() -> [Vec<u8>; 14] {
 fn of_queues() -> Vec<Vec<u8>> {
     let (range, group) = (JobRange { first: 7, count: 2, deliveries: 1 }, || "a longer name".to_owned());
     let partition = QueuePartition { topic: group(), oldest_ms: Some(1), ..QueuePartition::default() };
+    let opened = Opened {
+        topic_id: 1,
+        start_offset: 2,
+        high_watermark: 3,
+        max_batch_bytes: 4,
+        ack: Ack::Disk,
+        quarantined: false,
+    };
+    let spec =
+        MirrorSpec { from: vec![group()], settings: vec![(group(), group())], ..MirrorSpec::default() };
+    let copied = MirroredPartition { end: 1, source_end: 2, lag_ms: 3, is_stopped: true, trouble: group() };
+    let mirror = |spec| MirrorState {
+        name: group(),
+        spec,
+        stage: MirrorStage::Ending,
+        groups: 1,
+        problems: vec![group()],
+        waits_for: group(),
+        topics: vec![MirroredTopic { name: group(), partitions: vec![copied] }],
+    };
     vec![
         variable(Kind::Work, &Work { group: group(), lock_ms: 1 }),
         variable(Kind::Working, &Working { lock_ms: 1 }),
@@ -214,6 +234,10 @@ fn of_queues() -> Vec<Vec<u8>> {
             &QueueRequest { group: group(), action: QueueAction::Alter(vec![(group(), None)]) },
         ),
         variable(Kind::QueueReply, &QueueReply::Described(vec![partition])),
+        variable(Kind::OpenNear, &OpenNear { open: Open { topic: group(), partition: 1 }, rack: group() }),
+        variable(Kind::OpenedNear, &OpenedNear { opened, node: 1, shard: 2 }),
+        variable(Kind::Mirror, &MirrorRequest { name: group(), action: MirrorAction::Create(spec.clone()) }),
+        variable(Kind::MirrorReply, &MirrorReply { mirrors: vec![mirror(spec)] }),
         variable(Kind::Operate, &Operate::Set(vec![(group(), None)])),
         variable(
             Kind::OperateReply,
@@ -280,6 +304,10 @@ fn accepts(frame: Frame<'_>) -> bool {
         Kind::Jobs => comes_back::<Jobs>(frame),
         Kind::Settle => comes_back::<Settle>(frame),
         Kind::Settled => comes_back::<Settled>(frame),
+        Kind::OpenNear => comes_back::<OpenNear>(frame),
+        Kind::OpenedNear => comes_back::<OpenedNear>(frame),
+        Kind::Mirror => comes_back::<MirrorRequest>(frame),
+        Kind::MirrorReply => comes_back::<MirrorReply>(frame),
         Kind::Operate => comes_back::<Operate>(frame),
         Kind::OperateReply => comes_back::<OperateReply>(frame),
         Kind::Queue => comes_back::<QueueRequest>(frame),

@@ -444,6 +444,75 @@ fn operations_are_laid_out_as_the_page_says() {
 }
 
 #[test]
+fn near_readers_are_laid_out_as_the_page_says() {
+    let open = OpenNear { open: Open { topic: "orders".into(), partition: 1 }, rack: "a".into() };
+    let page = by_the_page(Kind::OpenNear, &open, 20);
+    assert_eq!(
+        (page.string(page.root), page.u32(page.root + 8), page.string(page.root + 12)),
+        (open.open.topic, 1, open.rack)
+    );
+    let opened = Opened {
+        topic_id: 1,
+        start_offset: 2,
+        high_watermark: 3,
+        max_batch_bytes: 4,
+        ack: Ack::Disk,
+        quarantined: false,
+    };
+    let page = by_the_page(Kind::OpenedNear, &OpenedNear { opened, node: 5, shard: 6 }, 38);
+    assert_eq!((page.i64(page.root), page.u32(page.root + 30), page.u32(page.root + 34)), (1, 5, 6));
+}
+
+#[test]
+fn mirrors_are_laid_out_as_the_page_says() {
+    use MirrorAction::*;
+    let [from, topics, groups, properties] = ["from", "topics", "groups", "file"].map(String::from);
+    let settings = vec![("key".into(), "value".into())];
+    let spec = MirrorSpec { from: vec![from], topics, groups, properties, copies_acls: true, settings };
+    for (tag, action) in
+        (0..).zip([Describe, Create(spec.clone()), Alter(spec.clone()), Pause, Resume, Promote, PromoteNow])
+    {
+        let page = by_the_page(Kind::Mirror, &MirrorRequest { name: "old".into(), action }, 50);
+        assert_eq!((page.string(page.root), page.u8(page.root + 8)), ("old".to_owned(), tag));
+    }
+    let partitions =
+        vec![MirroredPartition { end: 1, source_end: 2, lag_ms: 3, is_stopped: true, trouble: "why".into() }];
+    let (topics, problems) =
+        (vec![MirroredTopic { name: "orders".into(), partitions }], vec!["problem".into()]);
+    let mirror = MirrorState {
+        name: "old".into(),
+        spec,
+        stage: MirrorStage::Ending,
+        groups: 4,
+        problems,
+        waits_for: "waits".into(),
+        topics,
+    };
+    let page = by_the_page(Kind::MirrorReply, &MirrorReply { mirrors: vec![mirror] }, 8);
+    let first = |at, bytes| page.elements(at, bytes)[0];
+    let at = first(page.root, 78);
+    let (topic, partition) = (first(at + 70, 16), first(first(at + 70, 16) + 8, 33));
+    assert_eq!(
+        [
+            at,
+            first(at + 8, 8),
+            at + 16,
+            at + 24,
+            at + 32,
+            first(at + 41, 16),
+            first(at + 54, 8),
+            at + 62,
+            topic,
+            partition + 25
+        ]
+        .map(|at| page.string(at)),
+        ["old", "from", "topics", "groups", "file", "key", "problem", "waits", "orders", "why"]
+    );
+    assert_eq!(([at + 40, at + 49, partition + 24].map(|at| page.u8(at)), page.u32(at + 50)), ([1, 3, 1], 4));
+    assert_eq!([0, 8, 16].map(|at| page.i64(partition + at)), [1, 2, 3]);
+}
+
+#[test]
 fn health_is_laid_out_as_the_page_says() {
     let (cause, words) = ("disk_hangs".to_owned(), "a write has not ended".to_owned());
     let symptoms = vec![NodeSymptom { node: 3, is_fault: true, cause: cause.clone(), words: words.clone() }];

@@ -73,6 +73,8 @@ pub fn overwrite_in_place(folder: impl AsRef<Path>) -> io::Result<()> {
 pub struct Space {
     /// Free bytes for this user.
     pub free_bytes: u64,
+    /// The bytes in use. The rest is free, or reserved for others.
+    pub used_bytes: u64,
     /// Total size in bytes.
     pub total_bytes: u64,
 }
@@ -84,6 +86,6 @@ pub fn space(path: impl AsRef<Path>) -> io::Result<Space> {
     if let Some(space) = core::try_with(|core| core.machine().map(|machine| machine.space())).flatten() {
         return Ok(space);
     }
-    let (free_bytes, total_bytes) = sys::file_system_space(&sys::c_path(path.as_ref())?)?;
-    Ok(Space { free_bytes, total_bytes })
+    let [free_bytes, used_bytes, total_bytes] = sys::file_system_space(&sys::c_path(path.as_ref())?)?;
+    Ok(Space { free_bytes, used_bytes, total_bytes })
 }

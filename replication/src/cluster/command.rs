@@ -287,7 +287,7 @@ impl fmt::Display for Refusal {
             Refusal::StaleSettings => "the settings of the topic have changed since",
             Refusal::NodeInUse => "the node runs, votes or has replicas; stop it and move the replicas first",
             Refusal::BadReplicas => {
-                "a partition needs different, known nodes, and at least min.insync.replicas of them"
+                "a partition needs different, known nodes, and at least min.insync.replicas of them, in min.insync.racks racks"
             }
             Refusal::BadMembers => "the in-sync set must have the leader, and only running replicas",
             Refusal::NotEligible => "the replica does not run, or is not in sync",

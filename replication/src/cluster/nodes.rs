@@ -49,7 +49,7 @@ impl Cluster {
             if has_new_disk || damaged.contains(&id) {
                 return take_out_lost(partition, node, has_new_disk);
             }
-            take_out(partition, node, settings.min_insync);
+            take_out(partition, node, &cluster.minimum(id, partition));
             // The node has lost what was only in its memory, so another replica is better. If there is no
             // other, this one stays eligible: the topic's ack level permits the loss.
             if settings.is_volatile && !stopped_in_order && partition.isr.len() + partition.elr.len() > 1 {
@@ -77,7 +77,7 @@ impl Cluster {
         let mut changes = vec![Change::Node(node)];
         self.change_partitions_of(node, &mut changes, |cluster, id, partition| {
             if is_fenced {
-                take_out(partition, node, cluster.settings(id).min_insync);
+                take_out(partition, node, &cluster.minimum(id, partition));
             }
         });
         Ok(changes)

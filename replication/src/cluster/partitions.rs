@@ -6,12 +6,13 @@ use ringlog_reactor::marks::{mutant, reached};
 
 use crate::cluster::command::{Change, Refusal};
 use crate::cluster::state::{Cluster, Generation, Partition, PartitionId};
+use crate::minimum::Minimum;
 use crate::quorum::voter::{Epoch, NodeId};
 
 /// Removes a replica from the in-sync set. If the set is then too small, nothing more can be committed
 /// without the replica, so it becomes eligible.
-pub(super) fn take_out(partition: &mut Partition, node: NodeId, min_insync: u32) {
-    if partition.isr.remove(&node) && partition.isr.len() < min_insync as usize {
+pub(super) fn take_out(partition: &mut Partition, node: NodeId, minimum: &Minimum) {
+    if partition.isr.remove(&node) && !minimum.is_met(partition.isr.iter().copied()) {
         partition.elr.insert(node);
     }
 }
@@ -21,7 +22,7 @@ pub(super) fn take_out(partition: &mut Partition, node: NodeId, min_insync: u32)
 pub(super) fn take_out_lost(partition: &mut Partition, node: NodeId, is_empty: bool) {
     let is_only_copy = partition.replicas == [node] && !is_empty;
     if is_only_copy {
-        return take_out(partition, node, u32::MAX);
+        return take_out(partition, node, &Minimum::of(usize::MAX));
     }
     partition.isr.remove(&node);
     if !mutant("elr-kept-after-damage") {
@@ -34,8 +35,8 @@ impl Cluster {
     /// increases the epochs.
     pub(super) fn replace(&mut self, id: PartitionId, mut partition: Partition, changes: &mut Vec<Change>) {
         let before = &self.partitions[&id];
-        let min_insync = self.settings(id).min_insync as usize;
-        end_move(&mut partition, min_insync);
+        let minimum = self.minimum(id, &partition);
+        end_move(&mut partition, &minimum);
         if partition.leader.is_none_or(|leader| !partition.isr.contains(&leader)) {
             partition.leader = self.choose_leader(&partition);
             // An eligible replica has all committed records. It is the first member of a new in-sync set.
@@ -46,7 +47,7 @@ impl Cluster {
                 partition.elr.remove(&leader);
             }
         }
-        if partition.isr.len() >= min_insync {
+        if minimum.is_met(partition.isr.iter().copied()) {
             partition.elr.clear();
         }
         if partition == *before {
@@ -147,7 +148,7 @@ impl Cluster {
 
     pub(super) fn reassign(&mut self, id: PartitionId, target: &[NodeId]) -> Result<Vec<Change>, Refusal> {
         let mut partition = self.partitions.get(&id).ok_or(Refusal::UnknownPartition)?.clone();
-        self.check_replicas(target, self.settings(id).min_insync)?;
+        self.check_replicas(target, self.settings(id))?;
         let is_wanted = |node: &NodeId| target.contains(node);
         let (old, removing): (Vec<NodeId>, Vec<NodeId>) =
             partition.replicas.iter().partition(|node| is_wanted(node));
@@ -177,10 +178,10 @@ impl Cluster {
 
 /// Ends a move: removes the old replicas when all new ones are in sync, and enough of the remaining ones.
 /// Before that, the partition would have fewer copies than the topic requires.
-fn end_move(partition: &mut Partition, min_insync: usize) {
-    let staying = partition.isr.difference(&partition.removing).count();
+fn end_move(partition: &mut Partition, minimum: &Minimum) {
+    let staying = partition.isr.difference(&partition.removing).copied();
     let are_added = partition.adding.is_subset(&partition.isr) || mutant("removed-before-added");
-    if !partition.is_moving() || !are_added || staying < min_insync {
+    if !partition.is_moving() || !are_added || !minimum.is_met(staying) {
         return;
     }
     reached("partition moved");

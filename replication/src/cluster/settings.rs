@@ -4,6 +4,8 @@
 //! add keys without a new level, if nodes that ignore them do no harm.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::time::Duration;
 
 use crate::quorum::voter::NodeId;
 
@@ -12,6 +14,22 @@ pub type SettingChanges = Vec<(String, Option<String>)>;
 
 /// The bytes a second that each node may send, and receive, to bring replicas up to date.
 pub const MOVE_RATE: &str = "move.rate";
+/// No replica moves to a node whose disk would then be fuller than this.
+pub const MOVE_DISK_PERCENT: &str = "move.disk.percent";
+const DEFAULT_DISK_PERCENT: u64 = 85;
+/// Whether the cluster balances itself from time to time.
+pub const BALANCE_AUTO: &str = "balance.auto";
+/// The time after which a node that stays offline is emptied.
+pub const REPLACE_AFTER: &str = "replace.after";
+/// The nodes that store no topics.
+pub const REPLICAS_NONE: &str = "replicas.none";
+/// The nodes that are to vote.
+pub const VOTERS: &str = "voters";
+/// All keys that operators set, besides the rates of single nodes.
+pub const KEYS: [&str; 6] =
+    [BALANCE_AUTO, MOVE_DISK_PERCENT, MOVE_RATE, REPLACE_AFTER, REPLICAS_NONE, VOTERS];
+/// An operator has cancelled the last balance.
+pub const BALANCE_CANCELLED: &str = "balance.cancelled";
 /// The keys of goals begin with this. Operators do not set them as settings.
 const GOAL: &str = "goal.";
 /// All shards and nodes are to have about as many replicas and leaders.
@@ -21,6 +39,14 @@ const LEAVING: &str = "goal.leaving.";
 /// The key of the goal that a node has no replicas.
 pub fn leaving(node: NodeId) -> String {
     format!("{LEAVING}{node}")
+}
+
+/// The keys of mirrors begin with this. The broker gives them their meaning.
+pub const MIRRORS: &str = "mirror.";
+
+/// The key of a mirror.
+pub fn mirror_key(name: &str) -> String {
+    format!("{MIRRORS}{name}")
 }
 
 /// The key of [`MOVE_RATE`] for one node.
@@ -35,12 +61,18 @@ pub struct Settings(pub BTreeMap<String, String>);
 impl Settings {
     /// What operators have set.
     pub fn of_operators(&self) -> impl Iterator<Item = (&String, &String)> {
-        self.0.iter().filter(|(key, _)| !key.starts_with(GOAL))
+        self.0.iter().filter(|(key, _)| key.starts_with(MOVE_RATE) || KEYS.contains(&key.as_str()))
     }
 
     /// The keys of all goals.
     pub fn goals(&self) -> impl Iterator<Item = &String> {
         self.0.keys().filter(|key| key.starts_with(GOAL))
+    }
+
+    /// The entries whose keys begin with a prefix, without it.
+    pub fn under<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a String)> {
+        let later = self.0.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
+        later.map_while(move |(key, value)| Some((key.strip_prefix(prefix)?, value)))
     }
 
     /// Whether a setting or a goal is set.
@@ -58,6 +90,31 @@ impl Settings {
         self.0.get(&leaving(node))?.parse().ok()
     }
 
+    /// The nodes in a setting that is a list of them.
+    pub fn nodes(&self, key: &str) -> impl Iterator<Item = NodeId> {
+        self.0.get(key).into_iter().flat_map(|list| list.split(',')).filter_map(|node| node.parse().ok())
+    }
+
+    /// Whether a node may have replicas of topics.
+    pub fn stores_topics(&self, node: NodeId) -> bool {
+        self.nodes(REPLICAS_NONE).all(|other| other != node)
+    }
+
+    /// The value of [`MOVE_DISK_PERCENT`].
+    pub fn disk_percent(&self) -> u64 {
+        self.0.get(MOVE_DISK_PERCENT).and_then(|text| text.parse().ok()).unwrap_or(DEFAULT_DISK_PERCENT)
+    }
+
+    /// The value of [`BALANCE_AUTO`].
+    pub fn balances_itself(&self) -> bool {
+        self.0.get(BALANCE_AUTO).is_some_and(|value| value == "true")
+    }
+
+    /// The value of [`REPLACE_AFTER`].
+    pub fn replace_after(&self) -> Option<Duration> {
+        self.0.get(REPLACE_AFTER)?.strip_suffix("ms")?.parse().ok().map(Duration::from_millis)
+    }
+
     /// The rate of a node. `None`: it has no limit.
     pub fn move_rate(&self, node: NodeId) -> Option<u64> {
         let text = self.0.get(&move_rate_of(node)).or_else(|| self.0.get(MOVE_RATE))?;
@@ -66,7 +123,7 @@ impl Settings {
 }
 
 /// Makes changes to a map of texts.
-pub(super) fn change(texts: &mut BTreeMap<String, String>, changes: &[(String, Option<String>)]) {
+pub fn change(texts: &mut BTreeMap<String, String>, changes: &[(String, Option<String>)]) {
     for (key, value) in changes.iter().cloned() {
         match value {
             Some(value) => texts.insert(key, value),

@@ -6,9 +6,30 @@ use std::collections::BTreeMap;
 
 use ringlog_reactor::marks::mutant;
 
-use crate::cluster::state::{Cluster, NodeInfo};
+use crate::cluster::state::{Cluster, NodeInfo, Partition, PartitionId, TopicSettings};
+use crate::minimum::Minimum;
 use crate::quorum::membership::MAX_VOTERS;
 use crate::quorum::voter::{NodeId, Voter, Voters};
+
+/// The setting of a topic for the number of racks that a committed record needs.
+pub const MIN_IN_SYNC_RACKS: &str = "min.insync.racks";
+/// The setting of a topic for the racks that are to lead its partitions.
+pub const LEADER_RACKS: &str = "leader.racks";
+
+/// The value of [`MIN_IN_SYNC_RACKS`] in the settings of a topic.
+pub fn min_racks(settings: &BTreeMap<String, String>) -> usize {
+    settings.get(MIN_IN_SYNC_RACKS).and_then(|text| text.parse().ok()).unwrap_or(1)
+}
+
+/// The names in [`LEADER_RACKS`].
+pub fn leader_racks(settings: &BTreeMap<String, String>) -> impl Iterator<Item = &str> {
+    settings
+        .get(LEADER_RACKS)
+        .into_iter()
+        .flat_map(|list| list.split(','))
+        .map(str::trim)
+        .filter(|name| !name.is_empty())
+}
 
 /// Between the rack and the machine. No name has a control character.
 const SEPARATOR: char = '\n';
@@ -42,6 +63,36 @@ impl Cluster {
     /// Where a node is. Unknown for one that is not registered.
     pub fn place_of(&self, node: NodeId) -> Place<'_> {
         self.nodes.get(&node).map(|known| known.info.place()).unwrap_or_default()
+    }
+
+    /// What a committed record needs of these replicas.
+    pub fn minimum_of(&self, settings: &TopicSettings, replicas: &[NodeId]) -> Minimum {
+        let racks = replicas.iter().map(|node| (*node, self.place_of(*node).rack));
+        Minimum::of(settings.min_insync as usize).in_racks(min_racks(&settings.others), racks)
+    }
+
+    /// What a committed record needs of the replicas of a partition.
+    pub fn minimum(&self, id: PartitionId, partition: &Partition) -> Minimum {
+        match mutant("racks-only-in-leader") {
+            true => Minimum::of(self.settings(id).min_insync as usize),
+            false => self.minimum_of(self.settings(id), &partition.replicas),
+        }
+    }
+
+    /// Whether the in-sync replicas of a partition are enough to commit records.
+    pub fn is_committing(&self, id: PartitionId, partition: &Partition) -> bool {
+        self.minimum(id, partition).is_met(partition.isr.iter().copied())
+    }
+
+    /// Whether these replicas are enough for a topic when all of them are in sync.
+    pub fn can_commit(&self, settings: &TopicSettings, replicas: &[NodeId]) -> bool {
+        self.minimum_of(settings, replicas).is_met(replicas.iter().copied())
+    }
+
+    /// Whether a topic wants its leaders in other racks than that of this node.
+    pub fn is_far(&self, settings: &BTreeMap<String, String>, node: NodeId) -> bool {
+        let mut wanted = leader_racks(settings).peekable();
+        wanted.peek().is_some() && wanted.all(|rack| rack != self.place_of(node).rack)
     }
 
     /// Whether any node names its rack or its machine.
@@ -108,7 +159,7 @@ impl Cluster {
 mod tests {
     use super::*;
     use crate::cluster::apply::tests::cluster_with;
-    use crate::cluster::placement::{balance, place};
+    use crate::cluster::placement::{Usage, balance, place};
 
     /// A node for each word, which is a letter for the rack and perhaps one for the machine.
     fn cluster(places: &str) -> Cluster {
@@ -172,11 +223,15 @@ mod tests {
     fn replicas_are_on_different_machines_also_if_one_is_offline() {
         let mut cluster = cluster("ax ax ay ay bz bz");
         [5, 6].iter().for_each(|node| cluster.nodes.get_mut(node).unwrap().is_fenced = true);
-        for replicas in place(&cluster, 12, 3).unwrap() {
+        for replicas in place(&cluster, 12, 3, &BTreeMap::new()).unwrap() {
             assert_eq!(cluster.most_together(&replicas), (1, 2), "{replicas:?}");
             assert!(!cluster.is_crowded(&replicas));
         }
-        assert_eq!(place(&cluster, 1, 4).unwrap()[0].len(), 4, "there are only three machines");
+        assert_eq!(
+            place(&cluster, 1, 4, &BTreeMap::new()).unwrap()[0].len(),
+            4,
+            "there are only three machines"
+        );
     }
 
     #[test]
@@ -184,7 +239,7 @@ mod tests {
         let mut crowded = cluster_with(1);
         crowded.nodes = cluster("a a a b c").nodes;
         assert!(crowded.partitions.values().all(|known| crowded.is_crowded(&known.replicas)));
-        while let moves @ [_, ..] = &balance(&crowded)[..] {
+        while let moves @ [_, ..] = &balance(&crowded, &Usage::default())[..] {
             for one in moves {
                 crowded.partitions.get_mut(&one.partition).unwrap().replicas = one.replicas.clone();
             }

@@ -3,7 +3,7 @@
 //! # Invariants
 //! - A leader is in the in-sync set. A fenced node is in no in-sync set.
 //! - In-sync and eligible replicas are replicas of the partition, and no replica is both.
-//! - If a partition has `min_insync` in-sync replicas or more, it has no eligible ones: the high watermark
+//! - If the in-sync replicas of a partition meet its minimum, it has no eligible ones: the high watermark
 //!   advances without them.
 //! - A partition has no leader only while none of its in-sync and eligible replicas is active.
 
@@ -267,7 +267,7 @@ impl Cluster {
     /// The first of these invariants that a partition breaks.
     pub(super) fn broken_invariant(&self, id: PartitionId, partition: &Partition) -> Option<&'static str> {
         let Partition { replicas, leader, isr, elr, .. } = partition;
-        let is_committing = isr.len() >= self.settings(id).min_insync as usize;
+        let is_committing = self.is_committing(id, partition);
         let may_lead = isr.union(elr).any(|node| self.is_active(*node));
         let invariants = [
             (leader.is_none_or(|leader| isr.contains(&leader)), "the leader is in sync"),

@@ -16,7 +16,7 @@ impl Cluster {
         if self.topics.values().any(|topic| topic.name == name) {
             return Err(Refusal::TopicExists);
         }
-        replicas.iter().try_for_each(|replicas| self.check_replicas(replicas, settings.min_insync))?;
+        replicas.iter().try_for_each(|replicas| self.check_replicas(replicas, settings))?;
         self.last_topic_id += 1;
         let topic = self.last_topic_id;
         self.topics.insert(topic, Topic { name: name.to_owned(), settings: settings.clone() });
@@ -29,11 +29,11 @@ impl Cluster {
         present: u32,
         replicas: &[Vec<NodeId>],
     ) -> Result<Vec<Change>, Refusal> {
-        let min_insync = self.topics.get(&topic).ok_or(Refusal::UnknownPartition)?.settings.min_insync;
+        let settings = &self.topics.get(&topic).ok_or(Refusal::UnknownPartition)?.settings;
         if self.partitions_of(topic).count() != present as usize {
             return Err(Refusal::StaleSettings);
         }
-        replicas.iter().try_for_each(|replicas| self.check_replicas(replicas, min_insync))?;
+        replicas.iter().try_for_each(|replicas| self.check_replicas(replicas, settings))?;
         Ok(self.add_partitions(topic, present, replicas))
     }
 
@@ -64,7 +64,7 @@ impl Cluster {
         settings: &TopicSettings,
     ) -> Result<Vec<Change>, Refusal> {
         let has_enough = |(_, partition): (PartitionId, &Partition)| {
-            partition.target().count() >= settings.min_insync.max(1) as usize
+            self.can_commit(settings, &Vec::from_iter(partition.target()))
         };
         let known = self.topics.get(&topic).ok_or(Refusal::UnknownPartition)?;
         if known.settings != *seen {
@@ -75,7 +75,7 @@ impl Cluster {
         }
         self.topics.get_mut(&topic).expect("it was there").settings = settings.clone();
         let mut changes = vec![Change::Topic(topic)];
-        // If `min_insync` is smaller now, the in-sync replicas alone may be enough.
+        // If the minimum is smaller now, the in-sync replicas alone may be enough.
         let ids: Vec<PartitionId> = self.partitions_of(topic).map(|(id, _)| id).collect();
         for id in ids {
             self.replace(id, self.partitions[&id].clone(), &mut changes);
@@ -84,11 +84,14 @@ impl Cluster {
     }
 
     /// Checks that a partition can have these replicas.
-    pub(super) fn check_replicas(&self, replicas: &[NodeId], min_insync: u32) -> Result<(), Refusal> {
+    ///
+    /// # Errors
+    /// [`Refusal::BadReplicas`].
+    pub fn check_replicas(&self, replicas: &[NodeId], settings: &TopicSettings) -> Result<(), Refusal> {
         let different: BTreeSet<&NodeId> = replicas.iter().collect();
         let are_known = replicas.iter().all(|node| self.nodes.contains_key(node));
         let is_one_active = replicas.iter().any(|node| self.is_active(*node));
-        let is_enough = min_insync >= 1 && replicas.len() >= min_insync as usize;
+        let is_enough = settings.min_insync >= 1 && self.can_commit(settings, replicas);
         if different.len() == replicas.len() && are_known && is_one_active && is_enough {
             Ok(())
         } else {

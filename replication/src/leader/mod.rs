@@ -7,7 +7,7 @@
 //! Invariants:
 //! - The high watermark is the smallest end of the leader and the maximal in-sync set, and never decreases.
 //!   So each replica that may be elected has all acknowledged records.
-//! - It does not advance while the committed in-sync set is smaller than `min_in_sync`. So replicas that
+//! - It does not advance while the committed in-sync set is below its [`Minimum`]. So replicas that
 //!   leave the set in that time still have all committed records. They are the *eligible leader replicas* of
 //!   KIP-966.
 //! - Reports from an earlier incarnation of a node do not count for a later one.
@@ -27,6 +27,7 @@ use crate::epochs::{MAX_EPOCHS, common_end};
 use crate::isr::{InSyncSet, InSyncState, Member};
 use crate::lag::Lag;
 use crate::messages::{Answer, Attach, Attachment, Ends, Level, Log};
+use crate::minimum::Minimum;
 
 /// A member that has lacked records for longer leaves the in-sync set, in milliseconds. This is also how long
 /// a slow replica can delay acknowledgements, if they cannot do without it: see `stalls.rs`.
@@ -43,7 +44,8 @@ pub struct NotEnoughReplicas;
 
 impl fmt::Display for NotEnoughReplicas {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("fewer replicas are in sync than the topic's min.insync.replicas")
+        formatter
+            .write_str("fewer replicas are in sync than the topic's min.insync.replicas or min.insync.racks")
     }
 }
 
@@ -61,7 +63,7 @@ pub struct Leadership {
     /// The ack level of the topic.
     pub level: Level,
     /// Nothing is committed with fewer in-sync replicas.
-    pub min_in_sync: usize,
+    pub minimum: Minimum,
     /// The other nodes that have a replica or are getting one.
     pub followers: Vec<u32>,
     /// The committed in-sync set.
@@ -144,7 +146,7 @@ impl Leader {
     /// # Panics
     /// If the leader is not in the in-sync set, or if `log` is not valid.
     pub fn new(leadership: Leadership, log: &Log<'_>, now_ms: u64) -> Leader {
-        let Leadership { node, leader_epoch, level, min_in_sync, followers, in_sync } = leadership;
+        let Leadership { node, leader_epoch, level, minimum, followers, in_sync } = leadership;
         let follower = |node| Follower::new(node, log.ends.log_end, now_ms);
         assert!(log.is_sane(), "node {node} is to lead with {log:?}");
         let is_full = log.epochs.len() == MAX_EPOCHS;
@@ -160,12 +162,17 @@ impl Leader {
             },
             is_alone: false,
             followers: followers.into_iter().map(follower).collect(),
-            in_sync: InSyncSet::new(in_sync, min_in_sync),
+            in_sync: InSyncSet::new(in_sync, minimum),
             election_end: log.ends.log_end,
             merges_at: if is_full { log.epochs[1].first_offset } else { i64::MIN },
         };
         leader.in_sync_changed();
         leader
+    }
+
+    /// What a committed record needs.
+    pub fn minimum(&self) -> &Minimum {
+        self.in_sync.minimum()
     }
 
     /// The epoch of this leadership.
@@ -328,22 +335,21 @@ impl Leader {
             .find(|follower| follower.node == node && follower.is_attached && is_same(follower.attachment))
     }
 
-    /// The metadata has new replicas or a new in-sync set for this leadership. `followers` are the other
-    /// nodes that have a replica or are getting one.
+    /// The metadata has new replicas, a new in-sync set or a new minimum for this leadership. `followers` are
+    /// the other nodes that have a replica or are getting one.
     ///
     /// # Panics
     /// If the leader is not in the set: then the leadership has ended.
-    pub fn replicas_committed(&mut self, followers: &[u32], in_sync: InSyncState, now_ms: u64) {
-        if self.in_sync.commit(in_sync) {
+    pub fn replicas_committed(
+        &mut self,
+        followers: &[u32],
+        in_sync: InSyncState,
+        minimum: Minimum,
+        now_ms: u64,
+    ) {
+        if self.in_sync.commit(in_sync, minimum) {
             followers.iter().for_each(|node| self.allow(*node, now_ms));
             self.followers.retain(|follower| followers.contains(&follower.node));
-            self.in_sync_changed();
-        }
-    }
-
-    /// Commits nothing more without so many in-sync replicas.
-    pub fn needs(&mut self, min_in_sync: usize) {
-        if self.in_sync.needs(min_in_sync) {
             self.in_sync_changed();
         }
     }

@@ -21,7 +21,7 @@ impl Leader {
             node: self.node,
             leader_epoch: self.leader_epoch,
             level,
-            min_in_sync: self.in_sync.min_in_sync(),
+            minimum: self.in_sync.minimum().clone(),
             followers: self.followers.iter().map(|follower| follower.node).collect(),
             in_sync: self.in_sync.committed().clone(),
         };

@@ -3,7 +3,7 @@
 //! Safety does not depend on any time here: a member leaves by the same proposal as after a long lag.
 //!
 //! Invariants:
-//! - A follower has stalled only if it lacks records that enough other members have: `min_in_sync`, and at
+//! - A follower has stalled only if it lacks records that enough other members have: the minimum, and at
 //!   least two. So a stall never makes the set too small, and never leaves a record on one disk.
 //! - A follower that has stalled is not awaited again before its probation ends, unless the set is too
 //!   small without it.
@@ -83,7 +83,7 @@ impl Leader {
     }
 
     fn followers_needed(&self) -> usize {
-        self.in_sync.min_in_sync().max(2) - 1
+        self.in_sync.minimum().replicas().max(2) - 1
     }
 
     /// Whether a follower may not be awaited yet.
@@ -100,9 +100,19 @@ impl Leader {
         }
         let needed = self.followers_needed();
         let members = self.followers.iter().filter(|one| self.is_member(one.node));
-        let ends = members.filter_map(|one| Some(one.counted(one.awaited?).at(self.level)));
-        let is_enough = |end: &i64| ends.clone().filter(|other| other >= end).count() >= needed;
-        Some(ends.clone().filter(is_enough).max().unwrap_or(i64::MIN).min(self.own.at(self.level)))
+        let ends = members.filter_map(|one| Some((one.node, one.counted(one.awaited?).at(self.level))));
+        let is_enough = |end: &i64| {
+            let having = ends.clone().filter(|(_, other)| other >= end).map(|(node, _)| node);
+            having.clone().count() >= needed && self.in_sync.minimum().is_met(having.chain([self.node]))
+        };
+        Some(
+            ends.clone()
+                .map(|(_, end)| end)
+                .filter(is_enough)
+                .max()
+                .unwrap_or(i64::MIN)
+                .min(self.own.at(self.level)),
+        )
     }
 
     /// The followers for which the records up to `enough` wait, and which may be removed now. One that has

@@ -4,6 +4,7 @@
 use ringlog_reactor::marks::mutant;
 use ringlog_replication::isr::{InSyncState, Member, Proposal};
 use ringlog_replication::messages::Level;
+use ringlog_replication::minimum::Minimum;
 
 use super::dice::Dice;
 
@@ -30,7 +31,7 @@ pub struct PartitionState {
 #[derive(Debug)]
 pub struct Controller {
     level: Level,
-    min_in_sync: usize,
+    minimum: Minimum,
     nodes: Vec<Node>,
     pub state: PartitionState,
     /// They left the in-sync set when it was too small to commit anything, so they have all committed
@@ -52,12 +53,12 @@ enum Keeps {
 
 impl Controller {
     /// Starts with all nodes registered with incarnation 1, and in sync.
-    pub fn new(level: Level, min_in_sync: usize, nodes: u32) -> Controller {
+    pub fn new(level: Level, minimum: Minimum, nodes: u32) -> Controller {
         let members = (0..nodes).map(|node| Member { node, incarnation: 1 }).collect();
         let in_sync = InSyncState { version: 1, members };
         Controller {
             level,
-            min_in_sync,
+            minimum: if mutant("racks-only-in-leader") { Minimum::of(minimum.replicas()) } else { minimum },
             nodes: (0..nodes).map(|_| Node { incarnation: 1, is_fenced: false }).collect(),
             state: PartitionState { leader: Some(0), leader_epoch: 100, in_sync, lossy_epoch: 0, logs: 1 },
             eligible: Vec::new(),
@@ -155,7 +156,7 @@ impl Controller {
     }
 
     fn retire(&mut self, gone: &[u32], keeps: Keeps) {
-        if self.state.in_sync.members.len() >= self.min_in_sync {
+        if self.minimum.is_met(self.state.in_sync.members.iter().map(|member| member.node)) {
             // Now more records are committed, and only members have them.
             self.eligible.clear();
             self.crashed.clear();

@@ -21,6 +21,7 @@ use std::collections::BTreeMap;
 use ringlog_replication::isr::Proposal;
 use ringlog_replication::leader::{MAX_LAG_MS, MAX_SILENCE_MS, remove_stalled_from_logs, review_logs};
 use ringlog_replication::messages::Level;
+use ringlog_replication::minimum::Minimum;
 
 use controller::Controller;
 use dice::Dice;
@@ -101,7 +102,9 @@ impl Seen {
 pub struct Setup {
     pub nodes: u32,
     pub level: Level,
-    pub min_in_sync: usize,
+    pub minimum: Minimum,
+    /// The nodes are in so many racks, in turn.
+    pub racks: u32,
     /// How many logs the partition gets. It begins with one.
     pub logs: usize,
 }
@@ -154,7 +157,10 @@ impl World<'_> {
         let replicas = usize::try_from(nodes).expect("a small number");
         let min_in_sync = if dice.one_in(4) { dice.between(1, replicas) } else { replicas / 2 + 1 };
         let level = if dice.one_in(4) { Level::Memory } else { Level::Disk };
-        let setup = Setup { nodes, level, min_in_sync, logs };
+        let racks = if seed.is_multiple_of(3) { nodes.min(2 + u32::from(seed.is_multiple_of(9))) } else { 1 };
+        let places = (0..nodes).map(|node| (node, ["a", "b", "c"][(node % racks) as usize]));
+        let minimum = Minimum::of(min_in_sync).in_racks(racks.min(2) as usize, places);
+        let setup = Setup { nodes, level, minimum, racks, logs };
         // Some partitions have had so many leaders that their histories are merged.
         let old_epochs = if dice.one_in(4) { 90 } else { 0 };
         let records: Vec<Record> =
@@ -168,7 +174,7 @@ impl World<'_> {
         };
         let node = |id| Node::new(id, (0..logs).map(|log| replica(id, records_of(log))).collect());
         let nodes: Vec<Node> = (0..setup.nodes).map(node).collect();
-        let controller = Controller::new(level, min_in_sync, setup.nodes);
+        let controller = Controller::new(level, setup.minimum.clone(), setup.nodes);
         let mut world = World {
             dice,
             nodes,
@@ -478,10 +484,17 @@ impl World<'_> {
         self.print(|_| format!("node {at} starts as {incarnation}"));
     }
 
-    /// Before the replicas are in sync again, fewer disks than `min_in_sync` may be lost.
+    /// Before the replicas are in sync again, fewer disks than the minimum may be lost. If that has several
+    /// racks, all disks of one rack may.
     fn lose_disk(&mut self, at: usize) {
-        let lost = self.nodes.iter().filter(|node| node.has_lost_disk).count();
-        if !self.nodes[at].is_up && !self.nodes[at].has_lost_disk && lost + 1 < self.setup.min_in_sync {
+        let (Setup { minimum, racks, .. }, own) = (&self.setup, &self.nodes[at]);
+        let mut lost = self.nodes.iter().filter(|node| node.has_lost_disk);
+        let are_few = lost.clone().count() + 1 < minimum.replicas();
+        let is_one_rack = minimum.racks() > 1 && lost.all(|node| node.id % racks == own.id % racks);
+        if !own.is_up && !own.has_lost_disk && (are_few || is_one_rack) {
+            if !are_few {
+                self.seen.count("disks of a rack lost");
+            }
             self.print(|_| format!("node {at} loses its disk"));
             self.seen.count("disk lost");
             self.nodes[at].has_lost_disk = true;

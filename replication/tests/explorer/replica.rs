@@ -97,7 +97,7 @@ impl Replica {
         match &mut self.role {
             Role::Leads(leader) if state.leader == Some(self.id) && leader.leader_epoch() == epoch => {
                 let followers: Vec<u32> = (0..setup.nodes).filter(|node| *node != self.id).collect();
-                leader.replicas_committed(&followers, state.in_sync, now_ms);
+                leader.replicas_committed(&followers, state.in_sync, setup.minimum.clone(), now_ms);
                 return false;
             }
             Role::Follows { leader, machine, .. }
@@ -122,7 +122,7 @@ impl Replica {
                     node: self.id,
                     leader_epoch: epoch,
                     level: setup.level,
-                    min_in_sync: setup.min_in_sync,
+                    minimum: setup.minimum.clone(),
                     followers: (0..setup.nodes).filter(|node| *node != self.id).collect(),
                     in_sync: state.in_sync,
                 };

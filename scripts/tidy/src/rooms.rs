@@ -23,7 +23,7 @@ const FLOORS: &[&[&str]] = &[
     &["shard"],
     &["ops"],
     &["coordinators"],
-    &["queues"],
+    &["queues", "mirrors"],
     WHOLE_CRATES,
     // broker
     &["node"],
@@ -44,8 +44,8 @@ const OUTSIDE: &[(&[&str], Rooms, &str)] = &[
     ),
     (
         &["ringlog_kafka::messages", "ringlog_kafka::request", "ringlog_kafka::reply", "ringlog_kafka::Code"],
-        Rooms::Only(&["kafka"]),
-        "only `kafka/` knows the requests and the error codes of Kafka",
+        Rooms::Only(&["kafka", "mirrors"]),
+        "only `kafka/` and its client `mirrors/` know the requests and the error codes of Kafka",
     ),
     (
         &["ringlog_protocol::errors", "ringlog_protocol::ErrorCode", "ringlog_protocol::ErrorReply"],

@@ -21,6 +21,32 @@ pub const MUTANTS: &[Mutant] = &[
     row("rate-slows-in-sync", "the rate holds for a replica that producers need", "O2 limits"),
     row("two-on-one-machine", "placement does not look at machines", "O4 racks"),
     row("voters-in-one-rack", "one rack keeps the majority of the voters", "O4 racks"),
+    mutant(
+        "balance-forgets-moving",
+        "a balance fills a disk with the bytes that are on their way",
+        "O3 balance",
+    )
+    .found_by(Finder::Replication),
+    mutant("racks-only-in-apply", "a leader commits records that are in too few racks", "O4 racks")
+        .found_by(Finder::Replication),
+    row("racks-only-in-leader", "the metadata forgets the last replica of a rack", "O4 racks"),
+    row(
+        "election-without-hand-over",
+        "a planned election leaves batches without an outcome",
+        "a planned stop is safe",
+    ),
+    row("near-cut-off-serves", "a follower serves readers without its leader", "O5 near readers"),
+    row(
+        "near-batch-epoch",
+        "a follower takes the epoch of its last batch for that of its leader",
+        "O5 near readers",
+    ),
+    row("near-out-of-range", "a follower says that an offset is out of range", "O5 near readers"),
+    row("import-keeps-epoch", "copied batches keep the leader epochs of their source", "O6 mirrors"),
+    row("mirror-skips-compare", "a mirror goes on after its source has lost records", "O6 mirrors"),
+    row("offset-after-copy", "a group gets an offset after the end of the copy", "O6 mirrors"),
+    row("promote-leaves-open", "the transactions of a lost source stay open", "O6 mirrors"),
+    row("promote-does-not-wait", "a mirror ends while its source is written to", "O6 mirrors"),
     row("failed-storage-ends-producer", "a batch fails with the disk of its leader", LIVENESS),
     of_services("unseen-failure-forgotten", "`close` succeeds although records have failed", PROCESSED),
     row("sent-batch-never-expires", "a batch in flight has no delivery time-out", LIVENESS),

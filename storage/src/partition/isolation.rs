@@ -32,6 +32,11 @@ impl Partition {
         self.transactions.borrow().as_ref()?.first_offset_of(producer)
     }
 
+    /// The producers with an open transaction.
+    pub fn open_transactions(&self) -> Vec<i64> {
+        self.transactions.borrow().iter().flat_map(|all| all.open()).map(|(producer, _)| producer).collect()
+    }
+
     /// The epoch of a producer, and the sequence number of its next record.
     pub fn producer(&self, id: i64) -> Option<(i16, i32)> {
         let producers = self.shared.producers.borrow();

@@ -167,19 +167,49 @@ impl Store {
     /// leader epoch is lower than that of the last batch, [`AppendError::NotFollower`] while this node leads,
     /// and the errors of [`Store::append`]. After an error, nothing was appended.
     pub fn append_replica(&self, partition: &Rc<Partition>, batch: &[u8]) -> Result<Appended, AppendError> {
-        let header = self.check_replica(partition, batch)?;
-        if batch.len() > self.inner.committer.journal.borrow().max_batch_bytes() {
-            // The leader's journal may accept longer batches.
-            self.inner.append_direct_copy(partition, batch, &header)?;
-            partition.note_transaction(&header, batch);
-            return Ok(self.appended(partition, &header, batch.len(), None));
+        self.append_of_any_size(partition, batch, &self.check_replica(partition, batch)?)
+    }
+
+    /// Appends a batch of another cluster, as the leader. It gets this leader's epoch, because replicas
+    /// compare their logs by the epochs. All else is as in [`Store::append_replica`].
+    ///
+    /// # Errors
+    /// [`AppendError::Gap`] if the batch's base offset is not the log end, and those of [`Store::append`].
+    pub fn append_imported(&self, partition: &Rc<Partition>, batch: &[u8]) -> Result<Appended, AppendError> {
+        let (mut header, leader_epoch) = (self.check_whole(partition, batch)?, partition.epoch_to_append()?);
+        if header.base_offset != partition.log_end() {
+            return Err(AppendError::Gap { log_end: partition.log_end(), found: header.base_offset });
         }
-        self.append_checked(partition, batch, &header)
+        if !mutant("import-keeps-epoch") {
+            header.leader_epoch = leader_epoch;
+        }
+        self.append_of_any_size(partition, batch, &header)
+    }
+
+    fn append_of_any_size(
+        &self,
+        partition: &Rc<Partition>,
+        batch: &[u8],
+        header: &BatchHeader,
+    ) -> Result<Appended, AppendError> {
+        if batch.len() > self.inner.committer.journal.borrow().max_batch_bytes() {
+            // The journal of the first log may accept longer batches.
+            self.inner.append_direct_copy(partition, batch, header)?;
+            partition.note_transaction(header, batch);
+            return Ok(self.appended(partition, header, batch.len(), None));
+        }
+        self.append_checked(partition, batch, header)
     }
 
     /// The first half of [`Store::append_replica`], without the CRC, for a batch in its own memory. Pass the
     /// result to [`Store::append_owned`] before the next await.
     pub fn check_replica(&self, partition: &Partition, batch: &[u8]) -> Result<BatchHeader, AppendError> {
+        let header = self.check_whole(partition, batch)?;
+        partition.check_follows(&header)?;
+        Ok(header)
+    }
+
+    fn check_whole(&self, partition: &Partition, batch: &[u8]) -> Result<BatchHeader, AppendError> {
         if self.inner.closing.get() {
             return Err(AppendError::ShuttingDown);
         }
@@ -192,7 +222,6 @@ impl Store {
         if have < need {
             return Err(BatchError::Truncated { have, need }.into());
         }
-        partition.check_follows(&header)?;
         Ok(header)
     }
 

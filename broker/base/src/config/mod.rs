@@ -15,6 +15,7 @@ mod protocols;
 mod registry;
 mod security;
 mod settings;
+mod share;
 mod sources;
 mod storage;
 mod trust;
@@ -40,6 +41,7 @@ pub use self::node_address::NodeAddress;
 pub use self::protocols::{DEFAULT_KAFKA_LISTEN, KAFKA, NamedPorts, PROTOCOLS, Port, Protocol};
 pub use self::registry::{RegistryConfig, RegistryMode};
 pub use self::security::{Mode, PeerTls, SecurityConfig};
+pub use self::share::Share;
 pub use self::trust::TrustConfig;
 // For the command line.
 pub use self::storage::{StorageSizes, data_folder};

@@ -1,6 +1,7 @@
 //! All settings of a node, and the listeners that follow from them.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use ringlog_reactor::probe;
@@ -11,12 +12,14 @@ use ringlog_security::sasl::jwt::Expected;
 use super::BrokerConfig;
 use super::addresses::Console;
 use super::cluster::ClusterConfig;
+use super::cores::Cores;
 use super::error::ConfigError;
 use super::listener::{ADMIN_PORT, ListenerConfig};
 use super::named_listener::NamedListener;
 use super::protocols::Protocol;
 use super::registry::RegistryConfig;
 use super::security::Mode;
+use super::share::Share;
 use super::storage::StorageSizes;
 use super::trust::TrustConfig;
 use crate::limits::MAX_NAMED_LISTENERS;
@@ -47,6 +50,10 @@ pub struct NodeConfig {
     pub rack: String,
     /// The same for nodes on one machine.
     pub machine: String,
+    /// The directory with the files of properties for mirrors. `None`: `/etc/ringlog/mirrors`.
+    pub mirror_dir: Option<PathBuf>,
+    /// The part of the machine that this node takes. `None`: all of it.
+    pub share: Option<Share>,
     /// Who may read and change data through the admin port.
     pub console: Console,
     /// The schema registry.
@@ -67,12 +74,22 @@ impl NodeConfig {
     /// # Errors
     /// If `--cores` or `--memory` does not fit the machine.
     pub fn fit(&self, allowed: &[usize]) -> Result<(Vec<Option<usize>>, StorageSizes), ConfigError> {
-        let limit = probe::memory_limit();
+        let (share, limit) = (self.share.unwrap_or_default(), probe::memory_limit());
         let most = StorageSizes::shards_within(limit);
-        let cpus = self.broker.cores.assign_within(allowed, probe::cpu_quota(), most)?;
-        let usable = limit.into_iter().chain(probe::machine_memory()).min();
+        let cpus = match (&self.broker.cores, share.cpus(allowed)) {
+            (Cores::List(_), _) => self.broker.cores.assign(allowed)?,
+            (cores, Some(own)) => cores.assign_within(own, probe::cpu_quota(), most)?,
+            (Cores::Count(count), None) => vec![None; *count],
+            (Cores::All, None) => vec![None],
+        };
+        let usable = limit.into_iter().chain(probe::machine_memory().map(|bytes| share.of(bytes))).min();
         let sizes = self.broker.storage.with_memory(self.memory, usable, cpus.len())?;
         Ok((cpus, sizes))
+    }
+
+    /// The directory with the files of properties for mirrors.
+    pub fn mirror_directory(&self) -> PathBuf {
+        self.mirror_dir.clone().unwrap_or_else(|| "/etc/ringlog/mirrors".into())
     }
 
     /// The first listener of a protocol, without its addresses. `None`: Ringlog's own.

@@ -13,7 +13,7 @@ use std::time::Duration;
 use clap::Args;
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
 use ringlog_reactor::units::parse_bytes;
-use ringlog_reactor::{Backend, WaitPolicy};
+use ringlog_reactor::{Backend, WaitPolicy, probe};
 
 use super::addresses::{
     AdminConfig, Console, KafkaConfig, OptionalListen, parse_advertise, parse_listen, parse_optional_listen,
@@ -27,6 +27,7 @@ use super::node_address::NodeAddress;
 use super::protocols::{KAFKA, NamedPorts};
 use super::registry::{RegistryConfig, RegistryMode};
 use super::security::SecurityConfig;
+use super::share::Share;
 use super::storage::data_folder;
 use super::trust::TrustConfig;
 use super::{BrokerConfig, DEFAULT_ADMIN_LISTEN};
@@ -94,6 +95,14 @@ pub struct Settings {
     /// The machine of this broker, if several run on it, such as one for each disk
     #[arg(long, value_name = "NAME", value_parser = parse_place, help_heading = CLUSTER)]
     pub(super) machine: Option<String>,
+    /// With a broker for each disk: which of how many this one is, such as `2/4`. It takes that part of the
+    /// CPUs and of the memory, its default ports are 10 higher for each broker before it, and the default of
+    /// --machine is the host name
+    #[arg(long, value_name = "N/ALL", help_heading = CLUSTER)]
+    pub(super) share: Option<Share>,
+    /// The directory with the files that mirrors name for TLS and SASL [default: /etc/ringlog/mirrors]
+    #[arg(long, value_name = "DIR", help_heading = CLUSTER)]
+    pub(super) mirror_dir: Option<PathBuf>,
 
     #[command(flatten)]
     pub(super) ports: NamedPorts,
@@ -154,6 +163,11 @@ impl Settings {
             None => ClusterConfig::new(self.cluster.unwrap_or_default(), self.node, self.peer_listen)?,
         };
         let mut further_ports = self.ports.ports(&NamedPorts::default());
+        let share = self.share.unwrap_or_default();
+        further_ports
+            .iter_mut()
+            .filter(|port| port.is_optional)
+            .for_each(|port| port.address = share.address(port.address));
         let kafka = further_ports.extract_if(.., |port| port.protocol.name == KAFKA.name).next();
         let kafka_advertise = self.kafka_advertise.as_deref();
         // A user who has settings for Kafka's clients needs their port.
@@ -169,11 +183,10 @@ impl Settings {
             self.kafka_port_per_core == Some(true),
             self.kafka_new_topics.unwrap_or(0),
         )?;
-        let listen = self.listen.unwrap_or(default.listen);
-        let default_admin =
-            || parse_optional_listen(DEFAULT_ADMIN_LISTEN).expect("the default address is one");
+        let listen = self.listen.unwrap_or(share.address(default.listen));
+        let default_admin = share.address(DEFAULT_ADMIN_LISTEN.parse().expect("the default address is one"));
         let names = self.admin_names.unwrap_or_default();
-        let admin = match self.admin_listen.unwrap_or_else(default_admin) {
+        let admin = match self.admin_listen.unwrap_or(OptionalListen::On(default_admin)) {
             OptionalListen::On(listen) => Some(AdminConfig { listen, names: names.clone() }),
             OptionalListen::Off => None,
         };
@@ -204,7 +217,9 @@ impl Settings {
             memory,
             replica_stall,
             rack: self.rack.unwrap_or_default(),
-            machine: self.machine.unwrap_or_default(),
+            machine: self.machine.or_else(|| self.share.map(|_| probe::host_name())).unwrap_or_default(),
+            mirror_dir: self.mirror_dir,
+            share: self.share,
             has_spare_memory: false,
             console: self.console.unwrap_or_default(),
             registry,

@@ -13,10 +13,12 @@ use std::sync::Arc;
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::{mailbox, spawn};
 use ringlog_replication::cluster::command::Command;
+use ringlog_replication::cluster::settings::Settings;
 use ringlog_replication::cluster::state::{Cluster, NodeInfo, PartitionId};
 use ringlog_replication::errand::Errand;
 use ringlog_replication::introduction::Introduction;
 use ringlog_replication::packet::{Decision, Question};
+use ringlog_replication::report::Inquiry;
 use ringlog_security::access::Access;
 use ringlog_storage::{FolderTurn, PreviousGeneration, RecoveryError, RecoverySummary, StoreError};
 
@@ -125,6 +127,8 @@ pub enum CoreMessage {
     Asked { question: Question, done: mailbox::Sender<i16> },
     /// Do an errand of another node for the queues of this shard.
     Errand { errand: Errand, done: mailbox::Sender<String> },
+    /// Answer an inquiry about the whole node; only for the controller's shard.
+    Inquiry { inquiry: Inquiry, done: mailbox::Sender<Vec<u8>> },
     /// About the cluster of this node.
     OfCluster(ClusterMessage),
     /// Finish all commits, write a checkpoint, and stop.
@@ -215,6 +219,8 @@ pub struct RecoveryPlan {
     pub topics: Vec<Arc<Topic>>,
     /// The settings and queues of groups.
     pub groups: Groups,
+    /// The settings of a node that is alone.
+    pub settings: Arc<Settings>,
     /// The users, rules and quotas of a node that is alone.
     pub access: Option<Arc<Access>>,
     /// The number of open files that each shard's storage may have.
@@ -243,6 +249,8 @@ pub enum TopicChange {
     AddLogs(Arc<HostedTopic>),
     /// The group with this name has other settings or queues, durably.
     Group(Arc<str>, Arc<Group>),
+    /// A node that is alone has other settings, durably.
+    Settings(Arc<Settings>),
 }
 
 /// The mailboxes of all cores.

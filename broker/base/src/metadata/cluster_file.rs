@@ -21,11 +21,13 @@ use crate::metadata::random_id::RandomId;
 use crate::metadata::topic::Topic;
 
 /// `cluster` and its copy.
-pub const CLUSTER_FILE: CopiedFile = CopiedFile { names: ["cluster", "cluster.copy"], format: 3 };
+pub const CLUSTER_FILE: CopiedFile = CopiedFile { names: ["cluster", "cluster.copy"], format: 4 };
 /// The format of a file without users, rules and quotas. Earlier versions can read it.
 const WITHOUT_ACCESS: u32 = 1;
 /// The format of a file with them, and without groups.
 const WITHOUT_GROUPS: u32 = 2;
+/// The format of a file with groups, and without mirrors.
+const WITHOUT_SETTINGS: u32 = 3;
 
 /// So many bits of a topic id count the topics of a cluster; those above are drawn. All together can be
 /// read exactly by programs that take a number in JSON for a double.
@@ -49,6 +51,9 @@ pub struct ClusterFile {
     /// The settings and queues of groups, by name, on a node that is alone.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub groups: BTreeMap<String, Group>,
+    /// The mirrors of a node that is alone, as a cluster has them in its settings.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub settings: BTreeMap<String, String>,
 }
 
 impl ClusterFile {
@@ -62,6 +67,7 @@ impl ClusterFile {
             topics: Vec::new(),
             access: Entries::new(),
             groups: BTreeMap::new(),
+            settings: BTreeMap::new(),
         }
     }
 
@@ -102,7 +108,8 @@ impl ClusterFile {
     /// Writes both copies without a new revision.
     pub async fn store_in(&self, space: Space, data_dir: &Path) -> Result<(), MetadataError> {
         let format = match (self.groups.is_empty(), self.access.is_empty()) {
-            (false, _) => CLUSTER_FILE.format,
+            _ if !self.settings.is_empty() => CLUSTER_FILE.format,
+            (false, _) => WITHOUT_SETTINGS,
             (true, false) => WITHOUT_GROUPS,
             (true, true) => WITHOUT_ACCESS,
         };

@@ -82,19 +82,21 @@ impl HostedTopic {
         let config = config.expect("checked when the topic was made, or read");
         let config = PartitionConfig { is_replicated: self.is_replicated, ..config };
         let (topic_name, config): (Rc<str>, _) = (self.name.as_str().into(), Rc::new(config));
-        let further = |segment_bytes, max_batch_bytes, schema_demand| {
+        let further = |segment_bytes, max_batch_bytes, (schema_demand, is_imported)| {
             let is_replicated = self.is_replicated;
             Rc::new(PartitionConfig {
                 segment_bytes,
                 max_batch_bytes,
                 schema_demand,
+                is_imported,
                 is_replicated,
                 ..PartitionConfig::default()
             })
         };
         let scheduled_bytes = config.max_batch_bytes.min((MAX_BATCH_BYTES - SCHEDULE_MARK_BYTES) as u32);
         let of_state = further(STATE_SEGMENT_BYTES, MAX_BATCH_BYTES as u32, Default::default());
-        let of_schedule = further(SCHEDULE_SEGMENT_BYTES, scheduled_bytes, config.schema_demand);
+        let of_schedule =
+            further(SCHEDULE_SEGMENT_BYTES, scheduled_bytes, (config.schema_demand, config.is_imported));
         self.ids_of(shard, shards).map(move |id| {
             let config = match id {
                 _ if id.is_records() => &config,

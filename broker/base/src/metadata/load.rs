@@ -100,10 +100,11 @@ impl Metadata {
         self.cluster.topics.iter().filter(|topic| topic.id != METADATA_TOPIC_ID)
     }
 
-    /// The feature level that a cluster needs for the settings of these topics.
+    /// The feature level that a cluster needs for the settings of these topics, and for the mirrors.
     pub fn level_of_settings(&self) -> Level {
         let needed = self.visible_topics().filter_map(|topic| needed_level(&topic.config));
-        needed.map(|(level, _)| level).max().unwrap_or(levels::FIRST)
+        let of_mirrors = (!self.cluster.settings.is_empty()).then_some(levels::SITES);
+        needed.map(|(level, _)| level).chain(of_mirrors).max().unwrap_or(levels::FIRST)
     }
 
     /// The settings and queues of groups, for the shards.

@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use std::str::FromStr;
 
 use ringlog_protocol::limits::{MAX_BATCH_BYTES, MAX_DECOMPRESSED_BYTES};
+use ringlog_replication::cluster::spread::{LEADER_RACKS, MIN_IN_SYNC_RACKS};
 use ringlog_replication::levels::{self, Level};
 use ringlog_storage::limits::{MAX_SEGMENT_BYTES, MIN_SEGMENT_BYTES};
 use ringlog_storage::{CompactionRules, PartitionConfig, TimestampType, TopicAck};
@@ -20,6 +21,11 @@ const MILLISECONDS: RangeInclusive<u64> = 0..=i64::MAX as u64;
 pub const REPLICAS: &str = "replication.factor";
 /// The setting for the number of replicas that a committed record needs.
 pub const MIN_IN_SYNC: &str = "min.insync.replicas";
+
+/// The mirror that writes to a topic. Only the broker sets it.
+pub const MIRROR_NAME: &str = "mirror.name";
+/// The cluster to which the records were first written, and the id of the topic at the source.
+pub const MIRROR_SOURCE: &str = "mirror.source";
 
 const RETENTION_QUEUES: &str = "retention.queues";
 const RETENTION_CONSUMED: &str = "retention.consumed";
@@ -166,12 +172,49 @@ fn range_of(key: &str) -> (i64, i64) {
 
 /// Whether only Ringlog's topics have this setting.
 pub fn is_own(key: &str) -> bool {
-    ["ack", "max.decompressed.bytes", REPLICAS, RETENTION_CONSUMED, RETENTION_QUEUES].contains(&key)
+    [
+        "ack",
+        "max.decompressed.bytes",
+        REPLICAS,
+        RETENTION_CONSUMED,
+        RETENTION_QUEUES,
+        MIN_IN_SYNC_RACKS,
+        LEADER_RACKS,
+    ]
+    .contains(&key)
+        || is_of_mirror(key)
+}
+
+/// The settings that a mirror takes from its source, also if they are defaults there.
+pub const FOLLOWED: [&str; 12] = [
+    CLEANUP_POLICY,
+    KEEP_DELETES,
+    MOST_LAG,
+    "max.message.bytes",
+    "message.timestamp.after.max.ms",
+    "message.timestamp.before.max.ms",
+    "message.timestamp.type",
+    LEAST_NEW_RATIO,
+    LEAST_LAG,
+    "retention.bytes",
+    "retention.ms",
+    SEGMENT_MS,
+];
+
+/// Whether it is one of [`FOLLOWED`].
+pub fn is_followed(key: &str) -> bool {
+    FOLLOWED.contains(&key)
+}
+
+/// Whether a mirror sets this, and no user.
+pub fn is_of_mirror(key: &str) -> bool {
+    [MIRROR_NAME, MIRROR_SOURCE].contains(&key)
 }
 
 /// The feature level that a cluster needs for these settings, and one that needs it. `None`: any level.
 pub fn needed_level(settings: &BTreeMap<String, String>) -> Option<(Level, &'static str)> {
     let later: [(Level, &[&str]); _] = [
+        (levels::SITES, &[MIN_IN_SYNC_RACKS, LEADER_RACKS, MIRROR_NAME, MIRROR_SOURCE]),
         (levels::SCHEMA_IDS, &[KEY_IDS, VALUE_IDS, KEY_SUBJECT, VALUE_SUBJECT, CONTEXT]),
         (levels::QUEUES, &[FOR_DEAD_LETTERS, RETENTION_CONSUMED, RETENTION_QUEUES]),
     ];
@@ -192,13 +235,14 @@ pub fn has_no_effect(key: &str) -> bool {
 
 /// Whether the value is a list, with commas.
 pub fn is_list(key: &str) -> bool {
-    [CLEANUP_POLICY, RETENTION_QUEUES].contains(&key) || key.ends_with(".replication.throttled.replicas")
+    [CLEANUP_POLICY, RETENTION_QUEUES, LEADER_RACKS].contains(&key)
+        || key.ends_with(".replication.throttled.replicas")
 }
 
 fn find_setting(key: &str) -> Result<&'static Setting, String> {
     SETTINGS.iter().find(|setting| setting.key == key).ok_or_else(|| {
         let known = SETTINGS.iter().map(|setting| setting.key).chain(COMPACTION.map(|(key, _)| key));
-        let mut known: Vec<&str> = known.collect();
+        let mut known: Vec<&str> = known.filter(|key| !is_of_mirror(key)).collect();
         known.sort_unstable();
         let is_similar = |name: &&&str| key.len() <= name.len() + 2 && strsim::osa_distance(name, key) <= 2;
         let hint = known.iter().find(is_similar).map(|meant| format!(" (did you mean `{meant}`?)"));
@@ -280,7 +324,9 @@ pub struct Described {
 /// All settings of a topic, in the order of their keys.
 pub fn describe_settings(settings: &BTreeMap<String, String>) -> Vec<Described> {
     let config = read_settings(settings).expect("checked when the topic was made, or read");
-    let honoured = SETTINGS.iter().map(|setting| (setting.key, (setting.show)(&config)));
+    let honoured =
+        SETTINGS.iter().filter(|setting| !is_of_mirror(setting.key) || settings.contains_key(setting.key));
+    let honoured = honoured.map(|setting| (setting.key, (setting.show)(&config)));
     let kept = kept().map(|(key, default)| (key, default.to_owned()));
     let mut all: Vec<Described> = honoured
         .chain(kept)
@@ -293,7 +339,7 @@ pub fn describe_settings(settings: &BTreeMap<String, String>) -> Vec<Described> 
     all
 }
 
-const SETTINGS: [Setting; 18] = [
+const SETTINGS: [Setting; 22] = [
     Setting {
         key: "ack",
         help: "disk or memory: a record can be read after it is there (default: disk)",
@@ -319,6 +365,12 @@ const SETTINGS: [Setting; 18] = [
         help: "only default is possible, because the registry has no contexts",
         apply: |value, _| ["default", "."].contains(&value.trim()),
         show: |_| "default".to_owned(),
+    },
+    Setting {
+        key: LEADER_RACKS,
+        help: "names of racks, with commas; replicas there lead if they are in sync (default: any rack)",
+        apply: |_, _| true,
+        show: |_| String::new(),
     },
     Setting {
         key: "max.decompressed.bytes",
@@ -353,12 +405,28 @@ const SETTINGS: [Setting; 18] = [
         show: show_timestamp_type,
     },
     Setting {
+        key: MIN_IN_SYNC_RACKS,
+        help: "a record is acknowledged only when replicas in so many racks have it, 1 to 5 (default: 1)",
+        apply: |value, _| replica_count(value).is_some(),
+        show: |_| "1".to_owned(),
+    },
+    Setting {
         key: MIN_IN_SYNC,
         help: "a record is acknowledged only when so many replicas have it, 1 to 5 (default: more than half)",
         apply: |value, _| replica_count(value).is_some(),
         // A topic of a cluster always has it.
         show: |_| "1".to_owned(),
     },
+    Setting {
+        key: MIRROR_NAME,
+        help: "the name of a mirror",
+        apply: |value, config| {
+            config.is_imported = true;
+            !value.is_empty()
+        },
+        show: |_| String::new(),
+    },
+    Setting { key: MIRROR_SOURCE, help: "any text", apply: |_, _| true, show: |_| String::new() },
     Setting {
         key: REPLICAS,
         help: "on how many nodes each partition is, 1 to 5 (default: 3, or all nodes if there are fewer)",
@@ -591,7 +659,7 @@ mod tests {
     fn every_setting_is_described_with_a_value_that_can_be_set() {
         let set = settings(&[("retention.ms", "5"), ("segment.ms", "7")]);
         let described = describe_settings(&set);
-        assert_eq!(described.len(), SETTINGS.len() + kept().count());
+        assert_eq!(described.len(), SETTINGS.len() + kept().count() - 2, "it is no mirror");
         for Described { key, value, is_set } in described {
             assert_eq!(is_set, set.contains_key(key), "{key}");
             partition_config(&settings(&[(key, &value)])).unwrap();

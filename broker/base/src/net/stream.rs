@@ -39,9 +39,18 @@ impl From<TcpStream> for Stream {
 impl Stream {
     /// Connects to another node, with TLS if there is a connector.
     pub async fn connect(address: SocketAddr, tls: Option<Connector>) -> io::Result<Stream> {
+        Stream::connect_to_host(address, address.ip().to_string(), tls).await
+    }
+
+    /// As [`Stream::connect`], to a host whose certificate must have this name.
+    pub async fn connect_to_host(
+        address: SocketAddr,
+        host: String,
+        tls: Option<Connector>,
+    ) -> io::Result<Stream> {
         let mut stream = Stream::from(TcpStream::connect(address).await?);
         if let Some(connector) = tls {
-            let begin = move || connector.connect(&address.ip().to_string());
+            let begin = move || connector.connect(&host);
             stream.tls = Some(Rc::new(Tls::handshake(&stream.socket, Computed::ForNodes, begin).await?));
         }
         Ok(stream)

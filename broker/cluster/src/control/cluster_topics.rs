@@ -1,6 +1,6 @@
 //! Topics of a cluster: requests become commands of the metadata log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ringlog_broker_base::limits::{NODES_START_WITHIN, PEER_RETRY_AFTER};
@@ -11,7 +11,10 @@ use ringlog_broker_base::metadata::topic_config::{
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_reactor::{now, sleep, timeout, yield_now};
 use ringlog_replication::cluster::command::{Command, Refusal};
-use ringlog_replication::cluster::placement::{PlacementError, can_move_to, place, place_from};
+use ringlog_replication::cluster::placement::{
+    PlacementError, can_move_to, order_by_racks, place, place_from,
+};
+use ringlog_replication::cluster::spread::{LEADER_RACKS, MIN_IN_SYNC_RACKS, leader_racks, min_racks};
 use ringlog_replication::cluster::state::{self, Cluster, TopicId, TopicSettings};
 use ringlog_replication::levels;
 use ringlog_replication::quorum::membership::MAX_VOTERS;
@@ -64,7 +67,7 @@ impl Quorum {
         let cluster = self.cluster();
         if request.nodes.is_empty() {
             let replicas = replicas_or_default(&cluster, ReplicaSettings::of(&request.config).replicas);
-            return place_new(&cluster, request.partitions, replicas).map(drop);
+            return place_new(&cluster, request.partitions, replicas, &request.config).map(drop);
         }
         match request.nodes.iter().flatten().all(|node| cluster.nodes.contains_key(node)) {
             true => check_room(cluster.count_logs(), request.partitions),
@@ -81,12 +84,12 @@ impl Quorum {
         let internal = internal.filter(|count| *count > DEFAULT_REPLICAS).map(|count| count as u32);
         let replicas = ReplicaSettings::of(&config).replicas.or(internal);
         let planned = planned.filter(|_| nodes.is_empty());
-        let placed =
-            planned.map(|cluster| place_new(cluster, partitions, replicas_or_default(cluster, replicas)));
+        let placed = planned
+            .map(|cluster| place_new(cluster, partitions, replicas_or_default(cluster, replicas), &config));
         let placed = match placed {
             None if !nodes.is_empty() => nodes,
             None | Some(Err(TopicError::TooFewNodes { .. } | TopicError::AllDrained)) => {
-                self.place_of_new(partitions, replicas).await?
+                self.place_of_new(partitions, replicas, &config).await?
             }
             Some(placed) => placed?,
         };
@@ -100,6 +103,7 @@ impl Quorum {
         &self,
         partitions: u32,
         replicas: Option<u32>,
+        config: &BTreeMap<String, String>,
     ) -> Result<Vec<Vec<NodeId>>, TopicError> {
         let begun = now();
         loop {
@@ -109,7 +113,10 @@ impl Quorum {
                 let nodes = count_nodes(&cluster);
                 let replicas = replicas_or_default(&cluster, replicas);
                 let running = cluster.nodes.values().filter(|node| !node.is_fenced && !node.is_draining);
-                (place_new(&cluster, partitions, replicas), running.count() >= replicas || replicas > nodes)
+                (
+                    place_new(&cluster, partitions, replicas, config),
+                    running.count() >= replicas || replicas > nodes,
+                )
             };
             let since = match placed {
                 Ok(_) => self.started_at,
@@ -136,10 +143,24 @@ impl Quorum {
             config.insert(REPLICAS.to_owned(), replicas.to_string());
             let config = change_settings(&config, changes).map_err(TopicError::Config)?;
             self.check_level_of(&config).await?;
+            let changes_racks =
+                changes.iter().any(|(key, _)| [MIN_IN_SYNC_RACKS, LEADER_RACKS].contains(&key.as_str()));
+            if changes_racks {
+                let cluster = self.cluster();
+                check_racks(
+                    &cluster,
+                    &config,
+                    cluster.partitions_of(topic).map(|(_, known)| known.target().collect()),
+                )?;
+            }
             let settings = settings_for(&self.cluster(), config, replicas);
             match self.change(Command::AlterTopic { topic, seen, settings }).await {
                 // This node has not seen another change yet.
                 Err(QuorumError::Refused(Refusal::StaleSettings)) => sleep(PEER_RETRY_AFTER).await,
+                Ok(()) if changes_racks => {
+                    let moves = order_by_racks(&self.cluster(), topic);
+                    return self.begin_moves(&moves).await.map(drop).map_err(TopicError::Quorum);
+                }
                 changed => return changed.map_err(|error| about(error, name)),
             }
         }
@@ -216,7 +237,8 @@ impl Quorum {
 /// The number of nodes. Those that do not run now count too. Otherwise a topic could have too few replicas
 /// forever.
 fn count_nodes(cluster: &Cluster) -> usize {
-    cluster.nodes.len().max(cluster.voters.len())
+    let witnesses = cluster.nodes.keys().filter(|node| !cluster.settings.stores_topics(**node)).count();
+    cluster.nodes.len().max(cluster.voters.len()) - witnesses
 }
 
 /// The number of replicas of a topic that does not set it.
@@ -226,7 +248,11 @@ pub fn default_replicas(cluster: &Cluster) -> usize {
 
 /// How many replicas the internal topics have at least: as many as the quorum can have voters.
 pub(super) fn internal_replicas(cluster: &Cluster) -> usize {
-    let nodes = cluster.nodes.values().filter(|node| can_move_to(node)).count();
+    let nodes = cluster
+        .nodes
+        .iter()
+        .filter(|(id, node)| can_move_to(node) && cluster.settings.stores_topics(**id))
+        .count();
     [MAX_VOTERS, DEFAULT_REPLICAS].into_iter().find(|count| nodes >= *count).unwrap_or(1)
 }
 
@@ -244,9 +270,55 @@ pub(super) fn find_topic<'a>(
 }
 
 /// Chooses the nodes of a new topic.
-fn place_new(cluster: &Cluster, partitions: u32, replicas: usize) -> Result<Vec<Vec<NodeId>>, TopicError> {
+fn place_new(
+    cluster: &Cluster,
+    partitions: u32,
+    replicas: usize,
+    config: &BTreeMap<String, String>,
+) -> Result<Vec<Vec<NodeId>>, TopicError> {
     check_room(cluster.count_logs(), partitions)?;
-    place(cluster, partitions, replicas).map_err(|error| not_placed(error, replicas))
+    let placed = place(cluster, partitions, replicas, config).map_err(|error| not_placed(error, replicas))?;
+    check_racks(cluster, config, placed.iter().cloned())?;
+    Ok(placed)
+}
+
+/// Checks that the replicas of each partition are in enough racks, and that some node is in a leader's rack.
+fn check_racks(
+    cluster: &Cluster,
+    config: &BTreeMap<String, String>,
+    placed: impl Iterator<Item = Vec<NodeId>>,
+) -> Result<(), TopicError> {
+    let racks_of = |nodes: &[NodeId]| {
+        BTreeSet::from_iter(
+            nodes.iter().map(|node| cluster.place_of(*node).rack).filter(|rack| !rack.is_empty()),
+        )
+    };
+    let (wanted, all) = (min_racks(config), racks_of(&Vec::from_iter(cluster.nodes.keys().copied())));
+    if let Some(unknown) =
+        leader_racks(config).next().filter(|_| leader_racks(config).all(|rack| !all.contains(rack)))
+    {
+        let known = if all.is_empty() {
+            "start the nodes with --rack".to_owned()
+        } else {
+            format!("there are {}", Vec::from_iter(all).join(", "))
+        };
+        return Err(TopicError::Config(format!(
+            "`{LEADER_RACKS}` names the rack `{unknown}`, which has no node; {known}"
+        )));
+    }
+    let Some((index, nodes)) =
+        placed.take_while(|_| wanted > 1).enumerate().find(|(_, nodes)| racks_of(nodes).len() < wanted)
+    else {
+        return Ok(());
+    };
+    let why = match (nodes.len(), all.len()) {
+        (replicas, _) if replicas < wanted => format!("the topic has only {replicas} replicas; give it more"),
+        (_, racks) if racks < wanted => format!("the nodes are in {racks} racks; start them with --rack"),
+        _ => format!(
+            "the replicas of partition {index} are in fewer racks; `ringlog cluster balance` spreads them"
+        ),
+    };
+    Err(TopicError::Config(format!("`{MIN_IN_SYNC_RACKS}` cannot be {wanted}: {why}")))
 }
 
 fn not_placed(error: PlacementError, wanted: usize) -> TopicError {
@@ -266,7 +338,8 @@ fn plan_growth(cluster: &Cluster, wanted: &Growth) -> Result<Command, TopicError
     let (first, count) =
         (state::PartitionId { topic, index: present }, fewest_replicas(cluster, topic) as usize);
     let replicas = match nodes.is_empty() {
-        true => place_from(cluster, first, added, count).map_err(|error| not_placed(error, count))?,
+        true => place_from(cluster, first, added, count, &cluster.topics[&topic].settings.others)
+            .map_err(|error| not_placed(error, count))?,
         false => nodes.clone(),
     };
     Ok(Command::GrowTopic { topic, present, replicas })

@@ -9,6 +9,7 @@ use ringlog_broker_base::limits::ACCESS_CHANGES_TOGETHER;
 use ringlog_broker_base::metadata::group::{Group, Logs};
 use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
 use ringlog_replication::cluster::command::{AccessChanges, Command};
+use ringlog_replication::cluster::settings::SettingChanges;
 use ringlog_replication::levels;
 use ringlog_security::access::{Change, Entries};
 
@@ -123,6 +124,36 @@ impl<'a> Decider<'a> {
                 Decider::Cluster(quorum) => quorum.reaches_level(levels::SECTIONS).await,
             }
         })
+    }
+
+    /// Whether there can be mirrors. A cluster needs a feature level for them.
+    pub fn can_mirror(self) -> LocalBoxFuture<'a, bool> {
+        Box::pin(async move {
+            match self {
+                Decider::Alone(_) => true,
+                Decider::Cluster(quorum) => quorum.reaches_level(levels::SITES).await,
+            }
+        })
+    }
+
+    /// Changes entries in the settings of the cluster, without a check.
+    pub fn change_entries(self, changes: SettingChanges) -> LocalBoxFuture<'a, Result<(), TopicError>> {
+        Box::pin(async move {
+            match self {
+                Decider::Alone(controller) => controller.change_settings(&changes).await,
+                Decider::Cluster(quorum) => {
+                    quorum.change(Command::ChangeSettings(changes)).await.map_err(TopicError::Quorum)
+                }
+            }
+        })
+    }
+
+    /// Whether this node does the work that one node does for all: it is alone, or leads the quorum.
+    pub fn is_in_charge(self) -> bool {
+        match self {
+            Decider::Alone(_) => true,
+            Decider::Cluster(quorum) => quorum.leads(),
+        }
     }
 
     /// Looks at the stored users, ACLs and quotas.

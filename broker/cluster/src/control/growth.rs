@@ -10,9 +10,11 @@ use ringlog_reactor::marks::mutant;
 use ringlog_reactor::sleep;
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::placement::{self, Move, can_move_to};
+use ringlog_replication::cluster::settings::VOTERS;
 use ringlog_replication::cluster::state::{Cluster, Node, Partition, TopicId};
 use ringlog_replication::packet::Decision;
 use ringlog_replication::quorum::membership::{MAX_VOTERS, VoterChange};
+use ringlog_replication::quorum::message::Event;
 use ringlog_replication::quorum::voter::{NodeId, Voter, Voters};
 
 use super::cluster_topics::{default_min_in_sync, fewest_replicas, internal_replicas};
@@ -22,6 +24,10 @@ use super::quorum::Quorum;
 impl Quorum {
     pub(super) fn change_voters(&self) {
         let Some(voters) = self.better_voters() else { return };
+        if !voters.contains(self.me()) {
+            // Only another leader can take the vote of this node.
+            return self.step(Event::Resign);
+        }
         if !self.members.begin_change_of_voters() {
             return;
         }
@@ -57,6 +63,11 @@ impl Quorum {
             voters.len() >= MAX_VOTERS || machine.change_voters(now, VoterChange::Add(*voter)).is_ok()
         };
         let mut ready = free.filter(is_ready);
+        let wanted = Vec::from_iter(cluster.settings.nodes(VOTERS));
+        if !wanted.is_empty() && wanted.iter().all(|node| cluster.nodes.contains_key(node)) {
+            let all_run = wanted.iter().all(|node| cluster.is_active(*node));
+            return towards(voters, &wanted, self.me().node, ready).filter(|_| all_run);
+        }
         if cluster.has_places() && voters.iter().all(|voter| cluster.is_active(voter.node)) {
             return cluster.better_spread(voters, self.me().node, &Vec::from_iter(ready));
         }
@@ -89,6 +100,20 @@ impl Quorum {
             let _decisions = self.decide_all(commands.iter()).await;
         }
     }
+}
+
+/// The next step towards the voters that an operator has named. A new one is added before an old one goes.
+fn towards(
+    voters: &Voters,
+    wanted: &[NodeId],
+    leader: NodeId,
+    mut ready: impl Iterator<Item = Voter>,
+) -> Option<Voters> {
+    if voters.len() < MAX_VOTERS && wanted.iter().any(|node| !voters.contains_node(*node)) {
+        return ready.find(|voter| wanted.contains(&voter.node)).map(|new| voters.with(new));
+    }
+    let unwanted = voters.iter().filter(|voter| !wanted.contains(&voter.node));
+    unwanted.min_by_key(|voter| voter.node == leader).map(|old| voters.without(old))
 }
 
 /// The commands that give an internal topic more replicas, or the `min.insync.replicas` for those it has.

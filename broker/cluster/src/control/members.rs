@@ -1,8 +1,12 @@
 //! The nodes of the cluster: this one gives up its partitions before it ends, and the leader of the quorum
 //! looks after the others.
 
+use std::collections::BTreeMap;
+
+use futures_util::future::join_all;
 use ringlog_broker_base::limits::{
-    BALANCE_EVERY, ELECTED_TOGETHER, FENCED_AFTER, HEARD_WITHIN, LEADER_HEARD_WITHIN, MOVES_CHECKED_EVERY,
+    BALANCE_EVERY, ELECTED_TOGETHER, FENCED_AFTER, HEARD_WITHIN, HELD_BACK_FOR, LEADER_HEARD_WITHIN,
+    MOVES_CHECKED_EVERY,
 };
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{now, sleep, timeout};
@@ -12,6 +16,7 @@ use ringlog_replication::notice::Severity;
 use ringlog_replication::packet::Decision;
 use ringlog_replication::quorum::message::Event;
 use ringlog_replication::quorum::voter::{NodeId, Voter};
+use ringlog_replication::report::Inquiry;
 
 use super::quorum::Quorum;
 use crate::replica::metadata_log::MetadataLog;
@@ -32,13 +37,13 @@ impl Quorum {
             let _ = timeout(FENCED_AFTER, self.propose(self.own_fence())).await;
             // The next leaders must learn that this is committed, before clients ask them, and before this
             // node stops leading the quorum.
-            sleep(HEARD_WITHIN).await;
+            sleep(HEARD_WITHIN + self.parts.replicas.round_trip()).await;
         }
         let has_led = self.leads();
         self.step(Event::Resign);
         if has_led {
             // The stop closes the connections. A voter that misses this prevents an election for a second.
-            sleep(HEARD_WITHIN).await;
+            sleep(HEARD_WITHIN + self.parts.replicas.round_trip()).await;
         }
     }
 
@@ -127,15 +132,38 @@ impl Quorum {
             let has_relief = !full.is_empty() && were_full.iter().any(|node| !full.contains(node));
             let is_due = has_relief || now() - balanced_at >= BALANCE_EVERY;
             let partitions = if is_due { self.led_by_others().await } else { self.moved() };
-            let elections = partitions.into_iter().map(|partition| Command::ElectPreferred { partition });
-            let elections: Vec<Command> = elections.collect();
-            for some in elections.chunks(ELECTED_TOGETHER) {
-                let _decisions = self.decide_all(some.iter()).await;
+            for some in partitions.chunks(ELECTED_TOGETHER) {
+                self.hand_over_all(some).await;
+                let elections =
+                    Vec::from_iter(some.iter().map(|&partition| Command::ElectPreferred { partition }));
+                let _decisions = self.decide_all(elections.iter()).await;
             }
             if is_due {
                 balanced_at = now();
             }
         }
+    }
+
+    /// Before an election: the leaders of these partitions complete the batches that they have accepted.
+    pub async fn hand_over_all(&self, partitions: &[PartitionId]) {
+        let mut by_leader = BTreeMap::<NodeId, Vec<PartitionId>>::new();
+        for id in partitions {
+            let cluster = self.cluster();
+            let known =
+                cluster.partitions.get(id).filter(|known| cluster.preferred_leader(known) != known.leader);
+            known
+                .and_then(|known| known.leader)
+                .into_iter()
+                .for_each(|node| by_leader.entry(node).or_default().push(*id));
+        }
+        join_all(by_leader.into_iter().map(|(node, ids)| self.hand_over_at(node, ids))).await;
+    }
+
+    /// The same for these partitions of one node, or for all. A node that does not answer delays nothing.
+    pub(super) async fn hand_over_at(&self, node: NodeId, partitions: Vec<PartitionId>) {
+        let replicas = &self.parts.replicas;
+        let within = HELD_BACK_FOR / 2 + 3 * replicas.round_trip();
+        let _ = timeout(within, replicas.inquire(node, Inquiry::HandOver(partitions))).await;
     }
 
     fn full_nodes(&self) -> Vec<NodeId> {

@@ -4,7 +4,7 @@
 //! file → every shard publishes it → the reply. In a cluster, the committed entries of the metadata log take
 //! the place of the request, and the steps are the same.
 //!
-//! A move of a partition: `operations` writes it into the metadata log → the new nodes create the partition
+//! A move of a partition: `moves` writes it into the metadata log → the new nodes create the partition
 //! (`local_topics`) and follow its leader → the leader proposes them as in sync → the old replicas leave, and
 //! their nodes delete the files.
 //!
@@ -26,16 +26,19 @@ mod goals;
 mod group_checks;
 mod growth;
 mod hold_level;
+mod last_plans;
 pub mod level;
 pub mod local_topics;
 pub mod log_entries;
 mod lost_log;
 mod members;
 mod membership;
+pub mod moves;
 mod next_level;
 mod no_room;
 mod open_proposals;
 pub mod operations;
+pub mod planning;
 mod proposals;
 pub mod quorum;
 pub mod quorum_error;

@@ -1,20 +1,18 @@
 //! What operators ask of a cluster: to drain, empty and remove nodes, to move partitions, to elect a
 //! leader that may lack records, and to decide about the level.
 
-use ringlog_broker_base::limits::{DECIDED_WITHIN, MAX_MOVES, PEER_RETRY_AFTER};
-use ringlog_protocol::internal_topics::is_internal;
+use ringlog_broker_base::limits::{DECIDED_WITHIN, PEER_RETRY_AFTER};
 use ringlog_protocol::messages::{ChangeCluster, UpgradeAction, UpgradeReply};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{now, sleep};
 use ringlog_replication::cluster::command::{Command, Refusal};
-use ringlog_replication::cluster::placement::{self, Move, holds_up};
-use ringlog_replication::cluster::settings::{self, BALANCING};
-use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId, TopicId};
+use ringlog_replication::cluster::settings;
+use ringlog_replication::cluster::state::PartitionId;
+use ringlog_replication::levels::Level;
 use ringlog_replication::quorum::membership::VoterChangeError;
 use ringlog_replication::quorum::voter::NodeId;
 
-use super::cluster_topics::{DEFAULT_REPLICAS, find_topic};
-use super::growth::{replicas_in_settings, settings_for_replicas};
+use super::cluster_topics::find_topic;
 use super::level::Obstacle;
 use super::quorum::Quorum;
 use super::quorum_error::QuorumError;
@@ -35,7 +33,7 @@ pub enum OperationError {
     },
     /// A replica has no other place.
     #[error(
-        "partition {partition} of topic `{topic}` already has a replica on each other node that runs, has space and is not drained; start one more node with `ringlog serve --join`, or name fewer nodes for it with `ringlog cluster reassign`"
+        "partition {partition} of topic `{topic}` already has a replica on each other node that runs, has space and is not drained, or the others are above move.disk.percent or in the wrong rack; start one more node with `ringlog serve --join`, or name fewer nodes for it with `ringlog cluster reassign`"
     )]
     NoOtherNode {
         /// The topic's name.
@@ -82,8 +80,8 @@ pub enum OperationError {
     #[error("{0}")]
     Setting(String),
     /// The level of the cluster is too low for its settings.
-    #[error("this needs level 5 of the cluster; `ringlog cluster upgrade` shows what holds it back")]
-    NoSettings,
+    #[error("this needs level {0} of the cluster; `ringlog cluster upgrade` shows what holds it back")]
+    NoSettings(Level),
     /// The level of the cluster cannot rise.
     #[error("the level of the cluster does not rise: {0}")]
     Level(#[from] Obstacle),
@@ -99,11 +97,10 @@ impl Quorum {
     /// See [`OperationError`].
     pub async fn operate(&self, change: ChangeCluster) -> Result<u32, OperationError> {
         match change {
-            ChangeCluster::Drain { node, on } => {
-                self.change(Command::Drain { node, on }).await?;
-                if !on {
-                    self.set_goal(settings::leaving(node), None).await?;
-                }
+            ChangeCluster::Drain { node, on: true } => self.drain(node).await?,
+            ChangeCluster::Drain { node, on: false } => {
+                self.change(Command::Drain { node, on: false }).await?;
+                self.set_goal(settings::leaving(node), None).await?;
             }
             ChangeCluster::Empty { node } => return self.empty(node, None).await,
             ChangeCluster::Balance => return self.balance().await,
@@ -149,102 +146,12 @@ impl Quorum {
         })
     }
 
-    /// `by` is to get all replicas of the node.
-    pub(super) async fn empty(&self, node: NodeId, by: Option<NodeId>) -> Result<u32, OperationError> {
-        plan_emptying(&self.cluster(), node)?;
-        self.change(Command::Drain { node, on: true }).await?;
-        // This node knows the newest state now, and internal topics do not grow to the drained one.
-        let left = self.move_away(node, by).await?;
-        let successor = by.map_or_else(String::new, |by| by.to_string());
-        self.set_goal(settings::leaving(node), (left > 0).then_some(successor)).await?;
-        Ok(left)
-    }
-
-    /// Begins the next moves away from a drained node. Returns how many replicas it still has.
-    pub(super) async fn move_away(&self, node: NodeId, by: Option<NodeId>) -> Result<u32, OperationError> {
-        let mut moves = plan_emptying(&self.cluster(), node)?;
-        if let Some(by) = by {
-            moves = placement::towards(&self.cluster(), moves, node, by);
+    /// Lets other nodes lead the partitions of a node.
+    pub(super) async fn drain(&self, node: NodeId) -> Result<(), QuorumError> {
+        if self.cluster().nodes.get(&node).is_some_and(|known| !known.is_draining) {
+            self.hand_over_at(node, Vec::new()).await;
         }
-        self.lower_minimums(&moves).await?;
-        self.begin_moves(moves, Some(node)).await?;
-        replicas_left(&self.cluster(), node)
-    }
-
-    /// Lowers `min.insync.replicas` of the internal topics that these moves shrink. A move to fewer replicas
-    /// than that would be refused.
-    async fn lower_minimums(&self, moves: &[Move]) -> Result<(), QuorumError> {
-        for of_topic in moves.chunk_by(|one, next| one.partition.topic == next.partition.topic) {
-            let topic = of_topic[0].partition.topic;
-            let replicas = of_topic.iter().map(|planned| planned.replicas.len() as u32).min().unwrap_or(0);
-            let lowering = {
-                let cluster = self.cluster();
-                let shrinks =
-                    is_internal_topic(&cluster, topic) && replicas < replicas_in_settings(&cluster, topic);
-                shrinks.then(|| settings_for_replicas(&cluster, topic, replicas)).flatten()
-            };
-            if let Some(lowering) = lowering {
-                match self.change(lowering).await {
-                    // Another request has done the same.
-                    Ok(()) | Err(QuorumError::Refused(Refusal::StaleSettings)) => {}
-                    Err(error) => return Err(error),
-                }
-            }
-        }
-        Ok(())
-    }
-
-    async fn balance(&self) -> Result<u32, OperationError> {
-        let left = self.move_for_balance().await?;
-        self.set_goal(BALANCING.to_owned(), (left > 0).then(String::new)).await?;
-        Ok(left)
-    }
-
-    /// Begins the next moves towards a balance. Returns 0 when there are none any more.
-    pub(super) async fn move_for_balance(&self) -> Result<u32, OperationError> {
-        let moves = placement::balance(&self.cluster());
-        // A change of the preferred leader is complete at once, and further ones may wait for the next
-        // request.
-        let begun = self.begin_moves(moves, None).await?;
-        Ok(self.count(|known| self.is_moving(known, None)).max(begun))
-    }
-
-    /// Begins some of these moves, and returns their number. At most [`MAX_MOVES`] partitions move at the
-    /// same time, so that the copies do not slow down the other partitions.
-    async fn begin_moves(&self, moves: Vec<Move>, leaving: Option<NodeId>) -> Result<u32, OperationError> {
-        let moving = self.count(|known| self.is_moving(known, leaving));
-        let can_move = |planned: &Move| {
-            let cluster = self.cluster();
-            let known = cluster.partitions.get(&planned.partition);
-            known.is_some_and(|known| known.leader.is_some() && !self.is_moving(known, leaving))
-        };
-        let next = moves.into_iter().filter(can_move).take(MAX_MOVES.saturating_sub(moving as usize));
-        let next = Vec::from_iter(
-            next.map(|Move { partition, replicas }| Command::Reassign { partition, replicas }),
-        );
-        self.drop_abandoned(&next).await;
-        let mut begun = 0;
-        for decision in if next.is_empty() { Vec::new() } else { self.change_all(&next).await } {
-            match QuorumError::check(decision) {
-                Ok(()) => begun += 1,
-                // It was deleted since.
-                Err(QuorumError::Refused(Refusal::UnknownPartition)) => {}
-                Err(error) => return Err(error.into()),
-            }
-        }
-        Ok(begun)
-    }
-
-    /// Whether a move of the partition goes on. It does not while one of the new nodes is offline or full,
-    /// and must not if that is the node that is emptied: then another move replaces it.
-    fn is_moving(&self, partition: &Partition, leaving: Option<NodeId>) -> bool {
-        let cluster = self.cluster();
-        let is_coming = |node: &NodeId| !holds_up(&cluster, partition, *node) && Some(*node) != leaving;
-        partition.is_moving() && partition.leader.is_some() && partition.adding.iter().all(is_coming)
-    }
-
-    fn count(&self, is_counted: impl Fn(&Partition) -> bool) -> u32 {
-        self.cluster().partitions.values().filter(|known| is_counted(known)).count() as u32
+        self.change(Command::Drain { node, on: true }).await
     }
 
     /// Removes a node that does not run and has no replicas. Its vote goes first.
@@ -289,55 +196,4 @@ impl Quorum {
         id.filter(|id| cluster.partitions.contains_key(id))
             .ok_or_else(|| OperationError::UnknownPartition { topic: topic.to_owned(), partition })
     }
-}
-
-/// The moves that empty a node. The internal topics have grown with the cluster, so they shrink with it. They
-/// keep three replicas while the cluster has a node for them, also if that one is offline.
-fn plan_emptying(cluster: &Cluster, node: NodeId) -> Result<Vec<Move>, OperationError> {
-    let may_shrink = |id: PartitionId, replicas: usize| {
-        let is_on_all = replicas > 1 && replicas >= cluster.nodes.len();
-        is_internal_topic(cluster, id.topic)
-            && (replicas > DEFAULT_REPLICAS || is_on_all)
-            && !mutant("internal-topics-never-shrink")
-    };
-    placement::empty_or_shrink(cluster, node, may_shrink).map_err(|id| {
-        let (topic, partition) = name_of(cluster, id);
-        OperationError::NoOtherNode { topic, partition }
-    })
-}
-
-/// How many replicas a node has.
-///
-/// # Errors
-/// If none of them can be copied.
-fn replicas_left(cluster: &Cluster, node: NodeId) -> Result<u32, OperationError> {
-    let mut left = cluster.partitions.iter().filter(|(_, known)| known.replicas.contains(&node));
-    let (count, all_are_lost) = (left.clone().count(), left.clone().all(|(_, known)| known.leader.is_none()));
-    match left.next().filter(|_| all_are_lost).map(|(id, _)| name_of(cluster, *id)) {
-        Some((topic, partition)) => Err(OperationError::NoLeader { topic, partition }),
-        None => Ok(count as u32),
-    }
-}
-
-/// For people: why a node cannot be emptied now. Empty if it can.
-pub fn obstacle_to_emptying(cluster: &Cluster, node: NodeId) -> String {
-    if let Some(by) = cluster
-        .settings
-        .successor(node)
-        .filter(|by| !cluster.nodes.get(by).is_some_and(placement::can_move_to))
-    {
-        return format!(
-            "its successor, node {by}, is offline, drained or full; `ringlog cluster empty {node}` uses other nodes"
-        );
-    }
-    let possible = plan_emptying(cluster, node).and_then(|_| replicas_left(cluster, node));
-    possible.err().map_or_else(String::new, |error| error.to_string())
-}
-
-fn is_internal_topic(cluster: &Cluster, topic: TopicId) -> bool {
-    cluster.topics.get(&topic).is_some_and(|known| is_internal(&known.name))
-}
-
-fn name_of(cluster: &Cluster, id: PartitionId) -> (String, u32) {
-    (cluster.topics[&id.topic].name.clone(), id.index)
 }

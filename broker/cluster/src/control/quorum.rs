@@ -36,6 +36,7 @@ use ringlog_replication::readiness::Readiness;
 use ringlog_storage::{Health, Partition as Log, Store};
 
 use super::controller::Controller;
+use super::last_plans::LastPlans;
 use super::log_entries::{LogSummary, entries, has_snapshot};
 use super::membership::{Members, Standing};
 use super::next_level::NextLevel;
@@ -114,6 +115,7 @@ pub struct Quorum {
     /// The end of the log when this node began to lead.
     pub(super) leads_from: Cell<Offset>,
     pub(super) next_level: NextLevel,
+    pub(super) last_plans: LastPlans,
 }
 
 impl Quorum {
@@ -164,6 +166,7 @@ impl Quorum {
             has_surplus: Cell::new(false),
             log,
             next_level: NextLevel::default(),
+            last_plans: LastPlans::default(),
             proposals: OpenProposals::default(),
             standing: Standing::default(),
             members: Members::new(accepted),

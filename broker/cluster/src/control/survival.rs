@@ -13,10 +13,22 @@ impl Quorum {
     pub async fn survival(&self) -> Survival {
         let mut least = of_voters(&self.cluster());
         self.walk(|cluster, id, partition| {
-            let storing = partition.isr.iter().filter(|node| !cluster.nodes[node].is_disk_full).count();
-            let spare = storing.saturating_sub(cluster.settings(id).min_insync as usize) as u32;
+            let storing = || partition.isr.iter().copied().filter(|node| !cluster.nodes[node].is_disk_full);
+            let minimum = cluster.minimum(id, partition);
+            let spare = storing().count().saturating_sub(minimum.replicas()) as u32;
             if spare < least.0 {
-                least = (spare, about(cluster, id, partition, storing));
+                least = (spare, about(cluster, id, partition, storing().count()));
+            }
+            if let Some(spare) = minimum.spare_for_racks(storing()).filter(|spare| (*spare as u32) < least.0)
+            {
+                let (name, racks) = (&cluster.topics[&id.topic].name, minimum.racks());
+                least = (
+                    spare as u32,
+                    format!(
+                        "partition {} of topic `{name}` needs replicas in sync in {racks} racks",
+                        id.index
+                    ),
+                );
             }
         })
         .await;

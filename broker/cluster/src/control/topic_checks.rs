@@ -11,6 +11,7 @@ use ringlog_broker_base::metadata::topic_config::{ReplicaSettings, check_new, pa
 use ringlog_protocol::TopicName;
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
 use ringlog_reactor::marks::mutant;
+use ringlog_replication::cluster::spread::{MIN_IN_SYNC_RACKS, min_racks};
 
 use super::topic_error::TopicError;
 
@@ -66,10 +67,16 @@ pub(super) fn logs_of(metadata: &Metadata) -> usize {
 }
 
 /// Checks the number of replicas for a node without a cluster.
-pub(super) fn check_alone(config: &BTreeMap<String, String>) -> Result<(), TopicError> {
+pub fn check_alone(config: &BTreeMap<String, String>) -> Result<(), TopicError> {
     if ReplicaSettings::of(config).replicas.is_some_and(|count| count > 1) {
         let words = "this broker is alone, so a topic has one replica; start a cluster with `ringlog serve --cluster`";
         return Err(TopicError::Config(words.to_owned()));
+    }
+    if min_racks(config) > 1 {
+        let words = format!(
+            "this broker is alone, so `{MIN_IN_SYNC_RACKS}` can only be 1; start a cluster with `ringlog serve --cluster`"
+        );
+        return Err(TopicError::Config(words));
     }
     Ok(())
 }

@@ -55,7 +55,10 @@ pub async fn append(store: &Store, log: &Rc<Log>, file: &QuorumFile, controller:
         if log.log_end() > 0
             || has_voted
             || !is_first_node
-            || !had_topics && cluster.access.is_empty() && cluster.groups.is_empty()
+            || !had_topics
+                && cluster.access.is_empty()
+                && cluster.groups.is_empty()
+                && cluster.settings.is_empty()
         {
             return;
         }
@@ -114,6 +117,7 @@ pub fn snapshot(file: &QuorumFile, metadata: &Metadata) -> Bytes {
     if !cluster.logs.is_empty() || !cluster.groups.is_empty() {
         cluster.level = levels::QUEUES;
     }
+    cluster.settings.0.clone_from(&metadata.cluster.settings);
     cluster.level = cluster.level.max(metadata.level_of_settings());
     log_entries::snapshot(&cluster)
 }

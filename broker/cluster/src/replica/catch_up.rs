@@ -24,9 +24,7 @@ use ringlog_broker_base::limits::{
 use ringlog_broker_base::security::buckets::Bucket;
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Instant, Notify, now, sleep, timeout};
-use ringlog_replication::cluster::settings::MOVE_RATE;
-use ringlog_replication::cluster::state::Cluster;
-use ringlog_replication::quorum::voter::{NodeId, Offset};
+use ringlog_replication::quorum::voter::Offset;
 use ringlog_storage::PartitionId;
 
 /// A packet of a backlog that the follower has not reported.
@@ -59,16 +57,16 @@ impl CatchUp {
         self.changed.notify_all();
     }
 
-    /// Waits until a packet may be sent, and returns its partition. It has a place in the window then, until
+    /// Waits until a packet may be sent, and returns its partition. It has a slot in the window then, until
     /// [`CatchUp::read`]. `rates` is asked from time to time.
-    pub async fn next(&self, rates: impl Fn() -> Vec<Arc<Bucket>>) -> PartitionId {
+    pub async fn next(&self, rates: impl AsyncFn() -> Vec<Arc<Bucket>>) -> PartitionId {
         loop {
             let changed = self.changed.notified();
             if self.queue.borrow().is_empty() {
                 changed.await;
             } else if !self.has_room() {
                 let _ = timeout(CATCH_UP_REPORTED_WITHIN, changed).await;
-            } else if let Some(debt) = self.debt(&rates) {
+            } else if let Some(debt) = self.debt(&rates).await {
                 reached("backlog waits for its rate");
                 sleep(debt.min(MOVES_CHECKED_EVERY)).await;
             } else {
@@ -86,15 +84,15 @@ impl CatchUp {
         has_bytes && self.unreported.borrow().len() < CATCH_UP_PACKETS
     }
 
-    fn debt(&self, rates: impl Fn() -> Vec<Arc<Bucket>>) -> Option<Duration> {
-        let mut known = self.rates.borrow_mut();
-        if known.1.is_none_or(|at| now() - at >= MOVES_CHECKED_EVERY) {
-            *known = (rates(), Some(now()));
+    async fn debt(&self, rates: &impl AsyncFn() -> Vec<Arc<Bucket>>) -> Option<Duration> {
+        if self.rates.borrow().1.is_none_or(|at| now() - at >= MOVES_CHECKED_EVERY) {
+            let buckets = rates().await;
+            *self.rates.borrow_mut() = (buckets, Some(now()));
         }
-        known.0.iter().map(|bucket| bucket.debt()).max().filter(|debt| !debt.is_zero())
+        self.rates.borrow().0.iter().map(|bucket| bucket.debt()).max().filter(|debt| !debt.is_zero())
     }
 
-    /// The read for a place in the window has ended. So many bytes were sent, up to the offset `end`.
+    /// The read for a slot in the window has ended. So many bytes were sent, up to the offset `end`.
     pub fn read(&self, partition: PartitionId, end: Offset, bytes: usize) {
         self.used.set(self.used.get() - FEED_BYTES + bytes);
         if bytes > 0 {
@@ -133,20 +131,6 @@ impl CatchUp {
     }
 }
 
-/// The bytes a second for what `from` sends to all nodes, and for its share of what `to` receives.
-pub fn rates(cluster: &Cluster, from: NodeId, to: NodeId) -> [Option<f64>; 2] {
-    if !cluster.settings.0.keys().any(|key| key.starts_with(MOVE_RATE)) {
-        return [None; 2];
-    }
-    let senders = || {
-        let lacking =
-            cluster.partitions.values().filter(|one| one.replicas.contains(&to) && !one.isr.contains(&to));
-        BTreeSet::from_iter(lacking.filter_map(|one| one.leader)).len().max(1)
-    };
-    let rate = |node| cluster.settings.move_rate(node).map(|rate| rate as f64);
-    [rate(from), rate(to).map(|rate| rate / senders() as f64)]
-}
-
 #[cfg(test)]
 mod tests {
     use ringlog_reactor::sim::Simulation;
@@ -159,7 +143,7 @@ mod tests {
             let (backlogs, id) = (CatchUp::default(), |partition| PartitionId { topic: 1, partition });
             (0..9).for_each(|partition| backlogs.enqueue(100 - i64::from(partition), id(partition)));
             let send = async |within| {
-                let next = timeout(within, backlogs.next(Vec::new)).await.ok()?;
+                let next = timeout(within, backlogs.next(async || Vec::new())).await.ok()?;
                 backlogs.read(next, 7, FEED_BYTES);
                 Some(next.partition)
             };

@@ -124,6 +124,7 @@ async fn connect(
     let hello =
         |version| Packet::Hello(Hello { version, cluster, from: me, generation, to, shard }).encode(0);
     let introduction = Opening::Introduction(replicas.introduction.clone()).encode();
+    let sent_at = now();
     stream.send(vec![hello(INTRODUCED).into(), introduction.into()]).await?;
     let reception = match read_opening(&stream).await? {
         Opening::Reception(reception) => reception,
@@ -142,6 +143,7 @@ async fn connect(
         }
         _ => return Err(io::Error::from(io::ErrorKind::InvalidData).into()),
     };
+    replicas.note_round_trip(to, now() - sent_at);
     let Reception { newest, from, history, denial } = reception;
     match denial {
         _ if from.node != to => return Err(Failure::Other(from.node)),

@@ -11,7 +11,6 @@ use ringlog_replication::messages::Attachment;
 use ringlog_replication::packet::Packet;
 use ringlog_storage::{Partition, PartitionId, ReadBatches};
 
-use super::catch_up::rates;
 use super::replicas::Replicas;
 use super::role::packet_id;
 use super::session::{Next, Session};
@@ -36,29 +35,25 @@ pub async fn feed(replicas: Rc<Replicas>, session: Rc<Session>) {
 }
 
 async fn send_backlogs(replicas: Rc<Replicas>, session: Rc<Session>) {
-    let (me, peer, mut turn) = (replicas.identity.me.node, session.peer.node, Turn::default());
-    let buckets = || {
-        let limits = [None, Some(peer)].into_iter().zip(rates(&replicas.cluster(), me, peer));
-        limits.filter_map(|(key, rate)| Some(replicas.security.move_buckets.by_key(key, rate?))).collect()
-    };
+    let mut turn = Turn::default();
     loop {
-        let id = session.catch_up.next(buckets).await;
-        let place = Place { session: Rc::clone(&session), id, sent: (0, 0) };
+        let id = session.catch_up.next(async || replicas.buckets_towards(session.peer.node).await).await;
+        let slot = Slot { session: Rc::clone(&session), id, sent: (0, 0) };
         session.outbox().wait_for_room().await;
-        send_next(&replicas, &session, id, Some(place));
+        send_next(&replicas, &session, id, Some(slot));
         turn.step().await;
     }
 }
 
-/// A place in the window for backlogs. It is given back, or filled, when this is dropped.
-struct Place {
+/// A slot in the window for backlogs. It is given back, or filled, when this is dropped.
+struct Slot {
     session: Rc<Session>,
     id: PartitionId,
     /// The end of the batches that were sent, and their bytes.
     sent: (i64, usize),
 }
 
-impl Drop for Place {
+impl Drop for Slot {
     fn drop(&mut self) {
         self.session.catch_up.read(self.id, self.sent.0, self.sent.1);
     }
@@ -66,14 +61,14 @@ impl Drop for Place {
 
 /// Sends the next batches of a partition, or only its high watermark. Batches that are not in memory are read
 /// by another task, so that other partitions do not wait for the disk.
-fn send_next(replicas: &Rc<Replicas>, session: &Rc<Session>, id: PartitionId, place: Option<Place>) {
+fn send_next(replicas: &Rc<Replicas>, session: &Rc<Session>, id: PartitionId, slot: Option<Slot>) {
     let Some(partition) = replicas.led(id) else { return };
     let Some((attachment, next, backlog)) = next_of(session, id) else { return };
-    if backlog > 0 && place.is_none() && must_wait(replicas, session, &partition, (next, backlog)) {
+    if backlog > 0 && slot.is_none() && must_wait(replicas, session, &partition, (next, backlog)) {
         return session.catch_up.enqueue(backlog, id);
     }
     if let Some(read) = partition.try_read_tail_for_replica(next, FEED_BYTES) {
-        return send(session, &partition, attachment, read, place);
+        return send(session, &partition, attachment, read, slot);
     }
     reached("follower reads from the leader's disk");
     if let Some(cursor) = session.cursors.borrow_mut().get_mut(&id) {
@@ -90,7 +85,7 @@ fn send_next(replicas: &Rc<Replicas>, session: &Rc<Session>, id: PartitionId, pl
             cursor.is_reading = false;
         }
         match read {
-            Ok(read) => send(&session, &partition, attachment, read, place),
+            Ok(read) => send(&session, &partition, attachment, read, slot),
             Err(error) => {
                 // Retention may have removed the batches. The follower attaches again, and learns the new
                 // start.
@@ -128,7 +123,7 @@ fn send(
     partition: &Partition,
     attachment: Attachment,
     read: ReadBatches,
-    mut place: Option<Place>,
+    mut slot: Option<Slot>,
 ) {
     let id = partition.id();
     let (high_watermark, start) = (partition.high_watermark(), partition.start_offset());
@@ -141,8 +136,8 @@ fn send(
             return;
         }
         cursor.sent = (high_watermark, start);
-        if let Some(place) = &mut place {
-            place.sent = (read.next_offset, read.batches.iter().map(|batch| batch.len()).sum());
+        if let Some(slot) = &mut slot {
+            slot.sent = (read.next_offset, read.batches.iter().map(|batch| batch.len()).sum());
             cursor.backlog -= if mutant("rate-stops-move") { 0 } else { read.next_offset - cursor.next };
         }
         if read.next_offset >= partition.log_end() {

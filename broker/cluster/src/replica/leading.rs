@@ -15,6 +15,7 @@ use ringlog_replication::quorum::voter::{Epoch, NodeId, Voter};
 use ringlog_storage::{Partition, PartitionId, TopicAck};
 
 use super::metadata_log::METADATA_PARTITION;
+use super::near;
 use super::replicas::Replicas;
 use super::role::{AttachRequest, Leads, Replica, Role, cluster_id, packet_id};
 use super::session::{Cursor, Session};
@@ -175,7 +176,8 @@ impl Replicas {
     }
 
     /// Reports new watermarks to the storage and to the pending requests. The followers learn them with the
-    /// next batches, or at the next review: a packet for each commit would cost both sides much CPU.
+    /// next batches, or at the next review: a packet for each commit would cost both sides much CPU. Only
+    /// followers with readers get one.
     pub(super) fn advance(&self, replica: &Rc<Replica>, leads: &mut Leads, before: Ends) {
         let id = replica.partition.id();
         if id == METADATA_PARTITION {
@@ -189,6 +191,9 @@ impl Replicas {
         self.store.report(&replica.partition);
         if !leads.sessions.is_empty() {
             leads.owes_watermark = true;
+            if !leads.with_readers.is_empty() {
+                near::send_watermark(leads, id);
+            }
             self.watch(replica);
         }
     }

@@ -7,6 +7,7 @@ use ringlog_reactor::now;
 use ringlog_replication::isr::{InSyncState, Member};
 use ringlog_replication::leader::Leadership;
 use ringlog_replication::messages::Level;
+use ringlog_replication::minimum::Minimum;
 use ringlog_replication::quorum::voter::{Epoch, NodeId, Offset};
 use ringlog_storage::PartitionId;
 
@@ -27,7 +28,7 @@ impl Replicas {
                 node,
                 leader_epoch: epoch,
                 level: Level::Disk,
-                min_in_sync: 1,
+                minimum: Minimum::of(1),
                 followers: Vec::new(),
                 in_sync: InSyncState { version: 0, members: vec![me] },
             },

@@ -93,6 +93,10 @@ pub struct Replicas {
     pub(super) unseen_starts: Cell<u32>,
     /// The node is about to stop.
     pub(super) hands_over: Cell<bool>,
+    /// The logs whose batches wait for an election, and until when.
+    pub(super) held: RefCell<BTreeMap<PartitionId, Instant>>,
+    /// The time of the shortest handshake with each node.
+    pub(super) round_trips: RefCell<BTreeMap<NodeId, Duration>>,
     /// When this shard has applied the last fence of each node.
     pub(super) fenced_at: RefCell<BTreeMap<NodeId, Instant>>,
     /// When this shard has applied the last unfence of each node.
@@ -110,11 +114,14 @@ pub struct Replicas {
     pub(super) questions: Questions<i16>,
     pub(super) backlog_questions: Questions<Vec<Option<Backlog>>>,
     pub(super) errands: Questions<String>,
+    pub(super) inquiries: Questions<Vec<u8>>,
+    /// How many nodes send a backlog to each other one, and when they were counted.
+    pub(super) senders: RefCell<(BTreeMap<NodeId, usize>, Option<Instant>)>,
     pub(super) changes: RefCell<Changes>,
     pub(super) cores: Cores,
     /// What is wrong with this node and the others, and the clock by which they are judged.
     pub health: Rc<NodeHealth>,
-    started_at: Instant,
+    pub(super) started_at: Instant,
 }
 
 /// What has happened to the partitions of a shard.
@@ -164,6 +171,8 @@ impl Replicas {
             has_contact: Cell::new(true),
             unseen_starts: Cell::new(0),
             hands_over: Cell::new(false),
+            held: RefCell::default(),
+            round_trips: RefCell::default(),
             fenced_at: RefCell::default(),
             unfenced_at: RefCell::default(),
             worked_at: RefCell::default(),
@@ -175,6 +184,8 @@ impl Replicas {
             questions: Questions::default(),
             backlog_questions: Questions::default(),
             errands: Questions::default(),
+            inquiries: Questions::default(),
+            senders: RefCell::default(),
             changes: RefCell::default(),
             cores,
             health: Rc::new(NodeHealth::new(identity.me.node, checkup_every(true))),
@@ -294,6 +305,7 @@ impl Replicas {
                 self.received_backlogs(session, &payload);
                 self.received_notice(session, &payload);
                 self.received_errand(session, &payload);
+                self.received_report(session, &payload);
             }
             Packet::Answered { number, error } => self.questions.answered(number, error),
             Packet::Beat { .. } | Packet::Quorum { .. } | Packet::Propose { .. } | Packet::Decided { .. } => {

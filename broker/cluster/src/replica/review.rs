@@ -13,7 +13,7 @@ use std::rc::Rc;
 
 use ringlog_broker_base::limits::{ATTACHED_EACH_WITHIN, FENCED_FIRST_WITHIN};
 use ringlog_reactor::marks::mutant;
-use ringlog_reactor::{Instant, now};
+use ringlog_reactor::{Instant, now, spawn};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::Node;
 use ringlog_replication::isr::{Member, Proposal};
@@ -181,8 +181,32 @@ impl Replicas {
 
     fn propose_in_sync(self: &Rc<Self>, id: PartitionId, proposal: Proposal) {
         let this = Rc::clone(self);
-        let command = alter_isr(id, &proposal);
-        self.proposals.add(command, Box::new(move |decision| this.in_sync_decided(id, &proposal, decision)));
+        let hands_over = self.ends_leadership(id, &proposal);
+        let propose = move |replicas: &Replicas| {
+            let command = alter_isr(id, &proposal);
+            replicas
+                .proposals
+                .add(command, Box::new(move |decision| this.in_sync_decided(id, &proposal, decision)));
+        };
+        if !hands_over {
+            return propose(self);
+        }
+        let this = Rc::clone(self);
+        spawn(async move {
+            this.hand_over_for_election(&[id]).await;
+            propose(&this);
+        })
+        .detach();
+    }
+
+    /// Whether a proposal completes a move away from this node.
+    fn ends_leadership(&self, id: PartitionId, proposal: &Proposal) -> bool {
+        let is_member = |node| proposal.state.members.iter().any(|member| member.node == node);
+        let cluster = self.cluster();
+        let known = cluster.partitions.get(&cluster_id(id));
+        known.is_some_and(|known| {
+            known.removing.contains(&self.identity.me.node) && known.target().all(is_member)
+        })
     }
 
     /// The metadata quorum has decided about a change of an in-sync set. If it has accepted the change, this

@@ -65,6 +65,8 @@ pub struct Leads {
     pub since: Instant,
     /// Since when it commits nothing for lack of followers, although an eligible one runs.
     pub alone_since: Option<Instant>,
+    /// The followers at which consumers read, and when each has last said so.
+    pub with_readers: Vec<(NodeId, Instant)>,
 }
 
 /// The state of a follower.
@@ -81,6 +83,8 @@ pub struct Follows {
     pub asking: Asking,
     /// The number of an attachment, and the epoch since which the leader had been in sync when it answered.
     pub leader_in_sync_since: Option<(u64, Epoch)>,
+    /// When it has last said to the leader that consumers read here.
+    pub readers_noted: Option<Instant>,
 }
 
 impl Follows {
@@ -92,6 +96,7 @@ impl Follows {
     /// The attachment has ended. The follower asks again from `after` on.
     pub fn detach(&mut self, after: Instant) {
         self.follower.detach();
+        self.readers_noted = None;
         self.asking = Asking::After(after);
     }
 }

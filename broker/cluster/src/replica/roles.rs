@@ -145,7 +145,6 @@ impl Replicas {
         let (cluster, id) = (self.cluster.borrow(), cluster_id(log));
         // Its topic may be deleted since.
         let Some(known) = cluster.partitions.get(&id) else { return };
-        let settings = cluster.settings(id);
         let level = self.level_of(log);
         let me = self.identity.me.node;
         let is_here = known.replicas.contains(&me);
@@ -164,7 +163,7 @@ impl Replicas {
                     node: me,
                     leader_epoch: known.leader_epoch,
                     level,
-                    min_in_sync: settings.min_insync as usize,
+                    minimum: cluster.minimum_of(cluster.settings(id), &known.replicas),
                     followers: known.replicas.iter().copied().filter(|node| *node != me).collect(),
                     in_sync: InSyncState {
                         version: known.partition_epoch.into(),
@@ -211,8 +210,12 @@ impl Replicas {
             && leads.leader.leader_epoch() == leadership.leader_epoch
         {
             let before = leads.leader.watermarks();
-            leads.leader.needs(leadership.min_in_sync);
-            leads.leader.replicas_committed(&leadership.followers, leadership.in_sync, self.now_ms());
+            leads.leader.replicas_committed(
+                &leadership.followers,
+                leadership.in_sync,
+                leadership.minimum,
+                self.now_ms(),
+            );
             let removed = |session: &mut Rc<Session>| !leadership.followers.contains(&session.peer.node);
             for session in leads.sessions.extract_if(.., removed) {
                 session.cursors.borrow_mut().remove(&replica.partition.id());
@@ -239,6 +242,7 @@ impl Replicas {
             reviewed_start: 0,
             since: now(),
             alone_since: None,
+            with_readers: Vec::new(),
         };
         self.advance(replica, &mut leads, Ends { log_end: 0, durable_end: 0 });
         *replica.role.borrow_mut() = Role::Leads(leads);
@@ -285,8 +289,15 @@ impl Replicas {
         let own = if is_replaced { 0 } else { replica.partition.high_watermark() };
         let follower = Follower::new(self.identity.me.node, epoch, level, own);
         let asking = Asking::After(now());
-        let follows =
-            Follows { follower, leader, is_replaced, reported: None, asking, leader_in_sync_since: None };
+        let follows = Follows {
+            follower,
+            leader,
+            is_replaced,
+            reported: None,
+            asking,
+            leader_in_sync_since: None,
+            readers_noted: None,
+        };
         *replica.role.borrow_mut() = Role::Follows(follows);
         self.attach(replica);
         self.watch(replica);
@@ -302,6 +313,7 @@ impl Replicas {
             }
             self.deposed.borrow_mut().insert(id);
             self.store.report(&replica.partition);
+            self.end_hold(id);
         }
     }
 

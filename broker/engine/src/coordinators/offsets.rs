@@ -86,6 +86,39 @@ pub async fn commit(
     if offsets.is_empty() { Ok(()) } else { coordinator.commit(group, offsets).await }
 }
 
+/// In place of the leader epoch: a mirror has stored this offset. Clients get -1, which is none.
+const COPIED: i32 = -2;
+
+/// Stores offsets that a mirror has read at its source. It replaces its own, and those of clients here only
+/// by later ones: such a group may have moved here already.
+///
+/// # Errors
+/// [`ErrorKind::GroupInUse`] if the group has members, or why the offsets cannot be stored now.
+pub(crate) async fn store_copied(
+    coordinator: &GroupCoordinator,
+    name: &str,
+    mut offsets: Vec<(Place, Committed)>,
+) -> Result<(), ErrorKind> {
+    let has_members = coordinator.look_at(name, |group| {
+        offsets.retain(|(place, new)| {
+            match group.offsets.get(place).filter(|known| known.topic == new.topic) {
+                Some(known) if known.leader_epoch == COPIED => {
+                    (known.offset, &known.metadata) != (new.offset, &new.metadata)
+                }
+                Some(known) => known.offset < new.offset,
+                None => true,
+            }
+        });
+        group.size_and_epoch().0 > 0
+    });
+    let copied = |(place, new)| (place, Some(Committed { leader_epoch: COPIED, ..new }));
+    match offsets.is_empty() {
+        _ if has_members => Err(ErrorKind::GroupInUse),
+        true => Ok(()),
+        false => coordinator.commit(name, offsets.into_iter().map(copied).collect()).await,
+    }
+}
+
 /// Stores offsets that a transaction commits when it ends.
 ///
 /// # Errors
@@ -200,7 +233,9 @@ fn read_here(
                     return (partition, Err(ErrorKind::UnstableOffsets));
                 }
                 let committed = group.offsets.get(&(topic.clone(), partition));
-                (partition, Ok(committed.filter(|committed| Some(committed.topic) == id).cloned()))
+                let shown =
+                    |one: &Committed| Committed { leader_epoch: one.leader_epoch.max(-1), ..one.clone() };
+                (partition, Ok(committed.filter(|committed| Some(committed.topic) == id).map(shown)))
             };
             let found = partitions.into_iter().map(find).collect();
             (topic, found)

@@ -117,7 +117,7 @@ pub fn check_change(shard: &Shard, caller: &Caller, (text, value): &Change) -> R
 }
 
 /// An ACL that can never match is refused, because one that denies would protect nothing.
-fn check_new_rule(rule: &Rule) -> Result<(), String> {
+pub(crate) fn check_new_rule(rule: &Rule) -> Result<(), String> {
     rule.check_clients()?;
     check_topic_name(rule).map_err(|why| format!("{why}; `*` alone or a prefixed ACL is for many topics"))
 }
@@ -176,7 +176,7 @@ fn keep_old_password(
     Ok(())
 }
 
-async fn store(shard: &Shard, changes: &[Change]) -> Result<(), NotChanged> {
+pub(crate) async fn store(shard: &Shard, changes: &[Change]) -> Result<(), NotChanged> {
     let decider = shard.decider();
     if !decider.can_store_access().await {
         return Err(NotChanged::of(ErrorKind::LevelTooLow));

@@ -173,6 +173,9 @@ async fn append_in_epoch(
         if epoch.is_some_and(|epoch| partition.leader_epoch() != epoch) {
             return Err(NotAdmitted::NotLeader.into());
         }
+        if partition.config().is_imported {
+            return Err(ProduceError::Mirrored);
+        }
         let args = Produce {
             ack,
             batch: Batch::Received(batch),

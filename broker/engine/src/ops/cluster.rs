@@ -30,6 +30,16 @@ pub async fn change(
     Ok(moving)
 }
 
+/// Removes a node that is empty and stopped.
+pub async fn remove_node(
+    shard: &Shard,
+    caller: &Caller,
+    allowed: Allowed<to::ChangeCluster>,
+    node: u32,
+) -> Result<(), OperationError> {
+    change(shard, caller, allowed, ChangeCluster::Remove { node }).await.map(drop)
+}
+
 /// Elects leaders and moves replicas, all at the same time. Returns the results in the order of the commands.
 ///
 /// # Panics
@@ -46,6 +56,11 @@ pub async fn change_partitions(
         assert!(commands.is_empty(), "a single node leads all its partitions");
         return Vec::new();
     };
+    let elected = commands.iter().filter_map(|command| match command {
+        Command::ElectPreferred { partition } => Some(*partition),
+        _ => None,
+    });
+    quorum.hand_over_all(&Vec::from_iter(elected)).await;
     quorum.drop_abandoned(commands).await;
     let results: Vec<_> = quorum.change_all(commands).await.into_iter().map(QuorumError::check).collect();
     let mut moved = BTreeSet::new();

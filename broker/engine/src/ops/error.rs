@@ -32,6 +32,7 @@ kinds! {
     InvalidTopicName = "the topic cannot have this name, or belongs to the broker";
     InvalidPartitionCount = "the topic cannot have so many partitions";
     InvalidConfig = "a setting is unknown, or its value is invalid";
+    Mirrored = "a mirror writes to this topic; `ringlog mirror promote` ends that";
     OnlyCompacted = "the topic is only compacted, so its records cannot be deleted by their offset";
     InvalidClusterChange = "the cluster cannot be changed like this now";
     NoQuorum = "a majority of the nodes does not answer; try again later";
@@ -213,7 +214,7 @@ impl HasKind for OperationError {
         match self {
             OperationError::UnknownPartition { .. } => ErrorKind::UnknownPartition,
             OperationError::Setting(_) => ErrorKind::InvalidConfig,
-            OperationError::NoSettings => ErrorKind::LevelTooLow,
+            OperationError::NoSettings(_) => ErrorKind::LevelTooLow,
             OperationError::Quorum(error) => error.kind(),
             _ => ErrorKind::InvalidClusterChange,
         }

@@ -3,13 +3,11 @@
 use std::collections::BTreeSet;
 
 use ringlog_broker_base::security::caller::Caller;
-use ringlog_broker_cluster::control::operations::obstacle_to_emptying;
 use ringlog_broker_cluster::control::settings::checked;
 use ringlog_broker_cluster::inside::Inside;
 use ringlog_protocol::messages::{OperateReply, PartitionMove};
-use ringlog_reactor::yield_now;
-use ringlog_replication::cluster::placement::{Move, balance, holds_up};
-use ringlog_replication::cluster::settings::{BALANCING, SettingChanges};
+use ringlog_replication::cluster::placement::{Move, balanced, holds_up};
+use ringlog_replication::cluster::settings::{BALANCE_CANCELLED, BALANCING, SettingChanges};
 use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId};
 
 use super::access::{Allowed, may};
@@ -41,16 +39,19 @@ pub async fn describe(
         }
     };
     quorum.walk(visit).await;
+    let leaving = Vec::from_iter(quorum.cluster().settings.leaving());
+    for node in leaving {
+        reply.leaving.push((node, without_hidden_topics(&quorum.obstacle_to_emptying(node).await, may_see)));
+    }
     let cluster = quorum.cluster();
     let place = |node: &u32| {
         (*node, cluster.place_of(*node).rack.to_owned(), cluster.place_of(*node).machine.to_owned())
     };
-    let leaving = |node| (node, without_hidden_topics(&obstacle_to_emptying(&cluster, node), may_see));
+    let shown = cluster.settings.of_operators().chain(cluster.settings.0.get_key_value(BALANCE_CANCELLED));
     Ok(OperateReply {
-        settings: cluster.settings.of_operators().map(|(key, value)| (key.clone(), value.clone())).collect(),
+        settings: shown.map(|(key, value)| (key.clone(), value.clone())).collect(),
         places: cluster.nodes.keys().map(place).collect(),
         is_balancing: cluster.settings.has(BALANCING),
-        leaving: cluster.settings.leaving().map(leaving).collect(),
         ..reply
     })
 }
@@ -111,29 +112,18 @@ pub async fn plan_balance(
     if !quorum.catch_up().await {
         return Err(QuorumError::NoQuorum.into());
     }
-    let (mut planned, mut changed) = (quorum.cluster().clone(), BTreeSet::new());
-    loop {
-        yield_now().await;
-        let moves = balance(&planned);
-        if moves.is_empty() {
-            break;
-        }
-        for Move { partition, replicas } in moves {
-            let known = planned.partitions.get_mut(&partition).expect("it was planned for this state");
-            (known.replicas, known.removing) = (replicas, BTreeSet::new());
-            changed.insert(partition);
-        }
-    }
+    let usage = quorum.fresh_usage().await;
+    let moves = quorum.plan(move |cluster| balanced(cluster, &usage)).await;
     let cluster = quorum.cluster();
-    let describe = |id: PartitionId| {
-        let (now, then) = (cluster.partitions.get(&id)?, &planned.partitions[&id].replicas);
+    let describe = |Move { partition: id, replicas: then }| {
+        let now = cluster.partitions.get(&id)?;
         let (old, new) = (BTreeSet::from_iter(now.target()), BTreeSet::from_iter(then.iter().copied()));
         let moving = Partition { adding: &new - &old, removing: &old - &new, ..now.clone() };
         let is_shown = now.leader.is_some() && !now.target().eq(then.iter().copied());
         (is_shown && may::<to::DescribeTopic>(shard, caller, &cluster.topics[&id.topic].name))
             .then(|| PartitionMove { obstacle: String::new(), ..describe_move(&cluster, id, &moving) })
     };
-    Ok(OperateReply { moves: changed.into_iter().filter_map(describe).collect(), ..OperateReply::default() })
+    Ok(OperateReply { moves: moves.into_iter().filter_map(describe).collect(), ..OperateReply::default() })
 }
 
 /// Drains a node, and begins to move each of its replicas to the node `by`.

@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_cluster::inside::Inside;
+use ringlog_reactor::marks::mutant;
 use ringlog_storage::{AbortedTransaction, Partition, PartitionConfig, PartitionId};
 
 use super::access::{Allowed, Denied, Rights};
@@ -16,7 +18,8 @@ use super::permissions::{Action, to};
 use super::topics::{self, FindError};
 use crate::shard::state::Shard;
 
-/// A partition that this core leads. Its records are reached only through operations.
+/// A partition that this core leads, or follows for a reader in its rack. Its records are reached only
+/// through operations.
 #[derive(Clone)]
 pub struct LedPartition(Rc<Partition>);
 
@@ -99,11 +102,24 @@ pub fn readable<A>(
     owners::readable(shard, *id, || is_last_resort).map(|log| id.for_part(LedPartition(log)))
 }
 
+/// A partition that this core follows, and the epoch of its leader, if a consumer with a rack may read it
+/// here.
+pub fn followed(
+    shard: &Shard,
+    id: Allowed<to::Consume, PartitionId>,
+) -> Option<(AllowedPartition<to::Consume>, i32)> {
+    let (log, epoch) = shard.replicas()?.followed(*id)?;
+    let epoch = if mutant("near-batch-epoch") { log.leader_epoch() } else { epoch };
+    Some((id.for_part(LedPartition(log)), epoch))
+}
+
 /// A partition that one client uses for many requests. While the ACLs stay the same, the check of a request
 /// is one comparison.
 pub struct OpenPartition {
     partition: LedPartition,
     rights: Rights,
+    /// The epoch of the leader, if it was opened at a follower.
+    followed: Option<i32>,
 }
 
 impl OpenPartition {
@@ -119,7 +135,26 @@ impl OpenPartition {
         last_resort: &LastResort,
     ) -> Result<OpenPartition, FindError> {
         let (topic, log) = topics::find(shard, *topic, partition, last_resort)?;
-        Ok(OpenPartition { partition: LedPartition(log), rights: Rights::new(topic) })
+        Ok(OpenPartition { partition: LedPartition(log), rights: Rights::new(topic), followed: None })
+    }
+
+    /// As [`OpenPartition::find`], and also a partition that a consumer may read at this follower.
+    pub fn find_near(
+        shard: &Shard,
+        topic: Allowed<to::DescribeTopic, &str>,
+        partition: u32,
+        last_resort: &LastResort,
+    ) -> Result<OpenPartition, FindError> {
+        let at_follower = || {
+            let topic = owners::named(shard, *topic)?;
+            let (log, epoch) = shard.replicas()?.followed(PartitionId { topic: topic.id, partition })?;
+            Some(OpenPartition {
+                partition: LedPartition(log),
+                rights: Rights::new(topic),
+                followed: Some(epoch),
+            })
+        };
+        at_follower().map_or_else(|| OpenPartition::find(shard, topic, partition, last_resort), Ok)
     }
 
     /// Checks one request of the client.
@@ -130,7 +165,12 @@ impl OpenPartition {
     /// Checks a request that waits for records.
     pub fn reader(&self, shard: &Shard, caller: &Arc<Caller>) -> Result<Reader, Denied> {
         let partition = self.check(shard, caller)?;
-        Ok(Reader { partition, rights: self.rights.clone(), caller: Arc::clone(caller) })
+        Ok(Reader {
+            partition,
+            rights: self.rights.clone(),
+            caller: Arc::clone(caller),
+            followed: self.followed,
+        })
     }
 }
 
@@ -139,6 +179,8 @@ pub struct Reader {
     pub(super) partition: AllowedPartition<to::Consume>,
     rights: Rights,
     caller: Arc<Caller>,
+    /// As in [`OpenPartition`].
+    followed: Option<i32>,
 }
 
 impl Reader {
@@ -149,14 +191,31 @@ impl Reader {
         id: Allowed<to::Consume, PartitionId>,
     ) -> Result<Reader, ErrorKind> {
         let topic = shard.topics().borrow().find(id.topic).cloned().ok_or(ErrorKind::UnknownTopic)?;
-        Ok(Reader { partition: led(shard, id)?, rights: Rights::new(topic), caller: Arc::clone(caller) })
+        Ok(Reader {
+            partition: led(shard, id)?,
+            rights: Rights::new(topic),
+            caller: Arc::clone(caller),
+            followed: None,
+        })
     }
+
     pub(crate) fn log(&self) -> &Rc<Partition> {
         self.partition.log()
     }
 
     pub(crate) fn caller(&self) -> &Caller {
         &self.caller
+    }
+
+    /// Whether it reads at a follower.
+    pub(crate) fn is_near(&self) -> bool {
+        self.followed.is_some()
+    }
+
+    /// Whether that follower is out of sync now, or has another leader, who may have cut its log.
+    pub(crate) fn must_leave(&self, shard: &Shard) -> bool {
+        let epoch_now = || shard.replicas()?.followed(self.partition.id()).map(|(_, epoch)| epoch);
+        self.is_near() && epoch_now() != self.followed
     }
 
     /// Checks that the client may still read.

@@ -118,6 +118,9 @@ pub enum ProduceError {
     /// The topic has the logs of coordinators.
     #[error("the topic belongs to the broker, which alone writes to it; `ringlog group` changes groups")]
     Internal,
+    /// The topic has the offsets of another cluster.
+    #[error("a mirror writes to this topic, so nothing was appended; `ringlog mirror promote` ends that")]
+    Mirrored,
     /// The batch is conditional, and the log does not end at its base offset.
     #[error("the log ends at offset {end}, and not at {wanted}; nothing was appended")]
     OtherEnd {
@@ -175,6 +178,7 @@ impl HasKind for ProduceError {
             ProduceError::ScheduleFull => ErrorKind::TooManyScheduled,
             ProduceError::UsedUp => ErrorKind::FencedProducer,
             ProduceError::Internal => ErrorKind::InvalidTopicName,
+            ProduceError::Mirrored => ErrorKind::Mirrored,
             ProduceError::OtherEnd { .. } => ErrorKind::OtherLogEnd,
             ProduceError::Timestamp(_) => ErrorKind::InvalidTimestamp,
             ProduceError::NotInTransaction | ProduceError::InTransaction => ErrorKind::InvalidTransaction,
@@ -203,13 +207,14 @@ impl Batch<'_> {
     }
 }
 
-/// Refuses clients that write to the log of a coordinator.
+/// Refuses clients that write to the log of a coordinator, or of a mirror.
 ///
 /// # Errors
-/// [`ProduceError::Internal`].
+/// [`ProduceError::Internal`] or [`ProduceError::Mirrored`].
 pub fn check_topic(shard: &Shard, partition: &LedPartition) -> Result<(), ProduceError> {
     match shard.topics().borrow().is_internal(partition.id().topic) {
         true => Err(ProduceError::Internal),
+        false if partition.config().is_imported => Err(ProduceError::Mirrored),
         false => Ok(()),
     }
 }
@@ -223,7 +228,7 @@ pub fn check_for_transaction(shard: &Shard, partition: &LedPartition) -> Result<
 }
 
 /// Whether this node takes batches for the partition now.
-fn admit(shard: &Shard, partition: &Partition) -> Result<(), ProduceError> {
+pub(super) fn admit(shard: &Shard, partition: &Partition) -> Result<(), ProduceError> {
     match shard.replicas() {
         // Other nodes lead now. Clients must look for them, and not wait until this one runs again.
         Some(_) if shard.is_stopping() && !mutant("stopping-leader-keeps-clients") => {
@@ -306,11 +311,7 @@ pub(super) fn produce_anywhere(
     if is_records {
         shard.meters().appended(partition.id().topic, header.record_count as u64, bytes);
     }
-    if let Some(replicas) = shard.replicas() {
-        // The followers get the batch, so a full disk must not remove it from the log again.
-        partition.acked_early(&appended);
-        replicas.appended(partition, ack);
-    }
+    replicate(shard, partition, &appended, ack);
     Ok(acknowledge(shard, partition, appended, ack, sink, ticket))
 }
 
@@ -400,14 +401,26 @@ pub(crate) fn end_transaction(
     ticket: u64,
 ) -> Result<(), ProduceError> {
     admit(shard, partition)?;
+    if partition.config().is_imported {
+        // The transaction has no records here, and a marker would take an offset of the source.
+        sink.acked(ticket, partition.log_end(), partition.start_offset());
+        return Ok(());
+    }
     let appended = shard.store().append_marker(partition, marker, wall_clock_ms())?;
     shard.joining().ended(partition.id(), marker.producer_id);
-    if let Some(replicas) = shard.replicas() {
-        partition.acked_early(&appended);
-        replicas.appended(partition, Ack::Disk);
-    }
+    replicate(shard, partition, &appended, Ack::Disk);
     shard.ack_on_disk(partition, appended, (sink.clone(), ticket));
     Ok(())
+}
+
+/// Sends a batch that was just appended to the followers, if there are any.
+#[inline]
+pub(super) fn replicate(shard: &Shard, partition: &Partition, appended: &Appended, ack: Ack) {
+    if let Some(replicas) = shard.replicas() {
+        // The followers get the batch, so a full disk must not remove it from the log again.
+        partition.acked_early(appended);
+        replicas.appended(partition, ack);
+    }
 }
 
 /// Answers for a batch that is in the log, now or when it is on stable storage.

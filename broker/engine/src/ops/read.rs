@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use ringlog_broker_cluster::inside::Inside;
-use ringlog_reactor::marks::reached;
-use ringlog_storage::{Partition, ReadBatches, ReadError};
+use ringlog_reactor::marks::{mutant, reached};
+use ringlog_storage::{Partition, ReadBatches, ReadError, Role};
 
 use super::access::Denied;
 use super::error::{ErrorKind, HasKind};
@@ -42,6 +42,10 @@ impl ReadFailure {
         match shard.replicas() {
             Some(replicas) if matches!(error, ReadError::Corrupt { .. }) && replicas.gives_up(partition) => {
                 reached("reader sent away from a damaged log");
+                ReadFailure::NotLeader
+            }
+            // A consumer would reset its offset, which only the leader can know to be wrong.
+            Some(_) if partition.role() == Role::Follows && !mutant("near-out-of-range") => {
                 ReadFailure::NotLeader
             }
             _ => error.into(),

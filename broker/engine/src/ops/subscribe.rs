@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use ringlog_broker_base::limits::READ_HERE_FOR;
+use ringlog_broker_base::limits::{FOLLOWER_CHECKED_EVERY, READ_HERE_FOR};
 use ringlog_broker_base::net::outbox::{Outbox, Reservation};
 use ringlog_broker_cluster::inside::Inside;
 use ringlog_protocol::batch::BatchHeader;
@@ -52,7 +52,7 @@ impl Cursor {
         let partition = Rc::clone(reader.partition.log());
         shard.end_known(&partition).await;
         let role = partition.role();
-        if role == Role::Follows {
+        if role == Role::Follows && !reader.is_near() || reader.must_leave(shard) {
             return Err(ReadFailure::NotLeader);
         }
         // From a later offset, the reader would get only a part of a transaction that is open now.
@@ -67,7 +67,11 @@ impl Cursor {
         // What stands between the high watermark and the log end is waited for.
         let log_end = partition.log_end();
         if offset < start_offset || offset > log_end {
-            return Err(ReadError::OutOfRange { start: start_offset, end: log_end }.into());
+            return Err(ReadFailure::of(
+                shard,
+                &partition,
+                ReadError::OutOfRange { start: start_offset, end: log_end },
+            ));
         }
         let shard = Rc::clone(shard);
         Ok((Cursor { shard, reader, partition, role, next: offset, is_committed }, resolved))
@@ -76,6 +80,9 @@ impl Cursor {
     /// Reads the next batches, about `most` bytes. If there are none, waits for a change and returns `None`;
     /// the caller then checks again how much it may send.
     pub async fn next(&mut self, most: usize, outbox: &Rc<Outbox>) -> Result<Option<Delivery>, ReadFailure> {
+        if self.reader.must_leave(&self.shard) {
+            return Err(ReadFailure::NotLeader);
+        }
         // Created before the read, so that a commit after the read is not missed.
         let changed = self.partition.changed();
         let in_memory = match self.is_committed {
@@ -115,6 +122,10 @@ impl Cursor {
 
     /// Waits for a change. The reader of a leader that may have been replaced must not wait for long.
     async fn wait(&self, changed: Notified) -> Result<(), ReadFailure> {
+        if self.reader.is_near() {
+            let _changed_or_elapsed = timeout(FOLLOWER_CHECKED_EVERY, changed).await;
+            return Ok(());
+        }
         let replicas = self.shard.replicas();
         let may_be_replaced = || replicas.is_some_and(|replicas| replicas.may_be_replaced(&self.partition));
         let is_over = match may_be_replaced() {

@@ -6,13 +6,14 @@ use std::sync::Arc;
 use ringlog_broker_base::cores::HOME_SHARD;
 use ringlog_broker_base::metadata::group::Logs;
 use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
-use ringlog_broker_base::metadata::topic_config::SettingChange;
+use ringlog_broker_base::metadata::topic_config::{MIRROR_NAME, SettingChange, is_followed, is_of_mirror};
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::throttle::Throttle;
 use ringlog_broker_cluster::control::controller::TopicError;
 use ringlog_broker_cluster::control::topic_checks::{added_partitions, check_request};
 use ringlog_broker_cluster::inside::Inside;
 use ringlog_protocol::internal_topics::is_internal;
+use ringlog_replication::cluster::settings::mirror_key;
 use ringlog_security::access::{Rate, Resource};
 use ringlog_storage::{Partition, PartitionId};
 
@@ -123,6 +124,9 @@ pub async fn create_all(
 }
 
 fn check_new_settings(shard: &Shard, new: &NewTopic) -> Result<(), TopicError> {
+    if let Some(key) = new.config.keys().find(|key| is_of_mirror(key)) {
+        return Err(TopicError::Config(format!("only a mirror sets `{key}`; see `ringlog mirror create`")));
+    }
     schema_ids::check_settings(shard, &new.name, &new.config).map_err(TopicError::Config)
 }
 
@@ -184,8 +188,28 @@ pub fn check(shard: &Shard, request: &Allowed<to::CreateTopic, NewTopic>) -> Res
     }
 }
 
+/// The mirror that writes to a topic, if it still exists.
+fn mirror_of(shard: &Shard, topic: &str) -> Option<String> {
+    let name = named(shard, topic)?.config.get(MIRROR_NAME)?.clone();
+    shard.with_settings(|settings| settings.has(&mirror_key(&name))).then_some(name)
+}
+
 /// Checks what this node must have for new settings of a topic. It does not check their values.
 pub fn check_alteration(shard: &Shard, topic: &str, changes: &[SettingChange]) -> Result<(), TopicError> {
+    let mirror = mirror_of(shard, topic);
+    for (key, value) in changes {
+        let why = match &mirror {
+            Some(name) if is_followed(key) => format!(
+                "mirror `{name}` takes `{key}` from its source; use `ringlog mirror alter {name} --set {key}=VALUE`"
+            ),
+            Some(name) if is_of_mirror(key) => format!("`{key}` stays until `ringlog mirror promote {name}`"),
+            None if is_of_mirror(key) && value.is_some() => {
+                format!("only a mirror sets `{key}`; see `ringlog mirror create`")
+            }
+            _ => continue,
+        };
+        return Err(TopicError::Config(why));
+    }
     let set = changes.iter().filter_map(|(key, value)| Some((key, value.as_ref()?)));
     schema_ids::check_settings(shard, topic, set).map_err(TopicError::Config)
 }
@@ -212,6 +236,11 @@ pub fn check_growth(shard: &Shard, wanted: &Allowed<to::AddPartitions, Growth>) 
         let words =
             format!("`{name}` has the state of coordinators, so the number of its partitions is fixed");
         return Err(TopicError::Config(words));
+    }
+    if let Some(mirror) = mirror_of(shard, name) {
+        return Err(TopicError::Config(format!(
+            "mirror `{mirror}` writes to `{name}`; add the partitions at its source"
+        )));
     }
     let topic = named(shard, name).ok_or_else(|| TopicError::Unknown(name.to_owned()))?;
     added_partitions(name, topic.partitions, partitions).map(drop)

@@ -21,6 +21,8 @@ pub struct Watch {
     pub missing: usize,
     /// Only committed records count.
     pub is_committed: bool,
+    /// The client names its rack, so it may read at a follower.
+    pub has_rack: bool,
 }
 
 impl Watch {
@@ -44,7 +46,8 @@ impl Watch {
     /// Counts the new bytes. `None`: the fetch must read again.
     fn count(&mut self, shard: &Shard) -> Option<()> {
         for (id, counted) in &mut self.ends {
-            let partition = readable(shard, *id, || true).ok()?;
+            let followed = self.has_rack.then(|| shard.replicas()?.followed(*id)).flatten();
+            let partition = followed.map(|(log, _)| log).or_else(|| readable(shard, *id, || true).ok())?;
             let end = Some(readable_end(&partition, self.is_committed)).filter(|end| end >= counted)?;
             let new = partition.bytes_in_memory(std::mem::replace(counted, end), end, self.missing)?;
             self.missing = self.missing.checked_sub(new).filter(|missing| *missing > 0)?;

@@ -25,7 +25,8 @@ use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_broker_cluster::replica::replicas::Replicas;
 use ringlog_protocol::Ack;
 use ringlog_reactor::marks::mutant;
-use ringlog_reactor::{Notified, timeout};
+use ringlog_reactor::{Notified, Notify, timeout};
+use ringlog_replication::cluster::settings::Settings;
 use ringlog_replication::levels;
 use ringlog_replication::messages::Ends;
 use ringlog_storage::{Appended, Partition, PartitionId, PartitionSpec, Store, StoreError};
@@ -43,6 +44,9 @@ pub struct Shard {
     store: Store,
     topics: RefCell<TopicTable>,
     groups: RefCell<GroupTable>,
+    /// Those of a node that is alone. A cluster has them in its metadata.
+    settings: RefCell<Arc<Settings>>,
+    settings_changed: Notify,
     /// The partitions whose queues must follow the metadata: that of one group, or all.
     changed_queues: Pending<(PartitionId, Option<Arc<str>>)>,
     /// The records that wait for their due time.
@@ -90,6 +94,8 @@ impl Shard {
             store,
             topics: RefCell::new(topics),
             groups: RefCell::default(),
+            settings: RefCell::default(),
+            settings_changed: Notify::new(),
             changed_queues: Pending::default(),
             scheduled: Cell::new(0),
             disk_acks: PendingAcks::new(Ack::Disk, &meters),
@@ -198,6 +204,24 @@ impl Shard {
             }
         }
         self.groups.borrow_mut().set(name, group);
+    }
+
+    /// Looks at the settings of the cluster, or of this node if it is alone.
+    pub(crate) fn with_settings<T>(&self, look: impl FnOnce(&Settings) -> T) -> T {
+        match &self.replicas {
+            Some(replicas) => look(&replicas.cluster().settings),
+            None => look(&self.settings.borrow()),
+        }
+    }
+
+    /// The settings have changed. A node that is alone has these now.
+    pub fn note_settings(&self, _: ByBroker, alone: Option<Arc<Settings>>) {
+        alone.into_iter().for_each(|settings| drop(self.settings.replace(settings)));
+        self.settings_changed.notify_all();
+    }
+
+    pub(crate) fn settings_changed(&self) -> Notified {
+        self.settings_changed.notified()
     }
 
     pub(crate) fn changed_queues(&self) -> &Pending<(PartitionId, Option<Arc<str>>)> {
@@ -380,6 +404,7 @@ impl Shard {
                 }
             }
             TopicChange::Group(name, group) => self.set_group(ByBroker, &name, group),
+            TopicChange::Settings(settings) => self.note_settings(ByBroker, Some(settings)),
             TopicChange::Configure(topic) => {
                 for PartitionSpec { id, config, .. } in topic.owned_by(self.index(), shards) {
                     if let Some(partition) = self.store.partition(id) {

@@ -10,6 +10,7 @@ use ringlog_kafka::{Code, Header};
 use ringlog_storage::{PartitionId, ReadBatches};
 
 use super::session::{FetchSession, Wanted};
+use crate::brokers::id_of;
 use crate::errors::number;
 
 /// Memory for so many partitions, and as many batches, stays after a fetch.
@@ -35,6 +36,8 @@ pub struct Found {
     aborted: Option<Vec<(i64, i64)>>,
     /// There are more batches than the client gets.
     pub has_more: bool,
+    /// The client is to read at this follower, so there are no batches.
+    pub nearer: Option<u32>,
     /// Why there are no batches.
     pub error: Option<Code>,
     /// The size of its batches in the reply.
@@ -79,6 +82,7 @@ impl Found {
             last_stable_offset,
             start_offset,
             aborted: self.aborted.as_deref(),
+            nearer: self.nearer.map(|node| id_of(node).0),
             bytes,
         }
     }
@@ -117,7 +121,8 @@ impl Gathered {
     pub fn reply(&mut self, outbox: &Outbox, session: &mut FetchSession, header: Header, throttle_ms: i32) {
         assert_eq!(self.partitions.len(), session.partitions().count(), "one fetch has gathered them");
         for (wanted, found) in session.partitions().zip(&mut self.partitions) {
-            let ends = found.error.is_none().then_some((found.high_watermark, found.start_offset));
+            let ends = (found.error.is_none() && found.nearer.is_none())
+                .then_some((found.high_watermark, found.start_offset));
             let has_news = wanted.known.replace(ends) != ends || ends.is_none() || found.bytes > 0;
             found.is_in_reply = has_news || !session.is_incremental();
         }

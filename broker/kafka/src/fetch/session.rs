@@ -65,6 +65,8 @@ pub struct SessionBudget {
 /// The session of a connection, if it has one.
 #[derive(Default)]
 pub struct FetchSession {
+    /// The rack in the last request. Usually empty.
+    pub rack: String,
     /// Its number; 0: there is none.
     id: i32,
     /// The epoch of the next request.
@@ -101,6 +103,9 @@ impl FetchSession {
     /// # Errors
     /// If the client must send everything again.
     pub fn begin(&mut self, asked: &Fetch<'_>, budget: &SessionBudget) -> Result<(), Code> {
+        if self.rack != asked.rack {
+            asked.rack.clone_into(&mut self.rack);
+        }
         if asked.epoch <= BEGINS {
             self.count(0);
             (self.id, self.is_incremental, self.counted) = (0, false, None);

@@ -61,7 +61,7 @@ pub async fn answer(call: &Call, asked: OffsetForLeaderEpochRequest) -> OffsetFo
 async fn find_here(shard: Rc<Shard>, sought: Vec<Sought>) -> Vec<Result<Position, Code>> {
     let find = async |Sought { id, epoch, known_epoch, is_last_resort }| {
         let partition = readable(&shard, id, is_last_resort).map_err(code_of)?;
-        check_epoch(&partition, known_epoch)?;
+        check_epoch(partition.leader_epoch(), known_epoch)?;
         Ok(end_of_epoch(&shard, &partition, epoch).await)
     };
     let mut all = Vec::with_capacity(sought.len());

@@ -10,12 +10,13 @@ use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
 
-use ringlog_broker_base::limits::{FETCH_BYTES, FETCH_MAX_WAIT, SEND_BYTES};
+use ringlog_broker_base::limits::{FETCH_BYTES, FETCH_MAX_WAIT, FOLLOWER_CHECKED_EVERY, SEND_BYTES};
 use ringlog_broker_engine::coordinators::topic_id::topic_of;
 use ringlog_broker_engine::ops;
 use ringlog_broker_engine::ops::access::{Allowed, allows};
+use ringlog_broker_engine::ops::near::{may_send_to, replica_in};
 use ringlog_broker_engine::ops::on_owners::ask_owners;
-use ringlog_broker_engine::ops::partitions::{Located, led, place, readable};
+use ringlog_broker_engine::ops::partitions::{AllowedPartition, Located, followed, place, readable};
 use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::ops::read::{ReadFailure, try_read_into};
 use ringlog_broker_engine::ops::watch::Watch;
@@ -48,6 +49,8 @@ struct Fetching {
     until: Instant,
     /// Only up to the first open transaction.
     is_committed: bool,
+    /// The client may read at a follower.
+    has_rack: bool,
 }
 
 /// What has come of one reading.
@@ -101,13 +104,14 @@ fn begin(client: &Client, asked: &Fetch<'_>, allowed_bytes: usize) -> Option<Fet
     let available = session.partitions().map(|wanted| wanted.most).sum();
     let least = (asked.min_bytes.max(0) as usize).min(most).min(available);
     let until = now() + Duration::from_millis(asked.max_wait_ms.max(0) as u64).min(FETCH_MAX_WAIT);
-    Some(Fetching { header, least, most, until, is_committed })
+    Some(Fetching { header, least, most, until, is_committed, has_rack: !asked.rack.is_empty() })
 }
 
 /// Waits and reads until the reply is sent. `outcome` is that of the last reading, if there was one.
 async fn finish(client: &Client, fetching: Fetching, mut outcome: Option<Outcome>) -> Reply {
     loop {
-        let within = fetching.until - now();
+        let longest = if fetching.has_rack { FOLLOWER_CHECKED_EVERY } else { FETCH_MAX_WAIT };
+        let within = longest.min(fetching.until - now());
         // The result of a wait does not matter: it reads once more in all cases.
         match outcome {
             Some(Outcome::Sent) => return Reply::Sent,
@@ -134,8 +138,10 @@ fn read_here(client: &Client, fetching: Fetching) -> Option<Outcome> {
         let topic = allows(shard, &caller, &**topic)?;
         let (owner, id) =
             place(shard, topic, wanted.partition).ok().filter(|(owner, _)| *owner == shard.index())?;
-        let partition = led(shard, id).ok()?;
-        check_epoch(&partition, wanted.leader_epoch).ok()?;
+        if fetching.has_rack && other_replica(client, *id).is_some() {
+            return None;
+        }
+        let partition = open(shard, id, wanted.leader_epoch, (fetching.has_rack, false)).ok()?;
         let left = fetching.most.saturating_sub(gathered.bytes);
         let end = if left == 0 { wanted.offset } else { partition.readable_end(fetching.is_committed) };
         try_read_into(&partition, &mut gathered.read, wanted.offset..end, wanted.most.min(left))?;
@@ -153,24 +159,50 @@ fn read_here(client: &Client, fetching: Fetching) -> Option<Outcome> {
     outcome
 }
 
+/// The partition, at its leader or for a client with a rack also at a follower.
+#[inline]
+fn open(
+    shard: &Shard,
+    id: Allowed<to::Consume, PartitionId>,
+    known_epoch: i32,
+    (has_rack, is_last_resort): (bool, bool),
+) -> Result<AllowedPartition<to::Consume>, Code> {
+    if has_rack && let Some((partition, epoch)) = followed(shard, id) {
+        return check_epoch(epoch, known_epoch).map(|()| partition);
+    }
+    let partition = readable(shard, id, is_last_resort).map_err(code_of)?;
+    check_epoch(partition.leader_epoch(), known_epoch).map(|()| partition)
+}
+
+/// The replica in the rack of the client, if it is not that of this node.
+fn other_replica(client: &Client, id: PartitionId) -> Option<u32> {
+    let shard = &client.core.shard;
+    replica_in(shard, &client.caller.borrow(), id, &client.session.borrow().rack)
+        .filter(|node| *node != shard.node().number)
+}
+
 /// Replies, or says what to wait for.
 fn conclude(client: &Client, fetching: Fetching, gathered: &mut Gathered) -> Outcome {
-    let (shard, Fetching { header, least, until, is_committed, .. }) = (&client.core.shard, fetching);
+    let (shard, Fetching { header, least, until, is_committed, has_rack, .. }) =
+        (&client.core.shard, fetching);
     // If some partitions do not exist, the client still waits for the others.
     let existing = gathered.partitions.iter().filter_map(|found| Some((found.place?, found)));
     let is_worth_waiting = gathered.bytes < least
         && existing.clone().next().is_some()
-        && existing.clone().all(|(_, found)| !found.has_more && found.error.is_none());
+        && existing
+            .clone()
+            .all(|(_, found)| !found.has_more && found.error.is_none() && found.nearer.is_none());
     if is_worth_waiting && now() < until && !shard.is_stopping() {
         let missing = least - gathered.bytes;
         if existing.clone().all(|((owner, _), _)| owner == shard.index()) {
             let ends = existing.map(|((_, id), found)| (id, found.end)).collect();
-            return Outcome::WaitHere(Watch { ends, missing, is_committed });
+            return Outcome::WaitHere(Watch { ends, missing, is_committed, has_rack });
         }
         let mut ends: BTreeMap<u32, Vec<_>> = BTreeMap::new();
         existing.for_each(|((owner, id), found)| ends.entry(owner).or_default().push((id, found.end)));
         let missing = missing.div_ceil(ends.len());
-        let watches = ends.into_iter().map(|(owner, ends)| (owner, Watch { ends, missing, is_committed }));
+        let watches =
+            ends.into_iter().map(|(owner, ends)| (owner, Watch { ends, missing, is_committed, has_rack }));
         return Outcome::Wait(watches.collect());
     }
     for found in &gathered.partitions {
@@ -194,20 +226,27 @@ struct Read {
     most: usize,
     leader_epoch: i32,
     is_committed: bool,
+    has_rack: bool,
+    /// The follower in the rack of the client.
+    nearer: Option<u32>,
     /// Also if another node may lead the partition now.
     is_last_resort: bool,
 }
 
 async fn read_on_owners(client: &Client, fetching: Fetching) -> Outcome {
     reached("fetch not answered in place");
-    let (shard, Fetching { most, is_committed, .. }) = (&client.core.shard, fetching);
+    let (shard, Fetching { most, is_committed, has_rack, .. }) = (&client.core.shard, fetching);
     let _room = client.outbox.reserve(most).await;
     let call = client.call(ApiKey::Fetch, fetching.header.version);
     let is_last_resort = call.is_last_resort();
     let read_of = |wanted: &Wanted| {
         let ((owner, partition), &Wanted { offset, most, leader_epoch, .. }) =
             (locate(&call, wanted)?, wanted);
-        Ok((owner, Read { partition, offset, most, leader_epoch, is_committed, is_last_resort }))
+        let nearer = has_rack.then(|| other_replica(client, *partition)).flatten();
+        Ok((
+            owner,
+            Read { partition, offset, most, leader_epoch, is_committed, has_rack, nearer, is_last_resort },
+        ))
     };
     let reads: Vec<Result<(u32, Read), Code>> = client.session.borrow().partitions().map(read_of).collect();
     let rules = shard.security().version();
@@ -252,11 +291,13 @@ async fn read(
 
 async fn read_one(shard: &Shard, read: Read, left: usize) -> Result<(Found, ReadBatches), Code> {
     let Read { offset, is_committed, .. } = read;
-    let partition = readable(shard, read.partition, read.is_last_resort).map_err(code_of)?;
-    check_epoch(&partition, read.leader_epoch)?;
+    let partition = open(shard, read.partition, read.leader_epoch, (read.has_rack, read.is_last_resort))?;
     let nothing = || (Found::of(&partition, (offset, offset), is_committed), ReadBatches::default());
-    if left == 0 {
-        return Ok(nothing());
+    let nearer = read.nearer.filter(|follower| may_send_to(shard, &partition, *follower, offset));
+    if left == 0 || nearer.is_some() {
+        let (mut found, none) = nothing();
+        found.nearer = nearer;
+        return Ok((found, none));
     }
     match ops::read::read(shard, &partition, (offset, read.most.min(left)), is_committed).await {
         Ok(read) => Ok((Found::of(&partition, (offset, read.next_offset), is_committed), read)),
@@ -273,7 +314,7 @@ async fn read_one(shard: &Shard, read: Read, left: usize) -> Result<(Found, Read
 /// Waits until the watch of one core has ended.
 async fn wait_on_owners(client: &Client, mut watches: BTreeMap<u32, Watch>, within: Duration) {
     let shard = &client.core.shard;
-    let none = Watch { ends: Vec::new(), missing: 1, is_committed: false };
+    let none = Watch { ends: Vec::new(), missing: 1, is_committed: false, has_rack: false };
     let own = watches.remove(&shard.index()).unwrap_or(none);
     let (sender, more) = mailbox::channel(1);
     for (owner, watch) in watches {

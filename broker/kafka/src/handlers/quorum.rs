@@ -1,19 +1,33 @@
-//! DescribeQuorum: the leader and the voters of the metadata quorum. Consoles take a cluster that does not
-//! answer it for one with ZooKeeper.
+//! DescribeQuorum and UnregisterBroker: the voters and the members of the cluster. Consoles take a cluster
+//! that does not answer the first for one with ZooKeeper.
 
+use ringlog_broker_engine::ops::cluster;
 use ringlog_broker_engine::ops::status::{self, QuorumStatus};
 use ringlog_kafka::messages::describe_quorum_response::{Node, PartitionData, ReplicaState, TopicData};
-use ringlog_kafka::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
+use ringlog_kafka::messages::{
+    DescribeQuorumRequest, DescribeQuorumResponse, UnregisterBrokerRequest, UnregisterBrokerResponse,
+};
 use ringlog_kafka::{Code, Uuid};
 
 use crate::brokers::id_of;
 use crate::client::Call;
-use crate::errors::refused;
+use crate::errors::{Refusal, refusal, refused};
 
 /// Kafka's name for the metadata log, which has one partition.
 const METADATA_TOPIC: &str = "__cluster_metadata";
 /// From this version on, the reply has the nodes and the ids of their folders.
 const WITH_NODES: i16 = 2;
+
+/// Removes a broker that is stopped and has no replicas, as `ringlog cluster remove` does.
+pub async fn unregister(call: &Call, asked: UnregisterBrokerRequest) -> UnregisterBrokerResponse {
+    let remove = async {
+        let (allowed, node) = (call.check(())?, asked.broker_id.0 as u32);
+        cluster::remove_node(call.shard(), &call.caller, allowed, node).await.map_err(|error| refusal(&error))
+    };
+    let removed: Result<(), Refusal> = remove.await;
+    let response = UnregisterBrokerResponse::default().with_error_message(None);
+    if let Err(error) = removed { refused!(response, error) } else { response }
+}
 
 /// Describes the quorum.
 pub async fn describe(call: &Call, asked: DescribeQuorumRequest) -> DescribeQuorumResponse {

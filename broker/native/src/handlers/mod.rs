@@ -7,6 +7,7 @@ pub mod fetch;
 pub mod groups;
 pub mod health;
 pub mod metadata;
+pub mod mirrors;
 pub mod offsets;
 pub mod open;
 pub mod operation;

@@ -74,7 +74,11 @@ fn a_topic_grows_and_is_as_large_after_a_crash() {
 }
 
 /// Deletes the records before an offset in each partition. Returns the errors and the new starts.
-async fn delete_records(client: &mut KafkaClient, topic: &str, offsets: &[i64]) -> Vec<(i16, i64)> {
+pub(crate) async fn delete_records(
+    client: &mut KafkaClient,
+    topic: &str,
+    offsets: &[i64],
+) -> Vec<(i16, i64)> {
     let partitions = (0..).zip(offsets).map(|(partition, offset)| {
         DeleteRecordsPartition::default().with_partition_index(partition).with_offset(*offset)
     });

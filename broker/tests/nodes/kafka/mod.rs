@@ -414,6 +414,7 @@ fn every_version_that_is_named_is_answered() {
                     ask_empty::<OffsetForLeaderEpochRequest>(client, versions).await
                 }
                 ApiKey::DescribeLogDirs => ask_empty::<DescribeLogDirsRequest>(client, versions).await,
+                ApiKey::UnregisterBroker => ask_empty::<UnregisterBrokerRequest>(client, versions).await,
                 ApiKey::DescribeQuorum => ask_empty::<DescribeQuorumRequest>(client, versions).await,
                 ApiKey::DescribeConfigs => ask_empty::<DescribeConfigsRequest>(client, versions).await,
                 ApiKey::AlterConfigs => ask_empty::<AlterConfigsRequest>(client, versions).await,

@@ -364,6 +364,7 @@ fn of_the_cluster() -> Vec<Row> {
             topic.topic_name = TopicName(StrBytes::from_static_str("__cluster_metadata"));
             one(&mut topic.partitions);
         }),
+        row::<UnregisterBrokerRequest>(ALTER, |it, _| it.broker_id = BrokerId(9)),
         row::<ElectLeadersRequest>(ALTER, |it, _| {
             orders!(*it.topic_partitions.insert(Vec::new()), topic, partitions)
         }),

@@ -48,7 +48,15 @@ impl Row {
 
 fn row(kind: Kind, rights: &'static [Right], body: impl Body + 'static) -> Row {
     let frame = move |number, handle| {
-        try_encode(kind, number, if kind > Kind::Open { handle } else { 0 }, 0, &body).unwrap().freeze()
+        try_encode(
+            kind,
+            number,
+            if kind > Kind::Open && kind != Kind::OpenNear { handle } else { 0 },
+            0,
+            &body,
+        )
+        .unwrap()
+        .freeze()
     };
     Row { kind, rights, frame: Box::new(frame), is_served: |answer| !answer.is_denied }
 }
@@ -64,6 +72,11 @@ fn of_topics(topic_id: u64) -> Vec<Row> {
         row(Kind::Metadata, DESCRIBE, MetadataRequest { topics: None }).lists_orders(),
         row(Kind::DescribeReplicas, &[(Describe, CLUSTER)], DescribeReplicas { topic_id: u64::MAX }),
         row(Kind::Open, DESCRIBE, Open { topic: ORDERS.1.into(), partition: 0 }),
+        row(
+            Kind::OpenNear,
+            DESCRIBE,
+            OpenNear { open: Open { topic: ORDERS.1.into(), partition: 0 }, rack: "a".into() },
+        ),
         row(Kind::ListOffsets, DESCRIBE, ListOffsets { at: Position::End }),
         Row { frame: Box::new(produce), ..row(Kind::Produce, &[(Write, ORDERS)], ()) },
         row(Kind::Fetch, &[(Read, ORDERS)], fetch_from(0)),
@@ -198,6 +211,8 @@ fn of_the_cluster() -> Vec<Row> {
         row(Kind::Operate, ALTER, Operate::Replace { node: 1, by: 2 }),
         row(Kind::Operate, DESCRIBE, Operate::PlanBalance),
         row(Kind::Operate, &[(AlterConfigs, CLUSTER)], Operate::Set(Vec::new())),
+        row(Kind::Mirror, DESCRIBE, MirrorRequest { name: String::new(), action: MirrorAction::Describe }),
+        row(Kind::Mirror, ALTER, MirrorRequest { name: "old".into(), action: MirrorAction::Pause }),
         row(Kind::Upgrade, DESCRIBE, Upgrade { action: UpgradeAction::Describe }),
         row(Kind::Upgrade, ALTER, Upgrade { action: UpgradeAction::Hold }),
         row(Kind::Access, DESCRIBE, AccessRequest::Users),

@@ -24,7 +24,8 @@ impl Disk {
     pub(in super::super) fn space(&self) -> Space {
         let full = if self.faults.full { Some(0) } else { None };
         let total_bytes = self.faults.total_bytes;
-        Space { free_bytes: full.or_else(|| self.room()).unwrap_or(total_bytes / 2), total_bytes }
+        let free_bytes = full.or_else(|| self.room()).unwrap_or(total_bytes / 2);
+        Space { free_bytes, used_bytes: self.used_bytes, total_bytes }
     }
 
     /// By how many bytes files may still grow; `None` is no limit.

@@ -21,6 +21,7 @@ use std::sync::Arc;
 use ringlog_reactor::Notify;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_replication::cluster::command::AccessChanges;
+use ringlog_replication::cluster::settings::{self, Settings};
 use ringlog_replication::levels::Level;
 use ringlog_storage::{make_topic, remove_topic};
 
@@ -275,6 +276,16 @@ impl Controller {
         self.store_cluster(cluster, Space::Reserved).await?;
         publish_access(&self.cores, entries).await;
         Ok(())
+    }
+
+    /// Changes the settings of a node that is alone.
+    pub async fn change_settings(&self, changes: &[(String, Option<String>)]) -> Result<(), TopicError> {
+        let _turn = self.take_turn().await?;
+        let mut cluster = self.metadata.borrow().cluster.clone();
+        settings::change(&mut cluster.settings, changes);
+        let changed = Arc::new(Settings(cluster.settings.clone()));
+        self.store_cluster(cluster, Space::Reserved).await?;
+        Ok(self.change_shards(TopicChange::Settings(changed)).await?)
     }
 
     /// Adds partitions to topics. Those that can have more get them together.

@@ -1,0 +1,71 @@
+//! Asks whole nodes for their disks and mirrors, and answers them. Both sides are on shard 0.
+
+use std::rc::Rc;
+
+use ringlog_broker_base::cores::{CoreMessage, HOME_SHARD};
+use ringlog_broker_base::limits::{HAND_OVER_CHECKED_EVERY, INQUIRY_WITHIN};
+use ringlog_reactor::{mailbox, sleep, spawn, timeout};
+use ringlog_replication::backlog::ENVELOPE;
+use ringlog_replication::levels;
+use ringlog_replication::quorum::voter::NodeId;
+use ringlog_replication::report::{Inquiry, ReportPacket};
+
+use super::metadata_log::METADATA_PARTITION;
+use super::replicas::Replicas;
+use super::role::stored_id;
+use super::session::Session;
+
+impl Replicas {
+    /// Asks a node, which may be this one. `None`: it does not run or answer, or the feature level is too
+    /// low.
+    pub async fn inquire(&self, node: NodeId, inquiry: Inquiry) -> Option<Vec<u8>> {
+        if self.cluster().level < levels::SITES || !self.cluster().is_active(node) {
+            return None;
+        }
+        let ask = async {
+            if node == self.identity.me.node {
+                return self.answer_here(inquiry).await;
+            }
+            self.need_session(node, METADATA_PARTITION);
+            let session = loop {
+                match self.session_with(node) {
+                    Some(session) => break session,
+                    None => sleep(10 * HAND_OVER_CHECKED_EVERY).await,
+                }
+            };
+            let (done, answer) = mailbox::channel(1);
+            let open = self.inquiries.begin(done);
+            send(&session, &ReportPacket::Ask(open.number, inquiry));
+            answer.recv().await
+        };
+        timeout(INQUIRY_WITHIN, ask).await.ok().flatten()
+    }
+
+    async fn answer_here(&self, inquiry: Inquiry) -> Option<Vec<u8>> {
+        let (done, answer) = mailbox::channel(1);
+        self.cores.send(HOME_SHARD, CoreMessage::Inquiry { inquiry, done }).await;
+        answer.recv().await
+    }
+
+    /// Handles the payload of an envelope, if it is a report.
+    pub(super) fn received_report(self: &Rc<Self>, session: &Rc<Session>, payload: &[u8]) {
+        match ReportPacket::decode(payload) {
+            Ok(Some(ReportPacket::Ask(number, inquiry))) => {
+                let (this, session) = (Rc::clone(self), Rc::clone(session));
+                let answer = async move {
+                    if let Some(answer) = this.answer_here(inquiry).await {
+                        send(&session, &ReportPacket::Answered(number, answer));
+                    }
+                };
+                spawn(answer).detach();
+            }
+            Ok(Some(ReportPacket::Answered(number, answer))) => self.inquiries.answered(number, answer),
+            Ok(Some(ReportPacket::HasReaders(id))) => self.follower_has_readers(session, stored_id(id)),
+            Ok(None) | Err(_) => {}
+        }
+    }
+}
+
+pub(super) fn send(session: &Session, packet: &ReportPacket) {
+    session.send_batches(&ENVELOPE, vec![packet.encode().into()]);
+}

@@ -1,0 +1,166 @@
+//! What operators ask of mirrors. It runs on the controller's shard.
+
+use ringlog_broker_base::limits::{MAX_MIRRORS, SOURCE_WITHIN};
+use ringlog_broker_base::metadata::topic::Topic;
+use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_cluster::control::topic_checks::check_alone;
+use ringlog_broker_cluster::inside::Inside;
+use ringlog_protocol::messages::{
+    MirrorAction, MirrorSpec, MirrorStage, MirrorState, MirroredPartition, MirroredTopic,
+};
+use ringlog_reactor::timeout;
+use ringlog_replication::levels;
+
+use super::definition::{Mirror, check};
+use super::progress::PartitionProgress;
+use super::reports::Reports;
+use super::source::Source;
+use super::topics::Plan;
+use crate::ops::access::{Allowed, may};
+use crate::ops::error::TopicError;
+use crate::ops::health::without_hidden_topics;
+use crate::ops::permissions::to;
+use crate::shard::state::Shard;
+
+/// One mirror, or all if the name is empty. One that does not exist is left out.
+pub async fn describe(
+    shard: &Shard,
+    caller: &Caller,
+    _: Allowed<to::DescribeCluster>,
+    name: &str,
+) -> Vec<MirrorState> {
+    shard.decider().catch_up().await;
+    let mut mirrors = shard.with_settings(Mirror::all);
+    mirrors.retain(|mirror| name.is_empty() || mirror.name == name);
+    if mirrors.is_empty() {
+        return Vec::new();
+    }
+    let (reports, may_see) =
+        (Reports::collect(shard).await, |topic: &str| may::<to::DescribeTopic>(shard, caller, topic));
+    let describe = |mirror: &Mirror| {
+        let (reported, table) = (reports.partitions(mirror), shard.topics().borrow());
+        let topic = |topic: &Topic| MirroredTopic {
+            name: topic.name.clone(),
+            partitions: (0..topic.partitions)
+                .map(|number| of_partition(reported.get(&(topic.id, number)).copied()))
+                .collect(),
+        };
+        let waits_for = reports.of(mirror).map(|one| &one.waits_for).find(|words| !words.is_empty());
+        MirrorState {
+            name: mirror.name.clone(),
+            spec: mirror.spec.clone(),
+            stage: mirror.stage,
+            groups: reports.of(mirror).map(|one| one.groups.count).sum(),
+            problems: reports
+                .problems(mirror)
+                .into_iter()
+                .map(|words| without_hidden_topics(words, may_see))
+                .collect(),
+            waits_for: waits_for.map(|words| without_hidden_topics(words, may_see)).unwrap_or_default(),
+            topics: table
+                .iter()
+                .filter(|one| mirror.has(one) && may_see(&one.name))
+                .map(|one| topic(one))
+                .collect(),
+        }
+    };
+    mirrors.iter().map(describe).collect()
+}
+
+fn of_partition(reported: Option<&PartitionProgress>) -> MirroredPartition {
+    MirroredPartition {
+        end: reported.map_or(-1, |one| one.end),
+        source_end: reported.and_then(|one| one.source_end).unwrap_or(-1),
+        lag_ms: reported.map_or(0, |one| one.lag_ms),
+        is_stopped: reported.is_some_and(|one| one.is_stopped),
+        trouble: reported.map(|one| one.trouble.clone()).unwrap_or_default(),
+    }
+}
+
+/// Creates or changes a mirror.
+///
+/// # Errors
+/// If the request is wrong, the source cannot be mirrored, or the change cannot be stored.
+pub async fn change(
+    shard: &Shard,
+    caller: &Caller,
+    _: Allowed<to::ChangeCluster>,
+    name: &str,
+    action: MirrorAction,
+) -> Result<(), TopicError> {
+    let decider = shard.decider();
+    decider.catch_up().await;
+    if !decider.can_mirror().await {
+        return Err(TopicError::LevelTooLow("mirrors need".to_owned(), levels::SITES));
+    }
+    let present = || shard.with_settings(|settings| Mirror::named(settings, name));
+    let (before, refused) = (present(), |why: String| Err(TopicError::Config(why)));
+    let at = |stage, known: &Mirror| Mirror { stage, ..known.clone() };
+    // A cluster that was recovered from a damaged metadata log can have the topics of a mirror, and not itself.
+    let lost = Mirror::new(name, MirrorStage::Ending, MirrorSpec::default());
+    let (verb, next) = match (action, &before) {
+        (MirrorAction::Describe, _) => return Ok(()),
+        (MirrorAction::Create(_), Some(_)) => {
+            return refused(format!("mirror `{name}` exists; `ringlog mirror alter` changes it"));
+        }
+        (MirrorAction::Create(spec), None) => ("create", created(shard, name, spec).await?),
+        (MirrorAction::PromoteNow, None) if shard.topics().borrow().iter().any(|topic| lost.has(topic)) => {
+            ("promote", lost)
+        }
+        (_, None) => {
+            return refused(format!("there is no mirror `{name}`; `ringlog mirror status` lists them"));
+        }
+        (MirrorAction::Promote | MirrorAction::PromoteNow, Some(known))
+            if known.stage == MirrorStage::Ending =>
+        {
+            return Ok(());
+        }
+        (_, Some(known)) if known.stage == MirrorStage::Ending => {
+            return refused(format!("mirror `{name}` copies nothing any more, and ends in a moment"));
+        }
+        (MirrorAction::Alter(spec), Some(known)) => {
+            ("alter", tried(shard, Mirror { spec, ..known.clone() }, false).await?)
+        }
+        (MirrorAction::Pause, Some(known)) => ("pause", at(MirrorStage::Paused, known)),
+        (MirrorAction::Resume, Some(known)) => ("resume", at(MirrorStage::Running, known)),
+        (MirrorAction::Promote, Some(known)) => ("promote", at(MirrorStage::Promoting, known)),
+        (MirrorAction::PromoteNow, Some(known)) => ("promote", at(MirrorStage::Ending, known)),
+    };
+    decider.catch_up().await;
+    if present() != before {
+        return refused(format!("mirror `{name}` was changed meanwhile; see `ringlog mirror status`"));
+    }
+    let from = next.spec.from.join(",");
+    decider.change_entries(vec![next.stored()]).await?;
+    shard.security().audit.changed(caller, verb, format_args!("the mirror {name} of {from}"));
+    Ok(())
+}
+
+async fn created(shard: &Shard, name: &str, spec: MirrorSpec) -> Result<Mirror, TopicError> {
+    if shard.with_settings(Mirror::all).len() >= MAX_MIRRORS {
+        return Err(TopicError::Config(format!(
+            "a cluster has at most {MAX_MIRRORS} mirrors; one can have many topics"
+        )));
+    }
+    tried(shard, Mirror::new(name, MirrorStage::Running, spec), true).await
+}
+
+/// Checks a mirror against its source, and gives it the id of that cluster. A mirror that runs only reports
+/// the topics that it cannot have.
+async fn tried(shard: &Shard, mirror: Mirror, is_new: bool) -> Result<Mirror, TopicError> {
+    check(&mirror.name, &mirror.spec).map_err(TopicError::Config)?;
+    if shard.replicas().is_none() {
+        check_alone(&mirror.spec.settings.iter().cloned().collect())?;
+    }
+    let mut source = Source::new(shard, &mirror);
+    let planned =
+        timeout(2 * SOURCE_WITHIN.0 + SOURCE_WITHIN.0 / 2, Plan::of(shard, &mirror, &mut source)).await;
+    let planned = planned.unwrap_or_else(|_| Err("it does not answer".to_owned()));
+    let plan = planned.map_err(|why| TopicError::Config(format!("the source cannot be mirrored: {why}")))?;
+    plan.check_placement(shard).map_err(TopicError::Config)?;
+    match &plan.obstacles[..] {
+        [only] if is_new => Err(TopicError::Config(only.clone())),
+        [first, more @ ..] if is_new => Err(TopicError::Config(format!("{first} (and {} more)", more.len()))),
+        _ => Ok(Mirror { cluster: plan.cluster, ..mirror }),
+    }
+}

@@ -1,0 +1,365 @@
+//! The copy of one partition, for as long as this node leads it: what to fetch next, and what to do with it.
+//!
+//! Invariants:
+//! - After each change of a leader, on either side, nothing is appended until the source has sent the last
+//!   copied batch again, or has removed it.
+//! - Offsets are only skipped if the source has them and has no records for them, or before the first record.
+//!
+//! Tested by `a_mirror_stops_when_its_source_differs_and_deletes_nothing` and
+//! `a_mirror_begins_where_its_source_does_and_skips_nothing_later`.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use ringlog_broker_base::limits::{
+    FEED_BYTES, MAX_FILLED_OFFSETS, MIRROR_FETCH_WAIT, MIRROR_RETRY_AFTER, SOURCE_QUIET_FOR, SOURCE_SHORT_FOR,
+};
+use ringlog_broker_base::metadata::topic::Topic;
+use ringlog_kafka::Uuid;
+use ringlog_protocol::batch::{BatchError, BatchHeader, split_batches};
+use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::{Instant, now};
+use ringlog_storage::ReadError;
+
+use super::progress::PartitionProgress;
+use crate::ops::import::{ImportError, Importer};
+
+/// What an operator can do about a copy that has stopped.
+const ADVICE: &str = "to copy it again, delete the topic here";
+
+/// The leader of a partition at the source.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct SourceLeader {
+    pub broker: i32,
+    pub epoch: i32,
+    pub topic: Uuid,
+}
+
+/// What a fetch has brought for one partition.
+pub struct Fetched {
+    /// The offset that was asked for.
+    pub from: i64,
+    pub asked_at: Instant,
+    pub batches: Bytes,
+    /// The start and the high watermark of the source.
+    pub range: (i64, i64),
+}
+
+/// The copy of one partition.
+pub struct Copy {
+    pub importer: Importer,
+    pub topic: Arc<Topic>,
+    state: RefCell<State>,
+}
+
+#[derive(Default)]
+struct State {
+    leader: Option<SourceLeader>,
+    /// `None` until the log was read.
+    tail: Option<Tail>,
+    is_compared: bool,
+    /// As in [`Fetched::range`].
+    source: Option<(i64, i64)>,
+    /// When the copy last had all that the source had.
+    complete_at: Option<Instant>,
+    /// The first and the last fetch that have brought nothing, because the copy is complete.
+    quiet: Option<(Instant, Instant)>,
+    short_since: Option<Instant>,
+    retry_at: Option<Instant>,
+    trouble: String,
+    is_stopped: bool,
+}
+
+#[derive(Clone, Copy)]
+struct Tail {
+    end: i64,
+    /// The last batch, if it has records.
+    last: Option<BatchHeader>,
+    /// While the log begins at 0: the offset up to which it has no record. Its start may move up to there.
+    lead_in: Option<i64>,
+}
+
+impl Tail {
+    /// Whether no record was copied yet, so that the copy may begin wherever the source does.
+    fn is_blank(&self) -> bool {
+        self.lead_in == Some(self.end)
+    }
+}
+
+impl Copy {
+    pub fn new(importer: Importer, topic: Arc<Topic>) -> Copy {
+        Copy { importer, topic, state: RefCell::new(State { complete_at: Some(now()), ..State::default() }) }
+    }
+
+    pub fn partition(&self) -> i32 {
+        self.importer.log.id().partition as i32
+    }
+
+    pub fn leader(&self) -> Option<SourceLeader> {
+        self.state.borrow().leader
+    }
+
+    /// Whether the metadata of the source is needed to go on.
+    pub fn needs_leader(&self) -> bool {
+        self.leader().is_none() && !self.state.borrow().is_stopped
+    }
+
+    pub fn set_leader(&self, leader: SourceLeader) {
+        let mut state = self.state.borrow_mut();
+        state.is_compared &= state.leader.replace(leader) == Some(leader);
+    }
+
+    /// The source may have another leader now.
+    pub fn lose_leader(&self, why: &str) {
+        self.state.borrow_mut().leader = None;
+        self.pause(why);
+    }
+
+    /// Fetches nothing for a moment.
+    pub fn pause(&self, why: &str) {
+        let mut state = self.state.borrow_mut();
+        if !state.is_stopped {
+            (state.trouble, state.retry_at, state.quiet) =
+                (why.to_owned(), Some(now() + MIRROR_FETCH_WAIT), None);
+        }
+    }
+
+    /// Copies nothing any more.
+    pub fn stop(&self, why: &str) {
+        let mut state = self.state.borrow_mut();
+        if !std::mem::replace(&mut state.is_stopped, true) {
+            reached("copy of a partition stopped");
+            tracing::error!(
+                topic = self.topic.name,
+                partition = self.partition(),
+                "a mirror has stopped: {why}"
+            );
+            (state.trouble, state.leader, state.quiet) = (format!("{why}; {ADVICE}"), None, None);
+        }
+    }
+
+    /// The offset of the next fetch. `None`: there is to be none now.
+    pub async fn wanted(&self) -> Option<i64> {
+        if self.state.borrow().retry_at.is_some_and(|at| now() < at) {
+            return None;
+        }
+        self.importer.admit().inspect_err(|error| self.pause(&error.to_string())).ok()?;
+        // A full disk removes batches from the end again.
+        let known = self.state.borrow().tail.filter(|tail| tail.end == self.importer.log.log_end());
+        let tail = match known {
+            Some(tail) => tail,
+            None => self.read_tail().await.inspect_err(|error| self.pause(&error.to_string())).ok()?,
+        };
+        let mut state = self.state.borrow_mut();
+        state.tail = Some(tail);
+        state.is_compared =
+            state.is_compared && known.is_some() || tail.last.is_none() || mutant("mirror-skips-compare");
+        Some(match tail.last {
+            Some(last) if !state.is_compared => last.base_offset,
+            _ if tail.is_blank() => tail.end.max(state.source.map_or(0, |(start, _)| start)),
+            _ => tail.end,
+        })
+    }
+
+    async fn read_tail(&self) -> Result<Tail, ReadError> {
+        let log = &self.importer.log;
+        let (start, end) = (log.start_offset(), log.log_end());
+        let headers = async |from, bytes| {
+            let read = if from >= start && from < end {
+                log.read_for_replica(from, bytes).await?.batches
+            } else {
+                Vec::new()
+            };
+            Ok::<_, ReadError>(Vec::from_iter(read.iter().filter_map(|batch| BatchHeader::parse(batch).ok())))
+        };
+        let mut lead_in = 0;
+        while let empty @ [_, ..] = &Vec::from_iter(
+            headers(lead_in, FEED_BYTES).await?.into_iter().take_while(|one| one.record_count == 0),
+        )[..]
+        {
+            lead_in = empty[empty.len() - 1].next_offset();
+        }
+        let last = headers(end - 1, 1).await?.pop().filter(|last| last.record_count > 0);
+        Ok(Tail { end, last, lead_in: (start == 0).then_some(lead_in) })
+    }
+
+    /// The source does not have the offset `from`, and has this range.
+    pub fn out_of_range(&self, from: i64, (start, end): (i64, i64)) {
+        let Some(tail) = self.state.borrow().tail else { return };
+        self.state.borrow_mut().source = Some((start, end));
+        match tail.end {
+            _ if from > end => self.stop_because_short(tail.end, end),
+            copied if copied < start && !tail.is_blank() => {
+                self.stop(&format!(
+                    "the source has removed the offsets {copied} to {} before they were copied",
+                    start - 1
+                ));
+            }
+            _ if from < start => self.state.borrow_mut().is_compared = true,
+            _ => self.pause("the source has refused an offset that it has"),
+        }
+    }
+
+    fn stop_because_short(&self, copied: i64, end: i64) {
+        self.stop(&format!("the source ends at offset {end} and the copy at {copied}, so the source has lost records, as after an unclean election"));
+    }
+
+    /// Appends what is new. `is_wanted` is asked before each batch.
+    pub async fn take(&self, fetched: Fetched, is_wanted: &dyn Fn() -> bool) {
+        let Some(before) = self.state.borrow().tail else { return };
+        let mut tail = before;
+        let taken = self.append(&mut tail, &fetched, is_wanted).await;
+        // After an error it may have appended a part, so it reads the log again.
+        self.state.borrow_mut().tail = taken.is_ok().then_some(tail);
+        self.state.borrow_mut().source = Some(fetched.range);
+        match taken {
+            Ok(()) => self.note_progress(tail.end, tail.end == before.end, &fetched),
+            Err(ImportError::Invalid(why)) => self.stop(&why),
+            Err(ImportError::NotNow(error)) => self.pause(&error.to_string()),
+        }
+    }
+
+    async fn append(
+        &self,
+        tail: &mut Tail,
+        fetched: &Fetched,
+        is_wanted: &dyn Fn() -> bool,
+    ) -> Result<(), ImportError> {
+        let is_compacted = self.importer.log.config().compaction.is_some();
+        let mut is_first = true;
+        for batch in split_batches(&fetched.batches) {
+            let (header, bytes) = match batch {
+                // Kafka cuts the last batch of a reply off.
+                Err(BatchError::Truncated { .. }) if !is_first => break,
+                Err(error) => return Err(unreadable(tail.end.max(fetched.from), &error)),
+                Ok(batch) => batch,
+            };
+            is_first = false;
+            let is_new = header.base_offset >= tail.end;
+            let is_same = match tail.last.filter(|_| !self.state.borrow().is_compared) {
+                Some(last) => is_same(&last, &header, is_compacted),
+                None => is_new || header.record_count == 0,
+            };
+            if !is_same {
+                let why = format!(
+                    "the source has other records at offset {} than the copy, as after an unclean election",
+                    header.base_offset
+                );
+                return Err(ImportError::Invalid(why));
+            }
+            self.state.borrow_mut().is_compared = true;
+            self.fill(tail, if is_new { header.base_offset } else { header.next_offset() }, is_wanted)
+                .await?;
+            if is_new {
+                let appended =
+                    self.importer.append(&header, &fetched.batches.slice_ref(bytes), is_wanted).await;
+                appended.map_err(|error| {
+                    if let ImportError::Invalid(why) = error { unreadable(tail.end, &why) } else { error }
+                })?;
+                // The source may begin inside of this batch.
+                tail.lead_in = if tail.is_blank() { Some(tail.end.max(fetched.from)) } else { tail.lead_in };
+                (tail.end, tail.last) =
+                    (header.next_offset(), Some(header).filter(|last| last.record_count > 0));
+            }
+        }
+        // A source without any record still has its offsets.
+        if is_first && tail.is_blank() { self.fill(tail, fetched.from, is_wanted).await } else { Ok(()) }
+    }
+
+    async fn fill(
+        &self,
+        tail: &mut Tail,
+        until: i64,
+        is_wanted: &dyn Fn() -> bool,
+    ) -> Result<(), ImportError> {
+        if until - tail.end > MAX_FILLED_OFFSETS {
+            return Err(ImportError::Invalid(format!(
+                "the source has no records from offset {} to {until}, which is too far",
+                tail.end
+            )));
+        }
+        if until > tail.end {
+            reached("offsets without records filled");
+            self.importer.fill(tail.end, until, is_wanted).await?;
+            *tail = Tail {
+                end: until,
+                last: None,
+                lead_in: if tail.is_blank() { Some(until) } else { tail.lead_in },
+            };
+        }
+        Ok(())
+    }
+
+    fn note_progress(
+        &self,
+        copied: i64,
+        is_unchanged: bool,
+        &Fetched { asked_at, range: (_, end), .. }: &Fetched,
+    ) {
+        let mut state = self.state.borrow_mut();
+        if state.is_stopped {
+            return;
+        }
+        let is_complete = state.is_compared && copied == end;
+        state.trouble.clear();
+        state.complete_at = if is_complete { Some(now()) } else { state.complete_at };
+        state.quiet =
+            (is_complete && is_unchanged).then(|| (state.quiet.map_or(now(), |(first, _)| first), asked_at));
+        state.short_since = (end < copied).then(|| state.short_since.unwrap_or_else(now));
+        if state.short_since.is_some_and(|since| now() - since > SOURCE_SHORT_FOR) {
+            drop(state);
+            self.stop_because_short(copied, end);
+        }
+    }
+
+    /// The offset at which the log is to begin, as that of the source does, if it does not yet.
+    pub fn due_start(&self) -> Option<i64> {
+        let (state, log) = (self.state.borrow(), &self.importer.log);
+        let start = state.tail?.lead_in?.min(state.source?.0);
+        (log.start_offset() == 0 && (1..=log.high_watermark()).contains(&start)).then_some(start)
+    }
+
+    /// The start has moved, so from now on no offset is skipped.
+    pub fn note_start(&self) {
+        self.state.borrow_mut().tail.iter_mut().for_each(|tail| tail.lead_in = None);
+    }
+
+    pub fn progress(&self) -> PartitionProgress {
+        let (state, log) = (self.state.borrow(), &self.importer.log);
+        let lag = state.complete_at.map_or(Duration::ZERO, |at| now() - at);
+        let is_quiet =
+            state.quiet.is_some_and(|(first, last)| last.saturating_since(first) >= SOURCE_QUIET_FOR);
+        PartitionProgress {
+            topic: log.id().topic,
+            partition: log.id().partition,
+            end: log.high_watermark(),
+            source_end: state.source.map(|(_, end)| end),
+            // A fetch that waits for records has lost no time.
+            lag_ms: if lag < MIRROR_RETRY_AFTER { 0 } else { lag.as_millis() as u64 },
+            is_stopped: state.is_stopped,
+            trouble: state.trouble.clone(),
+            is_quiet: is_quiet && lag < 2 * MIRROR_RETRY_AFTER && self.due_start().is_none(),
+            is_committed: self.importer.is_committed(),
+            has_open_transaction: !log.open_transactions().is_empty(),
+        }
+    }
+}
+
+fn unreadable(offset: i64, why: &dyn std::fmt::Display) -> ImportError {
+    ImportError::Invalid(format!("the batch at offset {offset} of the source cannot be copied: {why}"))
+}
+
+/// Whether the first batch that the source sends for the offset of the last copied one is that batch.
+/// Compaction removes batches and records on both sides, and keeps the offsets and the producer of a batch
+/// that stays.
+fn is_same(ours: &BatchHeader, theirs: &BatchHeader, is_compacted: bool) -> bool {
+    let frame =
+        |one: &BatchHeader| (one.base_offset, one.last_offset_delta, one.producer_id, one.base_sequence);
+    let is_whole = |one: &BatchHeader| one.record_count > one.last_offset_delta && !one.has_delete_horizon();
+    let is_gone = theirs.record_count == 0 || theirs.base_offset >= ours.next_offset();
+    let may_differ =
+        is_compacted && !(is_whole(ours) && is_whole(theirs) && ours.attributes == theirs.attributes);
+    is_compacted && is_gone || frame(ours) == frame(theirs) && (ours.crc == theirs.crc || may_differ)
+}

@@ -1,0 +1,166 @@
+//! A mirror as the settings of the cluster have it.
+
+use std::collections::BTreeMap;
+
+use regex::Regex;
+use ringlog_broker_base::config::NodeAddress;
+use ringlog_broker_base::limits::MAX_MIRROR_NAME_BYTES;
+use ringlog_broker_base::metadata::topic::Topic;
+use ringlog_broker_base::metadata::topic_config::{MIRROR_NAME, check_new, is_of_mirror, partition_config};
+use ringlog_protocol::messages::{MirrorSpec, MirrorStage};
+use ringlog_replication::cluster::settings::{MIRRORS, Settings, mirror_key};
+use serde::{Deserialize, Serialize};
+
+/// A mirror as the settings of the cluster have it, in JSON.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Mirror {
+    #[serde(skip)]
+    pub name: String,
+    /// Grows with each change. The shards then begin again, and their reports name it.
+    pub revision: u64,
+    #[serde(with = "Stage")]
+    pub stage: MirrorStage,
+    /// The id of the source cluster.
+    pub cluster: String,
+    #[serde(with = "Spec")]
+    pub spec: MirrorSpec,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "MirrorStage", rename_all = "lowercase")]
+enum Stage {
+    Running,
+    Paused,
+    Promoting,
+    Ending,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "MirrorSpec")]
+struct Spec {
+    from: Vec<String>,
+    topics: String,
+    groups: String,
+    properties: String,
+    copies_acls: bool,
+    settings: Vec<(String, String)>,
+}
+
+impl Mirror {
+    pub fn new(name: &str, stage: MirrorStage, spec: MirrorSpec) -> Mirror {
+        Mirror { name: name.to_owned(), revision: 0, stage, cluster: String::new(), spec }
+    }
+
+    /// All mirrors, in the order of their names.
+    pub fn all(settings: &Settings) -> Vec<Mirror> {
+        settings.under(MIRRORS).filter_map(|(name, _)| Mirror::named(settings, name)).collect()
+    }
+
+    pub fn named(settings: &Settings, name: &str) -> Option<Mirror> {
+        let stored: Mirror = serde_json::from_str(settings.0.get(&mirror_key(name))?).ok()?;
+        Some(Mirror { name: name.to_owned(), ..stored })
+    }
+
+    /// The change of the settings that stores its next revision.
+    pub fn stored(self) -> (String, Option<String>) {
+        let next = Mirror { revision: self.revision + 1, ..self };
+        (mirror_key(&next.name), Some(serde_json::to_string(&next).expect("it has only texts and numbers")))
+    }
+
+    /// Whether it writes to this topic.
+    pub fn has(&self, topic: &Topic) -> bool {
+        topic.config.get(MIRROR_NAME) == Some(&self.name)
+    }
+}
+
+/// A regular expression for whole names. Commas outside of brackets separate alternatives, as in MirrorMaker.
+pub fn pattern(text: &str) -> Result<Regex, String> {
+    let mut depth = 0;
+    let is_separator = |letter| {
+        depth += i32::from("({[".contains(letter)) - i32::from(")}]".contains(letter));
+        letter == ',' && depth == 0
+    };
+    let alternatives = Vec::from_iter(text.split(is_separator).map(str::trim)).join("|");
+    // On its own first, because a stray bracket could close the group around it.
+    Regex::new(&alternatives).and_then(|_| Regex::new(&format!("^(?:{alternatives})$"))).map_err(|error| {
+        let why = error.to_string().lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned();
+        format!("`{text}` is not a regular expression ({why}); `.*` is any name, and `orders.*` each that begins so")
+    })
+}
+
+fn is_plain(name: &str) -> bool {
+    let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
+    (1..=MAX_MIRROR_NAME_BYTES).contains(&name.len())
+        && name.chars().all(is_allowed)
+        && !name.starts_with(['.', '-'])
+}
+
+/// Checks what a client wants, as far as that is possible without the source.
+pub fn check(name: &str, spec: &MirrorSpec) -> Result<(), String> {
+    if !is_plain(name) {
+        return Err(format!(
+            "the name of a mirror has up to {MAX_MIRROR_NAME_BYTES} letters, digits, `-`, `_` and `.`, such as `from-kafka`"
+        ));
+    }
+    if spec.from.is_empty() || spec.topics.trim().is_empty() {
+        return Err("a mirror needs the address of its source, and a pattern for its topics".to_owned());
+    }
+    if let Some(wrong) = spec.from.iter().find(|address| address.parse::<NodeAddress>().is_err()) {
+        return Err(format!("`{wrong}` is no address; write HOST:PORT, such as kafka-1.example.com:9092"));
+    }
+    if !spec.properties.is_empty() && !is_plain(&spec.properties) {
+        return Err(
+            "name the file of properties without a directory; each broker reads it in its --mirror-dir"
+                .to_owned(),
+        );
+    }
+    pattern(&spec.topics).and(pattern(&spec.groups))?;
+    let settings = BTreeMap::from_iter(spec.settings.iter().cloned());
+    if let Some(key) = settings.keys().find(|key| is_of_mirror(key)) {
+        return Err(format!("the mirror sets `{key}` itself"));
+    }
+    partition_config(&settings).and_then(|_| check_new(&settings))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pattern_is_for_whole_names_and_may_be_a_list() {
+        let list = pattern("orders.*, a{1,2},users").unwrap();
+        assert_eq!(
+            ["orders.eu", "aa", "users", "old-orders", "users2"].map(|name| list.is_match(name)),
+            [true, true, true, false, false]
+        );
+        assert!(pattern("*").unwrap_err().contains("`.*` is any name") && pattern("a)|(b").is_err());
+    }
+
+    /// Data directories and other releases have this text.
+    #[test]
+    fn the_stored_form_stays_the_same() {
+        let spec = MirrorSpec { from: vec!["a:1".into()], topics: ".*".into(), ..MirrorSpec::default() };
+        let mirror =
+            Mirror { name: "m".into(), revision: 1, stage: MirrorStage::Paused, cluster: "c".into(), spec };
+        let (key, text) = mirror.clone().stored();
+        let spec =
+            r#"{"from":["a:1"],"topics":".*","groups":"","properties":"","copies_acls":false,"settings":[]}"#;
+        assert_eq!(text, Some(format!(r#"{{"revision":2,"stage":"paused","cluster":"c","spec":{spec}}}"#)));
+        assert_eq!(Mirror::all(&Settings([(key, text.unwrap())].into())), [Mirror { revision: 2, ..mirror }]);
+    }
+
+    #[test]
+    fn a_file_of_properties_is_only_in_its_directory() {
+        for (file, is_valid) in
+            [("kafka.properties", true), ("/etc/shadow", false), ("../x", false), ("..", false)]
+        {
+            let spec = MirrorSpec {
+                from: vec!["a:1".into()],
+                topics: "t".into(),
+                properties: file.into(),
+                ..MirrorSpec::default()
+            };
+            assert_eq!(check("m", &spec).is_ok(), is_valid, "{file}");
+        }
+    }
+}

@@ -1,0 +1,179 @@
+//! Copies the offsets of groups. Each node does that for the groups that it coordinates, on shard 0.
+//!
+//! Invariant: no copied offset is after the end of the copy. The source may be lost before the records up to
+//! there arrive, and other records would get their offsets. Tested by
+//! `a_group_goes_on_after_a_lost_source_and_skips_no_record`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use ringlog_broker_base::limits::{MAX_METADATA_BYTES, MIRROR_LOOKS_EVERY, MIRROR_RETRY_AFTER};
+use ringlog_kafka::Code;
+use ringlog_kafka::group_log::Committed;
+use ringlog_kafka::messages::{ListGroupsRequest, OffsetFetchRequest};
+use ringlog_protocol::internal_topics::GROUPS_TOPIC;
+use ringlog_protocol::messages::MirrorStage;
+use ringlog_reactor::marks::mutant;
+use ringlog_reactor::{sleep, wall_clock_ms};
+use ringlog_storage::PartitionId;
+
+use super::definition::pattern;
+use super::link::{Link, check};
+use super::progress::GroupProgress;
+use super::registry::{Part, Run};
+use super::source::Source;
+use crate::coordinators::groups::coordinator::GroupCoordinator;
+use crate::coordinators::offsets::store_copied;
+use crate::coordinators::registry::{Coordinators, create_logs};
+use crate::coordinators::topic_id::uuid_of;
+use crate::ops::backlogs::ends;
+use crate::ops::error::ErrorKind;
+use crate::ops::owners::{is_elsewhere, log_of, named};
+
+/// So many groups are asked for without a wait between them.
+const AT_ONCE: usize = 100;
+
+/// The offsets of one group with their metadata, by the partitions here.
+type Offsets = BTreeMap<PartitionId, (i64, String)>;
+type ByGroup = BTreeMap<String, Offsets>;
+
+/// Runs for as long as this revision of the mirror does.
+pub async fn follow(run: Rc<Run>) {
+    let (mut source, mut stored, mut before) = (Source::new(&run.shard, &run.mirror), ByGroup::new(), None);
+    for round in (1..).take_while(|_| run.is_current()) {
+        create_logs(&run.shard, GROUPS_TOPIC).await;
+        let all = named(&run.shard, GROUPS_TOPIC).into_iter();
+        let all = all.flat_map(|topic| {
+            (0..topic.partitions).map(move |partition| PartitionId { topic: topic.id, partition })
+        });
+        let logs = BTreeSet::from_iter(all.filter(|id| !is_elsewhere(&run.shard, *id)));
+        let (found, mut problems) = read(&run, &mut source, &logs).await;
+        problems.extend(store(&run, &found, &mut stored).await);
+        let changed = found.iter().find(|(name, offsets)| {
+            before.as_ref().and_then(|all: &ByGroup| all.get(*name)) != Some(offsets)
+        });
+        let unsettled = match changed {
+            _ if !problems.is_empty() => problems[0].clone(),
+            Some((name, _)) if before.is_some() => {
+                format!("group `{name}` still commits at the source; stop its consumers there")
+            }
+            _ if before.is_none() => "the offsets of the groups are being copied".to_owned(),
+            _ => String::new(),
+        };
+        run.groups.replace(GroupProgress {
+            count: found.len() as u32,
+            round,
+            logs: logs.len() as u32,
+            unsettled,
+        });
+        run.note(
+            Part::Groups,
+            problems.iter().map(|why| format!("the offsets of groups are not copied: {why}")).collect(),
+        );
+        before = Some(found);
+        sleep(if run.mirror.stage == MirrorStage::Promoting {
+            MIRROR_RETRY_AFTER
+        } else {
+            MIRROR_LOOKS_EVERY
+        })
+        .await;
+    }
+}
+
+/// The offsets at the source of the groups that belong into these logs, and what has failed.
+async fn read(run: &Run, source: &mut Source, logs: &BTreeSet<PartitionId>) -> (ByGroup, Vec<String>) {
+    let (mut found, mut problems) = (ByGroup::new(), Vec::new());
+    if let Err(why) = source.metadata(Some(Vec::new())).await {
+        return (found, vec![why]);
+    }
+    for address in source.brokers.clone().values() {
+        problems
+            .extend(source.at(address, async |link| read_at(run, link, logs, &mut found).await).await.err());
+    }
+    (found, problems)
+}
+
+/// A broker lists the groups that it coordinates.
+async fn read_at(
+    run: &Run,
+    link: &mut Link,
+    logs: &BTreeSet<PartitionId>,
+    found: &mut ByGroup,
+) -> Result<(), String> {
+    let (listed, wanted) =
+        (link.ask(0..=4, ListGroupsRequest::default()).await?, pattern(&run.mirror.spec.groups)?);
+    check(listed.error_code)?;
+    let is_here = |name: &str| log_of(&run.shard, GROUPS_TOPIC, name).is_ok_and(|(_, id)| logs.contains(&id));
+    let groups =
+        listed.groups.iter().filter(|group| !["share", "connect"].contains(&group.protocol_type.as_str()));
+    let names = groups
+        .map(|group| &group.group_id)
+        .filter(|name| !name.is_empty() && wanted.is_match(name) && is_here(name));
+    let requests = Vec::from_iter(
+        names.map(|name| OffsetFetchRequest::default().with_group_id(name.clone()).with_topics(None)),
+    );
+    let mut outcome = Ok(());
+    for some in requests.chunks(AT_ONCE) {
+        for (request, reply) in some.iter().zip(link.ask_all(5..=7, some).await?) {
+            let (name, mut offsets) = (request.group_id.to_string(), Offsets::new());
+            if reply.error_code != Code::GroupIdNotFound.code() {
+                outcome =
+                    outcome.and(check(reply.error_code).map_err(|why| format!("group `{name}`: {why}")));
+            }
+            for topic in reply.topics {
+                let Some(here) = named(&run.shard, &topic.name).filter(|here| run.mirror.has(here)) else {
+                    continue;
+                };
+                for one in
+                    topic.partitions.iter().filter(|one| one.error_code == 0 && one.committed_offset >= 0)
+                {
+                    let metadata = one.metadata.as_deref().filter(|text| text.len() <= MAX_METADATA_BYTES);
+                    let id = PartitionId { topic: here.id, partition: one.partition_index as u32 };
+                    if id.partition < here.partitions {
+                        offsets.insert(id, (one.committed_offset, metadata.unwrap_or_default().to_owned()));
+                    }
+                }
+            }
+            found.extend((!offsets.is_empty()).then_some((name, offsets)));
+        }
+    }
+    outcome
+}
+
+/// Stores the offsets that differ from those of the last time. Returns what has failed.
+async fn store(run: &Run, found: &ByGroup, stored: &mut ByGroup) -> Vec<String> {
+    stored.retain(|name, _| found.contains_key(name));
+    let changed = Vec::from_iter(found.iter().filter(|(name, offsets)| stored.get(*name) != Some(offsets)));
+    let ids = BTreeSet::from_iter(changed.iter().flat_map(|(_, offsets)| offsets.keys().copied()));
+    let (ends, mut problems) = (ends(&run.shard, ids.into_iter()).await, Vec::new());
+    for (name, offsets) in changed.into_iter().take_while(|_| run.is_current()) {
+        let within_copy = |(id, (offset, metadata)): (&PartitionId, &(i64, String))| {
+            let end = if mutant("offset-after-copy") { i64::MAX } else { *ends.get(id)? };
+            Some((*id, (end.min(*offset), metadata.clone())))
+        };
+        let new = Offsets::from_iter(offsets.iter().filter_map(within_copy));
+        let is_complete = new.len() == offsets.len();
+        match store_one(run, name, &new).await {
+            Ok(()) if is_complete => drop(stored.insert(name.clone(), new)),
+            Ok(()) => problems.push(format!("group `{name}`: a partition has no leader here")),
+            // Its consumers have moved here.
+            Err(ErrorKind::GroupInUse) => {}
+            Err(error) => problems.push(format!("group `{name}`: {error}")),
+        }
+    }
+    problems
+}
+
+async fn store_one(run: &Run, name: &str, offsets: &Offsets) -> Result<(), ErrorKind> {
+    let committed = |(id, (offset, metadata)): (&PartitionId, &(i64, String))| {
+        let place = (run.shard.topics().borrow().find(id.topic)?.name.clone(), id.partition as i32);
+        let (topic, offset, metadata) = (uuid_of(id.topic), *offset, metadata.clone());
+        Some((place, Committed { topic, offset, leader_epoch: -1, metadata, committed_ms: wall_clock_ms() }))
+    };
+    let (offsets, name) = (Vec::from_iter(offsets.iter().filter_map(committed)), name.to_owned());
+    let (core, _) = log_of(&run.shard, GROUPS_TOPIC, &name)?;
+    let store = async move |all: Rc<Coordinators<GroupCoordinator>>| {
+        store_copied(&*all.of(&name).await?, &name, offsets).await
+    };
+    run.shard.cores().call(core, store).await.unwrap_or(Err(ErrorKind::NotCoordinator))
+}

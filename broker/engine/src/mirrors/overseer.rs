@@ -1,0 +1,167 @@
+//! The part of a mirror that one node does for all: topics, ACLs, and the steps of a promotion.
+//!
+//! A promotion has two stages. In the first, everything is still copied, so it can be cancelled. In the
+//! second, nothing is, and the leaders abort open transactions. Only then do the topics accept producers.
+//!
+//! Invariant: the first stage ends only when each partition and each group has what the source has, and the
+//! source is quiet. Tested by `a_promotion_waits_for_the_source_and_a_group_goes_on_where_it_was`.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use ringlog_broker_base::limits::{MIRROR_LOOKS_EVERY, MIRROR_RETRY_AFTER};
+use ringlog_broker_base::metadata::topic::Alteration;
+use ringlog_broker_base::metadata::topic_config::{MIRROR_NAME, MIRROR_SOURCE};
+use ringlog_broker_cluster::inside::Inside;
+use ringlog_protocol::internal_topics::GROUPS_TOPIC;
+use ringlog_protocol::messages::MirrorStage;
+use ringlog_reactor::marks::mutant;
+use ringlog_reactor::sleep;
+use ringlog_replication::cluster::settings::mirror_key;
+
+use super::acls;
+use super::definition::Mirror;
+use super::progress::PartitionProgress;
+use super::registry::{Part, Run};
+use super::reports::Reports;
+use super::source::Source;
+use super::topics::Plan;
+use crate::ops::owners::named;
+
+/// Runs on shard 0 of each node, and works while that node is in charge.
+pub async fn oversee(run: Rc<Run>) {
+    let (mut source, mut rounds) = (Source::new(&run.shard, &run.mirror), None);
+    while run.is_current() {
+        let (decider, stage) = (run.shard.decider(), run.mirror.stage);
+        if decider.is_in_charge() {
+            decider.catch_up().await;
+        }
+        let step = match stage {
+            _ if !decider.is_in_charge() || !run.is_in_settings() => {
+                [Part::Topics, Part::Acls].into_iter().for_each(|part| run.note(part, Vec::new()));
+                Err(String::new())
+            }
+            MirrorStage::Ending => end(&run).await,
+            MirrorStage::Promoting => promote(&run, &mut source, &mut rounds).await,
+            MirrorStage::Running | MirrorStage::Paused => {
+                follow(&run, &mut source).await.map_err(|_| String::new())
+            }
+        };
+        run.waits_for.replace(step.err().unwrap_or_default());
+        sleep(if stage == MirrorStage::Running && decider.is_in_charge() {
+            MIRROR_LOOKS_EVERY
+        } else {
+            MIRROR_RETRY_AFTER / 2
+        })
+        .await;
+    }
+}
+
+/// Makes topics and ACLs like those of the source. The error says why they were not so before.
+async fn follow(run: &Run, source: &mut Source) -> Result<(), String> {
+    let plan = Plan::of(&run.shard, &run.mirror, source).await;
+    let plan =
+        plan.inspect_err(|why| run.note(Part::Topics, vec![format!("the source cannot be read: {why}")]))?;
+    let was_complete = plan.is_empty();
+    let mut problems = if run.is_in_settings() { plan.carry_out(&run.shard).await } else { Vec::new() };
+    run.note(Part::Topics, problems.clone());
+    let of_acls = acls::follow(run, source).await.err().map(|why| format!("the ACLs are not copied: {why}"));
+    run.note(Part::Acls, Vec::from_iter(of_acls.clone()));
+    problems.extend(
+        of_acls
+            .into_iter()
+            .chain((!was_complete).then(|| "the topics are changing at the source".to_owned())),
+    );
+    problems.into_iter().next().map_or(Ok(()), Err)
+}
+
+/// The first stage. `rounds` has the round of each node's groups when all partitions were first complete.
+async fn promote(
+    run: &Run,
+    source: &mut Source,
+    rounds: &mut Option<BTreeMap<u32, u64>>,
+) -> Result<(), String> {
+    let earlier = rounds.take();
+    follow(run, source).await?;
+    let reports = Reports::collect(&run.shard).await;
+    check_partitions(run, &reports, |one| match one.source_end {
+        _ if !one.trouble.is_empty() => Some(one.trouble.clone()),
+        Some(end) if end > one.end => Some(format!("{} offsets are left to copy", end - one.end)),
+        _ if !one.is_quiet && !mutant("promote-does-not-wait") => {
+            Some("the source was written to a moment ago; stop its producers".to_owned())
+        }
+        _ if one.has_open_transaction => {
+            Some("a transaction is open; the source ends it at its time-out".to_owned())
+        }
+        _ => None,
+    })?;
+    if !run.mirror.spec.groups.is_empty() {
+        let nodes = Vec::from_iter(reports.of(&run.mirror).filter(|one| one.groups.round > 0));
+        let first = rounds.insert(earlier.unwrap_or_default());
+        // The round that was going on then may have cut offsets to an earlier end.
+        let late = nodes
+            .iter()
+            .filter(|one| one.groups.round < *first.entry(one.node).or_insert(one.groups.round) + 2)
+            .count();
+        if let Some(unsettled) = nodes.iter().map(|one| &one.groups.unsettled).find(|why| !why.is_empty()) {
+            return Err(unsettled.clone());
+        }
+        let logs = named(&run.shard, GROUPS_TOPIC).map(|topic| topic.partitions);
+        if late > 0 || Some(nodes.iter().map(|one| one.groups.logs).sum()) != logs {
+            return Err("the offsets of the groups are being copied".to_owned());
+        }
+    }
+    change(run, vec![Mirror { stage: MirrorStage::Ending, ..run.mirror.clone() }.stored()]).await
+}
+
+/// Fails for the first partition that has not reported, is not committed, or has another obstacle.
+fn check_partitions(
+    run: &Run,
+    reports: &Reports,
+    obstacle: impl Fn(&PartitionProgress) -> Option<String>,
+) -> Result<(), String> {
+    let reported = reports.partitions(&run.mirror);
+    for topic in run.topics() {
+        for partition in 0..topic.partitions {
+            let why = match reported.get(&(topic.id, partition)) {
+                Some(one) => obstacle(one)
+                    .or_else(|| (!one.is_committed).then(|| "its replicas are storing it".to_owned())),
+                None => Some("its leader has not reported yet".to_owned()),
+            };
+            why.map_or(Ok(()), |why| Err(format!("partition {partition} of topic `{}`: {why}", topic.name)))?;
+        }
+    }
+    Ok(())
+}
+
+/// The second stage.
+async fn end(run: &Run) -> Result<(), String> {
+    let reports = Reports::collect(&run.shard).await;
+    check_partitions(run, &reports, |one| {
+        (one.has_open_transaction && !mutant("promote-leaves-open"))
+            .then(|| format!("its open transactions are being aborted {}", one.trouble))
+    })?;
+    let changes = [MIRROR_NAME, MIRROR_SOURCE].map(|key| (key.to_owned(), None)).to_vec();
+    let released = Vec::from_iter(
+        run.topics().iter().map(|topic| Alteration { name: topic.name.clone(), changes: changes.clone() }),
+    );
+    if !released.is_empty() && run.is_in_settings() {
+        let results = run.shard.decider().alter_topics(&released).await;
+        results.into_iter().collect::<Result<(), _>>().map_err(|error| error.to_string())?;
+    }
+    let prefix = acls::prefix(&run.mirror.name);
+    let of_acls = run.shard.with_settings(|settings| {
+        Vec::from_iter(settings.under(&prefix).map(|(key, _)| format!("{prefix}{key}")))
+    });
+    change(run, of_acls.into_iter().chain([mirror_key(&run.mirror.name)]).map(|key| (key, None)).collect())
+        .await?;
+    tracing::info!(mirror = run.mirror.name, "a mirror was promoted: its topics accept producers");
+    Ok(())
+}
+
+async fn change(run: &Run, changes: Vec<(String, Option<String>)>) -> Result<(), String> {
+    if !run.is_in_settings() {
+        return Err(String::new());
+    }
+    run.shard.decider().change_entries(changes).await.map_err(|error| error.to_string())
+}

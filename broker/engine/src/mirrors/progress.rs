@@ -1,0 +1,50 @@
+//! How far one shard is with a mirror.
+
+use serde::{Deserialize, Serialize};
+
+/// What one shard does for one revision of a mirror. Nodes of other releases read it, as JSON.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Progress {
+    pub mirror: String,
+    pub revision: u64,
+    pub node: u32,
+    pub partitions: Vec<PartitionProgress>,
+    /// Only on shard 0.
+    pub groups: GroupProgress,
+    pub problems: Vec<String>,
+    /// Only at the node that ends the mirror: what that waits for.
+    pub waits_for: String,
+}
+
+/// A partition that the shard leads.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PartitionProgress {
+    pub topic: u64,
+    pub partition: u32,
+    /// The high watermark of the copy.
+    pub end: i64,
+    pub source_end: Option<i64>,
+    pub lag_ms: u64,
+    pub is_stopped: bool,
+    pub trouble: String,
+    /// The copy is complete, and the source has had no new record for a while.
+    pub is_quiet: bool,
+    pub is_committed: bool,
+    pub has_open_transaction: bool,
+}
+
+/// The last round of a node for the offsets of groups.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct GroupProgress {
+    /// The groups with offsets in the mirror's topics.
+    pub count: u32,
+    /// The number of the round, from 1.
+    pub round: u64,
+    /// How many logs of groups the node has led.
+    pub logs: u32,
+    /// For people: why the offsets may not be final. Empty if they are as in the round before.
+    pub unsettled: String,
+}

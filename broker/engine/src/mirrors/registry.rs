@@ -1,0 +1,102 @@
+//! The mirrors of a shard. Without any, nothing here runs.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use ringlog_broker_base::limits::MAX_MIRROR_PROBLEMS;
+use ringlog_broker_base::metadata::topic::Topic;
+use ringlog_storage::PartitionId;
+
+use super::copy::Copy;
+use super::definition::Mirror;
+use super::progress::{GroupProgress, Progress};
+use crate::shard::state::Shard;
+
+/// The mirrors of a shard.
+pub struct Mirrors {
+    pub(super) shard: Rc<Shard>,
+    pub(super) runs: RefCell<Vec<Rc<Run>>>,
+}
+
+/// What a mirror copies besides records.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Part {
+    Topics,
+    Acls,
+    Groups,
+}
+
+/// One revision of a mirror, on one shard.
+pub(super) struct Run {
+    pub shard: Rc<Shard>,
+    pub mirror: Mirror,
+    /// Those that the shard leads.
+    pub partitions: RefCell<BTreeMap<PartitionId, Rc<Copy>>>,
+    pub groups: RefCell<GroupProgress>,
+    pub waits_for: RefCell<String>,
+    problems: RefCell<BTreeMap<Part, Vec<String>>>,
+    pub has_ended: Cell<bool>,
+}
+
+impl Mirrors {
+    pub fn new(shard: &Rc<Shard>) -> Rc<Mirrors> {
+        Rc::new(Mirrors { shard: Rc::clone(shard), runs: RefCell::default() })
+    }
+
+    /// How far this shard is with each mirror.
+    pub fn progress(&self) -> Vec<Progress> {
+        let of_run = |run: &Rc<Run>| Progress {
+            mirror: run.mirror.name.clone(),
+            revision: run.mirror.revision,
+            node: self.shard.node().number,
+            partitions: run.partitions.borrow().values().map(|copy| copy.progress()).collect(),
+            groups: run.groups.borrow().clone(),
+            problems: run.problems.borrow().values().flatten().cloned().collect(),
+            waits_for: run.waits_for.borrow().clone(),
+        };
+        self.runs.borrow().iter().map(of_run).collect()
+    }
+}
+
+impl Run {
+    pub fn new(shard: &Rc<Shard>, mirror: Mirror) -> Rc<Run> {
+        let (partitions, groups, waits_for, problems, has_ended) = Default::default();
+        Rc::new(Run { shard: Rc::clone(shard), mirror, partitions, groups, waits_for, problems, has_ended })
+    }
+
+    pub fn is_current(&self) -> bool {
+        !self.has_ended.get() && !self.shard.is_stopping()
+    }
+
+    /// As [`Run::is_current`], by the settings themselves. They change a moment before the run ends.
+    pub fn is_in_settings(&self) -> bool {
+        self.shard.with_settings(|settings| Mirror::named(settings, &self.mirror.name)).as_ref()
+            == Some(&self.mirror)
+    }
+
+    pub fn copies(&self) -> Vec<Rc<Copy>> {
+        self.partitions.borrow().values().cloned().collect()
+    }
+
+    /// All topics of the mirror.
+    pub fn topics(&self) -> Vec<Arc<Topic>> {
+        self.shard.topics().borrow().iter().filter(|topic| self.mirror.has(topic)).cloned().collect()
+    }
+
+    /// Replaces the problems of a part, and logs the new ones.
+    pub fn note(&self, part: Part, mut problems: Vec<String>) {
+        if problems.len() > MAX_MIRROR_PROBLEMS {
+            let more = problems.drain(MAX_MIRROR_PROBLEMS..).count();
+            problems.push(format!("and {more} more problems"));
+        }
+        let mut all = self.problems.borrow_mut();
+        let known = all.entry(part).or_default();
+        problems
+            .iter()
+            .filter(|one| !known.contains(one))
+            .for_each(|new| tracing::warn!(mirror = self.mirror.name, "{new}"));
+        *known = problems;
+    }
+}

@@ -1,0 +1,63 @@
+//! Collects the progress of the mirrors from all shards and nodes, on shard 0.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use futures_util::future::join_all;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_replication::report::Inquiry;
+
+use super::definition::Mirror;
+use super::progress::{PartitionProgress, Progress};
+use super::registry::Mirrors;
+use crate::shard::state::Shard;
+
+/// The reports of all shards of this node, as the answer to an inquiry.
+pub async fn of_node(_: ByBroker, shard: &Shard) -> Vec<u8> {
+    serde_json::to_vec(&of_shards(shard).await).expect("it has only texts and numbers")
+}
+
+async fn of_shards(shard: &Shard) -> Vec<Progress> {
+    let mut all = Vec::new();
+    for core in 0..shard.cores().count() {
+        all.extend(
+            shard
+                .cores()
+                .call(core, async |mirrors: Rc<Mirrors>| mirrors.progress())
+                .await
+                .unwrap_or_default(),
+        );
+    }
+    all
+}
+
+/// The reports of all nodes that answer.
+pub(super) struct Reports(Vec<Progress>);
+
+impl Reports {
+    /// Asks all nodes. Only on shard 0.
+    pub async fn collect(shard: &Shard) -> Reports {
+        let Some(replicas) = shard.replicas() else { return Reports(of_shards(shard).await) };
+        let nodes = Vec::from_iter(replicas.cluster().nodes.keys().copied());
+        let answers = join_all(nodes.into_iter().map(|node| replicas.inquire(node, Inquiry::Mirrors))).await;
+        let decoded = answers
+            .into_iter()
+            .flatten()
+            .filter_map(|answer| serde_json::from_slice::<Vec<Progress>>(&answer).ok());
+        Reports(decoded.flatten().collect())
+    }
+
+    /// Those about the present revision of a mirror.
+    pub fn of<'a>(&'a self, mirror: &'a Mirror) -> impl Iterator<Item = &'a Progress> {
+        self.0.iter().filter(|one| (&one.mirror, one.revision) == (&mirror.name, mirror.revision))
+    }
+
+    /// By the id of the topic and the number of the partition.
+    pub fn partitions<'a>(&'a self, mirror: &'a Mirror) -> BTreeMap<(u64, u32), &'a PartitionProgress> {
+        self.of(mirror).flat_map(|one| &one.partitions).map(|one| ((one.topic, one.partition), one)).collect()
+    }
+
+    pub fn problems<'a>(&'a self, mirror: &'a Mirror) -> BTreeSet<&'a String> {
+        self.of(mirror).flat_map(|one| &one.problems).collect()
+    }
+}

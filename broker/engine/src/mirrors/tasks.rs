@@ -1,0 +1,48 @@
+//! Begins and ends the tasks of the mirrors of a shard.
+//!
+//! Invariant: when the tasks for a new revision of a mirror begin, those of the last one append nothing any
+//! more. They are not cancelled, because a change of a topic or of a group must run to its end. Tested by
+//! `a_mirror_ends_with_all_records_of_its_source_whichever_nodes_fail`.
+
+use std::rc::Rc;
+
+use ringlog_broker_base::cores::HOME_SHARD;
+use ringlog_protocol::messages::MirrorStage;
+use ringlog_reactor::spawn;
+
+use super::definition::Mirror;
+use super::registry::{Mirrors, Run};
+use super::{fetcher, groups, overseer};
+use crate::shard::state::Shard;
+
+impl Mirrors {
+    /// Begins and ends mirrors as the settings say, for as long as the node runs.
+    pub async fn follow(&self) {
+        loop {
+            let changed = self.shard.settings_changed();
+            let mut wanted = self.shard.with_settings(Mirror::all);
+            self.runs.borrow_mut().retain(|run| {
+                run.has_ended.set(wanted.extract_if(.., |mirror| *mirror == run.mirror).count() == 0);
+                !run.has_ended.get()
+            });
+            self.runs.borrow_mut().extend(wanted.into_iter().map(|mirror| begin(&self.shard, mirror)));
+            changed.await;
+        }
+    }
+}
+
+fn begin(shard: &Rc<Shard>, mirror: Mirror) -> Rc<Run> {
+    let run = Run::new(shard, mirror);
+    let (is_home, stage) = (shard.index() == HOME_SHARD, run.mirror.stage);
+    spawn(fetcher::watch_partitions(Rc::clone(&run))).detach();
+    if matches!(stage, MirrorStage::Running | MirrorStage::Promoting) {
+        spawn(fetcher::find_leaders(Rc::clone(&run))).detach();
+        if is_home && !run.mirror.spec.groups.is_empty() {
+            spawn(groups::follow(Rc::clone(&run))).detach();
+        }
+    }
+    if is_home && stage != MirrorStage::Paused {
+        spawn(overseer::oversee(Rc::clone(&run))).detach();
+    }
+    run
+}

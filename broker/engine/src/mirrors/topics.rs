@@ -1,0 +1,235 @@
+//! Makes the topics of a mirror like those of its source: it creates them, and follows their partitions and
+//! settings. It deletes none.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
+use ringlog_broker_base::metadata::topic_config::{
+    FOLLOWED, MIRROR_NAME, MIRROR_SOURCE, REPLICAS, describe_settings,
+};
+use ringlog_broker_cluster::inside::Inside;
+use ringlog_kafka::Uuid;
+use ringlog_kafka::messages::DescribeConfigsRequest;
+use ringlog_kafka::messages::describe_configs_request::DescribeConfigsResource;
+use ringlog_kafka::messages::metadata_response::MetadataResponseTopic;
+use ringlog_kafka::reply::text;
+use ringlog_protocol::limits::MAX_BATCH_BYTES;
+use ringlog_reactor::yield_now;
+use ringlog_storage::PartitionId;
+
+use super::definition::{Mirror, pattern};
+use super::link::{Link, check};
+use super::source::Source;
+use crate::ops::backlogs::ends;
+use crate::ops::owners::named;
+use crate::shard::state::Shard;
+
+/// Kafka's number for the settings of a topic.
+const OF_TOPIC: i8 = 2;
+/// So many topics are in one request.
+const AT_ONCE: usize = 500;
+
+type Settings = BTreeMap<String, String>;
+
+/// What differs between the source and this cluster.
+#[derive(Default)]
+pub struct Plan {
+    /// The id of the source.
+    pub cluster: String,
+    create: Vec<NewTopic>,
+    alter: Vec<Alteration>,
+    grow: Vec<Growth>,
+    /// For people: the topics that cannot be mirrored, and why.
+    pub obstacles: Vec<String>,
+}
+
+/// Whether the source has another topic with the name of a copy now.
+pub fn is_recreated(copy: &Topic, at_source: Uuid) -> bool {
+    let known =
+        copy.config.get(MIRROR_SOURCE).and_then(|source| source.rsplit_once('/')?.1.parse::<Uuid>().ok());
+    known.is_some_and(|known| !known.is_nil() && !at_source.is_nil() && known != at_source)
+}
+
+impl Plan {
+    /// Compares the topics of the source with those here.
+    pub async fn of(shard: &Shard, mirror: &Mirror, source: &mut Source) -> Result<Plan, String> {
+        let (found, wanted) = (source.metadata(None).await?, pattern(&mirror.spec.topics)?);
+        let mut plan =
+            Plan { cluster: found.cluster_id.as_deref().unwrap_or_default().to_owned(), ..Plan::default() };
+        if plan.cluster == shard.node().cluster {
+            return Err("the source is this cluster; name the address of another one".to_owned());
+        }
+        let is_wanted = |topic: &&MetadataResponseTopic| {
+            let name = name_of(topic);
+            let is_known = named(shard, name).is_some_and(|known| mirror.has(&known));
+            // Internal topics have the state of coordinators, in the form of their own cluster.
+            is_known || wanted.is_match(name) && !topic.is_internal && !name.starts_with("__")
+        };
+        let topics = Vec::from_iter(
+            found.topics.iter().filter(is_wanted).filter(|topic| !topic.partitions.is_empty()),
+        );
+        for some in topics.chunks(AT_ONCE) {
+            let mut settings = source.anywhere(async |link| settings_of(link, some).await).await?;
+            for topic in some {
+                let found =
+                    settings.remove(name_of(topic)).unwrap_or(Err("the source has not answered".to_owned()));
+                let compared = match found {
+                    Ok(found) => plan.compare(shard, mirror, topic, found).await,
+                    Err(why) => Err(format!("its settings cannot be read: {why}")),
+                };
+                plan.obstacles.extend(
+                    compared.err().map(|why| format!("topic `{}` cannot be mirrored: {why}", name_of(topic))),
+                );
+                yield_now().await;
+            }
+        }
+        Ok(plan)
+    }
+
+    async fn compare(
+        &mut self,
+        shard: &Shard,
+        mirror: &Mirror,
+        topic: &MetadataResponseTopic,
+        mut wanted: Settings,
+    ) -> Result<(), String> {
+        let (name, partitions) = (name_of(topic).to_owned(), topic.partitions.len() as u32);
+        let earlier = wanted.remove(MIRROR_SOURCE);
+        let origin = earlier
+            .as_deref()
+            .and_then(|source| source.rsplit_once('/'))
+            .map_or(&*self.cluster, |(origin, _)| origin);
+        if origin == shard.node().cluster {
+            return Err("at the source it is a mirror of this cluster; promote that mirror first".to_owned());
+        }
+        let marks =
+            [(MIRROR_NAME, mirror.name.clone()), (MIRROR_SOURCE, format!("{origin}/{}", topic.topic_id))];
+        let marks = marks.map(|(key, value)| (key.to_owned(), value));
+        wanted.extend(mirror.spec.settings.iter().cloned());
+        let Some(here) = named(shard, &name) else {
+            let config = differing(&Settings::new(), wanted, mirror).chain(marks).collect();
+            self.create.push(NewTopic { name, partitions, config, nodes: Vec::new() });
+            return Ok(());
+        };
+        if is_recreated(&here, topic.topic_id) && mirror.has(&here) {
+            // Its partitions stop, and say so. The new settings could remove the old records.
+            return Ok(());
+        }
+        wanted.retain(|key, _| ![REPLICAS, "ack"].contains(&key.as_str()));
+        let mut changes = Vec::from_iter(differing(&here.config, wanted, mirror));
+        if !mirror.has(&here) {
+            check_unused(shard, &here, partitions).await?;
+            changes.extend(marks);
+        }
+        if !changes.is_empty() {
+            let changes = changes.into_iter().map(|(key, value)| (key, Some(value))).collect();
+            self.alter.push(Alteration { name: name.clone(), changes });
+        }
+        if here.partitions < partitions {
+            self.grow.push(Growth { name, partitions, nodes: Vec::new() });
+        }
+        Ok(())
+    }
+
+    /// Whether the topics are like those of the source already.
+    pub fn is_empty(&self) -> bool {
+        self.create.is_empty() && self.alter.is_empty() && self.grow.is_empty()
+    }
+
+    /// Makes the changes. Returns the obstacles, and what has failed.
+    pub async fn carry_out(mut self, shard: &Shard) -> Vec<String> {
+        let decider = shard.decider();
+        let names = self.create.iter().map(|one| &one.name).chain(self.alter.iter().map(|one| &one.name));
+        let (names, mut results) =
+            (Vec::from_iter(names.chain(self.grow.iter().map(|one| &one.name))), Vec::new());
+        for some in self.create.chunks(AT_ONCE) {
+            results.extend(
+                decider.create_topics(some.to_vec()).await.into_iter().map(|created| created.map(drop)),
+            );
+        }
+        if !self.alter.is_empty() {
+            results.extend(decider.alter_topics(&self.alter).await);
+        }
+        if !self.grow.is_empty() {
+            results.extend(decider.grow_topics(&self.grow).await);
+        }
+        let failed = names.iter().zip(results).filter_map(|(name, result)| {
+            Some(format!("topic `{name}` cannot be mirrored: {}", result.err()?))
+        });
+        self.obstacles.extend(failed);
+        self.obstacles
+    }
+
+    /// Checks that the cluster can have the new topics.
+    pub fn check_placement(&self, shard: &Shard) -> Result<(), String> {
+        let placed = self.create.first().map(|first| shard.decider().check_placement(first));
+        placed.transpose().map(drop).map_err(|error| error.to_string())
+    }
+}
+
+fn name_of(topic: &MetadataResponseTopic) -> &str {
+    topic.name.as_ref().map_or("", |name| name.as_str())
+}
+
+/// The wanted settings that a topic with these does not have. What an operator has named is always set.
+fn differing(
+    present: &Settings,
+    wanted: Settings,
+    mirror: &Mirror,
+) -> impl Iterator<Item = (String, String)> {
+    let described = describe_settings(present);
+    wanted.into_iter().filter(move |(key, value)| {
+        let is_named = mirror.spec.settings.iter().any(|(named, _)| named == key);
+        !described.iter().any(|one| (one.key, &one.value) == (key, value) && (one.is_set || !is_named))
+    })
+}
+
+/// A topic that exists already is taken over if it has never had a record.
+async fn check_unused(shard: &Shard, here: &Arc<Topic>, partitions: u32) -> Result<(), String> {
+    if let Some(other) = here.config.get(MIRROR_NAME) {
+        return Err(format!("mirror `{other}` writes to it"));
+    }
+    let found =
+        ends(shard, (0..here.partitions).map(|partition| PartitionId { topic: here.id, partition })).await;
+    let why = match found.values().any(|end| *end > 0) {
+        true => "it exists here, and has records",
+        false if here.partitions > partitions => "it exists here, with more partitions",
+        false if found.len() < here.partitions as usize => {
+            return Err("it exists here, and not all its leaders answer".to_owned());
+        }
+        false => return Ok(()),
+    };
+    Err(format!("{why}; delete it, or leave it out of --topics"))
+}
+
+/// The settings that a mirror takes, by the name of the topic.
+async fn settings_of(
+    link: &mut Link,
+    topics: &[&MetadataResponseTopic],
+) -> Result<BTreeMap<String, Result<Settings, String>>, String> {
+    let keys = Vec::from_iter(FOLLOWED.into_iter().chain([MIRROR_SOURCE]).map(Into::into));
+    let resource = |topic: &&MetadataResponseTopic| {
+        let resource = DescribeConfigsResource::default().with_resource_type(OF_TOPIC);
+        resource.with_resource_name(text(name_of(topic))).with_configuration_keys(Some(keys.clone()))
+    };
+    let reply = link
+        .ask(1..=4, DescribeConfigsRequest::default().with_resources(topics.iter().map(resource).collect()))
+        .await?;
+    let results = reply.results.into_iter().map(|found| {
+        let settings = found.configs.iter().filter(|one| keys.contains(&one.name));
+        let settings = settings
+            .filter_map(|one| Some((one.name.to_string(), within_limits(&one.name, one.value.as_ref()?))));
+        (found.resource_name.to_string(), check(found.error_code).map(|()| settings.collect()))
+    });
+    Ok(results.collect())
+}
+
+/// The nearest value that a topic can have here.
+fn within_limits(key: &str, value: &str) -> String {
+    match (key, value.parse::<i64>()) {
+        ("max.message.bytes", Ok(bytes)) => bytes.clamp(1024, MAX_BATCH_BYTES as i64).to_string(),
+        ("retention.ms" | "retention.bytes", Ok(limit)) => limit.max(-1).to_string(),
+        _ => value.to_owned(),
+    }
+}

@@ -1,0 +1,27 @@
+//! Mirror: copies of the topics of another cluster. It runs on the controller's shard.
+
+use ringlog_broker_engine::mirrors::administration::{change, describe};
+use ringlog_protocol::Kind;
+use ringlog_protocol::messages::{MirrorAction, MirrorReply, MirrorRequest};
+
+use crate::request::{Outcome, Request};
+
+/// This file, as `docs/wire.md` names it.
+pub const FILE: &str = file!();
+
+/// Replies with the mirrors, or after a change with none.
+pub fn handle(request: Request<'_>) -> Outcome {
+    let MirrorRequest { name, action } = request.message()?;
+    if action == MirrorAction::Describe {
+        let allowed = request.require(())?;
+        return request.park(async move |shard, session, number| {
+            let mirrors = describe(&shard, session.caller(), allowed, &name).await;
+            session.reply_long(Kind::MirrorReply, number, &MirrorReply { mirrors });
+        });
+    }
+    let allowed = request.require(())?;
+    request.detach(async move |shard, session, number| {
+        let changed = change(&shard, session.caller(), allowed, &name, action).await;
+        session.answer_long(Kind::MirrorReply, number, changed.map(|()| MirrorReply::default()));
+    })
+}

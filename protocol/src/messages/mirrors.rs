@@ -1,0 +1,135 @@
+//! Mirrors: copies of the topics of another cluster, with the same offsets. These need version 9.
+
+use rkyv::{Archive, Deserialize, Serialize};
+
+/// The body of `Mirror`.
+#[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct MirrorRequest {
+    /// The name of the mirror. Empty for the description of all.
+    pub name: String,
+    /// What to do.
+    pub action: MirrorAction,
+}
+
+/// What to do with a mirror.
+#[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
+#[repr(u8)]
+pub enum MirrorAction {
+    /// Changes nothing.
+    Describe,
+    /// Begins a mirror.
+    Create(MirrorSpec),
+    /// Gives it other settings.
+    Alter(MirrorSpec),
+    /// It copies nothing until `Resume`.
+    Pause,
+    /// It copies again, and a promotion that still waits is cancelled.
+    Resume,
+    /// It ends when it has everything and its source is quiet. Its topics then accept producers.
+    Promote,
+    /// It ends with what it has.
+    PromoteNow,
+}
+
+/// The settings of a mirror.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct MirrorSpec {
+    /// Addresses of the source for Kafka's clients, as `HOST:PORT`.
+    pub from: Vec<String>,
+    /// A regular expression for the whole names of the topics.
+    pub topics: String,
+    /// The same for the groups whose offsets are copied. Empty: none.
+    pub groups: String,
+    /// The name of the file with the settings for TLS and SASL, on each node. Empty: there is none.
+    pub properties: String,
+    /// Whether ACLs are copied.
+    pub copies_acls: bool,
+    /// Settings that the topics get instead of those of the source.
+    pub settings: Vec<(String, String)>,
+}
+
+/// What a mirror does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Archive, Serialize, Deserialize)]
+#[repr(u8)]
+pub enum MirrorStage {
+    /// It copies.
+    Running,
+    /// It copies nothing.
+    Paused,
+    /// It copies the rest, and waits until the source is quiet.
+    Promoting,
+    /// It copies nothing any more, and its topics are about to accept producers.
+    Ending,
+}
+
+impl MirrorStage {
+    /// For people.
+    pub fn word(self) -> &'static str {
+        match self {
+            MirrorStage::Running => "running",
+            MirrorStage::Paused => "paused",
+            MirrorStage::Promoting => "promoting",
+            MirrorStage::Ending => "ending",
+        }
+    }
+}
+
+/// The reply to `Mirror`. After a change it is empty.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct MirrorReply {
+    /// The mirrors that were asked for.
+    pub mirrors: Vec<MirrorState>,
+}
+
+/// A mirror, and how far it is.
+#[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct MirrorState {
+    /// Its name.
+    pub name: String,
+    /// Its settings.
+    pub spec: MirrorSpec,
+    /// What it does.
+    pub stage: MirrorStage,
+    /// The number of groups whose offsets it copies.
+    pub groups: u32,
+    /// For people: what does not work.
+    pub problems: Vec<String>,
+    /// For people: what a promotion waits for. Empty without one.
+    pub waits_for: String,
+    /// Those of its topics that the client may describe.
+    pub topics: Vec<MirroredTopic>,
+}
+
+/// A topic of a mirror.
+#[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct MirroredTopic {
+    /// Its name.
+    pub name: String,
+    /// Its partitions, in the order of their numbers.
+    pub partitions: Vec<MirroredPartition>,
+}
+
+impl MirroredTopic {
+    /// The offsets that the copy lacked when the source last answered. `None`: not all ends are known.
+    pub fn lag(&self) -> Option<i64> {
+        let lag = |one: &MirroredPartition| {
+            (one.end >= 0 && one.source_end >= 0).then(|| (one.source_end - one.end).max(0))
+        };
+        self.partitions.iter().try_fold(0_i64, |sum, one| Some(sum.saturating_add(lag(one)?)))
+    }
+}
+
+/// A partition of a mirror.
+#[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct MirroredPartition {
+    /// The end of the copy; -1 if its leader has not answered.
+    pub end: i64,
+    /// The end at the source when it last answered; -1 if it has not.
+    pub source_end: i64,
+    /// For how long the copy has lacked records, or has not heard of the source.
+    pub lag_ms: u64,
+    /// It has stopped, because the source differs from the copy.
+    pub is_stopped: bool,
+    /// For people: why it has stopped, or does not copy now. Usually empty.
+    pub trouble: String,
+}

@@ -1,0 +1,130 @@
+//! What nodes ask each other about their disks and mirrors, and say about their leaders and readers.
+//! `docs/wire.md` describes the packets.
+//!
+//! They are the payload of an [`ENVELOPE`](crate::backlog::ENVELOPE), and are sent from level 6 on.
+
+use rkyv::{Archive, Deserialize, Serialize};
+
+use crate::cluster::codec::{DecodeError, open, read, write};
+use crate::cluster::state::PartitionId;
+
+/// The kind of the archive.
+const REPORT: u8 = 7;
+
+/// A question for a whole node.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub enum Inquiry {
+    /// Its disk, and the size and the load of its replicas. The answer is a [`NodeUsage`].
+    Usage,
+    /// How far its partitions of mirrors are. The answer is JSON.
+    Mirrors,
+    /// Other nodes are about to lead these partitions, or all of them if there are none. It holds new batches
+    /// back for a moment, and answers without any bytes when the others are committed.
+    HandOver(Vec<PartitionId>),
+}
+
+/// An inquiry, its answer, or a wish without an answer.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub enum ReportPacket {
+    /// A number for the answer, and the inquiry.
+    Ask(u64, Inquiry),
+    /// The same number, and the answer.
+    Answered(u64, Vec<u8>),
+    /// Consumers read this partition at the sender, a follower. It wants each new high watermark at once.
+    HasReaders(PartitionId),
+}
+
+/// The disk and the replicas of a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct NodeUsage {
+    /// The used and the free bytes of its disk, if they are known.
+    pub disk: Option<(u64, u64)>,
+    /// The replicas that are not empty.
+    pub replicas: Vec<ReplicaUsage>,
+}
+
+/// The size and the load of a replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct ReplicaUsage {
+    /// Its partition.
+    pub partition: PartitionId,
+    /// Its bytes.
+    pub bytes: u64,
+    /// The bytes a second that were committed while it was in sync.
+    pub written: u64,
+    /// The bytes a second that were read from it.
+    pub read: u64,
+}
+
+impl NodeUsage {
+    /// Encodes the answer.
+    pub fn encode(&self) -> Vec<u8> {
+        write(REPORT, self)
+    }
+
+    /// Decodes an answer.
+    ///
+    /// # Errors
+    /// See [`DecodeError`].
+    pub fn decode(answer: &[u8]) -> Result<NodeUsage, DecodeError> {
+        read(open(answer)?.1)
+    }
+}
+
+impl ReportPacket {
+    /// Encodes the payload.
+    pub fn encode(&self) -> Vec<u8> {
+        write(REPORT, self)
+    }
+
+    /// Decodes a payload. `None` if it is of another kind.
+    ///
+    /// # Errors
+    /// See [`DecodeError`].
+    pub fn decode(payload: &[u8]) -> Result<Option<ReportPacket>, DecodeError> {
+        match open(payload)? {
+            (REPORT, archive) => read(archive).map(Some),
+            _ => Ok(None),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn one_of_each() -> [Vec<u8>; 6] {
+        let partition = PartitionId { topic: 5, index: 6 };
+        let replicas = vec![ReplicaUsage { partition, bytes: 1, written: 2, read: 3 }];
+        let usage = NodeUsage { disk: Some((7, 8)), replicas }.encode();
+        [
+            ReportPacket::Ask(7, Inquiry::Usage).encode(),
+            ReportPacket::Ask(7, Inquiry::Mirrors).encode(),
+            ReportPacket::Ask(7, Inquiry::HandOver(vec![partition])).encode(),
+            ReportPacket::Answered(7, usage.clone()).encode(),
+            ReportPacket::HasReaders(partition).encode(),
+            usage,
+        ]
+    }
+
+    /// Nodes of other releases read them.
+    #[test]
+    fn the_bytes_of_reports_stay_the_same() {
+        let bytes = one_of_each().concat();
+        assert_eq!((bytes.len(), crc32c::crc32c(&bytes)), (0, 0));
+    }
+
+    /// Any bytes are refused, are of another kind, or can be sent again.
+    #[test]
+    fn fuzz_report() {
+        ringlog_fuzz::Target::new("report").seeds(one_of_each()).run(|bytes| {
+            if let Ok(usage) = NodeUsage::decode(bytes) {
+                assert_eq!(NodeUsage::decode(&usage.encode()), Ok(usage));
+            }
+            if let Some(packet) = ReportPacket::decode(bytes).map_err(|error| format!("{error:?}"))? {
+                assert_eq!(ReportPacket::decode(&packet.encode()), Ok(Some(packet)));
+            }
+            Ok(())
+        });
+    }
+}
