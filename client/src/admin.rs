@@ -16,7 +16,7 @@ use crate::limits::NEXT_LEADER_WITHIN;
 use crate::name::check_name;
 use crate::platform::marks::mutant;
 use crate::position::Position;
-use crate::restart::{NodeRestart, Unseen};
+use crate::restart::{Minimum, NodeRestart, Stop, Unseen};
 use crate::upgrade::{UpgradeAction, UpgradeInfo};
 
 /// Topic administration; from [`Client::admin`](crate::Client::admin).
@@ -49,8 +49,8 @@ impl Admin {
         name: &str,
         config: impl IntoIterator<Item = (String, Option<String>)>,
     ) -> Result<(), AdminError> {
-        let alter = AlterTopic { partitions: 0, name: name.to_owned(), config: config.into_iter().collect() };
-        self.commands.request(|reply| Command::AlterTopic { alter, reply }).await
+        let ask = AlterTopic { partitions: 0, name: name.to_owned(), config: config.into_iter().collect() };
+        self.commands.request(|reply| Command::AlterTopic { ask, reply }).await
     }
 
     /// Adds partitions to a topic, so that it has `partitions`. Records with a key may then go to another
@@ -59,8 +59,8 @@ impl Admin {
     /// # Cancel safety
     /// If it is dropped, the change may be made or not.
     pub async fn add_partitions(&self, name: &str, partitions: u32) -> Result<(), AdminError> {
-        let alter = AlterTopic { partitions, name: name.to_owned(), config: Vec::new() };
-        self.commands.request(|reply| Command::AlterTopic { alter, reply }).await
+        let ask = AlterTopic { partitions, name: name.to_owned(), config: Vec::new() };
+        self.commands.request(|reply| Command::AlterTopic { ask, reply }).await
     }
 
     /// Deletes a topic and all its records.
@@ -129,6 +129,22 @@ impl Admin {
     /// # Cancel safety
     /// Cancel safe: it changes nothing.
     pub async fn restart_plan(&self) -> Result<Vec<NodeRestart>, AdminError> {
+        let mut plan = self.needs(None).await?;
+        plan.sort_by_key(|node| node.leads_quorum);
+        Ok(plan)
+    }
+
+    /// Whether these nodes may stop together, such as all those of one machine. The result has the number of
+    /// the first one.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: it changes nothing.
+    pub async fn restart_together(&self, nodes: &[u32]) -> Result<NodeRestart, AdminError> {
+        Ok(self.needs(Some(nodes)).await?.remove(0))
+    }
+
+    /// What needs these nodes, or each single one.
+    async fn needs(&self, together: Option<&[u32]>) -> Result<Vec<NodeRestart>, AdminError> {
         let (topics, cluster) = (self.topics().await?, self.cluster(None).await?);
         let mut running = Vec::new();
         for known in cluster.nodes.iter().filter(|known| known.is_running) {
@@ -138,8 +154,18 @@ impl Admin {
                 _ => running.push(known.node),
             }
         }
-        let plan = cluster.nodes.iter().map(|known| NodeRestart::new(known.node, &cluster, &running));
-        let mut plan: Vec<NodeRestart> = plan.collect();
+        let each = || cluster.nodes.iter().map(|known| vec![known.node]).collect();
+        let stopping = together.map_or_else(each, |nodes| vec![nodes.to_vec()]);
+        let mut plan = Vec::from_iter(stopping.into_iter().map(|nodes| Stop::new(nodes, &cluster, &running)));
+        let number = |config: &[(String, String)], wanted: &str| {
+            config
+                .iter()
+                .find(|(key, _)| key == wanted)
+                .and_then(|(_, value)| value.parse().ok())
+                .unwrap_or(1_usize)
+        };
+        let needs_racks = topics.iter().any(|topic| number(&topic.config, "min.insync.racks") > 1);
+        let rack_of = &if needs_racks { self.operation().await?.racks } else { BTreeMap::new() };
         let (mut seen, sees_audit) = (Vec::new(), topics.iter().any(|topic| topic.name == AUDIT_TOPIC));
         for TopicInfo { name, config, .. } in topics {
             let partitions = match self.cluster(Some(&name)).await {
@@ -147,9 +173,11 @@ impl Admin {
                 Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::UnknownTopic => continue,
                 described => described?.partitions,
             };
-            let least = config.iter().find(|(key, _)| key == "min.insync.replicas");
-            let least = least.and_then(|(_, value)| value.parse().ok()).unwrap_or(1);
-            plan.iter_mut().for_each(|node| node.add(&name, least, &partitions, &running));
+            let [replicas, racks] =
+                ["min.insync.replicas", "min.insync.racks"].map(|key| number(&config, key));
+            plan.iter_mut().for_each(|stop| {
+                stop.add(&name, &Minimum { replicas, racks, rack_of }, &partitions, &running)
+            });
             seen.extend(partitions);
         }
         let mut unseen = Unseen::all(&cluster, &self.cluster(None).await?);
@@ -157,10 +185,10 @@ impl Admin {
         // An ACL for all topics does not cover the audit topic, which has one partition.
         let is_only_audit = !sees_audit && unseen.is_one_sound_partition(&running);
         if !is_only_audit && !mutant("hidden-topics-ignored") {
-            plan.iter_mut().for_each(|node| node.hidden = unseen.of(node.node));
+            plan.iter_mut()
+                .for_each(|stop| stop.needs.hidden = stop.nodes.iter().map(|node| unseen.of(*node)).sum());
         }
-        plan.sort_by_key(|node| node.leads_quorum);
-        Ok(plan)
+        Ok(plan.into_iter().map(|stop| stop.needs).collect())
     }
 
     /// The version of the broker that this client is connected to, such as `0.2.0`.

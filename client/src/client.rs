@@ -181,6 +181,7 @@ impl Client {
 #[must_use = "call connect() to get the client"]
 pub struct ClientBuilder {
     client_id: String,
+    rack: String,
     connect_timeout: Duration,
     request_timeout: Duration,
     wait_for_broker: Duration,
@@ -206,6 +207,7 @@ impl Default for ClientBuilder {
     fn default() -> Self {
         Self {
             client_id: format!("ringlog-client/{}", env!("CARGO_PKG_VERSION")),
+            rack: String::new(),
             connect_timeout: limits::DEFAULT_CONNECT_TIMEOUT,
             request_timeout: limits::DEFAULT_REQUEST_TIMEOUT,
             wait_for_broker: Duration::ZERO,
@@ -227,6 +229,16 @@ impl ClientBuilder {
     /// The client's name in the broker's logs; at most 256 bytes are sent.
     pub fn client_id(mut self, id: impl Into<String>) -> Self {
         self.client_id = id.into();
+        self
+    }
+
+    /// The rack of this client, as brokers name theirs with `--rack`. Its consumers then read at an in-sync
+    /// replica in that rack, if there is one, like those with Kafka's `client.rack`. They get the same
+    /// records, a moment later. Producers and the workers of queues always use the leader. At most 256 bytes
+    /// are sent.
+    pub fn rack(mut self, rack: &str) -> Self {
+        let rack = rack.trim();
+        rack[..rack.floor_char_boundary(limits::MAX_RACK_BYTES)].clone_into(&mut self.rack);
         self
     }
 
@@ -347,6 +359,7 @@ impl ClientBuilder {
         let config = DriverConfig {
             addresses,
             client_id,
+            rack: self.rack,
             connect_timeout: self.connect_timeout,
             request_timeout: self.request_timeout,
             connections: Connections::new(self.listener),

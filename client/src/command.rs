@@ -15,9 +15,9 @@ use std::time::Duration;
 
 use ringlog_protocol::messages::{
     AccessReply, AccessRequest, AlterTopic, ChangeCluster, DescribeClusterReply, DescribeHealthReply,
-    GroupReply, GroupRequest, ListOffsetsReply, Opened, Operate, OperateReply, Position, QueueReply,
-    QueueRequest, ReplicaState, TopicMetadata, TransactionReply, TransactionRequest, UpgradeAction,
-    UpgradeReply,
+    GroupReply, GroupRequest, ListOffsetsReply, MirrorReply, MirrorRequest, Opened, Operate, OperateReply,
+    Position, QueueReply, QueueRequest, ReplicaState, TopicMetadata, TransactionReply, TransactionRequest,
+    UpgradeAction, UpgradeReply,
 };
 
 use crate::accumulator::{Accumulator, ProducerSettings};
@@ -60,7 +60,7 @@ pub(crate) enum Command {
         reply: ReplyTo<TopicMetadata, AdminError>,
     },
     AlterTopic {
-        alter: AlterTopic,
+        ask: AlterTopic,
         reply: ReplyTo<(), AdminError>,
     },
     DeleteTopic {
@@ -155,6 +155,10 @@ pub(crate) enum Command {
     Operate {
         ask: Operate,
         reply: ReplyTo<OperateReply, AdminError>,
+    },
+    Mirror {
+        ask: Box<MirrorRequest>,
+        reply: ReplyTo<MirrorReply, AdminError>,
     },
     Health {
         reply: ReplyTo<DescribeHealthReply, AdminError>,

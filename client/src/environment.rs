@@ -22,6 +22,7 @@ impl ClientBuilder {
     /// |---|---|
     /// | `RINGLOG_BROKER` | the addresses; default `127.0.0.1:7171` |
     /// | `RINGLOG_CONNECT_TIMEOUT` | [`wait_for_broker`](ClientBuilder::wait_for_broker), such as `10s` |
+    /// | `RINGLOG_CLIENT_RACK` | [`rack`](ClientBuilder::rack) |
     /// | `RINGLOG_TLS_CA`, `RINGLOG_TLS_CERT`, `RINGLOG_TLS_KEY` | PEM files |
     /// | `RINGLOG_USER`, `RINGLOG_PASSWORD_FILE`, `RINGLOG_MECHANISM` | a login with a password |
     /// | `RINGLOG_TOKEN_FILE` | a login with a token; the file is read for each login |
@@ -45,6 +46,9 @@ fn apply(mut builder: ClientBuilder, variable: Variables<'_>) -> Result<ClientBu
     if let Some(text) = variable(WAIT) {
         let patience = duration(&text).ok_or_else(|| wrong(WAIT, "write a time such as 500ms, 10s or 2m"))?;
         builder = builder.wait_for_broker(patience);
+    }
+    if let Some(rack) = variable("RINGLOG_CLIENT_RACK") {
+        builder = builder.rack(&rack);
     }
     credentials::apply(builder, variable)
 }

@@ -69,6 +69,7 @@ mod inbox;
 mod kept;
 mod limits;
 mod membership;
+mod mirror;
 mod name;
 mod operation;
 mod pace;
@@ -125,6 +126,9 @@ pub use queue_error::{QueueError, SettleError};
 pub use record::json::JsonError;
 pub use record::{ConsumedBatch, ConsumedRecord, Header, Record};
 pub use restart::NodeRestart;
+pub use ringlog_protocol::messages::{
+    MirrorAction, MirrorSpec, MirrorStage, MirrorState, MirroredPartition, MirroredTopic,
+};
 pub use ringlog_protocol::{Ack, batch::Compression};
 #[cfg(feature = "tls")]
 pub use security::{Login, Tls, TlsError};

@@ -13,6 +13,13 @@ use crate::record::{ConsumedRecord, Header};
 pub(crate) const MAX_ENDPOINTS: usize = 1024;
 /// The longest client id, in bytes; the `Hello` message has a limit of its own.
 pub(crate) const MAX_CLIENT_ID_BYTES: usize = 256;
+/// The longest name of a rack, in bytes.
+pub(crate) const MAX_RACK_BYTES: usize = 256;
+/// How often a consumer with a rack asks the leader where to read. After a failure it avoids followers so
+/// long.
+pub(crate) const NEAREST_ASKED_EVERY: Duration = Duration::from_secs(30);
+/// How long a follower has to accept a consumer, and to reach the end that its leader has named.
+pub(crate) const FOLLOWER_READY_WITHIN: Duration = Duration::from_secs(1);
 /// The longest name of a group, an instance or a transaction, in bytes: the longest string of Kafka's
 /// formats.
 pub(crate) const MAX_NAME_BYTES: usize = i16::MAX as usize;

@@ -8,6 +8,9 @@ use crate::admin::Admin;
 use crate::command::Command;
 use crate::error::AdminError;
 
+/// The reply has this among the settings.
+const BALANCE_CANCELLED: &str = "balance.cancelled";
+
 /// How a cluster is set up, and what it is changing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -22,6 +25,8 @@ pub struct ClusterOperation {
     pub crowded: u32,
     /// Whether the cluster balances itself.
     pub is_balancing: bool,
+    /// Whether an operator has cancelled the last balance.
+    pub is_balance_cancelled: bool,
     /// The nodes that it empties, each with the reason why it cannot go on, if there is one.
     pub leaving: BTreeMap<u32, Option<String>>,
     /// The moves of the topics that the user may describe.
@@ -73,8 +78,10 @@ impl Admin {
     pub async fn operation(&self) -> Result<ClusterOperation, AdminError> {
         let OperateReply { settings, places, crowded, is_balancing, leaving, moves } =
             self.operate(Operate::Describe).await?;
+        let mut settings = BTreeMap::from_iter(settings);
         Ok(ClusterOperation {
-            settings: settings.into_iter().collect(),
+            is_balance_cancelled: settings.remove(BALANCE_CANCELLED).is_some(),
+            settings,
             racks: places
                 .iter()
                 .filter_map(|(node, rack, _)| Some((*node, unless_empty(rack.clone())?)))

@@ -1,6 +1,8 @@
 //! Which nodes may stop now, and in which order to restart them. The client works that out itself, from
 //! answers that brokers of all versions give: it is needed most while some of them are not upgraded yet.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use crate::cluster::{ClusterInfo, ClusterNode, PartitionReplicas};
 
 /// A node of a cluster, and what needs it now.
@@ -27,37 +29,64 @@ impl NodeRestart {
     pub fn may_stop(&self) -> bool {
         !self.quorum_needs && self.needed_by.is_empty() && self.hidden == 0
     }
+}
 
-    /// A node that no partition needs yet. Only the `running` nodes can replace it.
-    pub(crate) fn new(node: u32, cluster: &ClusterInfo, running: &[u32]) -> NodeRestart {
+/// What the records of a topic need in sync.
+pub(crate) struct Minimum<'a> {
+    pub replicas: usize,
+    pub racks: usize,
+    pub rack_of: &'a BTreeMap<u32, String>,
+}
+
+impl Minimum<'_> {
+    fn is_met(&self, nodes: impl Iterator<Item = u32> + Clone) -> bool {
+        let racks = || BTreeSet::from_iter(nodes.clone().filter_map(|node| self.rack_of.get(&node))).len();
+        nodes.clone().count() >= self.replicas && (self.racks <= 1 || racks() >= self.racks)
+    }
+}
+
+/// Nodes that are to stop together, and what needs them.
+pub(crate) struct Stop {
+    pub nodes: Vec<u32>,
+    pub needs: NodeRestart,
+}
+
+impl Stop {
+    /// Nodes that no partition needs yet. Only the `running` nodes can replace them.
+    pub fn new(nodes: Vec<u32>, cluster: &ClusterInfo, running: &[u32]) -> Stop {
         let ClusterInfo { controller, voters, .. } = cluster;
-        // One or two voters never have a majority without one of them, so there is nothing to wait for.
-        let least = (voters.len() / 2 + 1).min(voters.len().saturating_sub(1));
-        let quorum_needs =
-            *controller == 0 || voters.contains(&node) && others(voters, node, running) < least;
-        NodeRestart {
-            node,
-            leads_quorum: node == *controller,
-            quorum_needs,
+        let others = voters.iter().filter(|voter| !nodes.contains(voter));
+        // If the others are no majority even when all of them run, there is nothing more to wait for.
+        let least = (voters.len() / 2 + 1).min(others.clone().count());
+        let is_voter = voters.iter().any(|voter| nodes.contains(voter));
+        let needs = NodeRestart {
+            node: nodes.first().copied().unwrap_or(0),
+            leads_quorum: nodes.contains(controller),
+            quorum_needs: *controller == 0
+                || is_voter && others.filter(|voter| running.contains(voter)).count() < least,
             needed_by: Vec::new(),
             alone: 0,
             hidden: 0,
-        }
+        };
+        Stop { nodes, needs }
     }
 
-    /// Adds the partitions of a topic whose records need `least` in-sync replicas.
-    pub(crate) fn add(
+    /// Adds the partitions of a topic.
+    pub fn add(
         &mut self,
         topic: &str,
-        least: usize,
+        minimum: &Minimum<'_>,
         partitions: &[PartitionReplicas],
         running: &[u32],
     ) {
-        for known in partitions.iter().filter(|known| known.in_sync.contains(&self.node)) {
-            if known.replicas.len() <= least {
-                self.alone += 1;
-            } else if others(&known.in_sync, self.node, running) < least {
-                self.needed_by.push((topic.to_owned(), known.partition));
+        let stays = |node: &u32| !self.nodes.contains(node);
+        for known in partitions.iter().filter(|known| !known.in_sync.iter().all(stays)) {
+            if !minimum.is_met(known.replicas.iter().copied().filter(stays)) {
+                self.needs.alone += 1;
+            } else if !minimum
+                .is_met(known.in_sync.iter().copied().filter(|node| stays(node) && running.contains(node)))
+            {
+                self.needs.needed_by.push((topic.to_owned(), known.partition));
             }
         }
     }
@@ -101,11 +130,6 @@ impl Unseen {
     }
 }
 
-/// How many of `nodes` run, without `node`.
-fn others(nodes: &[u32], node: u32, running: &[u32]) -> usize {
-    nodes.iter().filter(|other| **other != node && running.contains(other)).count()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -115,7 +139,7 @@ mod tests {
         let may_stop = |controller, voters: &[u32], running: &[u32]| {
             let cluster =
                 ClusterInfo { controller, voters: voters.to_vec(), nodes: vec![], partitions: vec![] };
-            NodeRestart::new(1, &cluster, running).may_stop()
+            Stop::new(vec![1], &cluster, running).needs.may_stop()
         };
         assert!(may_stop(1, &[1], &[1]) && may_stop(1, &[1, 2], &[1, 2]) && may_stop(2, &[1, 2, 3], &[2, 3]));
         assert!(!may_stop(2, &[1, 2, 3], &[2]), "a node that starts votes before it counts as running");

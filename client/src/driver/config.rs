@@ -11,6 +11,8 @@ use crate::statistics::Counters;
 pub(crate) struct DriverConfig {
     pub addresses: Vec<Arc<str>>,
     pub client_id: String,
+    /// Empty: consumers read at the leaders.
+    pub rack: String,
     pub connect_timeout: Duration,
     pub request_timeout: Duration,
     pub connections: Connections,

@@ -12,8 +12,8 @@ use ringlog_protocol::limits::MAX_DECOMPRESSED_BYTES;
 use ringlog_protocol::messages::{
     AccessReply, AccessRequest, AlterTopic, ChangeCluster, CreateTopic, DeleteTopic, DescribeClusterReply,
     DescribeHealthReply, DescribeReplicas, Fetch, GroupAction, GroupReply, GroupRequest, ListOffsets,
-    ListOffsetsReply, Opened, Operate, OperateReply, Position, ReplicaState, TopicMetadata, Upgrade,
-    UpgradeAction, UpgradeReply,
+    ListOffsetsReply, MirrorReply, MirrorRequest, Opened, Operate, OperateReply, Position, ReplicaState,
+    TopicMetadata, Upgrade, UpgradeAction, UpgradeReply,
 };
 
 use super::connection::{BatchReceiver, Connection, RequestError, unexpected_reply};
@@ -132,6 +132,19 @@ pub(crate) async fn operate(pool: &Arc<Pool>, ask: &Operate) -> Result<OperateRe
     }
     match connection.ask(Kind::Operate, 0, ask).await? {
         Reply::Operation(found) => Ok(*found),
+        other => Err(unexpected_reply(&other).into()),
+    }
+}
+
+/// Asks about mirrors, or changes one.
+pub(crate) async fn mirror(pool: &Arc<Pool>, ask: &MirrorRequest) -> Result<MirrorReply, AdminError> {
+    let connection = pool.current().await?;
+    if connection.welcome().version < ringlog_protocol::SITES_VERSION {
+        let message = "the broker is of an earlier release, without mirrors".into();
+        return Err(Refusal { code: ErrorCode::UnsupportedVersion, retryable: false, message }.into());
+    }
+    match connection.ask(Kind::Mirror, 0, ask).await? {
+        Reply::Mirrors(found) => Ok(found),
         other => Err(unexpected_reply(&other).into()),
     }
 }

@@ -29,6 +29,7 @@ pub(crate) mod lock;
 mod login;
 mod members;
 mod named;
+mod near;
 mod next_leader;
 mod node_shard;
 pub(crate) mod notify;
@@ -168,9 +169,7 @@ impl Engine {
             Command::CreateTopic { name, partitions, config, reply } => {
                 drop(reply.send(control::create_topic(pool, name, partitions, config).await));
             }
-            Command::AlterTopic { alter, reply } => {
-                drop(reply.send(control::alter_topic(pool, &alter).await));
-            }
+            Command::AlterTopic { ask, reply } => drop(reply.send(control::alter_topic(pool, &ask).await)),
             Command::DeleteTopic { name, reply } => drop(reply.send(control::delete_topic(pool, name).await)),
             Command::Topics { reply } => drop(reply.send(control::topics(pool).await)),
             Command::Topic { name, reply } => {
@@ -202,6 +201,7 @@ impl Engine {
             }
             Command::BrokerVersion { reply } => drop(reply.send(control::broker_version(pool).await)),
             Command::Health { reply } => drop(reply.send(control::health(pool).await)),
+            Command::Mirror { ask, reply } => drop(reply.send(control::mirror(pool, &ask).await)),
             Command::Operate { ask, reply } => drop(reply.send(control::operate(pool, &ask).await)),
             Command::Upgrade { action, reply } => drop(reply.send(control::upgrade(pool, action).await)),
             Command::Access { ask, reply } => drop(reply.send(control::access(pool, &ask).await)),

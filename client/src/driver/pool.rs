@@ -320,13 +320,21 @@ impl Pool {
         name: &Arc<str>,
         partition: u32,
     ) -> Result<(Arc<TopicMetadata>, Seat), AdminError> {
-        let (topic, mut connection) = self.route(name, partition).await?;
-        let shard = connection.shard();
-        let mut number = 0;
+        let (topic, connection) = self.route(name, partition).await?;
+        let seat = self.seat_at(connection).await?;
+        self.note_route(seat.connection(), &topic, partition);
+        Ok((topic, seat))
+    }
+
+    /// A place on this connection, or on a further one to its shard.
+    pub(super) async fn seat_at(
+        self: &Arc<Self>,
+        mut connection: Arc<Connection>,
+    ) -> Result<Seat, ConnectError> {
+        let (shard, mut number) = (connection.shard(), 0);
         loop {
             if let Some(seat) = Seat::take(&connection) {
-                self.note_route(&connection, &topic, partition);
-                return Ok((topic, seat));
+                return Ok(seat);
             }
             reached("another connection to a shard");
             number += 1;

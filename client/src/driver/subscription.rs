@@ -17,18 +17,19 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ringlog_protocol::batch::{BatchError, BatchHeader, split_batches};
-use ringlog_protocol::messages::{Fetch, ListOffsets, Opened, Position, Subscribed};
+use ringlog_protocol::messages::{Fetch, ListOffsets, Position, Subscribed};
 use ringlog_protocol::{Ack, Kind};
 
 use super::backoff::{Backoff, Retry};
 use super::connection::{BatchReceiver, Connection, RequestError, unexpected_reply};
 use super::lock::Lock;
+use super::near::Reading;
 use super::notify::Notify;
 use super::pool::Pool;
 use crate::error::{AdminError, ConnectError, ConsumeError, ErrorCode, Refusal};
 use crate::event::TopicPartition;
 use crate::inbox::{Inbox, Pushed, QueueId, Received, Round, Start};
-use crate::limits::{LASTING_ERROR_PAUSE, NEXT_LEADER_WITHIN, TURN_BYTES, TURN_WITHIN};
+use crate::limits::{LASTING_ERROR_PAUSE, NEAREST_ASKED_EVERY, NEXT_LEADER_WITHIN, TURN_BYTES, TURN_WITHIN};
 use crate::plan::OffsetReset;
 use crate::platform::marks::{mutant, reached};
 use crate::platform::{Instant, now};
@@ -67,6 +68,8 @@ struct State {
     unreadable_since: Option<Instant>,
     /// The inbox had no room for a push. Later ones are dropped too, until the next subscription.
     has_no_room: bool,
+    /// When a follower has last failed to serve it.
+    follower_failed_at: Option<Instant>,
 }
 
 /// Why a subscription ended.
@@ -183,9 +186,16 @@ impl Source {
 impl Subscription {
     fn new(source: &Source, round: Round, from: Position, changed: &Arc<Notify>) -> Arc<Self> {
         let Source { inbox, name: TopicPartition { topic, partition }, topic_id, reset } = source.clone();
-        let (refused, bad, unreadable_since) = (None, None, None);
-        let state =
-            Lock::new(State { next: from, last: None, refused, bad, unreadable_since, has_no_room: false });
+        let (last, refused, bad, unreadable_since, has_no_room, follower_failed_at) = Default::default();
+        let state = Lock::new(State {
+            next: from,
+            last,
+            refused,
+            bad,
+            unreadable_since,
+            has_no_room,
+            follower_failed_at,
+        });
         Arc::new(Self {
             inbox,
             topic,
@@ -224,30 +234,22 @@ impl Subscription {
             Ok(route) => route,
             Err(error) => return self.not_opened(pool, error).await,
         };
-        let connection = seat.connection();
-        let (handle, opened) = match connection.open_partition(&self.topic, self.partition).await {
-            Ok(opened) => opened,
+        let leader = match Reading::open(seat, &pool.config.rack, &self.topic, self.partition).await {
+            Ok(leader) => leader,
             Err(error) => {
                 pool.distrust(&known, self.partition);
                 return self.not_opened(pool, AdminError::from(error)).await;
             }
         };
-        if opened.topic_id != self.topic_id && !mutant("topic-id-unchecked") {
+        if leader.opened.topic_id != self.topic_id && !mutant("topic-id-unchecked") {
             reached("subscription to a topic that was made again");
-            connection.close_partition(handle);
             pool.forget(&known);
             return Stop::Failed(self.recreated());
         }
-        let stop = match self.check_for_truncation(connection, handle, &opened, pool.is_cluster()).await {
-            Ok(()) => loop {
-                match self.receive(pool, connection, handle, backoff).await {
-                    Stop::NoRoom => {}
-                    stop => break stop,
-                }
-            },
+        let stop = match self.check_for_truncation(&leader, pool.is_cluster()).await {
+            Ok(()) => self.receive_nearby(pool, leader, backoff).await,
             Err(stop) => stop,
         };
-        connection.close_partition(handle);
         self.inbox.with(|queues| queues.end_turn(self.round));
         let stop = match stop {
             Stop::Failed(ConsumeError::Refused { refusal, .. })
@@ -275,13 +277,8 @@ impl Subscription {
     /// Checks that the received records are still in the log, unless the topic's ack level guarantees it. In
     /// a cluster it does not, because an operator may have elected a leader that lacks records. Checking the
     /// last batch is enough, because only the end of a log can be lost.
-    async fn check_for_truncation(
-        &self,
-        connection: &Connection,
-        handle: u32,
-        opened: &Opened,
-        is_cluster: bool,
-    ) -> Result<(), Stop> {
+    async fn check_for_truncation(&self, leader: &Reading, is_cluster: bool) -> Result<(), Stop> {
+        let (connection, &Reading { handle, opened, .. }) = (leader.connection(), leader);
         let Some(last) = self.state.lock().last else { return Ok(()) };
         let is_guaranteed = opened.ack == Ack::Disk && !is_cluster;
         if is_guaranteed || last.base_offset < opened.start_offset {
@@ -319,14 +316,68 @@ impl Subscription {
         }
     }
 
-    /// Receives until the subscription ends.
+    /// Receives at the leader, or at the follower that it has named. Only the leader finds the offset of a
+    /// position, and only its errors count.
+    async fn receive_nearby(
+        self: &Arc<Self>,
+        pool: &Arc<Pool>,
+        leader: Reading,
+        backoff: &mut Backoff,
+    ) -> Stop {
+        let State { next, follower_failed_at, .. } = *self.state.lock();
+        if leader.nearer.is_none() || follower_failed_at.is_some_and(|at| now() - at < NEAREST_ASKED_EVERY) {
+            return self.receive_at(pool, &leader, false, backoff).await;
+        }
+        if !matches!(next, Position::Offset(_)) {
+            return self.receive(pool, &leader, true, backoff).await;
+        }
+        let follower = pool.open_at_follower(&leader, &self.topic, self.partition).await;
+        drop(leader);
+        if let Some(follower) = follower
+            && matches!(self.receive_at(pool, &follower, true, backoff).await, Stop::Unwanted)
+        {
+            return Stop::Unwanted;
+        }
+        reached("consumer goes back to the leader");
+        self.state.lock().follower_failed_at = Some(now());
+        Stop::Retry(Retry::AfterBackoff)
+    }
+
+    /// Receives at one replica, for as long as that is the right one.
+    async fn receive_at(
+        self: &Arc<Self>,
+        pool: &Arc<Pool>,
+        at: &Reading,
+        is_follower: bool,
+        backoff: &mut Backoff,
+    ) -> Stop {
+        let _watches = (!pool.config.rack.is_empty() && pool.is_cluster()).then(|| {
+            let (this, watcher, used) = (Arc::clone(self), Arc::clone(pool), Arc::clone(at.connection()));
+            pool.runtime.spawn_cancellable(async move {
+                loop {
+                    watcher.until_misplaced(&used, is_follower, (&this.topic, this.partition)).await;
+                    let message = "another replica is to serve this consumer".into();
+                    this.refuse(Refusal { code: ErrorCode::NotLeader, retryable: true, message });
+                }
+            })
+        });
+        loop {
+            match self.receive(pool, at, false, backoff).await {
+                Stop::NoRoom => {}
+                stop => return stop,
+            }
+        }
+    }
+
+    /// Receives until the subscription ends. One that `only_locates` ends when the next offset is known.
     async fn receive(
         self: &Arc<Self>,
         pool: &Pool,
-        connection: &Arc<Connection>,
-        handle: u32,
+        at: &Reading,
+        only_locates: bool,
         backoff: &mut Backoff,
     ) -> Stop {
+        let (connection, handle) = (at.connection(), at.handle);
         let Some(credit) = self.first_credit().await else { return Stop::Unwanted };
         let (from, has_turn) = {
             let mut state = self.state.lock();
@@ -348,6 +399,10 @@ impl Subscription {
             }
         }
         backoff.reset();
+        if only_locates {
+            connection.unsubscribe(id);
+            return Stop::Retry(Retry::Now);
+        }
         // The first push ends a turn. None comes while an open transaction holds the records back.
         let (inbox, round, pause) = (Arc::clone(&self.inbox), self.round, pool.runtime.sleep(TURN_WITHIN));
         let _ends_turn = has_turn.then(|| {
@@ -515,7 +570,6 @@ mod tests {
     use ringlog_protocol::batch::{BatchBuilder, patch};
 
     use super::*;
-    use crate::inbox::Reading;
 
     fn batch(base_offset: i64, records: usize) -> Bytes {
         let mut builder = BatchBuilder::new(1 << 20);
@@ -529,7 +583,7 @@ mod tests {
 
     #[test]
     fn a_batch_that_reaches_back_into_what_was_received_tells_of_a_lost_log() {
-        let (inbox, name) = (Inbox::new(Reading::default()), TopicPartition::new("orders", 0));
+        let (inbox, name) = (Inbox::new(Default::default()), TopicPartition::new("orders", 0));
         let source = Source { inbox, name, topic_id: 1, reset: OffsetReset::Error };
         let subscription = Subscription::new(&source, Round::default(), Position::Offset(2), &Arc::default());
         subscription.deliver(&batch(0, 4), 9);

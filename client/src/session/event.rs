@@ -7,8 +7,8 @@ use bytes::Bytes;
 use ringlog_protocol::messages::{
     AccessReply, Authenticated, ChangeClusterReply, CreateTopicReply, DescribeClusterReply,
     DescribeHealthReply, DescribeReplicasReply, Fetched, GroupReply, Jobs, ListOffsetsReply, MetadataReply,
-    Opened, OperateReply, Produced, QueueReply, ReplicaState, Resumed, Settled, Subscribed, TopicMetadata,
-    TransactionReply, UpgradeReply, Welcome, Working,
+    MirrorReply, Opened, OpenedNear, OperateReply, Produced, QueueReply, ReplicaState, Resumed, Settled,
+    Subscribed, TopicMetadata, TransactionReply, UpgradeReply, Welcome, Working,
 };
 use ringlog_protocol::{Frame, FrameError, Kind};
 use thiserror::Error;
@@ -45,6 +45,10 @@ pub(crate) enum Reply {
         handle: u32,
         opened: Opened,
     },
+    OpenedNear {
+        handle: u32,
+        near: Box<OpenedNear>,
+    },
     Produced(Produced),
     Fetched {
         fetched: Fetched,
@@ -58,6 +62,7 @@ pub(crate) enum Reply {
     Health(DescribeHealthReply),
     /// Boxed, so that all other replies stay small.
     Operation(Box<OperateReply>),
+    Mirrors(MirrorReply),
     Upgrade(UpgradeReply),
     Group(GroupReply),
     Transaction(TransactionReply),
@@ -92,6 +97,10 @@ impl Reply {
             Kind::MetadataReply => Self::Metadata(frame.message()?),
             Kind::CreateTopicReply => Self::Created(frame.message::<CreateTopicReply>()?.topic),
             Kind::Opened => Self::Opened { handle: frame.header.handle, opened: frame.message()? },
+            Kind::OpenedNear => {
+                Self::OpenedNear { handle: frame.header.handle, near: Box::new(frame.message()?) }
+            }
+            Kind::MirrorReply => Self::Mirrors(frame.message()?),
             Kind::Subscribed => Self::Subscribed(frame.message()?),
             Kind::ListOffsetsReply => Self::Offsets(frame.message()?),
             Kind::DescribeClusterReply => Self::Cluster(frame.message()?),

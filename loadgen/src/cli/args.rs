@@ -28,6 +28,9 @@ const SPIN: Duration = Duration::from_micros(100);
 pub struct RunArgs {
     #[command(flatten)]
     pub broker: BrokerFlags,
+    /// Consumers read at a replica in this rack, if one is in sync
+    #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true, help_heading = "Target")]
+    pub rack: String,
     /// What an ack means: the record is on stable storage, in the broker's memory, or unknown
     #[arg(long, value_name = "disk|memory|none", default_value = "disk", value_parser = parse_ack, help_heading = "Target")]
     pub ack: Ack,

@@ -42,7 +42,7 @@ impl Session {
     pub fn new(args: &RunArgs, consumers: u32, interrupted: Arc<AtomicBool>) -> Result<Session, String> {
         let target = Ringlog {
             servers: args.broker.addresses().map(str::to_owned).collect(),
-            client: args.broker.apply(Client::builder())?,
+            client: args.broker.apply(Client::builder().rack(&args.rack))?,
             driver: args.driver,
             spin: if args.wait == Wait::Spin { SPIN } else { Duration::ZERO },
             ack: args.ack,
