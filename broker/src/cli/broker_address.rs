@@ -37,7 +37,7 @@ pub struct BrokerAddress {
 impl BrokerAddress {
     /// Connects. Later events of the connection are printed on standard error.
     pub fn connect(&self) -> Result<Client, Failure> {
-        self.connect_or(|| {
+        self.connect_or(self.builder()?, || {
             sleep(AGAIN_AFTER);
             Ok(())
         })
@@ -45,14 +45,23 @@ impl BrokerAddress {
 
     /// Connects, unless there is a reason to stop.
     pub fn connect_unless(&self, stop: &Stop) -> Result<Client, Failure> {
-        self.connect_or(|| match block_on_timeout(AGAIN_AFTER, stop.raised()) {
+        self.connect_in("", stop)
+    }
+
+    /// The same, for consumers that read in a rack.
+    pub fn connect_in(&self, rack: &str, stop: &Stop) -> Result<Client, Failure> {
+        self.connect_or(self.builder()?.rack(rack), || match block_on_timeout(AGAIN_AFTER, stop.raised()) {
             Some(reason) => Err(stopped_by(reason)),
             None => Ok(()),
         })
     }
 
-    fn connect_or(&self, pause: impl Fn() -> Result<(), Failure>) -> Result<Client, Failure> {
-        let (builder, begin) = (self.builder()?, Instant::now());
+    fn connect_or(
+        &self,
+        builder: ClientBuilder,
+        pause: impl Fn() -> Result<(), Failure>,
+    ) -> Result<Client, Failure> {
+        let begin = Instant::now();
         let (mut has_said, mut has_explained) = (false, false);
         loop {
             let error = match block_on(builder.clone().connect(self.flags.addresses())) {

@@ -95,6 +95,15 @@ pub struct ConsumeArgs {
     /// Only records of committed transactions, and those without a transaction
     #[arg(long)]
     pub committed: bool,
+    /// Read at a replica in this rack, if one is in sync; a queue is always read at its leaders
+    #[arg(
+        long,
+        value_name = "NAME",
+        env = "RINGLOG_CLIENT_RACK",
+        default_value = "",
+        hide_default_value = true
+    )]
+    pub rack: String,
     /// Skip batches that cannot be read, and report them on standard error
     #[arg(long)]
     skip_unreadable: bool,
@@ -157,7 +166,7 @@ pub fn run(args: &ConsumeArgs) -> Result<(), Failure> {
     let stop = Stop::at_signals(Some(PRINT_WITHIN))?;
     let mut output = Output::for_records(&args.decode)?;
     stop.when_output_closes()?;
-    let client = args.broker.connect_unless(&stop)?;
+    let client = args.broker.connect_in(&args.rack, &stop)?;
     if args.count == Some(0) {
         return Ok(());
     }

@@ -35,7 +35,7 @@ pub fn run(args: &ConsumeArgs, group: &str) -> Result<(), Failure> {
     let stop = Stop::at_signals(Some(PRINT_WITHIN))?;
     let mut output = Output::for_records(&args.decode)?;
     stop.when_output_closes()?;
-    let client = args.broker.connect_unless(&stop)?;
+    let client = args.broker.connect_in(&args.rack, &stop)?;
     let admin = client.admin();
     // The group would wait for it.
     block_on(admin.topic(&args.topic)).map_err(|error| misspelled::about(&admin, &args.topic, error))?;

@@ -27,6 +27,7 @@ mod internal;
 mod lines;
 mod log;
 mod manual;
+mod mirror;
 mod missing;
 mod misspelled;
 mod output;
@@ -71,6 +72,7 @@ enum Command {
     Serve(Box<serve::ServeArgs>),
     Topic(topic::TopicArgs),
     Cluster(cluster::ClusterArgs),
+    Mirror(mirror::MirrorArgs),
     Produce(produce::ProduceArgs),
     Consume(Box<consume::ConsumeArgs>),
     Group(group::GroupArgs),
@@ -105,6 +107,7 @@ pub fn main() -> ExitCode {
         Command::Serve(args) => serve::run(&args),
         Command::Topic(args) => topic::run(&args),
         Command::Cluster(args) => cluster::run(&args),
+        Command::Mirror(args) => mirror::run(&args),
         Command::Produce(args) => produce::run(&args),
         Command::Consume(args) => run_consume(&args),
         Command::Group(args) => group::run(&args),

@@ -1,6 +1,7 @@
 //! `ringlog cluster`: the state of a cluster, and its operation.
 
 mod election;
+mod machines;
 mod moving;
 mod progress;
 mod recovery;
@@ -15,6 +16,7 @@ use ringlog_broker::config;
 use ringlog_client::{ChangeCluster, UpgradeAction, block_on};
 use ringlog_reactor::say;
 
+use self::machines::Nodes;
 use super::broker_address::BrokerAddress;
 use super::failure::Failure;
 use super::topic::parse_setting;
@@ -84,12 +86,10 @@ Example:
     #[command(after_help = "\
 Exit codes: 0: it can; 1: it cannot now, and the reason is printed.
 
-Example:
-  until ringlog cluster may-stop 2; do sleep 5; done && systemctl restart ringlog")]
-    MayStop {
-        /// The node's number
-        node: u32,
-    },
+Examples:
+  until ringlog cluster may-stop 2; do sleep 5; done && systemctl restart ringlog
+  ringlog cluster may-stop --machine db-7      # all its nodes at once")]
+    MayStop(Nodes),
     /// Let other nodes lead the partitions of a node
     #[command(after_help = "\
 The node keeps its replicas up to date, and gets no new ones. Without this, the other nodes take over when the node \
@@ -97,10 +97,11 @@ stops.
 
 Examples:
   ringlog cluster drain 2
-  ringlog cluster drain 2 --undo")]
+  ringlog cluster drain 2 --undo
+  ringlog cluster drain --machine db-7")]
     Drain {
-        /// The node's number
-        node: u32,
+        #[command(flatten)]
+        nodes: Nodes,
         /// Allow leaders and new replicas there again
         #[arg(long)]
         undo: bool,
@@ -116,7 +117,7 @@ Example:
         /// The node's number
         node: u32,
     },
-    /// Move replicas to nodes that have fewer, for example to a new node
+    /// Spread replicas over racks, and even out bytes, load and numbers, for example after a node has joined
     #[command(after_help = "\
 Clients notice nothing: an old replica is removed when the new one is in sync. If the command is interrupted, the \
 cluster goes on: `ringlog cluster moves` shows how far it is.
@@ -162,8 +163,13 @@ Examples:
     /// Change the settings of the cluster, or show them
     #[command(after_help = "\
 Settings:
-  move.rate        bytes a second for replicas that are not in sync, on each node
-  move.rate.NODE   the same for one node
+  move.rate           bytes a second for replicas that are not in sync, on each node
+  move.rate.NODE      the same for one node
+  move.disk.percent   no replica moves to a disk that would then be fuller (default: 85)
+  balance.auto        true: balance after a node has joined, and every ten minutes
+  replace.after       empty a node that has been offline for so long, such as 30m
+  voters              the 3 or 5 nodes that vote, such as 1,2,5 (default: the cluster chooses)
+  replicas.none       nodes that store no topics, such as a voter at a third site
 
 Examples:
   ringlog cluster set move.rate=50MiB/s
@@ -264,21 +270,8 @@ pub fn run(args: &ClusterArgs) -> Result<(), Failure> {
             upgrade::show(&admin, action, *json)
         }
         Action::RestartPlan => upgrade::plan(&admin),
-        Action::MayStop { node } => upgrade::may_stop(&admin, *node),
-        Action::Drain { node, undo } => {
-            block_on(admin.change_cluster(ChangeCluster::Drain { node: *node, on: !undo }))?;
-            if *undo {
-                say!("node {node} may lead partitions again");
-                return Ok(());
-            }
-            let cluster = block_on(admin.cluster(None))?;
-            let leads = cluster.nodes.iter().find(|known| known.node == *node).map_or(0, |known| known.leads);
-            match leads {
-                0 => say!("node {node} leads no partitions"),
-                _ => say!("node {node} leads {leads} partitions that no other node can lead now"),
-            }
-            Ok(())
-        }
+        Action::MayStop(nodes) => upgrade::may_stop(&admin, nodes),
+        Action::Drain { nodes, undo } => machines::drain(&admin, nodes, *undo),
         Action::Empty { node } => moving::empty(&admin, *node),
         Action::Balance { plan: false } => moving::balance(&admin),
         Action::Balance { plan: true } => progress::show_plan(&admin),

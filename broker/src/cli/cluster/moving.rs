@@ -67,18 +67,10 @@ fn wait_until_empty(admin: &Admin, node: u32, is_patient: bool) -> Result<(), Fa
     Ok(())
 }
 
-/// Moves replicas until all nodes have about the same number.
+/// Moves replicas until the cluster is balanced.
 pub fn balance(admin: &Admin) -> Result<(), Failure> {
     if repeat(admin, &ChangeCluster::Balance, |known| known.is_balancing)? {
-        let left =
-            |known: ClusterOperation| if known.is_balancing { known.moves.len().max(1) as u32 } else { 0 };
-        let mut bar = Waiting::new();
-        while !bar.is_over(admin, block_on(admin.operation()).map_or(1, left)) {}
-        if block_on(admin.plan_balance()).is_ok_and(|moves| !moves.is_empty()) {
-            return Err(Failure::said(
-                "the balance was cancelled, or the cluster has changed; `ringlog cluster balance --plan` shows what is left",
-            ));
-        }
+        wait_until_balanced(admin)?;
     }
     let cluster = block_on(admin.cluster(None))?;
     let left_out =
@@ -100,6 +92,26 @@ pub fn balance(admin: &Admin) -> Result<(), Failure> {
         );
     }
     Ok(())
+}
+
+fn wait_until_balanced(admin: &Admin) -> Result<(), Failure> {
+    let mut bar = Waiting::new();
+    loop {
+        let left = match block_on(admin.operation()) {
+            Ok(known) if known.is_balancing => known.moves.len().max(1) as u32,
+            Ok(known) if known.is_balance_cancelled => {
+                return Err(Failure::said(
+                    "the balance was cancelled; `ringlog cluster balance --plan` shows what is left",
+                ));
+            }
+            Ok(_) => 0,
+            // The quorum may have no leader for a moment. This request fails only if no broker answers.
+            Err(_) => block_on(admin.cluster(None)).map(|_| 1)?,
+        };
+        if bar.is_over(admin, left) {
+            return Ok(());
+        }
+    }
 }
 
 /// Each request begins more moves, until none is left. Returns true as soon as the cluster has the goal, and

@@ -1,5 +1,6 @@
 //! The releases of the nodes, the level of the cluster, and the order of a rolling restart.
 
+use std::collections::BTreeSet;
 use std::io::Write;
 
 use ringlog_client::{Admin, NodeRelease, UpgradeAction, UpgradeInfo, block_on};
@@ -8,6 +9,7 @@ use serde::Serialize;
 
 use super::super::failure::Failure;
 use super::super::output::{Output, column_width, joined};
+use super::machines::Nodes;
 
 /// So many partitions that need a node are named.
 const EXAMPLES: usize = 10;
@@ -84,46 +86,57 @@ pub fn plan(admin: &Admin) -> Result<(), Failure> {
         say!("node {} leads the metadata quorum, so it is the last one", leader.node);
     }
     say!("before each one, wait until `ringlog cluster may-stop NODE` succeeds");
+    // A broker of an earlier release knows no machines.
+    let machines = block_on(admin.operation()).map(|known| known.machines).unwrap_or_default();
+    let mut seen = BTreeSet::new();
+    let mut order = Vec::from_iter(
+        known.iter().rev().filter_map(|node| machines.get(&node.node)).filter(|name| seen.insert(*name)),
+    );
+    order.reverse();
+    if order.len() < machines.len() {
+        say!("restart whole machines in this order: {}", joined(order, ", "));
+        say!("before each one, wait until `ringlog cluster may-stop --machine NAME` succeeds");
+    }
     Ok(())
 }
 
-/// Fails if the cluster needs a node now.
-pub fn may_stop(admin: &Admin, node: u32) -> Result<(), Failure> {
-    let known = block_on(admin.restart_plan())?;
-    let Some(found) = known.iter().find(|known| known.node == node) else {
-        return Err(Failure::refused(format!("there is no node {node}; `ringlog cluster status` has all")));
-    };
+/// Fails if the cluster needs these nodes now.
+pub fn may_stop(admin: &Admin, nodes: &Nodes) -> Result<(), Failure> {
+    let ((name, nodes), cluster) = (nodes.find(admin)?, block_on(admin.cluster(None))?);
+    if cluster.nodes.iter().all(|known| !nodes.contains(&known.node)) {
+        return Err(Failure::refused(format!("there is no {name}; `ringlog cluster status` has all")));
+    }
+    let found = block_on(admin.restart_together(&nodes))?;
+    let other_voters = cluster.voters.iter().filter(|voter| !nodes.contains(voter)).count();
+    if nodes.len() > 1 && 2 * other_voters <= cluster.voters.len() {
+        say!("the other nodes are no majority of the voters, so no leader can change while {name} is away");
+    }
     if found.alone > 0 {
-        say!(
-            "partitions with too few replicas, which take no records while node {node} is away: {}",
-            found.alone
-        );
+        say!("partitions with too few replicas, which take no records while {name} is away: {}", found.alone);
     }
     if found.may_stop() {
-        say!("node {node} may stop");
+        say!("{name} may stop");
         return Ok(());
     }
     if found.quorum_needs {
-        say!("node {node} must not stop: the metadata quorum has no leader, or no majority without it");
+        say!("{name} must not stop: the metadata quorum has no leader, or no majority without it");
     }
     if !found.needed_by.is_empty() {
         let names = found.needed_by.iter().take(EXAMPLES).map(|(topic, one)| format!("{topic}-{one}"));
         let more = if found.needed_by.len() > EXAMPLES { " and others" } else { "" };
         say!(
-            "node {node} must not stop: {} partitions would take no records until other replicas are in sync: {}{more}",
+            "{name} must not stop: {} partitions would take no records until other replicas are in sync: {}{more}",
             found.needed_by.len(),
             joined(names, ", ")
         );
     }
     if found.hidden > 0 {
         say!(
-            "node {node} must not stop: {} of its replicas belong to topics that this user may not describe, and those may need it; ask as a user who may describe all topics, including `__audit`",
+            "{name} must not stop: {} of its replicas belong to topics that this user may not describe, and those may need it; ask as a user who may describe all topics, including `__audit`",
             found.hidden
         );
     }
-    for other in
-        block_on(admin.cluster(None))?.nodes.iter().filter(|it| it.is_running && it.address.is_empty())
-    {
+    for other in cluster.nodes.iter().filter(|it| it.is_running && it.address.is_empty()) {
         say!("node {} lacks this listener, so it counts as stopped; ask at the port of --listen", other.node);
     }
     Err(Failure::Told(1))
