@@ -9,6 +9,7 @@ mod folder;
 mod hardware;
 mod line;
 mod machine;
+mod neighbours;
 mod security;
 mod synced_write;
 
@@ -92,6 +93,7 @@ pub fn run_for(config: &BrokerConfig) -> Report {
 /// Makes all checks for a broker with settings of later versions.
 pub fn run_for_node(config: &NodeConfig) -> Report {
     let mut report = of_machine(config);
+    report.lines.extend(neighbours::line(config));
     report.lines.extend([security::lines(config), security::file_lines(config)].concat());
     report
 }
