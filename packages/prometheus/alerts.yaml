@@ -117,6 +117,29 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Queue {{ $labels.group }} has not done a record of {{ $labels.topic }} that is an hour old"
+      - alert: RinglogMirrorStopped
+        expr: sum by (job, mirror, topic) (ringlog_mirror_partitions_stopped) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} has stopped in {{ $labels.topic }}, because the source differs from the copy"
+      - alert: RinglogMirrorLag
+        expr: max by (job, mirror) (ringlog_mirror_lag_seconds) > 300 or max by (job, mirror) (ringlog_mirror_problems) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} is over five minutes late, or does not copy everything"
+      - alert: RinglogReplicasShareRack
+        expr: max by (job) (ringlog_partitions_crowded) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} partitions have several replicas in one rack or machine"
+      - alert: RinglogMoveTakesLong
+        expr: max by (job, node) (ringlog_partitions_moving) > 0 and max by (job, node) (changes(ringlog_partitions_moving[1h])) == 0
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: "No move to node {{ $labels.node }} has ended for six hours"
       - alert: RinglogCertificateExpires
         expr: ringlog_certificate_expires_seconds - time() < 14 * 86400 unless ringlog_certificate_expires_seconds - time() > ringlog_certificate_lifetime_seconds / 5
         labels: {severity: warning}

@@ -15,6 +15,8 @@ use ringlog_broker_base::security::counts::Counts;
 use ringlog_broker_cluster::inside::Inside;
 use ringlog_broker_cluster::replica::replicas::Changes;
 use ringlog_broker_cluster::replica::report::FollowerLag;
+use ringlog_broker_engine::mirrors::progress::Progress;
+use ringlog_broker_engine::mirrors::registry::Mirrors;
 use ringlog_broker_engine::shard::clients::Clients;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_broker_http::figures::Move;
@@ -50,6 +52,7 @@ pub struct CoreReport {
     pub queues: BTreeMap<QueueName, QueueSum>,
     /// The records that wait for their due time, by topic.
     pub scheduled: BTreeMap<String, u64>,
+    pub mirrors: Vec<Progress>,
     pub changes: Changes,
     /// The other node of each connection.
     pub peer_connections: Vec<NodeId>,
@@ -91,6 +94,10 @@ pub struct ClusterReport {
     pub without_leader: u64,
     pub under_replicated: u64,
     pub under_min_insync: u64,
+    /// The partitions whose replicas share a machine or a rack, although they need not.
+    pub crowded: u64,
+    /// The rack and the machine of this node.
+    pub place: Option<(String, String)>,
     /// By node: the replicas that move there.
     pub arriving: BTreeMap<NodeId, u64>,
     /// How many partitions move, and the first ones.
@@ -183,6 +190,7 @@ pub async fn of_core(clients: Rc<Clients>) -> CoreReport {
         logs,
         queues,
         scheduled: queues::scheduled(shard),
+        mirrors: shard.offered::<Mirrors>().map(|mirrors| mirrors.progress()).unwrap_or_default(),
         changes: replicas.map(|replicas| replicas.changes()).unwrap_or_default(),
         peer_connections: replicas.map(|replicas| replicas.connections()).unwrap_or_default(),
     }
@@ -236,7 +244,7 @@ pub async fn of_cluster(home: Rc<Shard>) -> ClusterReport {
         return ClusterReport { active_nodes: 1, has_leader: true, is_leader: true, ..report };
     };
     let Some(quorum) = home.quorum() else { return report };
-    let mut from = Bound::Unbounded;
+    let (mut from, has_places) = (Bound::Unbounded, quorum.cluster().has_places());
     loop {
         {
             let cluster = quorum.cluster();
@@ -248,8 +256,9 @@ pub async fn of_cluster(home: Rc<Shard>) -> ClusterReport {
             let wanted = partition.replicas.len() - partition.adding.len();
             report.without_leader += u64::from(partition.leader.is_none());
             report.under_replicated += u64::from(partition.isr.len() < wanted);
-            report.under_min_insync +=
-                u64::from(partition.isr.len() < cluster.settings(*id).min_insync as usize);
+            report.under_min_insync += u64::from(!cluster.is_committing(*id, partition));
+            report.crowded +=
+                u64::from(has_places && cluster.is_crowded(&Vec::from_iter(partition.target())));
             partition.adding.iter().for_each(|node| *report.arriving.entry(*node).or_default() += 1);
             report.add_move(id.topic, id.index, partition);
         }
@@ -257,6 +266,10 @@ pub async fn of_cluster(home: Rc<Shard>) -> ClusterReport {
     }
     let cluster = quorum.cluster();
     let leader = quorum.leader().1.filter(|_| replicas.has_contact() && quorum.has_joined());
+    report.place = cluster
+        .nodes
+        .get(&node)
+        .map(|known| (known.info.place().rack.to_owned(), known.info.place().machine.to_owned()));
     report.missing_voters = (!quorum.has_joined()).then(|| quorum.missing_voters());
     let runs = |node: NodeId| {
         if leader.is_some() {

@@ -9,7 +9,7 @@ use ringlog_broker_base::limits::{
     HISTORY_EVERY, HISTORY_TIERS, MAX_CONSOLE_CLIENTS, MAX_HISTORY_SLOTS, MAX_NAMED_GROUPS,
 };
 use ringlog_broker_base::meters::{Traffic, Transferred};
-use ringlog_broker_http::figures::{BUCKETS, Client, Disk, Present, Question, Reader, Topic};
+use ringlog_broker_http::figures::{BUCKETS, Client, Disk, Mirror, Present, Question, Reader, Topic};
 use ringlog_reactor::Latencies;
 use ringlog_reactor::mailbox::Receiver;
 use tokio::time::timeout;
@@ -219,9 +219,23 @@ fn outline(all: &Snapshot) -> Present {
         under_min_insync: cluster.map_or(0, |cluster| cluster.under_min_insync),
         under_replicated: cluster.map_or(0, |cluster| cluster.under_replicated),
         moves: cluster.map(|cluster| cluster.moves.clone()),
+        crowded: cluster.map_or(0, |cluster| cluster.crowded),
+        mirrors: mirrors(all),
         topics: metrics::topics(all).map(stored).collect(),
         ..Present::default()
     }
+}
+
+fn mirrors(all: &Snapshot) -> BTreeMap<String, Mirror> {
+    let with_problems =
+        |(name, problems): (&String, usize)| (name.clone(), Mirror { problems, ..Mirror::default() });
+    let mut mirrors = BTreeMap::from_iter(metrics::mirror_problems(all).into_iter().map(with_problems));
+    for ((name, _), lag) in metrics::mirror_lags(all) {
+        let mirror = mirrors.entry(name.to_owned()).or_default();
+        (mirror.stopped, mirror.lag_seconds) =
+            (mirror.stopped + lag.stopped, mirror.lag_seconds.max(lag.seconds));
+    }
+    mirrors
 }
 
 fn counters(all: &Snapshot) -> Counters {

@@ -132,6 +132,10 @@ pub struct Present {
     pub under_replicated: u64,
     /// How many partitions of the cluster move, and the first ones. `None`: not known.
     pub moves: Option<(u64, Vec<Move>)>,
+    /// The partitions whose replicas share a machine or a rack, although they need not.
+    pub crowded: u64,
+    /// Its part of each mirror, by name.
+    pub mirrors: BTreeMap<String, Mirror>,
     /// By name.
     pub topics: BTreeMap<String, Topic>,
     /// The consumer groups that it coordinates, and the queues in the partitions that it leads.
@@ -149,6 +153,18 @@ pub struct Move {
     pub to: Vec<u32>,
     /// The new nodes that are not in sync yet.
     pub awaited: Vec<u32>,
+}
+
+/// The part of a mirror that one node runs.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Mirror {
+    /// The partitions whose source differs from the copy.
+    pub stopped: u64,
+    /// For how long a partition has been incomplete.
+    pub lag_seconds: f64,
+    /// The reasons why topics, ACLs or offsets of groups are not copied.
+    pub problems: usize,
 }
 
 /// The space on a disk.

@@ -7,10 +7,10 @@ use ringlog_reactor::wall_clock_ms;
 use ringlog_replication::levels;
 use ringlog_storage::Health;
 
-pub use self::sums::{TopicSum, each_queue};
+pub use self::sums::{TopicSum, each_queue, mirror_lags, mirror_problems};
 use self::sums::{
-    cluster, each_core, each_follower, each_group, each_lag, each_listener, each_login, each_partition,
-    each_request, each_topic, of_nodes, of_quorum, total,
+    cluster, each_core, each_follower, each_group, each_lag, each_listener, each_login, each_mirrored,
+    each_partition, each_request, each_topic, of_nodes, of_quorum, total,
 };
 use super::exposition::{Metric, Series};
 use super::observer::Snapshot;
@@ -173,6 +173,18 @@ pub const OF_NODE: &[Metric<Snapshot>] = table! {
         sums::peer_connections;
     gauge partitions_moving [node] "Partitions of the cluster that move to a node."
         |all, to| all.cluster.iter().flat_map(|cluster| &cluster.arriving).for_each(|(node, count)| to.add(&[node], count));
+    gauge partitions_crowded [] "Partitions of the cluster whose replicas share a machine or a rack, although they need not."
+        |all, to| of_quorum(all, to, |cluster| cluster.crowded);
+    gauge place_info [rack machine] "Always 1: where this node of a cluster is. A name that it does not have is empty."
+        |all, to| all.cluster.iter().flat_map(|cluster| &cluster.place).for_each(|(rack, machine)| to.add(&[rack, machine], 1));
+    gauge mirror_lag_records [mirror topic] "Offsets that the partitions which this node leads lacked when the source last answered."
+        |all, to| each_mirrored(all, to, |lag| lag.records);
+    gauge mirror_lag_seconds [mirror topic] "For how long one of them has lacked records, or has not heard of the source."
+        |all, to| each_mirrored(all, to, |lag| lag.seconds);
+    gauge mirror_partitions_stopped [mirror topic] "Those of them that copy nothing any more, because the source differs from the copy."
+        |all, to| each_mirrored(all, to, |lag| lag.stopped);
+    gauge mirror_problems [mirror] "Reasons why this node does not copy topics, ACLs or the offsets of groups."
+        |all, to| mirror_problems(all).into_iter().for_each(|(mirror, count)| to.add(&[mirror], count));
 
     counter ring_submissions_total [core] "Operations on sockets and files."
         |all, to| each_core(all, to, |core| core.activity.submissions);

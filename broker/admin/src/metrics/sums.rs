@@ -160,6 +160,39 @@ pub fn each_queue(all: &Snapshot, mut add: impl FnMut(&str, &str, QueueSum)) {
     sums.into_iter().take(MAX_NAMED_GROUPS).for_each(|((group, topic), sum)| add(group, topic, sum));
 }
 
+/// The partitions of a topic of a mirror that this node leads.
+#[derive(Clone, Copy, Default)]
+pub struct MirrorLag {
+    pub records: i64,
+    pub seconds: f64,
+    pub stopped: u64,
+}
+
+/// By the names of the mirror and the topic.
+pub fn mirror_lags(all: &Snapshot) -> BTreeMap<(&str, &str), MirrorLag> {
+    let mut lags = BTreeMap::<_, MirrorLag>::new();
+    for progress in whole(all).flat_map(|core| &core.mirrors) {
+        for (topic, one) in progress.partitions.iter().filter_map(|one| Some((all.topic(one.topic)?, one))) {
+            let lag = lags.entry((progress.mirror.as_str(), topic)).or_default();
+            lag.records = lag
+                .records
+                .saturating_add(one.source_end.map_or(0, |end| end.saturating_sub(one.end).max(0)));
+            lag.seconds = lag.seconds.max(one.lag_ms as f64 / 1000.0);
+            lag.stopped += u64::from(one.is_stopped);
+        }
+    }
+    lags
+}
+
+pub fn each_mirrored<V: Display>(all: &Snapshot, to: &mut Series<'_>, value: fn(MirrorLag) -> V) {
+    mirror_lags(all).into_iter().for_each(|((mirror, topic), lag)| to.add(&[&mirror, &topic], value(lag)));
+}
+
+/// How many problems each mirror has on this node, besides those of its partitions.
+pub fn mirror_problems(all: &Snapshot) -> BTreeMap<&String, usize> {
+    sum_by(whole(all).flat_map(|core| &core.mirrors).map(|one| (&one.mirror, one.problems.len())))
+}
+
 pub fn each_follower<V: Display>(all: &Snapshot, to: &mut Series<'_>, value: fn(FollowerLag) -> V) {
     let sums = sum_by(whole(all).flat_map(|core| &core.logs.followers).map(|(node, lag)| (node, *lag)));
     sums.into_iter().for_each(|(node, lag)| to.add(&[node], value(lag)));

@@ -4,6 +4,7 @@
 //! `the_overview_names_a_lost_node_at_any_other`.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use ringlog_reactor::wall_clock_ms;
 
@@ -16,6 +17,7 @@ use crate::figures::{Present, Reader};
 /// A group with members is late with so many seconds of lag, as in the alerts for Prometheus.
 const GROUP_LATE: f64 = 600.0;
 const QUEUE_LATE: f64 = 3600.0;
+pub const MIRROR_LATE: f64 = 300.0;
 /// A group is stuck if the offset of a partition with records left does not move for so many seconds.
 const STUCK_AFTER: f64 = 60.0;
 /// A group with members and records should have its first offset after so many seconds.
@@ -128,6 +130,7 @@ impl Verdict {
         };
         survey.figures.iter().for_each(|(number, node)| verdict.add_node(*number, node, is_full(*number)));
         verdict.add_groups(survey);
+        verdict.add_mirrors(survey);
         verdict.findings.sort_by_key(|finding| Reverse(finding.state));
         (verdict.state, verdict.headline) = match verdict.findings.first().map(|worst| worst.state) {
             Some(State::Bad) => (State::Bad, "Not serving"),
@@ -196,12 +199,35 @@ impl Verdict {
             (State::Bad, most(|node| node.without_leader), "Without a leader, so neither written nor read"),
             (State::Bad, most(|node| node.under_min_insync), "With too few replicas in sync to take records"),
             (State::Warn, most(|node| node.under_replicated), "With a replica that is not in sync"),
+            (
+                State::Warn,
+                most(|node| node.crowded),
+                "With replicas in one rack or machine, which a balance spreads",
+            ),
         ] {
             if count > 0 {
                 let link =
                     Link::new("Topics", address("/console/topics", &[("sort", "-State"), ("internal", "1")]));
                 self.add(state, &format!("{words}: {}", counted(count, "partition")), link);
             }
+        }
+    }
+
+    fn add_mirrors(&mut self, survey: &Survey) {
+        for name in BTreeSet::from_iter(survey.figures.values().flat_map(|node| node.mirrors.keys())) {
+            let parts = || survey.figures.values().filter_map(|node| node.mirrors.get(name));
+            let lag = parts().map(|part| part.lag_seconds).fold(0.0, f64::max);
+            let trouble = match parts().map(|part| part.stopped).sum::<u64>() {
+                stopped @ 1.. => format!("has stopped in {}", counted(stopped, "partition")),
+                _ if parts().any(|part| part.problems > 0) => "does not copy everything".to_owned(),
+                _ if lag >= MIRROR_LATE => format!("has a lag of {}", words::time(lag)),
+                _ => continue,
+            };
+            self.add(
+                State::Warn,
+                &format!("The mirror {name} {trouble}"),
+                Link::new("Mirrors", "/console/nodes"),
+            );
         }
     }
 

@@ -6,6 +6,7 @@ mod group;
 pub mod groups;
 pub mod jump;
 mod lag;
+mod mirrors;
 pub mod nodes;
 pub mod overview;
 mod queue;

@@ -4,6 +4,7 @@ use axum::http::StatusCode;
 use ringlog_client::UpgradeAction;
 use ringlog_client::access::{Operation, Resource};
 
+use super::mirrors;
 use crate::console::form::Form;
 use crate::console::survey::Survey;
 use crate::console::table::{Cell, Look, State, Table};
@@ -81,7 +82,7 @@ pub async fn list(visit: &Visit) -> Result<Page, Problem> {
     let is_alone = (status.nodes.len() == 1).then(|| "This needs a cluster of several nodes".to_owned());
     let refusal = visit.cannot(Operation::Alter, Resource::CLUSTER).await.or(is_alone);
     let balance = Form::new("Balance", "Balance the cluster", "balance", &[])
-        .text("Replicas move to the nodes that have fewer. Without the setting move.rate, at full speed.")
+        .text("Replicas move to other racks, and to nodes with fewer bytes, less load or fewer replicas. Without the setting move.rate, at full speed.")
         .like("ringlog cluster balance");
     page.forms.push(balance.unless(refusal.clone()));
     if status.nodes.len() > 1 && visit.survey.may_describe {
@@ -106,6 +107,7 @@ pub async fn list(visit: &Visit) -> Result<Page, Problem> {
     }
     page.add(table(status, &visit.survey, Some(refusal)));
     page.blocks.extend(moves(status, &visit.survey).map(Block::Table));
+    page.blocks.extend(mirrors::blocks(visit).await);
     Ok(page)
 }
 
