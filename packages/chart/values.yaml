@@ -11,6 +11,10 @@ replicas: 3
 # How many of them found the cluster: 1, 3 or 5. The others join it. Never change it after the installation.
 founders: 3
 
+# Each broker names the zone of its machine as its rack, and that machine. Kubernetes gives a pod the label
+# topology.kubernetes.io/zone from version 1.35 on; without it, a broker has no rack.
+racks: false
+
 # epoll works with the default seccomp profile. uring is faster, and needs packages/seccomp/ringlog.json on each
 # machine, at the path seccompProfile below /var/lib/kubelet/seccomp.
 io: epoll

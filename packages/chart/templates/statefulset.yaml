@@ -53,6 +53,12 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            {{- if .Values.racks }}
+            - name: RINGLOG_SERVE_RACK
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
+            - name: RINGLOG_SERVE_MACHINE
+              valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
+            {{- end }}
           ports:
             - { name: ringlog, containerPort: 7171 }
             - { name: peers, containerPort: 7172 }
