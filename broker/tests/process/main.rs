@@ -25,6 +25,7 @@ mod issuer;
 mod kafka;
 mod killed_workers;
 mod large;
+mod mirrors;
 mod mistakes;
 mod monitoring;
 mod moves;

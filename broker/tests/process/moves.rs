@@ -44,3 +44,22 @@ fn a_slow_move_shows_its_progress_and_ends_when_its_rate_is_removed() {
     assert_eq!(text(&["cluster", "moves"]), "no partition moves\n");
     assert!(text(&["cluster", "balance", "--plan"]).contains("a balance would move 0 partitions"));
 }
+
+#[test]
+fn commands_take_all_nodes_of_a_machine() {
+    let cluster = Cluster::start_with(None, &["--machine", "db-7"]);
+    cluster.run(&["topic", "create", "t"]);
+    let said = |arguments: &[&str]| cluster.run(&[&["cluster"], arguments].concat()).stderr;
+    assert!(said(&["restart-plan"]).contains("whole machines in this order: db-7\n"));
+    let stop = said(&["may-stop", "--machine", "db-7"]);
+    assert!(stop.contains("no majority of the voters") && stop.contains("too few replicas"), "{stop}");
+    assert!(
+        said(&["drain", "--machine", "db-7", "--undo"]).contains("machine db-7 (nodes: 1, 2, 3) may lead")
+    );
+    assert!(
+        run(&mut cluster.ringlog(&["cluster", "drain", "--rack", "a"]))
+            .code(2)
+            .stderr
+            .contains("no node has the rack")
+    );
+}

@@ -117,7 +117,7 @@ async fn empty_with_one_request(machines: &Machines) {
 
 #[test]
 fn a_node_is_emptied_after_one_request_whichever_node_fails() {
-    run(2, &["goal of the cluster reached"], empty_with_one_request);
+    run(2, &["goal of the cluster reached", "plan made beside the core"], empty_with_one_request);
     #[cfg(feature = "mutants")]
     assert!(finds("goal-only-in-memory", empty_with_one_request));
 }

@@ -197,3 +197,33 @@ fn a_leader_of_the_quorum_is_heard_until_its_slow_stop_is_committed() {
         assert_eq!(described.controller, stopping, "after {:?}", now() - begun);
     });
 }
+
+/// A producer without sequence numbers could not send a batch again whose outcome is unknown.
+async fn elect_while_batches_are_committed(machines: &Machines) {
+    machines.begin_in_sync().await;
+    machines.raise_level().await;
+    machines.hosts.values().for_each(|host| slow_down(&host.disk(), Duration::from_millis(3)));
+    for _ in 0..4 {
+        let mut open = machines.open().await;
+        let leader = open.leader;
+        let producing = spawn(async move {
+            loop {
+                if let Err(error) = open.client.try_send_batch(open.handle, batch_of(&["x"])).await {
+                    return error.error_code();
+                }
+            }
+        });
+        sleep(PAUSE).await;
+        machines.drain(leader, true).await;
+        assert_eq!(producing.await, ErrorCode::NotLeader);
+        machines.drain(leader, false).await;
+        sleep(Duration::from_secs(1)).await;
+    }
+}
+
+#[test]
+fn each_batch_has_an_outcome_when_another_leader_is_elected() {
+    run(3, &["batches held back for an election"], elect_while_batches_are_committed);
+    #[cfg(feature = "mutants")]
+    assert!(finds("election-without-hand-over", elect_while_batches_are_committed));
+}

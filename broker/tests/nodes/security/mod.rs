@@ -8,6 +8,7 @@ mod kafka_requests;
 mod listeners;
 mod logins;
 mod members;
+mod mirrors;
 mod native_requests;
 mod pauses;
 mod permissions;

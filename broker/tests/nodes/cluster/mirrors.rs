@@ -1,0 +1,326 @@
+//! A cluster that mirrors a single node. `scripts/interop/applications/from-kafka` has Kafka as the source.
+
+use ringlog_client::{Admin, MirrorAction, MirrorSpec, MirrorState, Position, Record};
+
+use super::followed::Writer;
+use super::*;
+use crate::kafka::KafkaClient;
+use crate::kafka::admin::delete_records;
+
+const SOURCE: u32 = LATER;
+const NAME: &str = "old";
+
+/// The clients of both sides.
+pub(super) struct Sides {
+    pub source: Client,
+    pub copy: Client,
+    admin: Admin,
+}
+
+impl Machines {
+    pub(super) async fn restart_source(&self) {
+        self.kill(SOURCE);
+        self.start_alone(SOURCE);
+        self.avoid(SOURCE);
+        drop(connect(SOURCE).await);
+    }
+}
+
+fn spec() -> MirrorSpec {
+    let from = vec![kafka_address(SOURCE).to_string()];
+    MirrorSpec { from, topics: "ord.*".into(), groups: ".*".into(), ..MirrorSpec::default() }
+}
+
+/// The records of `orders`, by their partitions and offsets.
+async fn records(client: &Client, committed: bool) -> BTreeMap<(u32, i64), String> {
+    let consumer = client.consumer("orders").from(Position::Begin);
+    let mut consumer = if committed { consumer.read_committed() } else { consumer }.build().await.unwrap();
+    let mut all = BTreeMap::new();
+    while let Ok(record) = timeout(Duration::from_secs(2), consumer.next()).await {
+        let record = record.unwrap().unwrap();
+        all.insert((record.partition, record.offset), value_of(&record));
+    }
+    all
+}
+
+async fn write(client: &Client, values: Range<u32>) {
+    let producer = client.producer("orders").build().await.unwrap();
+    for value in values {
+        producer
+            .send(Record::new(value.to_string()).partition(value % producer.partitions()))
+            .await
+            .unwrap()
+            .await
+            .unwrap();
+    }
+}
+
+impl Sides {
+    /// Starts both sides. The source has the topic `orders`.
+    pub async fn start(machines: &Machines, partitions: u32) -> Sides {
+        machines.start_all();
+        machines.restart_source().await;
+        machines.create("first", 1, "2").await;
+        machines.raise_level().await;
+        let (source, copy) = (client_at(SOURCE).await, machines.client().await);
+        source.admin().create_topic("orders").partitions(partitions).send().await.unwrap();
+        Sides { source, admin: copy.admin(), copy }
+    }
+
+    pub async fn create(&self) {
+        self.change(MirrorAction::Create(spec())).await;
+    }
+
+    pub async fn change(&self, action: MirrorAction) {
+        self.admin.change_mirror(NAME, action).await.unwrap();
+    }
+
+    async fn wait_for(&self, is_reached: impl Fn(Option<&MirrorState>) -> bool) {
+        loop {
+            let mirrors = self.admin.mirrors().await;
+            if mirrors.as_ref().is_ok_and(|mirrors| is_reached(mirrors.first())) {
+                return;
+            }
+            sleep(5 * PAUSE).await;
+        }
+    }
+
+    /// Waits until the copy has what the source has now.
+    async fn caught_up(&self) {
+        sleep(Duration::from_secs(2)).await;
+        let is_complete = |mirror: &MirrorState| {
+            mirror.topics.first().is_some_and(|topic| {
+                topic.lag() == Some(0) && topic.partitions.iter().all(|one| one.lag_ms == 0)
+            })
+        };
+        let complete = self.wait_for(|mirror| mirror.is_some_and(is_complete));
+        assert!(timeout(Duration::from_secs(40), complete).await.is_ok(), "{:?}", self.admin.mirrors().await);
+    }
+
+    pub async fn ended(&self) {
+        let ended = timeout(Duration::from_secs(60), self.wait_for(|mirror| mirror.is_none())).await;
+        assert!(ended.is_ok(), "{:?}", self.admin.mirrors().await);
+    }
+
+    async fn stopped_because(&self, words: &str) {
+        let stopped = self.wait_for(|mirror| mirror.unwrap().topics[0].partitions[0].is_stopped);
+        timeout(Duration::from_secs(60), stopped).await.expect("it stops");
+        let trouble =
+            self.admin.mirrors().await.unwrap().remove(0).topics.remove(0).partitions.remove(0).trouble;
+        assert!(trouble.contains(words), "{trouble}");
+    }
+
+    /// Returns the number of committed records.
+    pub async fn assert_same(&self) -> usize {
+        assert_eq!(records(&self.source, false).await, records(&self.copy, false).await);
+        let committed = records(&self.copy, true).await;
+        assert_eq!(records(&self.source, true).await, committed);
+        committed.len()
+    }
+
+    async fn set_offset(&self, offset: i64) {
+        self.source.admin().set_group_offsets("billing", [(("orders".to_owned(), 0), offset)]).await.unwrap();
+    }
+
+    async fn offset(&self) -> Option<i64> {
+        self.admin.group("billing").await.ok()?.offsets.into_values().next()
+    }
+}
+
+async fn copy_through_failures(machines: &Machines) {
+    let sides = Sides::start(machines, 2).await;
+    // Each start gives the source a higher epoch.
+    for round in 0..4 {
+        machines.restart_source().await;
+        write(&sides.source, 5 * round..5 * round + 5).await;
+    }
+    let mut transaction = sides.source.transaction("both").build().await.unwrap();
+    for commits in [true, false, true] {
+        transaction
+            .send("orders", Record::new(commits.to_string()).partition(0))
+            .await
+            .unwrap()
+            .await
+            .unwrap();
+        if commits { transaction.commit().await.unwrap() } else { transaction.abort().await.unwrap() }
+    }
+    sides.create().await;
+    sides.caught_up().await;
+    let mut open = machines.open().await;
+    assert_eq!(open.refusal("mine").await, ErrorCode::InvalidConfig);
+    machines.restart(open.leader);
+    sides.source.admin().add_partitions("orders", 3).await.unwrap();
+    sides
+        .source
+        .admin()
+        .alter_topic("orders", [("retention.ms".to_owned(), Some("-1".to_owned()))])
+        .await
+        .unwrap();
+    write(&client_at(SOURCE).await, 20..30).await;
+    sides.wait_for(|mirror| mirror.unwrap().topics[0].partitions.len() == 3).await;
+    sides.caught_up().await;
+    assert_eq!(sides.assert_same().await, 32);
+    assert!(
+        sides
+            .admin
+            .topic("orders")
+            .await
+            .unwrap()
+            .config
+            .contains(&("retention.ms".to_owned(), "-1".to_owned()))
+    );
+}
+
+#[test]
+fn a_mirror_has_the_batches_of_its_source_and_refuses_producers() {
+    run(3, &[], copy_through_failures);
+    #[cfg(feature = "mutants")]
+    assert!(finds("import-keeps-epoch", copy_through_failures));
+}
+
+/// The source starts with an old disk, and has other records at the last offsets of the copy.
+async fn lose_records_at_the_source(machines: &Machines) {
+    let sides = Sides::start(machines, 1).await;
+    write(&sides.source, 0..5).await;
+    let old = machines.hosts[&SOURCE].disk().copy();
+    write(&sides.source, 5..10).await;
+    sides.create().await;
+    sides.caught_up().await;
+    let copied = records(&sides.copy, false).await;
+    sides.change(MirrorAction::Pause).await;
+    machines.kill(SOURCE);
+    machines.hosts[&SOURCE].replace_disk(old);
+    machines.restart_source().await;
+    write(&client_at(SOURCE).await, 100..110).await;
+    sides.change(MirrorAction::Resume).await;
+    sides.stopped_because("other records at offset 9").await;
+
+    sides.source.admin().delete_topic("orders").await.unwrap();
+    sides.source.admin().create_topic("orders").config("retention.ms", "1").send().await.unwrap();
+    write(&client_at(SOURCE).await, 200..220).await;
+    sides.change(MirrorAction::Resume).await;
+    sides.stopped_because("created again").await;
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!((copied.len(), records(&sides.copy, false).await), (10, copied));
+
+    sides.source.admin().alter_topic("orders", [("retention.ms".to_owned(), None)]).await.unwrap();
+    sides.admin.delete_topic("orders").await.unwrap();
+    sides.caught_up().await;
+    sides.assert_same().await;
+}
+
+#[test]
+fn a_mirror_stops_when_its_source_differs_and_deletes_nothing() {
+    run(2, &["copy of a partition stopped"], lose_records_at_the_source);
+    #[cfg(feature = "mutants")]
+    assert!(finds("mirror-skips-compare", lose_records_at_the_source));
+}
+
+#[test]
+fn a_mirror_begins_where_its_source_does_and_skips_nothing_later() {
+    run(2, &["offsets without records filled"], async |machines| {
+        let sides = Sides::start(machines, 2).await;
+        let mut kafka = KafkaClient::connect_to(kafka_address(SOURCE)).await.unwrap();
+        write(&sides.source, 0..20).await;
+        delete_records(&mut kafka, "orders", &[4, 10]).await;
+        sides.create().await;
+        sides.caught_up().await;
+        assert_eq!(sides.assert_same().await, 6);
+        for (partition, start) in [(0, 4), (1, 10)] {
+            let found = sides.admin.offsets("orders", partition, Position::Begin).await.unwrap();
+            assert_eq!((found.start_offset, found.high_watermark), (start, 10));
+        }
+        sides.change(MirrorAction::Pause).await;
+        sleep(Duration::from_secs(1)).await;
+        write(&sides.source, 20..40).await;
+        delete_records(&mut kafka, "orders", &[15, 10]).await;
+        sides.change(MirrorAction::Resume).await;
+        sides.stopped_because("removed the offsets 10 to 14").await;
+    });
+}
+
+async fn lose_the_source(machines: &Machines) {
+    let sides = Sides::start(machines, 1).await;
+    write(&sides.source, 0..10).await;
+    let mut transaction = sides.source.transaction("open").build().await.unwrap();
+    transaction.send("orders", Record::new("undecided")).await.unwrap().await.unwrap();
+    // As if its consumers had read records that are not copied yet.
+    sides.set_offset(50).await;
+    sides.create().await;
+    while sides.offset().await.is_none_or(|offset| offset < 11) {
+        sleep(5 * PAUSE).await;
+    }
+    machines.kill(SOURCE);
+    sides.change(MirrorAction::PromoteNow).await;
+    sides.ended().await;
+    assert_eq!(sides.offset().await, Some(11));
+    write(&sides.copy, 10..12).await;
+    assert!(records(&sides.copy, true).await.into_values().eq((0..12).map(|value| value.to_string())));
+}
+
+#[test]
+fn a_group_goes_on_after_a_lost_source_and_skips_no_record() {
+    run(2, &[], lose_the_source);
+    #[cfg(feature = "mutants")]
+    assert!(finds("offset-after-copy", lose_the_source) && finds("promote-leaves-open", lose_the_source));
+}
+
+async fn promote_while_the_source_is_used(machines: &Machines) {
+    let sides = Sides::start(machines, 1).await;
+    sides.create().await;
+    let producer = sides.source.producer("orders").build().await.unwrap();
+    let writer = Writer::start(producer, Duration::from_secs(2), |number| Record::new(number.to_string()));
+    sides.change(MirrorAction::Promote).await;
+    sleep(Duration::from_secs(20)).await;
+    let waits =
+        |words| move |mirror: Option<&MirrorState>| mirror.expect("it waits").waits_for.contains(words);
+    sides.wait_for(waits("stop its producers")).await;
+    let mut count = writer.end().await.0 as i64;
+    for offset in 0..30 {
+        sides.set_offset(offset % count).await;
+        sleep(3 * PAUSE).await;
+    }
+    sides.wait_for(waits("stop its consumers")).await;
+    count -= 1;
+    sides.set_offset(count).await;
+    machines.restart(machines.voters().await[0]);
+    sides.ended().await;
+    assert_eq!((sides.assert_same().await as i64 - 1, sides.offset().await), (count, Some(count)));
+    write(&sides.copy, 0..1).await;
+}
+
+#[test]
+fn a_promotion_waits_for_the_source_and_a_group_goes_on_where_it_was() {
+    run(3, &[], promote_while_the_source_is_used);
+    #[cfg(feature = "mutants")]
+    assert!(finds("promote-does-not-wait", promote_while_the_source_is_used));
+}
+
+#[test]
+fn a_mirror_that_cannot_work_is_refused_with_its_cause() {
+    run(1, &[], async |machines| {
+        let sides = Sides::start(machines, 1).await;
+        let from = |address: SocketAddr| MirrorSpec { from: vec![address.to_string()], ..spec() };
+        sides.admin.create_topic("orders").send().await.unwrap();
+        write(&sides.copy, 0..1).await;
+        for (spec, words) in [
+            (from(kafka_address(2)), "is this cluster"),
+            (from(client_address(SOURCE)), "the source cannot be mirrored"),
+            (MirrorSpec { topics: "*".into(), ..spec() }, "not a regular expression"),
+            (MirrorSpec { properties: "none".into(), ..spec() }, "/etc/ringlog/mirrors/none"),
+            (spec(), "has records"),
+        ] {
+            let refused =
+                sides.admin.change_mirror(NAME, MirrorAction::Create(spec)).await.unwrap_err().to_string();
+            assert!(refused.contains(words), "{refused}");
+        }
+        sides.admin.delete_topic("orders").await.unwrap();
+        sides.create().await;
+        sides.caught_up().await;
+        let taken_out = sides.admin.alter_topic("orders", [("mirror.name".to_owned(), None)]).await;
+        assert!(taken_out.unwrap_err().to_string().contains("mirror"));
+        let back =
+            sides.source.admin().change_mirror("back", MirrorAction::Create(from(kafka_address(1)))).await;
+        assert!(back.unwrap_err().to_string().contains("a mirror of this cluster"));
+    });
+}
