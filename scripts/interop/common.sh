@@ -6,7 +6,7 @@ target=${CARGO_TARGET_DIR:-$PWD/target}
 ringlog=${RINGLOG:-}
 # How many of them form a cluster.
 nodes=${NODES:-1}
-# More flags for each of them.
+# More flags for each of them. `NODE` in one stands for the number of the broker.
 broker_flags=()
 
 # The addresses of all brokers, with ports from this one after $port on.
@@ -56,7 +56,7 @@ run_broker() { # NUMBER
   [ "$nodes" = 1 ] || cluster=(--node "$1" --cluster "$(addresses 10)" --cores 1)
   : > "$data/log-$1"
   "$ringlog" serve --data "$data/node-$1" "${cluster[@]}" --listen 127.0.0.1:0 --kafka-new-topics "$new_topics" \
-    --kafka-listen "127.0.0.1:$((port + $1 - 1))" "${broker_flags[@]}" 2>> "$data/log-$1" &
+    --kafka-listen "127.0.0.1:$((port + $1 - 1))" "${broker_flags[@]//NODE/$1}" 2>> "$data/log-$1" &
   brokers[$1]=$!
 }
 

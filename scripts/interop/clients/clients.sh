@@ -1,4 +1,4 @@
-# Fetches and builds the clients in scripts/interop/clients/exchange.d. This file is sourced, not run.
+# Fetches, builds and runs the clients in scripts/interop/clients/exchange.d. This file is sourced, not run.
 
 source scripts/kafka-jars.sh
 programs=scripts/interop/clients/exchange.d
@@ -49,5 +49,18 @@ prepare() { # CLIENT
     *)
       need go "Go 1.26 or newer"
       (cd "$programs/go" && go build -o "$clients/go" .) ;;
+  esac
+}
+
+run() { # CLIENT write|read ADDRESS ARGUMENTS…
+  case $1 in
+    java) timeout 1800 java -Xmx256m -cp "$clients/java:$jars/*" Java "$@" ;;
+    java-*) timeout 1800 java -Xmx256m -cp "$clients/$1:$clients/$1/*" Java "$@" ;;
+    kafkajs) NODE_PATH=$clients/node_modules timeout 1800 node "$programs/kafkajs.js" "${@:2}" ;;
+    kafka-python | aiokafka | librdkafka)
+      timeout 1800 "$clients/python/bin/python" "$programs/$1.py" "${@:2}" ;;
+    sarama-1.42) timeout 1800 "$clients/go-old" "$@" ;;
+    sarama-1.27) timeout 1800 "$clients/go-older" "$@" ;;
+    *) timeout 1800 "$clients/go" "$@" ;;
   esac
 }

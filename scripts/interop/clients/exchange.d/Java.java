@@ -38,7 +38,8 @@ class Java {
 
     private static void read(String client, String address, int count, List<String> topics) throws Exception {
         var settings = Map.<String, Object>of(
-            "bootstrap.servers", address, "group.id", client, "auto.offset.reset", "earliest");
+            "bootstrap.servers", address, "group.id", client, "auto.offset.reset", "earliest",
+            "client.rack", System.getenv().getOrDefault("RACK", ""));
         var text = new StringDeserializer();
         try (var consumer = new KafkaConsumer<>(settings, text, text)) {
             consumer.subscribe(topics);

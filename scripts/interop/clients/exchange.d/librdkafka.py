@@ -1,5 +1,6 @@
 """librdkafka, which clients in many languages use, here the one for Python."""
 
+import os
 import sys
 
 from confluent_kafka import Consumer, Producer
@@ -23,6 +24,7 @@ def read(address, count, *topics):
         "bootstrap.servers": address,
         "group.id": "librdkafka",
         "auto.offset.reset": "earliest",
+        "client.rack": os.environ.get("RACK", ""),
     })
     consumer.subscribe(list(topics))
     left = int(count)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"os"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -27,7 +28,8 @@ func writeWithFranz(address, codec string, count int) {
 
 func readWithFranz(address string, topics []string, take func(string, []byte, []byte, []byte)) {
 	client, err := kgo.NewClient(
-		kgo.SeedBrokers(address), kgo.ConsumerGroup("franz-go"), kgo.ConsumeTopics(topics...))
+		kgo.SeedBrokers(address), kgo.ConsumerGroup("franz-go"), kgo.ConsumeTopics(topics...),
+		kgo.Rack(os.Getenv("RACK")))
 	check(err)
 	for {
 		fetched := client.PollFetches(context.Background())
