@@ -79,6 +79,8 @@ struct Tail {
     last: Option<BatchHeader>,
     /// While the log begins at 0: the offset up to which it has no record. Its start may move up to there.
     lead_in: Option<i64>,
+    /// The end of the batch after that, if an earlier leader has copied it. The source may begin inside of it.
+    first_end: i64,
 }
 
 impl Tail {
@@ -182,7 +184,8 @@ impl Copy {
             lead_in = empty[empty.len() - 1].next_offset();
         }
         let last = headers(end - 1, 1).await?.pop().filter(|last| last.record_count > 0);
-        Ok(Tail { end, last, lead_in: (start == 0).then_some(lead_in) })
+        let first_end = headers(lead_in, 1).await?.first().map_or(0, BatchHeader::next_offset);
+        Ok(Tail { end, last, lead_in: (start == 0).then_some(lead_in), first_end })
     }
 
     /// The source does not have the offset `from`, and has this range.
@@ -287,6 +290,7 @@ impl Copy {
                 end: until,
                 last: None,
                 lead_in: if tail.is_blank() { Some(until) } else { tail.lead_in },
+                ..*tail
             };
         }
         Ok(())
@@ -317,7 +321,8 @@ impl Copy {
     /// The offset at which the log is to begin, as that of the source does, if it does not yet.
     pub fn due_start(&self) -> Option<i64> {
         let (state, log) = (self.state.borrow(), &self.importer.log);
-        let start = state.tail?.lead_in?.min(state.source?.0);
+        let (Tail { lead_in, first_end, .. }, (source, _)) = (state.tail?, state.source?);
+        let start = if source < first_end { source } else { lead_in?.min(source) };
         (log.start_offset() == 0 && (1..=log.high_watermark()).contains(&start)).then_some(start)
     }
 

@@ -239,6 +239,34 @@ fn a_mirror_begins_where_its_source_does_and_skips_nothing_later() {
     });
 }
 
+#[test]
+fn a_copy_begins_inside_of_its_first_batch_also_if_its_leader_fails_at_once() {
+    run(3, &[], async |machines| {
+        let sides = Sides::start(machines, 1).await;
+        sides
+            .source
+            .admin()
+            .alter_topic("orders", [("retention.ms".to_owned(), Some("-1".to_owned()))])
+            .await
+            .unwrap();
+        let mut kafka = KafkaClient::connect_to(kafka_address(SOURCE)).await.unwrap();
+        for _ in 0..3 {
+            kafka.produce_one(0, batch_of(&["a", "b", "c"])).await;
+        }
+        delete_records(&mut kafka, "orders", &[5]).await;
+        sides.create().await;
+        let end =
+            async || sides.admin.offsets("orders", 0, Position::End).await.map(|found| found.high_watermark);
+        while end().await != Ok(9) {
+            sleep(PAUSE / 10).await;
+        }
+        machines.kill_all();
+        machines.start_all();
+        sides.caught_up().await;
+        assert_eq!(sides.assert_same().await, 4);
+    });
+}
+
 async fn lose_the_source(machines: &Machines) {
     let sides = Sides::start(machines, 1).await;
     write(&sides.source, 0..10).await;
