@@ -61,3 +61,15 @@ fn the_queues_and_schedules_of_an_earlier_cluster_go_on() {
         });
     }
 }
+
+#[test]
+fn the_mirror_of_an_earlier_cluster_goes_on() {
+    let folder = OldFolder::all(true).into_iter().find(|folder| folder.name.contains("mirror")).unwrap();
+    let disks = BTreeMap::from_iter((1..=NODES).map(|node| (node, folder.disk(&node.to_string()))));
+    run(1, &[], async |machines| {
+        disks.iter().for_each(|(node, disk)| machines.hosts[node].replace_disk(disk.copy()));
+        machines.start_all();
+        machines.wait_until_sound("copied").await;
+        crate::old_folders::promote_old_mirror(&machines.client().await).await;
+    });
+}

@@ -52,6 +52,29 @@ fn folders_of_earlier_versions_are_whole_with_any_number_of_cores() {
     }
 }
 
+/// The paused mirror of `scripts/compat-mirrors` is there, with its records and its group, and can be promoted.
+pub(super) async fn promote_old_mirror(client: &Client) {
+    let admin = client.admin();
+    let mirror = admin.mirrors().await.unwrap().remove(0);
+    assert_eq!((&*mirror.name, mirror.stage.word(), &*mirror.spec.topics), ("old", "paused", "copied"));
+    admin.change_mirror("old", ringlog_client::MirrorAction::PromoteNow).await.unwrap();
+    while admin.mirrors().await != Ok(Vec::new()) {
+        sleep(Duration::from_secs(1)).await;
+    }
+    assert!(admin.group("billing").await.unwrap().offsets.into_values().eq([4]));
+    let producer = client.producer("copied").build().await.unwrap();
+    assert_eq!(producer.send(ringlog_client::Record::new("11")).await.unwrap().await.unwrap().offset, 10);
+}
+
+#[test]
+fn the_mirror_of_an_earlier_version_goes_on() {
+    let folder = OldFolder::all(false).into_iter().find(|folder| folder.name.ends_with("-mirror")).unwrap();
+    Simulation::with_disk(1, folder.disk("")).run(async {
+        let node = SimNode::start(2).await;
+        promote_old_mirror(&node.client().await).await;
+    });
+}
+
 /// A start that other brokers can see.
 async fn start() {
     let node = SimNode::start(2).await;
