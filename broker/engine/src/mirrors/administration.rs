@@ -96,7 +96,8 @@ pub async fn change(
     let present = || shard.with_settings(|settings| Mirror::named(settings, name));
     let (before, refused) = (present(), |why: String| Err(TopicError::Config(why)));
     let at = |stage, known: &Mirror| Mirror { stage, ..known.clone() };
-    // A cluster that was recovered from a damaged metadata log can have the topics of a mirror, and not itself.
+    // A cluster that was recovered from a damaged metadata log can have the topics of a mirror, and not
+    // itself.
     let lost = Mirror::new(name, MirrorStage::Ending, MirrorSpec::default());
     let (verb, next) = match (action, &before) {
         (MirrorAction::Describe, _) => return Ok(()),

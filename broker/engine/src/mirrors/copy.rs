@@ -79,7 +79,8 @@ struct Tail {
     last: Option<BatchHeader>,
     /// While the log begins at 0: the offset up to which it has no record. Its start may move up to there.
     lead_in: Option<i64>,
-    /// The end of the batch after that, if an earlier leader has copied it. The source may begin inside of it.
+    /// The end of the batch after that, if an earlier leader has copied it. The source may begin inside of
+    /// it.
     first_end: i64,
 }
 

@@ -103,7 +103,10 @@ impl Importer {
             self.admit().and(if is_wanted() { Ok(()) } else { Err(ProduceError::Stopping) })?;
             match shard.store().append_imported(log, batch) {
                 Err(AppendError::Full) => room.await,
-                appended => return Ok(replicate(shard, log, &appended?, Ack::Disk)),
+                appended => {
+                    replicate(shard, log, &appended?, Ack::Disk);
+                    return Ok(());
+                }
             }
         }
     }
