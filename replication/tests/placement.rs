@@ -274,3 +274,19 @@ fn no_plan_fills_a_disk() {
     assert!(!overfills(None));
     assert_eq!(overfills(Some("balance-forgets-moving")), cfg!(feature = "mutants"));
 }
+
+#[test]
+fn a_node_is_emptied_into_its_own_rack() {
+    let mut cluster = in_racks("abcabc");
+    create(&mut cluster, vec![vec![1, 2, 3]; 6]);
+    let moves = empty(&cluster, 3, &Usage::default()).unwrap();
+    assert_eq!(Vec::from_iter(moves.into_iter().map(|planned| planned.replicas)), [[1, 2, 6]; 6]);
+}
+
+#[test]
+fn the_rack_of_a_witness_is_no_better_place() {
+    let mut cluster = in_racks("aabbw");
+    assert!(cluster.is_crowded(&[1, 2, 3]));
+    cluster.settings.0.insert(REPLICAS_NONE.to_owned(), "5".to_owned());
+    assert!(!cluster.is_crowded(&[1, 2, 3]));
+}

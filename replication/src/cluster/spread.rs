@@ -123,7 +123,10 @@ impl Cluster {
             let (own, mut free) = (self.shared_with(*node, &others), self.nodes.iter());
             own > (0, 0)
                 && free.any(|(free, known)| {
-                    !known.is_draining && !replicas.contains(free) && self.shared_with(*free, &others) < own
+                    !known.is_draining
+                        && self.settings.stores_topics(*free)
+                        && !replicas.contains(free)
+                        && self.shared_with(*free, &others) < own
                 })
         })
     }

@@ -111,9 +111,11 @@ pub fn empty_or_shrink(
         let own = replicas.iter().position(|replica| *replica == node);
         let stuck = || replicas.iter().position(|replica| holds_up(cluster, known, *replica));
         let Some(position) = own.or_else(stuck) else { continue };
+        // The rack of the old replica is free for the new one.
+        replicas.remove(position);
         match loads.take_best(partition, &replicas, position == 0, None) {
             Ok(best) => {
-                replicas[position] = best;
+                replicas.insert(position, best);
                 match cluster.can_commit(cluster.settings(partition), &replicas) {
                     true => {}
                     false if own.is_none() => continue,
@@ -121,7 +123,7 @@ pub fn empty_or_shrink(
                 }
             }
             Err(_) if own.is_none() => continue,
-            Err(_) if may_shrink(partition, replicas.len()) => drop(replicas.remove(position)),
+            Err(_) if may_shrink(partition, replicas.len() + 1) => {}
             Err(_) => return Err(partition),
         }
         replicas.sort_by_key(|node| cluster.is_far(&cluster.settings(partition).others, *node));
@@ -193,7 +195,10 @@ pub fn balance(cluster: &Cluster, usage: &Usage) -> Vec<Move> {
     let mut plan = |improve: &dyn Fn(&mut Loads<'_>, PartitionId, &mut Vec<NodeId>) -> bool| {
         let improved = all.iter().filter_map(|&(partition, known)| {
             let mut replicas: Vec<NodeId> = known.target().collect();
-            improve(&mut loads, partition, &mut replicas).then_some(Move { partition, replicas })
+            // The cluster would refuse replicas in fewer racks than their topic needs.
+            let is_better = improve(&mut loads, partition, &mut replicas)
+                && cluster.can_commit(cluster.settings(partition), &replicas);
+            is_better.then_some(Move { partition, replicas })
         });
         Vec::from_iter(improved)
     };
