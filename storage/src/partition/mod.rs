@@ -613,7 +613,8 @@ impl Partition {
         self.runs_wake.get()
     }
 
-    pub(crate) fn flushed_end(&self) -> i64 {
+    /// The offset after the last record in a segment.
+    pub fn flushed_end(&self) -> i64 {
         self.ends.flushed_end.get()
     }
 

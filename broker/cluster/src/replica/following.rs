@@ -291,7 +291,7 @@ impl Replicas {
     }
 
     fn heard_from_leader(
-        &self,
+        self: &Rc<Self>,
         replica: &Replica,
         attachment: Attachment,
         (high_watermark, start): (Offset, Offset),
@@ -301,7 +301,7 @@ impl Replicas {
         // Each node removes the entries of the metadata log that it has applied itself.
         let partition = &replica.partition;
         if follows.follower.start() > partition.start_offset() && partition.id() != METADATA_PARTITION {
-            partition.advance_start(follows.follower.start());
+            self.follow_start(partition, follows.follower.start());
         }
     }
 

@@ -21,6 +21,7 @@ mod history_check;
 pub mod inner_clients;
 mod inquiries;
 pub mod leading;
+mod log_starts;
 pub mod metadata_log;
 mod metadata_role;
 mod move_rates;

@@ -95,6 +95,8 @@ pub struct Replicas {
     pub(super) hands_over: Cell<bool>,
     /// The logs whose batches wait for an election, and until when.
     pub(super) held: RefCell<BTreeMap<PartitionId, Instant>>,
+    /// The followers that must flush to begin where their leaders do. `None`: no task does that now.
+    pub(super) due_starts: RefCell<Option<BTreeSet<PartitionId>>>,
     /// The time of the shortest handshake with each node.
     pub(super) round_trips: RefCell<BTreeMap<NodeId, Duration>>,
     /// When this shard has applied the last fence of each node.
@@ -172,6 +174,7 @@ impl Replicas {
             unseen_starts: Cell::new(0),
             hands_over: Cell::new(false),
             held: RefCell::default(),
+            due_starts: RefCell::default(),
             round_trips: RefCell::default(),
             fenced_at: RefCell::default(),
             unfenced_at: RefCell::default(),

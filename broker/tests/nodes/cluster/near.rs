@@ -6,6 +6,7 @@ use ringlog_kafka::messages::fetch_response::PartitionData;
 use ringlog_kafka::reply::text;
 
 use super::*;
+use crate::kafka::admin::delete_records;
 use crate::kafka::{KafkaClient, fetch};
 
 const RACKS: [&str; 4] = ["a", "b", "c", "d"];
@@ -139,4 +140,18 @@ fn a_follower_compares_the_epoch_of_the_metadata_and_resets_no_consumer() {
         finds("near-batch-epoch", read_after_an_election)
             && finds("near-out-of-range", read_after_an_election)
     );
+}
+
+#[test]
+fn deleted_records_are_gone_at_followers_and_at_the_next_leader() {
+    run(2, &[], async |machines| {
+        begin(machines).await.produce_each(1..10, "x").await;
+        delete_records(&mut KafkaClient::connect_to(kafka_address(1)).await.unwrap(), "orders", &[5]).await;
+        sleep(Duration::from_secs(1)).await;
+        assert!(!has_records(&fetch_at(3, rack_of(3), 2, -1).await));
+        assert_eq!(consumer_in(rack_of(3)).await.next().await.unwrap().unwrap().offset, 5);
+        machines.kill(1);
+        machines.wait_for_leader(2).await;
+        assert_eq!(consumer_in("").await.next().await.unwrap().unwrap().offset, 5);
+    });
 }
