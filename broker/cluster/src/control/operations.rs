@@ -107,6 +107,13 @@ impl Quorum {
             ChangeCluster::Remove { node } => self.remove(node).await?,
             ChangeCluster::Reassign { topic, partition, nodes: replicas } => {
                 let partition = self.find(&topic, partition)?;
+                if let Some(node) =
+                    replicas.iter().find(|node| !self.cluster().settings.stores_topics(**node))
+                {
+                    return Err(OperationError::Setting(format!(
+                        "node {node} stores no topics, because replicas.none names it"
+                    )));
+                }
                 let command = Command::Reassign { partition, replicas };
                 self.drop_abandoned(std::slice::from_ref(&command)).await;
                 self.change(command).await?;
@@ -161,6 +168,12 @@ impl Quorum {
             let has_replicas = cluster.partitions.values().any(|known| known.replicas.contains(&node));
             if cluster.is_active(node) || has_replicas {
                 return Err(OperationError::NodeInUse(node));
+            }
+            if cluster.settings.nodes(settings::VOTERS).any(|voter| voter == node) {
+                let advice = "name another one with `ringlog cluster set voters=…`, or unset it";
+                return Err(OperationError::Setting(format!(
+                    "the setting voters names node {node}; {advice}"
+                )));
             }
             (cluster.nodes.contains_key(&node), cluster.voters.contains_node(node))
         };

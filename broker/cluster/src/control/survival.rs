@@ -19,6 +19,10 @@ impl Quorum {
             if spare < least.0 {
                 least = (spare, about(cluster, id, partition, storing().count()));
             }
+            if !cluster.can_commit(cluster.settings(id), &partition.replicas) && minimum.racks() > 1 {
+                let name = &cluster.topics[&id.topic].name;
+                least = (0, format!("topic `{name}` refuses records: its replicas are in fewer racks than its min.insync.racks"));
+            }
             if let Some(spare) = minimum.spare_for_racks(storing()).filter(|spare| (*spare as u32) < least.0)
             {
                 let (name, racks) = (&cluster.topics[&id.topic].name, minimum.racks());

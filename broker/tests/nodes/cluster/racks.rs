@@ -115,6 +115,22 @@ fn a_record_is_acknowledged_only_in_enough_racks_and_each_of_them_can_go_on() {
 }
 
 #[test]
+fn a_topic_that_has_lost_a_rack_is_named_and_holds_no_balance_up() {
+    run(1, &[], async |machines| {
+        machines.start_at(TWO_IN_ONE_RACK).await;
+        machines.raise_level().await;
+        let admin = machines.client().await.admin();
+        admin.create_topic("orders").partitions(8).config("min.insync.racks", "3").send().await.unwrap();
+        machines.kill(3);
+        machines.start_in(3, ("a", ""));
+        while !admin.health().await.is_ok_and(|health| health.limit.contains("`orders` refuses records")) {
+            sleep(PAUSE).await;
+        }
+        machines.change(&ChangeCluster::Balance).await;
+    });
+}
+
+#[test]
 fn leaders_are_in_the_racks_that_their_topic_names() {
     run(1, &[], async |machines| {
         machines.start_at(TWO_IN_ONE_RACK).await;
@@ -145,6 +161,16 @@ fn a_node_at_a_third_site_votes_and_stores_no_topics() {
         machines.wait_until_sound_with("orders", &[2, 3, LATER]).await;
         assert_eq!(admin.change_cluster(ringlog_client::ChangeCluster::Balance).await, Ok(0));
         assert_eq!(admin.cluster(None).await.unwrap().nodes[3].replicas, 0);
+        let onto_it = ringlog_client::ChangeCluster::Reassign {
+            topic: "orders".into(),
+            partition: 0,
+            nodes: vec![LATER, 1, 2],
+        };
+        assert!(admin.change_cluster(onto_it).await.unwrap_err().to_string().contains("replicas.none"));
+        machines.kill(LATER);
+        machines.wait_until("orders", |known| !runs(known, LATER)).await;
+        let removed = admin.change_cluster(ringlog_client::ChangeCluster::Remove { node: LATER }).await;
+        assert!(removed.unwrap_err().to_string().contains("setting voters"));
     });
 }
 
