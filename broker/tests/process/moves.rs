@@ -51,8 +51,8 @@ fn commands_take_all_nodes_of_a_machine() {
     cluster.run(&["topic", "create", "t"]);
     let said = |arguments: &[&str]| cluster.run(&[&["cluster"], arguments].concat()).stderr;
     assert!(said(&["restart-plan"]).contains("whole machines in this order: db-7\n"));
-    let stop = said(&["may-stop", "--machine", "db-7"]);
-    assert!(stop.contains("no majority of the voters") && stop.contains("too few replicas"), "{stop}");
+    let stop = run(&mut cluster.ringlog(&["cluster", "may-stop", "--machine", "db-7"])).code(1).stderr;
+    assert!(stop.contains("no majority of the voters"), "{stop}");
     assert!(
         said(&["drain", "--machine", "db-7", "--undo"]).contains("machine db-7 (nodes: 1, 2, 3) may lead")
     );

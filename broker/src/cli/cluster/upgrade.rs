@@ -107,9 +107,23 @@ pub fn may_stop(admin: &Admin, nodes: &Nodes) -> Result<(), Failure> {
         return Err(Failure::refused(format!("there is no {name}; `ringlog cluster status` has all")));
     }
     let found = block_on(admin.restart_together(&nodes))?;
-    let other_voters = cluster.voters.iter().filter(|voter| !nodes.contains(voter)).count();
-    if nodes.len() > 1 && 2 * other_voters <= cluster.voters.len() {
-        say!("the other nodes are no majority of the voters, so no leader can change while {name} is away");
+    // A single node that something cannot do without may stop, because waiting does not help. Several can
+    // stop in turn.
+    if nodes.len() > 1 {
+        let each = block_on(admin.restart_plan())?.into_iter().filter(|one| nodes.contains(&one.node));
+        let other_voters = cluster.voters.iter().filter(|voter| !nodes.contains(voter)).count();
+        let reason = match found.alone.saturating_sub(each.map(|one| one.alone).sum()) {
+            _ if 2 * other_voters <= cluster.voters.len() => {
+                "the other nodes are no majority of the voters".to_owned()
+            }
+            0 => String::new(),
+            more => format!(
+                "{more} partitions have too few replicas elsewhere, which `ringlog cluster balance` may change"
+            ),
+        };
+        if !reason.is_empty() {
+            return Err(Failure::said(format!("{name} must not stop at once: {reason}")));
+        }
     }
     if found.alone > 0 {
         say!("partitions with too few replicas, which take no records while {name} is away: {}", found.alone);
