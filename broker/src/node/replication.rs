@@ -91,10 +91,12 @@ pub(super) async fn answer(shard: Rc<Shard>, inquiry: Inquiry) -> Vec<u8> {
     let hand_over = |core| {
         let partitions = partitions.clone();
         shard.cores().call(core, async move |there: Rc<Shard>| {
-            there.replicas()?.hand_over_for_election(&partitions).await.into()
+            if let Some(replicas) = there.replicas() {
+                replicas.hand_over_for_election(&partitions).await;
+            }
         })
     };
-    let _: Vec<Option<Option<()>>> = join_all((0..shard.cores().count()).map(hand_over)).await;
+    join_all((0..shard.cores().count()).map(hand_over)).await;
     Vec::new()
 }
 

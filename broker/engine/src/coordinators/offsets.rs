@@ -1,5 +1,6 @@
 //! The offsets of groups, as clients of all protocols commit and read them.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use ringlog_broker_base::limits::MAX_METADATA_BYTES;
@@ -89,8 +90,8 @@ pub async fn commit(
 /// In place of the leader epoch: a mirror has stored this offset. Clients get -1, which is none.
 const COPIED: i32 = -2;
 
-/// Stores offsets that a mirror has read at its source. It replaces its own, and those of clients here only
-/// by later ones: such a group may have moved here already.
+/// Stores offsets that a mirror has read at its source, and replaces its own. A group that has committed here
+/// has moved here, unless it goes on at the source, beyond that commit: `renewed` has those partitions.
 ///
 /// # Errors
 /// [`ErrorKind::GroupInUse`] if the group has members, or why the offsets cannot be stored now.
@@ -98,6 +99,7 @@ pub(crate) async fn store_copied(
     coordinator: &GroupCoordinator,
     name: &str,
     mut offsets: Vec<(Place, Committed)>,
+    renewed: &BTreeSet<Place>,
 ) -> Result<(), ErrorKind> {
     let has_members = coordinator.look_at(name, |group| {
         offsets.retain(|(place, new)| {
@@ -105,7 +107,7 @@ pub(crate) async fn store_copied(
                 Some(known) if known.leader_epoch == COPIED => {
                     (known.offset, &known.metadata) != (new.offset, &new.metadata)
                 }
-                Some(known) => known.offset < new.offset,
+                Some(known) => known.offset < new.offset && renewed.contains(place),
                 None => true,
             }
         });

@@ -27,7 +27,7 @@ use super::progress::PartitionProgress;
 use crate::ops::import::{ImportError, Importer};
 
 /// What an operator can do about a copy that has stopped.
-const ADVICE: &str = "to copy it again, delete the topic here";
+const ADVICE: &str = "to copy it again, delete the topic here; to give it up, first leave it out with `ringlog mirror alter --topics`";
 
 /// The leader of a partition at the source.
 #[derive(Clone, Copy, PartialEq, Eq)]

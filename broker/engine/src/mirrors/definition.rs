@@ -73,19 +73,38 @@ impl Mirror {
     }
 }
 
-/// A regular expression for whole names. Commas outside of brackets separate alternatives, as in MirrorMaker.
-pub fn pattern(text: &str) -> Result<Regex, String> {
+/// The names of the topics or the groups of a mirror.
+#[derive(Debug)]
+pub struct Pattern {
+    wanted: Regex,
+    left_out: Regex,
+}
+
+impl Pattern {
+    pub fn is_match(&self, name: &str) -> bool {
+        self.wanted.is_match(name) && !self.left_out.is_match(name)
+    }
+}
+
+/// Regular expressions for whole names, with commas outside of brackets between them, as in MirrorMaker. One
+/// that begins with `!` leaves its names out.
+pub fn pattern(text: &str) -> Result<Pattern, String> {
     let mut depth = 0;
     let is_separator = |letter| {
         depth += i32::from("({[".contains(letter)) - i32::from(")}]".contains(letter));
         letter == ',' && depth == 0
     };
-    let alternatives = Vec::from_iter(text.split(is_separator).map(str::trim)).join("|");
-    // On its own first, because a stray bracket could close the group around it.
-    Regex::new(&alternatives).and_then(|_| Regex::new(&format!("^(?:{alternatives})$"))).map_err(|error| {
-        let why = error.to_string().lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned();
-        format!("`{text}` is not a regular expression ({why}); `.*` is any name, and `orders.*` each that begins so")
-    })
+    let (left_out, wanted): (Vec<_>, Vec<_>) =
+        text.split(is_separator).map(str::trim).partition(|one| one.starts_with('!'));
+    let any_of = |all: Vec<&str>| {
+        let all = Vec::from_iter(all.iter().map(|one| one.trim_start_matches('!').trim_start())).join("|");
+        // On its own first, because a stray bracket could close the group around it.
+        Regex::new(&all).and_then(|_| Regex::new(&format!("^(?:{all})$"))).map_err(|error| {
+            let why = error.to_string().lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned();
+            format!("`{text}` is not a regular expression ({why}); `.*` is any name, `orders.*` each that begins so, and `.*, !_.*` leaves those with `_` out")
+        })
+    };
+    Ok(Pattern { wanted: any_of(wanted)?, left_out: any_of(left_out)? })
 }
 
 fn is_plain(name: &str) -> bool {
@@ -133,6 +152,8 @@ mod tests {
             ["orders.eu", "aa", "users", "old-orders", "users2"].map(|name| list.is_match(name)),
             [true, true, true, false, false]
         );
+        let most = pattern(".*, !_.*, ! users").unwrap();
+        assert_eq!(["orders", "_schemas", "users"].map(|name| most.is_match(name)), [true, false, false]);
         assert!(pattern("*").unwrap_err().contains("`.*` is any name") && pattern("a)|(b").is_err());
     }
 

@@ -131,7 +131,7 @@ fn note_leader(copy: &Copy, topic: Option<&MetadataResponseTopic>) {
     let Some(topic) = topic.filter(|_| error == 0) else {
         return match Code::try_from_code(error) {
             Some(Code::UnknownTopicOrPartition) => {
-                copy.lose_leader("the source does not have the topic any more")
+                copy.lose_leader("the source does not have the topic any more; delete it here too, or keep it with `promote --now`")
             }
             _ => copy.lose_leader(&check(error).err().unwrap_or_default()),
         };

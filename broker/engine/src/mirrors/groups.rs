@@ -10,6 +10,7 @@ use std::rc::Rc;
 use ringlog_broker_base::limits::{MAX_METADATA_BYTES, MIRROR_LOOKS_EVERY, MIRROR_RETRY_AFTER};
 use ringlog_kafka::Code;
 use ringlog_kafka::group_log::Committed;
+use ringlog_kafka::messages::metadata_response::MetadataResponseTopic;
 use ringlog_kafka::messages::{ListGroupsRequest, OffsetFetchRequest};
 use ringlog_protocol::internal_topics::GROUPS_TOPIC;
 use ringlog_protocol::messages::MirrorStage;
@@ -22,6 +23,7 @@ use super::link::{Link, check};
 use super::progress::GroupProgress;
 use super::registry::{Part, Run};
 use super::source::Source;
+use super::topics::is_recreated;
 use crate::coordinators::groups::coordinator::GroupCoordinator;
 use crate::coordinators::offsets::store_copied;
 use crate::coordinators::registry::{Coordinators, create_logs};
@@ -37,6 +39,14 @@ const AT_ONCE: usize = 100;
 type Offsets = BTreeMap<PartitionId, (i64, String)>;
 type ByGroup = BTreeMap<String, Offsets>;
 
+/// What one round has read at the source.
+#[derive(Default)]
+struct Found {
+    groups: ByGroup,
+    /// The groups that have members there.
+    active: BTreeSet<String>,
+}
+
 /// Runs for as long as this revision of the mirror does.
 pub async fn follow(run: Rc<Run>) {
     let (mut source, mut stored, mut before) = (Source::new(&run.shard, &run.mirror), ByGroup::new(), None);
@@ -47,8 +57,8 @@ pub async fn follow(run: Rc<Run>) {
             (0..topic.partitions).map(move |partition| PartitionId { topic: topic.id, partition })
         });
         let logs = BTreeSet::from_iter(all.filter(|id| !is_elsewhere(&run.shard, *id)));
-        let (found, mut problems) = read(&run, &mut source, &logs).await;
-        problems.extend(store(&run, &found, &mut stored).await);
+        let (Found { groups: found, active }, mut problems) = read(&run, &mut source, &logs).await;
+        problems.extend(store(&run, &found, before.as_ref(), &mut stored).await);
         let changed = found.iter().find(|(name, offsets)| {
             before.as_ref().and_then(|all: &ByGroup| all.get(*name)) != Some(offsets)
         });
@@ -58,7 +68,10 @@ pub async fn follow(run: Rc<Run>) {
                 format!("group `{name}` still commits at the source; stop its consumers there")
             }
             _ if before.is_none() => "the offsets of the groups are being copied".to_owned(),
-            _ => String::new(),
+            // A member commits what it has read when it leaves.
+            _ => active.iter().find(|name| found.contains_key(*name)).map_or_else(String::new, |name| {
+                format!("group `{name}` still has members at the source; stop its consumers there, or leave it out of --groups")
+            }),
         };
         run.groups.replace(GroupProgress {
             count: found.len() as u32,
@@ -81,8 +94,8 @@ pub async fn follow(run: Rc<Run>) {
 }
 
 /// The offsets at the source of the groups that belong into these logs, and what has failed.
-async fn read(run: &Run, source: &mut Source, logs: &BTreeSet<PartitionId>) -> (ByGroup, Vec<String>) {
-    let (mut found, mut problems) = (ByGroup::new(), Vec::new());
+async fn read(run: &Run, source: &mut Source, logs: &BTreeSet<PartitionId>) -> (Found, Vec<String>) {
+    let (mut found, mut problems) = (Found::default(), Vec::new());
     if let Err(why) = source.metadata(Some(Vec::new())).await {
         return (found, vec![why]);
     }
@@ -90,7 +103,25 @@ async fn read(run: &Run, source: &mut Source, logs: &BTreeSet<PartitionId>) -> (
         problems
             .extend(source.at(address, async |link| read_at(run, link, logs, &mut found).await).await.err());
     }
-    (found, problems)
+    // Afterwards, because a topic may be created again in between. Its offsets do not fit the copy.
+    let copies = run.topics();
+    match source.metadata(Some(copies.iter().map(|copy| copy.name.as_str()).collect())).await {
+        Ok(known) => {
+            let recreated = |topic: &MetadataResponseTopic| {
+                named(&run.shard, topic.name.as_ref()?)
+                    .filter(|copy| is_recreated(copy, topic.topic_id))
+                    .map(|copy| copy.id)
+            };
+            let recreated = BTreeSet::from_iter(known.topics.iter().filter_map(recreated));
+            found
+                .groups
+                .values_mut()
+                .for_each(|offsets| offsets.retain(|id, _| !recreated.contains(&id.topic)));
+            found.groups.retain(|_, offsets| !offsets.is_empty());
+            (found, problems)
+        }
+        Err(why) => (Found::default(), vec![why]),
+    }
 }
 
 /// A broker lists the groups that it coordinates.
@@ -98,7 +129,7 @@ async fn read_at(
     run: &Run,
     link: &mut Link,
     logs: &BTreeSet<PartitionId>,
-    found: &mut ByGroup,
+    found: &mut Found,
 ) -> Result<(), String> {
     let (listed, wanted) =
         (link.ask(0..=4, ListGroupsRequest::default()).await?, pattern(&run.mirror.spec.groups)?);
@@ -106,6 +137,9 @@ async fn read_at(
     let is_here = |name: &str| log_of(&run.shard, GROUPS_TOPIC, name).is_ok_and(|(_, id)| logs.contains(&id));
     let groups =
         listed.groups.iter().filter(|group| !["share", "connect"].contains(&group.protocol_type.as_str()));
+    // Before Kafka 2.6, the state is empty.
+    let active = groups.clone().filter(|group| !["", "Empty", "Dead"].contains(&group.group_state.as_str()));
+    found.active.extend(active.map(|group| group.group_id.to_string()));
     let names = groups
         .map(|group| &group.group_id)
         .filter(|name| !name.is_empty() && wanted.is_match(name) && is_here(name));
@@ -134,14 +168,14 @@ async fn read_at(
                     }
                 }
             }
-            found.extend((!offsets.is_empty()).then_some((name, offsets)));
+            found.groups.extend((!offsets.is_empty()).then_some((name, offsets)));
         }
     }
     outcome
 }
 
 /// Stores the offsets that differ from those of the last time. Returns what has failed.
-async fn store(run: &Run, found: &ByGroup, stored: &mut ByGroup) -> Vec<String> {
+async fn store(run: &Run, found: &ByGroup, before: Option<&ByGroup>, stored: &mut ByGroup) -> Vec<String> {
     stored.retain(|name, _| found.contains_key(name));
     let changed = Vec::from_iter(found.iter().filter(|(name, offsets)| stored.get(*name) != Some(offsets)));
     let ids = BTreeSet::from_iter(changed.iter().flat_map(|(_, offsets)| offsets.keys().copied()));
@@ -153,7 +187,10 @@ async fn store(run: &Run, found: &ByGroup, stored: &mut ByGroup) -> Vec<String> 
         };
         let new = Offsets::from_iter(offsets.iter().filter_map(within_copy));
         let is_complete = new.len() == offsets.len();
-        match store_one(run, name, &new).await {
+        let is_renewed = |id: &PartitionId| {
+            before.and_then(|all| all.get(name)?.get(id)).is_some_and(|old| *old != offsets[id])
+        };
+        match store_one(run, name, &new, is_renewed).await {
             Ok(()) if is_complete => drop(stored.insert(name.clone(), new)),
             Ok(()) => problems.push(format!("group `{name}`: a partition has no leader here")),
             // Its consumers have moved here.
@@ -164,16 +201,24 @@ async fn store(run: &Run, found: &ByGroup, stored: &mut ByGroup) -> Vec<String> 
     problems
 }
 
-async fn store_one(run: &Run, name: &str, offsets: &Offsets) -> Result<(), ErrorKind> {
+async fn store_one(
+    run: &Run,
+    name: &str,
+    offsets: &Offsets,
+    is_renewed: impl Fn(&PartitionId) -> bool,
+) -> Result<(), ErrorKind> {
+    let place = |id: &PartitionId| {
+        Some((run.shard.topics().borrow().find(id.topic)?.name.clone(), id.partition as i32))
+    };
+    let renewed = BTreeSet::from_iter(offsets.keys().filter(|id| is_renewed(id)).filter_map(place));
     let committed = |(id, (offset, metadata)): (&PartitionId, &(i64, String))| {
-        let place = (run.shard.topics().borrow().find(id.topic)?.name.clone(), id.partition as i32);
-        let (topic, offset, metadata) = (uuid_of(id.topic), *offset, metadata.clone());
+        let (place, topic, offset, metadata) = (place(id)?, uuid_of(id.topic), *offset, metadata.clone());
         Some((place, Committed { topic, offset, leader_epoch: -1, metadata, committed_ms: wall_clock_ms() }))
     };
     let (offsets, name) = (Vec::from_iter(offsets.iter().filter_map(committed)), name.to_owned());
     let (core, _) = log_of(&run.shard, GROUPS_TOPIC, &name)?;
     let store = async move |all: Rc<Coordinators<GroupCoordinator>>| {
-        store_copied(&*all.of(&name).await?, &name, offsets).await
+        store_copied(&*all.of(&name).await?, &name, offsets, &renewed).await
     };
     run.shard.cores().call(core, store).await.unwrap_or(Err(ErrorKind::NotCoordinator))
 }

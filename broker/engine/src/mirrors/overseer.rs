@@ -86,7 +86,7 @@ async fn promote(
     let reports = Reports::collect(&run.shard).await;
     check_partitions(run, &reports, |one| match one.source_end {
         _ if !one.trouble.is_empty() => Some(one.trouble.clone()),
-        Some(end) if end > one.end => Some(format!("{} offsets are left to copy", end - one.end)),
+        Some(end) if end > one.end => Some(format!("the copy has a lag of {}", end - one.end)),
         _ if !one.is_quiet && !mutant("promote-does-not-wait") => {
             Some("the source was written to a moment ago; stop its producers".to_owned())
         }

@@ -61,8 +61,11 @@ impl Properties {
             entry.push_str(line);
             if (line.len() - line.trim_end_matches('\\').len()) % 2 == 1 {
                 entry.pop();
-            } else if let Some((key, value)) = std::mem::take(&mut entry).split_once(['=', ':']) {
-                all.insert(key.trim().to_lowercase(), unescaped(value.trim()));
+            } else {
+                let (key, rest) = entry.split_at(entry.find(['=', ':', ' ', '\t']).unwrap_or(entry.len()));
+                let value = rest.trim_start().strip_prefix(['=', ':']).unwrap_or(rest);
+                all.insert(key.to_lowercase(), unescaped(value.trim()));
+                entry.clear();
             }
         }
         Properties(all)
@@ -138,7 +141,7 @@ mod tests {
     const FILES: [&str; 3] = [
         "security.protocol=sasl_ssl\nsasl.mechanisms=PLAIN\nsasl.username=a b\nsasl.password=p=;\"w\n",
         "\u{feff}# ours \\\r\nsecurity.protocol = SASL_SSL \r\nsasl.mechanism: scram-sha-512\r\nsasl.jaas.config=org.ScramLoginModule required \\\r\n  username=\"a b\" \\\r\n  password=\"p=;\\\\\"w\";",
-        "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.jaas.config=Plain required username='a b' password='p\\=;\"w';",
+        "security.protocol=SASL_SSL\nsasl.mechanism PLAIN\nsasl.jaas.config=Plain required username='a b' password='p\\=;\"w';",
     ];
 
     #[test]

@@ -88,7 +88,7 @@ impl Source {
         let topic = |name| MetadataRequestTopic::default().with_name(Some(TopicName(text(name))));
         let topics = topics.map(|names| names.into_iter().map(topic).collect());
         let request = MetadataRequest::default().with_topics(topics).with_allow_auto_topic_creation(false);
-        let hint = if self.mirror.spec.properties.is_empty() {
+        let hint = if self.mirror.spec.properties.is_empty() && self.mirror.cluster.is_empty() {
             "; if it needs a login, name a file with --properties"
         } else {
             ""

@@ -39,7 +39,7 @@ Examples:
     Create(Settings),
     /// Change the settings of a mirror
     #[command(after_help = "\
-A topic stays in its mirror, also if it does not match any more.
+A topic stays in its mirror until it is deleted here, also if it does not match any more.
 
 Example:
   ringlog mirror alter old --topics 'orders.*, payments'")]
@@ -66,7 +66,8 @@ Examples:
     },
     /// Copy nothing for a while
     #[command(after_help = "\
-If the source removes records meanwhile that are not copied yet, their partition stops.
+If the source's retention removes records meanwhile that are not copied yet, their partition stops. After a pause longer \
+than delete.retention.ms, a compacted copy can lack tombstones, and nothing notices that.
 
 Example:
   ringlog mirror pause old")]
@@ -108,7 +109,7 @@ struct Settings {
     /// Brokers of the source, with their port for Kafka's clients
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',')]
     from: Vec<String>,
-    /// Regular expressions for the whole names of topics, with commas
+    /// Regular expressions for the whole names of topics, with commas; `!` before one leaves its topics out
     #[arg(long, value_name = "PATTERNS")]
     topics: Option<String>,
     /// The same for the groups whose offsets are copied; '' for none [default: all]

@@ -49,9 +49,9 @@ pub fn named(admin: &Admin, name: &str) -> Result<MirrorState, Failure> {
 fn write(mirror: &MirrorState, output: &mut Output) -> Result<(), Failure> {
     let (name, from, stage) = (&mirror.name, mirror.spec.from.join(","), mirror.stage.word());
     let (topics, groups) = (counted(mirror.topics.len(), "topic"), counted(mirror.groups as usize, "group"));
-    output.print(|out| {
-        writeln!(out, "mirror {name} of {from} is {stage}, with {topics} and the offsets of {groups}")
-    })?;
+    // A paused mirror does not know its groups.
+    let groups = if mirror.groups > 0 { format!(" and the offsets of {groups}") } else { String::new() };
+    output.print(|out| writeln!(out, "mirror {name} of {from} is {stage}, with {topics}{groups}"))?;
     let row = |topic @ MirroredTopic { name, partitions }: &MirroredTopic| {
         let stopped = partitions.iter().filter(|one| one.is_stopped).count();
         let lag = topic.lag().map_or("unknown".to_owned(), |offsets| offsets.to_string());

@@ -198,9 +198,11 @@ async fn lose_records_at_the_source(machines: &Machines) {
     sides.source.admin().delete_topic("orders").await.unwrap();
     sides.source.admin().create_topic("orders").config("retention.ms", "1").send().await.unwrap();
     write(&client_at(SOURCE).await, 200..220).await;
+    sides.set_offset(3).await;
     sides.change(MirrorAction::Resume).await;
     sides.stopped_because("created again").await;
     sleep(Duration::from_secs(10)).await;
+    assert_eq!(sides.offset().await, None, "it is an offset in another topic");
     assert_eq!((copied.len(), records(&sides.copy, false).await), (10, copied));
 
     sides.source.admin().alter_topic("orders", [("retention.ms".to_owned(), None)]).await.unwrap();
@@ -322,6 +324,35 @@ fn a_promotion_waits_for_the_source_and_a_group_goes_on_where_it_was() {
     run(3, &[], promote_while_the_source_is_used);
     #[cfg(feature = "mutants")]
     assert!(finds("promote-does-not-wait", promote_while_the_source_is_used));
+}
+
+#[test]
+fn a_group_that_has_moved_keeps_its_offsets_and_one_at_the_source_holds_the_promotion_up() {
+    run(2, &[], async |machines| {
+        let sides = Sides::start(machines, 1).await;
+        let set_here = async |offset| {
+            sides.admin.set_group_offsets("billing", [(("orders".to_owned(), 0), offset)]).await.unwrap()
+        };
+        let offset_later = async || {
+            sleep(Duration::from_secs(12)).await;
+            sides.offset().await
+        };
+        write(&sides.source, 0..10).await;
+        sides.set_offset(7).await;
+        sides.create().await;
+        assert_eq!(offset_later().await, Some(7));
+        set_here(1).await;
+        sides.set_offset(8).await;
+        assert_eq!(offset_later().await, Some(8), "it goes on at the source");
+        set_here(2).await;
+
+        let mut member =
+            sides.source.consumer_group("billing").topics(["orders"]).manual_commits().build().await.unwrap();
+        member.next().await.unwrap();
+        sides.change(MirrorAction::Promote).await;
+        sides.wait_for(|mirror| mirror.expect("it waits").waits_for.contains("still has members")).await;
+        assert_eq!(sides.offset().await, Some(2), "it reads again here");
+    });
 }
 
 #[test]
