@@ -58,6 +58,9 @@ struct Subscription {
 
 struct State {
     next: Position,
+    /// Pushes that came before the reply with the first offset was read. That can be inside of their first
+    /// batch.
+    early: Vec<(Bytes, i64)>,
     /// The last batch received.
     last: Option<BatchHeader>,
     /// The broker ended the subscription.
@@ -91,9 +94,8 @@ impl BatchReceiver for Subscription {
             // Batches after an unreadable or a dropped one are not delivered.
             return;
         }
-        let expected = match state.next {
-            Position::Offset(offset) => offset,
-            _ => 0,
+        let Position::Offset(expected) = state.next else {
+            return state.early.push((payload.clone(), high_watermark));
         };
         let mut batches = Vec::new();
         let (mut next, mut newest) = (expected, state.last);
@@ -186,9 +188,11 @@ impl Source {
 impl Subscription {
     fn new(source: &Source, round: Round, from: Position, changed: &Arc<Notify>) -> Arc<Self> {
         let Source { inbox, name: TopicPartition { topic, partition }, topic_id, reset } = source.clone();
-        let (last, refused, bad, unreadable_since, has_no_room, follower_failed_at) = Default::default();
+        let (early, last, refused, bad, unreadable_since, has_no_room, follower_failed_at) =
+            Default::default();
         let state = Lock::new(State {
             next: from,
+            early,
             last,
             refused,
             bad,
@@ -382,6 +386,7 @@ impl Subscription {
         let (from, has_turn) = {
             let mut state = self.state.lock();
             state.refused = None;
+            state.early.clear();
             (state.next, std::mem::take(&mut state.has_no_room))
         };
         // The connection may have ended while this task waited.
@@ -455,6 +460,9 @@ impl Subscription {
                 queues.reached_end(self.round, next);
             }
         });
+        let early = std::mem::take(&mut state.early);
+        drop(state);
+        early.iter().for_each(|(payload, high_watermark)| self.deliver(payload, *high_watermark));
     }
 
     /// Grants credit for the batches that the application took. Returns why the subscription must end, if it
