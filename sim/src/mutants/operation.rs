@@ -35,6 +35,7 @@ pub const MUTANTS: &[Mutant] = &[
         "a planned election leaves batches without an outcome",
         "a planned stop is safe",
     ),
+    row("near-past-watermark", "a follower serves records that are not committed", "O5 near readers"),
     row("near-cut-off-serves", "a follower serves readers without its leader", "O5 near readers"),
     row(
         "near-batch-epoch",

@@ -297,7 +297,13 @@ impl Replicas {
         (high_watermark, start): (Offset, Offset),
     ) {
         let Role::Follows(follows) = &mut *replica.role.borrow_mut() else { return };
-        follows.follower.heard(attachment, high_watermark, start, replica.ends());
+        let is_trusting = mutant("near-past-watermark") && follows.readers_noted.is_some();
+        follows.follower.heard(
+            attachment,
+            if is_trusting { i64::MAX } else { high_watermark },
+            start,
+            replica.ends(),
+        );
         // Each node removes the entries of the metadata log that it has applied itself.
         let partition = &replica.partition;
         if follows.follower.start() > partition.start_offset() && partition.id() != METADATA_PARTITION {

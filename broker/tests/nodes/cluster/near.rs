@@ -78,6 +78,24 @@ fn the_leader_names_a_follower_only_to_clients_in_its_rack() {
     });
 }
 
+async fn read_while_a_record_lacks_a_replica(machines: &Machines) {
+    let (mut open, mut consumer) = (begin(machines).await, consumer_in(rack_of(2)).await);
+    let all = [("min.insync.replicas".to_owned(), Some("3".to_owned()))];
+    machines.client().await.admin().alter_topic("orders", all).await.unwrap();
+    consumer.next().await.unwrap().unwrap();
+    sleep(Duration::from_secs(1)).await;
+    machines.hosts[&3].pause(Duration::from_secs(3600));
+    let _producing = spawn(async move { open.client.try_send_batch(open.handle, batch_of(&["1"])).await });
+    assert!(timeout(Duration::from_secs(10), consumer.next()).await.is_err());
+}
+
+#[test]
+fn a_follower_serves_only_what_is_committed() {
+    run(2, &["consumer reads at a follower"], read_while_a_record_lacks_a_replica);
+    #[cfg(feature = "mutants")]
+    assert!(finds("near-past-watermark", read_while_a_record_lacks_a_replica));
+}
+
 async fn cut_a_follower_off(machines: &Machines) {
     let (mut open, mut consumer) = (begin(machines).await, consumer_in(rack_of(2)).await);
     consumer.next().await.unwrap().unwrap();

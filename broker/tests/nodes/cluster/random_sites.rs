@@ -19,6 +19,10 @@ fn one_of(count: u32) -> u32 {
     1 + (random_u64() % u64::from(count)) as u32
 }
 
+fn place(node: u32) -> (&'static str, &'static str) {
+    TWO_IN_ONE_RACK[node as usize - 1]
+}
+
 async fn a_while() {
     sleep(Duration::from_millis(random_u64() % (6_000 >> (random_u64() % 6)))).await;
 }
@@ -32,7 +36,6 @@ async fn cut_off_for_a_while(machines: &Machines, node: u32) {
 /// An operation may be refused, because the cluster has not recovered from the step before.
 async fn step_with_racks(machines: &Machines) {
     let (admin, node) = (machines.client().await.admin(), one_of(4));
-    let place = |node: u32| TWO_IN_ONE_RACK[node as usize - 1];
     match one_of(8) {
         1 | 2 => {
             let rack = Vec::from_iter((1..=LATER).filter(|other| place(*other) == place(node)));
@@ -54,6 +57,13 @@ async fn step_with_racks(machines: &Machines) {
 #[test]
 fn readers_in_each_rack_get_each_record_once_while_racks_fail_and_partitions_move() {
     run(seeds(), &[], async |machines| {
+        // In half of the plans, the racks are sites with a round trip of 60 ms.
+        let distance = Duration::from_millis(30) * (one_of(2) - 1);
+        for (from, to) in (1..=LATER).flat_map(|from| (1..=LATER).map(move |to| (from, to))) {
+            if !distance.is_zero() && place(from) != place(to) {
+                machines.network.set_delay_between(ip_of(from), ip_of(to), distance, Duration::ZERO);
+            }
+        }
         machines.start_at(TWO_IN_ONE_RACK).await;
         machines.raise_level().await;
         let client = machines.client().await;
