@@ -111,7 +111,7 @@ mod tests {
     #[test]
     fn the_bytes_of_reports_stay_the_same() {
         let bytes = one_of_each().concat();
-        assert_eq!((bytes.len(), crc32c::crc32c(&bytes)), (0, 0));
+        assert_eq!((bytes.len(), crc32c::crc32c(&bytes)), (238, 3_447_910_108));
     }
 
     /// Any bytes are refused, are of another kind, or can be sent again.

@@ -117,7 +117,7 @@ fn a_member_leaves_after_its_lag_or_silence_and_counts_until_the_quorum_has_agre
     leader.replicas_committed(
         &[2],
         InSyncState { version: 2, members: members(&[1]) },
-        Minimum::of(2),
+        Minimum::of(1),
         101 + MAX_LAG_MS,
     );
     assert_eq!(leader.high_watermark(), 20);

@@ -159,11 +159,14 @@ mod tests {
         assert!(error.contains("SCRAM-SHA-256"), "{error}");
     }
 
+    /// The memory is that of a regular expression.
     #[test]
     fn fuzz_properties() {
-        ringlog_fuzz::Target::new("properties").seeds(FILES.map(Vec::from)).run(|bytes| {
-            let properties = Properties::parse(bytes);
-            properties.protocol().and_then(|_| properties.login()).map(drop)
-        });
+        ringlog_fuzz::Target::new("properties").allowing(1 << 20, 64).seeds(FILES.map(Vec::from)).run(
+            |bytes| {
+                let properties = Properties::parse(bytes);
+                properties.protocol().and_then(|_| properties.login()).map(drop)
+            },
+        );
     }
 }
