@@ -96,18 +96,12 @@ pub async fn change(
     let present = || shard.with_settings(|settings| Mirror::named(settings, name));
     let (before, refused) = (present(), |why: String| Err(TopicError::Config(why)));
     let at = |stage, known: &Mirror| Mirror { stage, ..known.clone() };
-    // A cluster that was recovered from a damaged metadata log can have the topics of a mirror, and not
-    // itself.
-    let lost = Mirror::new(name, MirrorStage::Ending, MirrorSpec::default());
     let (verb, next) = match (action, &before) {
         (MirrorAction::Describe, _) => return Ok(()),
         (MirrorAction::Create(_), Some(_)) => {
             return refused(format!("mirror `{name}` exists; `ringlog mirror alter` changes it"));
         }
         (MirrorAction::Create(spec), None) => ("create", created(shard, name, spec).await?),
-        (MirrorAction::PromoteNow, None) if shard.topics().borrow().iter().any(|topic| lost.has(topic)) => {
-            ("promote", lost)
-        }
         (_, None) => {
             return refused(format!("there is no mirror `{name}`; `ringlog mirror status` lists them"));
         }
