@@ -15,7 +15,7 @@ pub fn request<R: Request>(version: i16, correlation: i32, body: &R) -> Bytes {
     request_of(None, version, correlation, body)
 }
 
-/// As [`request`], of a client that names itself.
+/// Encodes a request with its length, and with a client id in its header.
 ///
 /// # Panics
 /// If the version does not have a field that is set.

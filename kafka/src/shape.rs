@@ -18,7 +18,7 @@ use crate::shapes::{REPLIES, SHAPES};
 /// The most elements of all arrays in a request. One for each partition of the largest node is allowed.
 pub const MAX_ELEMENTS: usize = 200_000;
 
-/// The same for a reply, in which each partition has a few lists of nodes.
+/// The most elements of all lists in a reply, in which each partition has a few lists of nodes.
 const MAX_REPLY_ELEMENTS: usize = 2_000_000;
 
 /// The longest string, as in Kafka.

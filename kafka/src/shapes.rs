@@ -263,7 +263,7 @@ pub const SHAPES: &[(i16, i16, i16, &str)] = &[
     (92, 0, 0, "S{St}t"),
 ];
 
-/// The same for the replies that a mirror reads.
+/// The shapes of the replies that a mirror reads.
 pub const REPLIES: &[(i16, i16, i16, &str)] = &[
     // Fetch
     (1, 4, 4, "4[s[4288[88]b]]"),

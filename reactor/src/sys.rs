@@ -85,7 +85,7 @@ pub(crate) fn try_lock(fd: RawFd) -> io::Result<bool> {
     }
 }
 
-/// Free (to this user) and total bytes of the file system that holds `path`.
+/// Free (to this user), used and total bytes of the file system that holds `path`.
 pub(crate) fn file_system_space(path: &CStr) -> io::Result<[u64; 3]> {
     // SAFETY: a statvfs is plain numbers, so zero is a value of it.
     let mut found: libc::statvfs = unsafe { mem::zeroed() };

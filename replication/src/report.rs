@@ -28,7 +28,7 @@ pub enum Inquiry {
 pub enum ReportPacket {
     /// A number for the answer, and the inquiry.
     Ask(u64, Inquiry),
-    /// The same number, and the answer.
+    /// The number of the inquiry, and its answer.
     Answered(u64, Vec<u8>),
     /// Consumers read this partition at the sender, a follower. It wants each new high watermark at once.
     HasReaders(PartitionId),

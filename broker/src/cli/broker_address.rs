@@ -48,7 +48,7 @@ impl BrokerAddress {
         self.connect_in("", stop)
     }
 
-    /// The same, for consumers that read in a rack.
+    /// Connects for consumers that read in this rack, unless there is a reason to stop.
     pub fn connect_in(&self, rack: &str, stop: &Stop) -> Result<Client, Failure> {
         self.connect_or(self.builder()?.rack(rack), || match block_on_timeout(AGAIN_AFTER, stop.raised()) {
             Some(reason) => Err(stopped_by(reason)),

@@ -38,7 +38,7 @@ pub struct MirrorSpec {
     pub from: Vec<String>,
     /// A regular expression for the whole names of the topics.
     pub topics: String,
-    /// The same for the groups whose offsets are copied. Empty: none.
+    /// A regular expression for the groups whose offsets are copied. Empty: none.
     pub groups: String,
     /// The name of the file with the settings for TLS and SASL, on each node. Empty: there is none.
     pub properties: String,

@@ -42,7 +42,7 @@ impl Stream {
         Stream::connect_to_host(address, address.ip().to_string(), tls).await
     }
 
-    /// As [`Stream::connect`], to a host whose certificate must have this name.
+    /// Connects to a host. With TLS, its certificate must have this name.
     pub async fn connect_to_host(
         address: SocketAddr,
         host: String,

@@ -159,7 +159,7 @@ impl Quorum {
         join_all(by_leader.into_iter().map(|(node, ids)| self.hand_over_at(node, ids))).await;
     }
 
-    /// The same for these partitions of one node, or for all. A node that does not answer delays nothing.
+    /// Asks a node to complete the batches of these partitions, or of all. The wait for its answer is short.
     pub(super) async fn hand_over_at(&self, node: NodeId, partitions: Vec<PartitionId>) {
         let replicas = &self.parts.replicas;
         let within = HELD_BACK_FOR / 2 + 3 * replicas.round_trip();

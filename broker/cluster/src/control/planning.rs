@@ -32,7 +32,7 @@ impl Quorum {
         PLANNER.run(move || work(&copy)).await.expect("a thread can be started, and a plan does not panic")
     }
 
-    /// As [`Quorum::plan`], for moves. Those of partitions that have got other nodes meanwhile are left out.
+    /// Plans moves. Those of partitions that have got other nodes meanwhile are left out.
     pub(super) async fn plan_moves<E: Send + 'static>(
         &self,
         work: impl FnOnce(&Cluster) -> Result<Vec<Move>, E> + Send + 'static,

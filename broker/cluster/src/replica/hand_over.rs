@@ -23,8 +23,8 @@ impl Replicas {
         self.complete(&self.led_logs()).await;
     }
 
-    /// As [`Replicas::hand_over`], for these partitions or for all, and only for a moment: the election may
-    /// not happen.
+    /// Holds new batches of these partitions back, or of all, and completes the others. It does so only for a
+    /// moment: the election may not happen.
     pub async fn hand_over_for_election(self: &Rc<Self>, only: &[PartitionId]) {
         let logs = match only {
             [] => self.led_logs(),

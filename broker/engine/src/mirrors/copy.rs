@@ -60,7 +60,7 @@ struct State {
     /// `None` until the log was read.
     tail: Option<Tail>,
     is_compared: bool,
-    /// As in [`Fetched::range`].
+    /// The start and the high watermark of the source, when it last answered.
     source: Option<(i64, i64)>,
     /// When the copy last had all that the source had.
     complete_at: Option<Instant>,

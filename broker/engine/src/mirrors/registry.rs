@@ -70,7 +70,7 @@ impl Run {
         !self.has_ended.get() && !self.shard.is_stopping()
     }
 
-    /// As [`Run::is_current`], by the settings themselves. They change a moment before the run ends.
+    /// Whether the settings still have this revision. They change a moment before the run ends.
     pub fn is_in_settings(&self) -> bool {
         self.shard.with_settings(|settings| Mirror::named(settings, &self.mirror.name)).as_ref()
             == Some(&self.mirror)

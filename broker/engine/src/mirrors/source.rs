@@ -55,7 +55,7 @@ impl Source {
         Ok(done)
     }
 
-    /// As [`Source::at`], at the first broker that answers.
+    /// Does some work on the connection to the first broker that answers.
     pub async fn anywhere<T>(
         &mut self,
         work: impl AsyncFn(&mut Link) -> Result<T, String>,

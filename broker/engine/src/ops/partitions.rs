@@ -138,7 +138,7 @@ impl OpenPartition {
         Ok(OpenPartition { partition: LedPartition(log), rights: Rights::new(topic), followed: None })
     }
 
-    /// As [`OpenPartition::find`], and also a partition that a consumer may read at this follower.
+    /// Finds a partition that this core leads, or that a consumer may read at this follower.
     pub fn find_near(
         shard: &Shard,
         topic: Allowed<to::DescribeTopic, &str>,
@@ -179,7 +179,7 @@ pub struct Reader {
     pub(super) partition: AllowedPartition<to::Consume>,
     rights: Rights,
     caller: Arc<Caller>,
-    /// As in [`OpenPartition`].
+    /// The epoch of the leader, if it reads at a follower.
     followed: Option<i32>,
 }
 

@@ -112,7 +112,7 @@ struct Settings {
     /// Regular expressions for the whole names of topics, with commas; `!` before one leaves its topics out
     #[arg(long, value_name = "PATTERNS")]
     topics: Option<String>,
-    /// The same for the groups whose offsets are copied; '' for none [default: all]
+    /// Patterns for the groups whose offsets are copied; '' for none [default: all]
     #[arg(long, value_name = "PATTERNS")]
     groups: Option<String>,
     /// For TLS and SASL: a file with the properties of a Kafka client, in the --mirror-dir of each broker

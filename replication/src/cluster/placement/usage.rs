@@ -86,7 +86,7 @@ impl Usage {
         self.weights.get(&partition).map_or(0, |weight| weight.bytes)
     }
 
-    /// The same sizes and loads, and the disks as they are now.
+    /// A copy of these sizes and loads, with the disks as they are now.
     #[must_use]
     pub fn with_disks_of(&self, now: &Usage) -> Usage {
         let size = |node: &NodeId, disk: &Disk| self.disks.get(node).unwrap_or(disk).size;
