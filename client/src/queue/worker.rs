@@ -113,6 +113,13 @@ impl Queue {
         }
     }
 
+    /// Takes no further jobs, and returns those that [`Queue::next`] has not. Call it when the process is to
+    /// end and jobs still run, and [`Queue::close`] after them.
+    pub fn stop(&self) {
+        self.shared.commands.remember();
+        self.end.0.close();
+    }
+
     /// Leaves the queue, and waits for the results of [`Job::ack_later`]. Call it before the process ends:
     /// otherwise the jobs that it has prefetched lose a delivery.
     ///
@@ -122,8 +129,7 @@ impl Queue {
     /// # Cancel safety
     /// Cancel safe: the worker still leaves, as if it was dropped.
     pub async fn close(self) -> Result<(), SettleError> {
-        self.shared.commands.remember();
-        self.end.0.close();
+        self.stop();
         let later = std::mem::take(&mut *self.shared.later.lock());
         let mut result = later.first_error.map_or(Ok(()), Err);
         for settling in later.unknown {

@@ -139,7 +139,7 @@ fn print(jobs: &mut Jobs<'_>, output: &mut Output) -> Result<(), Failure> {
 
 fn run_programs(mut jobs: Jobs<'_>) -> Result<(), Failure> {
     let (args, stop) = (jobs.args, jobs.stop);
-    thread::scope(|scope| {
+    let taken = thread::scope(|scope| {
         let mut running: Vec<thread::ScopedJoinHandle<'_, ()>> = Vec::new();
         let taken = loop {
             let job = match jobs.next(|| running.iter().any(|one| !one.is_finished())) {
@@ -165,9 +165,12 @@ fn run_programs(mut jobs: Jobs<'_>) -> Result<(), Failure> {
                 counted(left, "running job")
             );
         }
-        jobs.close();
+        jobs.queue.stop();
         taken
-    })?;
+    });
+    // Only now, so that it also waits until the broker has the jobs that the threads have given back.
+    jobs.close();
+    taken?;
     stop.reason()
         .filter(|reason| *reason == Reason::RecordFailed)
         .map_or(Ok(()), |reason| Err(stopped_by(reason)))
