@@ -192,6 +192,20 @@ impl TcpStream {
         TcpStream::new(descriptor, address)
     }
 
+    /// Two connected sockets for the cores of this process. Both have `peer` as the address of the other
+    /// side.
+    ///
+    /// # Errors Those of socketpair(2).
+    pub fn pair(peer: SocketAddr) -> io::Result<[TcpStream; 2]> {
+        let descriptors = core::with(|core| match core.machine() {
+            Some(machine) => Ok(machine.socket_pair(peer)),
+            None => UnixStream::pair()
+                .map(|pair| <[_; 2]>::from(pair).map(|end| Descriptor::new(end.into_raw_fd()))),
+        })?;
+        Ok(descriptors
+            .map(|descriptor| TcpStream::from_parts(SocketParts { descriptor, peer, rest: Bytes::new() })))
+    }
+
     /// The address of the peer.
     pub fn peer_addr(&self) -> SocketAddr {
         self.inner.peer

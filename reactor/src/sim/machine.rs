@@ -191,6 +191,12 @@ impl Machine {
         Descriptor::new(self.world.new_fd())
     }
 
+    pub(crate) fn socket_pair(&self, peer: SocketAddr) -> [Descriptor; 2] {
+        let fds = [self.world.new_fd(), self.world.new_fd()];
+        self.world.net(|net| net.pair(fds, self.process, peer));
+        fds.map(Descriptor::new)
+    }
+
     pub(crate) fn peer_addr(&self, fd: RawFd) -> io::Result<SocketAddr> {
         self.world.net(|net| net.peer_addr(fd)).map_err(io::Error::from_raw_os_error)
     }

@@ -186,6 +186,13 @@ impl Net {
         Progress::Done(())
     }
 
+    /// Connects two sockets of one process. Both have `peer` as the address of the other side.
+    pub(super) fn pair(&mut self, [one, other]: [RawFd; 2], owner: ProcessId, peer: SocketAddr) {
+        for (fd, far) in [(one, other), (other, one)] {
+            self.sockets.insert(fd, Socket::Stream(Stream::new(owner, owner.host, peer, far, self.now)));
+        }
+    }
+
     pub(super) fn accept(&mut self, fd: RawFd) -> Progress<RawFd> {
         match self.sockets.get_mut(&fd) {
             Some(Socket::Listener(listener)) => {
