@@ -189,7 +189,6 @@ pub struct ClientBuilder {
     spin: Duration,
     listener: Option<Listener>,
     report: Option<(Duration, Callback)>,
-    #[cfg(feature = "tokio")]
     dialer: Option<crate::dialer::Dialer>,
     #[cfg(feature = "tls")]
     tls: Option<crate::security::Tls>,
@@ -215,7 +214,6 @@ impl Default for ClientBuilder {
             spin: Duration::ZERO,
             listener: None,
             report: None,
-            #[cfg(feature = "tokio")]
             dialer: None,
             #[cfg(feature = "tls")]
             tls: None,
@@ -321,12 +319,11 @@ impl ClientBuilder {
         self
     }
 
-    /// Connects by `dialer`, first to this node. The driver is a task of the current tokio runtime.
-    #[cfg(feature = "tokio")]
+    /// Connects by `dialer`, first to this node. It decides where the driver runs.
     #[doc(hidden)]
     pub async fn dial(mut self, dialer: crate::dialer::Dialer, node: u32) -> Result<Client, ConnectError> {
         self.dialer = Some(dialer);
-        self.driver(Driver::Tokio).connect([crate::dialer::Dialer::address_of(node)]).await
+        self.connect([crate::dialer::Dialer::address_of(node)]).await
     }
 
     /// Starts the driver and connects to the first address that answers. One string may have several,
@@ -356,6 +353,8 @@ impl ClientBuilder {
         let has_callbacks =
             has_callbacks || self.login.as_ref().is_some_and(crate::security::Login::has_callback);
         let counters = Counters::new(self.report);
+        let place =
+            Place { driver: self.driver, dialer: self.dialer.clone(), spin: self.spin, has_callbacks };
         let config = DriverConfig {
             addresses,
             client_id,
@@ -364,14 +363,13 @@ impl ClientBuilder {
             request_timeout: self.request_timeout,
             connections: Connections::new(self.listener),
             counters: counters.clone(),
-            #[cfg(feature = "tokio")]
             dialer: self.dialer,
             #[cfg(feature = "tls")]
             tls: self.tls,
             #[cfg(feature = "tls")]
             login: self.login,
         };
-        let commands = driver::start(Place { driver: self.driver, spin: self.spin, has_callbacks }, config)?;
+        let commands = driver::start(place, config)?;
         commands.request(|reply| Command::Connect { patience: self.wait_for_broker, reply }).await?;
         Ok(Client { commands, counters })
     }

@@ -1,23 +1,20 @@
 //! Connections that the owner of a client makes for it. A broker reaches its own cluster so, without a port
 //! for clients and without a login. This is not a stable API.
 
+use std::fmt;
+#[cfg(any(feature = "tokio", all(target_os = "linux", not(ringlog_portable))))]
 use std::sync::Arc;
-use std::{fmt, io};
-
-use futures_util::future::BoxFuture;
-use tokio::io::{AsyncRead, AsyncWrite};
-
-/// One connection.
-pub trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
-
-/// A connection that is being made.
-pub type Dialing = BoxFuture<'static, io::Result<Box<dyn Duplex>>>;
 
 /// Connects to the node with a number.
 #[derive(Clone)]
-pub struct Dialer(pub Arc<dyn Fn(u32) -> Dialing + Send + Sync>);
+pub enum Dialer {
+    /// The driver is a task of the current tokio runtime.
+    #[cfg(feature = "tokio")]
+    Tokio(Arc<dyn Fn(u32) -> on_tokio::Dialing + Send + Sync>),
+    /// The driver is a task of the current core of a broker.
+    #[cfg(all(target_os = "linux", not(ringlog_portable)))]
+    Core(Arc<dyn Fn(u32) -> on_core::Dialing + Send + Sync>),
+}
 
 impl Dialer {
     /// What stands for the address of a node, also in errors.
@@ -25,9 +22,9 @@ impl Dialer {
         format!("node-{node}")
     }
 
-    pub(crate) fn dial(&self, address: &str) -> Dialing {
+    pub(crate) fn node_of(address: &str) -> u32 {
         let node = address.strip_prefix("node-").and_then(|number| number.parse().ok());
-        (self.0)(node.expect("a client with a dialer knows only the addresses of `address_of`"))
+        node.expect("a client with a dialer knows only the addresses of `address_of`")
     }
 }
 
@@ -35,4 +32,56 @@ impl fmt::Debug for Dialer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Dialer")
     }
+}
+
+/// The connections of [`Dialer::Tokio`].
+#[cfg(feature = "tokio")]
+pub mod on_tokio {
+    use tokio::io::{AsyncRead, AsyncWrite};
+
+    /// One connection.
+    pub trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
+
+    impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
+
+    /// A connection that is being made.
+    pub type Dialing = futures_util::future::BoxFuture<'static, std::io::Result<Box<dyn Duplex>>>;
+}
+
+/// The connections of [`Dialer::Core`].
+#[cfg(all(target_os = "linux", not(ringlog_portable)))]
+pub mod on_core {
+    use std::io;
+    use std::rc::Rc;
+
+    use bytes::Bytes;
+    use futures_util::future::LocalBoxFuture;
+    use ringlog_reactor::net::{RecvBuf, TcpStream};
+
+    /// One connection. Its methods are those of [`TcpStream`].
+    pub trait Duplex {
+        /// The next bytes. `None`: the other side has closed.
+        fn recv(&self) -> LocalBoxFuture<'_, io::Result<Option<RecvBuf>>>;
+        /// Sends all pieces, and leaves the list empty.
+        fn send_from<'a>(&'a self, pieces: &'a mut Vec<Bytes>) -> LocalBoxFuture<'a, io::Result<()>>;
+        /// Closes both directions.
+        fn shutdown(&self);
+    }
+
+    impl Duplex for TcpStream {
+        fn recv(&self) -> LocalBoxFuture<'_, io::Result<Option<RecvBuf>>> {
+            Box::pin(TcpStream::recv(self))
+        }
+
+        fn send_from<'a>(&'a self, pieces: &'a mut Vec<Bytes>) -> LocalBoxFuture<'a, io::Result<()>> {
+            Box::pin(TcpStream::send_from(self, pieces))
+        }
+
+        fn shutdown(&self) {
+            TcpStream::shutdown(self);
+        }
+    }
+
+    /// A connection that is being made.
+    pub type Dialing = LocalBoxFuture<'static, io::Result<Rc<dyn Duplex>>>;
 }

@@ -51,7 +51,6 @@ mod command;
 mod connection;
 mod consumer;
 mod delivery;
-#[cfg(feature = "tokio")]
 #[doc(hidden)]
 pub mod dialer;
 mod doorbell;
@@ -120,6 +119,8 @@ pub use partition_stream::PartitionStream;
 pub use plan::OffsetReset;
 pub use position::Position;
 pub use producer::{MultiProducer, MultiProducerBuilder, Producer, ProducerBuilder, Scheduler};
+#[doc(hidden)]
+pub use queue::steered;
 pub use queue::{Job, Queue, QueueBuilder, QueuePartition};
 pub use queue_error::{QueueError, SettleError};
 #[cfg(feature = "serde")]

@@ -157,3 +157,6 @@ pub(crate) const SCHEDULED_BATCH_BYTES: usize = 16 << 10;
 
 /// A worker asks for no more jobs while those that wait for the application have so many bytes.
 pub(crate) const PREFETCHED_JOB_BYTES: usize = 32 << 20;
+
+/// As [`PREFETCHED_JOB_BYTES`], for a worker inside a broker. One client of that broker can have many.
+pub(crate) const STEERED_JOB_BYTES: usize = 1 << 20;

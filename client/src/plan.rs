@@ -85,4 +85,25 @@ pub(crate) struct WorkerPlan {
     pub prefetch: usize,
     /// 0: as the group's settings say.
     pub lock_ms: u32,
+    pub steering: Option<Steering>,
+}
+
+/// How a worker inside a broker takes its jobs. It does not create its queue.
+#[derive(Clone, Copy, Debug)]
+pub struct Steering {
+    /// Its place among the workers of the queue.
+    pub role: Role,
+    /// A partition with a higher number has more urgent records.
+    pub has_priorities: bool,
+}
+
+/// The place of a worker among those of its queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    /// It shares the records with other consumers.
+    Consumer,
+    /// It is the only consumer.
+    Sole,
+    /// It takes single records, and never waits for one. It does not count as a consumer.
+    Guest,
 }

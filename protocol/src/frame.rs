@@ -29,6 +29,13 @@ pub const AT_BASE_OFFSET: u8 = 0x80;
 /// In the flags of a `Subscribe`: only records whose transaction is committed, or that belong to none.
 pub const COMMITTED: u8 = 0x01;
 
+/// In the flags of a `Work`: the worker is refused if the queue has a consumer, and keeps later ones out.
+pub const SOLE: u8 = 0x01;
+
+/// In the flags of a `Work`: the worker does not count as a consumer of the queue. In those of a `Settle`: it
+/// stops being one, and gets no further records.
+pub const GUEST: u8 = 0x02;
+
 /// The header of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FrameHeader {
@@ -36,7 +43,7 @@ pub struct FrameHeader {
     pub length: u32,
     /// What the frame is.
     pub kind: Kind,
-    /// The [`Ack`](crate::Ack) level in a `Produce`; zero in every other kind.
+    /// The [`Ack`](crate::Ack) level in a `Produce`, and the constants of this module.
     pub flags: u8,
     /// Length of the body in words of 8 bytes, or [`ALL_BODY`].
     pub body_words: u16,
@@ -77,7 +84,7 @@ impl FrameHeader {
             handle: u32_at(bytes, HANDLE),
         };
         header.check_lengths()?;
-        if header.flags != 0 && !matches!(kind, Kind::Produce | Kind::Subscribe) {
+        if header.flags != 0 && !matches!(kind, Kind::Produce | Kind::Subscribe | Kind::Work | Kind::Settle) {
             return Err(FrameError::UnknownFlags { kind, flags: header.flags });
         }
         Ok(header)

@@ -20,3 +20,10 @@ pub const DEAD_DELIVERIES: &str = "__dlq.errors.delivery.count";
 pub const DEAD_MESSAGE: &str = "__dlq.errors.message";
 /// The id of the topic of a dead record, which Kafka does not have. A later topic of that name has another.
 pub const DEAD_TOPIC_ID: &str = "__dlq.topic.id";
+
+/// The [`DEAD_MESSAGE`] of a record whose time to live has passed.
+pub const EXPIRED: &str = "its time to live has passed";
+/// The [`DEAD_MESSAGE`] of the oldest record of a queue that is too long.
+pub const TOO_MANY: &str = "too many records wait";
+/// The [`DEAD_MESSAGE`] of a record that has returned from its last delivery.
+pub const LAST_DELIVERY: &str = "it has reached the limit of deliveries";

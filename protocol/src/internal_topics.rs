@@ -8,6 +8,19 @@ pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 pub const AUDIT_TOPIC: &str = "__audit";
 /// The topic of the schema registry. While that is off, another registry may write to it.
 pub const SCHEMAS_TOPIC: &str = "_schemas";
+/// The dead messages of AMQP's queues, until they are routed to their dead-letter exchanges.
+pub const AMQP_DEAD_TOPIC: &str = "__amqp_dead";
+/// The replies to `amq.rabbitmq.reply-to`.
+pub const AMQP_REPLIES_TOPIC: &str = "__amqp_replies";
+/// The retained messages of MQTT.
+pub const MQTT_RETAINED_TOPIC: &str = "__mqtt_retained";
+/// The sessions of MQTT.
+pub const MQTT_SESSIONS_TOPIC: &str = "__mqtt_sessions";
+
+/// Whether gateways alone write to a topic.
+pub fn is_of_gateways(topic: &str) -> bool {
+    [AMQP_DEAD_TOPIC, AMQP_REPLIES_TOPIC, MQTT_RETAINED_TOPIC, MQTT_SESSIONS_TOPIC].contains(&topic)
+}
 
 /// Whether the broker alone writes to a topic.
 pub fn is_internal(topic: &str) -> bool {

@@ -17,7 +17,6 @@ pub(crate) struct DriverConfig {
     pub request_timeout: Duration,
     pub connections: Connections,
     pub counters: Counters,
-    #[cfg(feature = "tokio")]
     pub dialer: Option<crate::dialer::Dialer>,
     #[cfg(feature = "tls")]
     pub tls: Option<crate::security::Tls>,
@@ -28,20 +27,12 @@ pub(crate) struct DriverConfig {
 impl DriverConfig {
     /// The address of a node that the metadata names. Empty if it has none.
     pub fn address_of(&self, node: &NodeMetadata) -> Arc<str> {
-        #[cfg(feature = "tokio")]
         if self.dialer.is_some() {
             return crate::dialer::Dialer::address_of(node.node).into();
         }
         node.address.as_str().into()
     }
 
-    /// Whether the owner of the client makes its connections.
-    pub fn has_dialer(&self) -> bool {
-        #[cfg(feature = "tokio")]
-        return self.dialer.is_some();
-        #[cfg(not(feature = "tokio"))]
-        false
-    }
     pub fn has_login(&self) -> bool {
         #[cfg(feature = "tls")]
         return self.login.is_some();

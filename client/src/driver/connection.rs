@@ -187,11 +187,9 @@ impl Connection {
         Ok(Arc::clone(connection))
     }
 
-    #[cfg_attr(not(any(feature = "tls", feature = "tokio")), expect(unused_variables))]
     fn start_io(self: &Arc<Self>, runtime: &Runtime, config: &DriverConfig) {
-        #[cfg(feature = "tokio")]
         if let Some(dialer) = &config.dialer {
-            return runtime.start_dialed_io(dialer.dial(&self.name), Arc::clone(self));
+            return runtime.start_dialed_io(dialer, &self.name, Arc::clone(self));
         }
         #[cfg(feature = "tls")]
         if let Some(tls) = &config.tls {
@@ -295,13 +293,23 @@ impl Connection {
 
     /// Sends a request. Any thread may call this.
     pub fn send<B: Body>(&self, kind: Kind, handle: u32, body: &B) -> Result<Answer, RequestError> {
+        self.send_flagged((kind, 0), handle, body)
+    }
+
+    /// Sends a request whose header has flags.
+    pub fn send_flagged<B: Body>(
+        &self,
+        kind: (Kind, u8),
+        handle: u32,
+        body: &B,
+    ) -> Result<Answer, RequestError> {
         let (token, answer) = flume::bounded(1);
         let mut session = self.session.lock();
         // Under the lock, so that `end` either comes before this, or finds the token.
         if self.has_ended() {
             return Err(RequestError::Lost { sent: false });
         }
-        session.request(now(), kind, handle, body, Some(Token::Asker(token))).map_err(too_large)?;
+        session.flagged_request(now(), kind, handle, body, Some(Token::Asker(token))).map_err(too_large)?;
         drop(session);
         self.output.notify_all();
         Ok(answer)
@@ -402,7 +410,7 @@ impl Connection {
     pub fn work(
         &self,
         handle: u32,
-        work: &Work,
+        work: (&Work, u8),
         receiver: Arc<dyn BatchReceiver>,
     ) -> Result<(u32, Answer), RequestError> {
         if self.has_ended() || !self.has_queues() {

@@ -292,7 +292,7 @@ impl Pool {
         let mut failure = unknown_host(name, "it has no address");
         // A dialer needs only the name.
         let addresses =
-            if self.config.has_dialer() { vec![([0; 4], 0).into()] } else { resolve(name).await? };
+            if self.config.dialer.is_some() { vec![([0; 4], 0).into()] } else { resolve(name).await? };
         for address in addresses {
             let open = || Connection::open(&self.runtime, &self.config, name, address, shard);
             #[cfg(feature = "tls")]

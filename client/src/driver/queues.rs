@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures_util::future::select;
 use ringlog_protocol::Kind;
 use ringlog_protocol::batch::split_batches;
+use ringlog_protocol::frame::{GUEST, SOLE};
 use ringlog_protocol::messages::{Jobs, QueueAction, QueueReply, QueueRequest, Work};
 
 use super::backoff::Backoff;
@@ -23,7 +24,7 @@ use crate::error::{AdminError, ConsumeError, ErrorCode, Refusal};
 use crate::event::TopicPartition;
 use crate::inbox::{Received, Round, Taken};
 use crate::limits::{LASTING_ERROR_PAUSE, TOPICS_CHECKED_EVERY};
-use crate::plan::WorkerPlan;
+use crate::plan::{Role, WorkerPlan};
 use crate::record::ConsumedRecord;
 use crate::session::Reply;
 use crate::unpack::unpack;
@@ -55,9 +56,11 @@ pub(super) async fn open(
     mut commands: CommandSender,
 ) -> Result<WorkerEnd, AdminError> {
     let topic = pool.fresh_topic(&plan.topic).await?;
-    let action = QueueAction::Create { topic: topic.name.clone(), from: plan.from };
-    ask(pool, &QueueRequest { group: plan.group.clone(), action }).await?;
-    let worker = Worker::new(plan.prefetch);
+    if plan.steering.is_none() {
+        let action = QueueAction::Create { topic: topic.name.clone(), from: plan.from };
+        ask(pool, &QueueRequest { group: plan.group.clone(), action }).await?;
+    }
+    let worker = Worker::new(&plan, topic.partitions.len());
     let source =
         Arc::new(Source { pool: Arc::clone(pool), worker: Arc::clone(&worker), topic_id: topic.id, plan });
     // The event loop owns this task, so the task must not own the loop.
@@ -162,7 +165,12 @@ impl Source {
             changed: Notify::new(),
         });
         let work = Work { group: self.plan.group.clone(), lock_ms: self.plan.lock_ms };
-        let (id, answer) = connection.work(handle, &work, receiver.clone())?;
+        let flags = match self.plan.steering.map(|steering| steering.role) {
+            Some(Role::Sole) if !self.worker.is_retired() => SOLE,
+            None | Some(Role::Consumer) if !self.worker.is_retired() => 0,
+            _ => GUEST,
+        };
+        let (id, answer) = connection.work(handle, (&work, flags), receiver.clone())?;
         let ended = match answer.recv_async().await.unwrap_or(Err(RequestError::Lost { sent: true })) {
             Ok(Reply::Working(working)) => {
                 backoff.reset();

@@ -12,15 +12,15 @@ use ringlog_protocol::messages::{JobOutcome, JobRange, Jobs, Want};
 use super::lock::Lock;
 use super::notify::Notify;
 use super::worker_link::{Claim, Link, Settling};
-use crate::limits::PREFETCHED_JOB_BYTES;
+use crate::limits::{PREFETCHED_JOB_BYTES, STEERED_JOB_BYTES};
+use crate::plan::{Role, Steering, WorkerPlan};
 use crate::platform::{Instant, now};
 use crate::queue_error::QueueError;
 use crate::record::ConsumedRecord;
 
 pub(crate) struct Worker {
-    prefetch: usize,
     state: Lock<State>,
-    /// Notified when there is a job or an error for the application.
+    /// Notified when there is a job or an error for the application, and when a partition is linked.
     pub arrived: Notify,
     /// Notified when it is closed and has no job any more, and then when a link ends.
     pub ending: Notify,
@@ -32,6 +32,10 @@ pub(crate) struct WorkerEnd(pub Arc<Worker>);
 
 #[derive(Default)]
 struct State {
+    prefetch: usize,
+    steering: Option<Steering>,
+    /// Those that the topic had at the start.
+    partitions: usize,
     /// By partition.
     slots: BTreeMap<u32, Slot>,
     /// The partition that is asked first.
@@ -84,16 +88,21 @@ impl Held {
 }
 
 impl Worker {
-    pub fn new(prefetch: usize) -> Arc<Worker> {
-        Arc::new(Worker { prefetch, state: Lock::default(), arrived: Notify::new(), ending: Notify::new() })
+    pub fn new(&WorkerPlan { prefetch, steering, .. }: &WorkerPlan, partitions: usize) -> Arc<Worker> {
+        let worker = Worker { state: Lock::default(), arrived: Notify::new(), ending: Notify::new() };
+        *worker.state.lock() = State { prefetch, steering, partitions, ..State::default() };
+        Arc::new(worker)
     }
 
     /// Changes the state, and asks for jobs if there is room then.
     fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
         let mut state = self.state.lock();
         let result = change(&mut state);
-        assert!(state.held() <= self.prefetch, "a worker has at most its prefetch");
-        state.ask(self.prefetch);
+        // A prefetch that was lowered does not take jobs from the application.
+        let most =
+            if state.steering.is_some() { state.prefetch.max(state.taken.len()) } else { state.prefetch };
+        assert!(state.held() <= most, "a worker has at most its prefetch");
+        state.ask();
         let is_ending = state.is_finished();
         drop(state);
         if is_ending {
@@ -115,6 +124,55 @@ impl Worker {
             }
             state.error.take().map(Err)
         })
+    }
+
+    /// Changes the prefetch. Jobs above it go back, unless the application has them.
+    pub fn set_prefetch(&self, prefetch: usize) {
+        self.change(|state| {
+            state.prefetch = prefetch;
+            while state.held() > prefetch
+                && let Some((held, _)) = state.ready.pop_back()
+            {
+                state.slots.entry(held.claim.link.partition).and_modify(|slot| slot.has_more = true);
+                held.claim.settle(JobOutcome::Unread);
+            }
+        });
+    }
+
+    /// Asks all partitions again, for one more job than the application has.
+    pub fn look_for_one(&self) {
+        self.change(|state| {
+            state.prefetch = state.held().max(state.taken.len() + 1);
+            state.slots.values_mut().for_each(|slot| slot.has_more = true);
+        });
+    }
+
+    pub fn wants_more(&self) -> bool {
+        let state = self.state.lock();
+        state.room() > 0 && !state.has_enough_bytes()
+    }
+
+    /// Whether it is linked to all partitions.
+    pub fn has_joined(&self) -> bool {
+        let state = self.state.lock();
+        state.slots.len() >= state.partitions
+    }
+
+    /// Whether the last answer of each partition was that it has no further record.
+    pub fn has_found_nothing(&self) -> bool {
+        self.has_joined() && self.state.lock().slots.values().all(|slot| !slot.has_more)
+    }
+
+    /// Closes it, and says to each partition that it is no consumer any more.
+    pub fn retire(&self) -> Vec<Settling> {
+        let retirements = self.state.lock().slots.values().map(|slot| slot.link.retire()).collect();
+        self.close();
+        retirements
+    }
+
+    pub(super) fn is_retired(&self) -> bool {
+        let state = self.state.lock();
+        state.is_closed && state.steering.is_some()
     }
 
     pub fn has_lock(&self, job: u64) -> bool {
@@ -163,9 +221,13 @@ impl Worker {
     }
 
     pub(super) fn linked(&self, link: &Arc<Link>) {
-        let slot =
-            Slot { link: Arc::clone(link), asked: None, has_more: false, awake: now(), was_paused: false };
-        self.change(|state| state.slots.insert(link.partition, slot));
+        self.change(|state| {
+            let has_more = state.asks_in_order();
+            let slot =
+                Slot { link: Arc::clone(link), asked: None, has_more, awake: now(), was_paused: false };
+            state.slots.insert(link.partition, slot);
+        });
+        self.arrived.notify_all();
     }
 
     /// The partition is closed again.
@@ -181,7 +243,9 @@ impl Worker {
     /// Without it, they cannot be read.
     pub(super) fn receive(&self, partition: u32, jobs: &Jobs, records: Option<Vec<ConsumedRecord>>) {
         self.change(|state| {
-            let room = if state.is_closed { 0 } else { self.prefetch - state.held() };
+            let is_outranked =
+                state.asks_in_order() && state.slots.range(partition + 1..).any(|(_, slot)| slot.has_more);
+            let room = if state.is_closed || is_outranked { 0 } else { state.room() };
             let Some(slot) = state.slots.get_mut(&partition) else { return };
             (slot.asked, slot.has_more) = (None, jobs.has_more);
             let Some(records) = records else {
@@ -254,6 +318,18 @@ impl State {
         self.ready.len() + self.taken.len()
     }
 
+    fn room(&self) -> usize {
+        self.prefetch.saturating_sub(self.held())
+    }
+
+    fn is_guest(&self) -> bool {
+        self.steering.is_some_and(|steering| steering.role == Role::Guest)
+    }
+
+    fn asks_in_order(&self) -> bool {
+        self.is_guest() || self.steering.is_some_and(|steering| steering.has_priorities)
+    }
+
     fn is_finished(&self) -> bool {
         self.is_closed && self.taken.is_empty()
     }
@@ -263,14 +339,37 @@ impl State {
         let bytes =
             |(_, record): &(Held, ConsumedRecord)| record.value.as_ref().map_or(0, |value| value.len());
         let sample = self.ready.front().map_or(0, bytes).midpoint(self.ready.back().map_or(0, bytes));
-        sample * self.ready.len() >= PREFETCHED_JOB_BYTES
+        sample * self.ready.len()
+            >= if self.steering.is_some() { STEERED_JOB_BYTES } else { PREFETCHED_JOB_BYTES }
+    }
+
+    /// Gives all room to the highest partition that has more records. Those above it get a request that
+    /// waits, also without room: its answer shows that they come first again.
+    fn ask_in_order(&mut self, room: usize) {
+        let may_wait = !self.is_guest();
+        for slot in self.slots.values_mut().rev() {
+            let records = if slot.has_more { room as u32 } else { may_wait.into() };
+            if slot.asked.is_none() && records > 0 {
+                let want = *slot.asked.insert(Want { records, waits: !slot.has_more });
+                slot.link.connection.want(slot.link.id, want);
+            }
+            if slot.has_more {
+                return;
+            }
+        }
     }
 
     /// Divides the room among the partitions that have more records, in turn. The others get a request that
     /// waits. Those take no room, because any partition may get the next record.
-    fn ask(&mut self, prefetch: usize) {
-        let room = prefetch - self.held();
-        if room == 0 || self.is_closed || self.has_enough_bytes() {
+    fn ask(&mut self) {
+        let room = self.room();
+        if self.is_closed || self.prefetch == 0 || self.has_enough_bytes() {
+            return;
+        }
+        if self.asks_in_order() {
+            return self.ask_in_order(room);
+        }
+        if room == 0 {
             return;
         }
         let promised = self.slots.values().filter_map(|slot| slot.asked.filter(|want| !want.waits));
@@ -302,6 +401,6 @@ impl Drop for WorkerEnd {
 
 impl fmt::Debug for Worker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Worker").field("prefetch", &self.prefetch).finish_non_exhaustive()
+        f.debug_struct("Worker").field("prefetch", &self.state.lock().prefetch).finish_non_exhaustive()
     }
 }

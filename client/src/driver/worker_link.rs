@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use ringlog_protocol::frame::GUEST;
 use ringlog_protocol::messages::{JobOutcome, JobRange, Settle};
 use ringlog_protocol::{ErrorCode, Kind};
 
@@ -41,6 +42,12 @@ impl Link {
     /// Sends outcomes at once.
     pub fn settle(&self, ranges: Vec<(JobRange, JobOutcome)>) -> Settling {
         Settling(self.connection.send(Kind::Settle, self.handle, &Settle { worker: self.id, ranges }))
+    }
+
+    /// The worker keeps its jobs, and is no consumer of the queue any more.
+    pub fn retire(&self) -> Settling {
+        let nothing = Settle { worker: self.id, ranges: Vec::new() };
+        Settling(self.connection.send_flagged((Kind::Settle, GUEST), self.handle, &nothing))
     }
 }
 

@@ -103,7 +103,7 @@ impl Job {
         self.settle(JobOutcome::Unread);
     }
 
-    fn settle(&self, outcome: JobOutcome) -> Settling {
+    pub(super) fn settle(&self, outcome: JobOutcome) -> Settling {
         self.shared.commands.remember();
         self.shared.worker.settle(self.number, outcome).expect("a job is settled once")
     }

@@ -2,6 +2,7 @@
 
 mod admin;
 mod job;
+pub mod steered;
 mod worker;
 
 pub use admin::QueuePartition;

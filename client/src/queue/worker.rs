@@ -20,15 +20,19 @@ use crate::queue_error::{QueueError, SettleError};
 #[derive(Clone, Debug)]
 #[must_use = "call build() to get the worker"]
 pub struct QueueBuilder {
-    commands: CommandSender,
-    plan: WorkerPlan,
+    pub(super) commands: CommandSender,
+    pub(super) plan: WorkerPlan,
     lock: Option<Duration>,
 }
 
 impl QueueBuilder {
     pub(crate) fn new(commands: CommandSender, topic: &str, group: &str) -> Self {
         let (topic, group, from) = (topic.into(), group.to_owned(), Position::Begin.into());
-        Self { commands, plan: WorkerPlan { topic, group, from, prefetch: 1, lock_ms: 0 }, lock: None }
+        Self {
+            commands,
+            plan: WorkerPlan { topic, group, from, prefetch: 1, lock_ms: 0, steering: None },
+            lock: None,
+        }
     }
 
     /// The most jobs that the worker has at a time, with those that wait for [`Queue::next`]; from 1 to
@@ -74,12 +78,7 @@ impl QueueBuilder {
                 invalid(format!("a lock lasts from 1 second to 12 hours, and not {lock:?}"))
             })?;
         }
-        let end =
-            commands.request(|reply| Command::OpenQueue { plan, commands: commands.clone(), reply }).await?;
-        Ok(Queue {
-            shared: Arc::new(Shared { worker: Arc::clone(&end.0), commands, later: Lock::default() }),
-            end,
-        })
+        Queue::open(commands, plan).await
     }
 }
 
@@ -89,10 +88,25 @@ impl QueueBuilder {
 /// settled.
 pub struct Queue {
     shared: Arc<Shared>,
-    end: WorkerEnd,
+    pub(super) end: WorkerEnd,
 }
 
 impl Queue {
+    pub(super) async fn open(commands: CommandSender, plan: WorkerPlan) -> Result<Queue, AdminError> {
+        let end =
+            commands.request(|reply| Command::OpenQueue { plan, commands: commands.clone(), reply }).await?;
+        Ok(Queue {
+            shared: Arc::new(Shared { worker: Arc::clone(&end.0), commands, later: Lock::default() }),
+            end,
+        })
+    }
+
+    /// A job or an error that has arrived.
+    pub(super) fn take(&self) -> Option<Result<Job, QueueError>> {
+        let job = |(number, claim, record)| Job { shared: Arc::clone(&self.shared), number, claim, record };
+        self.end.0.take().map(|taken| taken.map(job))
+    }
+
     /// Waits for the next job. While the worker has `prefetch` jobs, there is none.
     ///
     /// # Cancel safety
@@ -101,13 +115,8 @@ impl Queue {
         self.shared.commands.remember();
         loop {
             let arrived = self.end.0.arrived.notified();
-            if let Some(taken) = self.end.0.take() {
-                return taken.map(|(number, claim, record)| Job {
-                    shared: Arc::clone(&self.shared),
-                    number,
-                    claim,
-                    record,
-                });
+            if let Some(taken) = self.take() {
+                return taken;
             }
             arrived.await;
         }

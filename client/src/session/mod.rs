@@ -125,8 +125,20 @@ impl<T> Session<T> {
         body: &B,
         token: Option<T>,
     ) -> Result<(), EncodeError> {
+        self.flagged_request(now, (kind, 0), handle, body, token)
+    }
+
+    /// Sends a request whose header has flags.
+    pub fn flagged_request<B: Body>(
+        &mut self,
+        now: Instant,
+        (kind, flags): (Kind, u8),
+        handle: u32,
+        body: &B,
+        token: Option<T>,
+    ) -> Result<(), EncodeError> {
         let request = self.free_number();
-        let frame = try_encode(kind, request, handle, 0, body)?.freeze();
+        let frame = try_encode(kind, request, handle, flags, body)?.freeze();
         self.queue(frame);
         self.expect(request, reply_to(kind), now, token, None);
         Ok(())
@@ -180,8 +192,14 @@ impl<T> Session<T> {
     }
 
     /// Begins a worker of a queue, and returns its id. It is a subscription that asks for each push.
-    pub fn work(&mut self, now: Instant, handle: u32, work: &Work, token: T) -> Result<u32, EncodeError> {
-        self.request(now, Kind::Work, handle, work, Some(token))?;
+    pub fn work(
+        &mut self,
+        now: Instant,
+        handle: u32,
+        (work, flags): (&Work, u8),
+        token: T,
+    ) -> Result<u32, EncodeError> {
+        self.flagged_request(now, (Kind::Work, flags), handle, work, Some(token))?;
         self.subscriptions
             .insert(self.last_request, Flow { handle, credit: 0, is_worker: true, ending: false });
         Ok(self.last_request)

@@ -29,6 +29,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use crate::dialer::Dialer;
 use crate::error::ConnectError;
 use crate::platform::{Instant, now};
 #[cfg(all(target_os = "linux", not(ringlog_portable)))]
@@ -84,10 +85,11 @@ pub enum Driver {
 }
 
 /// Where a driver runs, and what decides about its thread.
-#[derive(Clone, Copy)]
 #[cfg_attr(any(not(target_os = "linux"), ringlog_portable), expect(dead_code))]
 pub(crate) struct Place {
     pub driver: Driver,
+    /// It takes precedence.
+    pub dialer: Option<Dialer>,
     pub spin: Duration,
     /// The driver calls code of the application.
     pub has_callbacks: bool,
@@ -108,13 +110,17 @@ where
         Arc::clone(&runtime).run(serve(runtime))
     };
     match place.driver {
+        #[cfg(feature = "tokio")]
+        _ if matches!(place.dialer, Some(Dialer::Tokio(_))) => {
+            tokio::start(&tasks, Arc::clone(&timers), main(RuntimeKind::Tokio))?
+        }
         #[cfg(all(target_os = "linux", not(ringlog_portable)))]
-        Driver::Thread if reactor::is_active() => {
-            reactor::start(Arc::clone(&timers), main(RuntimeKind::Simulated))
+        Driver::Thread if reactor::is_active() || place.dialer.is_some() => {
+            reactor::start(Arc::clone(&timers), main(RuntimeKind::Reactor))
         }
         #[cfg(all(target_os = "linux", not(ringlog_portable)))]
         Driver::Thread | Driver::Polled => {
-            let Place { driver, spin, has_callbacks } = place;
+            let Place { driver, spin, has_callbacks, .. } = place;
             let sharing =
                 if has_callbacks || !spin.is_zero() { Sharing::Alone { spin } } else { Sharing::Shared };
             let event_loop =
@@ -137,7 +143,7 @@ enum RuntimeKind {
     #[cfg(all(target_os = "linux", not(ringlog_portable)))]
     EventLoop(std::sync::Weak<EventLoop>),
     #[cfg(all(target_os = "linux", not(ringlog_portable)))]
-    Simulated,
+    Reactor,
     #[cfg(any(feature = "tokio", not(target_os = "linux"), ringlog_portable))]
     Tokio,
     #[cfg(feature = "glommio")]
@@ -200,9 +206,18 @@ impl Runtime {
     }
 
     /// Moves bytes between a connection of the client's owner and `transport`, until one of them ends.
-    #[cfg(feature = "tokio")]
-    pub fn start_dialed_io(&self, dialing: crate::dialer::Dialing, transport: Arc<impl Transport>) {
-        self.tasks.spawn(tokio::carry_dialed(dialing, transport));
+    #[cfg_attr(
+        all(not(feature = "tokio"), any(not(target_os = "linux"), ringlog_portable)),
+        expect(unused_variables)
+    )]
+    pub fn start_dialed_io(&self, dialer: &Dialer, address: &str, transport: Arc<impl Transport>) {
+        let node = Dialer::node_of(address);
+        match *dialer {
+            #[cfg(feature = "tokio")]
+            Dialer::Tokio(ref dial) => self.tasks.spawn(tokio::carry_dialed(dial(node), transport)),
+            #[cfg(all(target_os = "linux", not(ringlog_portable)))]
+            Dialer::Core(ref dial) => reactor::carry(dial(node), transport),
+        }
     }
 
     /// Connects, and moves bytes between the socket and `transport` until one of them ends.
@@ -213,7 +228,7 @@ impl Runtime {
                 event_loop.upgrade().expect("it runs this task").start_io(&self.tasks, address, transport);
             }
             #[cfg(all(target_os = "linux", not(ringlog_portable)))]
-            RuntimeKind::Simulated => reactor::start_io(address, transport),
+            RuntimeKind::Reactor => reactor::start_io(address, transport),
             #[cfg(any(feature = "tokio", not(target_os = "linux"), ringlog_portable))]
             RuntimeKind::Tokio => tokio::start_io(&self.tasks, address, transport),
             #[cfg(feature = "glommio")]

@@ -1,6 +1,7 @@
-//! Runs the driver in a simulation, as tasks of the simulated machine.
+//! Runs the driver as tasks of the current core: in a simulation, or inside a broker.
 
 use std::net::SocketAddr;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlog_reactor::net::TcpStream;
@@ -9,6 +10,7 @@ use ringlog_reactor::{now, spawn, timeout};
 
 use super::timers::{NextCheck, Timers};
 use super::transport::{Ended, Transport, while_alive};
+use crate::dialer::on_core::{Dialing, Duplex};
 
 pub(crate) fn start(timers: Arc<Timers>, driver: impl Future<Output = ()> + Send + 'static) {
     spawn(async move {
@@ -30,11 +32,16 @@ async fn run_timers(timers: Arc<Timers>) {
 }
 
 pub(crate) fn start_io(address: SocketAddr, transport: Arc<impl Transport>) {
+    let connect = async move { Ok(Rc::new(TcpStream::connect(address).await?) as Rc<dyn Duplex>) };
+    carry(Box::pin(connect), transport);
+}
+
+pub(super) fn carry(dialing: Dialing, transport: Arc<impl Transport>) {
     spawn(async move {
-        match while_alive(&*transport, TcpStream::connect(address)).await {
+        match while_alive(&*transport, dialing).await {
             Some(Ok(stream)) => {
                 spawn(receive(stream.clone(), Arc::clone(&transport))).detach();
-                while_alive(&*transport, send(&stream, &*transport)).await;
+                while_alive(&*transport, send(&*stream, &*transport)).await;
                 // This ends the task that receives.
                 stream.shutdown();
             }
@@ -45,7 +52,7 @@ pub(crate) fn start_io(address: SocketAddr, transport: Arc<impl Transport>) {
     .detach();
 }
 
-async fn receive(stream: TcpStream, transport: Arc<impl Transport>) {
+async fn receive(stream: Rc<dyn Duplex>, transport: Arc<impl Transport>) {
     while !transport.has_ended() {
         match stream.recv().await {
             Ok(Some(bytes)) => transport.receive(&bytes),
@@ -55,7 +62,7 @@ async fn receive(stream: TcpStream, transport: Arc<impl Transport>) {
     }
 }
 
-async fn send(stream: &TcpStream, transport: &impl Transport) {
+async fn send(stream: &dyn Duplex, transport: &impl Transport) {
     let mut output = Vec::new();
     while transport.take_output(&mut output).await {
         transport.sent(stream.send_from(&mut output).await);

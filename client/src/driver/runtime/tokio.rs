@@ -60,7 +60,7 @@ pub(crate) fn start_io(tasks: &Arc<Tasks>, address: SocketAddr, transport: Arc<i
 }
 
 #[cfg(feature = "tokio")]
-pub(super) async fn carry_dialed(dialing: crate::dialer::Dialing, transport: Arc<impl Transport>) {
+pub(super) async fn carry_dialed(dialing: crate::dialer::on_tokio::Dialing, transport: Arc<impl Transport>) {
     let carry = async {
         match dialing.await {
             Ok(stream) => {
