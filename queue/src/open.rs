@@ -83,7 +83,8 @@ pub(crate) struct Open {
     due: BTreeSet<(i64, i64)>,
     /// The archiving records that are saved.
     letters: BTreeSet<i64>,
-    /// The number of parked records.
+    /// The numbers of archiving records, saved or not, and of parked ones.
+    archiving: usize,
     parked: usize,
     /// The records with a key, from `insert` until `free_key`. So it also has done ones.
     keys: BTreeSet<(u64, i64)>,
@@ -100,6 +101,10 @@ impl Open {
 
     pub fn delayed(&self) -> usize {
         self.due.len()
+    }
+
+    pub fn archiving(&self) -> usize {
+        self.archiving
     }
 
     pub fn parked(&self) -> usize {
@@ -224,7 +229,10 @@ impl Open {
                 }
             }
             State::Delayed { due_ms } => _ = put(&mut self.due, (due_ms, offset), add),
-            State::Archiving(_) => _ = put(&mut self.letters, offset, add && !record.is_unsaved),
+            State::Archiving(_) => {
+                self.archiving = if add { self.archiving + 1 } else { self.archiving - 1 };
+                put(&mut self.letters, offset, add && !record.is_unsaved);
+            }
             State::Parked => self.parked = if add { self.parked + 1 } else { self.parked - 1 },
         }
     }

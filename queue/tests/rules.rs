@@ -255,3 +255,15 @@ fn an_idle_queue_has_no_memory_on_the_heap_and_no_timer() {
     assert_eq!((allocated.bytes_current, partition.queue.next_tick_ms(partition.now)), (0, None));
     assert!(size_of::<Queue>() <= 512);
 }
+
+#[test]
+fn a_purge_leaves_what_workers_have_and_what_waits_for_its_letter() {
+    let mut partition = Partition::of(1000, window(10));
+    assert_eq!(partition.take(A, 1), [0]);
+    assert_eq!([2, 1].map(|offset| partition.queue.shed(offset, true)), [false, true], "only the head");
+    assert_eq!((partition.queue.waiting(1000), partition.queue.purge(990)), (998, 988));
+    partition.commit();
+    partition.change_leader();
+    assert_eq!(partition.drain(B), 11, "that of the worker, and those after the purge");
+    assert_eq!(partition.queue.lag(1000), 1);
+}

@@ -22,6 +22,7 @@ mod reviving;
 mod saving;
 mod scanning;
 mod settling;
+mod shedding;
 mod taking;
 
 use std::collections::VecDeque;

@@ -210,7 +210,7 @@ impl Queue {
 
     /// Gives a record a state that must be committed before the record goes on. Otherwise a crash could undo
     /// any number of deliveries, or bring back a record that has a dead letter.
-    fn save(&mut self, offset: i64, state: State, is_suspect: bool) {
+    pub(super) fn save(&mut self, offset: i64, state: State, is_suspect: bool) {
         let is_unsaved = !mutant("goes-on-before-commit");
         let record =
             self.open.change(offset, |record| *record = Record { state, is_suspect, is_unsaved, ..*record });
