@@ -11,6 +11,7 @@
 //! - **4**: the settings of topics that demand schema ids.
 //! - **5**: the settings and the goals of the cluster.
 //! - **6**: `min.insync.racks` and `leader.racks`, mirrors, readers at followers, and reports of nodes.
+//! - **7**: gateways for other protocols: their entries and inner clients, and queues that drop records.
 //!
 //! # Invariants
 //! - A new kind of entry, a new field of one, and a new rule for applying one need a new level. Until the
@@ -41,9 +42,11 @@ pub const SCHEMA_IDS: Level = 4;
 pub const SETTINGS: Level = 5;
 /// The level that has mirrors, and rules about the racks of a topic.
 pub const SITES: Level = 6;
+/// The level that has gateways for AMQP, MQTT and STOMP.
+pub const GATEWAYS: Level = 7;
 
 /// The newest level that this release knows.
-pub const NEWEST: Level = SITES;
+pub const NEWEST: Level = GATEWAYS;
 
 /// The newest level that the running software knows. In tests, a simulated machine can have an earlier
 /// release.

@@ -132,6 +132,20 @@ fn settings_of_level_5_have_the_documented_bytes_and_are_in_snapshots() {
     assert_eq!(Cluster::decode(&cluster.encode()), Ok(cluster));
 }
 
+fn of_entries() -> Command {
+    let entry = |value: Option<&str>| vec![("k".to_owned(), value.map(str::to_owned))];
+    Command::ReplaceSettings { seen: entry(None), changes: entry(Some("v")) }
+}
+
+#[test]
+fn a_replacement_of_level_7_has_the_documented_bytes_and_needs_the_values_that_it_saw() {
+    let bytes = encode(&of_entries(), levels::GATEWAYS);
+    assert_eq!(hex(&bytes), hex(&golden("commands of level 7")[&24]));
+    assert_eq!(decode(&bytes), Ok(of_entries()));
+    let mut cluster = with_one_topic();
+    assert_eq!([(); 2].map(|()| cluster.apply(&of_entries())), [Ok(vec![]), Err(Refusal::StaleSettings)]);
+}
+
 #[test]
 fn a_queue_gives_its_topic_state_logs_and_ends_with_it() {
     let (mut cluster, [change, add]) = (with_one_topic(), of_queues(1));
@@ -186,13 +200,16 @@ fn first_level_of(command: &Command) -> u8 {
         SetLevel(_) | ChangeAccess(_) => 2,
         ChangeGroup { .. } | AddLogs { .. } => 3,
         ChangeSettings(_) => 5,
+        ReplaceSettings { .. } => 7,
     }
 }
 
 #[test]
 fn a_level_has_the_same_kinds_and_sections_as_in_earlier_versions() {
     let later = [Command::SetLevel(SECTIONS), Command::ChangeAccess(AccessChanges(Vec::new()))];
-    for command in examples().into_iter().chain(later).chain(of_queues(7)).chain([of_settings()]) {
+    for command in
+        examples().into_iter().chain(later).chain(of_queues(7)).chain([of_settings(), of_entries()])
+    {
         assert_eq!(encode(&command, levels::FIRST)[0], first_level_of(&command), "{command:?}");
     }
     // Zeros are an archive of an empty list, and of numbers.

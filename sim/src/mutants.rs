@@ -1,5 +1,6 @@
 //! Mutants that can be switched on in the code. The tests must find each of them.
 
+mod gateways;
 mod health;
 mod machine;
 mod operation;
@@ -15,6 +16,7 @@ use crate::plan::Incident;
 pub fn all() -> impl Iterator<Item = &'static Mutant> {
     MUTANTS
         .iter()
+        .chain(gateways::MUTANTS)
         .chain(health::MUTANTS)
         .chain(machine::MUTANTS)
         .chain(operation::MUTANTS)

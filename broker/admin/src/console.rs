@@ -3,6 +3,7 @@
 use std::pin::Pin;
 use std::rc::Rc;
 
+use ringlog_broker_base::cores::listings::{Listing, Listings};
 use ringlog_broker_base::cores::{Cores, HOME_SHARD};
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_engine::ops::access::allowed_operations;
@@ -33,6 +34,17 @@ impl Host for Node {
             allowed_operations(&home, &caller, &[operation], Resource(kind, &name)).count() == 1
         };
         Box::pin(async move { self.cores.call(HOME_SHARD, check).await == Some(true) })
+    }
+
+    fn listing(&self, caller: Caller) -> Answer<'_, Listing> {
+        Box::pin(async move {
+            let mut listing = Listing::default();
+            for (core, caller) in (0..self.cores.count()).zip(std::iter::repeat(caller)) {
+                let extend = async move |all: Rc<Listings>| all.extend(&caller, listing);
+                listing = self.cores.call(core, extend).await.unwrap_or_default();
+            }
+            listing
+        })
     }
 
     fn ask(&self, node: u32, question: String) -> Answer<'_, Option<Vec<u8>>> {

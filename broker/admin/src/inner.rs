@@ -16,7 +16,8 @@ use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_cluster::inside::Inside;
 use ringlog_broker_cluster::replica::inner_clients::opening_for;
 use ringlog_broker_engine::shard::state::Shard;
-use ringlog_client::dialer::{Dialer, Duplex};
+use ringlog_client::dialer::Dialer;
+use ringlog_client::dialer::on_tokio::Duplex;
 use ringlog_protocol::limits::MAX_HANDSHAKE_BYTES;
 use ringlog_reactor::net::{self, SocketParts};
 use ringlog_replication::introduction::Opening;
@@ -31,7 +32,7 @@ use tokio_rustls::TlsConnector;
 pub fn dialer(cores: Cores, own: u32, caller: Caller) -> Dialer {
     // Each request is authenticated, so the connection need not end with one login.
     let caller = Caller { expires: None, ..caller };
-    Dialer(Arc::new(move |node| {
+    Dialer::Tokio(Arc::new(move |node| {
         let (cores, caller) = (cores.clone(), caller.clone());
         Box::pin(async move {
             let reserved = cores.connections().reserve();

@@ -21,6 +21,10 @@ pub const fn connections_for(limit: usize, shards: usize) -> usize {
     if shards > SHARDS_FOR_MAX_CONNECTIONS { limit * shards / SHARDS_FOR_MAX_CONNECTIONS } else { limit }
 }
 
+/// The clients of gateways leave so many connections free for each pair of cores: both ends of a connection
+/// within the node, and those to and from some other nodes.
+pub const INNER_CONNECTIONS_KEPT: usize = 8;
+
 /// Listeners with a name, besides the first one of each protocol.
 pub const MAX_NAMED_LISTENERS: usize = 16;
 
@@ -217,6 +221,9 @@ pub const MAX_DELAYED_RECORDS: usize = 100_000;
 
 /// A queue with locks or delays looks at the clock at least this often, because the wall clock may jump.
 pub const QUEUE_TICK_WITHIN_MS: u64 = 10_000;
+
+/// A queue looks at most this often for records that have expired or are too many.
+pub const SHED_EVERY: Duration = Duration::from_millis(10);
 /// A dead letter is appended to the topic of its record at most so often.
 pub const MAX_REDRIVE_COPIES: u32 = 3;
 

@@ -5,18 +5,17 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlog_broker_base::config::{ListenerConfig, Mode};
-
-use ringlog_broker_base::cores::{Cores, HOME_SHARD};
+use ringlog_broker_base::cores::Cores;
 use ringlog_broker_base::limits::{
-    HANDSHAKE_WITHIN, MAX_CONNECTIONS, MAX_CONNECTIONS_PER_ADDRESS, MAX_FURTHER_HANDSHAKES, REFUSED_WITHIN,
-    connections_for,
+    HANDSHAKE_WITHIN, INNER_CONNECTIONS_KEPT, MAX_CONNECTIONS, MAX_CONNECTIONS_PER_ADDRESS,
+    MAX_FURTHER_HANDSHAKES, REFUSED_WITHIN, connections_for,
 };
 use ringlog_broker_base::meters;
 use ringlog_broker_base::net::ports::{identify, secure_client};
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::state::Security;
-use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_gateway::greeting::Greeted;
 use ringlog_broker_native::{handshake, login, serve};
 use ringlog_protocol::ErrorCode;
 use ringlog_reactor::{Task, spawn, timeout};
@@ -82,19 +81,14 @@ impl Acceptor {
     /// The protocol may have no error for a client that is refused. It tries again when its connection is
     /// closed.
     async fn introduce_other(&self, row: &'static Row, caller: Caller, mut stream: Stream) {
-        let (security, core) = (&self.security, self.next_core.get());
-        self.next_core.set((core + 1) % self.cores.count());
-        let Ok(mut caller) = secure_client(&mut stream, caller, security).await else { return };
-        if caller.needs_login() {
-            let has_queues = self.cores.call(HOME_SHARD, async |home: Rc<Shard>| home.has_queues()).await;
-            let log_in = (row.log_in)(&stream, security, caller, has_queues == Some(true));
-            let Ok(Some(known)) = timeout(HANDSHAKE_WITHIN, log_in).await else {
-                return;
-            };
-            caller = known;
-        }
-        if self.count_client(&caller).is_ok() {
-            self.cores.pass_on(core, stream, move |offers, stream| (row.serve)(offers, stream, caller));
+        let (security, cores) = (&*self.security, &self.cores);
+        let next = self.next_core.replace((self.next_core.get() + 1) % cores.count());
+        let Ok(caller) = secure_client(&mut stream, caller, security).await else { return };
+        let greeted = timeout(HANDSHAKE_WITHIN, (row.greet)(&stream, security, cores, caller)).await;
+        let Ok(Some(Greeted { caller, serve })) = greeted else { return };
+        if self.count_client(&caller, row.has_inner_client).is_ok() {
+            let core = row.core.map_or(next, |choose| choose(cores.count()));
+            cores.pass_on(core, stream, move |offers, stream| serve(offers, stream, caller));
         }
     }
 
@@ -108,7 +102,7 @@ impl Acceptor {
         let Some(introduced) = login::admit(&stream, &self.security, introduced, welcome).await else {
             return;
         };
-        match self.count_client(&introduced.caller) {
+        match self.count_client(&introduced.caller, false) {
             Ok(()) => self
                 .cores
                 .pass_on(introduced.shard, stream, move |offers, stream| serve(offers, stream, &introduced)),
@@ -138,13 +132,17 @@ impl Acceptor {
     }
 
     /// Counts a client before it moves to its core, because it has a descriptor on its way too.
-    fn count_client(&self, caller: &Caller) -> Result<(), String> {
-        if self.cores.connections().add() {
+    fn count_client(&self, caller: &Caller, has_inner_client: bool) -> Result<(), String> {
+        let (connections, cores) = (self.cores.connections(), self.cores.count() as usize);
+        let most = connections.most();
+        // Such clients leave room for the inner clients that serve them, from each core to each core.
+        let kept = if has_inner_client { (INNER_CONNECTIONS_KEPT * cores * cores).min(most / 4) } else { 0 };
+        if connections.unused() > kept && connections.add() {
             return Ok(());
         }
-        let most = self.cores.connections().most();
-        let because = if most == self.for_all_shards(MAX_CONNECTIONS) {
-            ""
+        let wanted = self.security.node().config.max_connections.map(|wanted| wanted.get() as usize);
+        let because = if most == wanted.unwrap_or(self.for_all_shards(MAX_CONNECTIONS)) {
+            " (--max-connections)"
         } else {
             ", because of its limit of open files"
         };

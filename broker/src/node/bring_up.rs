@@ -90,7 +90,7 @@ pub(super) async fn bring_up(
         generation,
         way: way.for_shards(cores.count(), previous),
         previous,
-        this_node: ThisNode::new(&metadata, founded, addresses),
+        this_node: ThisNode::new(&metadata, (generation, founded), addresses),
         access: Access::read(&metadata.cluster.access).ok().filter(|_| membership.is_none()).map(Arc::new),
         membership,
         hosted: metadata.node.hosted.clone(),

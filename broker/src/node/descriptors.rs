@@ -69,15 +69,27 @@ impl Share {
     ///
     /// # Errors If the limit is below the minimum.
     pub fn of(limit: usize, shards: usize, journal_files: usize) -> Result<Share, TooFewFiles> {
+        Share::for_clients(limit, shards, journal_files, None)
+    }
+
+    /// Shares `limit` descriptors. If an operator has `wanted` a number of connections, clients get up to
+    /// seven eighths of those above the minimum.
+    pub(super) fn for_clients(
+        limit: usize,
+        shards: usize,
+        journal_files: usize,
+        wanted: Option<usize>,
+    ) -> Result<Share, TooFewFiles> {
         let needed = needed(shards, journal_files);
         if limit < needed {
             return Err(TooFewFiles { limit, shards, needed, enough: needed.max(ENOUGH_FILES) });
         }
         let rest = limit - fixed(shards, journal_files);
         let most = rest - shards * MIN_OPEN_FILES;
-        let clients = (rest / 2).max(MIN_CLIENTS).min(most);
+        let clients = if wanted.is_some() { rest - rest / 8 } else { rest / 2 }.max(MIN_CLIENTS).min(most);
         let handshakes = (clients / 8).clamp(MIN_HANDSHAKES, MAX_HANDSHAKES);
-        let connections = (clients - 2 * handshakes).min(connections_for(MAX_CONNECTIONS, shards));
+        let connections =
+            (clients - 2 * handshakes).min(wanted.unwrap_or(connections_for(MAX_CONNECTIONS, shards)));
         let share = Share { connections, handshakes, storage: 0 };
         let share = Share { storage: (rest - share.clients()) / shards, ..share };
         assert!(share.clients() + shards * share.storage <= rest, "all parts together are within the limit");

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ringlog_broker_base::config::{KAFKA, ListenerConfig, NodeConfig};
 use ringlog_reactor::net::Listener;
+use ringlog_replication::cluster::state::NATIVE;
 
 use super::errors::StartError;
 use super::listen::listen;
@@ -45,7 +46,11 @@ pub(super) async fn open(config: &NodeConfig, shards: usize) -> Result<Vec<OpenP
             Some(port) => return Err(StartError::ListenForClients { port, source }),
         }
     }
-    for OpenPort { socket, listener } in ports.iter().filter(|port| port.listener.name.is_some()) {
+    // The line that says `ready` has the others.
+    let is_further = |port: &&OpenPort| {
+        port.listener.name.is_some() || ![NATIVE, KAFKA.name].contains(&port.listener.protocol)
+    };
+    for OpenPort { socket, listener } in ports.iter().filter(is_further) {
         tracing::info!("{listener} is on {}", socket.local_addr());
     }
     if config.broker.kafka.as_ref().is_some_and(|kafka| kafka.port_per_core) {

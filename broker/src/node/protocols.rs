@@ -1,32 +1,76 @@
 //! How clients are served that do not speak Ringlog's own protocol. Each protocol of `config/protocols.rs`
 //! has a row.
 
-use std::pin::Pin;
+use std::rc::Rc;
 
-use ringlog_broker_base::config::{KAFKA, NodeConfig};
+use futures_util::future::LocalBoxFuture;
+use ringlog_broker_base::config::{AMQP, KAFKA, MQTT, NodeConfig, STOMP};
 use ringlog_broker_base::cores::call::Offers;
+use ringlog_broker_base::cores::{Cores, HOME_SHARD};
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::state::Security;
-use ringlog_broker_kafka as kafka;
-
-type LoggingIn<'a> = Pin<Box<dyn Future<Output = Option<Caller>> + 'a>>;
+use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_gateway::greeting::Greeted;
+use {
+    ringlog_broker_amqp as amqp, ringlog_broker_kafka as kafka, ringlog_broker_mqtt as mqtt,
+    ringlog_broker_stomp as stomp,
+};
 
 /// A protocol.
 pub(super) struct Row {
     /// Its name in labels.
     pub name: &'static str,
-    /// Authenticates a client on shard 0, if the port requires it. The last argument says whether the
-    /// node has queues. Returns `None` if that fails.
-    pub log_in: for<'a> fn(&'a Stream, &'a Security, Caller, bool) -> LoggingIn<'a>,
+    /// Reads the first packets of a client on shard 0, and authenticates it. Returns `None` if that fails.
+    pub greet: for<'a> fn(&'a Stream, &'a Security, &'a Cores, Caller) -> LocalBoxFuture<'a, Option<Greeted>>,
     /// Adds the protocol's state to the offers of one core. Handlers look it up by its type.
     add_state: fn(&mut Offers, &NodeConfig),
-    /// Serves a client on its core.
-    pub serve: fn(&Offers, Stream, Caller),
+    /// Which of so many cores serves all its clients. `None`: the cores take turns.
+    pub core: Option<fn(u32) -> u32>,
+    /// Its clients are served through further connections.
+    pub has_inner_client: bool,
 }
 
-const ROWS: &[Row] =
-    &[Row { name: KAFKA.name, log_in: kafka::log_in, add_state: kafka::add_state, serve: kafka::serve }];
+const ROWS: &[Row] = &[
+    Row {
+        name: KAFKA.name,
+        greet: greet_for_kafka,
+        add_state: kafka::add_state,
+        core: None,
+        has_inner_client: false,
+    },
+    Row {
+        name: AMQP.name,
+        greet: amqp::greet,
+        add_state: amqp::add_state,
+        core: None,
+        has_inner_client: true,
+    },
+    Row {
+        name: MQTT.name,
+        greet: mqtt::greet,
+        add_state: mqtt::add_state,
+        core: Some(mqtt::core),
+        has_inner_client: true,
+    },
+    Row { name: STOMP.name, greet: stomp::greet, add_state: |_, _| {}, core: None, has_inner_client: true },
+];
+
+/// A client of Kafka needs no greeting, unless its port requires a login.
+fn greet_for_kafka<'a>(
+    stream: &'a Stream,
+    security: &'a Security,
+    cores: &'a Cores,
+    mut caller: Caller,
+) -> LocalBoxFuture<'a, Option<Greeted>> {
+    Box::pin(async move {
+        if caller.needs_login() {
+            let has_queues = cores.call(HOME_SHARD, async |home: Rc<Shard>| home.has_queues()).await;
+            caller = kafka::log_in(stream, security, caller, has_queues == Some(true)).await?;
+        }
+        Some(Greeted { caller, serve: Box::new(kafka::serve) })
+    })
+}
 
 /// The row of a protocol. `None`: it is Ringlog's own.
 pub(super) fn row_of(protocol: &str) -> Option<&'static Row> {
@@ -36,5 +80,6 @@ pub(super) fn row_of(protocol: &str) -> Option<&'static Row> {
 /// Adds the state of each protocol to what a core offers.
 pub(super) fn add_state(offers: &mut Offers, config: &NodeConfig) {
     ringlog_broker_native::add_state(offers);
+    ringlog_broker_gateway::add_state(offers, config);
     ROWS.iter().for_each(|row| (row.add_state)(offers, config));
 }

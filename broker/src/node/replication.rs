@@ -44,10 +44,14 @@ pub(super) fn handle(shard: &Rc<Shard>, data_dir: &Path, message: ClusterMessage
                     }
                     ClusterChange::Apply(commands) => {
                         replicas.apply(&commands).await;
-                        if commands
-                            .iter()
-                            .any(|one| matches!(one, Command::ChangeSettings(_) | Command::Snapshot(_)))
-                        {
+                        if commands.iter().any(|one| {
+                            matches!(
+                                one,
+                                Command::ChangeSettings(_)
+                                    | Command::ReplaceSettings { .. }
+                                    | Command::Snapshot(_)
+                            )
+                        }) {
                             shard.note_settings(ByBroker, None);
                         }
                         let changed = commands.iter().filter_map(|command| {

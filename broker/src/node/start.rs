@@ -71,10 +71,11 @@ async fn lock_and_run(
     stop: impl Future<Output = ()>,
 ) -> Result<(), NodeError> {
     let security = NodeSecurity::load(&config).await.map_err(StartError::from)?;
-    // Each listener with a name takes a descriptor.
-    let open_files = config.broker.open_files.saturating_sub(config.listeners.len());
+    // Each further listener takes a descriptor.
+    let open_files =
+        config.broker.open_files.saturating_sub(config.listeners.len() + config.broker.further_ports.len());
     let config = BrokerConfig { open_files, ..config.broker };
-    share_of(&config, cpus.len())?;
+    share_of(&config, &security.0.config, cpus.len())?;
     stage.set_security(&security.0);
     let data_dir = config.data_dir.clone();
     let _lock = lock_folder(&data_dir).await?;
@@ -263,8 +264,9 @@ async fn end_cores(cores: &Cores, threads: RunningCores) {
     }
 }
 
-fn share_of(config: &BrokerConfig, shards: usize) -> Result<Share, StartError> {
-    Ok(Share::of(config.open_files, shards, config.storage.journal_files as usize)?)
+fn share_of(config: &BrokerConfig, node: &NodeConfig, shards: usize) -> Result<Share, StartError> {
+    let wanted = node.max_connections.map(|most| most.get() as usize);
+    Ok(Share::for_clients(config.open_files, shards, config.storage.journal_files as usize, wanted)?)
 }
 
 /// A node whose shards are active.
@@ -287,7 +289,7 @@ async fn recover(
 ) -> Result<Up, StartError> {
     let (mut way, mut shards) = (Way::InFreeSpace, cpus.len());
     loop {
-        let share = share_of(config, shards)?;
+        let share = share_of(config, &security.node().config, shards)?;
         let used: Vec<_> = cpus.iter().copied().cycle().take(shards).collect();
         let (cores, threads) = start_cores(config, &used, security)?;
         stage.recover(&cores);

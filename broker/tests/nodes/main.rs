@@ -11,6 +11,7 @@ mod error_codes;
 mod failed_syncs;
 mod full_disk;
 mod fuzz;
+mod gateway_clients;
 mod idempotence;
 mod internal_topics;
 mod kafka;

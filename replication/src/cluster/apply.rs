@@ -55,6 +55,7 @@ impl Cluster {
             | Command::ChangeGroup { .. }
             | Command::AddLogs { .. }
             | Command::ChangeSettings(_)
+            | Command::ReplaceSettings { .. }
             | Command::SetLevel(_) => return None,
             // Nodes report facts with these, so a refusal would not help.
             Command::Snapshot(_)
@@ -130,7 +131,10 @@ impl Cluster {
             }
             Command::ChangeGroup { name, seen, group } => self.change_group(name, seen, group),
             Command::AddLogs { topic, logs } => self.add_logs(*topic, *logs),
-            Command::ChangeSettings(changes) => {
+            Command::ReplaceSettings { seen, .. } if !settings::are_as(&self.settings.0, seen) => {
+                Err(Refusal::StaleSettings)
+            }
+            Command::ChangeSettings(changes) | Command::ReplaceSettings { changes, .. } => {
                 settings::change(&mut self.settings.0, changes);
                 Ok(Vec::new())
             }

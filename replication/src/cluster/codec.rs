@@ -18,7 +18,7 @@ use crate::cluster::command::{AccessChanges, Command};
 use crate::cluster::first_format::FirstInfo;
 use crate::cluster::groups::Group;
 use crate::cluster::state::Cluster;
-use crate::levels::{self, Level, QUEUES, SECTIONS, SETTINGS};
+use crate::levels::{self, GATEWAYS, Level, QUEUES, SECTIONS, SETTINGS};
 use crate::quorum::voter::Voter;
 
 /// The format of packets.
@@ -73,6 +73,7 @@ pub fn encode(command: &Command, level: Level) -> Vec<u8> {
         }
         Command::AddLogs { topic, logs } => write_for(QUEUES, 22, &(topic, logs)),
         Command::ChangeSettings(changes) => write_for(SETTINGS, 23, &changes),
+        Command::ReplaceSettings { seen, changes } => write_for(GATEWAYS, 24, &(seen, changes)),
     }
 }
 
@@ -148,6 +149,7 @@ fn decode_later(bytes: &[u8], level: Level, kind: u8, archive: &[u8]) -> Result<
         }
         (QUEUES, 22) => read(archive).map(|(topic, logs)| Command::AddLogs { topic, logs }),
         (SETTINGS, 23) => read(archive).map(Command::ChangeSettings),
+        (GATEWAYS, 24) => read(archive).map(|(seen, changes)| Command::ReplaceSettings { seen, changes }),
         (_, 19) if read::<Level>(archive)? == level => Ok(Command::SetLevel(level)),
         _ => Err(DecodeError::Malformed),
     }

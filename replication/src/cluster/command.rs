@@ -176,6 +176,13 @@ pub enum Command {
     },
     /// Changes settings and goals of the cluster.
     ChangeSettings(SettingChanges),
+    /// Changes entries among the settings, unless another change was faster.
+    ReplaceSettings {
+        /// The values that the proposer saw.
+        seen: SettingChanges,
+        /// The new values.
+        changes: SettingChanges,
+    },
 }
 
 /// Keys and their new values. `None` removes a key.

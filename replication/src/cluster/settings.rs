@@ -44,6 +44,9 @@ pub fn leaving(node: NodeId) -> String {
 /// The keys of mirrors begin with this. The broker gives them their meaning.
 pub const MIRRORS: &str = "mirror.";
 
+/// The keys of the exchanges, queues and bindings of gateways begin with this.
+pub const ROUTING: &str = "routing.";
+
 /// The key of a mirror.
 pub fn mirror_key(name: &str) -> String {
     format!("{MIRRORS}{name}")
@@ -120,6 +123,11 @@ impl Settings {
         let text = self.0.get(&move_rate_of(node)).or_else(|| self.0.get(MOVE_RATE))?;
         text.parse().ok().filter(|rate| *rate > 0)
     }
+}
+
+/// Whether these keys have these values in a map of texts.
+pub fn are_as(texts: &BTreeMap<String, String>, seen: &[(String, Option<String>)]) -> bool {
+    seen.iter().all(|(key, value)| texts.get(key) == value.as_ref())
 }
 
 /// Makes changes to a map of texts.

@@ -10,7 +10,7 @@ const FOLDERS: &[&str] = &["broker/base/src/metadata/", "replication/src/", "sec
 const ENCODERS: &[&str] = &["Archive", "Serialize"];
 /// All types of this folder are stored. It encodes them itself.
 const FORMATS: &str = "storage/src/format/";
-const PROTOCOLS: &[&str] = &["native", "kafka", "mqtt", "amqp", "http"];
+const PROTOCOLS: &[&str] = &["native", "kafka", "mqtt", "amqp", "stomp", "http"];
 /// The first format of the metadata log had such a field, and must stay readable.
 const ACCEPTED: &str = "replication/src/cluster/first_format.rs";
 

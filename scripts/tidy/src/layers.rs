@@ -9,6 +9,7 @@ const FUZZ: &str = "ringlog-fuzz";
 const BASE: &str = "ringlog-broker-base";
 const CLUSTER: &str = "ringlog-broker-cluster";
 const ENGINE: &str = "ringlog-broker-engine";
+const GATEWAY: &str = "ringlog-broker-gateway";
 const HTTP: &str = "ringlog-broker-http";
 /// What each crate in `broker/` may use besides its own list.
 const BELOW_THE_BROKER: &[&str] = &[
@@ -44,6 +45,10 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     // Without `CLUSTER`, a protocol cannot bypass the operations: see broker/cluster/src/inside.rs.
     ("broker/native", "ringlog-broker-native", &[BASE, ENGINE]),
     ("broker/kafka", "ringlog-broker-kafka", &[BASE, ENGINE]),
+    ("broker/gateway", GATEWAY, &[BASE, ENGINE, "ringlog-client"]),
+    ("broker/amqp", "ringlog-broker-amqp", &[BASE, ENGINE, GATEWAY, "ringlog-client"]),
+    ("broker/mqtt", "ringlog-broker-mqtt", &[BASE, ENGINE, GATEWAY, "ringlog-client"]),
+    ("broker/stomp", "ringlog-broker-stomp", &[BASE, ENGINE, GATEWAY, "ringlog-client"]),
     // Without `ENGINE`, it reaches records only as a client.
     ("broker/http", HTTP, &[BASE, "ringlog-schemas", "ringlog-client"]),
     ("broker/admin", "ringlog-broker-admin", &[BASE, CLUSTER, ENGINE, HTTP, "ringlog-client"]),
@@ -56,6 +61,10 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
             ENGINE,
             "ringlog-broker-native",
             "ringlog-broker-kafka",
+            GATEWAY,
+            "ringlog-broker-amqp",
+            "ringlog-broker-mqtt",
+            "ringlog-broker-stomp",
             HTTP,
             "ringlog-broker-admin",
             "ringlog-schemas",

@@ -24,7 +24,8 @@ const FLOORS: &[&[&str]] = &[
     &["ops"],
     &["coordinators"],
     &["queues", "mirrors"],
-    WHOLE_CRATES,
+    &["gateway"],
+    &["native", "kafka", "amqp", "mqtt", "stomp", "http", "admin"],
     // broker
     &["node"],
     &["check"],
@@ -34,7 +35,7 @@ const FLOORS: &[&[&str]] = &[
     &["main"],
 ];
 /// Each of these crates counts as one folder.
-const WHOLE_CRATES: &[&str] = &["native", "kafka", "http", "admin"];
+const WHOLE_CRATES: &[&str] = &["gateway", "native", "kafka", "amqp", "mqtt", "stomp", "http", "admin"];
 /// Paths of other crates, the folders that may name them, and the reason. Tests may name all of them.
 const OUTSIDE: &[(&[&str], Rooms, &str)] = &[
     (

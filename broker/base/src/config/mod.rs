@@ -5,6 +5,7 @@ mod cluster;
 mod cores;
 mod error;
 mod file;
+mod gateways;
 mod listener;
 mod named_listener;
 mod node;
@@ -35,10 +36,13 @@ pub use self::error::ConfigError;
 pub use self::file::{FileConfig, load_file, load_known_settings};
 // Their names in earlier versions.
 pub use self::addresses::{OptionalListen as KafkaListen, parse_optional_listen as parse_kafka_listen};
+pub use self::gateways::GatewayConfig;
 pub use self::named_listener::NamedListener;
 pub use self::node::NodeConfig;
 pub use self::node_address::NodeAddress;
-pub use self::protocols::{DEFAULT_KAFKA_LISTEN, KAFKA, NamedPorts, PROTOCOLS, Port, Protocol};
+pub use self::protocols::{
+    AMQP, DEFAULT_KAFKA_LISTEN, KAFKA, MQTT, NamedPorts, PROTOCOLS, Port, Protocol, STOMP,
+};
 pub use self::registry::{RegistryConfig, RegistryMode};
 pub use self::security::{Mode, PeerTls, SecurityConfig};
 pub use self::share::Share;
@@ -48,6 +52,7 @@ pub use self::storage::{StorageSizes, data_folder};
 pub use self::variables::{default_data_dir, has_variables, misnamed_variables};
 #[doc(hidden)]
 pub use self::{
+    gateways::is_mqtt_filter,
     listener::{ADMIN_PORT, CertificateFiles, ListenerConfig},
     settings::Settings,
     sources::Flags,

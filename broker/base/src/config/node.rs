@@ -1,6 +1,7 @@
 //! All settings of a node, and the listeners that follow from them.
 
 use std::net::SocketAddr;
+use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -14,9 +15,10 @@ use super::addresses::Console;
 use super::cluster::ClusterConfig;
 use super::cores::Cores;
 use super::error::ConfigError;
+use super::gateways::GatewayConfig;
 use super::listener::{ADMIN_PORT, ListenerConfig};
 use super::named_listener::NamedListener;
-use super::protocols::Protocol;
+use super::protocols::{AMQP, KAFKA, MQTT, Protocol, STOMP};
 use super::registry::RegistryConfig;
 use super::security::Mode;
 use super::share::Share;
@@ -58,6 +60,10 @@ pub struct NodeConfig {
     pub console: Console,
     /// The schema registry.
     pub registry: RegistryConfig,
+    /// The settings for AMQP, MQTT and STOMP.
+    pub gateways: GatewayConfig,
+    /// The most connections of clients. `None`: 20,000, and more with many cores.
+    pub max_connections: Option<NonZeroU32>,
 }
 
 impl From<BrokerConfig> for NodeConfig {
@@ -145,6 +151,17 @@ impl NodeConfig {
         }
         listener.certificate = self.all_listeners().into_iter().find_map(|one| one.certificate);
         listener
+    }
+
+    /// Whether it has a listener for a protocol.
+    pub fn listens_for(&self, protocol: &Protocol) -> bool {
+        let named = self.listeners.iter().filter_map(|named| named.protocol);
+        self.broker.ports().map(|port| port.protocol).chain(named).any(|one| one.name == protocol.name)
+    }
+
+    /// Whether it listens for AMQP, MQTT or STOMP.
+    pub fn has_gateways(&self) -> bool {
+        [AMQP, MQTT, STOMP].iter().any(|protocol| self.listens_for(protocol))
     }
 
     /// Whether a listener has authentication. ACLs then hold on all of them.
@@ -245,9 +262,9 @@ impl NodeConfig {
                 "has require-sasl, and needs authentication `required`, with --admin-password-file or --oauth-issuer",
             ),
             (
-                // Ringlog's own clients keep the address by which they have reached a node.
+                // The clients of other protocols keep the address by which they have reached a node.
                 listener.name.is_some()
-                    && listener.protocol != NATIVE
+                    && listener.protocol == KAFKA.name
                     && listener.listen.ip().is_unspecified(),
                 listener.advertise.is_some(),
                 "listens on all addresses; name one that its clients can reach with advertise=HOST:PORT",

@@ -29,7 +29,10 @@ fn row(flag: &Arg) -> String {
 
 fn tables() -> String {
     let (flags, mut text, mut last) = (flags(), String::new(), None);
-    for flag in flags.get_arguments().filter(|flag| !flag.is_hide_set()) {
+    let mut shown = Vec::from_iter(flags.get_arguments().filter(|flag| !flag.is_hide_set()));
+    let headings = Vec::from_iter(shown.iter().map(|flag| flag.get_help_heading()));
+    shown.sort_by_key(|flag| headings.iter().position(|heading| *heading == flag.get_help_heading()));
+    for flag in shown {
         let heading = flag.get_help_heading().unwrap_or("Broker");
         if last.replace(heading) != Some(heading) {
             let (title, page) = heading.split_once(" (see docs/").unwrap_or((heading, ")"));

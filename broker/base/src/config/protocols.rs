@@ -41,8 +41,44 @@ pub const KAFKA: Protocol = Protocol {
     tls: SecurityConfig::kafka_tls,
 };
 
+/// The heading of the flags for AMQP, MQTT and STOMP.
+pub(super) const GATEWAYS: &str = "AMQP, MQTT and STOMP (see docs/gateways.md)";
+
+/// AMQP 0-9-1.
+pub const AMQP: Protocol = Protocol {
+    name: "amqp",
+    title: "AMQP",
+    flag: "amqp-listen",
+    variable: "RINGLOG_AMQP_LISTEN",
+    default: "none",
+    heading: GATEWAYS,
+    tls: SecurityConfig::tls,
+};
+
+/// MQTT 3.1, 3.1.1 and 5.
+pub const MQTT: Protocol = Protocol {
+    name: "mqtt",
+    title: "MQTT",
+    flag: "mqtt-listen",
+    variable: "RINGLOG_MQTT_LISTEN",
+    default: "none",
+    heading: GATEWAYS,
+    tls: SecurityConfig::tls,
+};
+
+/// STOMP 1.0 to 1.2.
+pub const STOMP: Protocol = Protocol {
+    name: "stomp",
+    title: "STOMP",
+    flag: "stomp-listen",
+    variable: "RINGLOG_STOMP_LISTEN",
+    default: "none",
+    heading: GATEWAYS,
+    tls: SecurityConfig::tls,
+};
+
 /// All of them.
-pub const PROTOCOLS: &[Protocol] = &[KAFKA];
+pub const PROTOCOLS: &[Protocol] = &[KAFKA, AMQP, MQTT, STOMP];
 
 /// Where a node listens for the clients of a protocol.
 #[derive(Clone, Copy, Debug)]

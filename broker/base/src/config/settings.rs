@@ -7,6 +7,7 @@
 //! A new setting belongs into `NodeConfig`.
 
 use std::net::SocketAddr;
+use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -21,6 +22,7 @@ use super::addresses::{
 use super::cluster::{ClusterConfig, parse_place, parse_replica_stall};
 use super::cores::{Cores, parse_wait};
 use super::error::ConfigError;
+use super::gateways::GatewayConfig;
 use super::named_listener::NamedListener;
 use super::node::NodeConfig;
 use super::node_address::NodeAddress;
@@ -63,6 +65,10 @@ pub struct Settings {
     /// consumers lag]
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     pub(super) memory: Option<u64>,
+    /// The most connections of clients, if the limit of open files allows so many [default: 20000, or 2500
+    /// for each core]
+    #[arg(long, value_name = "N")]
+    pub(super) max_connections: Option<NonZeroU32>,
     /// What an idle shard does: sleep at once, poll for some time before it sleeps, or always poll [default:
     /// block]
     #[arg(long, value_name = "block|spin:50us|busy", value_parser = parse_wait)]
@@ -116,6 +122,9 @@ pub struct Settings {
     /// Also listen on the next ports, as version 0.1 did
     #[arg(long, hide = true, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub(super) kafka_port_per_core: Option<bool>,
+
+    #[command(flatten)]
+    pub(super) gateways: GatewayConfig,
 
     /// Address for health checks, metrics and `ringlog top`, or `none` [default: 127.0.0.1:9644, if it is
     /// free]
@@ -204,18 +213,16 @@ impl Settings {
             further_ports,
             admin,
             security: self.security,
+            open_files: default.open_files + self.max_connections.map_or(0, |most| most.get() as usize),
             ..default
         };
-        let (listeners, kafka_new_topics) =
-            (self.listener.unwrap_or_default(), self.kafka_new_topics.unwrap_or(0));
-        let (trust, memory, replica_stall) = (self.trust, self.memory, self.replica_stall);
         Ok(NodeConfig {
             broker,
-            listeners,
-            trust,
-            kafka_new_topics,
-            memory,
-            replica_stall,
+            listeners: self.listener.unwrap_or_default(),
+            trust: self.trust,
+            kafka_new_topics: self.kafka_new_topics.unwrap_or(0),
+            memory: self.memory,
+            replica_stall: self.replica_stall,
             rack: self.rack.unwrap_or_default(),
             machine: self.machine.or_else(|| self.share.map(|_| probe::host_name())).unwrap_or_default(),
             mirror_dir: self.mirror_dir,
@@ -223,6 +230,8 @@ impl Settings {
             has_spare_memory: false,
             console: self.console.unwrap_or_default(),
             registry,
+            gateways: self.gateways,
+            max_connections: self.max_connections,
         })
     }
 }

@@ -5,6 +5,7 @@ mod connection_id;
 pub mod connections;
 pub mod forwarding;
 pub mod inner;
+pub mod listings;
 
 use std::collections::BTreeSet;
 use std::rc::Rc;

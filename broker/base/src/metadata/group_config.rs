@@ -8,12 +8,25 @@ use ringlog_protocol::TopicName;
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_protocol::limits::LOCK_MS;
 use ringlog_reactor::units::parse_millis;
+use ringlog_replication::levels::{self, Level};
 
 use super::group::{Group, QueueStart};
 use super::topic_config::SettingChange;
 
 /// The setting that names the topic for dead letters.
 pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+/// The setting that limits the deliveries of a record.
+pub const DELIVERIES: &str = "share.delivery.count.limit";
+/// The setting that limits the records that workers have.
+pub const WINDOW: &str = "share.partition.max.record.locks";
+/// The setting with the time to live of all records.
+pub const TTL: &str = "record.ttl.ms";
+/// The setting that names the header with the time to live of one record.
+pub const TTL_HEADER: &str = "record.ttl.header";
+/// The setting that limits the records that wait.
+pub const MOST_WAITING: &str = "max.waiting.records";
+/// The setting with which only the first worker gets records.
+pub const SINGLE_ACTIVE: &str = "single.active.worker";
 
 /// With the largest window and the most delayed records, a snapshot of a queue still fits into a batch.
 const WINDOWS: RangeInclusive<usize> = 1..=10_000;
@@ -36,6 +49,14 @@ pub struct GroupConfig {
     pub dead_letter_topic: Option<String>,
     /// A dead letter has the key, the value and the headers of its record.
     pub copies_dead_records: bool,
+    /// A record that waits is dead this long after its timestamp.
+    pub ttl_ms: Option<u64>,
+    /// A record with this header has a time to live of its own, in milliseconds.
+    pub ttl_header: Option<String>,
+    /// If more records of a partition wait for a worker, the oldest one is dead.
+    pub most_waiting: Option<u64>,
+    /// Only the worker that has joined a partition first gets its records.
+    pub has_single_active: bool,
     /// The rest is for Kafka's clients. Where a queue that they create begins.
     reset: Reset,
     /// How often a member sends a heartbeat.
@@ -64,7 +85,7 @@ struct Setting {
     set: fn(&str, &mut GroupConfig) -> Option<()>,
 }
 
-const SETTINGS: [Setting; 11] = [
+const SETTINGS: [Setting; 15] = [
     Setting {
         key: "order",
         default: "none",
@@ -90,17 +111,15 @@ const SETTINGS: [Setting; 11] = [
         set: |value, config| millis(value, LOCK_MS).map(|ms| config.lock_ms = ms),
     },
     Setting {
-        key: "share.delivery.count.limit",
+        key: DELIVERIES,
         default: "5",
         expected: "a number from 1 on, or -1 for no limit",
         set: |value, config| {
-            let limit = if value == "-1" { None } else { Some(value.parse().ok().filter(|n| *n > 0)?) };
-            config.deliveries = limit;
-            Some(())
+            unless_unlimited(value, || value.parse().ok().filter(|n| *n > 0)).map(|n| config.deliveries = n)
         },
     },
     Setting {
-        key: "share.partition.max.record.locks",
+        key: WINDOW,
         default: "2000",
         expected: "a number from 1 to 10000",
         set: |value, config| value.parse().ok().filter(|n| WINDOWS.contains(n)).map(|n| config.window = n),
@@ -144,7 +163,49 @@ const SETTINGS: [Setting; 11] = [
         expected: "`true` or `false`",
         set: |value, config| choose(value, ["false", "true"]).map(|on| config.allows_renewal = on),
     },
+    Setting {
+        key: TTL,
+        default: "-1",
+        expected: "a time such as 10m, its milliseconds, or -1 for no limit",
+        set: |value, config| {
+            unless_unlimited(value, || millis(value, 0..=i64::MAX as u64)).map(|ms| config.ttl_ms = ms)
+        },
+    },
+    Setting {
+        key: TTL_HEADER,
+        default: "",
+        expected: "the name of a header, of at most 255 bytes",
+        set: |value, config| {
+            (value.len() < 256).then(|| config.ttl_header = (!value.is_empty()).then(|| value.to_owned()))
+        },
+    },
+    Setting {
+        key: MOST_WAITING,
+        default: "-1",
+        expected: "a number from 0 on, or -1 for no limit",
+        set: |value, config| {
+            unless_unlimited(value, || value.parse().ok()).map(|most| config.most_waiting = most)
+        },
+    },
+    Setting {
+        key: SINGLE_ACTIVE,
+        default: "false",
+        expected: "`true` or `false`",
+        set: |value, config| choose(value, ["false", "true"]).map(|on| config.has_single_active = on),
+    },
 ];
+
+/// The feature level that a cluster needs for these settings, and one that needs it. `None`: that of queues.
+pub fn needed_level(settings: &BTreeMap<String, String>) -> Option<(Level, &'static str)> {
+    let found =
+        [TTL, TTL_HEADER, MOST_WAITING, SINGLE_ACTIVE].into_iter().find(|key| settings.contains_key(*key));
+    found.map(|key| (levels::GATEWAYS, key))
+}
+
+/// A limit, which -1 switches off. `None` if it is not valid.
+fn unless_unlimited<T>(value: &str, parse: impl FnOnce() -> Option<T>) -> Option<Option<T>> {
+    if value == "-1" { Some(None) } else { parse().map(Some) }
+}
 
 fn millis(value: &str, valid: RangeInclusive<u64>) -> Option<u64> {
     parse_millis(value).filter(|ms| valid.contains(ms))
@@ -188,6 +249,11 @@ impl GroupConfig {
             set(value, &mut config).ok_or_else(invalid)?;
         }
         Ok(config)
+    }
+
+    /// Whether records can die while they wait.
+    pub fn sheds(&self) -> bool {
+        self.ttl_ms.is_some() || self.ttl_header.is_some() || self.most_waiting.is_some()
     }
 
     /// Where a queue begins that a client of Kafka creates at this time, in Unix milliseconds.

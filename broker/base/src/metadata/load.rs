@@ -18,12 +18,14 @@ use std::sync::Arc;
 
 use ringlog_reactor::fs;
 use ringlog_reactor::marks::reached;
+use ringlog_replication::cluster::settings::ROUTING;
 use ringlog_replication::levels::{self, Level};
 use ringlog_storage::{partition_has_files, topic_has_files};
 
 use crate::metadata::cluster_file::{CLUSTER_FILE, ClusterFile};
 use crate::metadata::error::MetadataError;
 use crate::metadata::group::Groups;
+use crate::metadata::group_config;
 use crate::metadata::hosted_topic::{HostedTopic, ranges};
 use crate::metadata::node_file::{NODE_FILE, NodeFile, ReadNode};
 use crate::metadata::old_formats::OldFile;
@@ -100,11 +102,22 @@ impl Metadata {
         self.cluster.topics.iter().filter(|topic| topic.id != METADATA_TOPIC_ID)
     }
 
-    /// The feature level that a cluster needs for the settings of these topics, and for the mirrors.
+    /// The feature level that a cluster needs for the settings of these topics, and for the mirrors and
+    /// gateways.
     pub fn level_of_settings(&self) -> Level {
         let needed = self.visible_topics().filter_map(|topic| needed_level(&topic.config));
         let of_mirrors = (!self.cluster.settings.is_empty()).then_some(levels::SITES);
-        needed.map(|(level, _)| level).chain(of_mirrors).max().unwrap_or(levels::FIRST)
+        let has_routing = self.cluster.settings.keys().any(|key| key.starts_with(ROUTING));
+        let of_groups =
+            self.cluster.groups.values().filter_map(|group| group_config::needed_level(&group.config));
+        let of_gateways = has_routing.then_some(levels::GATEWAYS);
+        needed
+            .chain(of_groups)
+            .map(|(level, _)| level)
+            .chain(of_mirrors)
+            .chain(of_gateways)
+            .max()
+            .unwrap_or(levels::FIRST)
     }
 
     /// The settings and queues of groups, for the shards.

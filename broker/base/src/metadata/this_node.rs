@@ -11,6 +11,8 @@ use crate::metadata::random_id::RandomId;
 pub struct ThisNode {
     /// Its number in the cluster.
     pub number: u32,
+    /// The number of this start.
+    pub start: u64,
     /// The id of its cluster.
     pub cluster: String,
     /// Its addresses.
@@ -19,9 +21,9 @@ pub struct ThisNode {
 
 impl ThisNode {
     /// The node that these files describe. It may have begun the cluster `founded` since.
-    pub fn new(metadata: &Metadata, founded: Option<u128>, addresses: Addresses) -> ThisNode {
+    pub fn new(metadata: &Metadata, (start, founded): (u64, Option<u128>), addresses: Addresses) -> ThisNode {
         let cluster = founded.map_or(metadata.cluster.cluster, RandomId::from_bits);
-        ThisNode { number: metadata.node.node, cluster: cluster.to_string(), addresses }
+        ThisNode { number: metadata.node.node, start, cluster: cluster.to_string(), addresses }
     }
 }
 

@@ -27,8 +27,13 @@ pub const MIRROR_NAME: &str = "mirror.name";
 /// The cluster to which the records were first written, and the id of the topic at the source.
 pub const MIRROR_SOURCE: &str = "mirror.source";
 
-const RETENTION_QUEUES: &str = "retention.queues";
-const RETENTION_CONSUMED: &str = "retention.consumed";
+/// The queue for which a gateway has created a topic. Only the broker sets it.
+pub const QUEUE_NAME: &str = "queue.name";
+
+/// The groups whose queues keep records from retention.
+pub const RETENTION_QUEUES: &str = "retention.queues";
+/// Records go as soon as those queues have done them.
+pub const RETENTION_CONSUMED: &str = "retention.consumed";
 const FOR_DEAD_LETTERS: &str = "errors.deadletterqueue.group.enable";
 /// Confluent's names, which Redpanda takes too, so that the definitions of topics work unchanged.
 const KEY_IDS: &str = "confluent.key.schema.validation";
@@ -182,7 +187,7 @@ pub fn is_own(key: &str) -> bool {
         LEADER_RACKS,
     ]
     .contains(&key)
-        || is_of_mirror(key)
+        || is_set_by_broker(key)
 }
 
 /// The settings that a mirror takes from its source, also if they are defaults there.
@@ -211,9 +216,15 @@ pub fn is_of_mirror(key: &str) -> bool {
     [MIRROR_NAME, MIRROR_SOURCE].contains(&key)
 }
 
+/// Whether a mirror or a gateway sets this, and no user.
+pub fn is_set_by_broker(key: &str) -> bool {
+    is_of_mirror(key) || key == QUEUE_NAME
+}
+
 /// The feature level that a cluster needs for these settings, and one that needs it. `None`: any level.
 pub fn needed_level(settings: &BTreeMap<String, String>) -> Option<(Level, &'static str)> {
     let later: [(Level, &[&str]); _] = [
+        (levels::GATEWAYS, &[QUEUE_NAME]),
         (levels::SITES, &[MIN_IN_SYNC_RACKS, LEADER_RACKS, MIRROR_NAME, MIRROR_SOURCE]),
         (levels::SCHEMA_IDS, &[KEY_IDS, VALUE_IDS, KEY_SUBJECT, VALUE_SUBJECT, CONTEXT]),
         (levels::QUEUES, &[FOR_DEAD_LETTERS, RETENTION_CONSUMED, RETENTION_QUEUES]),
@@ -242,7 +253,7 @@ pub fn is_list(key: &str) -> bool {
 fn find_setting(key: &str) -> Result<&'static Setting, String> {
     SETTINGS.iter().find(|setting| setting.key == key).ok_or_else(|| {
         let known = SETTINGS.iter().map(|setting| setting.key).chain(COMPACTION.map(|(key, _)| key));
-        let mut known: Vec<&str> = known.filter(|key| !is_of_mirror(key)).collect();
+        let mut known: Vec<&str> = known.filter(|key| !is_set_by_broker(key)).collect();
         known.sort_unstable();
         let is_similar = |name: &&&str| key.len() <= name.len() + 2 && strsim::osa_distance(name, key) <= 2;
         let hint = known.iter().find(is_similar).map(|meant| format!(" (did you mean `{meant}`?)"));
@@ -324,8 +335,9 @@ pub struct Described {
 /// All settings of a topic, in the order of their keys.
 pub fn describe_settings(settings: &BTreeMap<String, String>) -> Vec<Described> {
     let config = read_settings(settings).expect("checked when the topic was made, or read");
-    let honoured =
-        SETTINGS.iter().filter(|setting| !is_of_mirror(setting.key) || settings.contains_key(setting.key));
+    let honoured = SETTINGS
+        .iter()
+        .filter(|setting| !is_set_by_broker(setting.key) || settings.contains_key(setting.key));
     let honoured = honoured.map(|setting| (setting.key, (setting.show)(&config)));
     let kept = kept().map(|(key, default)| (key, default.to_owned()));
     let mut all: Vec<Described> = honoured
@@ -339,7 +351,7 @@ pub fn describe_settings(settings: &BTreeMap<String, String>) -> Vec<Described> 
     all
 }
 
-const SETTINGS: [Setting; 22] = [
+const SETTINGS: [Setting; 23] = [
     Setting {
         key: "ack",
         help: "disk or memory: a record can be read after it is there (default: disk)",
@@ -426,6 +438,7 @@ const SETTINGS: [Setting; 22] = [
         },
         show: |_| String::new(),
     },
+    Setting { key: QUEUE_NAME, help: "any text", apply: |_, _| true, show: |_| String::new() },
     Setting { key: MIRROR_SOURCE, help: "any text", apply: |_, _| true, show: |_| String::new() },
     Setting {
         key: REPLICAS,
@@ -659,7 +672,7 @@ mod tests {
     fn every_setting_is_described_with_a_value_that_can_be_set() {
         let set = settings(&[("retention.ms", "5"), ("segment.ms", "7")]);
         let described = describe_settings(&set);
-        assert_eq!(described.len(), SETTINGS.len() + kept().count() - 2, "it is no mirror");
+        assert_eq!(described.len(), SETTINGS.len() + kept().count() - 3, "it is of no mirror and no gateway");
         for Described { key, value, is_set } in described {
             assert_eq!(is_set, set.contains_key(key), "{key}");
             partition_config(&settings(&[(key, &value)])).unwrap();

@@ -43,6 +43,9 @@ pub enum Proof {
     Login(Mechanism),
     /// It is the schema registry of a node of this cluster. No client can show this.
     Registry,
+    /// It is the gateway of a node of this cluster, which has checked its own clients. No client can show
+    /// this.
+    Gateway,
 }
 
 impl Caller {
@@ -72,7 +75,7 @@ impl Caller {
     /// Whether it must log in before its first request.
     pub fn needs_login(&self) -> bool {
         let lacks_proof = match self.proof {
-            Proof::Login(_) | Proof::Registry => false,
+            Proof::Login(_) | Proof::Registry | Proof::Gateway => false,
             Proof::Certificate => self.listener.requires_sasl && !mutant("certificate-replaces-login"),
             Proof::None => true,
         };

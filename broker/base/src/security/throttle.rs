@@ -14,7 +14,7 @@ use ringlog_reactor::{Instant, now, sleep};
 use ringlog_security::access::Rate;
 
 use super::buckets::{Bucket, Buckets};
-use super::caller::Caller;
+use super::caller::{Caller, Proof};
 use super::state::Security;
 use crate::limits::QUOTA_WINDOW;
 
@@ -48,6 +48,10 @@ impl Throttle {
     }
 
     fn find(&self, rate: Rate) -> Option<Arc<Bucket>> {
+        // A gateway charges its own clients.
+        if self.caller.proof == Proof::Gateway {
+            return None;
+        }
         let (clients, limit) =
             self.security.access().quotas.find(&self.caller.principal.user, &self.caller.client, rate)?;
         let buckets =

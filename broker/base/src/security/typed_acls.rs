@@ -3,6 +3,11 @@
 use ringlog_protocol::{NameError, TopicName};
 use ringlog_security::access::{CLUSTER_NAME, Host, Pattern, Principal, ResourceKind, Rule, SUBJECT_PREFIX};
 
+/// The ACLs of an exchange of AMQP are those of a topic with this before its name.
+pub const EXCHANGE_PREFIX: &str = "exchange:";
+/// The ACLs of a topic of MQTT are those of a topic with this before its name.
+pub const MQTT_PREFIX: &str = "mqtt:";
+
 /// The ACL as it is stored: `bob` becomes `User:bob`, and the cluster needs no name.
 pub fn in_usual_form(rule: Rule) -> Rule {
     let name = match rule.resource {
@@ -40,7 +45,12 @@ pub fn check_topic_name(rule: &Rule) -> Result<(), String> {
     let is_prefix = rule.pattern == Pattern::Prefixed;
     match TopicName::check(&rule.name) {
         _ if rule.resource != ResourceKind::Topic || rule.name == "*" && !is_prefix => Ok(()),
-        _ if rule.name.starts_with(SUBJECT_PREFIX) => Ok(()),
+        _ if rule.name.starts_with(MQTT_PREFIX) && rule.name.contains(['+', '#']) => Err(format!(
+            "no topic of MQTT has `+` or `#`; write the beginning of the topics, such as `{MQTT_PREFIX}sensors/`, with --prefixed"
+        )),
+        _ if [SUBJECT_PREFIX, EXCHANGE_PREFIX, MQTT_PREFIX].iter().any(|one| rule.name.starts_with(one)) => {
+            Ok(())
+        }
         Err(NameError::Dots) if is_prefix => Ok(()),
         checked => {
             checked.map_err(|why| format!("no topic can have the name `{}`: {why}", rule.name.escape_debug()))

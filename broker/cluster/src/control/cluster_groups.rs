@@ -5,14 +5,16 @@ use std::sync::Arc;
 
 use ringlog_broker_base::limits::{DECIDED_WITHIN, PEER_RETRY_AFTER};
 use ringlog_broker_base::metadata::group::{Group, Logs};
+use ringlog_broker_base::metadata::group_config;
 use ringlog_broker_base::metadata::topic_config::needed_level;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{now, sleep};
 use ringlog_replication::cluster::command::{Command, Refusal};
+use ringlog_replication::cluster::settings::SettingChanges;
 use ringlog_replication::cluster::state::TopicId;
 use ringlog_replication::levels::{self, Level};
 
-use super::group_checks::{bytes_of, check_growth};
+use super::group_checks::{bytes_of, check_entries, check_growth};
 use super::quorum::Quorum;
 use super::quorum_error::QuorumError;
 use super::topic_checks::check_room;
@@ -36,6 +38,9 @@ impl Quorum {
             change(&mut group)?;
             if group == *seen {
                 return Ok(());
+            }
+            if let Some((level, key)) = group_config::needed_level(&group.config) {
+                self.require(level, &format!("the setting `{key}` needs")).await?;
             }
             check_growth(name, (&seen, &group), self.bytes_of_groups(), &self.cluster().access)?;
             group.queues.keys().try_for_each(|topic| self.check_logs(*topic, Logs::WithState))?;
@@ -70,7 +75,22 @@ impl Quorum {
     }
 
     pub(super) fn bytes_of_groups(&self) -> usize {
-        bytes_of(self.cluster().groups.iter().map(|(name, group)| (&**name, &**group)))
+        let cluster = self.cluster();
+        bytes_of(cluster.groups.iter().map(|(name, group)| (&**name, &**group)), &cluster.settings.0)
+    }
+
+    /// Changes entries of gateways. False: the keys of `seen` have other values.
+    pub(super) async fn replace_entries(
+        &self,
+        seen: SettingChanges,
+        changes: SettingChanges,
+    ) -> Result<bool, TopicError> {
+        self.require(levels::GATEWAYS, "exchanges and bindings need").await?;
+        check_entries(&changes, self.bytes_of_groups(), &self.cluster().access)?;
+        match self.change(Command::ReplaceSettings { seen, changes }).await {
+            Err(QuorumError::Refused(Refusal::StaleSettings)) => Ok(false),
+            changed => changed.map(|()| true).map_err(TopicError::Quorum),
+        }
     }
 
     /// Refuses settings of a topic that a node of an earlier release could not read.

@@ -15,6 +15,7 @@ use ringlog_security::access::{Change, Entries};
 
 use super::at_once::at_once;
 use super::controller::{Controller, TopicError};
+use super::group_checks::check_entries;
 use super::quorum::Quorum;
 use super::quorum_error::QuorumError;
 
@@ -108,7 +109,7 @@ impl<'a> Decider<'a> {
         })
     }
 
-    /// The space that the settings and queues of groups take in the metadata.
+    /// The space that the settings and queues of groups take in the metadata, with the entries of gateways.
     pub fn bytes_of_groups(self) -> usize {
         match self {
             Decider::Alone(controller) => controller.bytes_of_groups(),
@@ -140,10 +141,31 @@ impl<'a> Decider<'a> {
     pub fn change_entries(self, changes: SettingChanges) -> LocalBoxFuture<'a, Result<(), TopicError>> {
         Box::pin(async move {
             match self {
-                Decider::Alone(controller) => controller.change_settings(&changes).await,
+                Decider::Alone(controller) => controller.change_settings(&[], &changes).await.map(drop),
                 Decider::Cluster(quorum) => {
                     quorum.change(Command::ChangeSettings(changes)).await.map_err(TopicError::Quorum)
                 }
+            }
+        })
+    }
+
+    /// Changes entries of gateways, if there is room for them. False: the keys of `seen` have other values.
+    pub fn replace_entries(
+        self,
+        seen: SettingChanges,
+        changes: SettingChanges,
+    ) -> LocalBoxFuture<'a, Result<bool, TopicError>> {
+        Box::pin(async move {
+            match self {
+                Decider::Alone(controller) => {
+                    check_entries(
+                        &changes,
+                        controller.bytes_of_groups(),
+                        &controller.metadata().cluster.access,
+                    )?;
+                    controller.change_settings(&seen, &changes).await
+                }
+                Decider::Cluster(quorum) => quorum.replace_entries(seen, changes).await,
             }
         })
     }

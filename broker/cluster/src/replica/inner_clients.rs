@@ -17,6 +17,8 @@ use super::replicas::Replicas;
 
 /// Stands for [`Proof::Registry`] where other inner clients name the mechanism of their login.
 const REGISTRY: &str = "registry";
+/// Stands for [`Proof::Gateway`] there.
+const GATEWAY: &str = "gateway";
 
 /// The way to another node.
 pub struct Route {
@@ -33,6 +35,7 @@ pub fn opening_for(caller: &Caller) -> Opening {
         Proof::None => NO_LOGIN,
         Proof::Certificate => CERTIFICATE,
         Proof::Registry => REGISTRY,
+        Proof::Gateway => GATEWAY,
         Proof::Login(mechanism) => mechanism.name(),
     };
     let (proof, address) = (proof.to_owned(), caller.address.to_string());
@@ -72,6 +75,7 @@ impl Replicas {
             NO_LOGIN => Proof::None,
             CERTIFICATE => Proof::Certificate,
             REGISTRY => Proof::Registry,
+            GATEWAY => Proof::Gateway,
             mechanism => Proof::Login(mechanism.parse()?),
         };
         let address = address.parse().map_err(|_| "the address of the user is not valid")?;

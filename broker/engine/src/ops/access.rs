@@ -13,7 +13,7 @@ use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
 use ringlog_broker_base::security::caller::{Caller, Proof};
 use ringlog_broker_base::security::secrets::ADMIN;
 use ringlog_broker_base::security::state::Security;
-use ringlog_protocol::internal_topics::{AUDIT_TOPIC, SCHEMAS_TOPIC};
+use ringlog_protocol::internal_topics::{AUDIT_TOPIC, SCHEMAS_TOPIC, is_of_gateways};
 use ringlog_protocol::messages::GroupOffset;
 use ringlog_reactor::marks::mutant;
 use ringlog_security::access::{
@@ -124,13 +124,24 @@ impl HasKind for Denied {
 const OF_THE_REGISTRY: &str =
     "the schema registry alone changes this topic while the broker has --registry on";
 
-/// Whether an operation would change the topic of a running schema registry, which could then give an id
-/// twice.
-fn disturbs_registry(security: &Security, operation: Operation, resource: Resource<'_>) -> bool {
+/// Why no user may write to a topic of the gateways.
+const OF_THE_GATEWAYS: &str =
+    "the broker alone writes to this topic while it listens for AMQP, MQTT or STOMP";
+
+/// Why no user may do something: a running schema registry could give an id twice, or a gateway would trust
+/// forged sessions and dead letters.
+fn reserved(security: &Security, operation: Operation, resource: Resource<'_>) -> Option<&'static str> {
     use Operation::{Alter, AlterConfigs, Delete, Write};
-    security.node().config.registry.mode == RegistryMode::On
-        && resource == Resource::topic(SCHEMAS_TOPIC)
-        && matches!(operation, Write | Delete | Alter | AlterConfigs)
+    let config = &security.node().config;
+    match (operation, resource) {
+        (Write | Delete | Alter | AlterConfigs, Resource(ResourceKind::Topic, SCHEMAS_TOPIC)) => {
+            (config.registry.mode == RegistryMode::On).then_some(OF_THE_REGISTRY)
+        }
+        (Write | Delete | Alter, Resource(ResourceKind::Topic, name)) if is_of_gateways(name) => {
+            config.has_gateways().then_some(OF_THE_GATEWAYS)
+        }
+        _ => None,
+    }
 }
 
 /// Whether a client may do something, and the rule or the other reason that decides.
@@ -146,8 +157,11 @@ pub(super) fn decide<'a>(
         let is_needed = resource == Resource::topic(SCHEMAS_TOPIC) || operation == Operation::IdempotentWrite;
         return (is_needed, Err("the schema registry uses its own topic, and no other"));
     }
-    if disturbs_registry(security, operation, resource) {
-        return (false, Err(OF_THE_REGISTRY));
+    if caller.proof == Proof::Gateway {
+        return (true, Err("a gateway checks its own clients"));
+    }
+    if let Some(why) = reserved(security, operation, resource) {
+        return (false, Err(why));
     }
     if !security.is_enforced() {
         return (true, Err("the broker runs without authentication"));
@@ -200,6 +214,23 @@ pub fn check<A: Action, T: Subject>(
     }
 }
 
+/// Whether a client may do something with a resource that has a second name in ACLs. An ACL that denies it
+/// for either name wins.
+pub fn may_by_either<A: Action>(shard: &Shard, caller: &Caller, name: &str, second: &str) -> bool {
+    let access = shard.security().access();
+    let decide =
+        |name| decide(shard.security(), &access.rules, caller, A::OPERATION, Resource(A::RESOURCE, name));
+    match (decide(name), decide(second)) {
+        ((false, Ok(_)), _) => false,
+        (_, (is_allowed, Ok(_))) | ((is_allowed, _), _) => is_allowed,
+    }
+}
+
+/// The refusal after [`may_by_either`], with its audit record.
+pub fn refuse<A: Action>(shard: &Shard, caller: &Caller, name: &str) -> Denied {
+    deny(shard, caller, A::OPERATION, Resource(A::RESOURCE, name))
+}
+
 /// Those of these operations that a client may do with a resource, for its own information.
 pub fn allowed_operations<'a>(
     shard: &'a Shard,
@@ -231,8 +262,8 @@ pub(super) fn decide_with_reason(
 pub(super) fn deny(shard: &Shard, caller: &Caller, operation: Operation, resource: Resource<'_>) -> Denied {
     let (_, reason) = decide_with_reason(shard, caller, operation, resource);
     shard.security().audit.tried(caller, operation, resource, Some(&reason));
-    if disturbs_registry(shard.security(), operation, resource) {
-        return Denied(resource.0, format!("no user may {operation} {resource}: {OF_THE_REGISTRY}"));
+    if let Some(why) = reserved(shard.security(), operation, resource) {
+        return Denied(resource.0, format!("no user may {operation} {resource}: {why}"));
     }
     let words = format!(
         "{} has no right to {operation} {resource}; an administrator sees why with `ringlog acl test`",

@@ -84,6 +84,8 @@ table! {
     ChangeCluster:         Alter on Cluster;
     DescribeBrokerConfigs: DescribeConfigs on Cluster;
     AlterBrokerConfigs:    AlterConfigs on Cluster;
+    /// Change the exchanges, queues and bindings of gateways.
+    ChangeEntries:         ClusterAction on Cluster;
     ListUsersAndAcls:      Describe on Cluster;
     ChangeUsersAndAcls:    Alter on Cluster;
     ListQuotas:            DescribeConfigs on Cluster;

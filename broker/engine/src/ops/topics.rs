@@ -6,7 +6,9 @@ use std::sync::Arc;
 use ringlog_broker_base::cores::HOME_SHARD;
 use ringlog_broker_base::metadata::group::Logs;
 use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
-use ringlog_broker_base::metadata::topic_config::{MIRROR_NAME, SettingChange, is_followed, is_of_mirror};
+use ringlog_broker_base::metadata::topic_config::{
+    MIRROR_NAME, QUEUE_NAME, SettingChange, is_followed, is_of_mirror,
+};
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::throttle::Throttle;
 use ringlog_broker_cluster::control::controller::TopicError;
@@ -18,6 +20,7 @@ use ringlog_security::access::{Rate, Resource};
 use ringlog_storage::{Partition, PartitionId};
 
 use super::access::Allowed;
+use super::entries::catch_up;
 use super::error::{ErrorKind, HasKind};
 use super::permissions::to;
 use super::schema_ids;
@@ -110,6 +113,23 @@ pub(crate) async fn create_anywhere(shard: &Shard, request: NewTopic) -> Result<
     shard.cores().call(HOME_SHARD, create).await.unwrap_or(Err(TopicError::Stopping))
 }
 
+/// Creates a topic unless it exists, without quota and audit record. Any core may call this.
+pub async fn provide(
+    shard: &Shard,
+    request: Allowed<to::CreateTopic, NewTopic>,
+) -> Result<Arc<Topic>, TopicError> {
+    let name = request.name.clone();
+    if let Some(topic) = named(shard, &name) {
+        return Ok(topic);
+    }
+    match create_anywhere(shard, request.into_inner()).await {
+        Ok(()) => {}
+        Err(TopicError::Exists(_)) => catch_up(shard).await,
+        Err(error) => return Err(error),
+    }
+    named(shard, &name).ok_or(TopicError::Unknown(name))
+}
+
 /// Creates topics, on this node or in its cluster. Many take hardly longer than one. Returns the results in
 /// their order.
 pub async fn create_all(
@@ -127,7 +147,14 @@ fn check_new_settings(shard: &Shard, new: &NewTopic) -> Result<(), TopicError> {
     if let Some(key) = new.config.keys().find(|key| is_of_mirror(key)) {
         return Err(TopicError::Config(format!("only a mirror sets `{key}`; see `ringlog mirror create`")));
     }
+    if new.config.contains_key(QUEUE_NAME) {
+        return Err(TopicError::Config(only_by_gateway()));
+    }
     schema_ids::check_settings(shard, &new.name, &new.config).map_err(TopicError::Config)
+}
+
+fn only_by_gateway() -> String {
+    format!("only the broker sets `{QUEUE_NAME}`, when a client of AMQP or STOMP declares a queue")
 }
 
 /// The requests that have passed their checks, without their proofs.
@@ -206,6 +233,7 @@ pub fn check_alteration(shard: &Shard, topic: &str, changes: &[SettingChange]) -
             None if is_of_mirror(key) && value.is_some() => {
                 format!("only a mirror sets `{key}`; see `ringlog mirror create`")
             }
+            _ if key == QUEUE_NAME && value.is_some() => only_by_gateway(),
             _ => continue,
         };
         return Err(TopicError::Config(why));

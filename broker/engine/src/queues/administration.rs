@@ -18,10 +18,11 @@ use ringlog_reactor::random_u64;
 use ringlog_security::access::{Rate, Resource};
 use ringlog_storage::PartitionId;
 
-use super::errands::{self, Done, Task, catch_up, everywhere, unless_offline};
+use super::errands::{self, Done, Task, everywhere, unless_offline};
 use super::error::QueueError;
 use crate::coordinators::registry::is_valid;
 use crate::ops::access::{Allowed, check};
+use crate::ops::entries::catch_up;
 use crate::ops::error::{ErrorKind, TopicError};
 use crate::ops::owners::{log_of, named};
 use crate::ops::permissions::{Action, to};
@@ -248,7 +249,7 @@ pub(super) fn topics_of(shard: &Shard, group: &str) -> Vec<u64> {
 }
 
 /// Changes the entry of a group, on the controller's core.
-async fn change(
+pub(super) async fn change(
     shard: &Shard,
     name: &str,
     change: impl Fn(&Shard, &mut Group) -> Result<(), QueueError> + Send + 'static,

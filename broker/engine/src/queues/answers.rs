@@ -12,7 +12,7 @@ use ringlog_reactor::timeout;
 use ringlog_replication::errand::Errand;
 use ringlog_storage::PartitionId;
 
-use super::errands::{Described, Done, Outcome, Task, Tasks, encode};
+use super::errands::{Described, Done, Measure, Outcome, Task, Tasks, encode};
 use super::error::QueueError;
 use super::live::LiveQueue;
 use super::registry::Queues;
@@ -60,6 +60,13 @@ async fn run(queues: &Queues, id: PartitionId, group: &str, task: Task, batch: &
             queue.stored().await?;
             return Ok(Done::LeftOut(alive));
         }
+        Task::Measure(is_use) => return Ok(Done::Measured(measure(&*queue.await?, is_use).await?)),
+        Task::Purge => {
+            let queue = queue.await?;
+            let purged = queue.change_and_wake(|machine, _| machine.purge(queue.records.end()));
+            queue.stored().await?;
+            return Ok(Done::Count(purged.try_into().unwrap_or(u32::MAX)));
+        }
         Task::Append => _ = acknowledged(append_own(shard, &led(shard, id)?, batch).await?).await?,
         Task::FindConsumerGroup => {
             let all = shard.offered::<Coordinators<GroupCoordinator>>().ok_or(ErrorKind::ShuttingDown)?;
@@ -67,6 +74,19 @@ async fn run(queues: &Queues, id: PartitionId, group: &str, task: Task, batch: &
         }
     }
     Ok(Done::Count(0))
+}
+
+async fn measure(queue: &LiveQueue, is_use: bool) -> Result<Measure, QueueError> {
+    if is_use {
+        queue.consumers.touch();
+    }
+    queue.shed().await?;
+    let waiting = queue.change(|machine, _| machine.waiting(queue.records.end()));
+    Ok(Measure {
+        waiting,
+        consumers: queue.consumers.count(),
+        idle_ms: queue.consumers.idle().as_millis() as u64,
+    })
 }
 
 async fn describe(queue: &LiveQueue) -> Described {

@@ -120,7 +120,7 @@ fn batch_of(
     let log = queue.records.log();
     let message = queue.reasons.borrow().get(&letter.offset).cloned().unwrap_or_else(|| match letter.cause {
         Cause::Rejected => "a worker has rejected it".to_owned(),
-        Cause::DeliveryLimit => "it has reached the limit of deliveries".to_owned(),
+        Cause::DeliveryLimit => headers::LAST_DELIVERY.to_owned(),
     });
     let origin = [
         (headers::DEAD_TOPIC, log.topic_name().to_string()),

@@ -53,6 +53,9 @@ pub(super) enum Task {
     Append,
     /// The partition has the log of its coordinator. Count 1 if it is a consumer group.
     FindConsumerGroup,
+    /// With `true`, that is a use of the queue.
+    Measure(bool),
+    Purge,
 }
 
 /// The result of a task.
@@ -61,6 +64,7 @@ pub(super) enum Task {
 pub(super) enum Done {
     Count(u32),
     Described(Described),
+    Measured(Measure),
     /// The offsets of the records that could not be redriven or discarded.
     LeftOut(Vec<i64>),
     /// The partition has no leader, so nothing was done.
@@ -89,6 +93,16 @@ pub struct Described {
     pub trouble: String,
 }
 
+/// What the client of a gateway learns about a queue.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Measure {
+    /// The records that wait for a worker.
+    pub waiting: u64,
+    pub consumers: u32,
+    /// For how long it has had no consumer, and no other use. A new leader begins at 0.
+    pub idle_ms: u64,
+}
+
 /// The tasks of an errand.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Tasks {
@@ -115,13 +129,6 @@ fn decode(results: &str) -> Option<Vec<Outcome>> {
     let all: Vec<Result<Done, (usize, String)>> = serde_json::from_str(results).ok()?;
     let error = |(number, words)| QueueError(KINDS.get(number).copied().unwrap_or(KINDS[0]), words);
     Some(all.into_iter().map(|outcome| outcome.map_err(error)).collect())
-}
-
-/// Waits until this node has the changes of the metadata that any node has confirmed.
-pub(super) async fn catch_up(shard: &Shard) {
-    if shard.replicas().is_some() {
-        shard.cores().call(HOME_SHARD, async |home: Rc<Shard>| home.decider().catch_up().await).await;
-    }
 }
 
 /// The same task for all partitions of these topics.

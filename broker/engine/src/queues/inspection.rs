@@ -13,6 +13,7 @@ use super::errands::{self, Done, Task, everywhere, unless_offline};
 use super::error::QueueError;
 use super::registry::Queues;
 use crate::ops::access::{Allowed, may};
+use crate::ops::entries::catch_up;
 use crate::ops::permissions::to;
 use crate::shard::state::Shard;
 
@@ -27,11 +28,6 @@ pub struct Figures {
     pub workers: u32,
     /// The timestamp of the oldest batch that is not done.
     pub oldest_ms: Option<i64>,
-}
-
-/// Waits until this node knows the newest settings and queues.
-pub async fn catch_up(shard: &Shard) {
-    errands::catch_up(shard).await;
 }
 
 /// All settings of a group, and their values.

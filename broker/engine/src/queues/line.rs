@@ -14,6 +14,10 @@ pub(super) struct Line(RefCell<VecDeque<(Worker, Notify)>>);
 pub(super) struct Place<'a>(&'a Line, Worker);
 
 impl Line {
+    pub fn is_empty(&self) -> bool {
+        self.0.borrow().is_empty()
+    }
+
     /// Waits until a worker is the first. `turn` is its own.
     pub async fn first_place(&self, worker: Worker, turn: &Notify) -> Place<'_> {
         self.0.borrow_mut().push_back((worker, turn.clone()));

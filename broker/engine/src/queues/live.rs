@@ -17,6 +17,7 @@ use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{Notify, mailbox};
 
 use super::agenda::{Agenda, SettleSink, present};
+use super::consumers::Consumers;
 use super::error::QueueError;
 use super::line::Line;
 use super::records::Records;
@@ -32,6 +33,11 @@ pub(super) struct LiveQueue {
     pub changed: Notify,
     pub line: Line,
     pub workers: Cell<u32>,
+    pub consumers: Consumers,
+    /// A task looks for records that have expired or are too many.
+    pub is_shedding: Cell<bool>,
+    /// The last record that it has looked at, and when that expires.
+    pub last_expiry: Cell<Option<(i64, Option<i64>)>>,
     /// Why workers have rejected records, until their dead letters are stored. A crash loses the reasons.
     pub reasons: RefCell<BTreeMap<i64, String>>,
     /// A task stores its dead letters.
@@ -74,6 +80,9 @@ impl LiveQueue {
             changed: Notify::new(),
             line: Line::default(),
             workers: Cell::new(0),
+            consumers: Consumers::new(),
+            is_shedding: Cell::new(false),
+            last_expiry: Cell::new(None),
             reasons: RefCell::default(),
             is_archiving: Cell::new(false),
             trouble: RefCell::default(),
@@ -101,6 +110,7 @@ impl LiveQueue {
         let is_possible = reading(config) == reading(&self.config());
         if is_possible && *config != *self.config() {
             self.config.replace(config.clone());
+            self.last_expiry.take();
             self.change_and_wake(|_, _| ());
         }
         is_possible

@@ -4,13 +4,15 @@
 //! A record: `Worker::next` → `LiveQueue::scan` → the machine → `Records::read` → the client. Its outcome:
 //! `Worker::settle` → `LiveQueue::change` → `PartitionQueues::store` → `SettleSink::stored`.
 //!
-//! `administration`, `inspection` and `revival` run on any core. They send `errands` to the cores that lead
-//! the partitions, on this node or on others, where `answers` does them.
+//! `administration`, `declared`, `inspection` and `revival` run on any core. They send `errands` to the cores
+//! that lead the partitions, on this node or on others, where `answers` does them.
 
 pub mod administration;
 mod agenda;
 pub mod answers;
+mod consumers;
 mod dead_letters;
+pub mod declared;
 mod errands;
 pub mod error;
 pub mod inspection;
@@ -23,7 +25,9 @@ mod restoring;
 pub mod revival;
 mod scanning;
 mod scheduler;
+mod shedding;
 pub mod worker;
 
 pub use agenda::SettleSink;
+pub use consumers::Role;
 pub use ringlog_queue::{Outcome, Piece, Refused, Settlement};

@@ -34,6 +34,7 @@ use super::records::Records;
 use super::restoring::{SCHEDULE, end_of, read_states};
 use super::scanning::catch_up;
 use super::scheduler::Scheduler;
+use super::shedding;
 use crate::ops::error::ErrorKind;
 use crate::ops::offsets::first_record_since;
 use crate::ops::owners::{is_deleted, led};
@@ -137,6 +138,7 @@ impl PartitionQueues {
         let records = Records::new(&self.log, &config);
         let queue = LiveQueue::new((id, group), config, state, records, &self.agenda);
         self.queues.borrow_mut().insert(id, Rc::clone(&queue));
+        shedding::start(&queue);
         if queue.machine().has_unread_states() {
             spawn(catch_up(Rc::clone(&queue))).detach();
         }
@@ -151,7 +153,10 @@ impl PartitionQueues {
             let (entry, config) = self.entry_of(group).ok_or_else(|| QueueError::unknown(group))?;
             let known = self.queues.borrow().get(&entry.id).cloned();
             let state = match (known, found_start) {
-                (Some(queue), _) if queue.configure(&config) => return Ok(queue),
+                (Some(queue), _) if queue.configure(&config) => {
+                    shedding::start(&queue);
+                    return Ok(queue);
+                }
                 (Some(queue), _) => {
                     queue.end(QueueError(
                         ErrorKind::NotLeader,

@@ -13,10 +13,10 @@ use ringlog_broker_cluster::replica::turn::Turn;
 use ringlog_reactor::{sleep, spawn};
 use ringlog_storage::PartitionId;
 
-use super::errands::catch_up;
 use super::error::QueueError;
 use super::live::LiveQueue;
 use super::partition::PartitionQueues;
+use crate::ops::entries::catch_up;
 use crate::ops::error::ErrorKind;
 use crate::shard::state::Shard;
 

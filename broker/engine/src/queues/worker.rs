@@ -23,6 +23,7 @@ use ringlog_reactor::{Notify, yield_now};
 use ringlog_storage::ReadError;
 
 use super::agenda::SettleSink;
+use super::consumers::Role;
 use super::error::QueueError;
 use super::live::LiveQueue;
 use super::registry::Queues;
@@ -39,6 +40,9 @@ pub struct Worker {
     reader: Reader,
     queue: Rc<LiveQueue>,
     number: ringlog_queue::Worker,
+    role: Role,
+    /// It gets no further records.
+    is_retired: Cell<bool>,
     lock_ms: u64,
     /// The leader epoch in which it has joined.
     epoch: i32,
@@ -65,7 +69,7 @@ impl Worker {
         queues: &Queues,
         reader: Reader,
         group: Allowed<to::UseGroup, String>,
-        lock_ms: Option<u64>,
+        (lock_ms, role): (Option<u64>, Role),
     ) -> Result<Worker, QueueError> {
         if let Some(ms) = lock_ms.filter(|ms| !LOCK_MS.contains(ms)) {
             return Err(QueueError::invalid(format!(
@@ -73,12 +77,32 @@ impl Worker {
             )));
         }
         let queue = queues.queue(reader.log().id(), &group).await?;
+        if role != Role::Guest {
+            queue.shed().await?;
+        }
+        let (shard, number) = (Rc::clone(queues.shard()), queues.next_worker());
+        if !queue.consumers.add(number, role) {
+            let words =
+                format!("queue `{}` has a consumer, and one of the two is exclusive", group.escape_debug());
+            return Err(QueueError(ErrorKind::GroupInUse, words));
+        }
         queue.workers.set(queue.workers.get() + 1);
         let lock_ms = lock_ms.unwrap_or(queue.config().lock_ms);
-        let (shard, number) = (Rc::clone(queues.shard()), queues.next_worker());
-        let (checked, is_leaving) = Default::default();
+        let (checked, is_leaving, is_retired) = Default::default();
         let epoch = reader.log().leader_epoch();
-        Ok(Worker { shard, reader, queue, number, lock_ms, epoch, turn: Notify::new(), checked, is_leaving })
+        Ok(Worker {
+            shard,
+            reader,
+            queue,
+            number,
+            role,
+            is_retired,
+            lock_ms,
+            epoch,
+            turn: Notify::new(),
+            checked,
+            is_leaving,
+        })
     }
 
     /// How long its locks last.
@@ -88,6 +112,10 @@ impl Worker {
 
     /// Locks up to `most` records. If it `waits`, at least one. One call at a time.
     pub async fn next(&self, most: usize, waits: bool) -> Result<Jobs, QueueError> {
+        if self.role == Role::Guest {
+            self.queue.consumers.touch();
+            Box::pin(self.queue.shed()).await?;
+        }
         loop {
             let mut pieces = self.take(most, waits).await?;
             if pieces.is_empty() {
@@ -139,6 +167,16 @@ impl Worker {
     async fn take(&self, most: usize, waits: bool) -> Result<Vec<Piece>, QueueError> {
         let (queue, mut place) = (&*self.queue, None);
         loop {
+            if !self.may_take() {
+                place = None;
+                let changed = queue.changed.notified();
+                self.check()?;
+                if !waits {
+                    return Ok(Vec::new());
+                }
+                changed.await;
+                continue;
+            }
             // With a suspect, it would keep the others from the suspects that it may not take.
             if waits && place.is_none() && !queue.machine().has_suspect(self.number) {
                 place = Some(queue.line.first_place(self.number, &self.turn).await);
@@ -149,10 +187,17 @@ impl Worker {
             if let Some(offsets) = unscanned.clone() {
                 self.queue.scan(offsets).await?;
             }
-            let most = if self.is_handed_over() { 0 } else { most };
+            let most = if self.is_handed_over() || !self.may_take() { 0 } else { most };
             let pieces = queue.change(|machine, now| machine.take(self.number, most, self.lock_ms, now));
             match unscanned {
-                _ if !pieces.is_empty() => return Ok(pieces),
+                _ if !pieces.is_empty() => {
+                    // Another record is the oldest one now.
+                    if queue.is_shedding.get() {
+                        queue.changed.notify_all();
+                    }
+                    return Ok(pieces);
+                }
+                _ if !self.may_take() => {}
                 Some(_) if most > 0 => yield_now().await,
                 _ if waits => self.wait(changes).await,
                 _ => return Ok(pieces),
@@ -168,11 +213,23 @@ impl Worker {
             let may_find_more = self.queue.machine().counts().ready == 0;
             let has_work = self.queue.machine().has_work_for(self.number);
             let may_take = has_work || may_find_more && self.queue.unscanned().is_some();
-            if may_take && !self.is_handed_over() || self.check().is_err() {
+            if may_take && self.may_take() && !self.is_handed_over() || self.check().is_err() {
                 return;
             }
             self.wait(changes).await;
         }
+    }
+
+    fn may_take(&self) -> bool {
+        let is_active = || self.role == Role::Guest || self.queue.consumers.is_first(self.number);
+        !self.is_retired.get() && (!self.queue.config().has_single_active || is_active())
+    }
+
+    /// It keeps its records, gets no others, and is no consumer any more.
+    pub fn retire(&self) {
+        self.is_retired.set(true);
+        self.queue.consumers.remove(self.number);
+        self.queue.changed.notify_all();
     }
 
     /// Whether another node is about to lead, which would repeat the jobs that begin now.
@@ -258,6 +315,7 @@ impl Worker {
 impl Drop for Worker {
     fn drop(&mut self) {
         self.queue.workers.set(self.queue.workers.get() - 1);
+        self.queue.consumers.remove(self.number);
         self.queue
             .change_and_wake(|machine, now| machine.remove_worker(self.number, self.is_leaving.get(), now));
         if self.queue.workers.get() == 0 {

@@ -47,6 +47,7 @@ pub struct Shard {
     /// Those of a node that is alone. A cluster has them in its metadata.
     settings: RefCell<Arc<Settings>>,
     settings_changed: Notify,
+    settings_version: Cell<u64>,
     /// The partitions whose queues must follow the metadata: that of one group, or all.
     changed_queues: Pending<(PartitionId, Option<Arc<str>>)>,
     /// The records that wait for their due time.
@@ -96,6 +97,7 @@ impl Shard {
             groups: RefCell::default(),
             settings: RefCell::default(),
             settings_changed: Notify::new(),
+            settings_version: Cell::new(0),
             changed_queues: Pending::default(),
             scheduled: Cell::new(0),
             disk_acks: PendingAcks::new(Ack::Disk, &meters),
@@ -217,7 +219,12 @@ impl Shard {
     /// The settings have changed. A node that is alone has these now.
     pub fn note_settings(&self, _: ByBroker, alone: Option<Arc<Settings>>) {
         alone.into_iter().for_each(|settings| drop(self.settings.replace(settings)));
+        self.settings_version.update(|version| version + 1);
         self.settings_changed.notify_all();
+    }
+
+    pub(crate) fn settings_version(&self) -> u64 {
+        self.settings_version.get()
     }
 
     pub(crate) fn settings_changed(&self) -> Notified {

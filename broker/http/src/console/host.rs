@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use ringlog_broker_base::cores::listings::Listing;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_client::access::{Operation, ResourceKind};
 use serde::Deserialize;
@@ -51,6 +52,9 @@ pub trait Host: Send + Sync {
 
     /// The answer of a node to a [`Question`](crate::figures::Question), both as JSON.
     fn ask(&self, node: u32, question: String) -> BoxFuture<'_, Option<Vec<u8>>>;
+
+    /// The exchanges, queues and sessions that a user may see, if this node listens for their protocols.
+    fn listing(&self, caller: Caller) -> BoxFuture<'_, Listing>;
 }
 
 /// What all pages of a node share. It is an extension of their requests.

@@ -22,10 +22,11 @@ pub const LOGOUT: &str = "/console/logout";
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
     connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
-const SECTIONS: [(&str, &str); 7] = [
+const SECTIONS: [(&str, &str); 8] = [
     ("Overview", "/console"),
     ("Topics", "/console/topics"),
     ("Groups", "/console/groups"),
+    ("Gateways", "/console/gateways"),
     ("Schemas", "/console/schemas"),
     ("Nodes", "/console/nodes"),
     ("Clients", "/console/clients"),

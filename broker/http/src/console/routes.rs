@@ -13,7 +13,7 @@ use futures_util::future::BoxFuture;
 use ringlog_broker_base::security::caller::Proof;
 
 use super::host::{Console, HasSession};
-use super::pages::{access, groups, jump, nodes, overview, record, schemas, topic, topics};
+use super::pages::{access, gateways, groups, jump, nodes, overview, record, schemas, topic, topics};
 use super::render::{Frame, html, redirect, refusal_page};
 use super::survey::RANGES;
 use super::table::{Link, State};
@@ -62,6 +62,7 @@ const PAGES: &[(&str, MakePage)] = &[
     ("/console/topics/{topic}/{partition}/{offset}", |visit| record::page(visit).boxed()),
     ("/console/groups", |visit| groups::list(visit).boxed()),
     ("/console/group", |visit| groups::page(visit).boxed()),
+    ("/console/gateways", |visit| gateways::page(visit).boxed()),
     ("/console/schemas", |visit| schemas::list(visit).boxed()),
     ("/console/subject", |visit| schemas::page(visit).boxed()),
     ("/console/nodes", |visit| nodes::list(visit).boxed()),

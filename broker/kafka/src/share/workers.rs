@@ -15,6 +15,7 @@ use ringlog_broker_engine::ops::access::Allowed;
 use ringlog_broker_engine::ops::error::{ErrorKind, HasKind};
 use ringlog_broker_engine::ops::partitions::Reader;
 use ringlog_broker_engine::ops::permissions::to;
+use ringlog_broker_engine::queues::Role;
 use ringlog_broker_engine::queues::error::QueueError;
 use ringlog_broker_engine::queues::registry::Queues;
 use ringlog_broker_engine::queues::worker::{Jobs, Worker};
@@ -175,7 +176,8 @@ impl Workers {
         if !self.all.contains_key(&partition) {
             let Member { caller, group, lock_ms } = &self.member;
             let reader = Reader::of(self.queues.shard(), caller, partition)?;
-            let worker = Worker::join(&self.queues, reader, group.clone(), Some(*lock_ms)).await?;
+            let worker =
+                Worker::join(&self.queues, reader, group.clone(), (Some(*lock_ms), Role::Consumer)).await?;
             self.all.insert(*partition, worker);
         }
         self.all[&partition].next(most, false).await

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ringlog_broker_base::cores::reply_later;
 use ringlog_broker_base::metadata::group::QueueStart;
 use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_engine::ops::entries::catch_up;
 use ringlog_broker_engine::queues::administration;
 use ringlog_broker_engine::queues::error::QueueError;
 use ringlog_broker_engine::queues::inspection::{self, Described};
@@ -58,7 +59,7 @@ pub fn handle(request: Request<'_>) -> Outcome {
         QueueAction::Settings => {
             let group = request.require(group)?;
             answer(&request, async move |shard, _| {
-                inspection::catch_up(shard).await;
+                catch_up(shard).await;
                 let all = inspection::settings(shard, group.by_name()).into_iter();
                 Ok(QueueReply::Settings(all.map(|one| (one.key.to_owned(), one.value)).collect()))
             })
@@ -71,7 +72,7 @@ pub fn handle(request: Request<'_>) -> Outcome {
             })
         }
         QueueAction::List => answer(&request, async |shard, caller| {
-            inspection::catch_up(shard).await;
+            catch_up(shard).await;
             Ok(QueueReply::Listed(inspection::list(shard, caller)))
         }),
     }

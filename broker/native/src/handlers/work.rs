@@ -9,9 +9,10 @@ use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::queues::error::QueueError;
 use ringlog_broker_engine::queues::registry::Queues;
 use ringlog_broker_engine::queues::worker::Worker;
-use ringlog_broker_engine::queues::{self, Piece, Refused, SettleSink};
+use ringlog_broker_engine::queues::{self, Piece, Refused, Role, SettleSink};
 use ringlog_broker_engine::shard::acks::AckSink;
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_protocol::frame::{GUEST, SOLE};
 use ringlog_protocol::limits::MAX_JOBS;
 use ringlog_protocol::messages::{self, JobOutcome, JobRange, Jobs, Settle, Settled, Want, Work};
 use ringlog_protocol::{ErrorCode, Kind};
@@ -30,12 +31,21 @@ pub const FILE: &str = file!();
 pub fn handle(request: Request<'_>) -> Outcome {
     let Work { group, lock_ms } = request.message()?;
     let (reader, group) = (request.reader()?, request.require(group)?);
+    let role = match request.header.flags {
+        0 => Role::Consumer,
+        SOLE => Role::Sole,
+        GUEST => Role::Guest,
+        flags => {
+            return Err(request
+                .refuse_with(ErrorCode::InvalidConfig, &format!("a worker cannot have the flags {flags}")));
+        }
+    };
     check_room(&request)?;
     let (shard, session, id) = (request.shard.clone(), request.session.clone(), request.number());
     let working = Rc::new(Working::default());
     let flow = Flow::Jobs(Rc::clone(&working));
     let task = spawn(async move {
-        if let Err(error) = deliver(&shard, &session, (id, &working), (reader, group, lock_ms)).await {
+        if let Err(error) = deliver(&shard, &session, (id, &working), (reader, group, lock_ms, role)).await {
             working.worker.get().inspect(|worker| worker.leave());
             session.refuse(id, &error);
         }
@@ -50,10 +60,11 @@ async fn deliver(
     shard: &Shard,
     session: &Session,
     (id, working): (u32, &Working),
-    (reader, group, lock_ms): (Reader, Allowed<to::UseGroup, String>, u32),
+    (reader, group, lock_ms, role): (Reader, Allowed<to::UseGroup, String>, u32, Role),
 ) -> Result<(), QueueError> {
     let queues = shard.offered::<Queues>().ok_or(ErrorKind::ShuttingDown)?;
-    let worker = Worker::join(&queues, reader, group, (lock_ms > 0).then_some(lock_ms.into())).await?;
+    let worker =
+        Worker::join(&queues, reader, group, ((lock_ms > 0).then_some(lock_ms.into()), role)).await?;
     let worker = working.worker.get_or_init(|| worker);
     session.reply(Kind::Working, id, 0, &messages::Working { lock_ms: worker.lock_ms() as u32 });
     loop {
@@ -89,6 +100,9 @@ pub fn handle_settle(request: Request<'_>) -> Outcome {
         return Err(request.refuse_with(ErrorCode::LockLost, &message));
     };
     worker.check().map_err(|error| request.refuse(error))?;
+    if request.header.flags & GUEST != 0 {
+        worker.retire();
+    }
     let (mut refused, mut waits) = (Vec::new(), false);
     for (index, (JobRange { first, count, deliveries }, outcome)) in (0..).zip(&ranges) {
         let (outcome, reason) = match outcome {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
-use ringlog_broker_base::metadata::topic_config::{ReplicaSettings, is_of_mirror};
+use ringlog_broker_base::metadata::topic_config::{ReplicaSettings, is_set_by_broker};
 use ringlog_broker_http::describe::has_code;
 use ringlog_client::access::{Entity, Rate, Rule};
 use ringlog_client::{Admin, AdminError, ErrorCode, block_on};
@@ -47,7 +47,7 @@ pub fn read(admin: &Admin) -> Result<Present, Failure> {
         present.hidden.push(Kind::Topics);
     }
     for topic in listed.into_iter().filter(|topic| !is_reserved(&topic.name)) {
-        let settings = topic.config.into_iter().filter(|(key, _)| !is_of_mirror(key)).collect();
+        let settings = topic.config.into_iter().filter(|(key, _)| !is_set_by_broker(key)).collect();
         let partitions = topic.partitions.len() as u32;
         let replicas = ReplicaSettings::of(&settings).replicas.unwrap_or(1);
         present.topics.insert(topic.name, PresentTopic { partitions, replicas, settings });

@@ -9,6 +9,7 @@ mod folders;
 mod followed;
 mod full_disks;
 mod full_starts;
+mod gateways;
 mod growing;
 mod kafka;
 mod levels;

@@ -3,6 +3,8 @@
 mod certificates;
 mod connecting;
 mod defaults;
+mod gateway_requests;
+mod gateways;
 mod hidden_topics;
 mod kafka_requests;
 mod listeners;
@@ -22,7 +24,7 @@ mod tokens;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use ringlog_broker::config::{BrokerConfig, KafkaConfig, Mode, SecurityConfig};
+use ringlog_broker::config::{BrokerConfig, KafkaConfig, Mode, Port, SecurityConfig};
 use ringlog_client::{Client, ClientBuilder, Login, Tls};
 use ringlog_kafka::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use ringlog_protocol::Kind;
@@ -89,6 +91,10 @@ struct Secured {
 
 impl Secured {
     async fn start(disk: SimDisk) -> Secured {
+        Secured::start_with(disk, Vec::new()).await
+    }
+
+    async fn start_with(disk: SimDisk, further_ports: Vec<Port>) -> Secured {
         write_secrets("127.0.0.1").await;
         let security = SecurityConfig {
             tls: Some(Mode::Optional),
@@ -102,7 +108,7 @@ impl Secured {
             ..required()
         };
         let kafka = Some(KafkaConfig::on(ADDRESS));
-        let node = SimNode::start_as(BrokerConfig { kafka, security, ..config() }, 2).await;
+        let node = SimNode::start_as(BrokerConfig { kafka, security, further_ports, ..config() }, 2).await;
         let admin = client_of("admin").connect([node.address.to_string()]).await.unwrap();
         admin.admin().set_password("alice", PASSWORD.as_bytes(), Duration::ZERO).await.unwrap();
         let secured = Secured { node, admin, disk };
@@ -165,6 +171,15 @@ fn run_prepared(prepare: Prepare<'_>, test: &dyn Test<Secured>) {
     prepare(&simulation);
     let whole = async { test.run(&Secured::start(simulation.disk()).await).await };
     simulation.run(timeout(5 * LIFETIME, whole)).expect("it ends");
+}
+
+/// Runs a test on a node that also listens for AMQP, MQTT and STOMP.
+fn run_with_gateways(mutants: &[&'static str], test: impl AsyncFn(&Secured)) {
+    simulate(mutants, async |simulation| {
+        let secured =
+            Secured::start_with(simulation.disk(), crate::gateway_clients::ports(ADDRESS.ip())).await;
+        timeout(5 * LIFETIME, test(&secured)).await.expect("it ends");
+    });
 }
 
 /// Runs a test that starts its own nodes. It must pass, and fail with each of the mutants.

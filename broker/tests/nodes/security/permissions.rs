@@ -6,9 +6,10 @@ use std::pin::Pin;
 use ringlog_broker::config::PROTOCOLS;
 use ringlog_security::access::Operation::*;
 
+use super::gateway_requests::{OfAmqp, OfMqtt, OfStomp};
 use super::kafka_requests::Kafka;
 use super::native_requests::Native;
-use super::{Right, Secured, run};
+use super::{Right, Secured, run, run_with_gateways};
 
 /// A reply.
 pub struct Answer {
@@ -35,6 +36,8 @@ pub trait Requests {
     const NAME: &str;
     /// Mutants that its table finds.
     const MUTANTS: &[&str];
+    /// It needs a listener that a node has not by default.
+    const IS_GATEWAY: bool = false;
     type Client;
 
     /// The kinds of all requests that the broker answers after a login.
@@ -67,7 +70,7 @@ fn attempts(rights: &[Right]) -> impl Iterator<Item = Vec<Right>> {
 }
 
 fn check<P: Requests>() {
-    run(P::MUTANTS, async |secured| {
+    let test = async |secured: &Secured| {
         let mut wrong = Vec::new();
         for round in 0..2 {
             let (mut client, rows) = P::begin(secured, round).await;
@@ -85,7 +88,8 @@ fn check<P: Requests>() {
             }
         }
         assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    });
+    };
+    if P::IS_GATEWAY { run_with_gateways(P::MUTANTS, test) } else { run(P::MUTANTS, test) }
 }
 
 macro_rules! protocols {
@@ -107,4 +111,4 @@ macro_rules! protocols {
     };
 }
 
-protocols!(native: Native, kafka: Kafka);
+protocols!(native: Native, kafka: Kafka, amqp: OfAmqp, mqtt: OfMqtt, stomp: OfStomp);

@@ -50,7 +50,8 @@ impl Controller {
     }
 
     pub(in crate::control) fn bytes_of_groups(&self) -> usize {
-        bytes_of(self.metadata().cluster.groups.iter().map(|(name, group)| (name.as_str(), group)))
+        let cluster = &self.metadata().cluster;
+        bytes_of(cluster.groups.iter().map(|(name, group)| (name.as_str(), group)), &cluster.settings)
     }
 
     /// Gives each partition of a topic these logs, unless they have them. The logs stay as long as the topic.

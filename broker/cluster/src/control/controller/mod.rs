@@ -278,14 +278,22 @@ impl Controller {
         Ok(())
     }
 
-    /// Changes the settings of a node that is alone.
-    pub async fn change_settings(&self, changes: &[(String, Option<String>)]) -> Result<(), TopicError> {
+    /// Changes the settings of a node that is alone. False: the keys of `seen` have other values.
+    pub async fn change_settings(
+        &self,
+        seen: &[(String, Option<String>)],
+        changes: &[(String, Option<String>)],
+    ) -> Result<bool, TopicError> {
         let _turn = self.take_turn().await?;
+        if !settings::are_as(&self.metadata().cluster.settings, seen) {
+            return Ok(false);
+        }
         let mut cluster = self.metadata.borrow().cluster.clone();
         settings::change(&mut cluster.settings, changes);
         let changed = Arc::new(Settings(cluster.settings.clone()));
         self.store_cluster(cluster, Space::Reserved).await?;
-        Ok(self.change_shards(TopicChange::Settings(changed)).await?)
+        self.change_shards(TopicChange::Settings(changed)).await?;
+        Ok(true)
     }
 
     /// Adds partitions to topics. Those that can have more get them together.

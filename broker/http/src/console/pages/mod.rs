@@ -2,6 +2,7 @@
 
 pub mod access;
 mod audit;
+pub mod gateways;
 mod group;
 pub mod groups;
 pub mod jump;

@@ -1,0 +1,53 @@
+//! The entries of gateways in the metadata: texts that all cores of all nodes have. Gateways give them their
+//! meaning. Keys are without their prefix here.
+
+use std::rc::Rc;
+
+use ringlog_broker_base::cores::HOME_SHARD;
+use ringlog_broker_cluster::inside::Inside;
+use ringlog_replication::cluster::settings::ROUTING;
+
+use super::access::Allowed;
+use super::error::TopicError;
+use super::permissions::to;
+use crate::shard::state::Shard;
+
+/// Keys and their values. `None`: there is no such entry.
+pub type Entries = Vec<(String, Option<String>)>;
+
+/// Waits until this node has the changes of the metadata that any node has confirmed.
+pub async fn catch_up(shard: &Shard) {
+    if shard.replicas().is_some() {
+        shard.cores().call(HOME_SHARD, async |home: Rc<Shard>| home.decider().catch_up().await).await;
+    }
+}
+
+/// A number that grows when entries may have changed.
+pub fn version(shard: &Shard) -> u64 {
+    shard.settings_version()
+}
+
+/// Waits until [`version`] grows.
+pub fn changed(shard: &Shard) -> impl Future<Output = ()> + use<> {
+    shard.settings_changed()
+}
+
+/// Visits all entries, in the order of their keys.
+pub fn visit(shard: &Shard, mut visit: impl FnMut(&str, &str)) {
+    shard.with_settings(|settings| settings.under(ROUTING).for_each(|(key, value)| visit(key, value)));
+}
+
+/// Makes all of these changes, and all cores of this node know them then. False: nothing was changed, because
+/// an entry is not as `seen` says.
+pub async fn replace(
+    shard: &Shard,
+    _: Allowed<to::ChangeEntries>,
+    seen: Entries,
+    changes: Entries,
+) -> Result<bool, TopicError> {
+    let stored =
+        |all: Entries| all.into_iter().map(|(key, value)| (format!("{ROUTING}{key}"), value)).collect();
+    let (seen, changes) = (stored(seen), stored(changes));
+    let replace = async move |home: Rc<Shard>| home.decider().replace_entries(seen, changes).await;
+    shard.cores().call(HOME_SHARD, replace).await.unwrap_or(Err(TopicError::Stopping))
+}

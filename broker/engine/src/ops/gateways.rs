@@ -1,0 +1,108 @@
+//! What a gateway needs to know about the cluster: which nodes run, and the way to them.
+
+use std::io;
+use std::rc::Rc;
+
+use ringlog_broker_base::cores::inner::InnerPort;
+use ringlog_broker_base::cores::{Cores, HOME_SHARD};
+use ringlog_broker_base::limits::PEER_CONNECT_WITHIN;
+use ringlog_broker_base::net::stream::Stream;
+use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::replica::inner_clients::opening_for;
+use ringlog_broker_cluster::replica::packets::read_first;
+use ringlog_reactor::net::TcpStream;
+use ringlog_reactor::timeout;
+use ringlog_replication::levels;
+use ringlog_replication::packet::Packet;
+use serde::{Deserialize, Serialize};
+
+use crate::shard::state::Shard;
+
+/// The time from one start of a node to its end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Run {
+    pub node: u32,
+    /// The number of the start.
+    pub start: u64,
+}
+
+impl Run {
+    /// That of this process.
+    pub fn own(shard: &Shard) -> Run {
+        Run { node: shard.node().number, start: shard.node().start }
+    }
+
+    /// Whether the node has started again, is offline, or was removed. This node's metadata may be too old to
+    /// know a new node, so [catch up](super::entries::catch_up) before you act on that.
+    pub fn has_ended(self, shard: &Shard) -> bool {
+        match shard.replicas() {
+            Some(replicas) if self.node != shard.node().number => {
+                replicas.cluster().nodes.get(&self.node).is_none_or(|node| {
+                    node.info.generation > self.start || node.info.generation == self.start && node.is_fenced
+                })
+            }
+            _ => self != Run::own(shard),
+        }
+    }
+}
+
+/// Whether this node may serve the clients of gateways. A cluster needs a feature level for them.
+pub fn are_possible(shard: &Shard) -> bool {
+    shard.replicas().is_none_or(|replicas| replicas.cluster().level >= levels::GATEWAYS)
+}
+
+/// Whether this node does the chores of these protocols for all: no node with a lower number runs and listens
+/// for one of them. A node that is cut off does none.
+pub fn is_in_charge(shard: &Shard, protocols: &[&str]) -> bool {
+    let Some(replicas) = shard.replicas() else { return true };
+    let is_meant = |key: &String| key.split('.').next().is_some_and(|protocol| protocols.contains(&protocol));
+    let cluster = replicas.cluster();
+    let mut earlier = cluster.nodes.range(..shard.node().number).map(|(_, node)| node);
+    shard.has_contact() && !earlier.any(|node| !node.is_fenced && node.info.listeners.keys().any(is_meant))
+}
+
+/// Whether a topic exists, also if this node could not create its replicas.
+pub fn has_topic(shard: &Shard, id: u64) -> bool {
+    match shard.replicas() {
+        Some(replicas) => replicas.cluster().topics.contains_key(&id),
+        None => shard.topics().borrow().find(id).is_some(),
+    }
+}
+
+fn stopping() -> io::Error {
+    io::Error::other("this broker stops")
+}
+
+/// A connection of an inner client to this node. The native protocol begins on it.
+pub fn connect_here(cores: &Cores, caller: Caller) -> io::Result<Stream> {
+    let [own, other] = TcpStream::pair((caller.address, 0).into())?;
+    cores.pass_on(HOME_SHARD, other.into(), |offers, stream| (offers.get::<InnerPort>().0)(stream, caller));
+    Ok(own.into())
+}
+
+/// A connection of an inner client to another node, through its port for nodes.
+pub async fn connect_to(cores: &Cores, node: u32, caller: &Caller) -> io::Result<Stream> {
+    let opening = opening_for(caller);
+    let find = async move |home: Rc<Shard>| {
+        Some((home.replicas()?.route_to(node, &opening).await, home.security().node().connector()))
+    };
+    let (route, tls) = cores.call(HOME_SHARD, find).await.flatten().ok_or_else(stopping)?;
+    let mut failure = None;
+    for address in route.addresses {
+        let connect = async {
+            let stream = Stream::connect(address, tls.clone()).await?;
+            stream.send(vec![route.opening.clone().into()]).await?;
+            match read_first(&stream).await? {
+                Packet::Welcome { .. } => Ok(stream),
+                Packet::Refused { reason } => Err(io::Error::other(reason)),
+                _ => Err(io::Error::other("its answer is not that of a node")),
+            }
+        };
+        match timeout(PEER_CONNECT_WITHIN, connect).await.unwrap_or_else(|late| Err(io::Error::other(late))) {
+            Ok(stream) => return Ok(stream),
+            Err(error) => failure = failure.or(Some(error)),
+        }
+    }
+    Err(failure.unwrap_or_else(|| io::Error::other("its address is not known")))
+}

@@ -1,0 +1,52 @@
+//! Internal to Ringlog: the API of this crate changes without notice.
+//!
+//! What the listeners for AMQP, MQTT and STOMP share. Their clients know no leaders. So a connection stays
+//! where it arrives, and its core reaches all partitions with the client library: the *inner client*. That
+//! acts as the node, after `user` has checked the permissions and quotas of the real client.
+//!
+//! # Map
+//! - `greeting`: the first packets and the login, on shard 0. `websocket` upgrades a connection there.
+//! - `wire`: a connection on its core. `input` has its received bytes.
+//! - `state`: the inner client and the rest of what the connections of a core share.
+//! - `sending`: records on their way to stable storage.
+//! - `routing`: exchanges, queues and bindings, for AMQP and STOMP. `filters` matches names with wildcards.
+//!
+//! # Invariant
+//! A client learns that a message is stored only from `Sending::next`, which waits for all its records.
+//! Tested by `a_confirm_waits_for_each_queue_of_its_message`.
+#![forbid(unsafe_code)]
+#![allow(missing_docs, reason = "it has no users outside of the broker")]
+
+pub mod filters;
+pub mod greeting;
+pub mod input;
+pub mod limits;
+pub mod refusal;
+pub mod routing;
+pub mod sending;
+pub mod state;
+pub mod user;
+mod websocket;
+pub mod wire;
+
+use std::rc::Rc;
+
+use ringlog_broker_base::config::{AMQP, NodeConfig, STOMP};
+use ringlog_broker_base::cores::HOME_SHARD;
+use ringlog_broker_base::cores::call::Offers;
+use ringlog_broker_base::cores::listings::Listings;
+
+/// Adds what gateways share to the offers of a core, if the node has one.
+pub fn add_state(offers: &mut Offers, config: &NodeConfig) {
+    let listings = Rc::<Listings>::default();
+    offers.add(listings.clone());
+    if !config.has_gateways() {
+        return;
+    }
+    let gateway = state::Gateway::new(&offers.get());
+    offers.add(gateway.clone());
+    if gateway.shard.index() == HOME_SHARD && (config.listens_for(&AMQP) || config.listens_for(&STOMP)) {
+        ringlog_reactor::spawn(routing::chores::run(Rc::clone(&gateway))).detach();
+        listings.add(move |caller, listing| routing::listing::extend(&gateway, caller, listing));
+    }
+}

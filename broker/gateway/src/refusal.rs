@@ -1,0 +1,65 @@
+//! Why a gateway does not do what its client asks for. Each protocol has its own codes for the causes.
+
+use std::fmt;
+
+use ringlog_broker_engine::ops::access::Denied;
+use ringlog_broker_engine::ops::error::{ErrorKind, HasKind, TopicError};
+use ringlog_broker_engine::queues::error::QueueError;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// The client lacks a permission.
+    Denied,
+    NotFound,
+    /// The queue belongs to another connection.
+    Locked,
+    /// The request does not fit what exists, or a limit.
+    Conflict,
+    /// The queue has the most messages, and refuses further ones.
+    Full,
+    /// The broker cannot do it now, or does not know whether it was done.
+    Unavailable,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refusal {
+    pub cause: Cause,
+    /// For people.
+    pub words: String,
+}
+
+impl Cause {
+    pub fn because(self, words: impl fmt::Display) -> Refusal {
+        Refusal { cause: self, words: words.to_string() }
+    }
+
+    fn of(kind: ErrorKind) -> Cause {
+        match kind {
+            ErrorKind::TopicDenied | ErrorKind::GroupDenied | ErrorKind::ClusterDenied => Cause::Denied,
+            ErrorKind::UnknownTopic | ErrorKind::UnknownGroup => Cause::NotFound,
+            ErrorKind::InvalidConfig
+            | ErrorKind::InvalidTopicName
+            | ErrorKind::InvalidPartitionCount
+            | ErrorKind::GroupInUse => Cause::Conflict,
+            _ => Cause::Unavailable,
+        }
+    }
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.words)
+    }
+}
+
+macro_rules! from {
+    ($($error:ty),*) => {
+        $(impl From<$error> for Refusal {
+            fn from(error: $error) -> Refusal {
+                Cause::of(error.kind()).because(error)
+            }
+        })*
+    };
+}
+
+from!(Denied, TopicError, QueueError);

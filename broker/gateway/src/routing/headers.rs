@@ -1,0 +1,29 @@
+//! The headers in which a record has the properties of a message. All values are text.
+
+use bytes::Bytes;
+
+/// The names of all of them begin with this.
+pub const PREFIX: &str = "amqp.";
+/// The exchange to which it was published. Its routing key is the key of the record.
+pub const EXCHANGE: &str = "amqp.exchange";
+pub const CONTENT_TYPE: &str = "amqp.content-type";
+pub const CONTENT_ENCODING: &str = "amqp.content-encoding";
+pub const DELIVERY_MODE: &str = "amqp.delivery-mode";
+pub const PRIORITY: &str = "amqp.priority";
+pub const CORRELATION_ID: &str = "amqp.correlation-id";
+pub const REPLY_TO: &str = "amqp.reply-to";
+/// Its time to live, in milliseconds after the timestamp of the record.
+pub const EXPIRATION: &str = "amqp.expiration";
+pub const MESSAGE_ID: &str = "amqp.message-id";
+pub const TIMESTAMP: &str = "amqp.timestamp";
+pub const TYPE: &str = "amqp.type";
+pub const USER_ID: &str = "amqp.user-id";
+pub const APP_ID: &str = "amqp.app-id";
+pub const CLUSTER_ID: &str = "amqp.cluster-id";
+/// The one that is no text: a table of AMQP with those headers of the application that are no strings.
+pub const TYPED: &str = "amqp.typed";
+
+/// The number in a header.
+pub fn number<T: std::str::FromStr>(value: Option<&Bytes>) -> Option<T> {
+    str::from_utf8(value?).ok()?.parse().ok()
+}

@@ -1,0 +1,134 @@
+//! Takes a message to its queues.
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+use ringlog_broker_engine::ops::entries::catch_up;
+use ringlog_broker_engine::ops::permissions::to;
+use ringlog_client::{Header, Record};
+use ringlog_reactor::now;
+
+use super::entries::Queue;
+use super::headers::{self, PRIORITY};
+use super::names::topic_of;
+use super::queues::Visitor;
+use crate::limits::LENGTH_TRUSTED_FOR;
+use crate::refusal::{Cause, Refusal};
+use crate::sending::Sending;
+
+/// A message as its records have it.
+#[derive(Clone, Debug, Default)]
+pub struct Message {
+    /// Its routing key.
+    pub key: Option<Bytes>,
+    pub headers: Vec<Header>,
+    pub body: Bytes,
+}
+
+impl Message {
+    pub fn add(&mut self, name: &str, value: impl Into<Bytes>) {
+        self.headers.push(Header { name: name.to_owned(), value: Some(value.into()) });
+    }
+
+    /// What it counts for limits and quotas.
+    pub fn bytes(&self) -> usize {
+        let of_header = |header: &Header| header.name.len() + header.value.as_ref().map_or(0, Bytes::len);
+        self.key.as_ref().map_or(0, Bytes::len)
+            + self.body.len()
+            + self.headers.iter().map(of_header).sum::<usize>()
+    }
+
+    pub fn into_record(self) -> Record {
+        let record = self.key.into_iter().fold(Record::new(self.body), Record::key);
+        self.headers.into_iter().fold(record, |record, Header { name, value }| match value {
+            Some(value) => record.header(name, value),
+            None => record.null_header(name),
+        })
+    }
+}
+
+impl Visitor<'_> {
+    /// Checks that the client may publish to an exchange, and finds the queues. `may_lag` is asked if there
+    /// is none: whether the metadata may be older than the message.
+    pub async fn route(
+        self,
+        exchange: &str,
+        (keys, headers): (&[&str], &[Header]),
+        may_lag: impl FnOnce() -> bool,
+    ) -> Result<Vec<Rc<Queue>>, Refusal> {
+        let Visitor { gateway, user, vhost } = self;
+        if exchange.is_empty() {
+            for full in keys.iter().map(|key| vhost.full(key)) {
+                match gateway.catalog().queue(&full) {
+                    Some(queue) => self.check::<to::Produce>(queue)?,
+                    None => user.check::<to::Produce>(("", &topic_of(&full)))?,
+                }
+            }
+        } else if self.exchange::<to::Produce>(exchange).await?.internal {
+            return Err(Cause::Denied
+                .because(format!("cannot publish to internal exchange '{exchange}' in vhost '{vhost}'")));
+        }
+        let find = || {
+            let mut queues = gateway.catalog().route((vhost, exchange), keys, headers);
+            queues.retain(|queue| gateway.has_queue(queue));
+            queues
+        };
+        match find() {
+            none if none.is_empty() && may_lag() => Box::pin(catch_up(&gateway.shard)).await,
+            queues => return Ok(queues),
+        }
+        Ok(find())
+    }
+}
+
+impl<T> Sending<T> {
+    /// Sends a message to these queues. One that is full makes it fail, and the others still get it.
+    pub async fn publish(&self, queues: &[Rc<Queue>], message: Message) {
+        let mut open = Vec::with_capacity(queues.len());
+        for queue in queues {
+            match queue.options.max_length.filter(|_| queue.options.refuses) {
+                Some(most) if let Err(refusal) = Box::pin(self.take_place(queue, most)).await => {
+                    self.fail(refusal)
+                }
+                _ => open.push(&**queue),
+            }
+        }
+        self.enqueue(open, message).await;
+    }
+
+    /// Sends a message to these queues, whatever their lengths are.
+    pub async fn enqueue(&self, queues: Vec<&Queue>, message: Message) {
+        let priority = message.headers.iter().rfind(|header| header.name == PRIORITY);
+        let priority: u8 = headers::number(priority.and_then(|header| header.value.as_ref())).unwrap_or(0);
+        let bytes = message.bytes();
+        for (queue, record) in queues.iter().zip(std::iter::repeat_n(message.into_record(), queues.len())) {
+            let record = match queue.options.max_priority {
+                0 => record,
+                most => record.partition(priority.min(most).into()),
+            };
+            self.send((&queue.topic, Some(queue.topic_id)), record, bytes).await;
+        }
+    }
+
+    /// Counts one more message for a queue with this limit. The leader is asked only when the known room is
+    /// used up or old, so publishers on several cores can exceed the limit together.
+    async fn take_place(&self, queue: &Queue, most: u64) -> Result<(), Refusal> {
+        let all = &self.gateway().room_in_queues;
+        let take = || {
+            let mut all = all.borrow_mut();
+            let (room, _) =
+                all.get_mut(&queue.topic_id).filter(|(_, asked)| now() - *asked < LENGTH_TRUSTED_FOR)?;
+            room.checked_sub(1).map(|less| *room = less)
+        };
+        if take().is_none() {
+            self.drained().await;
+            let waiting = self.gateway().measure(queue, false).await?.waiting;
+            all.borrow_mut().retain(|_, (_, asked)| now() - *asked < LENGTH_TRUSTED_FOR);
+            all.borrow_mut().insert(queue.topic_id, (most.saturating_sub(waiting), now()));
+            take().ok_or_else(|| {
+                Cause::Full.because(format!("queue '{}' has its {most} messages", queue.local_name()))
+            })?;
+        }
+        Ok(())
+    }
+}

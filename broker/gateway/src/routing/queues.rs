@@ -1,0 +1,366 @@
+//! Declares, finds, purges and deletes queues for a client.
+//!
+//! A queue gets its topic first, then its group, and last its entry. It loses them in the same order, and
+//! exists while it has all three. So after a crash in between, the next declaration completes it, and never
+//! brings back deleted messages.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use ringlog_broker_base::metadata::group_config::{
+    DEAD_LETTER_TOPIC, DELIVERIES, MOST_WAITING, SINGLE_ACTIVE, TTL, TTL_HEADER, WINDOW,
+};
+use ringlog_broker_base::metadata::topic::Topic;
+use ringlog_broker_base::metadata::topic_config::{QUEUE_NAME, RETENTION_CONSUMED, RETENTION_QUEUES};
+use ringlog_broker_base::security::typed_acls::EXCHANGE_PREFIX;
+use ringlog_broker_engine::ops::entries::{self, Entries, catch_up};
+use ringlog_broker_engine::ops::gateways::Run;
+use ringlog_broker_engine::ops::owners::named;
+use ringlog_broker_engine::ops::permissions::{Action, to};
+use ringlog_broker_engine::queues::declared::{self, Measure};
+use ringlog_protocol::internal_topics::AMQP_DEAD_TOPIC;
+use ringlog_protocol::limits::MAX_BATCH_BYTES;
+use ringlog_reactor::{now, sleep};
+
+use super::entries::{Destination, Options, Owner, QUEUE, Queue, json};
+use super::headers::EXPIRATION;
+use super::names::{self, Vhost, topic_of};
+use crate::limits::{MAX_UNACKNOWLEDGED, OLD_OWNER_AWAITED_FOR};
+use crate::refusal::{Cause, Refusal};
+use crate::state::Gateway;
+use crate::user::{Rate, User};
+
+/// A change is tried so often while others change the same entry.
+pub(super) const ATTEMPTS: usize = 8;
+
+pub(super) fn contended(name: &str) -> Refusal {
+    Cause::Unavailable.because(format!("other clients change '{name}' at the same time; try again"))
+}
+
+/// Refuses a second declaration with other arguments, in RabbitMQ's words: programs look for them.
+pub(super) fn check_equivalent(
+    what: &str,
+    vhost: &Vhost,
+    [new, old]: [Vec<(&str, String)>; 2],
+) -> Result<(), Refusal> {
+    let Some(((key, new), (_, old))) = new.iter().zip(&old).find(|(new, old)| new != old) else {
+        return Ok(());
+    };
+    Err(Cause::Conflict.because(format!(
+        "inequivalent arg '{key}' for {what} in vhost '{vhost}': received '{new}' but current is '{old}'"
+    )))
+}
+
+/// A client in its virtual host.
+#[derive(Clone, Copy)]
+pub struct Visitor<'a> {
+    pub gateway: &'a Gateway,
+    pub user: &'a User,
+    pub vhost: &'a Vhost,
+}
+
+impl Gateway {
+    /// Whether a queue has its topic and its group.
+    pub fn has_queue(&self, queue: &Queue) -> bool {
+        declared::exists(&self.shard, &queue.topic, queue.topic_id)
+    }
+
+    /// The queue with this full name, as this core knows it.
+    pub fn queue(&self, full: &str) -> Option<Rc<Queue>> {
+        self.catalog().queue(full).filter(|queue| self.has_queue(queue)).cloned()
+    }
+
+    /// Changes entries. False: those in `seen` have changed, and this node knows that now.
+    pub(super) async fn replace(&self, seen: Entries, changes: Entries) -> Result<bool, Refusal> {
+        let is_done = entries::replace(&self.shard, self.as_node(()), seen, changes).await?;
+        if !is_done {
+            catch_up(&self.shard).await;
+        }
+        Ok(is_done)
+    }
+
+    /// The messages and consumers of a queue. With `is_use`, its `x-expires` begins again.
+    pub async fn measure(&self, queue: &Queue, is_use: bool) -> Result<Measure, Refusal> {
+        Ok(declared::measure(&self.shard, self.as_node(&*queue.topic), queue.topic_id, is_use).await?)
+    }
+
+    /// Deletes a queue with its bindings, unless another one has its name by now.
+    pub async fn remove_queue(&self, queue: &Queue) -> Result<(), Refusal> {
+        declared::delete(&self.shard, self.as_node(&*queue.topic), queue.topic_id).await?;
+        self.room_in_queues.borrow_mut().remove(&queue.topic_id);
+        self.remove_entry(queue).await
+    }
+
+    /// Removes the entry and the bindings of a queue that has no topic or no group.
+    pub(super) async fn remove_entry(&self, queue: &Queue) -> Result<(), Refusal> {
+        let destination = Destination::Queue(queue.name.clone());
+        for _ in 0..ATTEMPTS {
+            let (seen, mut changes) = {
+                let catalog = self.catalog();
+                if catalog
+                    .queue(&queue.name)
+                    .is_some_and(|now| now.topic_id != queue.topic_id || self.has_queue(now))
+                {
+                    return Ok(());
+                }
+                (
+                    catalog.seen(format!("{QUEUE}{}", queue.name)),
+                    catalog.removals(|binding| binding.to == destination),
+                )
+            };
+            changes.extend(seen.1.as_ref().map(|_| (seen.0.clone(), None)));
+            // The last round finds the bindings that were added during the one before.
+            if changes.is_empty() {
+                return Ok(());
+            }
+            self.replace(vec![seen], changes).await?;
+        }
+        Err(contended(&queue.name))
+    }
+
+    /// Gives a queue its topic and its group. Returns the id of the topic. `may_adopt` checks a client
+    /// that would get the records of an existing topic.
+    async fn provide(
+        &self,
+        queue: &Queue,
+        may_adopt: impl Fn() -> Result<(), Refusal>,
+    ) -> Result<u64, Refusal> {
+        let Queue { name, topic, options, .. } = queue;
+        let (wanted, usual) = settings_of_group(options);
+        if options.dead_letter_exchange.is_some() {
+            self.provide_dead_letters().await?;
+        }
+        let ack = if options.durable { "disk" } else { "memory" };
+        let topic =
+            self.provide_consumed_topic(topic, (name, u32::from(options.max_priority) + 1, ack)).await?;
+        match topic.config.get(QUEUE_NAME) {
+            None => may_adopt()?,
+            Some(owner) if owner == name => {}
+            Some(_) => {
+                return Err(
+                    Cause::Locked.because(format!("the topic `{}` belongs to another queue", topic.name))
+                );
+            }
+        }
+        if options.max_priority > 0
+            && (!topic.config.contains_key(QUEUE_NAME) || topic.partitions <= options.max_priority.into())
+        {
+            return Err(Cause::Conflict
+                .because(format!("the topic `{}` exists, so its queue can have no priorities", topic.name)));
+        }
+        let id = topic.id;
+        declared::create(&self.shard, self.as_node(topic), wanted, usual).await?;
+        Ok(id)
+    }
+
+    /// A topic that keeps its records until the group with its name has done them, and no longer.
+    async fn provide_consumed_topic(
+        &self,
+        name: &str,
+        (queue, partitions, ack): (&str, u32, &str),
+    ) -> Result<Arc<Topic>, Refusal> {
+        let settings = [
+            (QUEUE_NAME, queue),
+            (RETENTION_QUEUES, name),
+            (RETENTION_CONSUMED, "true"),
+            ("retention.ms", "-1"),
+            ("segment.bytes", "67108864"),
+            ("max.message.bytes", &MAX_BATCH_BYTES.to_string()),
+            ("ack", ack),
+        ];
+        self.provide_topic(name, partitions, &settings).await
+    }
+
+    /// The queue in which dead messages wait for their exchange. One node at a time routes them, so they keep
+    /// their order.
+    async fn provide_dead_letters(&self) -> Result<(), Refusal> {
+        let topic = self.provide_consumed_topic(AMQP_DEAD_TOPIC, (AMQP_DEAD_TOPIC, 1, "disk")).await?;
+        let settings = [(DELIVERIES, "-1"), (SINGLE_ACTIVE, "true")]
+            .map(|(key, value)| (key.to_owned(), value.to_owned()));
+        Ok(declared::create(&self.shard, self.as_node(topic), BTreeMap::new(), settings.into()).await?)
+    }
+}
+
+/// The settings that the options of a queue need, and those that a new group gets besides.
+fn settings_of_group(options: &Options) -> (BTreeMap<String, String>, BTreeMap<String, String>) {
+    let number = |value: Option<u64>| value.map(|value| value.to_string());
+    let wanted = [
+        (TTL, number(options.ttl_ms)),
+        (MOST_WAITING, number(options.max_length.filter(|_| !options.refuses))),
+        (DELIVERIES, number(options.delivery_limit.map(|limit| limit.saturating_add(1).into()))),
+        (SINGLE_ACTIVE, options.single_active.then(|| "true".to_owned())),
+        (DEAD_LETTER_TOPIC, options.dead_letter_exchange.as_ref().map(|_| AMQP_DEAD_TOPIC.to_owned())),
+    ];
+    let usual = [
+        (DELIVERIES, "-1".to_owned()),
+        (WINDOW, MAX_UNACKNOWLEDGED.to_string()),
+        (TTL_HEADER, EXPIRATION.to_owned()),
+    ];
+    let wanted = wanted.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?)));
+    (wanted.collect(), usual.map(|(key, value)| (key.to_owned(), value)).into())
+}
+
+impl Visitor<'_> {
+    fn is_owner(self, queue: &Queue) -> bool {
+        queue.owner.is_some_and(|owner| owner.connection == self.user.connection)
+    }
+
+    /// Checks a permission for the topic or the group of a queue.
+    pub fn check<A: Action>(self, queue: &Queue) -> Result<(), Refusal> {
+        if queue.named_by_broker && self.is_owner(queue) {
+            Ok(())
+        } else {
+            self.user.check::<A>(("", &queue.topic))
+        }
+    }
+
+    /// Checks the permissions to take the messages of a queue.
+    pub fn check_reader(self, queue: &Queue) -> Result<(), Refusal> {
+        self.check::<to::Consume>(queue).and_then(|()| self.check::<to::UseGroup>(queue))
+    }
+
+    fn check_owner(self, queue: &Queue) -> Result<(), Refusal> {
+        if queue.owner.is_none() || self.is_owner(queue) { Ok(()) } else { Err(self.locked(queue)) }
+    }
+
+    fn locked(self, queue: &Queue) -> Refusal {
+        let (name, vhost) = (queue.local_name(), self.vhost);
+        Cause::Locked
+            .because(format!("cannot obtain exclusive access to locked queue '{name}' in vhost '{vhost}'"))
+    }
+
+    /// The queue with this name, if the client may do `A` with its topic. The permission comes first, so a
+    /// refusal does not show whether the queue exists.
+    pub async fn queue<A: Action>(self, name: &str) -> Result<Rc<Queue>, Refusal> {
+        let full = self.vhost.full(name);
+        if self.gateway.queue(&full).is_none() {
+            // Another node may just have declared it.
+            catch_up(&self.gateway.shard).await;
+        }
+        let Some(queue) = self.gateway.queue(&full) else {
+            self.user.check::<A>(("", &topic_of(&full)))?;
+            return Err(Cause::NotFound.because(format!("no queue '{name}' in vhost '{}'", self.vhost)));
+        };
+        self.check::<A>(&queue).and_then(|()| self.check_owner(&queue)).map(|()| queue)
+    }
+
+    /// Creates a queue, or checks that it is as the client says. Without a name, the broker chooses one.
+    pub async fn declare_queue(
+        self,
+        name: &str,
+        options: Options,
+        is_exclusive: bool,
+    ) -> Result<Rc<Queue>, Refusal> {
+        let Visitor { gateway, user, vhost } = self;
+        let full = vhost.full(&if name.is_empty() { names::random("amq.gen-") } else { name.to_owned() });
+        let owner =
+            is_exclusive.then(|| Owner { run: Run::own(&gateway.shard), connection: user.connection });
+        let (topic, options) =
+            (topic_of(&full), Options { durable: options.durable && !is_exclusive, ..options });
+        let new = Queue {
+            name: full,
+            topic,
+            vhost: vhost.clone(),
+            owner,
+            named_by_broker: name.is_empty(),
+            options,
+            ..Queue::default()
+        };
+        let until = now() + OLD_OWNER_AWAITED_FOR;
+        let mut attempts = 0..ATTEMPTS;
+        loop {
+            if !name.is_empty() {
+                catch_up(&gateway.shard).await;
+            }
+            match gateway.queue(&new.name) {
+                Some(old) if old.owner.is_some_and(|owner| owner.run.has_ended(&gateway.shard)) => {
+                    gateway.remove_queue(&old).await?
+                }
+                Some(old) if is_exclusive && self.check_owner(&old).is_err() && now() < until => {
+                    sleep(OLD_OWNER_AWAITED_FOR / 20).await;
+                    continue;
+                }
+                Some(old) => return self.check_same(&old, &new).map(|()| old),
+                None if name.starts_with("amq.") => {
+                    return Err(Cause::Denied
+                        .because(format!("queue name '{name}' contains reserved prefix 'amq.*'")));
+                }
+                None => match Box::pin(self.create_queue(&new)).await {
+                    // Another client has deleted the topic meanwhile.
+                    Err(Refusal { cause: Cause::NotFound, .. }) => {}
+                    created => created?,
+                },
+            }
+            attempts.next().ok_or_else(|| contended(name))?;
+        }
+    }
+
+    fn check_same(self, old: &Queue, new: &Queue) -> Result<(), Refusal> {
+        if !self.user.may::<to::CreateTopic>(("", &old.topic)) {
+            self.check::<to::DescribeTopic>(old)?;
+        }
+        if old.owner != new.owner {
+            return Err(self.locked(old));
+        }
+        let what = format!("queue '{}'", old.local_name());
+        check_equivalent(&what, self.vhost, [new.options.arguments(), old.options.arguments()])
+    }
+
+    /// Creates a queue, unless another client is faster.
+    async fn create_queue(self, new: &Queue) -> Result<(), Refusal> {
+        let Visitor { gateway, user, vhost } = self;
+        self.check::<to::CreateTopic>(new)?;
+        if let Some(exchange) = &new.options.dead_letter_exchange {
+            self.check_reader(new)?;
+            match (exchange.as_str(), &new.options.dead_letter_key) {
+                ("", Some(queue)) => user.check::<to::Produce>(("", &topic_of(&vhost.full(queue))))?,
+                _ => user.check::<to::Produce>((EXCHANGE_PREFIX, &vhost.full(exchange)))?,
+            }
+        }
+        user.take(Rate::Mutations, 0).await;
+        let (key, earlier) = gateway.catalog().seen(format!("{QUEUE}{}", new.name));
+        let topic_id = gateway.provide(new, || self.check_reader(new)).await?;
+        let mut changes = match gateway.catalog().queue(&new.name) {
+            Some(old) if old.topic_id != topic_id => gateway
+                .catalog()
+                .removals(|binding| matches!(&binding.to, Destination::Queue(name) if *name == new.name)),
+            Some(_) => return Ok(()),
+            None => Vec::new(),
+        };
+        changes.push((key.clone(), Some(json(&Queue { topic_id, ..new.clone() }))));
+        if gateway.replace(vec![(key, earlier)], changes).await? {
+            user.has_changed("create", ("", &new.topic));
+        }
+        Ok(())
+    }
+
+    /// Deletes a queue, if `check` accepts its figures. Returns its number of messages.
+    pub async fn delete_queue(
+        self,
+        queue: &Queue,
+        check: impl FnOnce(Measure) -> Result<(), Refusal>,
+    ) -> Result<u64, Refusal> {
+        if named(&self.gateway.shard, &queue.topic)
+            .is_some_and(|topic| !topic.config.contains_key(QUEUE_NAME))
+        {
+            self.check::<to::DeleteGroup>(queue)?;
+        }
+        self.user.take(Rate::Mutations, 0).await;
+        let measure = self.gateway.measure(queue, false).await?;
+        check(measure)?;
+        self.gateway.remove_queue(queue).await?;
+        self.user.has_changed("delete", ("", &queue.topic));
+        Ok(measure.waiting)
+    }
+
+    /// Removes the messages that no consumer has, and returns their number.
+    pub async fn purge(self, name: &str) -> Result<u64, Refusal> {
+        let queue = self.queue::<to::Consume>(name).await?;
+        self.check_reader(&queue)?;
+        let purged =
+            declared::purge(&self.gateway.shard, self.gateway.as_node(&*queue.topic), queue.topic_id).await?;
+        self.user.has_changed("purge", ("", &queue.topic));
+        Ok(purged)
+    }
+}

@@ -1,0 +1,66 @@
+//! The limits of MQTT's clients, besides those of all gateways.
+
+use std::time::Duration;
+
+/// The bytes of a packet from a client.
+pub const MAX_PACKET_BYTES: usize = 1 << 20;
+
+/// The bytes of a client id.
+pub const MAX_CLIENT_ID_BYTES: usize = 256;
+
+/// The filters of a session.
+pub const MAX_FILTERS: usize = 1_000;
+
+/// The bytes of one filter.
+pub const MAX_FILTER_BYTES: usize = 1 << 10;
+
+/// The levels of one filter.
+pub const MAX_FILTER_LEVELS: usize = 32;
+
+/// The shared subscriptions among the filters of a session. Each is a worker in all partitions.
+pub const MAX_SHARES: usize = 32;
+
+/// The messages that a client has not acknowledged, unless it wants fewer.
+pub const MAX_OPEN: usize = 64;
+
+/// The messages that wait in memory for one client. It reads further ones from the log later.
+pub const MAX_WAITING: usize = 512;
+
+/// The bytes of those messages. Other clients share them.
+pub const MAX_WAITING_BYTES: usize = 256 << 10;
+
+/// The records of a shared subscription that one client has at a time, with those that do not match.
+pub const SHARE_PREFETCH: usize = 32;
+
+/// The topic aliases of a client.
+pub const MAX_ALIASES: u16 = 32;
+
+/// All retained messages, which each node has in memory.
+pub const MAX_RETAINED_BYTES: usize = 64 << 20;
+
+/// So many retained topics are compared with a filter before other clients get their turn.
+pub const RETAINED_IN_ONE_TURN: usize = 2_000;
+
+/// The records of all sessions, which each node has in memory.
+pub const MAX_SESSION_BYTES: usize = 128 << 20;
+
+/// The seconds for which a session stays without its client: 30 days.
+pub const MAX_EXPIRY_SECONDS: u32 = 30 * 24 * 3600;
+
+/// The sessions that are ended or stored at a time.
+pub const CHORES_TOGETHER: usize = 500;
+
+/// What a replay reads at a time, for all clients that are there.
+pub const REPLAY_BYTES: usize = 256 << 10;
+
+/// A replay keeps its reader so long for a slow client.
+pub const REPLAY_KEPT_FOR: Duration = Duration::from_secs(1);
+
+/// A new subscription waits so long for the end of a partition that has no leader.
+pub const END_AWAITED_FOR: Duration = Duration::from_secs(2);
+
+/// A new connection waits so long until the earlier one of its client has stored its session.
+pub const HANDED_OVER_WITHIN: Duration = Duration::from_secs(3);
+
+/// A client is refused if it has no session after this time.
+pub const JOINED_WITHIN: Duration = Duration::from_secs(20);
