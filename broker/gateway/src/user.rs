@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::throttle::Throttle;
-use ringlog_broker_engine::ops::access::{check, may};
+use ringlog_broker_engine::ops::access::{check, is_denied, may};
 use ringlog_broker_engine::ops::permissions::Action;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::marks::mutant;
@@ -67,9 +67,17 @@ impl User {
         self.may_by::<A>(name, |shard, caller, name| may::<A>(shard, caller, name))
     }
 
+    /// Checks what the client does with a topic of its own, for which it needs no ACL.
+    pub fn check_own<A: Action>(&self, topic: &str) -> Result<(), Refusal> {
+        match self.may_by::<A>(("", topic), |shard, caller, name| !is_denied::<A>(shard, caller, name)) {
+            true => Ok(()),
+            false => self.check::<A>(("", topic)),
+        }
+    }
+
     /// Whether the client may do something, as `decide` says. For a name, it must always be the same
     /// function.
-    pub fn may_by<A: Action>(
+    fn may_by<A: Action>(
         &self,
         (prefix, rest): Name<'_>,
         decide: impl FnOnce(&Shard, &Caller, &str) -> bool,

@@ -13,6 +13,7 @@ use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
 use ringlog_broker_base::security::caller::{Caller, Proof};
 use ringlog_broker_base::security::secrets::ADMIN;
 use ringlog_broker_base::security::state::Security;
+use ringlog_broker_base::security::typed_acls::MQTT_PREFIX;
 use ringlog_protocol::internal_topics::{AUDIT_TOPIC, SCHEMAS_TOPIC, is_of_gateways};
 use ringlog_protocol::messages::GroupOffset;
 use ringlog_reactor::marks::mutant;
@@ -120,6 +121,11 @@ impl HasKind for Denied {
     }
 }
 
+/// In an ACL for MQTT, this stands for the user's name.
+const OWN_NAME: &str = "%u";
+/// It can be one of the first so many levels.
+const OWN_NAME_LEVELS: usize = 32;
+
 /// Why no user may change the topic of the schema registry.
 const OF_THE_REGISTRY: &str =
     "the schema registry alone changes this topic while the broker has --registry on";
@@ -172,7 +178,7 @@ pub(super) fn decide<'a>(
     }
     let is_open =
         config.allow_if_no_rule == Some(true) && security.version() > 0 || mutant("unruled-resource-open");
-    match rules.decide((principal, caller.address), operation, resource) {
+    match by_rules(rules, caller, operation, resource) {
         Decision::By(rule) if rule.permission == Permission::Deny => (false, Ok(rule)),
         Decision::By(rule) if rule.name == resource.1 => (true, Ok(rule)),
         _ if resource == Resource::topic(AUDIT_TOPIC) => {
@@ -182,6 +188,39 @@ pub(super) fn decide<'a>(
         Decision::NoRule if is_open => (true, Err("the resource has no rule, and --allow-if-no-rule is set")),
         Decision::NoRule | Decision::NoMatch => (false, Err("no rule allows it")),
     }
+}
+
+/// What the ACLs say. There is no room for one for each device of MQTT. So a level of its topic that equals
+/// the user's name is also tried as `%u`, and an ACL that denies any of these names wins.
+fn by_rules<'a>(
+    rules: &'a Rules,
+    caller: &Caller,
+    operation: Operation,
+    resource: Resource<'_>,
+) -> Decision<'a> {
+    let decide =
+        |name: &str| rules.decide((&caller.principal, caller.address), operation, Resource(resource.0, name));
+    let Some(topic) = resource.1.strip_prefix(MQTT_PREFIX).filter(|_| resource.0 == ResourceKind::Topic)
+    else {
+        return decide(resource.1);
+    };
+    if topic.contains(OWN_NAME) {
+        // It would match the ACLs that are meant for the own topics of each user.
+        return Decision::NoMatch;
+    }
+    let levels = Vec::from_iter(topic.split('/'));
+    let general =
+        (0..levels.len().min(OWN_NAME_LEVELS)).filter(|at| levels[*at] == caller.principal.user).map(|at| {
+            let mut levels = levels.clone();
+            levels[at] = OWN_NAME;
+            decide(&format!("{MQTT_PREFIX}{}", levels.join("/")))
+        });
+    let weight = |decision: &Decision<'_>| match decision {
+        Decision::NoRule => 0,
+        Decision::NoMatch => 1,
+        Decision::By(rule) => 2 + u8::from(rule.permission == Permission::Deny),
+    };
+    general.chain([decide(resource.1)]).max_by_key(weight).expect("there is one")
 }
 
 fn is_allowed(shard: &Shard, caller: &Caller, operation: Operation, resource: Resource<'_>) -> bool {
@@ -214,21 +253,13 @@ pub fn check<A: Action, T: Subject>(
     }
 }
 
-/// Whether a client may do something with a resource that has a second name in ACLs. An ACL that denies it
-/// for either name wins.
-pub fn may_by_either<A: Action>(shard: &Shard, caller: &Caller, name: &str, second: &str) -> bool {
+/// Whether an ACL denies a client something. That counts also where it needs no ACL that allows it.
+pub fn is_denied<A: Action>(shard: &Shard, caller: &Caller, name: &str) -> bool {
     let access = shard.security().access();
-    let decide =
-        |name| decide(shard.security(), &access.rules, caller, A::OPERATION, Resource(A::RESOURCE, name));
-    match (decide(name), decide(second)) {
-        ((false, Ok(_)), _) => false,
-        (_, (is_allowed, Ok(_))) | ((is_allowed, _), _) => is_allowed,
-    }
-}
-
-/// The refusal after [`may_by_either`], with its audit record.
-pub fn refuse<A: Action>(shard: &Shard, caller: &Caller, name: &str) -> Denied {
-    deny(shard, caller, A::OPERATION, Resource(A::RESOURCE, name))
+    matches!(
+        decide(shard.security(), &access.rules, caller, A::OPERATION, Resource(A::RESOURCE, name)),
+        (false, Ok(_))
+    )
 }
 
 /// Those of these operations that a client may do with a resource, for its own information.
