@@ -37,7 +37,8 @@ pub fn compare(wanted: &Wanted, present: &Present, delete: &[Kind]) -> Result<Di
         };
         mistakes.extend(compared.err());
     }
-    let other_topics = present.topics.keys().filter(|name| !wanted.topics.contains_key(*name));
+    let other_topics =
+        present.managed_topics().map(|(name, _)| name).filter(|name| !wanted.topics.contains_key(*name));
     deletions.extend(other_topics.map(|name| Change::DeleteTopic(name.clone())));
 
     let stored: BTreeSet<Rule> = present.acls.iter().map(with_usual_host).collect();
@@ -204,7 +205,8 @@ mod tests {
     fn cluster(settings: &[(&str, &str)]) -> Present {
         let added = [(REPLICAS, "3"), ("min.insync.replicas", "2")];
         let settings = added.iter().chain(settings).map(|(key, value)| ((*key).into(), (*value).into()));
-        let topic = PresentTopic { partitions: 4, replicas: 3, settings: settings.collect() };
+        let topic =
+            PresentTopic { partitions: 4, replicas: 3, settings: settings.collect(), is_of_queue: false };
         Present { nodes: 3, topics: [("t".to_owned(), topic)].into(), ..Present::default() }
     }
 

@@ -14,7 +14,7 @@ use crate::cli::output::joined;
 
 /// The text of the file.
 pub fn text(present: &Present) -> String {
-    let mut tables: Vec<Vec<String>> = present.topics.iter().map(|(name, one)| topic(name, one)).collect();
+    let mut tables: Vec<Vec<String>> = present.managed_topics().map(|(name, one)| topic(name, one)).collect();
     let mut acls: BTreeMap<Rule, Vec<Operation>> = BTreeMap::new();
     for rule in &present.acls {
         acls.entry(Rule { operation: Operation::All, ..rule.clone() }).or_default().push(rule.operation);

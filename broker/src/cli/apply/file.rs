@@ -9,7 +9,7 @@ use ringlog_client::access::{
     Entity, Name, Operation, Pattern, Permission, Rate, Resource, ResourceKind, Rule,
 };
 use ringlog_protocol::TopicName;
-use ringlog_protocol::internal_topics::{SCHEMAS_TOPIC, is_internal};
+use ringlog_protocol::internal_topics::{SCHEMAS_TOPIC, is_internal, is_of_gateways};
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
 use ringlog_security::access::CLUSTER_NAME;
 use toml::Spanned;
@@ -97,7 +97,7 @@ struct Table<'a> {
 
 /// Whether the topic belongs to the broker or to a schema registry. `apply` leaves those alone.
 pub fn is_reserved(topic: &str) -> bool {
-    is_internal(topic) || topic == SCHEMAS_TOPIC
+    is_internal(topic) || is_of_gateways(topic) || topic == SCHEMAS_TOPIC
 }
 
 /// Parses the text of a file.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
-use ringlog_broker_base::metadata::topic_config::{ReplicaSettings, is_set_by_broker};
+use ringlog_broker_base::metadata::topic_config::{QUEUE_NAME, ReplicaSettings, is_set_by_broker};
 use ringlog_broker_http::describe::has_code;
 use ringlog_client::access::{Entity, Rate, Rule};
 use ringlog_client::{Admin, AdminError, ErrorCode, block_on};
@@ -30,11 +30,20 @@ pub struct Present {
     pub hidden: Vec<Kind>,
 }
 
+impl Present {
+    /// The topics that a file stands for.
+    pub fn managed_topics(&self) -> impl Iterator<Item = (&String, &PresentTopic)> {
+        self.topics.iter().filter(|(_, topic)| !topic.is_of_queue)
+    }
+}
+
 pub struct PresentTopic {
     pub partitions: u32,
     /// Of its first partition.
     pub replicas: u32,
     pub settings: Settings,
+    /// A client of a gateway has declared it as a queue. So it is not exported, and not deleted.
+    pub is_of_queue: bool,
 }
 
 /// Reads the topics, the ACLs and the quotas.
@@ -47,10 +56,11 @@ pub fn read(admin: &Admin) -> Result<Present, Failure> {
         present.hidden.push(Kind::Topics);
     }
     for topic in listed.into_iter().filter(|topic| !is_reserved(&topic.name)) {
+        let is_of_queue = topic.config.iter().any(|(key, _)| key == QUEUE_NAME);
         let settings = topic.config.into_iter().filter(|(key, _)| !is_set_by_broker(key)).collect();
         let partitions = topic.partitions.len() as u32;
         let replicas = ReplicaSettings::of(&settings).replicas.unwrap_or(1);
-        present.topics.insert(topic.name, PresentTopic { partitions, replicas, settings });
+        present.topics.insert(topic.name, PresentTopic { partitions, replicas, settings, is_of_queue });
     }
     present.acls =
         if_allowed(block_on(admin.rules()), Kind::Acls, &mut present.hidden)?.into_iter().collect();
