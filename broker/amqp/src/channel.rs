@@ -21,6 +21,8 @@ pub struct Subscription {
     pub consumer: Consumer,
     /// Its messages count as acknowledged when they are sent.
     pub no_ack: bool,
+    /// 0: it has none of its own.
+    pub prefetch: Cell<u16>,
     pub unacknowledged: Cell<usize>,
     /// The delivery tag of its last message.
     pub last_served: Cell<u64>,
@@ -48,7 +50,7 @@ pub struct Channel {
     pub delivered: Rc<Cell<u64>>,
     /// By delivery tag.
     pub unacknowledged: RefCell<BTreeMap<u64, Held>>,
-    /// The prefetch of each consumer, and that of all together. 0: there is none.
+    /// The prefetch of each new consumer, and that of all together. 0: there is none.
     pub prefetch: Cell<[u16; 2]>,
     /// The client has stopped the deliveries with `channel.flow`.
     pub is_paused: Cell<bool>,
@@ -86,17 +88,24 @@ impl Channel {
 
     /// Gives each consumer the prefetch that it may have now.
     pub fn steer(&self) {
-        let [each, all] = self.prefetch.get().map(usize::from);
-        let each = if each == 0 { DEFAULT_PREFETCH } else { each.min(MAX_UNACKNOWLEDGED) };
-        let free = if all == 0 { each } else { all.saturating_sub(self.unacknowledged.borrow().len()) };
+        let all = usize::from(self.prefetch.get()[1]);
+        let free = if all == 0 {
+            MAX_UNACKNOWLEDGED
+        } else {
+            all.saturating_sub(self.unacknowledged.borrow().len())
+        };
         let mut subscriptions = Vec::from_iter(self.subscriptions.borrow().values().cloned());
         // If they compete for the channel's prefetch, the one that has waited longest asks first.
         subscriptions.sort_by_key(|one| one.last_served.get());
         for one in subscriptions {
+            let own = match one.prefetch.get() {
+                0 => DEFAULT_PREFETCH,
+                own => MAX_UNACKNOWLEDGED.min(own.into()),
+            };
             one.consumer.set_prefetch(match one.no_ack {
                 _ if self.is_paused.get() => 0,
                 true => DEFAULT_PREFETCH,
-                false => each.min(one.unacknowledged.get() + free),
+                false => own.min(one.unacknowledged.get() + free),
             });
         }
     }

@@ -107,6 +107,12 @@ impl Connection {
                     match reader.fill(self.incoming.received(), whole).await {
                         Ok(()) => session.may_lag.set(true),
                         Err(Ended::Closed) => return false,
+                        Err(Ended::SentAway) => {
+                            session.settled().await;
+                            session.fail(&Code::ConnectionForced.because("the broker stops"), (0, 0));
+                            reader.linger().await;
+                            return false;
+                        }
                         Err(Ended::Silent) => {
                             session.wire.note("it has missed two heartbeats");
                             return false;

@@ -89,9 +89,9 @@ async fn route(sending: &Sending<Job>, mut letter: ConsumedRecord) {
             source.as_ref().and_then(|queue| Some((queue, queue.options.dead_letter_exchange.as_ref()?)))
         {
             let (content, circle) = bury(Content::of(letter.clone(), source.local_name()), source, reason);
-            let key = content.key.clone();
-            let message = content.into_message();
-            let queues = gateway.catalog().route((&source.vhost, exchange), &[&key], &message.headers);
+            let keys = keys_of(&content);
+            let (keys, message) = (Vec::from_iter(keys.iter().map(String::as_str)), content.into_message());
+            let queues = gateway.catalog().route((&source.vhost, exchange), &keys, &message.headers);
             let is_meant = |queue: &&Queue| {
                 gateway.has_queue(queue) && !circle.iter().any(|name| name == queue.local_name())
             };
@@ -105,6 +105,18 @@ async fn route(sending: &Sending<Job>, mut letter: ConsumedRecord) {
             catch_up(&gateway.shard).await;
         }
     }
+}
+
+/// The routing key of a message, and those in its header `CC`.
+fn keys_of(content: &Content) -> Vec<String> {
+    let further = match content.properties.headers.as_ref().and_then(|headers| headers.get("CC")) {
+        Some(Value::Array(keys)) => &keys[..],
+        _ => &[],
+    };
+    std::iter::once(&*content.key)
+        .chain(further.iter().filter_map(Value::as_str))
+        .map(str::to_owned)
+        .collect()
 }
 
 /// The message for the dead-letter exchange, with RabbitMQ's history. Also returns the queues that it must
@@ -122,7 +134,7 @@ fn bury(mut content: Content, source: &Queue, reason: &str) -> (Content, Vec<Str
         death.get("queue") == Some(&queue) && death.get("reason").and_then(Value::as_str) == Some(reason)
     };
     let mut death = deaths.iter().position(is_same).map(|at| deaths.remove(at)).unwrap_or_else(|| {
-        let keys = Value::Array(vec![Value::text(&content.key)]);
+        let keys = Value::Array(keys_of(&content).iter().map(|key| Value::text(key)).collect());
         let time = Value::Timestamp(wall_clock_ms().unsigned_abs() / 1000);
         let known = [
             ("reason", Value::text(reason)),
@@ -149,6 +161,9 @@ fn bury(mut content: Content, source: &Queue, reason: &str) -> (Content, Vec<Str
         headers.set(&format!("x-last-death-{part}"), value);
     }
     content.exchange = source.options.dead_letter_exchange.clone().unwrap_or_default();
-    content.key = source.options.dead_letter_key.clone().unwrap_or(content.key);
+    if let Some(key) = &source.options.dead_letter_key {
+        content.headers().remove("CC");
+        content.key.clone_from(key);
+    }
     (content, circle)
 }

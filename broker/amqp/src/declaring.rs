@@ -4,12 +4,12 @@ use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_gateway::refusal::{Cause, Refusal};
 use ringlog_broker_gateway::routing::entries::{Binding, Destination, Exchange, Kind, Options};
 use ringlog_broker_gateway::routing::names::Vhost;
+use ringlog_broker_gateway::routing::replies::REPLY_QUEUE;
 
 use crate::channel::Channel;
 use crate::codec::{Method, Table, Value};
 use crate::content::as_text;
 use crate::exception::{Code, Exception};
-use crate::replies::REPLY_QUEUE;
 
 /// Handles a method, and returns its reply if the client wants one.
 pub async fn handle(channel: &Channel, method: Method) -> Result<Option<Method>, Exception> {

@@ -1,5 +1,6 @@
 //! The methods with which a client takes messages, and settles them.
 
+use std::cell::Cell;
 use std::rc::Rc;
 
 use ringlog_broker_engine::ops::permissions::to;
@@ -8,6 +9,7 @@ use ringlog_broker_gateway::refusal::Cause;
 use ringlog_broker_gateway::routing::consuming::{Consumer, Role, Unacknowledged, Verdict};
 use ringlog_broker_gateway::routing::entries::Queue;
 use ringlog_broker_gateway::routing::names;
+use ringlog_broker_gateway::routing::replies::REPLY_QUEUE;
 use ringlog_client::ConsumedRecord;
 use ringlog_reactor::spawn;
 
@@ -16,7 +18,6 @@ use crate::codec::{Method, Table, Value};
 use crate::content::Content;
 use crate::declaring::{count, queue_name};
 use crate::exception::{Code, Exception};
-use crate::replies::REPLY_QUEUE;
 
 /// Whether [`settle`] handles a method.
 pub fn settles(method: &Method) -> bool {
@@ -52,6 +53,9 @@ pub async fn handle(channel: &Rc<Channel>, method: Method) -> Result<Option<Meth
         }
         Method::BasicQos { messages, global, .. } => {
             channel.prefetch.update(|[each, all]| if global { [each, messages] } else { [messages, all] });
+            if !global && channel.session.terms.changes_consumers {
+                channel.subscriptions.borrow().values().for_each(|one| one.prefetch.set(messages));
+            }
             channel.steer();
             Some(Method::BasicQosOk {})
         }
@@ -148,8 +152,16 @@ async fn consume(
     }
     let consumer = Consumer::join(&session.wire, queue, role).await?;
     let (unacknowledged, last_served, task) = Default::default();
-    let subscription =
-        Rc::new(Subscription { tag: tag.to_owned(), consumer, no_ack, unacknowledged, last_served, task });
+    let prefetch = Cell::new(channel.prefetch.get()[0]);
+    let subscription = Rc::new(Subscription {
+        tag: tag.to_owned(),
+        consumer,
+        no_ack,
+        prefetch,
+        unacknowledged,
+        last_served,
+        task,
+    });
     channel.subscriptions.borrow_mut().insert(tag.to_owned(), Rc::clone(&subscription));
     session.consumers.update(|count| count + 1);
     channel.steer();
@@ -194,7 +206,7 @@ fn prepare(
         content.headers().set("x-delivery-count", Value::long(returns.into()));
     }
     channel.delivered.update(|last| last + 1);
-    (channel.delivered.get(), returns > 0, content)
+    (channel.delivered.get(), message.is_redelivered(), content)
 }
 
 /// Keeps a message that was sent until the client settles it.
@@ -221,7 +233,7 @@ async fn get(channel: &Channel, name: &str, no_ack: bool) -> Result<Option<Metho
     let queue = session.visitor().queue::<to::Consume>(name).await?;
     session.visitor().check_reader(&queue)?;
     session.settled().await;
-    let known = channel.guest.take().filter(|guest| guest.queue.topic_id == queue.topic_id);
+    let known = channel.guest.take().filter(|guest| Rc::ptr_eq(&guest.queue, &queue));
     let guest = match known {
         Some(guest) => guest,
         None => Rc::new(Consumer::join(&session.wire, queue, Role::Guest).await?),

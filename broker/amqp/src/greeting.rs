@@ -128,10 +128,22 @@ async fn negotiate(greeting: &mut Greeting<'_>) -> Result<Terms, Stop> {
         greeting.note(&words);
         Some((Code::NotAllowed.because(words), MethodKind::ConnectionOpen.ids()))
     })?;
-    let knows = |name| matches!(properties.get("capabilities"), Some(Value::Table(all)) if all.get(name) == Some(&Value::Bool(true)));
+    let knows = |name| match properties.get("capabilities") {
+        Some(Value::Table(all)) => all.get(name) == Some(&Value::Bool(true)),
+        _ => false,
+    };
     let (knows_blocked, knows_cancel) = (knows("connection.blocked"), knows("consumer_cancel_notify"));
     let channel_max = if channel_max == 0 { MAX_CHANNELS } else { channel_max.min(MAX_CHANNELS) };
-    Ok(Terms { vhost, channel_max, frame_max, heartbeat_seconds: heartbeat, knows_blocked, knows_cancel })
+    let changes_consumers = properties.get("product").and_then(Value::as_str) == Some("py-amqp");
+    Ok(Terms {
+        vhost,
+        channel_max,
+        frame_max,
+        heartbeat_seconds: heartbeat,
+        knows_blocked,
+        knows_cancel,
+        changes_consumers,
+    })
 }
 
 fn start(caller: &Caller) -> Method {

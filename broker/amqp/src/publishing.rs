@@ -7,6 +7,7 @@ use bytes::BytesMut;
 use ringlog_broker_base::security::caller::Proof;
 use ringlog_broker_gateway::limits::MAX_MESSAGE_BYTES;
 use ringlog_broker_gateway::routing::headers::{EXPIRATION, REPLY_TO, USER_ID, number};
+use ringlog_broker_gateway::routing::replies::{self, REPLY_QUEUE};
 use ringlog_broker_gateway::user::Rate;
 use ringlog_reactor::now;
 
@@ -15,7 +16,6 @@ use crate::codec::{Frame, Method, Value};
 use crate::content::Content;
 use crate::exception::{Code, Exception};
 use crate::limits::MAX_INCOMPLETE_BYTES;
-use crate::replies::{self, REPLY_QUEUE};
 use crate::session::Published;
 
 /// The reply code of a message that no queue gets.
@@ -186,7 +186,7 @@ pub async fn publish(
     session.wire.user.take(Rate::Produce, message.bytes()).await;
     session.sending.room().await;
     if let Some(partition) = replies::partition_of(&exchange, &key) {
-        Box::pin(channel.replies.send(&session.sending, partition, message)).await;
+        Box::pin(session.sending.reply(partition, message)).await;
     } else {
         let keys = Vec::from_iter(std::iter::once(&key).chain(&further).map(String::as_str));
         let queues = session

@@ -1,7 +1,4 @@
-//! Direct reply-to: a client gets replies without a queue of its own.
-//!
-//! A reply is a record in one topic, with the address as its key. The address names the partition that the
-//! client's core reads, and has a random part, so only those who got the request can answer.
+//! Direct reply-to: gives clients an address, and passes on the replies that `routing::replies` has stored.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -11,31 +8,18 @@ use ringlog_broker_base::net::client::Client;
 use ringlog_broker_gateway::limits::RETRY_AFTER;
 use ringlog_broker_gateway::refusal::{Cause, Refusal};
 use ringlog_broker_gateway::routing::names;
-use ringlog_broker_gateway::routing::publishing::Message;
-use ringlog_broker_gateway::sending::Sending;
+use ringlog_broker_gateway::routing::replies::{PARTITIONS, REPLY_QUEUE, provide_topic};
 use ringlog_broker_gateway::state::Gateway;
 use ringlog_broker_gateway::user::Rate;
 use ringlog_broker_gateway::wire::Wire;
 use ringlog_client::{ConsumedRecord, Consumer, OffsetReset};
 use ringlog_protocol::internal_topics::AMQP_REPLIES_TOPIC;
-use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use ringlog_reactor::{sleep, spawn};
 
 use crate::codec::Method;
 use crate::content::Content;
 use crate::limits::MAX_UNREAD_REPLY_BYTES;
 use crate::session::Outlet;
-
-/// What a client consumes, and names in `reply_to`.
-pub const REPLY_QUEUE: &str = "amq.rabbitmq.reply-to";
-const PARTITIONS: u32 = 8;
-
-/// The partition for a message, if it is a reply.
-pub fn partition_of(exchange: &str, key: &str) -> Option<u32> {
-    let (partition, _) =
-        key.strip_prefix(REPLY_QUEUE).filter(|_| exchange.is_empty())?.strip_prefix('.')?.split_once('.')?;
-    partition.parse().ok().filter(|partition| *partition < PARTITIONS)
-}
 
 struct Recipient {
     wire: Rc<Wire>,
@@ -88,19 +72,8 @@ impl Replies {
         shard.node().number.wrapping_mul(shard.cores().count()).wrapping_add(shard.index()) % PARTITIONS
     }
 
-    async fn provide_topic(&self) -> Result<(), Refusal> {
-        let most = MAX_BATCH_BYTES.to_string();
-        let settings = [
-            ("ack", "memory"),
-            ("retention.ms", "60000"),
-            ("segment.bytes", "16777216"),
-            ("max.message.bytes", &most),
-        ];
-        self.gateway.provide_topic(AMQP_REPLIES_TOPIC, PARTITIONS, &settings).await.map(drop)
-    }
-
     async fn reader(&self) -> Result<Consumer, Refusal> {
-        self.provide_topic().await?;
+        provide_topic(&self.gateway).await?;
         let builder =
             self.gateway.client().await?.consumer(AMQP_REPLIES_TOPIC).partitions([self.own_partition()]);
         builder
@@ -130,18 +103,6 @@ impl Replies {
             Recipient { wire, outlet, consumer: consumer.clone(), delivered, unread: Cell::new(0) };
         self.recipients.borrow_mut().insert(name.clone(), recipient);
         Ok(Address { replies: Rc::clone(self), name, consumer })
-    }
-
-    pub async fn send<T>(&self, sending: &Sending<T>, partition: u32, message: Message) {
-        let bytes = message.bytes();
-        match self.provide_topic().await {
-            Ok(()) => {
-                sending
-                    .send((AMQP_REPLIES_TOPIC, None), message.into_record().partition(partition), bytes)
-                    .await
-            }
-            Err(refusal) => sending.fail(refusal),
-        }
     }
 
     async fn read(self: Rc<Self>, mut reader: Consumer) {

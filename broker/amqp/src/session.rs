@@ -44,6 +44,9 @@ pub struct Terms {
     pub knows_blocked: bool,
     /// The client understands that the broker cancels a consumer.
     pub knows_cancel: bool,
+    /// Its `basic.qos` without `global` is also meant for running consumers. Celery's library sends that to
+    /// all brokers but RabbitMQ, when a task with an ETA waits.
+    pub changes_consumers: bool,
 }
 
 /// Sends the frames of one channel, until that is closed.

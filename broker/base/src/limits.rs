@@ -747,3 +747,6 @@ pub const MAX_NAMED_GROUPS: usize = 1_000;
 pub const MAX_BACKLOGS: usize = 512;
 /// Time limit for the answer of another node to it.
 pub const BACKLOGS_WITHIN: Duration = Duration::from_secs(5);
+
+/// Before a node stops, the clients of its gateways have so long to store their sessions and leave.
+pub const SENT_AWAY_WITHIN: Duration = Duration::from_secs(3);

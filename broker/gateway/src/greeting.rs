@@ -131,7 +131,7 @@ impl<'a> Greeting<'a> {
             self.foreign_origin.as_ref().filter(|origin| !is_checked && !listed.contains(origin))
         {
             let why = format!(
-                "a page of `{}` needs a password, or its origin in --websocket-origins",
+                "a page of `{}` needs its origin in --websocket-origins, or the login of a user",
                 short(origin)
             );
             self.security.refuse("a client", &self.caller, NO_LOGIN, &why);

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use futures_util::future::select;
+use futures_util::future::{Either, select};
 use ringlog_broker_base::cores::call::Offers;
 use ringlog_broker_base::limits::{REASSEMBLY_FREE_BYTES, STALLED_AFTER};
 use ringlog_broker_base::meters::Listener;
@@ -23,6 +23,7 @@ use ringlog_broker_base::net::sending::send_all;
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_engine::shard::clients::Clients;
+use ringlog_reactor::net::RecvBuf;
 use ringlog_reactor::{Notify, Watchdog, now, spawn, timeout};
 
 use crate::input::Input;
@@ -44,6 +45,8 @@ pub struct Wire {
     /// Its WebSocket was closed, so no frame may follow.
     has_sent_close: Cell<bool>,
     renewed: Notify,
+    is_sent_away: Cell<bool>,
+    sent_away: Notify,
 }
 
 /// Serves a client until `run` has ended, and its last packets are sent.
@@ -55,12 +58,23 @@ pub fn serve<F: Future<Output = ()> + 'static>(
 ) {
     let (clients, gateway): (Rc<Clients>, Rc<Gateway>) = (offers.get(), offers.get());
     let (user, is_websocket) = (User::new(&gateway.shard, caller), input.websocket.is_some());
-    let (outbox, has_sent_close, renewed) = Default::default();
-    let wire =
-        Rc::new(Wire { gateway, user, listener, stream, outbox, is_websocket, has_sent_close, renewed });
+    let (outbox, has_sent_close, renewed, is_sent_away, sent_away) = Default::default();
+    let wire = Rc::new(Wire {
+        gateway,
+        user,
+        listener,
+        stream,
+        outbox,
+        is_websocket,
+        has_sent_close,
+        renewed,
+        is_sent_away,
+        sent_away,
+    });
     let reader = Reader { wire: Rc::clone(&wire), input, silence: None, memory: None };
     // Without the box, the task would have memory for it twice.
     let running = Box::pin(run(Rc::clone(&wire), reader));
+    let is_welcome = !clients.is_sending_away();
     clients.serve(0, |id| {
         let (sending, client) = (Rc::clone(&wire), Rc::clone(&wire));
         let serving = async move {
@@ -72,7 +86,9 @@ pub fn serve<F: Future<Output = ()> + 'static>(
                 .await;
                 sending.close();
             });
-            running.await;
+            if is_welcome {
+                running.await;
+            }
             wire.finish().await;
         };
         (client as Rc<dyn Client>, serving)
@@ -145,6 +161,16 @@ impl Wire {
         self.renewed.notify_all();
     }
 
+    async fn receive(&self) -> Result<RecvBuf, Ended> {
+        if !self.is_sent_away.get()
+            && let Either::Left((received, _)) =
+                select(pin!(self.stream.recv()), self.sent_away.notified()).await
+        {
+            return received.ok().flatten().ok_or(Ended::Closed);
+        }
+        Err(Ended::SentAway)
+    }
+
     async fn login_expired(&self) {
         while let Some(at) = self.user.caller().expires {
             if timeout(at.saturating_since(now()), self.renewed.notified()).await.is_err() {
@@ -176,6 +202,12 @@ impl Client for Wire {
         self.outbox.close();
         self.stream.shutdown();
     }
+
+    fn send_away(&self) -> bool {
+        self.is_sent_away.set(true);
+        self.sent_away.notify_all();
+        true
+    }
 }
 
 impl Holder for Wire {
@@ -191,6 +223,8 @@ pub enum Ended {
     Closed,
     /// The client has sent nothing within the time that it has promised.
     Silent,
+    /// The broker stops, and the client is to connect again.
+    SentAway,
 }
 
 /// The receiving side of a [`Wire`].
@@ -223,11 +257,12 @@ impl Reader {
         if self.input.has_ended() || self.wire.outbox.is_closed() {
             return Err(Ended::Closed);
         }
+        let next = self.wire.receive();
         let received = match &mut self.silence {
-            Some(watchdog) => watchdog.watch(self.wire.stream.recv()).await.map_err(|_| Ended::Silent)?,
-            None => self.wire.stream.recv().await,
+            Some(watchdog) => watchdog.watch(next).await.map_err(|_| Ended::Silent)?,
+            None => next.await,
         };
-        let replies = self.input.add(&received.ok().flatten().ok_or(Ended::Closed)?);
+        let replies = self.input.add(&received?);
         if held + self.input.bytes.len() >= whole {
             self.memory.iter().for_each(ReassemblyPermit::mark_filled);
         }
@@ -240,9 +275,9 @@ impl Reader {
         Ok(())
     }
 
-    /// Discards what the client still sends for a moment, if it is in the middle of a packet.
+    /// Discards what the client still sends for a moment, if it is in the middle of its packets.
     pub async fn linger(&mut self) {
-        if !std::mem::take(&mut self.input.bytes).is_empty() {
+        if !std::mem::take(&mut self.input.bytes).is_empty() || self.wire.is_sent_away.get() {
             let _ =
                 timeout(LINGER_FOR, async { while let Ok(Some(_)) = self.wire.stream.recv().await {} }).await;
         }

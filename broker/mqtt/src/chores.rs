@@ -10,12 +10,14 @@ use std::rc::Rc;
 
 use futures_util::future::{join, join_all, select};
 use ringlog_broker_base::config::MQTT;
+use ringlog_broker_base::limits::SENT_AWAY_WITHIN;
+use ringlog_broker_base::net::client::Client;
 use ringlog_broker_engine::ops::entries::catch_up;
 use ringlog_broker_engine::ops::gateways::{self, Run};
 use ringlog_broker_gateway::limits::{CHORES_EVERY, RETRY_AFTER};
 use ringlog_broker_gateway::refusal::Refusal;
 use ringlog_reactor::marks::mutant;
-use ringlog_reactor::{sleep, wall_clock_ms};
+use ringlog_reactor::{sleep, timeout, wall_clock_ms};
 
 use crate::entry::{Entry, Positions};
 use crate::hub::Hub;
@@ -44,6 +46,8 @@ pub async fn run(server: Rc<Server>) {
         };
         select(Box::pin(chores), Box::pin(outdated)).await;
         server.hub.take();
+        server.connected.borrow().values().for_each(|session| _ = session.wire.send_away());
+        let _ = timeout(SENT_AWAY_WITHIN, hub.sessions.all_released()).await;
         hub.stop();
     }
 }
@@ -159,15 +163,18 @@ async fn end_sessions(hub: &Hub) {
     }
 }
 
-/// Publishes the will of an entry if that is due, and marks the entry as left or removes it.
+/// Marks an entry as left, or publishes its will if that is due, or removes it.
 async fn end(hub: &Hub, client: &str, known: &Known, is_replaced: bool) -> Result<(), Refusal> {
     let (left_ms, state) =
         (known.entry.left_ms.or(Some(wall_clock_ms())), hub.sessions.state_of(&known.entry));
     let mut entry = Entry { left_ms, state, ..Entry::clone(&known.entry) };
-    if let Some(will) = entry.take_due_will().filter(|_| !is_replaced) {
+    // The write that marks it as left shows whether a later connection has come. That one publishes the will.
+    if known.entry.left_ms.is_some()
+        && let Some(will) = entry.take_due_will().filter(|_| !is_replaced)
+    {
         hub.publish_will(&will, client).await?;
     }
-    let stays = !is_replaced && entry.state.is_some() && !entry.has_expired();
+    let stays = !is_replaced && entry.state.is_some() && (!entry.has_expired() || entry.will.is_some());
     hub.sessions.write(&hub.gateway, (client, known.connection), stays.then_some(&entry)).await
 }
 

@@ -5,6 +5,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use futures_util::future::select;
 use ringlog_broker_base::limits::DRAIN_WITHIN;
 use ringlog_broker_engine::ops::permissions::to;
@@ -45,26 +46,40 @@ fn with_words(fault: &Fault, most_bytes: usize) -> Properties {
     Properties(Vec::from_iter(fits.then(|| (REASON_STRING, Value::Text(fault.words.replace('\0', ""))))))
 }
 
-/// The result of the future that ends first.
-async fn first<T>(one: impl Future<Output = T>, other: impl Future<Output = T>) -> T {
-    select(pin!(one), pin!(other)).await.factor_first().0
+/// The result of the future that ends first. The caller pins them: otherwise each level would double the
+/// memory of a connection.
+fn first<T>(
+    one: impl Future<Output = T> + Unpin,
+    other: impl Future<Output = T> + Unpin,
+) -> impl Future<Output = T> + Unpin {
+    select(one, other).map(|ended| ended.factor_first().0)
 }
 
 pub async fn run(server: Rc<Server>, wire: Rc<Wire>, mut reader: Reader, connect: Box<Connect>) {
     reader.expect_within(Duration::from_millis(1500 * u64::from(connect.keep_alive_seconds)));
     let Some(session) = Box::pin(begin(&server, wire, connect)).await else { return };
     let ended = {
-        let serving = async {
-            let faults = first(session.hold.lost(), first(delivering::run(&session), session.hub.stopped()));
-            let ended = first(receive(&session, &mut reader), async { Err(faults.await) }).await;
+        let serving = pin!(async {
+            let ended = {
+                let (lost, delivering, stopped) =
+                    (pin!(session.hold.lost()), pin!(delivering::run(&session)), pin!(session.hub.stopped()));
+                first(pin!(receive(&session, &mut reader)), first(lost, first(delivering, stopped)).map(Err))
+                    .await
+            };
             // The session must have the packet ids of all messages with QoS 2 that get stored.
             let _ = timeout(DRAIN_WITHIN, session.sending.drained()).await;
             ended
-        };
-        first(serving, async { Err(publishing::answer(&session).await) }).await
+        });
+        first(serving, pin!(publishing::answer(&session)).map(Err)).await
     };
     if let Err(fault) = ended {
-        session.wire.note(&format!("client id `{}`: {}", session.hold.client.escape_debug(), fault.words));
+        if fault.reason != Reason::ServerShuttingDown {
+            session.wire.note(&format!(
+                "client id `{}`: {}",
+                session.hold.client.escape_debug(),
+                fault.words
+            ));
+        }
         if session.terms.version == Version::V5 {
             session
                 .send(&Packet::Disconnect(fault.reason as u8, with_words(&fault, session.terms.most_bytes)));
@@ -84,13 +99,8 @@ async fn begin(server: &Server, wire: Rc<Wire>, mut connect: Box<Connect>) -> Op
         granted.0.push((ASSIGNED_CLIENT_ID, Value::Text(connect.client.clone())));
     }
     let wanted = match version {
-        Version::V3 => {
-            if connect.is_clean {
-                0
-            } else {
-                MAX_EXPIRY_SECONDS
-            }
-        }
+        Version::V3 if connect.is_clean => 0,
+        Version::V3 => MAX_EXPIRY_SECONDS,
         Version::V5 => connect.properties.number(SESSION_EXPIRY).unwrap_or(0),
     };
     if wanted > MAX_EXPIRY_SECONDS {
@@ -151,6 +161,10 @@ async fn receive(session: &Session, reader: &mut Reader) -> Result<(), Fault> {
             match reader.fill(0, whole_length(&reader.input.bytes)?.unwrap_or(0)).await {
                 Ok(()) => continue,
                 Err(Ended::Closed) => return Ok(()),
+                Err(Ended::SentAway) => {
+                    return Err(Reason::ServerShuttingDown
+                        .because("the broker stops, or its topics have changed; connect again"));
+                }
                 Err(Ended::Silent) => {
                     return Err(Reason::KeepAliveTimeout
                         .because("it has sent nothing for one and a half times its keep alive"));

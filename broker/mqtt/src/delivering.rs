@@ -19,6 +19,7 @@ use crate::rights;
 use crate::session::{Due, Open, Session};
 
 /// The next step for a client.
+#[expect(clippy::large_enum_variant, reason = "it is only returned, and a box would cost each message")]
 enum Next {
     Letter(Letter),
     /// Other clients get their turn first.
@@ -89,14 +90,15 @@ fn send_some(session: &Session, last_id: &mut u16) -> Result<(Unsent, bool), Fau
     Ok((unsent, true))
 }
 
-/// Retained messages come before those that were published after their subscription.
+/// Retained messages come after those that a session has missed, and before those that were published after
+/// their subscription.
 fn next(session: &Session) -> Next {
     let has_room = session.in_flight.get() < session.terms.most_open;
     let mut searches = session.searches.borrow_mut();
     if session.is_paused.get() || session.wire.outbox.is_closed() {
         return Next::Nothing;
     }
-    while let Some(search) = searches.first_mut() {
+    while let Some(search) = searches.first_mut().filter(|_| session.inbox.resumed.borrow().is_none()) {
         match session.hub.retained.find(&search.filter, search.after.as_deref()) {
             Found::Message(message) => {
                 let (qos, subscription_ids) = (
@@ -174,6 +176,7 @@ fn forget_earlier_connection(session: &Session) {
     if session.inbox.is_live() && session.inbox.is_empty() && session.inbox.resumed.take().is_some() {
         session.open.borrow_mut().retain(|_, open| open.qos > 0);
         session.has_moved.set(true);
+        session.inbox.changed.notify_all();
     }
 }
 

@@ -88,6 +88,9 @@ pub struct State {
     /// By filter.
     #[serde(skip_serializing_if = "is_default")]
     pub subscriptions: BTreeMap<String, Subscription>,
+    /// The filters that have not got all their retained messages, each with the last topic that it has got.
+    #[serde(skip_serializing_if = "is_default")]
+    pub searches: BTreeMap<String, Option<String>>,
     /// The first records that were not sent yet.
     #[serde(skip_serializing_if = "is_default")]
     pub next: Positions,
@@ -159,8 +162,13 @@ mod tests {
         let subscriptions =
             [("a/#".to_owned(), Subscription { options: 1, ..Subscription::default() })].into();
         let open = [(1, Source::Log(7, 0, 4)), (2, Source::Released)].into();
-        let state =
-            State { subscriptions, next: [(7, vec![5, 0])].into(), is_idle: false, open, received: vec![9] };
+        let state = State {
+            subscriptions,
+            next: [(7, vec![5, 0])].into(),
+            open,
+            received: vec![9],
+            ..State::default()
+        };
         let (user, run) = ("bob".to_owned(), Run { node: 1, start: 2 });
         let entry = Entry {
             epoch: Some(3),

@@ -45,10 +45,11 @@ pub struct Lane {
 impl Lane {
     /// The offset that these positions have for it.
     pub fn offset_in(&self, positions: &Positions) -> Option<i64> {
-        // A partition that was added since has only later records.
-        positions
-            .get(&self.log.topic_id)
-            .map(|all| all.get(self.log.partition as usize).copied().unwrap_or(0))
+        // A partition that was added since has only later records, and so has a newer topic.
+        match positions.get(&self.log.topic_id) {
+            Some(all) => Some(all.get(self.log.partition as usize).copied().unwrap_or(0)),
+            None => positions.last_key_value().filter(|(newest, _)| **newest < self.log.topic_id).map(|_| 0),
+        }
     }
 }
 
@@ -142,9 +143,10 @@ impl Feed {
     /// Passes a record to the inboxes that are live in its lane, or else to those in the replay.
     pub fn pass(&self, lane: usize, record: &ConsumedRecord, is_live: bool) {
         let Some(topic) = self.topic_of(record) else {
-            return is_live
-                .then(|| self.gateway.shard.meters().failed(Kind::Publish, Reason::TopicNameInvalid))
-                .unwrap_or(());
+            if is_live {
+                self.gateway.shard.meters().failed(Kind::Publish, Reason::TopicNameInvalid);
+            }
+            return;
         };
         let is_there = |inbox: &Inbox| match inbox.places[lane].get() {
             Place::Live => is_live,

@@ -21,7 +21,7 @@ use crate::entry::{Entry, Source, State, Will};
 use crate::hub::Hub;
 use crate::inbox::{Inbox, Letter, Resumed};
 use crate::limits::HANDED_OVER_WITHIN;
-use crate::session::{Open, Session, Subscribed, Terms};
+use crate::session::{Open, Search, Session, Subscribed, Terms};
 use crate::sessions::{Known, unavailable};
 use crate::shares;
 
@@ -134,7 +134,7 @@ pub async fn take(session: &Rc<Session>, is_clean: bool, will: Option<Will>) -> 
 /// Goes on with a stored state.
 async fn resume(
     session: &Session,
-    State { subscriptions, next, open, received, .. }: State,
+    State { subscriptions, searches, next, open, received, .. }: State,
 ) -> Result<(), Fault> {
     let Session { hub, inbox, .. } = session;
     let mut all = BTreeMap::new();
@@ -187,6 +187,10 @@ async fn resume(
         }
     }
     inbox.resumed.replace(Some(Box::new(Resumed { next, returned_at, open: by_source })));
+    let search = |(filter, after): (String, _)| {
+        Some(Search { subscription: Rc::clone(&all.get(&filter)?.subscription), filter, after })
+    };
+    session.searches.replace(searches.into_iter().filter_map(search).collect());
     session.subscriptions.replace(all);
     session
         .open
@@ -207,10 +211,14 @@ pub async fn leave(session: &Session) {
     hub.feed.forget(inbox);
     inbox.clear();
     session.open.take();
-    // Another node has ended it, or a later connection has not waited. That one has the will.
+    // After a pause of this node, the client may be back on another one. A later connection publishes the
+    // will.
+    let has_will = entry.will.is_some() && hub.sessions.confirm(&hub.gateway, hold).await;
+    // Another node has ended it, or a later connection has not waited.
     let is_ended =
         hold.epoch.get().is_some() && hub.sessions.own(hold).is_none_or(|own| own.entry.left_ms.is_some());
-    if let Some(will) = entry.take_due_will().filter(|_| !is_ended)
+    if has_will
+        && let Some(will) = entry.take_due_will()
         && hub.publish_will(&will, &hold.client).await.is_err()
     {
         entry.will = Some(will);

@@ -101,10 +101,10 @@ async fn send(session: &Session, publish: Publish) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Takes a PUBREL.
+/// Takes a PUBREL. A repeated one succeeds too, because libraries would report its message as failed.
 pub fn release(session: &Session, id: u16) {
-    let code = session.received.borrow_mut().remove(&id).map_or(Reason::PacketIdNotFound as u8, |_| 0);
-    session.sending.mark(Due { answer: Kind::PubComp, id, code, arrived: now() });
+    session.received.borrow_mut().remove(&id);
+    session.sending.mark(Due { answer: Kind::PubComp, id, code: 0, arrived: now() });
 }
 
 /// Sends the answers in the order of their packets, until a fault ends the connection.

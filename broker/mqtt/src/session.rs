@@ -122,8 +122,9 @@ impl Session {
 
     /// Whether no record with a QoS above 0 waits for the client, or for its acknowledgement.
     pub fn is_idle(&self) -> bool {
-        let mut is_idle =
-            self.inbox.is_live() && self.open.borrow().values().all(|open| open.source == Source::Share);
+        let mut is_idle = self.inbox.is_live()
+            && self.searches.borrow().is_empty()
+            && self.open.borrow().values().all(|open| open.source == Source::Share);
         self.inbox.visit(|letter| is_idle &= letter.qos == 0 || letter.source == Source::Share);
         is_idle
     }
@@ -175,6 +176,12 @@ impl Session {
                 .iter()
                 .filter(|(_, is_stored)| **is_stored)
                 .map(|(id, _)| *id)
+                .collect();
+            state.searches = self
+                .searches
+                .borrow()
+                .iter()
+                .map(|search| (search.filter.clone(), search.after.clone()))
                 .collect();
             (state.next, state.is_idle) = (self.hub.feed.positions(self.next()), self.is_idle());
         }

@@ -13,11 +13,12 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use ringlog_broker_engine::ops::gateways::Run;
+use ringlog_broker_gateway::limits::RETRY_AFTER;
 use ringlog_broker_gateway::refusal::Refusal;
 use ringlog_broker_gateway::state::Gateway;
 use ringlog_client::{ConsumedRecord, Record};
-use ringlog_reactor::Notify;
 use ringlog_reactor::marks::mutant;
+use ringlog_reactor::{Notify, sleep};
 
 use crate::codec::{Fault, Reason};
 use crate::entry::{Entry, Positions, State};
@@ -210,6 +211,13 @@ impl Sessions {
         self.holds.borrow_mut().remove(&hold.connection);
     }
 
+    /// Waits until all connections of this node have left.
+    pub async fn all_released(&self) {
+        while !self.holds.borrow().is_empty() {
+            sleep(RETRY_AFTER / 10).await;
+        }
+    }
+
     /// Writes a record, and waits until this table has it.
     async fn append(&self, gateway: &Gateway, key: String, json: Option<Vec<u8>>) -> Result<(), Refusal> {
         let record =
@@ -236,6 +244,14 @@ impl Sessions {
         hold.has_written.set(true);
         self.write(gateway, (&hold.client, hold.connection), Some(entry)).await.map_err(unavailable)?;
         hold.check()
+    }
+
+    /// Whether a connection still has its session. Only a write shows that: a leader that was paused would
+    /// answer a question with its old end. So this removes a key that no connection has.
+    pub async fn confirm(&self, gateway: &Gateway, hold: &Hold) -> bool {
+        hold.check().is_ok()
+            && self.write(gateway, (&hold.client, 0), None).await.is_ok()
+            && hold.check().is_ok()
     }
 
     /// Writes or removes the mark of a node.

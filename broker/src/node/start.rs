@@ -19,6 +19,7 @@ use ringlog_broker_base::security::node::NodeSecurity;
 use ringlog_broker_base::security::secrets::Files;
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_engine::shard::clients::Clients;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{CoreConfig, CoreThread, launch, mailbox, now, spawn};
@@ -132,7 +133,7 @@ async fn run_in_folder(
 
     drop(cores.start(HOME_SHARD, checkup::run).await);
     stage.enter(Phase::Joining);
-    let mut accepting = None;
+    let (mut accepting, has_gateways) = (None, security.node().config.has_gateways());
     let serving = async {
         let membership = match member {
             None => None,
@@ -146,6 +147,9 @@ async fn run_in_folder(
     };
     let refused = until(stop, serving).await.transpose();
     stage.enter(last_phase(refused.as_ref().err()));
+    if has_gateways {
+        send_clients_away(&cores).await;
+    }
     leave_cluster(&cores).await;
     let has_joined = accepting.is_some();
     drop((accepting, open));
@@ -156,6 +160,11 @@ async fn run_in_folder(
     end_cores(&cores, threads).await;
     refused?;
     stopped.map(drop).map_err(|error| NodeError::Stop(StopError::Failed(error.to_string())))
+}
+
+async fn send_clients_away(cores: &Cores) {
+    let of_core = |core| cores.call(core, async |clients: Rc<Clients>| clients.send_away().await);
+    futures_util::future::join_all((0..cores.count()).map(of_core)).await;
 }
 
 /// A service manager that hears of a stop would not let the same process start again.

@@ -49,6 +49,11 @@ impl Frame {
         self.headers.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
     }
 
+    /// A header that is `true` or `false`, in any case: Python writes `False`.
+    pub fn flag(&self, name: &str) -> Option<bool> {
+        self.get(name)?.trim().to_ascii_lowercase().parse().ok()
+    }
+
     /// About the memory that it takes.
     pub fn bytes(&self) -> usize {
         self.body.len()

@@ -12,6 +12,7 @@ use ringlog_broker_gateway::refusal::{Cause, Refusal};
 use ringlog_broker_gateway::routing::chores::remove_exclusive;
 use ringlog_broker_gateway::routing::consuming::Verdict;
 use ringlog_broker_gateway::routing::headers::EXCHANGE;
+use ringlog_broker_gateway::routing::replies;
 use ringlog_broker_gateway::user::Rate;
 use ringlog_broker_gateway::wire::{Ended, Reader};
 use ringlog_reactor::{now, sleep, spawn};
@@ -117,7 +118,7 @@ impl Connection {
                 session.fail(&Cause::Unavailable.because(why), receipt.as_deref());
                 return None;
             }
-            session.sending.mark(Handled { command, receipt, arrived });
+            session.sending.mark(Some(Handled { command, receipt, arrived }));
         }
     }
 
@@ -145,13 +146,26 @@ impl Connection {
             (Command::Commit | Command::Abort, Some(name)) => {
                 let frames = self.transactions.remove(name).ok_or_else(unknown)?;
                 self.transaction_bytes -= frames.iter().map(Frame::bytes).sum::<usize>();
-                for frame in frames.into_iter().skip(1).filter(|_| command == Command::Commit) {
-                    self.execute(Command::of(&frame).expect("it was checked"), frame).await?;
-                }
-                Ok(())
+                if command == Command::Commit { self.commit(frames).await } else { Ok(()) }
             }
             _ => self.execute(command, frame).await,
         }
+    }
+
+    /// Messages are settled only after all others are stored. So a failure repeats a job, and loses none.
+    async fn commit(&mut self, frames: Vec<Frame>) -> Result<(), Refusal> {
+        let (sends, verdicts): (Vec<_>, _) =
+            frames.into_iter().skip(1).partition(|frame| frame.command == "SEND");
+        for frame in sends {
+            self.send(frame).await?;
+        }
+        if !verdicts.is_empty() {
+            self.session.all_stored().await?;
+        }
+        for frame in verdicts {
+            self.execute(Command::of(&frame).expect("it was checked"), frame).await?;
+        }
+        Ok(())
     }
 
     async fn execute(&mut self, command: Command, frame: Frame) -> Result<(), Refusal> {
@@ -172,7 +186,7 @@ impl Connection {
             Command::Ack => self.settle(&frame, Verdict::Done),
             _ => self.settle(
                 &frame,
-                if frame.get("requeue") == Some("false") { Verdict::Reject } else { Verdict::Requeue },
+                if frame.flag("requeue") == Some(false) { Verdict::Reject } else { Verdict::Requeue },
             ),
         }
     }
@@ -249,6 +263,10 @@ impl Connection {
         if !exchange.is_empty() {
             message.add(EXCHANGE, exchange.to_owned());
         }
+        if let Some(partition) = replies::partition_of(exchange, key) {
+            session.sending.reply(partition, message).await;
+            return Ok(());
+        }
         let queues =
             visitor.route(exchange, (&[key], &message.headers), || session.may_lag.replace(false)).await?;
         session.sending.publish(&queues, message).await;
@@ -270,6 +288,11 @@ async fn next_frame(session: &Session, reader: &mut Reader, decoder: &mut Decode
         match reader.fill(0, decoder.whole()).await {
             Ok(()) => session.may_lag.set(true),
             Err(Ended::Closed) => return None,
+            Err(Ended::SentAway) => {
+                session.sending.drained().await;
+                session.fail(&Cause::Unavailable.because("the broker stops; connect again"), None);
+                return None;
+            }
             Err(Ended::Silent) => {
                 session.fail(&Cause::Conflict.because("the client has missed two heartbeats"), None);
                 return None;

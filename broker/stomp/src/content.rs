@@ -45,7 +45,7 @@ pub fn message_of(frame: Frame, key: Option<&str>) -> Message {
     for (name, value) in frame.headers.iter().filter(|(name, _)| seen.insert(name)) {
         match PROPERTIES.iter().find(|(known, _)| known == name).map(|(_, stored)| *stored) {
             Some(stored::DELIVERY_MODE) => {
-                message.add(stored::DELIVERY_MODE, if value == "true" { "2" } else { "1" })
+                message.add(stored::DELIVERY_MODE, if value.eq_ignore_ascii_case("true") { "2" } else { "1" })
             }
             Some(stored) => message.add(stored, value.clone()),
             None if OF_FRAMES.contains(&name.as_str()) || name.starts_with(PREFIX) => {}

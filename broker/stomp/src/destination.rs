@@ -82,13 +82,15 @@ pub async fn provide_queue<A: Action>(
     let is_option = |name: &&str| {
         name.starts_with("x-") && Options::default().arguments().iter().any(|(known, _)| known == name)
     };
-    if let Some(header) = frame.headers.iter().map(|(name, _)| name.as_str()).find(is_option) {
-        return Err(Cause::Conflict
-            .because(format!("a frame cannot give a queue `{header}`; declare the queue with AMQP first")));
+    let exclusive = frame.flag("exclusive").and_then(|is_on| is_on.then_some("exclusive"));
+    if let Some(header) = frame.headers.iter().map(|(name, _)| name.as_str()).find(is_option).or(exclusive) {
+        return Err(Cause::Conflict.because(format!(
+            "a frame cannot give a queue `{header}`; leave it out, or declare the queue with AMQP first"
+        )));
     }
     let options = Options {
-        durable: frame.get("durable") != Some("false"),
-        auto_delete: frame.get("auto-delete") == Some("true"),
+        durable: frame.flag("durable") != Some(false),
+        auto_delete: frame.flag("auto-delete") == Some(true),
         ..Options::default()
     };
     let queue = Box::pin(visitor.declare_queue(name, options, false)).await?;

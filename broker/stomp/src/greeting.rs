@@ -67,6 +67,7 @@ async fn negotiate(greeting: &mut Greeting<'_>, frame: &Frame) -> Result<Terms, 
     };
     let times = frame
         .get("heart-beat")
+        .filter(|_| version != Version::V1_0)
         .unwrap_or("0,0")
         .split_once(',')
         .and_then(|(own, wanted)| Some([time(own)?, time(wanted)?]));

@@ -63,7 +63,8 @@ pub struct Session {
     pub wire: Rc<Wire>,
     pub version: Version,
     pub vhost: Vhost,
-    pub sending: Sending<Handled>,
+    /// A mark without a frame is in the middle of a COMMIT.
+    pub sending: Sending<Option<Handled>>,
     pub verdicts: Verdicts,
     /// The exclusive queues of its subscriptions.
     pub own_queues: RefCell<Vec<Rc<Queue>>>,
@@ -115,6 +116,14 @@ impl Session {
         }
     }
 
+    /// Waits until the messages that were sent so far are stored.
+    pub async fn all_stored(&self) -> Result<(), Refusal> {
+        self.sending.mark(None);
+        self.unless_failed(self.sending.drained())
+            .await
+            .ok_or_else(|| Cause::Unavailable.because("a message may not be stored"))
+    }
+
     pub fn take_error(&self) -> Option<Frame> {
         self.error.take()
     }
@@ -123,7 +132,11 @@ impl Session {
     pub async fn send_receipts(&self) {
         let meters = self.wire.gateway.shard.meters();
         loop {
-            let (Handled { command, receipt, arrived }, stored) = self.sending.next().await;
+            let (handled, stored) = self.sending.next().await;
+            let Handled { command, receipt, arrived } = match handled {
+                None if stored.is_ok() => continue,
+                _ => handled.unwrap_or(Handled { command: Command::Commit, receipt: None, arrived: now() }),
+            };
             meters.replied(command, now() - arrived);
             if let Err(Refusal { cause, words }) = stored {
                 meters.failed(command, cause);

@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use ringlog_broker_base::security::typed_acls::EXCHANGE_PREFIX;
 use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_gateway::limits::{DEFAULT_PREFETCH, MAX_UNACKNOWLEDGED};
 use ringlog_broker_gateway::refusal::{Cause, Refusal};
@@ -11,7 +12,7 @@ use ringlog_broker_gateway::routing::chores::remove_exclusive;
 use ringlog_broker_gateway::routing::consuming::{Consumer, Role, Unacknowledged, Verdict};
 use ringlog_broker_gateway::routing::entries::{self, Binding, Options, Queue};
 use ringlog_broker_gateway::user::Rate;
-use ringlog_client::ConsumedRecord;
+use ringlog_client::{ConsumeError, ConsumedRecord};
 use ringlog_reactor::{Task, spawn};
 
 use crate::codec::{Frame, Version};
@@ -39,6 +40,8 @@ pub struct Subscription {
     mode: Mode,
     /// `None` for a topic, whose messages need no settling.
     consumer: Option<Consumer>,
+    /// The full name of the exchange to which its own queue is bound.
+    exchange: Option<String>,
     sent: Cell<u64>,
     /// By the second part of their ids.
     unacknowledged: RefCell<BTreeMap<u64, Unacknowledged>>,
@@ -71,9 +74,9 @@ impl Subscription {
                 Destination::KnownQueue(name) | Destination::ReplyQueue(name) => {
                     Some(visitor.queue::<to::Consume>(&name).await?)
                 }
-                _ if ["durable", "persistent"].iter().any(|name| frame.get(name) == Some("true")) => {
+                _ if ["durable", "persistent"].iter().any(|name| frame.flag(name) == Some(true)) => {
                     return Err(Cause::Conflict.because(
-                        "only a queue has durable subscriptions; /queue/NAME reads the topic NAME",
+                        "a durable subscription is /queue/NAME, which reads the topic NAME or is bound with AMQP",
                     ));
                 }
                 Destination::Exchange(exchange, key) => {
@@ -112,6 +115,7 @@ impl Subscription {
             destination,
             mode,
             consumer,
+            exchange: binding.map(|binding| binding.from),
             sent,
             unacknowledged,
             task,
@@ -127,7 +131,10 @@ impl Subscription {
         let mut deliver_one = async || {
             if let Some(consumer) = &self.consumer {
                 let (record, message) = consumer.next().await?;
-                let number = self.send(record, message.deliveries() > 1);
+                if let Some(exchange) = &self.exchange {
+                    wire.user.check::<to::Consume>((EXCHANGE_PREFIX, exchange))?;
+                }
+                let number = self.send(record, message.is_redelivered());
                 match self.mode {
                     Mode::Auto if !wire.outbox.is_closed() => verdicts.send(message, Verdict::Done),
                     _ => drop(self.unacknowledged.borrow_mut().insert(number, message)),
@@ -135,11 +142,13 @@ impl Subscription {
                 return Ok(());
             }
             let reader = topic.as_mut().expect("it has a queue or a topic");
-            let record = reader
-                .next()
-                .await
-                .expect("an error has ended it before")
-                .map_err(|error| Cause::Unavailable.because(error))?;
+            let record =
+                reader.next().await.expect("an error has ended it before").map_err(|error| match error {
+                    ConsumeError::OffsetOutOfRange { .. } => {
+                        Cause::NotFound.because("retention has removed messages that it has not read")
+                    }
+                    other => Cause::Unavailable.because(other),
+                })?;
             wire.user.take(Rate::Consume, record.value.as_ref().map_or(0, |value| value.len())).await;
             wire.outbox.wait_for_room().await;
             wire.user.check::<to::Consume>(("", &record.topic))?;
@@ -183,7 +192,8 @@ impl Subscription {
     pub fn settle(&self, number: u64, verdict: Verdict) -> bool {
         let mut all = self.unacknowledged.borrow_mut();
         if !all.contains_key(&number) {
-            return (self.consumer.is_none() || self.mode == Mode::Auto) && number <= self.sent.get();
+            // With `client`, the ACK of a later one has settled it.
+            return (self.consumer.is_none() || self.mode != Mode::Individual) && number <= self.sent.get();
         }
         let first = if self.mode == Mode::Client { 0 } else { number };
         all.extract_if(first..=number, |_, _| true)

@@ -1,13 +1,15 @@
 //! The pages of the console, as their HTML. `scripts/console/check` has them in a browser.
 
 use std::collections::BTreeSet;
+use std::io::Write;
+use std::net::TcpStream;
 
 use regex::Regex;
 use ringlog_client::{Client, Position, Record, block_on};
 use serde_json::{Value, json};
 
 use super::cluster::Cluster;
-use super::helpers::{Broker, Running, folder, run};
+use super::helpers::{Broker, Running, folder, free_address, patiently, run};
 use super::web::{PASSWORD, Reply, Web, password_file, started, with_users};
 
 /// The first group of each match, without the escapes of HTML in addresses.
@@ -405,4 +407,27 @@ fn schemas_are_registered_compared_and_used_for_records() {
     assert_eq!(walk(&web, "filter=id=21"), ["0/0"]);
     web.get("/console/topics/t/0/0").is(200, "by AVRO schema 1</h3><div class=\"code mono\"><details open>");
     change(&web, "delete-subject?name=t-value", "confirm=t-value").is(200, "0 subjects");
+}
+
+#[test]
+fn the_objects_of_gateways_are_text_on_their_page_and_not_in_an_export() {
+    let (stomp, mqtt) = (free_address(), free_address());
+    let (web, broker, _data) = started(1, &["--stomp-listen", &stomp, "--mqtt-listen", &mqtt]);
+    let frames =
+        "CONNECT\n\n\0SEND\ndestination:/queue/<i>\n\n\0SUBSCRIBE\ndestination:/exchange/amq.topic/<u>\n\n\0";
+    let connect = b"\x10\x0f\0\x04MQTT\x04\0\0\0\0\x03<s>";
+    let _clients = [(stomp, frames.as_bytes()), (mqtt, connect)].map(|(address, bytes)| {
+        let mut client = TcpStream::connect(address).unwrap();
+        client.write_all(bytes).map(|()| client).unwrap()
+    });
+    for (tab, name) in [("queues", "&#60;i&#62;"), ("bindings", "&#60;u&#62;"), ("sessions", "&#60;s&#62;")] {
+        patiently(|_| has(name)(&web.get(&format!("/console/gateways?tab={tab}"))).then_some(())).expect(tab);
+    }
+    let export = broker.run(&["apply", "--export"]).ok();
+    assert_eq!(
+        export.text().matches("[[topic]]").count(),
+        2,
+        "`t` and `mqtt`, and none of a queue: {}",
+        export.text()
+    );
 }

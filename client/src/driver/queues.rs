@@ -207,7 +207,8 @@ impl Source {
 }
 
 impl Receiver {
-    fn records(&self, jobs: &Jobs, payload: &Bytes) -> Result<Vec<ConsumedRecord>, ConsumeError> {
+    /// Each with the leader epoch of its batch.
+    fn records(&self, jobs: &Jobs, payload: &Bytes) -> Result<Vec<(ConsumedRecord, i32)>, ConsumeError> {
         let (mut records, wanted) = (Vec::new(), jobs.ranges.first().map_or(0, |range| range.first));
         for batch in split_batches(payload) {
             let (header, bytes) = batch.map_err(|error| ConsumeError::BadBatch {
@@ -216,6 +217,7 @@ impl Receiver {
                 last_offset: None,
                 reason: error.to_string().into(),
             })?;
+            let epoch = header.leader_epoch;
             let received = Received { header, bytes: payload.slice_ref(bytes) };
             let taken = Taken {
                 round: Round::default(),
@@ -224,7 +226,7 @@ impl Receiver {
                 wanted,
                 not_before_ms: None,
             };
-            records.extend(unpack(true, &taken)?.records);
+            records.extend(unpack(true, &taken)?.records.into_iter().map(|record| (record, epoch)));
         }
         Ok(records)
     }

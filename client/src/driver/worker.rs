@@ -241,7 +241,7 @@ impl Worker {
 
     /// Takes the answer to a request. `records` has those of the batches that came with it, in their order.
     /// Without it, they cannot be read.
-    pub(super) fn receive(&self, partition: u32, jobs: &Jobs, records: Option<Vec<ConsumedRecord>>) {
+    pub(super) fn receive(&self, partition: u32, jobs: &Jobs, records: Option<Vec<(ConsumedRecord, i32)>>) {
         self.change(|state| {
             let is_outranked =
                 state.asks_in_order() && state.slots.range(partition + 1..).any(|(_, slot)| slot.has_more);
@@ -259,9 +259,11 @@ impl Worker {
             let (most, since) = (state.ready.len() + room, Some(now()));
             for &JobRange { first, count, deliveries } in &jobs.ranges {
                 for offset in first..first + i64::from(count) {
-                    while records.next_if(|record| record.offset < offset).is_some() {}
-                    let claim = Claim { link: Arc::clone(&slot.link), offset, deliveries };
-                    match records.next_if(|record| record.offset == offset) {
+                    while records.next_if(|(record, _)| record.offset < offset).is_some() {}
+                    let (record, epoch) = records.next_if(|(record, _)| record.offset == offset).unzip();
+                    let claim =
+                        Claim { link: Arc::clone(&slot.link), offset, deliveries, epoch: epoch.unwrap_or(0) };
+                    match record {
                         // Compaction has removed it.
                         None => back.push((claim.range(), JobOutcome::Acknowledge)),
                         Some(record) if state.ready.len() < most => {

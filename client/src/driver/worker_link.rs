@@ -29,6 +29,8 @@ pub(crate) struct Claim {
     pub link: Arc<Link>,
     pub offset: i64,
     pub deliveries: u32,
+    /// That of the leader which has appended the record.
+    pub epoch: i32,
 }
 
 /// The reply to outcomes that were sent.

@@ -76,6 +76,11 @@ impl Steered {
     }
 }
 
+/// The epoch of the leader that has appended the record of a job.
+pub fn leader_epoch(job: &Job) -> i32 {
+    job.claim.epoch
+}
+
 /// Moves the contents of a record out of its job, which then needs little memory until it is settled.
 pub fn take_record(job: &mut Job) -> ConsumedRecord {
     let record = &mut job.record;

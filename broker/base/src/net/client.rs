@@ -21,4 +21,8 @@ pub trait Client: Any {
     fn outbox(&self) -> &Rc<Outbox>;
     /// Shuts its socket down. The task that serves it then ends.
     fn close(&self);
+    /// Asks it to end its connection in good order, if that needs the running node. Returns whether it does.
+    fn send_away(&self) -> bool {
+        false
+    }
 }

@@ -13,6 +13,7 @@ use ringlog_broker_cluster::replica::inner_clients::opening_for;
 use ringlog_broker_cluster::replica::packets::read_first;
 use ringlog_reactor::net::TcpStream;
 use ringlog_reactor::timeout;
+use ringlog_replication::cluster::state::PartitionId;
 use ringlog_replication::levels;
 use ringlog_replication::packet::Packet;
 use serde::{Deserialize, Serialize};
@@ -68,6 +69,12 @@ pub fn has_topic(shard: &Shard, id: u64) -> bool {
         Some(replicas) => replicas.cluster().topics.contains_key(&id),
         None => shard.topics().borrow().find(id).is_some(),
     }
+}
+
+/// The epoch of the leader of a partition, as this node knows it.
+pub fn leader_epoch(shard: &Shard, topic: u64, partition: u32) -> Option<i32> {
+    let Some(replicas) = shard.replicas() else { return Some(shard.leader_epoch_alone()) };
+    Some(replicas.cluster().partitions.get(&PartitionId { topic, index: partition })?.leader_epoch)
 }
 
 fn stopping() -> io::Error {

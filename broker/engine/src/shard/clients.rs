@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use ringlog_broker_base::cores::ConnectionId;
-use ringlog_broker_base::limits::DRAIN_WITHIN;
+use ringlog_broker_base::limits::{DRAIN_WITHIN, SENT_AWAY_WITHIN};
 use ringlog_broker_base::meters::{Listener, Transferred};
 use ringlog_broker_base::net::client::Client;
-use ringlog_reactor::{spawn, timeout};
+use ringlog_reactor::{now, sleep, spawn, timeout};
 
 use crate::shard::state::Shard;
 
@@ -20,6 +20,7 @@ pub struct Clients {
     connected: RefCell<BTreeMap<u64, Rc<dyn Client>>>,
     /// The bytes of the clients that have disconnected, by listener.
     departed: RefCell<[Transferred; Listener::COUNT]>,
+    is_sending_away: Cell<bool>,
 }
 
 impl Clients {
@@ -30,6 +31,7 @@ impl Clients {
             next: Cell::new(0),
             connected: RefCell::default(),
             departed: RefCell::default(),
+            is_sending_away: Cell::new(false),
         })
     }
 
@@ -73,6 +75,21 @@ impl Clients {
     /// The bytes of the others, by listener.
     pub fn departed(&self) -> [Transferred; Listener::COUNT] {
         *self.departed.borrow()
+    }
+
+    /// Lets the clients leave that need the running node for it: those of gateways, whose sessions are
+    /// records.
+    pub async fn send_away(&self) {
+        self.is_sending_away.set(true);
+        let until = now() + SENT_AWAY_WITHIN;
+        while self.connected().iter().filter(|client| client.send_away()).count() > 0 && now() < until {
+            sleep(SENT_AWAY_WITHIN / 100).await;
+        }
+    }
+
+    /// Whether [`Clients::send_away`] has begun.
+    pub fn is_sending_away(&self) -> bool {
+        self.is_sending_away.get()
     }
 
     /// Sends the replies that are due, and disconnects all clients.

@@ -169,7 +169,8 @@ impl Catalog {
         let (mut open, mut visited) = (vec![first.as_str()], BTreeSet::new());
         while let Some(name) = open.pop() {
             if vhost.local(name).is_empty() {
-                queues.extend(keys.iter().filter_map(|key| self.queues.get(&vhost.full(key))));
+                let named = keys.iter().filter_map(|key| self.queues.get(&vhost.full(key)));
+                queues.extend(named.filter(|queue| queue.vhost == *vhost));
                 continue;
             }
             let declared = self.exchanges.get(name);

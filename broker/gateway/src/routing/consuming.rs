@@ -10,6 +10,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use ringlog_broker_engine::ops::entries::catch_up;
+use ringlog_broker_engine::ops::gateways::leader_epoch;
 pub use ringlog_client::steered::Role;
 use ringlog_client::steered::{self, Outcome, Steered, Steering};
 use ringlog_client::{AdminError, ConsumedRecord, ErrorCode, Job, QueueError};
@@ -29,6 +30,8 @@ use crate::wire::Wire;
 pub struct Unacknowledged {
     job: Job,
     has_dead_letters: bool,
+    /// It is from the time of an earlier leader, whose deliveries are not stored.
+    is_inherited: bool,
 }
 
 /// What a client says about a message.
@@ -43,6 +46,11 @@ impl Unacknowledged {
     /// How often it was delivered, with this time.
     pub fn deliveries(&self) -> u32 {
         self.job.deliveries()
+    }
+
+    /// Whether a client may have had it before.
+    pub fn is_redelivered(&self) -> bool {
+        self.deliveries() > 1 || self.is_inherited
     }
 
     fn die(self, reason: &str) -> Outcome {
@@ -219,7 +227,13 @@ impl Consumer {
             return Err(refusal);
         }
         let record = steered::take_record(&mut job);
-        let message = Unacknowledged { job, has_dead_letters: queue.options.dead_letter_exchange.is_some() };
+        let is_inherited = Some(steered::leader_epoch(&job))
+            != leader_epoch(&gateway.shard, queue.topic_id, record.partition);
+        let message = Unacknowledged {
+            job,
+            has_dead_letters: queue.options.dead_letter_exchange.is_some(),
+            is_inherited,
+        };
         // With 0, a message is for a consumer that waits already.
         let ttl_ms = headers::number(record.header(EXPIRATION)).into_iter().chain(queue.options.ttl_ms).min();
         if ttl_ms

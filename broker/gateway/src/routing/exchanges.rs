@@ -23,7 +23,7 @@ impl Visitor<'_> {
     /// The exchange with this name, if the client may do `A` with it.
     pub async fn exchange<A: Action>(self, name: &str) -> Result<Exchange, Refusal> {
         check_not_default(name)?;
-        let full = self.vhost.full(name);
+        let full = self.full(name)?;
         self.user.check::<A>((EXCHANGE_PREFIX, &full))?;
         let find = || self.gateway.catalog().exchange(self.vhost, &full);
         if let Some(exchange) = find() {
@@ -39,7 +39,7 @@ impl Visitor<'_> {
     pub async fn declare_exchange(self, name: &str, new: &Exchange) -> Result<(), Refusal> {
         let Visitor { gateway, user, vhost } = self;
         check_not_default(name)?;
-        let full = vhost.full(name);
+        let full = self.full(name)?;
         let acl = (EXCHANGE_PREFIX, full.as_str());
         catch_up(&gateway.shard).await;
         for _ in 0..ATTEMPTS {
@@ -61,6 +61,7 @@ impl Visitor<'_> {
                 );
             }
             if let Some(alternate) = &new.alternate {
+                self.full(vhost.local(alternate))?;
                 user.check::<to::Consume>(acl)
                     .and_then(|()| user.check::<to::Produce>((EXCHANGE_PREFIX, alternate)))?;
             }
@@ -78,7 +79,7 @@ impl Visitor<'_> {
     pub async fn delete_exchange(self, name: &str, only_if_unused: bool) -> Result<(), Refusal> {
         let Visitor { gateway, user, vhost } = self;
         check_not_default(name)?;
-        let full = vhost.full(name);
+        let full = self.full(name)?;
         user.check::<to::DeleteTopic>((EXCHANGE_PREFIX, &full))?;
         if name.starts_with("amq.") {
             return Err(Cause::Denied

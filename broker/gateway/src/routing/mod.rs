@@ -15,3 +15,4 @@ pub(crate) mod listing;
 pub mod names;
 pub mod publishing;
 pub mod queues;
+pub mod replies;

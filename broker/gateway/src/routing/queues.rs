@@ -202,6 +202,20 @@ fn settings_of_group(options: &Options) -> (BTreeMap<String, String>, BTreeMap<S
 }
 
 impl Visitor<'_> {
+    /// The name by which the whole broker knows an exchange or a queue, unless that is in another virtual
+    /// host.
+    pub(super) fn full(self, name: &str) -> Result<String, Refusal> {
+        let config = &self.gateway.shard.security().node().config.gateways;
+        let other = name
+            .split_once('.')
+            .and_then(|(first, _)| Vhost::find(config, first).filter(|_| !first.starts_with('/')));
+        match other.filter(|other| other != self.vhost && *self.vhost == Vhost::default()) {
+            Some(other) => Err(Cause::Denied
+                .because(format!("names that begin with '{other}.' belong to the vhost '{other}'"))),
+            None => Ok(self.vhost.full(name)),
+        }
+    }
+
     fn is_owner(self, queue: &Queue) -> bool {
         queue.owner.is_some_and(|owner| owner.connection == self.user.connection)
     }
@@ -209,7 +223,7 @@ impl Visitor<'_> {
     /// Checks a permission for the topic or the group of a queue.
     pub fn check<A: Action>(self, queue: &Queue) -> Result<(), Refusal> {
         if queue.named_by_broker && self.is_owner(queue) {
-            Ok(())
+            self.user.check_own::<A>(&queue.topic)
         } else {
             self.user.check::<A>(("", &queue.topic))
         }
@@ -233,7 +247,7 @@ impl Visitor<'_> {
     /// The queue with this name, if the client may do `A` with its topic. The permission comes first, so a
     /// refusal does not show whether the queue exists.
     pub async fn queue<A: Action>(self, name: &str) -> Result<Rc<Queue>, Refusal> {
-        let full = self.vhost.full(name);
+        let full = self.full(name)?;
         if self.gateway.queue(&full).is_none() {
             // Another node may just have declared it.
             catch_up(&self.gateway.shard).await;
@@ -253,7 +267,7 @@ impl Visitor<'_> {
         is_exclusive: bool,
     ) -> Result<Rc<Queue>, Refusal> {
         let Visitor { gateway, user, vhost } = self;
-        let full = vhost.full(&if name.is_empty() { names::random("amq.gen-") } else { name.to_owned() });
+        let full = self.full(&if name.is_empty() { names::random("amq.gen-") } else { name.to_owned() })?;
         let owner =
             is_exclusive.then(|| Owner { run: Run::own(&gateway.shard), connection: user.connection });
         let (topic, options) =
@@ -309,13 +323,13 @@ impl Visitor<'_> {
 
     /// Creates a queue, unless another client is faster.
     async fn create_queue(self, new: &Queue) -> Result<(), Refusal> {
-        let Visitor { gateway, user, vhost } = self;
+        let Visitor { gateway, user, .. } = self;
         self.check::<to::CreateTopic>(new)?;
         if let Some(exchange) = &new.options.dead_letter_exchange {
             self.check_reader(new)?;
             match (exchange.as_str(), &new.options.dead_letter_key) {
-                ("", Some(queue)) => user.check::<to::Produce>(("", &topic_of(&vhost.full(queue))))?,
-                _ => user.check::<to::Produce>((EXCHANGE_PREFIX, &vhost.full(exchange)))?,
+                ("", Some(queue)) => user.check::<to::Produce>(("", &topic_of(&self.full(queue)?)))?,
+                _ => user.check::<to::Produce>((EXCHANGE_PREFIX, &self.full(exchange)?))?,
             }
         }
         user.take(Rate::Mutations, 0).await;

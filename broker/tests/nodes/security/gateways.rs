@@ -82,6 +82,33 @@ fn a_client_of_a_gateway_loses_a_permission_at_once() {
 }
 
 #[test]
+fn the_own_queue_of_a_client_does_not_hide_it_from_later_acls() {
+    run_with_gateways(&[], async |secured| {
+        secured.allow(&[(Read, Resource::topic("exchange:amq.fanout"))]).await;
+        let (mut page, mut worker) =
+            (Stomp::connect(ADDRESS.ip(), &AS_ALICE).await.unwrap(), amqp_of("alice").await);
+        page.subscribe("/exchange/amq.fanout").await.unwrap();
+        worker
+            .ask_all([
+                amqp::declare_as("", [false, true, false]),
+                amqp::bind("", "amq.fanout", ""),
+                amqp::consume("", false),
+            ])
+            .await;
+        secured.allow(&[]).await;
+        let mut admin = amqp_of("admin").await;
+        admin.publish("amq.fanout", "", "bound").await.unwrap();
+        assert!(page.message().await.unwrap_err().contains("has no right"));
+        assert_eq!(worker.bodies().await, ["bound"]);
+        let denied =
+            Rule { permission: Permission::Deny, ..Rule::allow("alice", Read, Resource::topic("*")) };
+        secured.admin.admin().add_rules(&[denied]).await.unwrap();
+        admin.publish("amq.fanout", "", "denied").await.unwrap();
+        assert_eq!(worker.delivery().await.err(), Some(403));
+    });
+}
+
+#[test]
 fn one_acl_gives_each_device_its_own_topics() {
     run_with_gateways(&[], async |secured| {
         let under =
@@ -91,6 +118,8 @@ fn one_acl_gives_each_device_its_own_topics() {
         let mut device = mqtt_of("alice", "d").await;
         for (topic, code) in [
             ("devices/alice/a", 0),
+            ("devices/alice/alice", 0),
+            ("devices/alice/firmware/alice", 0x87),
             ("devices/bob/a", 0x87),
             ("devices/%u/a", 0x87),
             ("devices/alice/firmware", 0x87),
@@ -166,5 +195,32 @@ fn a_quota_slows_down_its_user_and_no_other_client_of_the_gateway() {
             }
             assert!(seconds.contains(&(now() - began).as_secs()), "{user}: {:?}", now() - began);
         }
+    });
+}
+
+#[test]
+fn a_client_reaches_nothing_in_another_virtual_host() {
+    simulate(&[], async |_| {
+        let mut config = NodeConfig::from(BrokerConfig { further_ports: ports(ADDRESS.ip()), ..config() });
+        config.gateways.amqp_vhosts = Some(vec!["shop".to_owned()]);
+        let _node = SimNode::start_as(config, 1).await;
+        let mut shop = Stomp::connect(ADDRESS.ip(), &[("host", "shop")]).await.unwrap();
+        shop.subscribe("/queue/q").await.unwrap();
+        let mut other = Amqp::connect(ADDRESS.ip()).await.unwrap();
+        let dying = amqp::declare("d", &[("x-dead-letter-exchange", amqp::Value::text("shop.amq.fanout"))]);
+        for method in [
+            amqp::declare("shop.q", &[]),
+            amqp::consume("shop.q", false),
+            amqp::delete("shop.q"),
+            amqp::declare_exchange("shop.e", "topic"),
+            dying,
+        ] {
+            assert_eq!(other.ask(method).await, Err(403));
+        }
+        assert_eq!(other.publish("shop.amq.fanout", "", "foreign").await, Err(403));
+        other.ask_all([amqp::declare("shops.q", &[]), amqp::declare(".q", &[])]).await;
+        other.fill("shop.q", &["foreign"]).await;
+        shop.send("/queue/q", "own").await.unwrap();
+        assert_eq!(shop.message().await.unwrap().body, "own");
     });
 }

@@ -147,6 +147,10 @@ fn a_queue_on_an_existing_topic_never_touches_its_records() {
         assert!(admin.topic("own").await.is_err() && admin.queues().await.unwrap().is_empty());
         client.ask_all([declare("orders", &[])]).await;
         assert_eq!(client.counts("orders").await, Ok((2, 0)));
+        for _ in 0..2 {
+            assert!(client.get("orders").await.unwrap().is_some());
+            client.ask_all([delete("orders"), declare("orders", &[])]).await;
+        }
     });
 }
 
@@ -199,13 +203,13 @@ fn a_prefetch_holds_for_each_consumer_or_for_all_and_changes_at_once() {
         client.ask_all([qos(2, false), consume("a", false)]).await;
         assert_eq!(client.bodies().await, ["a"; 2]);
         client.ask_all([qos(3, false), qos(4, true), consume("b", false)]).await;
-        assert_eq!(client.bodies().await, ["a", "b"]);
+        assert_eq!(client.bodies().await, ["b"; 2]);
         client.send(Method::BasicAck { tag: 3, multiple: true }).await;
         assert_eq!(client.bodies().await.len(), 3);
         client.ask_all([qos(0, true)]).await;
-        assert_eq!(client.bodies().await.len(), 2);
+        assert_eq!(client.bodies().await.len(), 1, "the first consumer keeps its own prefetch");
         assert_eq!(client.ask(Method::BasicAck { tag: 3, multiple: false }).await, Err(406));
-        assert_eq!([client.counts("a").await, client.counts("b").await], [Ok((6, 0)), Ok((9, 0))]);
+        assert_eq!([client.counts("a").await, client.counts("b").await], [Ok((7, 0)), Ok((8, 0))]);
         assert!(client.get("a").await.unwrap().unwrap().is_redelivered);
     });
 }
@@ -302,6 +306,48 @@ fn dead_messages_reach_their_exchange_with_their_history() {
 }
 
 #[test]
+fn a_message_that_an_earlier_leader_may_have_delivered_is_redelivered() {
+    on_both(&[], async |nodes| {
+        let mut client = nodes.amqp(1).await;
+        client.ask_all([declare("q", &[])]).await;
+        client.fill("q", &["old"]).await;
+        assert!(!client.get("q").await.unwrap().unwrap().is_redelivered);
+        (1..=nodes.count).for_each(|node| nodes.crash(node));
+        sleep(seconds(20)).await;
+        let mut client = nodes.amqp(2).await;
+        client.fill("q", &["new"]).await;
+        for is_redelivered in [true, false] {
+            assert_eq!(client.get("q").await.unwrap().unwrap().is_redelivered, is_redelivered);
+        }
+    });
+}
+
+#[test]
+fn a_dead_message_keeps_its_further_keys_unless_it_gets_a_new_key() {
+    on_each(&[1], &[], async |nodes| {
+        let (mut client, exchange) =
+            (nodes.amqp(1).await, ("x-dead-letter-exchange", Value::text("amq.direct")));
+        let with_key = [exchange.clone(), ("x-dead-letter-routing-key", Value::text("new"))];
+        client
+            .ask_all([declare("same", &[exchange]), declare("other", &with_key), declare("dead", &[])])
+            .await;
+        client.ask_all(["cc", "new"].map(|key| bind("dead", "amq.direct", key))).await;
+        client.ask_all([consume("dead", false)]).await;
+        let headers = Some(Table::of([("CC", Value::Array(vec![Value::text("cc")]))]));
+        for (queue, has_keys) in [("same", true), ("other", false)] {
+            client
+                .begin((1, "", queue), &Properties { headers: headers.clone(), ..with(EXPIRATION, "1") }, "")
+                .await;
+            client.reply().await.unwrap();
+            assert_eq!(
+                client.delivery().await.unwrap().properties.headers.unwrap().get("CC").is_some(),
+                has_keys
+            );
+        }
+    });
+}
+
+#[test]
 fn a_direct_reply_finds_its_client_on_another_node() {
     on_both(&[], async |nodes| {
         let (mut client, mut server, pseudo) =
@@ -324,7 +370,8 @@ fn a_direct_reply_finds_its_client_on_another_node() {
         client.reply().await.unwrap();
         let address = text(server.get("rpc").await.unwrap().unwrap().properties.get(REPLY_TO).unwrap());
         server.fill(&address, &["answer"]).await;
-        assert_eq!(client.bodies().await, ["answer"]);
+        nodes.stomp(2).await.send(&format!("/reply-queue/{address}"), "by STOMP").await.unwrap();
+        assert_eq!(client.bodies().await, ["answer", "by STOMP"]);
     });
 }
 

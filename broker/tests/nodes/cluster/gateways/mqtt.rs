@@ -165,10 +165,11 @@ fn a_shared_subscription_waits_for_no_absent_member_and_ends_with_its_last_one()
 }
 
 #[test]
-fn sessions_go_on_when_their_topic_gets_more_partitions() {
+fn sessions_go_on_when_their_topic_gets_more_partitions_or_is_created_again() {
     on_both(&[], async |nodes| {
         let mut reader = nodes.mqtt(2, hello("r", DAY)).await;
         assert_eq!(reader.subscribe("#", 1).await, Some(1));
+        let _device = nodes.mqtt(1, Connect { will: Some(message("a", 1, "will")), ..hello("d", 0) }).await;
         let client = nodes.client().await;
         client.admin().add_partitions("mqtt", 9).await.unwrap();
         let producer = client.producer("mqtt").build().await.unwrap();
@@ -180,7 +181,60 @@ fn sessions_go_on_when_their_topic_gets_more_partitions() {
                 .await
                 .unwrap();
         }
-        assert!(matches!(reader.next().await, Some(Packet::Disconnect(0x80, _))));
-        assert_eq!(nodes.mqtt(2, hello("r", DAY)).await.payloads().await, ["a"]);
+        assert!(matches!(reader.next().await, Some(Packet::Disconnect(0x8b, _))));
+        sleep(seconds(10)).await;
+        let mut all = nodes.mqtt(2, hello("r", DAY)).await.payloads().await;
+        all.sort();
+        assert_eq!(all, ["a", "will"]);
+        client.admin().delete_topic("mqtt").await.unwrap();
+        sleep(seconds(10)).await;
+        publish_all(&mut nodes.mqtt(1, hello("w", 0)).await, "a", &numbers(0..3)).await;
+        assert_eq!(nodes.mqtt(2, hello("r", DAY)).await.payloads().await, numbers(0..3));
+    });
+}
+
+#[test]
+fn a_paused_node_publishes_no_will_for_a_client_that_is_back_on_another_one() {
+    on_each(&[NODES], &[], async |nodes| {
+        let device = || Connect { will: Some(message("state", 1, "offline")), ..hello("d", 0) };
+        for node in 1..=NODES {
+            let (mut reader, old) =
+                (nodes.mqtt(other_than(node), hello("r", 0)).await, nodes.mqtt(node, device()).await);
+            assert_eq!(reader.subscribe("state", 1).await, Some(1));
+            nodes.machines.hosts[&node].pause(seconds(30));
+            drop(old);
+            let mut new = nodes.mqtt(other_than(node), device()).await;
+            assert_eq!(new.publish(message("state", 1, "online")).await, Some(0));
+            sleep(seconds(60)).await;
+            assert_eq!(reader.payloads().await, ["offline", "online"]);
+            new.send(Packet::Disconnect(0, Properties::default())).await;
+        }
+    });
+}
+
+#[test]
+fn retained_messages_follow_what_a_session_has_missed_and_go_on_after_a_lost_connection() {
+    on_both(&[], async |nodes| {
+        let (mut writer, mut reader) =
+            (nodes.mqtt(1, hello("w", 0)).await, nodes.mqtt(2, hello("r", DAY)).await);
+        for number in numbers(100..200) {
+            assert_eq!(
+                writer.publish(Publish { retain: true, ..message(&number, 1, &number) }).await,
+                Some(0)
+            );
+        }
+        assert_eq!(reader.subscribe("#", 1).await, Some(1));
+        reader.message().await;
+        drop(reader);
+        let mut reader = nodes.mqtt(3, hello("r", DAY)).await;
+        assert_eq!(reader.payloads().await, numbers(100..200));
+        drop(reader);
+        sleep(QUIET).await;
+        for number in numbers(0..100) {
+            assert_eq!(writer.publish(Publish { retain: true, ..message("a", 1, &number) }).await, Some(0));
+        }
+        let mut reader = nodes.mqtt(2, hello("r", DAY)).await;
+        assert_eq!(reader.subscribe("a", 1).await, Some(1));
+        assert_eq!(reader.payloads().await, [numbers(0..100), numbers(99..100)].concat());
     });
 }

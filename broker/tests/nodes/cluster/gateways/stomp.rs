@@ -21,7 +21,7 @@ fn an_ack_settles_one_message_or_all_up_to_it_and_a_nack_returns_them() {
             (&last.body[..], &again.body[..], again.get("redelivered")),
             (&b"d"[..], &b"c"[..], Some("true"))
         );
-        assert!(client.ask("ACK", &[("id", &ids[0])], "").await.unwrap_err().contains("has no message"));
+        assert!(client.ask("ACK", &[("id", "1-99")], "").await.unwrap_err().contains("has no message"));
         assert_eq!(observer.counts("jobs").await, Ok((2, 0)));
     });
 }
@@ -41,6 +41,30 @@ fn the_frames_of_a_transaction_wait_for_its_commit_within_a_limit() {
         assert_eq!(client.message().await.unwrap().body, "COMMIT");
         client.ask("BEGIN", &sent[..1], "").await.unwrap();
         assert!(client.ask("SEND", &sent, &"x".repeat(1 << 20)).await.unwrap_err().contains("at most"));
+    });
+}
+
+#[test]
+fn a_commit_settles_its_messages_only_after_the_others_are_stored() {
+    on_both(&[], async |nodes| {
+        let (mut admin, transaction) = (nodes.amqp(1).await, ("transaction", "t"));
+        let full = [("x-max-length", Value::long(0)), ("x-overflow", Value::text("reject-publish"))];
+        admin.ask_all([declare("jobs", &[]), declare("full", &full), declare("results", &[])]).await;
+        admin.fill("jobs", &["a", "b"]).await;
+        for (results, left) in [("/amq/queue/typo", 2), ("/queue/full", 2), ("/queue/results", 0)] {
+            let mut client = nodes.stomp(2).await;
+            client.ask("SUBSCRIBE", &[("destination", "/queue/jobs"), ("ack", "client")], "").await.unwrap();
+            let jobs = [client.message().await.unwrap(), client.message().await.unwrap()];
+            client.ask("BEGIN", &[transaction], "").await.unwrap();
+            for job in jobs.iter().rev() {
+                client.ask("ACK", &[transaction, ("id", job.get("message-id").unwrap())], "").await.unwrap();
+            }
+            client.ask("SEND", &[transaction, ("destination", results)], "").await.unwrap();
+            assert_eq!(client.ask("COMMIT", &[transaction], "").await.is_ok(), left == 0);
+            drop(client);
+            sleep(QUIET).await;
+            assert_eq!(admin.counts("jobs").await, Ok((left, 0)));
+        }
     });
 }
 
