@@ -128,10 +128,12 @@ impl Promises {
     /// Fails the test unless everything is as it was promised.
     pub async fn check(&self, client: &Client) {
         let topics = client.admin().topics().await.unwrap();
-        // The topics of a mirror refuse records, and have a check of their own.
-        let is_mirrored =
-            |topic: &ringlog_client::TopicInfo| topic.config.iter().any(|(key, _)| key == "mirror.name");
-        let topics = topics.iter().filter(|topic| !topic.name.starts_with("__") && !is_mirrored(topic));
+        // The topics of mirrors and gateways have checks of their own.
+        let is_apart = |topic: &ringlog_client::TopicInfo| {
+            topic.name == "mqtt"
+                || topic.config.iter().any(|(key, _)| key == "mirror.name" || key == "queue.name")
+        };
+        let topics = topics.iter().filter(|topic| !topic.name.starts_with("__") && !is_apart(topic));
         let topics: BTreeMap<_, _> =
             topics.map(|topic| (topic.name.clone(), topic.partitions.len() as u32)).collect();
         assert_eq!(topics, self.topics, "the topics and their partitions");

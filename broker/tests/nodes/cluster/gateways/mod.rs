@@ -10,6 +10,7 @@ use crate::gateway_clients::amqp::*;
 use crate::gateway_clients::mqtt::{Mqtt, hello, message};
 use crate::gateway_clients::stomp::Stomp;
 use crate::gateway_clients::{QUIET, ports, text};
+use crate::old_folders::OldFolder;
 
 /// A single node, or a cluster, with all gateways.
 struct Nodes<'a> {
@@ -166,4 +167,66 @@ fn a_cluster_serves_these_clients_only_from_its_level_on() {
         eventually(async || admin.upgrade(ringlog_client::UpgradeAction::Now).await).await;
         nodes.amqp(1).await.ask_all([declare("q", &[])]).await;
     });
+}
+
+/// The folders are those of `scripts/compat-gateways`.
+#[test]
+fn the_exchanges_queues_and_sessions_of_an_earlier_version_go_on() {
+    for count in [1, NODES] {
+        let folder =
+            OldFolder::all(count > 1).into_iter().find(|folder| folder.name.contains("gateways")).unwrap();
+        let part = |node: u32| if count > 1 { node.to_string() } else { String::new() };
+        let disks = Vec::from_iter((1..=count).map(|node| (node, folder.disk(&part(node)))));
+        run(1, &[], async |machines| {
+            disks.iter().for_each(|(node, disk)| machines.hosts[node].replace_disk(disk.copy()));
+            let nodes = Nodes::begin(machines, count).await;
+            let mut device = nodes.mqtt(2, hello("device", 60)).await;
+            assert_eq!(device.message().await.payload, "missed");
+            assert_eq!(device.subscribe("a/kept", 0).await, Some(0));
+            assert_eq!(device.payloads().await, ["kept"]);
+            let mut worker = nodes.amqp(3).await;
+            let old = worker.get("a job").await.unwrap().unwrap();
+            assert_eq!(old.properties.headers.unwrap().get("number"), Some(&Value::Integer(b'I', 7)));
+            worker.send(Method::BasicReject { tag: old.tag, requeue: false }).await;
+            worker.ask_all([consume("dead", false)]).await;
+            assert_eq!(worker.delivery().await.unwrap().body, "old");
+            assert_eq!(worker.publish("e", "a.2", "new").await, Ok(true));
+            assert_eq!(worker.counts("a job").await, Ok((1, 0)));
+        });
+    }
+}
+
+#[test]
+fn an_orderly_stop_answers_what_is_stored_and_says_why_it_ends_the_connections() {
+    use crate::gateway_clients::mqtt::{Connect, Kind, Packet, Publish};
+    let ip = crate::kafka::ADDRESS.ip();
+    let start = || crate::SimNode::start_as(BrokerConfig { further_ports: ports(ip), ..crate::config() }, 2);
+    for seed in 0..4 {
+        Simulation::new(seed).run(async {
+            let node = start().await;
+            let mut reader = Mqtt::connect(ip, hello("r", 60)).await.unwrap();
+            assert_eq!(reader.subscribe("a", 1).await, Some(1));
+            let device = Mqtt::connect(ip, Connect { will: Some(message("a", 1, "will")), ..hello("d", 60) })
+                .await
+                .unwrap();
+            let (mut worker, mut page) =
+                (Amqp::connect(ip).await.unwrap(), Stomp::connect(ip, &[]).await.unwrap());
+            device.send(Packet::Publish(message("a", 2, "once"))).await;
+            sleep(Duration::from_micros(100 << seed)).await;
+            node.stop().await;
+            assert_eq!(worker.reply().await, Err(320));
+            assert!(page.message().await.unwrap_err().contains("the broker stops"));
+            let _node = start().await;
+            let mut device = Mqtt::connect(ip, hello("d", 60)).await.unwrap();
+            let again = Publish { is_duplicate: true, ..message("a", 2, "once") };
+            assert!(matches!(
+                device.ask(Packet::Publish(again)).await,
+                Some(Packet::Ack(Kind::PubRec, _, 0))
+            ));
+            sleep(seconds(5)).await;
+            let mut all = Mqtt::connect(ip, hello("r", 60)).await.unwrap().payloads().await;
+            all.sort();
+            assert_eq!(all, ["once", "will"]);
+        });
+    }
 }
