@@ -143,9 +143,10 @@ impl Connection {
         }
         let began = now();
         let Err(exception) = self.dispatch(number, frame, bytes).await else {
-            return (kind != MethodKind::BasicPublish)
-                .then(|| self.session.meters().replied(kind, now() - began))
-                .unwrap_or(());
+            if kind != MethodKind::BasicPublish {
+                self.session.meters().replied(kind, now() - began);
+            }
+            return;
         };
         self.session.meters().failed(kind, exception.code);
         self.incoming.forget(number);

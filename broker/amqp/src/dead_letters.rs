@@ -134,7 +134,7 @@ fn bury(mut content: Content, source: &Queue, reason: &str) -> (Content, Vec<Str
         death.get("queue") == Some(&queue) && death.get("reason").and_then(Value::as_str) == Some(reason)
     };
     let mut death = deaths.iter().position(is_same).map(|at| deaths.remove(at)).unwrap_or_else(|| {
-        let keys = Value::Array(keys_of(&content).iter().map(|key| Value::text(key)).collect());
+        let keys = Value::Array(keys_of(&content).iter().map(Value::text).collect());
         let time = Value::Timestamp(wall_clock_ms().unsigned_abs() / 1000);
         let known = [
             ("reason", Value::text(reason)),

@@ -198,10 +198,10 @@ async fn run_plan(nodes: &Nodes<'_>, seed: u64) {
 #[test]
 fn confirmed_messages_of_all_protocols_outlive_random_faults() {
     let seeds = std::env::var("SEEDS").map_or(4, |seeds| seeds.parse().unwrap());
-    let seed = Cell::new(0);
+    let seed = Cell::new(0_u64);
     run(seeds, &[], async |machines| {
         let seed = seed.replace(seed.get() + 1);
         println!("seed {seed}");
-        run_plan(&Nodes::begin(machines, if seed % 4 == 0 { 1 } else { NODES }).await, seed).await;
+        run_plan(&Nodes::begin(machines, if seed.is_multiple_of(4) { 1 } else { NODES }).await, seed).await;
     });
 }
