@@ -166,7 +166,11 @@ async fn delete_queue(
         });
         deleted.await.inspect(|_| session.exclusive_queues.borrow_mut().retain(|own| own.name != queue.name))
     };
-    match delete.await {
+    session.is_deleting.set(true);
+    let deleted = delete.await;
+    session.is_deleting.set(false);
+    session.has_deleted.notify_all();
+    match deleted {
         Err(Refusal { cause: Cause::NotFound, .. }) => Ok(0),
         deleted => deleted,
     }

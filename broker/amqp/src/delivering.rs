@@ -185,6 +185,9 @@ async fn deliver(channel: Rc<Channel>, subscription: Rc<Subscription>) {
         subscription.last_served.set(tag);
         keep(&channel, (tag, message), Some(&subscription), *no_ack);
     };
+    while channel.session.is_deleting.get() {
+        channel.session.has_deleted.notified().await;
+    }
     if refusal.cause != Cause::NotFound || !channel.session.terms.knows_cancel {
         return channel.fail(&refusal.into(), (0, 0));
     }

@@ -17,7 +17,7 @@ use ringlog_broker_gateway::routing::names::Vhost;
 use ringlog_broker_gateway::routing::queues::Visitor;
 use ringlog_broker_gateway::sending::Sending;
 use ringlog_broker_gateway::wire::Wire;
-use ringlog_reactor::{Instant, Watchdog, now, sleep, spawn};
+use ringlog_reactor::{Instant, Notify, Watchdog, now, sleep, spawn};
 
 use crate::codec::{self, Method, MethodKind, Properties};
 use crate::exception::{Code, Exception};
@@ -101,6 +101,9 @@ pub struct Session {
     pub consumers: Cell<usize>,
     /// The socket was read after this node had last caught up with the metadata for it.
     pub may_lag: Cell<bool>,
+    /// A `queue.delete` is under way. Its reply comes before the `basic.cancel` for consumers of that queue.
+    pub is_deleting: Cell<bool>,
+    pub has_deleted: Notify,
 }
 
 impl Session {
@@ -113,8 +116,19 @@ impl Session {
             is_open: true.into(),
             is_closing: Rc::default(),
         });
-        let (verdicts, exclusive_queues, consumers) = Default::default();
-        Session { wire, terms, outlet, sending, verdicts, exclusive_queues, consumers, may_lag: true.into() }
+        let (verdicts, exclusive_queues, consumers, is_deleting, has_deleted) = Default::default();
+        Session {
+            wire,
+            terms,
+            outlet,
+            sending,
+            verdicts,
+            exclusive_queues,
+            consumers,
+            may_lag: true.into(),
+            is_deleting,
+            has_deleted,
+        }
     }
 
     pub fn outlet_for(&self, number: u16) -> Rc<Outlet> {

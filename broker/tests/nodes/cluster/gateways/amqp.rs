@@ -151,6 +151,9 @@ fn a_queue_on_an_existing_topic_never_touches_its_records() {
             assert!(client.get("orders").await.unwrap().is_some());
             client.ask_all([delete("orders"), declare("orders", &[])]).await;
         }
+        client.ask_all([declare("own", &[]), consume("own", false)]).await;
+        assert_eq!(client.ask(delete("own")).await, Ok(Method::QueueDeleteOk { messages: 0 }));
+        assert!(matches!(client.reply().await, Ok(Method::BasicCancel { .. })));
     });
 }
 
