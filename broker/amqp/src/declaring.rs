@@ -129,9 +129,12 @@ async fn declare_queue(
         return Ok(Method::QueueDeclareOk { name, messages: 0, consumers: 1 });
     }
     session.settled().await;
-    let queue = match options {
+    let (queue, measure) = match options {
         Some(options) => visitor.declare_queue(&name, options, is_exclusive).await?,
-        None => visitor.queue::<to::DescribeTopic>(&queue_name(channel, name)?).await?,
+        None => {
+            let queue = visitor.queue::<to::DescribeTopic>(&queue_name(channel, name)?).await?;
+            visitor.gateway.measure(&queue, true).await.map(|measure| (queue, measure))?
+        }
     };
     if queue.owner.is_some() {
         let mut own = session.exclusive_queues.borrow_mut();
@@ -139,7 +142,6 @@ async fn declare_queue(
         own.push(queue.clone());
     }
     queue.local_name().clone_into(&mut channel.last_queue.borrow_mut());
-    let measure = visitor.gateway.measure(&queue, true).await?;
     Ok(Method::QueueDeclareOk {
         name: queue.local_name().to_owned(),
         messages: count(measure.waiting),

@@ -93,17 +93,12 @@ pub async fn provide_queue<A: Action>(
         auto_delete: frame.flag("auto-delete") == Some(true),
         ..Options::default()
     };
-    let queue = Box::pin(visitor.declare_queue(name, options, false)).await?;
-    // This also waits until its leader knows it.
-    visitor.gateway.measure(&queue, true).await.map(|_| queue)
+    Box::pin(visitor.declare_queue(name, options, false)).await.map(|(queue, _)| queue)
 }
 
 /// The full name of a topic, which is created if it is new. The client must have the permission for `A`.
-pub async fn provide_topic<A: Action>(
-    Visitor { gateway, user, vhost }: Visitor<'_>,
-    name: &str,
-) -> Result<String, Refusal> {
-    let topic = vhost.full(name);
+pub async fn provide_topic<A: Action>(visitor: Visitor<'_>, name: &str) -> Result<String, Refusal> {
+    let (Visitor { gateway, user, .. }, topic) = (visitor, visitor.full(name)?);
     if topic.starts_with('_') {
         return Err(Cause::Denied.because("topics that begin with `_` belong to the broker"));
     }

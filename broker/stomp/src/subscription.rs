@@ -50,10 +50,9 @@ pub struct Subscription {
 
 /// A queue that only this connection reads.
 pub async fn own_queue(session: &Session) -> Result<Rc<Queue>, Refusal> {
-    let queue = Box::pin(session.visitor().declare_queue("", Options::default(), true)).await?;
+    let (queue, _) = Box::pin(session.visitor().declare_queue("", Options::default(), true)).await?;
     session.own_queues.borrow_mut().push(Rc::clone(&queue));
-    // This also waits until its leader knows it.
-    session.wire.gateway.measure(&queue, true).await.map(|_| queue)
+    Ok(queue)
 }
 
 impl Subscription {

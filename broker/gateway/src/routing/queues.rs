@@ -204,7 +204,7 @@ fn settings_of_group(options: &Options) -> (BTreeMap<String, String>, BTreeMap<S
 impl Visitor<'_> {
     /// The name by which the whole broker knows an exchange or a queue, unless that is in another virtual
     /// host.
-    pub(super) fn full(self, name: &str) -> Result<String, Refusal> {
+    pub fn full(self, name: &str) -> Result<String, Refusal> {
         let config = &self.gateway.shard.security().node().config.gateways;
         let other = name
             .split_once('.')
@@ -259,8 +259,33 @@ impl Visitor<'_> {
         self.check::<A>(&queue).and_then(|()| self.check_owner(&queue)).map(|()| queue)
     }
 
-    /// Creates a queue, or checks that it is as the client says. Without a name, the broker chooses one.
+    /// Creates a queue, or checks that it is as the client says. Without a name, the broker chooses one. Its
+    /// leader knows it when this returns.
     pub async fn declare_queue(
+        self,
+        name: &str,
+        options: Options,
+        is_exclusive: bool,
+    ) -> Result<(Rc<Queue>, Measure), Refusal> {
+        for _ in 0..ATTEMPTS {
+            let queue = self.find_or_create(name, options.clone(), is_exclusive).await?;
+            let measured = self.gateway.measure(&queue, true).await;
+            if measured.is_err() {
+                catch_up(&self.gateway.shard).await;
+            }
+            match measured {
+                // It was deleted meanwhile, as an auto-delete queue is. Celery's workers end at such an
+                // error.
+                Err(refusal) if refusal.cause == Cause::NotFound || !self.gateway.has_queue(&queue) => {}
+                // Its connection must delete it, also if its figures are not known.
+                Err(_) if is_exclusive => return Ok((queue, Measure::default())),
+                measured => return Ok((queue, measured?)),
+            }
+        }
+        Err(contended(name))
+    }
+
+    async fn find_or_create(
         self,
         name: &str,
         options: Options,

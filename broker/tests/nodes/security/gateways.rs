@@ -220,6 +220,9 @@ fn a_client_reaches_nothing_in_another_virtual_host() {
         assert_eq!(other.publish("shop.amq.fanout", "", "foreign").await, Err(403));
         other.ask_all([amqp::declare("shops.q", &[]), amqp::declare(".q", &[])]).await;
         other.fill("shop.q", &["foreign"]).await;
+        assert!(
+            Stomp::connect(ADDRESS.ip(), &[]).await.unwrap().send("/topic/shop.q", "foreign").await.is_err()
+        );
         shop.send("/queue/q", "own").await.unwrap();
         assert_eq!(shop.message().await.unwrap().body, "own");
     });

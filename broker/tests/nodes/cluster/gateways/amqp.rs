@@ -196,6 +196,20 @@ fn clients_that_declare_at_the_same_time_get_one_queue_and_one_exchange() {
 }
 
 #[test]
+fn a_declaration_succeeds_while_another_client_deletes_the_queue() {
+    on_both(&[], async |nodes| {
+        let (mut declaring, mut deleting) = (nodes.amqp(1).await, nodes.amqp(2).await);
+        for round in 0..60 {
+            declaring.ask_all([declare("q", &[])]).await;
+            deleting.send(delete("q")).await;
+            sleep(Duration::from_micros(round * round * 5)).await;
+            declaring.ask_all([declare("q", &[])]).await;
+            deleting.reply().await.unwrap();
+        }
+    });
+}
+
+#[test]
 fn a_prefetch_holds_for_each_consumer_or_for_all_and_changes_at_once() {
     on_both(&[], async |nodes| {
         let mut client = nodes.amqp(1).await;
