@@ -176,7 +176,7 @@ def session_settling(port: int) -> Answers:
     cancelled: list[str] = []
     other.add_on_cancel_callback(lambda frame: cancelled.append(frame.method.NAME))
     connect(port).queue_delete("s")
-    other.connection.sleep(0.5)
+    other.connection.sleep(2)
     yield cancelled
 
 
