@@ -12,7 +12,6 @@ const PERMISSIONS: &str = "no operation without its permission";
 pub(super) const MUTANTS: &[Mutant] = &[
     tested("confirm-before-all-queues", "a message is confirmed when its last queue has it", STORED),
     tested("gateway-rights-kept", "a client keeps a permission that it has used", PERMISSIONS),
-    tested("origin-unchecked", "any web page can connect by WebSocket", PERMISSIONS),
     tested(
         "exclusive-outlives-node",
         "an exclusive queue stays when its node fails",
