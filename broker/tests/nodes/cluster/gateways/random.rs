@@ -196,7 +196,7 @@ async fn run_plan(nodes: &Nodes<'_>, seed: u64) {
 }
 
 #[test]
-fn confirmed_messages_of_all_protocols_outlive_random_faults() {
+fn confirmed_messages_of_all_protocols_survive_random_faults() {
     let seeds = std::env::var("SEEDS").map_or(4, |seeds| seeds.parse().unwrap());
     let seed = Cell::new(0_u64);
     run(seeds, &[], async |machines| {
