@@ -110,6 +110,16 @@ pub struct PartitionConfig {
     pub compaction: Option<CompactionRules>,
     /// The batches come from another cluster, with their offsets, and not from producers.
     pub is_imported: bool,
+    /// If the cluster has an object store, the log is copied there.
+    pub is_copied: bool,
+    /// Its uploads have a pause.
+    pub is_copy_paused: bool,
+    /// As `retention_bytes`, for segments that the object store has. The log still begins where it did.
+    pub local_retention_bytes: Option<u64>,
+    /// As `retention_ms`, for segments that the object store has.
+    pub local_retention_ms: Option<u64>,
+    /// A restore writes the log, and clients cannot use it yet.
+    pub is_restoring: bool,
     /// Other nodes have replicas of the partitions. Each partition then begins in the role
     /// [`Follows`](crate::Role::Follows), with the last high watermark that was stored.
     pub is_replicated: bool,
@@ -149,6 +159,11 @@ impl Default for PartitionConfig {
             retention_consumed: false,
             compaction: None,
             is_imported: false,
+            is_copied: false,
+            is_copy_paused: false,
+            local_retention_bytes: None,
+            local_retention_ms: None,
+            is_restoring: false,
             is_replicated: false,
         }
     }

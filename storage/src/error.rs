@@ -148,6 +148,9 @@ pub enum ReadError {
     /// The file could not be read.
     #[error("reading the log failed: {0}")]
     Io(String),
+    /// Only the object store has the offset, and it does not answer. The read may be tried again.
+    #[error("the records are in the object store, which cannot be read now: {0}")]
+    Unavailable(String),
 }
 
 /// A write or sync failed, and the store acknowledges nothing more.

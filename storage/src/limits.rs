@@ -184,3 +184,6 @@ const _: () = assert!(EAGER_FLUSH_BYTES <= DEFAULT_TAIL_BYTES as usize);
 const _: () = assert!(MAX_SEGMENT_POSITION <= u32::MAX as u64);
 const _: () = assert!(MAX_READ_SLICES <= 1024);
 const _: () = assert!(DEFAULT_MEMORY_BYTES <= 256 << 20);
+
+/// The most branches of a log in an object store. Each unclean election and each restore adds one.
+pub const MAX_BRANCHES: usize = 1024;

@@ -78,7 +78,7 @@ impl OfflineStore {
             read_journals(&self.survey.journals, &self.survey.plan, &only, &mut RecoverySummary::default())
                 .await?;
         }
-        let mut next = partition.start_offset();
+        let mut next = partition.local_start();
         while next < partition.log_end() {
             let read = partition.read_for_replica(next, COLD_READ_BYTES).await?;
             batches.extend(read.batches);

@@ -1,6 +1,10 @@
 //! Small types that all parts of the storage use.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
+
+use crate::partition::transactions::AbortedTransaction;
 
 /// Identifies a partition forever: a topic's id is never used again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -63,7 +67,7 @@ impl PartitionId {
     }
 
     /// The log with this [label](PartitionId::label).
-    pub(crate) fn with_label(topic: u64, label: &str) -> Option<PartitionId> {
+    pub fn with_label(topic: u64, label: &str) -> Option<PartitionId> {
         let (number, suffix) = label.split_at(label.find('-').unwrap_or(label.len()));
         let id = PartitionId { topic, partition: number.parse().ok()? };
         match SUFFIXES.iter().position(|known| *known == suffix)? {
@@ -108,14 +112,18 @@ pub struct ReadBatches {
     /// The offset of the next read: the offset after the last batch, or the requested one if there is no
     /// batch.
     pub next_offset: i64,
+    /// For batches from the object store: the aborted transactions of their segment. The partition does not
+    /// know those.
+    pub aborted: Option<Arc<Vec<AbortedTransaction>>>,
 }
 
 impl ReadBatches {
     pub(crate) fn empty(offset: i64) -> ReadBatches {
-        ReadBatches { batches: Vec::new(), bytes: 0, next_offset: offset }
+        ReadBatches { next_offset: offset, ..ReadBatches::default() }
     }
 
-    pub(crate) fn push(&mut self, batch: Bytes, next_offset: i64) {
+    /// Adds the next batch.
+    pub fn push(&mut self, batch: Bytes, next_offset: i64) {
         self.bytes += batch.len();
         self.batches.push(batch);
         self.next_offset = next_offset;

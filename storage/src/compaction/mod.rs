@@ -122,7 +122,7 @@ async fn compact(inner: &Rc<Inner>, partition: &Rc<Partition>) -> Result<bool, C
 async fn decided(partition: &Partition, rules: &CompactionRules, now_ms: i64) -> (Vec<Rc<Segment>>, bool) {
     let mut segments = partition.segments();
     segments.pop();
-    let until = partition.last_stable_offset().min(partition.durable_end());
+    let until = partition.last_stable_offset().min(partition.durable_end()).min(partition.compactable_end());
     for (place, segment) in segments.iter().enumerate() {
         let is_too_new = async || match segment.newest_timestamp().await {
             Ok(Some(newest)) => newest.saturating_add(rules.min_lag_ms) > now_ms,

@@ -163,11 +163,13 @@ async fn write(inner: &Rc<Inner>, clean: bool, journal_from: u64) -> Result<(), 
     assert!(inner.flusher.lock.is_held(), "no flush or cut runs during a checkpoint");
     assert!(journal_from >= inner.flusher.journal_from.get(), "a checkpoint needs no frame that was freed");
     let journal = inner.committer.journal.borrow().identity();
+    let remote_changes = inner.shared.remote.changes.get();
     let partitions: Vec<_> = inner.partitions.borrow().values().map(|partition| partition.point()).collect();
     let (dir, checkpoint) = (&inner.dir, &Checkpoint { journal, clean, journal_from, partitions });
     let replaced = inner.shared.descriptors.with_one(|| checkpoint_file::write(dir, checkpoint)).await;
     replaced.map_err(StoreError::io("replacing the checkpoint in", dir))?;
     inner.flusher.journal_from.set(journal_from);
+    inner.shared.remote.stored.set(remote_changes);
     Ok(())
 }
 

@@ -6,11 +6,12 @@
 
 use super::fields::{FormatError, array_at, i64_at, put, u32_at, u64_at};
 use super::identity::{ActiveSegment, JournalIdentity};
-use super::{producer, transactions};
+use super::{producer, remote, transactions};
 use crate::limits::{BLOCK_BYTES, MAX_CHECKPOINT_PARTITIONS, MAX_SEGMENT_POSITION};
 use crate::partition::epochs::{EpochStart, Epochs};
 use crate::partition::producers::ProducerState;
 use crate::partition::transactions::Transactions;
+use crate::remote::RemotePart;
 use crate::types::PartitionId;
 
 /// Bytes of the header.
@@ -24,7 +25,9 @@ pub const EPOCH_BYTES: usize = 12;
 /// The first four bytes: "RLCK".
 pub const MAGIC: u32 = u32::from_le_bytes(*b"RLCK");
 /// The version of this format. Earlier ones can be read too; a file with a later version is refused.
-pub const FORMAT_VERSION: u32 = 4;
+pub const FORMAT_VERSION: u32 = 5;
+/// The version of a file in which no partition has a remote part. Older releases can read it.
+const VERSION_WITHOUT_REMOTE: u32 = 4;
 /// The version of a file in which no partition lacks its end. Older releases can read it.
 const VERSION_WITHOUT_LACKS: u32 = 3;
 
@@ -57,6 +60,7 @@ const FLAG_QUARANTINED: u16 = 1;
 const FLAG_PRODUCERS: u16 = 2;
 const FLAG_TRANSACTIONS: u16 = 4;
 const FLAG_LACKS_END: u16 = 8;
+const FLAG_REMOTE: u16 = 16;
 /// The base offset of the active segment, if there is none.
 const NO_SEGMENT: i64 = -1;
 
@@ -100,6 +104,8 @@ pub struct PartitionPoint {
     pub producers: Vec<(i64, ProducerState)>,
     /// The transactions of the batches in the segments.
     pub transactions: Transactions,
+    /// What an object store has of the log. With it, `start_offset` is only the start on the disk.
+    pub remote: Option<Box<RemotePart>>,
 }
 
 impl Checkpoint {
@@ -122,8 +128,8 @@ impl Checkpoint {
     pub fn encode(&self) -> Vec<u8> {
         let mut out = vec![0; HEADER_BYTES + self.partitions.len() * ENTRY_BYTES];
         put(&mut out, MAGIC_AT, &MAGIC.to_le_bytes());
-        let lacks_end = self.partitions.iter().any(|point| point.lacks_end);
-        let version = if lacks_end { FORMAT_VERSION } else { VERSION_WITHOUT_LACKS };
+        let version =
+            self.partitions.iter().map(PartitionPoint::version).max().unwrap_or(VERSION_WITHOUT_LACKS);
         put(&mut out, VERSION, &version.to_le_bytes());
         put(&mut out, GENERATION, &self.journal.generation.to_le_bytes());
         put(&mut out, SHARD, &self.journal.shard.to_le_bytes());
@@ -157,7 +163,7 @@ impl Checkpoint {
         let entry_bytes = match u32_at(header, VERSION) {
             1 => ENTRY_BYTES_1,
             // Version 2 had no transactions.
-            2 | VERSION_WITHOUT_LACKS | FORMAT_VERSION => ENTRY_BYTES,
+            2..=FORMAT_VERSION => ENTRY_BYTES,
             found => return Err(FormatError::Version { found, known: FORMAT_VERSION }),
         };
         let count = u32_at(header, COUNT) as usize;
@@ -204,10 +210,20 @@ impl PartitionPoint {
             epochs: Epochs::default(),
             producers: Vec::new(),
             transactions: Transactions::default(),
+            remote: None,
         }
     }
 
-    /// Writes the epochs, producers and transactions, which are after all entries.
+    /// The earliest version of the format that can have this entry.
+    fn version(&self) -> u32 {
+        match self.remote {
+            Some(_) => FORMAT_VERSION,
+            None if self.lacks_end => VERSION_WITHOUT_REMOTE,
+            None => VERSION_WITHOUT_LACKS,
+        }
+    }
+
+    /// Writes the epochs, producers, transactions and the remote part, which are after all entries.
     fn encode_history(&self, out: &mut Vec<u8>) {
         for start in self.epochs.starts() {
             out.extend_from_slice(&start.leader_epoch.to_le_bytes());
@@ -220,6 +236,7 @@ impl PartitionPoint {
         if !self.transactions.is_empty() {
             transactions::encode_into(out, &self.transactions);
         }
+        self.remote.iter().for_each(|part| remote::encode_into(out, part));
     }
 
     fn encode(&self, out: &mut [u8]) {
@@ -230,7 +247,8 @@ impl PartitionPoint {
         let lacks_end = if self.lacks_end { FLAG_LACKS_END } else { 0 };
         let producers = if self.producers.is_empty() { 0 } else { FLAG_PRODUCERS };
         let transactions = if self.transactions.is_empty() { 0 } else { FLAG_TRANSACTIONS };
-        put(out, ENTRY_FLAGS, &(quarantined | lacks_end | producers | transactions).to_le_bytes());
+        let remote = if self.remote.is_some() { FLAG_REMOTE } else { 0 };
+        put(out, ENTRY_FLAGS, &(quarantined | lacks_end | producers | transactions | remote).to_le_bytes());
         put(out, EPOCHS, &(self.epochs.starts().len() as u16).to_le_bytes());
         put(out, START_OFFSET, &self.start_offset.to_le_bytes());
         put(out, NEXT_OFFSET, &self.next_offset.to_le_bytes());
@@ -272,8 +290,9 @@ impl PartitionPoint {
                 true => transactions::take(histories, next_offset)?,
                 false => Transactions::default(),
             },
+            remote: (flags & FLAG_REMOTE != 0).then(|| remote::take(histories).map(Box::new)).transpose()?,
         };
-        let known = FLAG_QUARANTINED | FLAG_PRODUCERS | FLAG_TRANSACTIONS | FLAG_LACKS_END;
+        let known = FLAG_QUARANTINED | FLAG_PRODUCERS | FLAG_TRANSACTIONS | FLAG_LACKS_END | FLAG_REMOTE;
         if flags & !known != 0 || point.lacks_end && !point.quarantined {
             return Err(FormatError::Field("flags"));
         }

@@ -390,6 +390,10 @@ fn fuzz_checkpoint() {
         epochs: history(partition as usize % 4),
         producers: (0..i64::from(partition % 3)).map(|id| (id, producer(id as usize))).collect(),
         transactions: transactions(i64::from(partition % 4)),
+        remote: (partition % 5 == 1).then(|| {
+            let branch = crate::Branch { home: 9, topic: 7, epoch: 2, copied_ms: 0, base: 0 };
+            Box::new(crate::RemotePart { end: 800, ..crate::RemotePart::new(branch) })
+        }),
     });
     let checkpoint =
         Checkpoint { journal: JOURNAL, clean: false, journal_from: 12, partitions: points.collect() };

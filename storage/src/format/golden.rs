@@ -86,6 +86,7 @@ fn example_checkpoint() -> Checkpoint {
         epochs: Epochs::read(vec![EpochStart { leader_epoch: 4, first_offset: 600 }]).expect("it is sane"),
         producers: vec![(77, producer)],
         transactions: transactions.expect("they are possible"),
+        remote: None,
     };
     Checkpoint { journal: JOURNAL, clean: true, journal_from: 10, partitions: vec![point] }
 }

@@ -13,6 +13,7 @@ pub mod identity;
 pub mod index;
 pub mod journal_file;
 pub mod producer;
+pub mod remote;
 pub mod segment;
 pub mod segment_commit;
 pub mod side_file;

@@ -103,7 +103,7 @@ impl Partition {
         self.last_cut.set(sequence);
         self.upkeep.unsynced_start.take();
         if record.is_reset {
-            self.ends.start.set(to);
+            self.set_disk_start(to);
             self.ends.high_watermark.set(to);
             self.quarantine.take();
         }

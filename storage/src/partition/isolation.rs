@@ -6,6 +6,7 @@ use ringlog_reactor::marks::mutant;
 use super::Partition;
 use crate::partition::producers::{ActiveProducer, ProducerState};
 use crate::partition::transactions::{AbortedTransaction, Transactions};
+use crate::types::ReadBatches;
 
 impl Partition {
     /// The offset after the last record whose transaction is decided. Readers of committed records read up to
@@ -15,7 +16,7 @@ impl Partition {
         let transactions = self.transactions.borrow();
         let undecided = transactions.as_ref().and_then(|all| all.first_undecided(high_watermark));
         match undecided {
-            Some(first) if !mutant("undecided-read") => first.clamp(self.start_offset(), high_watermark),
+            Some(first) if !mutant("undecided-read") => first.clamp(self.disk_start(), high_watermark),
             _ => high_watermark,
         }
     }
@@ -25,6 +26,24 @@ impl Partition {
     pub fn aborted_transactions(&self, from: i64, until: i64) -> Vec<AbortedTransaction> {
         let transactions = self.transactions.borrow();
         transactions.as_ref().map_or_else(Vec::new, |all| all.aborted_in(from, until))
+    }
+
+    /// The aborted transactions of batches that were read from the offset `from` on.
+    pub fn aborted_in(&self, from: i64, read: &ReadBatches) -> Vec<AbortedTransaction> {
+        match read.aborted.as_ref().filter(|_| !mutant("aborted-from-local")) {
+            Some(all) => all
+                .iter()
+                .filter(|one| one.marker >= from && one.first_offset < read.next_offset)
+                .copied()
+                .collect(),
+            None => self.aborted_transactions(from, read.next_offset),
+        }
+    }
+
+    /// The first offset of the transactions that are open in the log up to `end`, or else `end`.
+    pub fn decided_before(&self, end: i64) -> i64 {
+        let undecided = self.transactions.borrow().as_ref().and_then(|all| all.first_undecided(end));
+        undecided.map_or(end, |first| first.min(end))
     }
 
     /// The first offset of the open transaction of a producer.
@@ -64,7 +83,7 @@ impl Partition {
             let all = transactions.get_or_insert_default();
             all.check_append(header);
             all.note(header, Marker::read(header, batch));
-            all.forget(self.high_watermark().min(self.files.synced.get().0), self.start_offset());
+            all.forget(self.high_watermark().min(self.files.synced.get().0), self.disk_start());
         }
     }
 

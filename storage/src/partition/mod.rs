@@ -27,6 +27,7 @@ pub(crate) mod lazy_notify;
 pub(crate) mod producers;
 mod read;
 mod readers;
+pub(crate) mod remote;
 mod replica;
 mod retain;
 mod role;
@@ -71,6 +72,7 @@ use crate::segment::{Segment, SegmentContext};
 use crate::stats::{Counters, count};
 use crate::types::{Appended, PartitionId};
 use readers::Readers;
+use remote::{Remote, SharedRemote};
 use runs::Runs;
 use tail::Tail;
 
@@ -88,6 +90,7 @@ pub(crate) struct Shared {
     pub(crate) leader_epoch: i32,
     pub(crate) producers: Rc<RefCell<Producers>>,
     pub(crate) compactable: Rc<Compactable>,
+    pub(crate) remote: Rc<SharedRemote>,
 }
 
 impl Shared {
@@ -105,6 +108,7 @@ impl Shared {
             descriptors: Descriptors::new(config.open_files),
             producers: Rc::default(),
             compactable: Rc::default(),
+            remote: Rc::default(),
         }
     }
 }
@@ -200,6 +204,7 @@ pub struct Partition {
     ends: Ends,
     files: FolderState,
     upkeep: Upkeep,
+    remote: Remote,
     role: Cell<Role>,
     /// The leader epochs of the whole log.
     epochs: RefCell<Epochs>,
@@ -272,6 +277,7 @@ impl Partition {
                 unsynced_start: Cell::new(None),
                 unflushed_since: Cell::new(0),
             },
+            remote: Remote::new(point.remote.clone()),
             role: Cell::new(if is_replicated { Role::Follows } else { leads_alone }),
             epochs: RefCell::new(point.epochs.clone()),
             last_epoch: Cell::new(point.epochs.last().unwrap_or(-1)),
@@ -302,6 +308,8 @@ impl Partition {
             watermark_noted: Cell::new(false),
         };
         *partition.files.segments.borrow_mut() = partition.known_segments(point, sealed);
+        // The journal may have had a reset.
+        partition.set_disk_start(point.start_offset);
         partition.check();
         partition
     }
@@ -383,6 +391,9 @@ impl Partition {
     pub fn set_config(&self, config: Rc<PartitionConfig>) {
         let depends = |config: &PartitionConfig| (config.ack, config.is_replicated);
         assert_eq!(depends(&config), depends(&self.config()), "{self:?}: these settings cannot change");
+        if !config.is_copied {
+            self.set_remote_part(None);
+        }
         self.config.replace(config);
         // Other queues may hold the records now. Their task notices the change.
         self.upkeep.held_from.set(0);
@@ -397,8 +408,9 @@ impl Partition {
         self.index.number()
     }
 
-    /// The first offset that may be read.
-    pub fn start_offset(&self) -> i64 {
+    /// The first offset of the log on the disk. An object store may have earlier ones.
+    #[inline]
+    pub fn disk_start(&self) -> i64 {
         self.ends.start.get()
     }
 
@@ -590,6 +602,7 @@ impl Partition {
             epochs: self.epochs.borrow().up_to(next_offset),
             producers: self.shared.producers.borrow().of_partition(self.id(), next_offset).collect(),
             transactions: self.transactions_before(next_offset),
+            remote: self.remote_part().map(|part| Box::new(part.clone())),
         }
     }
 
@@ -658,8 +671,7 @@ impl Partition {
 
     pub(crate) fn segment_bytes(&self) -> u64 {
         let config = self.config();
-        let most =
-            config.retention_bytes.map_or(MAX_SEGMENT_BYTES, |kept| kept.max(MIN_RETENTION_SEGMENT_BYTES));
+        let most = self.keep_bytes().map_or(MAX_SEGMENT_BYTES, |kept| kept.max(MIN_RETENTION_SEGMENT_BYTES));
         config.segment_bytes.min(most).clamp(MIN_SEGMENT_BYTES, MAX_SEGMENT_BYTES)
     }
 }

@@ -25,17 +25,40 @@ impl Partition {
     /// least one. From the high watermark on there is none; [`Partition::changed`] reports when there may be
     /// more.
     pub async fn read(&self, offset: i64, max_bytes: usize) -> Result<ReadBatches, ReadError> {
-        self.read_below(Partition::high_watermark, offset, max_bytes).await
+        self.read_anywhere(Partition::high_watermark, offset, max_bytes).await
     }
 
     /// Reads batches up to the first record whose transaction is not decided.
     pub async fn read_committed(&self, offset: i64, max_bytes: usize) -> Result<ReadBatches, ReadError> {
-        self.read_below(Partition::last_stable_offset, offset, max_bytes).await
+        self.read_anywhere(Partition::last_stable_offset, offset, max_bytes).await
     }
 
     /// Reads batches for a follower: up to the log end, even what is not on stable storage here.
     pub async fn read_for_replica(&self, offset: i64, max_bytes: usize) -> Result<ReadBatches, ReadError> {
         Ok(begun_at(offset, self.read_below(Partition::log_end, offset, max_bytes).await?))
+    }
+
+    /// Reads from this replica, or else from the object store. The offset may move there during the read.
+    async fn read_anywhere(
+        &self,
+        until: fn(&Partition) -> i64,
+        offset: i64,
+        max_bytes: usize,
+    ) -> Result<ReadBatches, ReadError> {
+        let mut read = Err(ReadError::OutOfRange { start: 0, end: 0 });
+        if offset >= self.local_start() {
+            read = self.read_below(until, offset, max_bytes).await;
+        }
+        if matches!(read, Err(ReadError::OutOfRange { .. })) && self.is_remote(offset) {
+            read = self.read_remote(offset, max_bytes).await;
+        }
+        match read {
+            Err(_) if self.is_deleted() => Err(ReadError::Deleted),
+            Err(error) if offset < self.start_offset() || matches!(error, ReadError::OutOfRange { .. }) => {
+                Err(ReadError::OutOfRange { start: self.start_offset(), end: self.log_end() })
+            }
+            read => read,
+        }
     }
 
     pub(super) async fn read_below(
@@ -60,12 +83,12 @@ impl Partition {
     /// Reads batches without waiting. `None` if the batch is not in memory or must not be read: then call
     /// [`Partition::read`].
     pub fn try_read_tail(&self, offset: i64, max_bytes: usize) -> Option<ReadBatches> {
-        self.try_read_below(self.high_watermark(), offset, max_bytes)
+        self.try_read_for_client(offset..self.high_watermark(), max_bytes)
     }
 
     /// [`Partition::read_committed`] without waiting. `None` if that must be called.
     pub fn try_read_committed_tail(&self, offset: i64, max_bytes: usize) -> Option<ReadBatches> {
-        self.try_read_below(self.last_stable_offset(), offset, max_bytes)
+        self.try_read_for_client(offset..self.last_stable_offset(), max_bytes)
     }
 
     /// [`Partition::read_for_replica`] without waiting. `None` if that must be called.
@@ -75,16 +98,28 @@ impl Partition {
 
     fn try_read_below(&self, until: i64, offset: i64, max_bytes: usize) -> Option<ReadBatches> {
         let mut read = ReadBatches::default();
-        self.try_read_into(&mut read, offset..until, max_bytes).map(|()| read)
+        self.try_read_memory(&mut read, offset..until, max_bytes).map(|()| read)
+    }
+
+    fn try_read_for_client(&self, offsets: Range<i64>, max_bytes: usize) -> Option<ReadBatches> {
+        let mut read = ReadBatches::default();
+        self.try_read_into(&mut read, offsets, max_bytes).map(|()| read)
     }
 
     /// As [`Partition::try_read_tail`], into the memory of an earlier result. For a client, `offsets` must
     /// end at the high watermark or before it.
+    #[inline]
     pub fn try_read_into(&self, read: &mut ReadBatches, offsets: Range<i64>, max_bytes: usize) -> Option<()> {
+        // The disk has empty batches at the offsets of a restore.
+        (offsets.start >= self.remote.restored_end())
+            .then(|| self.try_read_memory(read, offsets, max_bytes))?
+    }
+
+    fn try_read_memory(&self, read: &mut ReadBatches, offsets: Range<i64>, max_bytes: usize) -> Option<()> {
         let Range { start: offset, end: until } = offsets;
         read.batches.clear();
-        (read.bytes, read.next_offset) = (0, offset);
-        if self.is_deleted() || offset < self.start_offset() || offset > self.log_end() {
+        (read.bytes, read.next_offset, read.aborted) = (0, offset, None);
+        if self.is_deleted() || offset < self.disk_start() || offset > self.log_end() {
             return None;
         }
         if offset >= until {
@@ -115,7 +150,7 @@ impl Partition {
         if self.is_deleted() {
             return Err(ReadError::Deleted);
         }
-        let (start, end) = (self.start_offset(), self.log_end());
+        let (start, end) = (self.disk_start(), self.log_end());
         let lost = self.quarantine.borrow().as_ref().filter(|quarantine| quarantine.lasting).cloned();
         match lost {
             Some(lost) if offset >= until => Err(ReadError::Corrupt { offset, reason: lost.reason }),
@@ -146,7 +181,7 @@ impl Partition {
             // A partition is marked as deleted before its folder is removed.
             Err(_) if self.is_deleted() => Err(ReadError::Deleted),
             // Retention may have removed the file during the read.
-            Err(_) if offset < self.start_offset() => self.check_readable(until(self), offset),
+            Err(_) if offset < self.disk_start() => self.check_readable(until(self), offset),
             Err(SegmentError::Io(error)) => Err(ReadError::Io(error.to_string())),
             Err(SegmentError::Damaged(reason)) => Err(self.corrupt(offset, reason)),
         }
@@ -231,18 +266,32 @@ impl Partition {
     /// The first readable batch with a timestamp of at least `timestamp_ms`: its base offset and its largest
     /// timestamp. `None` if there is no such batch.
     pub async fn offset_for_time(&self, timestamp_ms: i64) -> Result<Option<(i64, i64)>, ReadError> {
-        self.check_readable(self.high_watermark(), self.start_offset()).or_else(|error| match error {
+        loop {
+            let local_start = self.local_start();
+            if let Some(found) = self.remote_offset_for_time(timestamp_ms).await? {
+                return Ok(Some(found));
+            }
+            let found = self.local_offset_for_time(timestamp_ms).await;
+            // Local retention may have removed records that neither search has seen.
+            if self.local_start() == local_start || !self.is_remote(self.start_offset()) {
+                return found;
+            }
+        }
+    }
+
+    async fn local_offset_for_time(&self, timestamp_ms: i64) -> Result<Option<(i64, i64)>, ReadError> {
+        self.check_readable(self.high_watermark(), self.disk_start()).or_else(|error| match error {
             ReadError::Corrupt { .. } => Ok(()),
             other => Err(other),
         })?;
         let segments = self.segments();
-        let start = self.start_offset();
+        let start = self.local_start();
         // Direct writes can write more to a segment than may be read.
         let until = self.high_watermark();
         for segment in segments.iter().filter(|segment| segment.end_offset() > start) {
             self.keep_open(segment);
             let found = segment.offset_of_time(timestamp_ms).await;
-            if segment.end_offset() <= self.start_offset() {
+            if segment.end_offset() <= self.disk_start() {
                 continue;
             }
             // If compaction has replaced it, its offsets are read from the new one.
@@ -254,7 +303,7 @@ impl Partition {
             })?;
             if let Some(from) = found {
                 let until = segment.end_offset().min(until);
-                let from = from.max(self.start_offset());
+                let from = from.max(self.local_start());
                 let found = self.scan_for_time(from, until, timestamp_ms).await?;
                 if found.is_some() {
                     return Ok(found);
@@ -263,7 +312,7 @@ impl Partition {
         }
         // Batches that arrived after the list of segments was taken are still in memory, or are newer than
         // everything in these segments.
-        let from = segments.last().map_or(start, |segment| segment.end_offset().min(until));
+        let from = segments.last().map_or(start, |segment| segment.end_offset().min(until).max(start));
         self.scan_tail_for_time(from, timestamp_ms).await
     }
 

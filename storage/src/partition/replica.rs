@@ -72,6 +72,7 @@ impl Partition {
             return Err(StaleEpoch { last, found });
         }
         self.role.set(role);
+        self.end_remote_part_in_log();
         self.upkeep.held_from.set(0);
         let committed = self.ends.high_watermark.get();
         let is_alone = matches!(role, Role::LeadsAlone { .. });

@@ -6,6 +6,7 @@
 //! - Only sealed segments are removed, and the last one stays, because a checkpoint must name an active
 //!   segment.
 //! - A segment that the next checkpoint would name stays. So the active segment is synced first.
+//! - Local retention removes only what the object store has, and the whole log still begins where it did.
 //! - The start offset moves first, and a checkpoint has it before a file is removed. After a crash between
 //!   the two steps, files below the start remain; the next round removes them.
 //! - A record's own timestamp counts, but within limits. Times before 1970 are ignored, and no time is later
@@ -31,10 +32,40 @@ fn grain_ms(keep_ms: i64) -> i64 {
     (keep_ms / RETENTION_GRAINS).max(MIN_RETENTION_GRAIN_MS)
 }
 
+fn span_ms(keep_ms: u64) -> i64 {
+    i64::try_from(keep_ms).unwrap_or(NEVER)
+}
+
+/// The oldest segments of a partition, which may go.
+#[derive(Default)]
+struct Expired {
+    segments: Vec<Rc<Segment>>,
+    /// The whole log begins here then. The later ones of these segments stay in the object store.
+    start: i64,
+    /// The newest timestamp of the records that only the object store has then, if there are any.
+    remote_ms: Option<i64>,
+}
+
 impl Partition {
-    /// How long records are kept, in milliseconds.
+    /// The limits of local retention, in milliseconds and in bytes. They hold only with an object store.
+    fn local_limits(&self) -> (Option<u64>, Option<u64>) {
+        let config = self.config();
+        let holds = self.remote_part().is_some() && config.compaction.is_none();
+        if holds { (config.local_retention_ms, config.local_retention_bytes) } else { (None, None) }
+    }
+
+    pub(crate) fn has_local_retention(&self) -> bool {
+        self.local_limits() != (None, None)
+    }
+
+    /// How long records are kept on the disk, in milliseconds.
     fn keep_ms(&self) -> Option<i64> {
-        self.config().retention_ms.map(|keep| i64::try_from(keep).unwrap_or(NEVER))
+        self.config().retention_ms.into_iter().chain(self.local_limits().0).min().map(span_ms)
+    }
+
+    /// How many bytes are kept on the disk.
+    pub(super) fn keep_bytes(&self) -> Option<u64> {
+        self.config().retention_bytes.into_iter().chain(self.local_limits().1).min()
     }
 
     /// How long a segment takes new records, in milliseconds. `None`: until it is full.
@@ -56,7 +87,7 @@ impl Partition {
     /// Records that a segment was created, and the one before it sealed.
     pub(super) fn note_rolled(&self) {
         self.note_compactable();
-        if self.config().retention_bytes.is_some() || self.config().retention_consumed {
+        if self.keep_bytes().is_some() || self.config().retention_consumed {
             self.shared.agenda.schedule_soon(self.id(), &self.upkeep.retention_due);
         }
     }
@@ -65,8 +96,7 @@ impl Partition {
     /// segment has to be sealed for compaction.
     pub(crate) fn note_recovered(&self) {
         self.note_compactable();
-        let config = self.config();
-        let is_timed = self.segment_ms().is_some() || config.retention_bytes.is_some();
+        let is_timed = self.segment_ms().is_some() || self.keep_bytes().is_some();
         if is_timed && !self.files.segments.borrow().is_empty() {
             self.schedule_retention(i64::MIN);
         }
@@ -143,24 +173,36 @@ impl Partition {
     /// Moves the start offset after the expired segments, and removes these from the partition. Returns their
     /// files, which may be removed when a checkpoint has the new start offset. That checkpoint needs no
     /// flush. The caller holds the flush lock.
-    pub(crate) async fn retain(&self, now_ms: i64) -> Result<Vec<PathBuf>, StoreError> {
+    pub(crate) async fn retain(&self, now_ms: i64, is_disk_full: bool) -> Result<Vec<PathBuf>, StoreError> {
         let Some(_working) = self.activity.enter() else { return Ok(Vec::new()) };
         if self.quarantined().is_some() {
             return Ok(Vec::new());
         }
         if let Some(start) = self.upkeep.unsynced_start.take() {
             self.sync().await?;
-            self.advance_start(start);
+            self.advance_disk_start(start);
         }
-        let expired = self.expired(now_ms).await;
+        let version = self.remote_version();
+        let Expired { segments: expired, start, remote_ms } = self.expired(now_ms, is_disk_full).await;
         let Some(last) = expired.last() else { return Ok(Vec::new()) };
         let named = self.files.synced.get().1.map_or(0, |active| active.base_offset);
         if named < last.end_offset() {
             // The next checkpoint must name a segment that stays.
             self.sync().await?;
         }
+        if self.remote_version() != version {
+            // Those segments were chosen for another remote part.
+            self.schedule_retention(i64::MIN);
+            return Ok(Vec::new());
+        }
         reached("retention let segments go");
-        self.ends.start.set(last.end_offset().max(self.ends.start.get()));
+        if self.retains_by_itself() {
+            self.change_remote_part(|part| {
+                part.begin_at(start);
+                part.newest_ms = remote_ms.unwrap_or(i64::MIN);
+            });
+        }
+        self.set_disk_start(last.end_offset().max(self.ends.start.get()));
         self.files.segments.borrow_mut().drain(..expired.len());
         assert!(self.active_segment().is_some(), "a checkpoint has an active segment to name");
         self.check();
@@ -177,7 +219,7 @@ impl Partition {
         let unflushed = self.unflushed_bytes();
         unflushed >= EAGER_FLUSH_BYTES
             || unflushed > 0
-                && (self.config().retention_bytes.is_some() || self.config().retention_consumed)
+                && (self.keep_bytes().is_some() || self.config().retention_consumed)
                 && !mutant("retention-forgets-journal")
                 && {
                     let written = self.active_segment().map_or(0, |active| active.written());
@@ -191,28 +233,79 @@ impl Partition {
         segments + self.unflushed_bytes() as u64
     }
 
-    /// The oldest segments, if they are expired.
-    async fn expired(&self, now_ms: i64) -> Vec<Rc<Segment>> {
+    /// The oldest segments, if they are expired. On a full disk, local retention keeps none.
+    async fn expired(&self, now_ms: i64, is_disk_full: bool) -> Expired {
         let segments = self.segments();
         // What is only in the journal does not count: a crash may take the last part of it.
         let mut kept_bytes: u64 = segments.iter().map(|segment| segment.written()).sum();
-        let mut expired = Vec::new();
+        let remote_ms = self.remote_part().map(|part| part.newest_ms);
+        let mut expired = Expired {
+            remote_ms: remote_ms.filter(|_| self.is_remote(self.start_offset())),
+            ..Expired::default()
+        };
         for segment in segments.iter().take(segments.len().saturating_sub(1)) {
             kept_bytes -= segment.written();
-            let is_limit = |limit| kept_bytes >= limit || mutant("retention-ignores-size");
-            let too_many = self.retains_by_itself() && self.config().retention_bytes.is_some_and(is_limit);
-            let is_done = segment.end_offset() <= self.upkeep.held_from.get();
-            let is_held = !is_done && !self.config().retention_queues.is_empty();
-            let is_consumed = is_done && self.config().retention_consumed;
-            let gone = is_consumed || segment.end_offset() <= self.ends.start.get();
             // Direct writes may have written more than is durable.
-            let may_go = segment.end_offset() <= self.ends.durable_end.get().min(self.committed_end());
-            if !may_go || !(gone || !is_held && (too_many || self.is_expired(segment, now_ms).await)) {
+            if segment.end_offset() > self.ends.durable_end.get().min(self.committed_end()) {
                 break;
             }
-            expired.push(Rc::clone(segment));
+            if segment.end_offset() <= self.ends.start.get() {
+                // The log on the disk begins after it already.
+            } else if self.is_over_total(segment, (kept_bytes, now_ms), expired.remote_ms).await {
+                (expired.start, expired.remote_ms) = (segment.end_offset(), None);
+            } else if self.is_over_local(segment, (kept_bytes, now_ms), is_disk_full).await {
+                let Ok(newest) = segment.newest_timestamp().await else { break };
+                reached("local retention let a segment go");
+                expired.remote_ms = expired.remote_ms.max(newest.or(Some(i64::MIN)));
+            } else {
+                break;
+            }
+            expired.segments.push(Rc::clone(segment));
         }
         expired
+    }
+
+    /// Whether the whole log may begin after a segment. The earlier records in the object store go with it,
+    /// and the newest of those has the time `remote_ms`.
+    async fn is_over_total(
+        &self,
+        segment: &Segment,
+        (kept_bytes, now_ms): (u64, i64),
+        remote_ms: Option<i64>,
+    ) -> bool {
+        let (keep_ms, keep_bytes) = (self.config().retention_ms.map(span_ms), self.config().retention_bytes);
+        let is_limit = |limit| kept_bytes >= limit || mutant("retention-ignores-size");
+        let too_many = self.retains_by_itself() && keep_bytes.is_some_and(is_limit);
+        let is_done = segment.end_offset() <= self.upkeep.held_from.get();
+        let is_held = !is_done && !self.config().retention_queues.is_empty();
+        let is_consumed = is_done && self.config().retention_consumed;
+        let is_kept = |(newest, keep_ms): (i64, i64)| {
+            self.aged(newest.clamp(0, self.shared.agenda.wall_ms().max(0))).saturating_add(keep_ms) >= now_ms
+        };
+        let keeps_remote = remote_ms.zip(keep_ms).is_some_and(is_kept) && !mutant("old-record-takes-remote");
+        is_consumed
+            || !is_held && (too_many || !keeps_remote && self.is_expired(segment, keep_ms, now_ms).await)
+    }
+
+    /// Whether a segment may leave the disk, because the object store has it.
+    async fn is_over_local(
+        &self,
+        segment: &Segment,
+        (kept_bytes, now_ms): (u64, i64),
+        is_disk_full: bool,
+    ) -> bool {
+        let (keep_ms, keep_bytes) = self.local_limits();
+        let is_copied = self.remote_part().is_some_and(|part| segment.end_offset() <= part.end);
+        let too_many =
+            keep_bytes.is_some_and(|limit| kept_bytes >= limit) || is_disk_full && self.has_local_retention();
+        (is_copied || mutant("local-past-remote"))
+            && self.retains_by_itself()
+            && (too_many || self.is_expired(segment, keep_ms.map(span_ms), now_ms).await)
+    }
+
+    /// The offset up to which the queues of `retention.queues` let retention remove records.
+    pub fn retention_end(&self) -> i64 {
+        if self.config().retention_queues.is_empty() { i64::MAX } else { self.upkeep.held_from.get() }
     }
 
     /// The queues of [`retention_queues`](crate::PartitionConfig::retention_queues) have durably done all
@@ -244,8 +337,15 @@ impl Partition {
 
     /// Moves the start offset to the leader's, limited by what is committed and flushed on this node. Call it
     /// again with each start offset that the leader sends. Returns the new start offset. Readers below it get
-    /// an error, and segments below it are removed soon.
+    /// an error, and segments below it are removed soon. On a follower, this is only the start on the disk.
     pub fn advance_start(&self, to: i64) -> i64 {
+        if self.role.get() != Role::Follows || mutant("follower-takes-local-start") {
+            self.change_remote_part(|part| part.begin_at(to.min(self.high_watermark())));
+        }
+        self.advance_disk_start(to)
+    }
+
+    fn advance_disk_start(&self, to: i64) -> i64 {
         let (flushed, synced) = (
             to.min(self.ends.high_watermark.get()).min(self.ends.flushed_end.get()),
             self.files.synced.get().0,
@@ -256,7 +356,7 @@ impl Partition {
         }
         let to = flushed.min(synced);
         if to > self.ends.start.get() {
-            self.ends.start.set(to);
+            self.set_disk_start(to);
             self.check();
             self.readers.notify_all();
             self.shared.agenda.schedule_soon(self.id(), &self.upkeep.retention_due);
@@ -265,15 +365,15 @@ impl Partition {
     }
 
     /// Whether all records of a segment are expired. A segment that cannot be read stays.
-    async fn is_expired(&self, segment: &Segment, now_ms: i64) -> bool {
-        self.expiry(segment)
+    async fn is_expired(&self, segment: &Segment, keep_ms: Option<i64>, now_ms: i64) -> bool {
+        self.expiry(segment, keep_ms)
             .await
             .is_ok_and(|expiry| expiry < now_ms || expiry != NEVER && mutant("retention-ignores-time"))
     }
 
     /// The time after which a segment may go; [`NEVER`] while it must stay.
-    async fn expiry(&self, segment: &Segment) -> Result<i64, SegmentError> {
-        let Some(keep_ms) = self.keep_ms().filter(|_| self.retains_by_itself()) else { return Ok(NEVER) };
+    async fn expiry(&self, segment: &Segment, keep_ms: Option<i64>) -> Result<i64, SegmentError> {
+        let Some(keep_ms) = keep_ms.filter(|_| self.retains_by_itself()) else { return Ok(NEVER) };
 
         self.keep_open(segment);
         let Some(newest) = segment.newest_timestamp().await? else { return Ok(NEVER) };
@@ -306,7 +406,7 @@ impl Partition {
         let oldest = self.segments().into_iter().find(|segment| segment.end_offset() > segment.base_offset());
         if let Some(oldest) = oldest {
             // If the file cannot be read now, it is checked again. A damaged segment stays.
-            let expiry = self.expiry(&oldest).await.unwrap_or(now_ms);
+            let expiry = self.expiry(&oldest, self.keep_ms()).await.unwrap_or(now_ms);
             next = next.min(expiry.saturating_add(1));
         }
         self.schedule_retention(next.max(now_ms.saturating_add(RETENTION_RETRY_MS)));
@@ -323,7 +423,7 @@ impl Partition {
         match last {
             Some(last) if last.holds_records() && !self.is_written_directly() => {
                 self.learn_age().await;
-                if !self.has_unflushed() && self.is_expired(&last, now_ms).await {
+                if !self.has_unflushed() && self.is_expired(&last, self.keep_ms(), now_ms).await {
                     reached("last segment expired");
                     self.roll().await?;
                 } else if self.config().compaction.is_some() && self.is_over(&last, now_ms) {

@@ -35,8 +35,9 @@ impl Partition {
     }
 
     /// The largest timestamp in the first batch with records from `offset` on. `None` if there is none, or
-    /// the log cannot be read.
+    /// the log cannot be read. It asks no object store, so a remote offset gets the first local time.
     pub async fn time_at(&self, mut offset: i64) -> Option<i64> {
+        offset = offset.max(self.local_start());
         loop {
             let read = self.read(offset, 1).await.ok()?;
             let header = BatchHeader::parse(read.batches.first()?).ok()?;

@@ -362,8 +362,10 @@ impl PartitionState {
         let to = cut.end;
         for point in [&mut self.point, &mut self.checkpointed] {
             if cut.is_reset {
+                let remote = point.remote.take();
                 *point = PartitionPoint { start_offset: to, next_offset: to, ..PartitionPoint::new(cut.id) };
                 point.high_watermark = to;
+                point.remote = remote;
             }
             point.high_watermark = point.high_watermark.min(to);
             point.epochs.cut(to);

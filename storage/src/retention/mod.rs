@@ -67,6 +67,10 @@ async fn round(inner: &Rc<Inner>) -> Result<(), StoreError> {
     if agenda.is_outdated() {
         inner.partitions.borrow().values().for_each(|partition| partition.note_recovered());
     }
+    if inner.health.is_disk_full() {
+        let all = inner.partitions.borrow();
+        all.values().filter(|one| one.has_local_retention()).for_each(|one| one.note_recovered());
+    }
     inner.shared.producers.borrow_mut().expire(|noted_ms| now_ms - agenda.clock().convert(noted_ms));
     let mut result = Ok(());
     loop {
@@ -126,7 +130,7 @@ async fn retain(inner: &Inner, partition: &Rc<Partition>, now_ms: i64) -> Result
     if rolled.as_ref().is_err_and(|error| !error.can_be_waited_out()) {
         return rolled;
     }
-    let files = partition.retain(now_ms).await?;
+    let files = partition.retain(now_ms, inner.health.is_disk_full()).await?;
     inner.flusher.expired.borrow_mut().extend(files);
     partition.plan_retention(now_ms).await;
     done.and(rolled)

@@ -78,7 +78,7 @@ impl Store {
     /// # Errors
     /// When the log cannot be read, or the file cannot be written. Do not cut the log then.
     pub async fn keep_aside(&self, partition: &Partition, from: i64) -> Result<Option<KeptAside>, CutError> {
-        let offsets = from.max(partition.start_offset())..partition.log_end();
+        let offsets = from.max(partition.local_start())..partition.log_end();
         let contents = self.read_entries(partition, &offsets, async |_, _| Ok(())).await?;
         let has_records = contents.records > 0 && !mutant("cut-keeps-nothing");
         let Some(first_offset) = contents.first_offset.filter(|_| has_records) else { return Ok(None) };

@@ -8,6 +8,7 @@ pub(crate) mod health;
 pub(crate) mod inner;
 pub(crate) mod keep_aside;
 mod presence;
+mod remote;
 pub(crate) mod shutdown;
 
 use std::ops::Bound;

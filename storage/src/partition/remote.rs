@@ -1,0 +1,225 @@
+//! What a partition knows of its copy in an object store.
+//!
+//! Invariants:
+//! - The object store has every offset from the start of the whole log up to the start on the disk. One
+//!   checkpoint has both starts, so that also holds after a crash.
+//! - A leader's remote part ends within its log. So the object store has no other records at its offsets.
+
+use std::cell::{Cell, Ref, RefCell};
+use std::rc::Rc;
+
+use ringlog_reactor::marks::{mutant, reached};
+
+use super::{Partition, Role};
+use crate::error::ReadError;
+use crate::format::producer;
+use crate::remote::{RemotePart, RemoteRead, RemoteReader};
+use crate::types::ReadBatches;
+
+/// What the partitions of a shard share about the object store.
+#[derive(Default)]
+pub(crate) struct SharedRemote {
+    pub(crate) reader: RefCell<Option<Rc<dyn RemoteReader>>>,
+    /// The leaders upload, so compaction waits for them.
+    pub(crate) has_uploads: Cell<bool>,
+    /// Counts the changes of all remote parts.
+    pub(crate) changes: Cell<u64>,
+    /// The last of them that a checkpoint has.
+    pub(crate) stored: Cell<u64>,
+    /// The last of them that a follower must store before any further batch.
+    pub(crate) urgent: Cell<u64>,
+}
+
+/// The remote part of a partition. Two of its offsets are also here, because each request needs them.
+pub(super) struct Remote {
+    part: RefCell<Option<Box<RemotePart>>>,
+    /// `i64::MAX` without a part.
+    start: Cell<i64>,
+    restored_end: Cell<i64>,
+    /// Counts its changes; 0 if there was never a part.
+    version: Cell<u32>,
+}
+
+impl Remote {
+    pub(super) fn new(part: Option<Box<RemotePart>>) -> Remote {
+        let remote =
+            Remote { part: None.into(), start: i64::MAX.into(), restored_end: 0.into(), version: 0.into() };
+        if part.is_some() {
+            remote.set(part);
+        }
+        remote
+    }
+
+    fn set(&self, part: Option<Box<RemotePart>>) {
+        self.start.set(part.as_ref().map_or(i64::MAX, |part| part.start));
+        self.restored_end.set(part.as_ref().map_or(0, |part| part.restored_end));
+        self.version.set(self.version.get().checked_add(1).unwrap_or(1));
+        self.part.replace(part);
+    }
+
+    #[inline]
+    pub(super) fn restored_end(&self) -> i64 {
+        self.restored_end.get()
+    }
+}
+
+impl Partition {
+    /// The first offset that may be read.
+    #[inline]
+    pub fn start_offset(&self) -> i64 {
+        self.local_start().min(self.remote.start.get())
+    }
+
+    /// The first offset that is read from this replica, and not from the object store.
+    #[inline]
+    pub fn local_start(&self) -> i64 {
+        self.disk_start().max(self.remote.restored_end())
+    }
+
+    /// Whether only the object store has this offset of the log.
+    pub fn is_remote(&self, offset: i64) -> bool {
+        (self.start_offset()..self.local_start()).contains(&offset)
+    }
+
+    /// What the object store has.
+    pub fn remote_part(&self) -> Option<Ref<'_, RemotePart>> {
+        Ref::filter_map(self.remote.part.borrow(), Option::as_deref).ok()
+    }
+
+    /// A number that changes with the remote part. It is 0 until there is one.
+    #[inline]
+    pub fn remote_version(&self) -> u32 {
+        self.remote.version.get()
+    }
+
+    /// Replaces the remote part. Without one, the log begins where it does on the disk.
+    ///
+    /// # Panics
+    /// If the part is impossible, or ends before the log on the disk begins.
+    pub fn set_remote_part(&self, part: Option<RemotePart>) {
+        if self.remote_part().as_deref() == part.as_ref() {
+            return;
+        }
+        if let Some(part) = &part {
+            assert!(part.is_sane() && self.disk_start() <= part.end, "{self:?} cannot have {part:?}");
+        }
+        let start = self.start_offset();
+        self.remote.set(part.map(Box::new));
+        self.shared.remote.changes.update(|count| count + 1);
+        self.note_recovered();
+        if start != self.start_offset() {
+            self.readers.notify_all();
+        }
+    }
+
+    /// Changes the remote part, if there is one.
+    pub fn change_remote_part(&self, change: impl FnOnce(&mut RemotePart)) {
+        let known = self.remote_part().map(|part| part.clone());
+        if let Some(mut part) = known {
+            change(&mut part);
+            self.set_remote_part(Some(part));
+        }
+    }
+
+    /// Takes the remote part of the leader. It may end after this log.
+    pub fn follow_remote_part(&self, new: RemotePart) {
+        if new.end < self.disk_start() {
+            // An earlier leader has uploaded more than this one knows.
+            reached("follower keeps its remote part");
+            self.change_remote_part(|own| own.end_at(self.disk_start()));
+        } else {
+            let known = self.remote_part().map(|own| own.last_branch());
+            let is_urgent = known.map_or(new.restored_end > 0, |known| known != new.last_branch());
+            self.set_remote_part(Some(new));
+            if !is_urgent {
+                return;
+            }
+        }
+        self.shared.remote.urgent.set(self.shared.remote.changes.get());
+    }
+
+    /// This node begins to lead. After an unclean election, the object store may have more than its log.
+    pub(super) fn end_remote_part_in_log(&self) {
+        if self.role() != Role::Follows && !self.config().is_restoring && !mutant("cut-keeps-remote-end") {
+            let (end, committed) = (self.log_end(), self.high_watermark());
+            self.change_remote_part(|part| part.end_at(if part.end > end { committed } else { end }));
+        }
+    }
+
+    /// Lets the log on the disk begin at this offset. If the object store lacks records before it, the whole
+    /// log begins there.
+    pub(super) fn set_disk_start(&self, start: i64) {
+        if self.remote_part().is_some_and(|part| part.end < start) {
+            self.change_remote_part(|part| part.begin_at(start));
+        }
+        self.ends.start.set(start);
+    }
+
+    /// Compaction may change only what the object store has, so that it gets each record and each tombstone.
+    pub(crate) fn compactable_end(&self) -> i64 {
+        match self.remote_part() {
+            _ if mutant("compaction-before-upload") => i64::MAX,
+            Some(part) => part.end,
+            None if self.config().is_copied && self.shared.remote.has_uploads.get() => 0,
+            None => i64::MAX,
+        }
+    }
+
+    /// About how many bytes the log has from this offset on, and whether some of them are in a sealed segment.
+    pub fn bytes_from(&self, offset: i64) -> (u64, bool) {
+        let segments = self.files.segments.borrow();
+        let later = &segments[segments.partition_point(|segment| segment.end_offset() <= offset)..];
+        let share = |from: i64, end: i64| (end - offset.max(from)).max(0) as f64 / (end - from).max(1) as f64;
+        let written =
+            later.iter().map(|one| one.written() as f64 * share(one.base_offset(), one.end_offset()));
+        let unflushed = self.unflushed_bytes() as f64 * share(self.flushed_end(), self.log_end());
+        ((written.sum::<f64>() + unflushed) as u64, later.len() > 1)
+    }
+
+    /// The producers with batches before `offset`, for [`Partition::learn_producers`] at another replica.
+    pub fn encode_producers(&self, offset: i64, is_wanted: impl Fn(i64) -> bool) -> Vec<u8> {
+        let (producers, mut out) = (self.shared.producers.borrow(), Vec::new());
+        for (id, state) in producers.of_partition(self.id(), offset) {
+            if is_wanted(id) && !state.batches.is_empty() {
+                producer::encode_into(&mut out, id, &state);
+            }
+        }
+        out
+    }
+
+    /// Remembers the producers that this replica does not know, because only the object store has their batches.
+    pub fn learn_producers(&self, mut encoded: &[u8]) {
+        let mut producers = self.shared.producers.borrow_mut();
+        while let Ok((id, state)) = producer::take(&mut encoded, self.local_start()) {
+            if producers.get(self.id(), id).is_none() && !mutant("reset-without-producers") {
+                producers.restore(self.id(), vec![(id, state)]);
+            }
+        }
+    }
+
+    fn remote_reader(&self) -> Result<(Rc<dyn RemoteReader>, RemotePart), ReadError> {
+        let reader = self.shared.remote.reader.borrow().clone();
+        let found = reader.zip(self.remote_part().map(|part| part.clone()));
+        found.ok_or_else(|| ReadError::Unavailable("this broker does not know its address yet".to_owned()))
+    }
+
+    /// Reads from an offset for which [`Partition::is_remote`] holds. The result has no local batches.
+    pub fn read_remote(&self, offset: i64, max_bytes: usize) -> RemoteRead<ReadBatches> {
+        reached("read from the object store");
+        match self.remote_reader() {
+            Ok((reader, part)) => reader.read(self.id(), part, offset..self.local_start(), max_bytes),
+            Err(error) => Box::pin(std::future::ready(Err(error))),
+        }
+    }
+
+    /// Searches the offsets that only the object store has. It is asked only if it can have the answer.
+    pub(super) async fn remote_offset_for_time(&self, time_ms: i64) -> Result<Option<(i64, i64)>, ReadError> {
+        if !self.is_remote(self.start_offset())
+            || self.remote_part().is_some_and(|part| part.newest_ms < time_ms)
+        {
+            return Ok(None);
+        }
+        let (reader, part) = self.remote_reader()?;
+        reader.find_time(self.id(), part, self.local_start(), time_ms).await
+    }
+}
