@@ -19,6 +19,7 @@ const BELOW_THE_BROKER: &[&str] = &[
     "ringlog-kafka",
     "ringlog-replication",
     "ringlog-storage",
+    "ringlog-remote",
 ];
 
 /// The folder of the crate, its package, and the packages that it may use.
@@ -33,6 +34,11 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     ("queue", "ringlog-queue", &["ringlog-reactor"]),
     ("schemas", "ringlog-schemas", &["ringlog-reactor"]),
     ("storage", "ringlog-storage", &["ringlog-reactor", "ringlog-protocol"]),
+    (
+        "remote",
+        "ringlog-remote",
+        &["ringlog-reactor", "ringlog-protocol", "ringlog-security", "ringlog-storage"],
+    ),
     (
         "client",
         "ringlog-client",

@@ -23,7 +23,8 @@ const FLOORS: &[&[&str]] = &[
     &["shard"],
     &["ops"],
     &["coordinators"],
-    &["queues", "mirrors"],
+    &["queues"],
+    &["mirrors", "remote"],
     &["gateway"],
     &["native", "kafka", "amqp", "mqtt", "stomp", "http", "admin"],
     // broker

@@ -1,0 +1,52 @@
+//! What Ringlog needs of an object store.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use futures_util::future::LocalBoxFuture;
+
+/// An object in a listing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Object {
+    /// Its name below the prefix of the address.
+    pub name: String,
+    /// Its size.
+    pub bytes: u64,
+    /// When it was written, by the clock of the store, in Unix milliseconds.
+    pub written_ms: i64,
+}
+
+/// Why something could not be done in an object store.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    /// An object does not exist.
+    #[error("{0} is missing in the object store")]
+    Missing(String),
+    /// An object, and what is wrong with it.
+    #[error("{0} in the object store cannot be used: {1}")]
+    Damaged(String, String),
+    /// Another cluster, or another copy of this one, writes there.
+    #[error("{0}")]
+    Taken(String),
+    /// The call may work later. A write may have happened.
+    #[error("{0}")]
+    Unavailable(String),
+}
+
+/// The result of a call.
+pub type Call<T> = LocalBoxFuture<'static, Result<T, Error>>;
+
+/// An object store. A call may never return, and may have its effect after it was dropped.
+pub trait Bucket {
+    /// Writes an object completely, or not at all.
+    fn put(&self, name: String, content: Vec<Bytes>) -> Call<()>;
+
+    /// Reads an object, or a range of it.
+    fn get(&self, name: String, range: Option<Range<u64>>) -> Call<Bytes>;
+
+    /// The first `most` objects in a folder and its subfolders with names greater than `after`, in any order.
+    fn list(&self, folder: String, after: String, most: usize) -> Call<Vec<Object>>;
+
+    /// Deletes objects. One that is missing is no error.
+    fn delete(&self, names: Vec<String>) -> Call<()>;
+}

@@ -1,0 +1,39 @@
+//! The sizes and times of the work with an object store.
+
+use std::time::Duration;
+
+/// The most bytes of batches in a segment or a journal, unless one batch is larger. It is one PUT, because a
+/// multipart upload that breaks leaves parts that no listing shows.
+pub const MAX_PACK_BYTES: usize = 32 << 20;
+/// A block has about so many bytes. It is the smallest read, and has a checksum of its own.
+pub const BLOCK_BYTES: usize = 256 << 10;
+/// The bytes at the end of a pack that are read for its footer. A longer footer needs a second request.
+pub const FOOTER_READ_BYTES: u64 = 16 << 10;
+/// The most bytes of one read.
+pub const MAX_RANGE_BYTES: usize = 8 << 20;
+/// The most bytes of batches that a shard keeps for readers.
+pub const MAX_CACHED_BYTES: usize = 64 << 20;
+/// Batches that no reader has wanted for this long make room for others.
+pub const CACHED_IDLE: Duration = Duration::from_secs(5);
+/// Further readers get the error of a read for this long. Then the store is asked again.
+pub const FAILURE_KEPT: Duration = Duration::from_secs(1);
+/// The most footers, and the most listings, that a shard keeps.
+pub const MAX_CACHED_INDEXES: usize = 1024;
+/// The names in a listing that looks for one segment.
+pub const NEAR_NAMES: usize = 32;
+/// The names in other listings. S3 sends so many in one answer.
+pub const PAGE_NAMES: usize = 1000;
+/// The names that the collector has in memory at once.
+pub const MANY_NAMES: usize = 100_000;
+/// A call must end within this time, and one more second for each [`SLOWEST_BYTES_A_SECOND`].
+pub const CALL_WITHIN: Duration = Duration::from_secs(15);
+/// See [`CALL_WITHIN`].
+pub const SLOWEST_BYTES_A_SECOND: u64 = 256 << 10;
+/// The most bytes of a restore point after decompression.
+pub const MAX_POINT_BYTES: u64 = 1 << 30;
+/// The most threads of a broker that wait for the store.
+pub const MAX_THREADS: usize = 128;
+/// The file with the keys is read again after this time.
+pub const KEYS_READ_EVERY: Duration = Duration::from_secs(5);
+/// The most faults that a check names, and the most unknown objects.
+pub const MAX_FINDINGS: usize = 100;

@@ -1,0 +1,231 @@
+//! A restore point: everything that a restore needs besides the records. It is JSON, compressed with gzip.
+
+use std::collections::BTreeMap;
+use std::io::{BufReader, BufWriter, Read};
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use bytes::Bytes;
+use flate2::Compression;
+use flate2::read::GzDecoder;
+use flate2::write::GzEncoder;
+use ringlog_storage::{PartitionId, RemotePart};
+use serde::de::{DeserializeOwned, Error as _};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::bucket::Error;
+use crate::limits::MAX_POINT_BYTES;
+use crate::names::{Listed, PointName};
+use crate::objects::{Objects, aside};
+
+/// The version of this format. A point with a later one is refused.
+pub const FORMAT_VERSION: u32 = 1;
+
+/// A restore point.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Point {
+    /// The time between two points of its cluster, and for how long they are kept, in milliseconds.
+    pub times: Option<(u64, u64)>,
+    /// All topics, also those without a copy.
+    pub topics: Vec<Topic>,
+    /// The settings and queues of groups, as the broker stores them.
+    pub groups: BTreeMap<String, serde_json::Value>,
+    /// Users, ACLs and quotas.
+    pub access: BTreeMap<String, String>,
+    /// The exchanges, queues and bindings of gateways.
+    pub routing: BTreeMap<String, String>,
+    /// The partitions, and the offsets of groups.
+    pub share: Share,
+    /// Some copied partitions have no row, so it is not known which objects they need.
+    pub lacks_rows: bool,
+}
+
+/// A topic.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Topic {
+    /// Its id in its cluster.
+    pub id: u64,
+    /// Its name.
+    pub name: String,
+    /// The number of its partitions.
+    pub partitions: u32,
+    /// Its settings.
+    pub config: BTreeMap<String, String>,
+    /// Its records are in the store.
+    pub is_copied: bool,
+}
+
+/// What one shard contributes to a point, or all of them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Share {
+    /// In a point, sorted by topic and partition.
+    pub rows: Vec<Row>,
+    /// The offsets of each group.
+    pub offsets: BTreeMap<String, Vec<Offset>>,
+    /// The logs of the coordinators of groups that took part, each with its leader epoch. Empty in a point.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub coordinators: Vec<(u32, i32)>,
+}
+
+/// A topic, a partition, the offset that a group has committed there, and its metadata.
+pub type Offset = (u64, u32, i64, String);
+
+/// A partition at the time of a point.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Row {
+    /// The id of its topic.
+    pub topic: u64,
+    /// Its number.
+    pub partition: u32,
+    /// The epoch of its leader.
+    pub epoch: i32,
+    /// The store has everything that was committed.
+    pub is_complete: bool,
+    /// Its records.
+    pub records: LogRow,
+    /// Its records that are not due yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<LogRow>,
+    /// The state of its queues and of its schedule, as keys and values of its state log.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub state: Vec<(Blob, Blob)>,
+}
+
+/// A log at the time of a point.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogRow {
+    /// Its segments. A later segment must not be used, because it may know the end of a transaction that was
+    /// open at the point.
+    pub part: RemotePart,
+    /// The journals have the offsets from the end of the segments up to this one.
+    pub end: i64,
+    /// The number of the first point whose journals it needs.
+    pub first_point: u64,
+    /// The writer of its blocks in them.
+    pub writer: u64,
+    /// The named producers at the end of the segments, as a checkpoint has them.
+    #[serde(default, skip_serializing_if = "Blob::is_empty")]
+    pub producers: Blob,
+}
+
+impl Row {
+    /// The log of its records.
+    pub fn id(&self) -> PartitionId {
+        PartitionId { topic: self.topic, partition: self.partition }
+    }
+
+    /// Its logs.
+    pub fn logs(&self) -> impl Iterator<Item = (PartitionId, &LogRow)> {
+        [(self.id(), &self.records)]
+            .into_iter()
+            .chain(self.schedule.iter().map(|log| (self.id().schedule_log(), log)))
+    }
+}
+
+/// Bytes, written in base64.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Blob(pub Vec<u8>);
+
+impl Blob {
+    fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl Serialize for Blob {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_str(&BASE64_STANDARD.encode(&self.0))
+    }
+}
+
+impl<'a> Deserialize<'a> for Blob {
+    fn deserialize<D: Deserializer<'a>>(from: D) -> Result<Blob, D::Error> {
+        BASE64_STANDARD.decode(String::deserialize(from)?).map(Blob).map_err(D::Error::custom)
+    }
+}
+
+/// The JSON is an array of the version and the content, so that the version is known first.
+pub(crate) fn encode(content: &impl Serialize) -> Bytes {
+    let mut out = BufWriter::new(GzEncoder::new(Vec::new(), Compression::fast()));
+    serde_json::to_writer(&mut out, &(FORMAT_VERSION, content)).expect("it is plain data");
+    out.into_inner().ok().and_then(|out| out.finish().ok()).expect("memory takes all bytes").into()
+}
+
+fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    let mut text = Vec::new();
+    BufReader::new(GzDecoder::new(bytes))
+        .take(MAX_POINT_BYTES)
+        .read_to_end(&mut text)
+        .map_err(|error| error.to_string())?;
+    let digits = text.iter().skip(1).take_while(|byte| byte.is_ascii_digit()).take(9);
+    match String::from_iter(digits.map(|digit| char::from(*digit))).parse() {
+        Ok(FORMAT_VERSION) | Err(_) => serde_json::from_slice::<(u32, T)>(&text)
+            .map(|(_, content)| content)
+            .map_err(|error| error.to_string()),
+        Ok(version) => {
+            Err(format!("it has format version {version}, and this release knows {FORMAT_VERSION}"))
+        }
+    }
+}
+
+impl Share {
+    fn check(&self) -> Result<(), String> {
+        let is_sane = |row: &Row| {
+            row.id().is_records() && row.logs().all(|(_, log)| log.part.is_sane() && log.part.end <= log.end)
+        };
+        if self.rows.iter().all(is_sane) {
+            Ok(())
+        } else {
+            Err("a partition has impossible offsets".to_owned())
+        }
+    }
+
+    /// Writes the share of a shard.
+    pub async fn write(self, objects: &Objects, name: String) -> Result<(), Error> {
+        objects.put(name, vec![aside(move || encode(&self)).await?]).await
+    }
+
+    /// Reads the share of a shard.
+    pub async fn read(objects: &Objects, name: &str) -> Result<Share, Error> {
+        let bytes = objects.get(name, 0).await?;
+        let read =
+            aside(move || decode(&bytes).and_then(|share: Share| share.check().map(|()| share))).await?;
+        read.map_err(|why| Error::Damaged(name.to_owned(), why))
+    }
+}
+
+impl Point {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Point, String> {
+        let point: Point = decode(bytes)?;
+        match point.share.rows.is_sorted_by(|one, next| one.id() < next.id()) {
+            true => point.share.check().map(|()| point),
+            false => Err("its partitions are not sorted".to_owned()),
+        }
+    }
+
+    /// The row of a partition.
+    pub fn row(&self, id: PartitionId) -> Option<&Row> {
+        self.share.rows.binary_search_by_key(&id, Row::id).ok().map(|at| &self.share.rows[at])
+    }
+
+    /// Writes a point. All that it names must be in the store.
+    pub async fn write(self, objects: &Objects, name: PointName) -> Result<(), Error> {
+        objects.put(name.to_string(), vec![aside(move || encode(&self)).await?]).await
+    }
+
+    /// Reads a point.
+    pub async fn read(objects: &Objects, listed: &Listed<PointName>) -> Result<Point, Error> {
+        Point::read_into(objects, listed, |point| point).await
+    }
+
+    /// Reads a point, and takes what is needed of it on another thread.
+    pub async fn read_into<T: Send + 'static>(
+        objects: &Objects,
+        listed: &Listed<PointName>,
+        take: impl FnOnce(Point) -> T + Send + 'static,
+    ) -> Result<T, Error> {
+        let name = listed.name.to_string();
+        let bytes = objects.get(&name, listed.bytes).await?;
+        aside(move || Point::decode(&bytes).map(take)).await?.map_err(|why| Error::Damaged(name, why))
+    }
+}
