@@ -16,8 +16,8 @@ use std::time::Duration;
 use ringlog_protocol::messages::{
     AccessReply, AccessRequest, AlterTopic, ChangeCluster, DescribeClusterReply, DescribeHealthReply,
     GroupReply, GroupRequest, ListOffsetsReply, MirrorReply, MirrorRequest, Opened, Operate, OperateReply,
-    Position, QueueReply, QueueRequest, ReplicaState, TopicMetadata, TransactionReply, TransactionRequest,
-    UpgradeAction, UpgradeReply,
+    Position, QueueReply, QueueRequest, RemoteReply, RemoteRequest, ReplicaState, TopicMetadata,
+    TransactionReply, TransactionRequest, UpgradeAction, UpgradeReply,
 };
 
 use crate::accumulator::{Accumulator, ProducerSettings};
@@ -159,6 +159,10 @@ pub(crate) enum Command {
     Mirror {
         ask: Box<MirrorRequest>,
         reply: ReplyTo<MirrorReply, AdminError>,
+    },
+    Remote {
+        ask: Box<RemoteRequest>,
+        reply: ReplyTo<RemoteReply, AdminError>,
     },
     Health {
         reply: ReplyTo<DescribeHealthReply, AdminError>,

@@ -83,6 +83,7 @@ mod queue;
 mod queue_error;
 mod reader;
 mod record;
+mod remote;
 mod restart;
 #[cfg(feature = "tls")]
 mod security;
@@ -128,7 +129,9 @@ pub use record::json::JsonError;
 pub use record::{ConsumedBatch, ConsumedRecord, Header, Record};
 pub use restart::NodeRestart;
 pub use ringlog_protocol::messages::{
-    MirrorAction, MirrorSpec, MirrorStage, MirrorState, MirroredPartition, MirroredTopic,
+    MirrorAction, MirrorSpec, MirrorStage, MirrorState, MirroredPartition, MirroredTopic, RemoteCheck,
+    RemoteReply, RemoteRequest, RemoteSpec, RemoteStatus, RemoteTopic, RestorePoint, RestoreProgress,
+    RestoreSpec, StoreAddress,
 };
 pub use ringlog_protocol::{Ack, batch::Compression};
 #[cfg(feature = "tls")]

@@ -26,6 +26,7 @@ impl Kind {
             | Kind::DescribeHealthReply
             | Kind::OperateReply
             | Kind::MirrorReply
+            | Kind::RemoteReply
             | Kind::UpgradeReply
             | Kind::AccessReply
             | Kind::GroupReply
@@ -35,7 +36,8 @@ impl Kind {
             | Kind::Work
             | Kind::Queue
             | Kind::Operate
-            | Kind::Mirror => MAX_CREATE_BODY_BYTES,
+            | Kind::Mirror
+            | Kind::Remote => MAX_CREATE_BODY_BYTES,
             Kind::Authenticate | Kind::Authenticated => MAX_LOGIN_BYTES,
             Kind::Group | Kind::Access | Kind::Settle | Kind::Settled | Kind::Jobs => MAX_BODY_BYTES,
             Kind::DeleteTopic

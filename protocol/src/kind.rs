@@ -88,6 +88,8 @@ kinds! {
     OpenNear = 0x1F,
     /// Asks about mirrors, or changes one.
     Mirror = 0x20,
+    /// Asks about the object store, changes it, or begins a restore.
+    Remote = 0x21,
     /// The reply to `Hello`.
     Welcome = 0x81,
     /// The reply to `Metadata`.
@@ -152,6 +154,8 @@ kinds! {
     OpenedNear = 0x9F,
     /// The reply to `Mirror`.
     MirrorReply = 0xA0,
+    /// The reply to `Remote`.
+    RemoteReply = 0xA1,
     /// The reply to a failed request, or the end of a subscription or a connection.
     Error = 0xFF,
 }

@@ -51,7 +51,9 @@ pub use schema_id::schema_id;
 
 /// The protocol version that [`Hello::new`](messages::Hello::new) offers.
 pub const PROTOCOL_VERSION: u16 = 4;
-/// The newest version, which has `OpenNear` and `Mirror`. It has changed no earlier message.
+/// The newest version, which has `Remote`. It has changed no earlier message.
+pub const REMOTE_VERSION: u16 = 10;
+/// The first version with `OpenNear` and `Mirror`. It has changed no earlier message.
 pub const SITES_VERSION: u16 = 9;
 /// The first version with `Operate`. It has changed no earlier message.
 pub const OPERATE_VERSION: u16 = 8;

@@ -136,6 +136,14 @@ pub fn size(bytes: u64) -> String {
     }
 }
 
+/// A number of milliseconds in the largest unit that divides it, as people type it: `90s`, `1d`.
+pub fn period(ms: u64) -> String {
+    let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1_000, "s")];
+    let (each, unit) =
+        units.into_iter().find(|(each, _)| ms > 0 && ms.is_multiple_of(*each)).unwrap_or((1, "ms"));
+    format!("{}{unit}", ms / each)
+}
+
 /// A duration with three significant digits: `87.4 µs`, `1.23 ms`, `2.50 s`.
 pub fn span(duration: Duration) -> String {
     micros(duration.as_secs_f64() * 1e6)

@@ -12,6 +12,7 @@
 //! - **5**: the settings and the goals of the cluster.
 //! - **6**: `min.insync.racks` and `leader.racks`, mirrors, readers at followers, and reports of nodes.
 //! - **7**: gateways for other protocols: their entries and inner clients, and queues that drop records.
+//! - **8**: an object store: the remote parts of logs, restore points and restores.
 //!
 //! # Invariants
 //! - A new kind of entry, a new field of one, and a new rule for applying one need a new level. Until the
@@ -44,9 +45,11 @@ pub const SETTINGS: Level = 5;
 pub const SITES: Level = 6;
 /// The level that has gateways for AMQP, MQTT and STOMP.
 pub const GATEWAYS: Level = 7;
+/// The level that has an object store, and restore points.
+pub const REMOTE: Level = 8;
 
 /// The newest level that this release knows.
-pub const NEWEST: Level = GATEWAYS;
+pub const NEWEST: Level = REMOTE;
 
 /// The newest level that the running software knows. In tests, a simulated machine can have an earlier
 /// release.

@@ -41,4 +41,5 @@ pub mod notice;
 pub mod packet;
 pub mod quorum;
 pub mod readiness;
+pub mod remote;
 pub mod report;

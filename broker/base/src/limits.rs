@@ -359,6 +359,29 @@ pub const HELD_BACK_FOR: Duration = Duration::from_millis(250);
 pub const READERS_NOTED_FOR: Duration = Duration::from_secs(9);
 /// The most mirrors of a cluster. Each shard has connections for each of them.
 pub const MAX_MIRRORS: usize = 32;
+
+/// How often a shard looks for logs to upload, and for partitions to restore.
+pub const REMOTE_LOOKS_EVERY: Duration = Duration::from_secs(1);
+/// The pause after the object store has failed.
+pub const REMOTE_RETRY_AFTER: Duration = Duration::from_secs(3);
+/// The uploads of a node at the same time, or one for each shard if those are more.
+pub const UPLOADS_AT_ONCE: u32 = 4;
+/// A log gets a remote segment after this time, however small it is. Until then, the journals have its records.
+pub const UPLOAD_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
+/// The segments of a log are listed for retention at most so often.
+pub const REMOTE_RETENTION_EVERY: Duration = Duration::from_secs(30);
+/// A compacted log is uploaded again when the store has twice its bytes, and so many more.
+pub const COMPACTED_COPY_BYTES: u64 = 16 << 20;
+/// A log with more bytes that are in no segment and no journal goes only into segments.
+pub const MAX_JOURNALED_BYTES: u64 = 128 << 20;
+/// The longest time for which a restore point holds the commits of transactions back.
+pub const COMMITS_HELD_FOR: Duration = Duration::from_millis(500);
+/// How long a restore point waits for the journals of the shards.
+pub const SHARES_WITHIN: Duration = Duration::from_secs(600);
+/// The logs that a shard restores from segments at the same time.
+pub const RESTORED_AT_ONCE: usize = 4;
+/// A fetch of Kafka's protocol looks so often whether the object store has answered.
+pub const REMOTE_READ_CHECKED_EVERY: Duration = Duration::from_millis(4);
 /// The longest name of a mirror, and of its file of properties.
 pub const MAX_MIRROR_NAME_BYTES: usize = 64;
 /// The most problems of one kind that a mirror reports. A pattern can match thousands of topics.

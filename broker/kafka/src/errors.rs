@@ -61,7 +61,7 @@ pub fn code_of(kind: ErrorKind) -> Code {
         UnknownProducer => Code::UnknownProducerId,
         FencedProducer => Code::InvalidProducerEpoch,
         NotEnoughReplicas | DiskFull => Code::NotEnoughReplicas,
-        StorageFailed | Quarantined => Code::KafkaStorageError,
+        StorageFailed | Quarantined | RemoteUnavailable => Code::KafkaStorageError,
         NotCoordinator => Code::NotCoordinator,
         CoordinatorNotAvailable => Code::CoordinatorNotAvailable,
         InvalidGroupId => Code::InvalidGroupId,

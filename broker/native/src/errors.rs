@@ -30,7 +30,9 @@ pub fn code_of(kind: ErrorKind) -> ErrorCode {
         UnknownProducer => ErrorCode::UnknownProducer,
         FencedProducer | ReplacedProducer | OtherProducer => ErrorCode::FencedProducer,
         NotEnoughReplicas => ErrorCode::NotEnoughReplicas,
-        Overloaded | GroupTooLarge | ConcurrentTransactions | TooManyTransactions => ErrorCode::Overloaded,
+        Overloaded | RemoteUnavailable | GroupTooLarge | ConcurrentTransactions | TooManyTransactions => {
+            ErrorCode::Overloaded
+        }
         DiskFull => ErrorCode::DiskFull,
         StorageFailed => ErrorCode::StorageFailed,
         Quarantined => ErrorCode::Quarantined,

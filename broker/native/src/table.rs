@@ -8,7 +8,7 @@ use ringlog_security::access::Rate;
 
 use crate::handlers::{
     access, cluster, fetch, groups, health, metadata, mirrors, offsets, open, operation, produce, queues,
-    replicas, resume, subscribe, topics, transactions, upgrade, work,
+    remote, replicas, resume, subscribe, topics, transactions, upgrade, work,
 };
 use crate::request::{Handled, Outcome, Request};
 use crate::session::shard_of;
@@ -64,6 +64,7 @@ pub const fn row(kind: Kind) -> Option<Row> {
         Kind::Open => (Scope::Named, open::FILE, open::handle),
         Kind::OpenNear => (Scope::Named, open::FILE, open::handle_near),
         Kind::Mirror => (Scope::Controller, mirrors::FILE, mirrors::handle),
+        Kind::Remote => (Scope::Controller, remote::FILE, remote::handle),
         Kind::Close => (Scope::Handle, open::FILE, open::handle_close),
         Kind::Produce => (Scope::Handle, produce::FILE, produce::handle),
         Kind::Fetch => (Scope::Handle, fetch::FILE, fetch::handle),
@@ -95,6 +96,7 @@ pub const fn row(kind: Kind) -> Option<Row> {
         | Kind::OperateReply
         | Kind::OpenedNear
         | Kind::MirrorReply
+        | Kind::RemoteReply
         | Kind::UpgradeReply
         | Kind::AccessReply
         | Kind::Authenticated

@@ -26,6 +26,8 @@ use ringlog_broker_engine::ops::audit;
 use ringlog_broker_engine::ops::usage::Loads;
 use ringlog_broker_engine::queues::answers;
 use ringlog_broker_engine::queues::registry::Queues;
+use ringlog_broker_engine::remote::drafts::Drafts;
+use ringlog_broker_engine::remote::registry::Remote;
 use ringlog_broker_engine::shard::clients::Clients;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::{Task, mailbox, spawn};
@@ -106,6 +108,7 @@ pub async fn run(
     let (clients, log_bytes) = (Clients::new(&shard), config.storage.coordinator_log_bytes);
     let transactions = Coordinators::<TransactionCoordinator>::new(&shard, log_bytes);
     let (queues, mirrors, loads) = (Queues::new(&shard), Mirrors::new(&shard), Loads::new(&shard));
+    let remote = Remote::new(&shard);
     let mut offers = Offers::new([
         shard.clone() as Rc<dyn Any>,
         shard.security().clone(),
@@ -115,6 +118,8 @@ pub async fn run(
         queues.clone(),
         mirrors.clone(),
         loads.clone(),
+        remote.clone(),
+        Rc::<Drafts>::default(),
     ]);
     protocols::add_state(&mut offers, &shard.security().node().config);
     let offers = Rc::new(offers);
@@ -140,6 +145,7 @@ pub async fn run(
     let coordinators = spawn(async move { transactions.start_all().await });
     let _queues = spawn(async move { queues.follow().await });
     let _mirrors = spawn(async move { mirrors.follow().await });
+    let _remote = spawn(remote.follow());
     let _loads = spawn(async move { loads.sample().await });
     let _auditing = spawn(audit::write(core.shard.clone()));
     let store = core.shard.store().clone();

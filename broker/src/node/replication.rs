@@ -14,6 +14,7 @@ use ringlog_broker_cluster::replica::replicas::Replicas;
 use ringlog_broker_cluster::replica::role::stored_id;
 use ringlog_broker_engine::mirrors::reports;
 use ringlog_broker_engine::ops::usage;
+use ringlog_broker_engine::remote::inquiries;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::{now, sleep, spawn};
 use ringlog_replication::cluster::command::Command;
@@ -90,6 +91,7 @@ pub(super) async fn answer(shard: Rc<Shard>, inquiry: Inquiry) -> Vec<u8> {
     let partitions = match inquiry {
         Inquiry::Usage => return usage::of_node(ByBroker, &shard).await.encode(),
         Inquiry::Mirrors => return reports::of_node(ByBroker, &shard).await,
+        Inquiry::Remote(question) => return inquiries::of_node(ByBroker, &shard, &question).await,
         Inquiry::HandOver(partitions) => Vec::from_iter(partitions.into_iter().map(stored_id)),
     };
     let hand_over = |core| {

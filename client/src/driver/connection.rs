@@ -16,7 +16,7 @@ use bytes::Bytes;
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_protocol::messages::{Hello, Jobs, Opened, Position, Want, Welcome, Work};
 use ringlog_protocol::{
-    Ack, Body, FrameError, Kind, MEMBERS_VERSION, QUEUES_VERSION, SITES_VERSION, messages,
+    Ack, Body, FrameError, Kind, MEMBERS_VERSION, QUEUES_VERSION, REMOTE_VERSION, messages,
 };
 
 use super::config::DriverConfig;
@@ -146,7 +146,8 @@ impl Connection {
         shard: Option<u32>,
     ) -> Result<Arc<Self>, ConnectError> {
         let credentials = config.has_login().then(Vec::new);
-        let hello = Hello { version_max: SITES_VERSION, credentials, ..Hello::new(&config.client_id, shard) };
+        let hello =
+            Hello { version_max: REMOTE_VERSION, credentials, ..Hello::new(&config.client_id, shard) };
         let session = Session::new(&hello, config.request_timeout, now()).map_err(|error| {
             ConnectError::NotABroker { address: Arc::clone(name), reason: error.to_string().into() }
         })?;

@@ -12,8 +12,8 @@ use ringlog_protocol::limits::MAX_DECOMPRESSED_BYTES;
 use ringlog_protocol::messages::{
     AccessReply, AccessRequest, AlterTopic, ChangeCluster, CreateTopic, DeleteTopic, DescribeClusterReply,
     DescribeHealthReply, DescribeReplicas, Fetch, GroupAction, GroupReply, GroupRequest, ListOffsets,
-    ListOffsetsReply, MirrorReply, MirrorRequest, Opened, Operate, OperateReply, Position, ReplicaState,
-    TopicMetadata, Upgrade, UpgradeAction, UpgradeReply,
+    ListOffsetsReply, MirrorReply, MirrorRequest, Opened, Operate, OperateReply, Position, RemoteReply,
+    RemoteRequest, ReplicaState, TopicMetadata, Upgrade, UpgradeAction, UpgradeReply,
 };
 
 use super::connection::{BatchReceiver, Connection, RequestError, unexpected_reply};
@@ -138,15 +138,32 @@ pub(crate) async fn operate(pool: &Arc<Pool>, ask: &Operate) -> Result<OperateRe
 
 /// Asks about mirrors, or changes one.
 pub(crate) async fn mirror(pool: &Arc<Pool>, ask: &MirrorRequest) -> Result<MirrorReply, AdminError> {
-    let connection = pool.current().await?;
-    if connection.welcome().version < ringlog_protocol::SITES_VERSION {
-        let message = "the broker is of an earlier release, without mirrors".into();
-        return Err(Refusal { code: ErrorCode::UnsupportedVersion, retryable: false, message }.into());
-    }
-    match connection.ask(Kind::Mirror, 0, ask).await? {
+    match since(pool, ringlog_protocol::SITES_VERSION, "mirrors").await?.ask(Kind::Mirror, 0, ask).await? {
         Reply::Mirrors(found) => Ok(found),
         other => Err(unexpected_reply(&other).into()),
     }
+}
+
+/// Asks about the object store, changes it, or begins a restore.
+pub(crate) async fn remote(pool: &Arc<Pool>, ask: &RemoteRequest) -> Result<RemoteReply, AdminError> {
+    match since(pool, ringlog_protocol::REMOTE_VERSION, "an object store")
+        .await?
+        .ask(Kind::Remote, 0, ask)
+        .await?
+    {
+        Reply::Remote(found) => Ok(*found),
+        other => Err(unexpected_reply(&other).into()),
+    }
+}
+
+/// The present connection, if its broker has the version with a feature.
+async fn since(pool: &Arc<Pool>, version: u16, feature: &str) -> Result<Arc<Connection>, AdminError> {
+    let connection = pool.current().await?;
+    if connection.welcome().version < version {
+        let message = format!("the broker is of an earlier release, without {feature}").into();
+        return Err(Refusal { code: ErrorCode::UnsupportedVersion, retryable: false, message }.into());
+    }
+    Ok(connection)
 }
 
 /// What is wrong with the nodes.

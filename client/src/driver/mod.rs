@@ -202,6 +202,7 @@ impl Engine {
             Command::BrokerVersion { reply } => drop(reply.send(control::broker_version(pool).await)),
             Command::Health { reply } => drop(reply.send(control::health(pool).await)),
             Command::Mirror { ask, reply } => drop(reply.send(control::mirror(pool, &ask).await)),
+            Command::Remote { ask, reply } => drop(reply.send(control::remote(pool, &ask).await)),
             Command::Operate { ask, reply } => drop(reply.send(control::operate(pool, &ask).await)),
             Command::Upgrade { action, reply } => drop(reply.send(control::upgrade(pool, action).await)),
             Command::Access { ask, reply } => drop(reply.send(control::access(pool, &ask).await)),

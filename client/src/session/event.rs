@@ -7,8 +7,8 @@ use bytes::Bytes;
 use ringlog_protocol::messages::{
     AccessReply, Authenticated, ChangeClusterReply, CreateTopicReply, DescribeClusterReply,
     DescribeHealthReply, DescribeReplicasReply, Fetched, GroupReply, Jobs, ListOffsetsReply, MetadataReply,
-    MirrorReply, Opened, OpenedNear, OperateReply, Produced, QueueReply, ReplicaState, Resumed, Settled,
-    Subscribed, TopicMetadata, TransactionReply, UpgradeReply, Welcome, Working,
+    MirrorReply, Opened, OpenedNear, OperateReply, Produced, QueueReply, RemoteReply, ReplicaState, Resumed,
+    Settled, Subscribed, TopicMetadata, TransactionReply, UpgradeReply, Welcome, Working,
 };
 use ringlog_protocol::{Frame, FrameError, Kind};
 use thiserror::Error;
@@ -63,6 +63,7 @@ pub(crate) enum Reply {
     /// Boxed, so that all other replies stay small.
     Operation(Box<OperateReply>),
     Mirrors(MirrorReply),
+    Remote(Box<RemoteReply>),
     Upgrade(UpgradeReply),
     Group(GroupReply),
     Transaction(TransactionReply),
@@ -101,6 +102,7 @@ impl Reply {
                 Self::OpenedNear { handle: frame.header.handle, near: Box::new(frame.message()?) }
             }
             Kind::MirrorReply => Self::Mirrors(frame.message()?),
+            Kind::RemoteReply => Self::Remote(Box::new(frame.message()?)),
             Kind::Subscribed => Self::Subscribed(frame.message()?),
             Kind::ListOffsetsReply => Self::Offsets(frame.message()?),
             Kind::DescribeClusterReply => Self::Cluster(frame.message()?),

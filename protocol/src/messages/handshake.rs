@@ -2,7 +2,7 @@
 
 use rkyv::{Archive, Deserialize, Serialize};
 
-use crate::{PROTOCOL_VERSION, PROTOCOL_VERSION_MIN, SITES_VERSION};
+use crate::{PROTOCOL_VERSION, PROTOCOL_VERSION_MIN, REMOTE_VERSION};
 
 /// The start of every `Hello`. It shows that the peer is a Ringlog client.
 pub const HELLO_MAGIC: [u8; 8] = *b"RINGLOG\0";
@@ -40,7 +40,7 @@ impl Hello {
 
     /// The protocol version for this client: the newest one that both support, if there is one.
     pub fn agree_version(&self) -> Option<u16> {
-        let version = self.version_max.min(SITES_VERSION);
+        let version = self.version_max.min(REMOTE_VERSION);
         (version >= self.version_min.max(PROTOCOL_VERSION_MIN)).then_some(version)
     }
 }

@@ -12,6 +12,7 @@ mod mirrors;
 mod operation;
 mod partition;
 mod queues;
+mod remote;
 mod security;
 mod subscription;
 mod topics;
@@ -48,6 +49,12 @@ pub use partition::{
 pub use queues::{
     JobOutcome, JobRange, Jobs, QueueAction, QueuePartition, QueueReply, QueueRequest, SCHEDULE_LOG, Settle,
     Settled, Want, Work, Working,
+};
+pub use remote::{
+    ArchivedRemoteCheck, ArchivedRemoteReply, ArchivedRemoteRequest, ArchivedRemoteSpec,
+    ArchivedRemoteStatus, ArchivedRemoteTopic, ArchivedRestorePoint, ArchivedRestoreProgress,
+    ArchivedRestoreSpec, ArchivedStoreAddress, RemoteCheck, RemoteReply, RemoteRequest, RemoteSpec,
+    RemoteStatus, RemoteTopic, RestorePoint, RestoreProgress, RestoreSpec, StoreAddress,
 };
 pub use security::{AccessReply, AccessRequest, Authenticate, Authenticated};
 pub use subscription::{
@@ -127,6 +134,8 @@ bodies! {
     OpenNear: OpenNear;
     MirrorRequest: Mirror;
     MirrorReply: MirrorReply;
+    RemoteRequest: Remote;
+    RemoteReply: RemoteReply;
     ErrorReply: Error;
 }
 

@@ -47,6 +47,9 @@ pub const MIRRORS: &str = "mirror.";
 /// The keys of the exchanges, queues and bindings of gateways begin with this.
 pub const ROUTING: &str = "routing.";
 
+/// The keys of the object store, its last restore point and a restore begin with this.
+pub const REMOTE: &str = "remote.";
+
 /// The key of a mirror.
 pub fn mirror_key(name: &str) -> String {
     format!("{MIRRORS}{name}")

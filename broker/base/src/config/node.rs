@@ -54,6 +54,8 @@ pub struct NodeConfig {
     pub machine: String,
     /// The directory with the files of properties for mirrors. `None`: `/etc/ringlog/mirrors`.
     pub mirror_dir: Option<PathBuf>,
+    /// The file with the keys for S3. `None`: `/etc/ringlog/remote-credentials`.
+    pub remote_credentials: Option<PathBuf>,
     /// The part of the machine that this node takes. `None`: all of it.
     pub share: Option<Share>,
     /// Who may read and change data through the admin port.
@@ -96,6 +98,11 @@ impl NodeConfig {
     /// The directory with the files of properties for mirrors.
     pub fn mirror_directory(&self) -> PathBuf {
         self.mirror_dir.clone().unwrap_or_else(|| "/etc/ringlog/mirrors".into())
+    }
+
+    /// The file with the keys for S3.
+    pub fn remote_credentials_file(&self) -> PathBuf {
+        self.remote_credentials.clone().unwrap_or_else(|| "/etc/ringlog/remote-credentials".into())
     }
 
     /// The first listener of a protocol, without its addresses. `None`: Ringlog's own.

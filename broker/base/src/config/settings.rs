@@ -109,6 +109,10 @@ pub struct Settings {
     /// The directory with the files that mirrors name for TLS and SASL [default: /etc/ringlog/mirrors]
     #[arg(long, value_name = "DIR", help_heading = CLUSTER)]
     pub(super) mirror_dir: Option<PathBuf>,
+    /// The file with the keys for S3, written like ~/.aws/credentials. Without it, AWS_ACCESS_KEY_ID and
+    /// AWS_SECRET_ACCESS_KEY count [default: /etc/ringlog/remote-credentials]
+    #[arg(long, value_name = "FILE", help_heading = CLUSTER)]
+    pub(super) remote_credentials: Option<PathBuf>,
 
     #[command(flatten)]
     pub(super) ports: NamedPorts,
@@ -226,6 +230,7 @@ impl Settings {
             rack: self.rack.unwrap_or_default(),
             machine: self.machine.or_else(|| self.share.map(|_| probe::host_name())).unwrap_or_default(),
             mirror_dir: self.mirror_dir,
+            remote_credentials: self.remote_credentials,
             share: self.share,
             has_spare_memory: false,
             console: self.console.unwrap_or_default(),

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::limits::SCHEDULE_MARK_BYTES;
 use crate::metadata::group::Logs;
+use crate::metadata::remote_config::is_copied;
 use crate::metadata::topic::{NewTopic, Topic, owner};
 use crate::metadata::topic_config::partition_config;
 
@@ -80,23 +81,25 @@ impl HostedTopic {
         let own = has_state.then(|| NewTopic::internal(&self.name).config);
         let config = partition_config(own.as_ref().unwrap_or(&self.config));
         let config = config.expect("checked when the topic was made, or read");
-        let config = PartitionConfig { is_replicated: self.is_replicated, ..config };
+        let is_copied = is_copied(&self.name, &self.config);
+        let config = PartitionConfig { is_replicated: self.is_replicated, is_copied, ..config };
         let (topic_name, config): (Rc<str>, _) = (self.name.as_str().into(), Rc::new(config));
-        let further = |segment_bytes, max_batch_bytes, (schema_demand, is_imported)| {
-            let is_replicated = self.is_replicated;
-            Rc::new(PartitionConfig {
-                segment_bytes,
-                max_batch_bytes,
-                schema_demand,
-                is_imported,
-                is_replicated,
-                ..PartitionConfig::default()
-            })
-        };
-        let scheduled_bytes = config.max_batch_bytes.min((MAX_BATCH_BYTES - SCHEDULE_MARK_BYTES) as u32);
-        let of_state = further(STATE_SEGMENT_BYTES, MAX_BATCH_BYTES as u32, Default::default());
-        let of_schedule =
-            further(SCHEDULE_SEGMENT_BYTES, scheduled_bytes, (config.schema_demand, config.is_imported));
+        let further = PartitionConfig { is_replicated: self.is_replicated, ..PartitionConfig::default() };
+        let of_state = Rc::new(PartitionConfig {
+            segment_bytes: STATE_SEGMENT_BYTES,
+            max_batch_bytes: MAX_BATCH_BYTES as u32,
+            ..further.clone()
+        });
+        let of_schedule = Rc::new(PartitionConfig {
+            segment_bytes: SCHEDULE_SEGMENT_BYTES,
+            max_batch_bytes: config.max_batch_bytes.min((MAX_BATCH_BYTES - SCHEDULE_MARK_BYTES) as u32),
+            schema_demand: config.schema_demand,
+            is_imported: config.is_imported,
+            is_copied,
+            is_copy_paused: config.is_copy_paused,
+            is_restoring: config.is_restoring,
+            ..further
+        });
         self.ids_of(shard, shards).map(move |id| {
             let config = match id {
                 _ if id.is_records() => &config,

@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use ringlog_reactor::fs;
 use ringlog_reactor::marks::reached;
-use ringlog_replication::cluster::settings::ROUTING;
+use ringlog_replication::cluster::settings::{REMOTE, ROUTING};
 use ringlog_replication::levels::{self, Level};
 use ringlog_storage::{partition_has_files, topic_has_files};
 
@@ -102,20 +102,23 @@ impl Metadata {
         self.cluster.topics.iter().filter(|topic| topic.id != METADATA_TOPIC_ID)
     }
 
-    /// The feature level that a cluster needs for the settings of these topics, and for the mirrors and
-    /// gateways.
+    /// The feature level that a cluster needs for the settings of these topics, and for the mirrors, the
+    /// gateways and the object store.
     pub fn level_of_settings(&self) -> Level {
         let needed = self.visible_topics().filter_map(|topic| needed_level(&topic.config));
         let of_mirrors = (!self.cluster.settings.is_empty()).then_some(levels::SITES);
         let has_routing = self.cluster.settings.keys().any(|key| key.starts_with(ROUTING));
         let of_groups =
             self.cluster.groups.values().filter_map(|group| group_config::needed_level(&group.config));
+        let of_store =
+            self.cluster.settings.keys().any(|key| key.starts_with(REMOTE)).then_some(levels::REMOTE);
         let of_gateways = has_routing.then_some(levels::GATEWAYS);
         needed
             .chain(of_groups)
             .map(|(level, _)| level)
             .chain(of_mirrors)
             .chain(of_gateways)
+            .chain(of_store)
             .max()
             .unwrap_or(levels::FIRST)
     }

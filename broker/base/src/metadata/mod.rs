@@ -14,6 +14,7 @@ pub mod node_file;
 pub mod old_formats;
 pub mod quorum_file;
 pub mod random_id;
+pub mod remote_config;
 pub mod starts_file;
 pub mod stopped_file;
 pub mod this_node;

@@ -10,6 +10,7 @@ use ringlog_replication::levels::{self, Level};
 use ringlog_storage::limits::{MAX_SEGMENT_BYTES, MIN_SEGMENT_BYTES};
 use ringlog_storage::{CompactionRules, PartitionConfig, TimestampType, TopicAck};
 
+use super::remote_config::{self, RESTORED_FROM};
 use crate::limits::MAX_REPLICAS;
 
 /// Kafka's default: seven days.
@@ -120,7 +121,7 @@ fn check_lags(settings: &BTreeMap<String, String>) -> Result<(), String> {
 
 /// Settings that are kept as they were given, with their defaults.
 fn kept() -> impl Iterator<Item = (&'static str, &'static str)> {
-    COMPACTION.into_iter().chain(WITHOUT_EFFECT)
+    COMPACTION.into_iter().chain(remote_config::KEPT).chain(WITHOUT_EFFECT)
 }
 
 fn is_kept(key: &str) -> bool {
@@ -216,14 +217,15 @@ pub fn is_of_mirror(key: &str) -> bool {
     [MIRROR_NAME, MIRROR_SOURCE].contains(&key)
 }
 
-/// Whether a mirror or a gateway sets this, and no user.
+/// Whether a mirror, a gateway or a restore sets this, and no user.
 pub fn is_set_by_broker(key: &str) -> bool {
-    is_of_mirror(key) || key == QUEUE_NAME
+    is_of_mirror(key) || [QUEUE_NAME, RESTORED_FROM].contains(&key)
 }
 
 /// The feature level that a cluster needs for these settings, and one that needs it. `None`: any level.
 pub fn needed_level(settings: &BTreeMap<String, String>) -> Option<(Level, &'static str)> {
     let later: [(Level, &[&str]); _] = [
+        (levels::REMOTE, &[RESTORED_FROM]),
         (levels::GATEWAYS, &[QUEUE_NAME]),
         (levels::SITES, &[MIN_IN_SYNC_RACKS, LEADER_RACKS, MIRROR_NAME, MIRROR_SOURCE]),
         (levels::SCHEMA_IDS, &[KEY_IDS, VALUE_IDS, KEY_SUBJECT, VALUE_SUBJECT, CONTEXT]),
@@ -252,7 +254,10 @@ pub fn is_list(key: &str) -> bool {
 
 fn find_setting(key: &str) -> Result<&'static Setting, String> {
     SETTINGS.iter().find(|setting| setting.key == key).ok_or_else(|| {
-        let known = SETTINGS.iter().map(|setting| setting.key).chain(COMPACTION.map(|(key, _)| key));
+        let known = SETTINGS
+            .iter()
+            .map(|setting| setting.key)
+            .chain(COMPACTION.into_iter().chain(remote_config::KEPT).map(|(key, _)| key));
         let mut known: Vec<&str> = known.filter(|key| !is_set_by_broker(key)).collect();
         known.sort_unstable();
         let is_similar = |name: &&&str| key.len() <= name.len() + 2 && strsim::osa_distance(name, key) <= 2;
@@ -295,7 +300,7 @@ const SEGMENT_MS: &str = "segment.ms";
 
 /// Settings of Kafka's topics that are kept and have no effect, with Kafka's defaults. Kafka's tools set
 /// them, and read them back.
-const WITHOUT_EFFECT: [(&str, &str); 21] = [
+const WITHOUT_EFFECT: [(&str, &str); 16] = [
     ("compression.gzip.level", "-1"),
     ("compression.lz4.level", "9"),
     (COMPRESSION_TYPE, "producer"),
@@ -307,13 +312,8 @@ const WITHOUT_EFFECT: [(&str, &str); 21] = [
     ("follower.replication.throttled.replicas", ""),
     ("index.interval.bytes", "4096"),
     ("leader.replication.throttled.replicas", ""),
-    ("local.retention.bytes", "-2"),
-    ("local.retention.ms", "-2"),
     ("message.downconversion.enable", "true"),
     ("preallocate", "false"),
-    ("remote.log.copy.disable", "false"),
-    ("remote.log.delete.on.disable", "false"),
-    ("remote.storage.enable", "false"),
     ("segment.index.bytes", "10485760"),
     ("segment.jitter.ms", "0"),
     ("unclean.leader.election.enable", "false"),
@@ -351,7 +351,7 @@ pub fn describe_settings(settings: &BTreeMap<String, String>) -> Vec<Described> 
     all
 }
 
-const SETTINGS: [Setting; 23] = [
+const SETTINGS: [Setting; 24] = [
     Setting {
         key: "ack",
         help: "disk or memory: a record can be read after it is there (default: disk)",
@@ -435,6 +435,15 @@ const SETTINGS: [Setting; 23] = [
         apply: |value, config| {
             config.is_imported = true;
             !value.is_empty()
+        },
+        show: |_| String::new(),
+    },
+    Setting {
+        key: RESTORED_FROM,
+        help: "the id of a topic",
+        apply: |value, config| {
+            (config.is_imported, config.is_restoring) = (true, true);
+            value.parse::<u64>().is_ok()
         },
         show: |_| String::new(),
     },
@@ -585,6 +594,7 @@ pub fn partition_config(settings: &BTreeMap<String, String>) -> Result<Partition
     if !policies.contains(&DELETE) {
         (config.retention_ms, config.retention_bytes) = (None, None);
     }
+    remote_config::read(settings, &mut config);
     Ok(config)
 }
 
@@ -672,7 +682,7 @@ mod tests {
     fn every_setting_is_described_with_a_value_that_can_be_set() {
         let set = settings(&[("retention.ms", "5"), ("segment.ms", "7")]);
         let described = describe_settings(&set);
-        assert_eq!(described.len(), SETTINGS.len() + kept().count() - 3, "it is of no mirror and no gateway");
+        assert_eq!(described.len(), SETTINGS.len() + kept().count() - 4, "the broker has set nothing");
         for Described { key, value, is_set } in described {
             assert_eq!(is_set, set.contains_key(key), "{key}");
             partition_config(&settings(&[(key, &value)])).unwrap();

@@ -31,6 +31,8 @@ pub struct NodeSecurity {
     pub buckets: Buckets,
     /// The use of `move.rate`: for all that this node sends, and for each node that receives it.
     pub move_buckets: Buckets<Option<u32>>,
+    /// The rates of writes to the object store (0) and of reads from it (1).
+    pub remote_buckets: Buckets<usize>,
     /// The nodes that call this one, and are refused.
     pub refused_nodes: RefusedNodes,
     /// From it come the salts of unknown users. It is the same on all nodes and at each start, and clients
@@ -59,6 +61,7 @@ impl NodeSecurity {
             guesses: Guesses::default(),
             buckets: Buckets::default(),
             move_buckets: Buckets::default(),
+            remote_buckets: Buckets::default(),
             refused_nodes: RefusedNodes::default(),
             cluster_id: OnceLock::new(),
             expected: config.expected_claims(),

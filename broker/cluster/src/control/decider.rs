@@ -119,20 +119,20 @@ impl<'a> Decider<'a> {
 
     /// Whether users, ACLs and quotas can be stored. A cluster needs a feature level for them.
     pub fn can_store_access(self) -> LocalBoxFuture<'a, bool> {
-        Box::pin(async move {
-            match self {
-                Decider::Alone(_) => true,
-                Decider::Cluster(quorum) => quorum.reaches_level(levels::SECTIONS).await,
-            }
-        })
+        self.reaches_level(levels::SECTIONS)
     }
 
     /// Whether there can be mirrors. A cluster needs a feature level for them.
     pub fn can_mirror(self) -> LocalBoxFuture<'a, bool> {
+        self.reaches_level(levels::SITES)
+    }
+
+    /// Whether the cluster has a feature level, or gets it now. A node that is alone has all.
+    pub fn reaches_level(self, level: levels::Level) -> LocalBoxFuture<'a, bool> {
         Box::pin(async move {
             match self {
                 Decider::Alone(_) => true,
-                Decider::Cluster(quorum) => quorum.reaches_level(levels::SITES).await,
+                Decider::Cluster(quorum) => quorum.reaches_level(level).await,
             }
         })
     }
@@ -149,7 +149,7 @@ impl<'a> Decider<'a> {
         })
     }
 
-    /// Changes entries of gateways, if there is room for them. False: the keys of `seen` have other values.
+    /// Changes entries of gateways or of the object store, if there is room for them. False: the keys of `seen` have other values.
     pub fn replace_entries(
         self,
         seen: SettingChanges,

@@ -11,6 +11,7 @@ use ringlog_replication::messages::Attachment;
 use ringlog_replication::packet::Packet;
 use ringlog_storage::{Partition, PartitionId, ReadBatches};
 
+use super::remote_parts;
 use super::replicas::Replicas;
 use super::role::packet_id;
 use super::session::{Next, Session};
@@ -126,12 +127,16 @@ fn send(
     mut slot: Option<Slot>,
 ) {
     let id = partition.id();
-    let (high_watermark, start) = (partition.high_watermark(), partition.start_offset());
+    let (high_watermark, start) = (partition.high_watermark(), partition.disk_start());
     let is_awaited = {
         let mut cursors = session.cursors.borrow_mut();
         let Some(cursor) = cursors.get_mut(&id).filter(|cursor| cursor.attachment == attachment) else {
             return;
         };
+        if cursor.remote_version != partition.remote_version() {
+            let sent = std::mem::replace(&mut cursor.remote_version, partition.remote_version());
+            remote_parts::send(session, partition, sent == 0);
+        }
         if read.batches.is_empty() && cursor.sent == (high_watermark, start) {
             return;
         }

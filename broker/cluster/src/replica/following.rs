@@ -229,6 +229,9 @@ impl Replicas {
 
     /// Without the wait, a crash could undo the reset after the replica was in sync.
     async fn reset_durably(&self, partition: &Rc<Partition>, at: Offset) -> Result<(), CutError> {
+        if !mutant("reset-before-remote-part") {
+            self.store.store_remote_parts().await?;
+        }
         self.store.reset(partition, at).await?;
         Ok(self.store.sync().await.map_err(ringlog_storage::StoreError::from)?)
     }
@@ -257,6 +260,14 @@ impl Replicas {
         payload: &Bytes,
     ) {
         let partition = &replica.partition;
+        if self.store.has_urgent_remote_parts()
+            && !payload.is_empty()
+            && partition.remote_version() > 0
+            && Box::pin(self.store.store_remote_parts()).await.is_err()
+        {
+            replica.detach(now() + DISK_RETRY_AFTER);
+            return self.watch(replica);
+        }
         // On a full disk, the segments below the leader's start may have to go before there is space.
         self.heard_from_leader(replica, attachment, (high_watermark, start));
         for batch in split_batches(payload) {
@@ -306,7 +317,7 @@ impl Replicas {
         );
         // Each node removes the entries of the metadata log that it has applied itself.
         let partition = &replica.partition;
-        if follows.follower.start() > partition.start_offset() && partition.id() != METADATA_PARTITION {
+        if follows.follower.start() > partition.disk_start() && partition.id() != METADATA_PARTITION {
             self.follow_start(partition, follows.follower.start());
         }
     }

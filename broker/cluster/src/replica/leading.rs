@@ -15,10 +15,10 @@ use ringlog_replication::quorum::voter::{Epoch, NodeId, Voter};
 use ringlog_storage::{Partition, PartitionId, TopicAck};
 
 use super::metadata_log::METADATA_PARTITION;
-use super::near;
 use super::replicas::Replicas;
 use super::role::{AttachRequest, Leads, Replica, Role, cluster_id, packet_id};
 use super::session::{Cursor, Session};
+use super::{near, remote_parts};
 
 /// The answer of a node that does not lead a partition at all.
 const NO_EPOCH: Epoch = -1;
@@ -218,6 +218,9 @@ impl Replicas {
             return;
         }
         let AttachRequest { session, attachment, .. } = request;
+        if let Some(replica) = replica.as_ref().filter(|_| matches!(answer, Answer::ResetAt(_))) {
+            remote_parts::send(&session, &replica.partition, false);
+        }
         if matches!(answer, Answer::CutTo(_) | Answer::ResetAt(_))
             // Without contact, only shard 0 knows the count of unseen starts.
             && (self.has_contact() || self.cores.own() == 0)
@@ -250,6 +253,7 @@ impl Replicas {
                 attachment,
                 next,
                 sent: (-1, -1),
+                remote_version: 0,
                 awaited_end: 0,
                 backlog: if id == METADATA_PARTITION { 0 } else { replica.partition.log_end() - next },
                 is_reading: false,

@@ -31,6 +31,7 @@ mod notices;
 mod open_requests;
 pub mod packets;
 pub mod proposals;
+mod remote_parts;
 pub mod replicas;
 pub mod report;
 mod review;

@@ -23,9 +23,11 @@ impl Replicas {
     /// sends each new high watermark at once, for a while.
     pub fn followed(self: &Rc<Self>, id: PartitionId) -> Option<(Rc<Partition>, Epoch)> {
         self.take_due_role(id);
-        let replica = self
-            .replica(id)
-            .filter(|replica| id.is_records() && replica.partition.quarantined().is_none())?;
+        let replica = self.replica(id).filter(|replica| {
+            id.is_records()
+                && replica.partition.quarantined().is_none()
+                && !replica.partition.config().is_restoring
+        })?;
         let Role::Follows(follows) = &mut *replica.role.borrow_mut() else { return None };
         let found = (Rc::clone(&replica.partition), follows.follower.leader_epoch());
         if mutant("near-cut-off-serves") {

@@ -309,6 +309,7 @@ impl Replicas {
                 self.received_notice(session, &payload);
                 self.received_errand(session, &payload);
                 self.received_report(session, &payload);
+                self.received_remote_part(session, &payload);
             }
             Packet::Answered { number, error } => self.questions.answered(number, error),
             Packet::Beat { .. } | Packet::Quorum { .. } | Packet::Propose { .. } | Packet::Decided { .. } => {

@@ -54,7 +54,7 @@ impl Replicas {
     pub fn add_follower_lags(&self, partition: &Partition, all: &mut BTreeMap<NodeId, FollowerLag>) {
         let Some(replica) = self.replica(partition.id()) else { return };
         let Role::Leads(leads) = &*replica.role.borrow() else { return };
-        let records = partition.log_end() - partition.start_offset();
+        let records = partition.log_end() - partition.disk_start();
         // The leader of the metadata log remembers each node that has ever attached.
         let is_member = |(node, ..): &(NodeId, Option<i64>, u64)| self.cluster().nodes.contains_key(node);
         for (node, lacks, ms) in leads.leader.lags(self.now_ms()).filter(is_member) {

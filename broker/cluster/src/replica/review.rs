@@ -138,7 +138,8 @@ impl Replicas {
         }
         for ((log, leads), before) in logs.iter().zip(all).zip(before) {
             self.advance(log, leads, before);
-            let start = log.partition.start_offset();
+            // Either start may move without the other.
+            let start = log.partition.disk_start().wrapping_add(log.partition.start_offset());
             let has_new_start = std::mem::replace(&mut leads.reviewed_start, start) != start;
             if std::mem::take(&mut leads.owes_watermark) || has_new_start {
                 leads.sessions.iter().for_each(|session| session.enqueue(log.partition.id()));

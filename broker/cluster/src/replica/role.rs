@@ -168,7 +168,7 @@ impl Replica {
 
     /// The state of its log.
     pub fn log_state(&self) -> LogState {
-        let (start, ends) = (self.partition.start_offset(), self.ends());
+        let (start, ends) = (self.partition.disk_start(), self.ends());
         let high_watermark = self.partition.high_watermark();
         LogState { start, high_watermark, ends, epochs: history(&self.partition, start, ends.log_end) }
     }

@@ -34,6 +34,8 @@ pub struct Cursor {
     pub next: i64,
     /// The high watermark and the start that were sent last.
     pub sent: (i64, i64),
+    /// The version of the remote part that was sent last; 0 if none was.
+    pub remote_version: u32,
     /// Producers wait until the follower has the batches before this offset in memory.
     pub awaited_end: i64,
     /// The offsets that the follower lacked when it attached, less those that were sent as its backlog.

@@ -32,6 +32,7 @@ kinds! {
     InvalidTopicName = "the topic cannot have this name, or belongs to the broker";
     InvalidPartitionCount = "the topic cannot have so many partitions";
     InvalidConfig = "a setting is unknown, or its value is invalid";
+    RemoteUnavailable = "the records are in the object store, which cannot be read now";
     Mirrored = "a mirror writes to this topic; `ringlog mirror promote` ends that";
     OnlyCompacted = "the topic is only compacted, so its records cannot be deleted by their offset";
     InvalidClusterChange = "the cluster cannot be changed like this now";
@@ -173,6 +174,7 @@ impl HasKind for ReadError {
             ReadError::OutOfRange { .. } => ErrorKind::OffsetOutOfRange,
             ReadError::Corrupt { .. } => ErrorKind::Quarantined,
             ReadError::Deleted => ErrorKind::UnknownTopic,
+            ReadError::Unavailable(_) => ErrorKind::RemoteUnavailable,
             _ => ErrorKind::StorageFailed,
         }
     }

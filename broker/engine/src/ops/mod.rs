@@ -27,6 +27,7 @@ pub mod produce;
 pub mod producers;
 pub mod read;
 pub mod record_checks;
+pub mod remote_settings;
 pub mod replicas;
 pub mod schema_ids;
 pub mod seek;

@@ -8,7 +8,7 @@ use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_cluster::inside::Inside;
 use ringlog_reactor::marks::mutant;
-use ringlog_storage::{AbortedTransaction, Partition, PartitionConfig, PartitionId};
+use ringlog_storage::{AbortedTransaction, Partition, PartitionConfig, PartitionId, ReadBatches};
 
 use super::access::{Allowed, Denied, Rights};
 use super::error::ErrorKind;
@@ -48,7 +48,8 @@ impl LedPartition {
         last_stable_offset() -> i64;
         high_watermark() -> i64;
         log_end() -> i64;
-        aborted_transactions(from: i64, until: i64) -> Vec<AbortedTransaction>;
+        is_remote(offset: i64) -> bool;
+        aborted_in(from: i64, read: &ReadBatches) -> Vec<AbortedTransaction>;
     }
 
     /// The offset after the last record that a client may read.
@@ -99,7 +100,11 @@ pub fn readable<A>(
     id: Allowed<A, PartitionId>,
     is_last_resort: bool,
 ) -> Result<AllowedPartition<A>, ErrorKind> {
-    owners::readable(shard, *id, || is_last_resort).map(|log| id.for_part(LedPartition(log)))
+    match owners::readable(shard, *id, || is_last_resort)? {
+        // Clients try again after this error.
+        log if log.config().is_restoring => Err(ErrorKind::NotLeader),
+        log => Ok(id.for_part(LedPartition(log))),
+    }
 }
 
 /// A partition that this core follows, and the epoch of its leader, if a consumer with a rack may read it

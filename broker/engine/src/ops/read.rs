@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use futures_util::FutureExt;
 use ringlog_broker_cluster::inside::Inside;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_storage::{Partition, ReadBatches, ReadError, Role};
@@ -66,6 +67,15 @@ pub async fn read(
         false => partition.read(from, most).await,
     };
     read.map_err(|error| ReadFailure::of(shard, partition, error))
+}
+
+/// Reads from an offset that only the object store has. `None`: the batches are on their way.
+pub fn try_read_remote(
+    shard: &Shard,
+    partition: &AllowedPartition<to::Consume>,
+    wanted: (i64, usize),
+) -> Option<Result<ReadBatches, ReadFailure>> {
+    read(shard, partition, wanted, false).now_or_never()
 }
 
 /// Adds the batches with these offsets to `found`, about `most` bytes. `None`: they are not in memory.

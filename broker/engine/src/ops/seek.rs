@@ -15,6 +15,10 @@ pub enum Target {
     Time(i64),
     /// The first offset that may be read.
     Start,
+    /// The first offset that is not read from an object store.
+    LocalStart,
+    /// The last offset in a segment of the object store.
+    LastRemote,
     /// The offset after the last record that may be read.
     End,
     /// The record with the highest timestamp.
@@ -45,7 +49,8 @@ pub async fn seek(
     is_committed: bool,
 ) -> Result<Option<Position>, ReadFailure> {
     let partition = partition.log();
-    let is_end_known = matches!(at, Target::Start) || shard.end_known(partition).await;
+    let is_end_known = matches!(at, Target::Start | Target::LocalStart | Target::LastRemote)
+        || shard.end_known(partition).await;
     let leader_epoch = partition.leader_epoch();
     let position = |offset| Position { offset, timestamp: NONE, leader_epoch };
     let end = if is_committed { partition.last_stable_offset() } else { partition.high_watermark() };
@@ -56,6 +61,13 @@ pub async fn seek(
     };
     Ok(match at {
         Target::Start => Some(position(partition.start_offset())),
+        Target::LocalStart => Some(position(partition.local_start())),
+        Target::LastRemote => Some(
+            partition
+                .remote_part()
+                .filter(|part| part.start < part.end)
+                .map_or(NOWHERE, |part| position(part.end - 1)),
+        ),
         Target::End => is_end_known.then(|| position(end)),
 
         Target::Time(ms) => record(first_record_since(partition, ms).await)?,

@@ -146,7 +146,7 @@ impl Cursor {
 /// Removes the records of aborted transactions. Markers stay, so that the reader learns how far it has read.
 fn leave_out_aborted(partition: &Partition, read: &mut ReadBatches) {
     let Some(Ok(first)) = read.batches.first().map(|batch| BatchHeader::parse(batch)) else { return };
-    let aborted = partition.aborted_transactions(first.base_offset, read.next_offset);
+    let aborted = partition.aborted_in(first.base_offset, read);
     if aborted.is_empty() {
         return;
     }

@@ -23,7 +23,7 @@ use super::access::Allowed;
 use super::entries::catch_up;
 use super::error::{ErrorKind, HasKind};
 use super::permissions::to;
-use super::schema_ids;
+use super::{remote_settings, schema_ids};
 use crate::ops::last_resort::LastResort;
 use crate::ops::owners::{elsewhere, named, not_created, readable};
 use crate::shard::state::Shard;
@@ -50,6 +50,9 @@ pub enum FindError {
         "this node does not lead partition {partition} of topic `{topic}`; the metadata names its leader"
     )]
     NotLeader { topic: String, partition: u32 },
+    /// A restore writes to the topic.
+    #[error("topic `{0}` is being restored; see `ringlog remote status`")]
+    Restoring(String),
     /// This node is the leader, and has no replica.
     #[error(
         "node {node} could not create its replica of partition {partition} of topic `{topic}`, and another node is to lead it; `ringlog cluster status` and the log of the node name the cause"
@@ -73,9 +76,10 @@ impl HasKind for FindError {
         match self {
             FindError::UnknownTopic(_) => ErrorKind::UnknownTopic,
             FindError::UnknownPartition { .. } => ErrorKind::UnknownPartition,
-            FindError::NotLeader { .. } | FindError::NotCreated { .. } | FindError::NoLeader { .. } => {
-                ErrorKind::NotLeader
-            }
+            FindError::NotLeader { .. }
+            | FindError::NotCreated { .. }
+            | FindError::NoLeader { .. }
+            | FindError::Restoring(_) => ErrorKind::NotLeader,
         }
     }
 }
@@ -150,6 +154,7 @@ fn check_new_settings(shard: &Shard, new: &NewTopic) -> Result<(), TopicError> {
     if new.config.contains_key(QUEUE_NAME) {
         return Err(TopicError::Config(only_by_gateway()));
     }
+    remote_settings::check_new(shard, new).map_err(TopicError::Config)?;
     schema_ids::check_settings(shard, &new.name, &new.config).map_err(TopicError::Config)
 }
 
@@ -238,6 +243,7 @@ pub fn check_alteration(shard: &Shard, topic: &str, changes: &[SettingChange]) -
         };
         return Err(TopicError::Config(why));
     }
+    remote_settings::check_changes(shard, topic, changes).map_err(TopicError::Config)?;
     let set = changes.iter().filter_map(|(key, value)| Some((key, value.as_ref()?)));
     schema_ids::check_settings(shard, topic, set).map_err(TopicError::Config)
 }
@@ -315,6 +321,7 @@ pub(super) fn find(
     }
     let partition = id.records().partition;
     match readable(shard, id, || last_resort.is_reached()) {
+        Ok(found) if found.config().is_restoring => Err(FindError::Restoring(topic.name.clone())),
         Ok(found) => Ok((topic, found)),
         Err(_)
             if partition < topic.partitions

@@ -79,7 +79,7 @@ impl Loads {
         let (mut last, mut turn) = (None, Turn::default());
         while let Some(log) = self.shard.store().partition_after(last) {
             last = Some(log.id());
-            if log.log_end() > log.start_offset()
+            if log.log_end() > log.disk_start()
                 && log.id().is_records()
                 && log.id().topic != METADATA_TOPIC_ID
             {
@@ -94,7 +94,7 @@ impl Loads {
         self.visit(|log| {
             let (bytes, end) = (log.stored_bytes(), log.high_watermark() as u64);
             let offsets = self.ends.borrow().get(&log.id()).map_or(0.0, |samples| samples.per_second(end));
-            let written = (offsets * bytes as f64 / (log.log_end() - log.start_offset()) as f64) as u64;
+            let written = (offsets * bytes as f64 / (log.log_end() - log.disk_start()) as f64) as u64;
             // For now its part of the reads of its topic.
             let read = if log.role() == Role::Follows { 0 } else { written + 1 };
             all.push(ReplicaUsage { partition: cluster_id(log.id()), bytes, written, read });

@@ -26,6 +26,7 @@ pub mod revival;
 mod scanning;
 mod scheduler;
 mod shedding;
+pub(crate) mod snapshots;
 pub mod worker;
 
 pub use agenda::SettleSink;

@@ -62,6 +62,9 @@ impl PartitionQueues {
         open_on_core: Rc<Cell<usize>>,
     ) -> Result<PartitionQueues, QueueError> {
         let (log, of_state) = (led(shard, id)?, led(shard, id.state_log())?);
+        if log.config().is_restoring {
+            return Err(QueueError(ErrorKind::NotLeader, "the topic is being restored".to_owned()));
+        }
         let failed = |why: String| {
             let words = format!(
                 "the state of the queues of partition {} of `{}` cannot be read: {why}",
@@ -340,12 +343,24 @@ impl PartitionQueues {
     }
 
     async fn shorten(&self) {
-        let snapshot = |queue: &Rc<LiveQueue>| self.record(queue.id, &queue.machine().snapshot());
-        let state = || self.queues.borrow().values().map(snapshot).chain(self.schedule_record()).collect();
+        let state = || self.queue_records().into_iter().chain(self.schedule_record()).collect();
         self.state_log.shorten(QUEUE_LOG_BYTES, state).await;
     }
 
-    fn schedule_record(&self) -> Option<StateRecord> {
+    pub fn state_log(&self) -> &StateLog {
+        &self.state_log
+    }
+
+    /// The whole state of each queue.
+    pub fn queue_records(&self) -> Vec<StateRecord> {
+        self.queues
+            .borrow()
+            .values()
+            .map(|queue| self.record(queue.id, &queue.machine().snapshot()))
+            .collect()
+    }
+
+    pub fn schedule_record(&self) -> Option<StateRecord> {
         Some((SCHEDULE.to_vec(), Some(self.scheduler.borrow().as_ref()?.progress(self.state_log.epoch()))))
     }
 

@@ -14,7 +14,7 @@ use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use ringlog_queue::{Found, Piece};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::random_u64;
-use ringlog_storage::{Partition, ReadBatches, ReadError};
+use ringlog_storage::{AbortedTransaction, Partition, ReadBatches, ReadError};
 
 use crate::ops::partitions::readable_end;
 use crate::ops::record_checks::on_worker;
@@ -71,6 +71,14 @@ impl Records {
 
     /// The batches from the first of these offsets on. Those after the last one may be left out.
     pub async fn batches(&self, offsets: Range<i64>) -> Result<Vec<Bytes>, ReadError> {
+        Ok(self.batches_and_aborted(offsets).await?.0)
+    }
+
+    /// Also returns their aborted transactions, if workers get only committed records.
+    pub async fn batches_and_aborted(
+        &self,
+        offsets: Range<i64>,
+    ) -> Result<(Vec<Bytes>, Vec<AbortedTransaction>), ReadError> {
         let most = if offsets.end - offsets.start > 1 { DELIVERY_BYTES } else { 1 };
         let mut found = ReadBatches::default();
         if offsets.start < self.log.start_offset()
@@ -78,15 +86,17 @@ impl Records {
         {
             found = self.log.read(offsets.start, most).await?;
         }
-        Ok(found.batches)
+        let aborted = if self.is_committed { self.log.aborted_in(offsets.start, &found) } else { Vec::new() };
+        Ok((found.batches, aborted))
     }
 
-    pub async fn scan(&self, header: &BatchHeader, batch: Bytes) -> Result<Scanned, ReadError> {
-        let is_aborted = || {
-            let aborted = self.log.aborted_transactions(header.base_offset, header.next_offset());
-            aborted.iter().any(|one| one.has(header)) && !mutant("aborted-delivered")
-        };
-        let is_left_out = self.is_committed && header.is_transactional() && is_aborted();
+    pub async fn scan(
+        &self,
+        header: &BatchHeader,
+        batch: Bytes,
+        aborted: &[AbortedTransaction],
+    ) -> Result<Scanned, ReadError> {
+        let is_left_out = aborted.iter().any(|one| one.has(header)) && !mutant("aborted-delivered");
         Ok(match header.record_count {
             count if count == 0 || header.is_control() || is_left_out => Scanned::Nothing,
             count if count - 1 == header.last_offset_delta && !self.has_key_order => Scanned::Full,
@@ -109,16 +119,15 @@ impl Records {
     /// The record at an offset, if the log has one for workers there.
     pub async fn find(&self, offset: i64) -> Result<Option<Found>, ReadError> {
         let is_in_log = || (self.log.start_offset()..self.end()).contains(&offset);
-        let batch = match is_in_log() {
-            true => self.batches(offset..offset + 1).await,
-            false => Ok(Vec::new()),
-        };
-        let Some(batch) =
-            batch.or_else(|error| if is_in_log() { Err(error) } else { Ok(Vec::new()) })?.into_iter().next()
-        else {
+        if !is_in_log() {
             return Ok(None);
+        }
+        let (batches, aborted) = match self.batches_and_aborted(offset..offset + 1).await {
+            Err(_) if !is_in_log() => return Ok(None),
+            read => read?,
         };
-        Ok(match self.scan(&header_of(&batch), batch).await? {
+        let Some(batch) = batches.into_iter().next() else { return Ok(None) };
+        Ok(match self.scan(&header_of(&batch), batch, &aborted).await? {
             Scanned::Nothing => None,
             Scanned::Full => Some(Found { offset, key: None }),
             Scanned::Indexed(batch) => {

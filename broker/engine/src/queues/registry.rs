@@ -117,6 +117,11 @@ impl Queues {
         self.partitions.borrow_mut().entry(id).or_insert_with(start).clone()
     }
 
+    /// The queues of a partition, if its state is read.
+    pub(super) fn loaded(&self, id: PartitionId) -> Option<Rc<PartitionQueues>> {
+        self.partitions.borrow().get(&id)?.peek()?.clone().ok()
+    }
+
     /// The partitions whose state is read.
     pub(super) fn running(&self) -> Vec<Rc<PartitionQueues>> {
         self.partitions.borrow().values().filter_map(|loading| loading.peek()?.clone().ok()).collect()

@@ -38,13 +38,13 @@ impl LiveQueue {
     /// Shows the machine the first batches with these offsets.
     pub async fn scan(&self, offsets: Range<i64>) -> Result<(), ReadError> {
         let (records, mut from) = (&self.records, offsets.start);
-        let batches = match records.batches(offsets.clone()).await {
+        let (batches, aborted) = match records.batches_and_aborted(offsets.clone()).await {
             Err(_) if from < records.log().start_offset() => return Ok(()),
             read => read?,
         };
         for batch in batches {
             let header = header_of(&batch);
-            let scanned = records.scan(&header, batch).await?;
+            let scanned = records.scan(&header, batch, &aborted).await?;
             // If the window became full in the last batch, this one would hide the rest of that.
             let wanted = self.change(|machine, _| machine.wanted());
             let Some(wanted) = wanted.filter(|wanted| *wanted >= from && from < offsets.end) else { break };

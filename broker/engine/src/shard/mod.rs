@@ -2,6 +2,7 @@
 
 pub mod acks;
 pub mod clients;
+pub mod commits;
 pub mod decompressed;
 pub mod joining;
 pub mod known_schemas;

@@ -32,6 +32,7 @@ use ringlog_replication::messages::Ends;
 use ringlog_storage::{Appended, Partition, PartitionId, PartitionSpec, Store, StoreError};
 
 use crate::shard::acks::{AckSink, PendingAcks};
+use crate::shard::commits::Commits;
 use crate::shard::decompressed::Decompressed;
 use crate::shard::joining::Joining;
 use crate::shard::known_schemas::KnownSchemas;
@@ -57,6 +58,7 @@ pub struct Shard {
     /// Produce requests that wait for the memory of other nodes.
     memory_acks: PendingAcks,
     joining: Joining,
+    commits: Commits,
     decompressed: Decompressed,
     known_schemas: KnownSchemas,
     health: Rc<NodeHealth>,
@@ -104,6 +106,7 @@ impl Shard {
             memory_acks: PendingAcks::new(Ack::Memory, &meters),
             meters,
             joining: Joining::default(),
+            commits: Commits::default(),
             decompressed: Decompressed::default(),
             known_schemas: KnownSchemas::default(),
             health,
@@ -243,6 +246,11 @@ impl Shard {
     /// Producers that ask whether their transaction has a partition of this shard.
     pub fn joining(&self) -> &Joining {
         &self.joining
+    }
+
+    /// The commits of the transactions that this shard coordinates.
+    pub(crate) fn commits(&self) -> &Commits {
+        &self.commits
     }
 
     /// What the record checks of this turn have cost.
@@ -415,7 +423,12 @@ impl Shard {
             TopicChange::Configure(topic) => {
                 for PartitionSpec { id, config, .. } in topic.owned_by(self.index(), shards) {
                     if let Some(partition) = self.store.partition(id) {
+                        let was_restoring = partition.config().is_restoring;
                         partition.set_config(config);
+                        if was_restoring {
+                            // Its queues and its schedule have waited.
+                            self.note_log(&partition);
+                        }
                     }
                 }
             }

@@ -36,6 +36,8 @@ pub struct Found {
     aborted: Option<Vec<(i64, i64)>>,
     /// There are more batches than the client gets.
     pub has_more: bool,
+    /// Its batches are on their way from the object store.
+    pub is_loading: bool,
     /// The client is to read at this follower, so there are no batches.
     pub nearer: Option<u32>,
     /// Why there are no batches.
@@ -54,10 +56,10 @@ impl Found {
         Found { start_offset, high_watermark, last_stable_offset, aborted, error, ..Found::default() }
     }
 
-    /// A partition that was read from `offset` up to `next_offset`.
-    pub fn of(partition: &LedPartition, (offset, next_offset): (i64, i64), is_committed: bool) -> Found {
+    /// A partition that was read from `offset` on.
+    pub fn of(partition: &LedPartition, (offset, read): (i64, &ReadBatches), is_committed: bool) -> Found {
         let aborted = is_committed.then(|| {
-            let all = partition.aborted_transactions(offset, next_offset);
+            let all = partition.aborted_in(offset, read);
             all.iter().map(|aborted| (aborted.producer, aborted.first_offset)).collect()
         });
         let end = partition.readable_end(is_committed);
@@ -67,7 +69,7 @@ impl Found {
             last_stable_offset: partition.last_stable_offset(),
             end,
             aborted,
-            has_more: next_offset < end,
+            has_more: read.next_offset < end,
             ..Found::default()
         }
     }

@@ -11,6 +11,7 @@ use ringlog_broker_base::metadata::topic_config::{
     Described, REPLICAS, SettingChange, change_settings, describe_settings, is_list, is_own,
 };
 use ringlog_broker_engine::coordinators::groups::classic;
+use ringlog_broker_engine::ops::remote_settings;
 
 use ringlog_broker_engine::ops::access::Allowed;
 use ringlog_broker_engine::ops::error::TopicError;
@@ -116,7 +117,7 @@ fn settings_of(call: &Call, resource: &DescribeConfigsResource) -> Result<Vec<De
     let mut settings = match resource.resource_type {
         TOPIC => {
             let (table, name) = (core.shard.topics().borrow(), &resource.resource_name);
-            describe_settings(&table.get(name).ok_or_else(|| for_missing_topic(name))?.config)
+            remote_settings::describe(&core.shard, table.get(name).ok_or_else(|| for_missing_topic(name))?)
         }
         // Without a number, these are the settings that clients have changed on all brokers.
         BROKER if resource.resource_name.is_empty() => move_rates::describe(&core.shard, ""),

@@ -10,7 +10,9 @@ use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
 
-use ringlog_broker_base::limits::{FETCH_BYTES, FETCH_MAX_WAIT, FOLLOWER_CHECKED_EVERY, SEND_BYTES};
+use ringlog_broker_base::limits::{
+    FETCH_BYTES, FETCH_MAX_WAIT, FOLLOWER_CHECKED_EVERY, REMOTE_READ_CHECKED_EVERY, SEND_BYTES,
+};
 use ringlog_broker_engine::coordinators::topic_id::topic_of;
 use ringlog_broker_engine::ops;
 use ringlog_broker_engine::ops::access::{Allowed, allows};
@@ -18,14 +20,14 @@ use ringlog_broker_engine::ops::near::{may_send_to, replica_in};
 use ringlog_broker_engine::ops::on_owners::ask_owners;
 use ringlog_broker_engine::ops::partitions::{AllowedPartition, Located, followed, place, readable};
 use ringlog_broker_engine::ops::permissions::to;
-use ringlog_broker_engine::ops::read::{ReadFailure, try_read_into};
+use ringlog_broker_engine::ops::read::{ReadFailure, try_read_into, try_read_remote};
 use ringlog_broker_engine::ops::watch::Watch;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::fetch::{Fetch, Summary, put_reply};
 use ringlog_kafka::messages::ApiKey;
 use ringlog_kafka::request::{Request, RequestError};
 use ringlog_kafka::{Code, Header};
-use ringlog_reactor::marks::reached;
+use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Instant, mailbox, now, timeout, turn_began};
 use ringlog_security::access::Rate;
 use ringlog_storage::{PartitionId, ReadBatches, ReadError};
@@ -61,6 +63,8 @@ enum Outcome {
     WaitHere(Watch),
     /// There are too few bytes. Each core that owns partitions gets a watch.
     Wait(BTreeMap<u32, Watch>),
+    /// As one of those, and batches are on their way from the object store.
+    Loading(Box<Outcome>),
 }
 
 /// Takes the fetch of a client that has no quota and waits for no other reply.
@@ -110,14 +114,17 @@ fn begin(client: &Client, asked: &Fetch<'_>, allowed_bytes: usize) -> Option<Fet
 /// Waits and reads until the reply is sent. `outcome` is that of the last reading, if there was one.
 async fn finish(client: &Client, fetching: Fetching, mut outcome: Option<Outcome>) -> Reply {
     loop {
-        let longest = if fetching.has_rack { FOLLOWER_CHECKED_EVERY } else { FETCH_MAX_WAIT };
+        let mut longest = if fetching.has_rack { FOLLOWER_CHECKED_EVERY } else { FETCH_MAX_WAIT };
+        if let Some(Outcome::Loading(wait)) = outcome {
+            (longest, outcome) = (REMOTE_READ_CHECKED_EVERY, Some(*wait));
+        }
         let within = longest.min(fetching.until - now());
         // The result of a wait does not matter: it reads once more in all cases.
         match outcome {
             Some(Outcome::Sent) => return Reply::Sent,
             Some(Outcome::WaitHere(watch)) => drop(timeout(within, watch.wait(&client.core.shard)).await),
             Some(Outcome::Wait(watches)) => Box::pin(wait_on_owners(client, watches, within)).await,
-            None => {}
+            Some(Outcome::Loading(_)) | None => {}
         }
         outcome = read_here(client, fetching);
         if outcome.is_none() {
@@ -145,8 +152,7 @@ fn read_here(client: &Client, fetching: Fetching) -> Option<Outcome> {
         let left = fetching.most.saturating_sub(gathered.bytes);
         let end = if left == 0 { wanted.offset } else { partition.readable_end(fetching.is_committed) };
         try_read_into(&partition, &mut gathered.read, wanted.offset..end, wanted.most.min(left))?;
-        let mut found =
-            Found::of(&partition, (wanted.offset, gathered.read.next_offset), fetching.is_committed);
+        let mut found = Found::of(&partition, (wanted.offset, &gathered.read), fetching.is_committed);
         found.place = Some((owner, *id));
         gathered.add(found, fetching.most);
         Some(())
@@ -261,9 +267,14 @@ async fn read_on_owners(client: &Client, fetching: Fetching) -> Outcome {
         found.place = read.ok().map(|(owner, read)| (owner, *read.partition));
         gathered.add(found, most);
     }
+    let is_loading = gathered.partitions.iter().any(|found| found.is_loading);
     let outcome = conclude(client, fetching, gathered);
     gathered.clear();
-    outcome
+    if is_loading && !matches!(outcome, Outcome::Sent) {
+        Outcome::Loading(Box::new(outcome))
+    } else {
+        outcome
+    }
 }
 
 /// Finds a partition by the name or the id of its topic, and its core, if the client may read it.
@@ -292,15 +303,29 @@ async fn read(
 async fn read_one(shard: &Shard, read: Read, left: usize) -> Result<(Found, ReadBatches), Code> {
     let Read { offset, is_committed, .. } = read;
     let partition = open(shard, read.partition, read.leader_epoch, (read.has_rack, read.is_last_resort))?;
-    let nothing = || (Found::of(&partition, (offset, offset), is_committed), ReadBatches::default());
+    let nothing = || {
+        let none = ReadBatches { next_offset: offset, ..ReadBatches::default() };
+        (Found::of(&partition, (offset, &none), is_committed), none)
+    };
     let nearer = read.nearer.filter(|follower| may_send_to(shard, &partition, *follower, offset));
     if left == 0 || nearer.is_some() {
         let (mut found, none) = nothing();
         found.nearer = nearer;
         return Ok((found, none));
     }
-    match ops::read::read(shard, &partition, (offset, read.most.min(left)), is_committed).await {
-        Ok(read) => Ok((Found::of(&partition, (offset, read.next_offset), is_committed), read)),
+    let wanted = (offset, read.most.min(left));
+    // The other partitions of the fetch do not wait for the object store.
+    let result = match partition.is_remote(offset) && !mutant("fetch-waits-for-store") {
+        true => try_read_remote(shard, &partition, wanted),
+        false => Some(ops::read::read(shard, &partition, wanted, is_committed).await),
+    };
+    let Some(result) = result else {
+        let (mut found, none) = nothing();
+        (found.is_loading, found.has_more) = (true, false);
+        return Ok((found, none));
+    };
+    match result {
+        Ok(read) => Ok((Found::of(&partition, (offset, &read), is_committed), read)),
         // The client learns where the log begins and ends.
         Err(ReadFailure::Read(ReadError::OutOfRange { .. })) => {
             let (mut found, none) = nothing();

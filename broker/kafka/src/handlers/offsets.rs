@@ -42,11 +42,10 @@ pub async fn answer(call: &Call, asked: ListOffsetsRequest) -> ListOffsetsRespon
             let (owner, id) = call.locate(&topic.name, partition.partition_index)?;
             let at = match partition.timestamp {
                 -1 => Target::End,
-                // No record is anywhere else, so the first one on this disk is the first one at all.
-                -2 | -4 => Target::Start,
+                -2 => Target::Start,
                 -3 => Target::Newest,
-                // The last record in remote storage. There is none.
-                -5 => Target::Time(i64::MAX),
+                -4 => Target::LocalStart,
+                -5 => Target::LastRemote,
                 0.. => Target::Time(partition.timestamp),
                 _ => return Err(Code::InvalidRequest),
             };

@@ -13,6 +13,7 @@ pub mod open;
 pub mod operation;
 pub mod produce;
 pub mod queues;
+pub mod remote;
 pub mod replicas;
 pub mod resume;
 pub mod subscribe;

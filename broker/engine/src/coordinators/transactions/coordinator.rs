@@ -264,6 +264,8 @@ impl TransactionCoordinator {
     ) -> Result<Producer, ErrorKind> {
         let id = *id;
         let turn = self.turn(id).await?;
+        // A restore aborts what is open, so only a commit can be half done.
+        let _commit = if is_commit { Some(self.log.shard().commits().begin().await) } else { None };
         if let Some((_, next)) = self.replaced.borrow().get(id).filter(|(earlier, _)| *earlier == producer) {
             return Ok(*next);
         }
@@ -363,6 +365,12 @@ impl TransactionCoordinator {
     fn forget(&self, id: &str) {
         self.unended.borrow_mut().remove(id);
         self.transactions.borrow_mut().remove(id);
+    }
+
+    /// Whether a transaction is committed, and some of its partitions may lack their markers.
+    pub(crate) fn has_unmarked_commit(&self) -> bool {
+        let transactions = self.transactions.borrow();
+        self.unended.borrow().keys().any(|id| transactions[id].phase == Phase::Ending(true))
     }
 
     /// All transactions, with their ids.

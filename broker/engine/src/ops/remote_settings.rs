@@ -1,0 +1,69 @@
+//! Checks the settings of topics for the object store. Without a store, they are only kept.
+
+use ringlog_broker_base::metadata::remote_config::{
+    DELETE_ON_DISABLE, ENABLE, RESTORED_FROM, check_limits, is_copied, says,
+};
+use ringlog_broker_base::metadata::topic::{NewTopic, Topic};
+use ringlog_broker_base::metadata::topic_config::{
+    Described, SettingChange, change_settings, describe_settings, partition_config,
+};
+use ringlog_replication::cluster::settings::REMOTE;
+
+use super::owners::named;
+use crate::shard::state::Shard;
+
+fn has_store(shard: &Shard) -> bool {
+    let is_off = |entry: &String| {
+        serde_json::from_str::<serde_json::Value>(entry).is_ok_and(|entry| entry["mode"] == "off")
+    };
+    shard.with_settings(|settings| {
+        settings.0.get(&format!("{REMOTE}store")).is_some_and(|entry| !is_off(entry))
+    })
+}
+
+fn only_by_restore() -> String {
+    format!("only a restore sets and removes `{RESTORED_FROM}`; see `ringlog restore --help`")
+}
+
+/// All settings of a topic. With a store, it is copied unless it says otherwise.
+pub fn describe(shard: &Shard, topic: &Topic) -> Vec<Described> {
+    let mut all = describe_settings(&topic.config);
+    if has_store(shard) && is_copied(&topic.name, &topic.config) {
+        all.iter_mut().filter(|one| one.key == ENABLE).for_each(|one| one.value = true.to_string());
+    }
+    all
+}
+
+pub(super) fn check_new(shard: &Shard, new: &NewTopic) -> Result<(), String> {
+    match partition_config(&new.config) {
+        _ if new.config.contains_key(RESTORED_FROM) => Err(only_by_restore()),
+        Ok(config) if is_copied(&new.name, &new.config) && has_store(shard) => check_limits(&config),
+        _ => Ok(()),
+    }
+}
+
+pub(super) fn check_changes(shard: &Shard, name: &str, changes: &[SettingChange]) -> Result<(), String> {
+    let Some(topic) = named(shard, name) else { return Ok(()) };
+    if changes.iter().any(|(key, value)| key == RESTORED_FROM && value.as_ref() != topic.config.get(key)) {
+        return Err(only_by_restore());
+    }
+    if topic.config.contains_key(RESTORED_FROM) {
+        return Err(format!("topic `{name}` is being restored; change its settings after that"));
+    }
+    // Other checks name what else is wrong.
+    let (true, Ok(next)) = (has_store(shard), change_settings(&topic.config, changes)) else { return Ok(()) };
+    let (Ok(before), Ok(after)) = (partition_config(&topic.config), partition_config(&next)) else {
+        return Ok(());
+    };
+    match (is_copied(name, &topic.config), is_copied(name, &next)) {
+        (true, false) if !says(&next, DELETE_ON_DISABLE, true) => Err(format!(
+            "`{ENABLE}=false` gives up the records that only the object store has, and needs `{DELETE_ON_DISABLE}=true`; remote.log.copy.disable=true only pauses the uploads"
+        )),
+        (true, true) if before.compaction.is_none() && after.compaction.is_some() => Err(format!(
+            "compaction cannot reach the records in the object store; first set `{ENABLE}=false` and `{DELETE_ON_DISABLE}=true`, and switch the copy on again afterwards"
+        )),
+        // Settings from the time without a store stay possible.
+        (was_copied, true) if !was_copied || check_limits(&before).is_ok() => check_limits(&after),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,81 @@
+//! What operators ask of the object store. It runs on the controller's shard.
+
+use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_cluster::control::controller::TopicError;
+use ringlog_broker_cluster::inside::Inside;
+use ringlog_protocol::messages::{RemoteReply, RemoteRequest, RestorePoint};
+use ringlog_replication::levels;
+
+use super::entries::{Definition, Entry, Restore};
+use super::registry::Remote;
+use super::restores::{self, Source, listed};
+use super::stores::{self, refused};
+use super::{checking, points};
+use crate::ops::access::Allowed;
+use crate::ops::permissions::to;
+use crate::shard::state::Shard;
+
+/// Does what a request says. The store has all records and the keys of all users, so even a listing needs the
+/// permission to change the cluster.
+///
+/// # Errors
+/// If the request is wrong, the store fails, or the change cannot be stored.
+pub async fn change(
+    shard: &Shard,
+    caller: &Caller,
+    _: Allowed<to::ChangeCluster>,
+    request: RemoteRequest,
+) -> Result<RemoteReply, TopicError> {
+    let remote = shard.offered::<Remote>().ok_or(TopicError::Stopping)?;
+    shard.decider().catch_up().await;
+    if matches!(request, RemoteRequest::Set(_) | RemoteRequest::Restore(_))
+        && !shard.decider().reaches_level(levels::REMOTE).await
+    {
+        return Err(TopicError::LevelTooLow("an object store needs".to_owned(), levels::REMOTE));
+    }
+    let (audit, mut reply) = (&shard.security().audit, RemoteReply::default());
+    match request {
+        RemoteRequest::Describe => {}
+        RemoteRequest::Set(spec) => {
+            reply = Box::pin(stores::set(&remote, spec)).await?;
+            if let Some(definition) = Definition::of(shard).filter(|_| reply.waits.is_none()) {
+                audit.changed(caller, "set", format_args!("the object store {}", definition.address));
+            }
+        }
+        RemoteRequest::Unset => {
+            stores::unset(shard).await?;
+            audit.changed(caller, "unset", "the object store");
+        }
+        RemoteRequest::ListPoints(from) => {
+            reply.points.extend(Source::open(&remote, from.as_ref()).await?.points.iter().map(listed))
+        }
+        RemoteRequest::MakePoint => {
+            let link = remote.active().ok_or_else(|| {
+                refused("this cluster writes to no object store; see `ringlog remote set --help`")
+            })?;
+            if Restore::of(shard).is_some_and(|restore| restore.topic.is_none()) {
+                return Err(refused("the cluster is being restored; see `ringlog remote status`"));
+            }
+            let (name, flaw) = Box::pin(points::make(&link)).await.map_err(refused)?;
+            reply.points.push(RestorePoint { time_ms: name.time_ms, is_exact: name.is_exact });
+            reply.notes.extend((!name.is_exact).then_some(flaw));
+        }
+        RemoteRequest::Restore(spec) => {
+            let what = spec.topic.as_ref().map_or("the cluster".to_owned(), |name| format!("topic {name}"));
+            reply = Box::pin(restores::begin(&remote, spec)).await?;
+            if reply.waits.is_none() {
+                audit.changed(caller, "restore", what);
+            }
+        }
+        RemoteRequest::CancelRestore if restores::cancel(shard).await? => {
+            audit.changed(caller, "cancel", "the restore")
+        }
+        RemoteRequest::CancelRestore => return Err(refused("no restore goes on")),
+        RemoteRequest::BeginCheck(reads) => {
+            checking::begin(&remote, reads).await?;
+            reply.check = remote.check.borrow().clone();
+        }
+        RemoteRequest::DescribeCheck => reply.check = remote.check.borrow().clone(),
+    }
+    Ok(reply)
+}

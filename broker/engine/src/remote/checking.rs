@@ -1,0 +1,58 @@
+//! Runs `ringlog remote check` in the background, on shard 0 of the node that was asked.
+
+use std::cell::RefCell;
+use std::pin::pin;
+use std::rc::Rc;
+
+use ringlog_broker_base::limits::REMOTE_LOOKS_EVERY;
+use ringlog_broker_cluster::control::controller::TopicError;
+use ringlog_protocol::messages::RemoteCheck;
+use ringlog_reactor::{spawn, timeout};
+use ringlog_remote::check::{Findings, check};
+
+use super::registry::Remote;
+use super::restores::Source;
+use super::stores::refused;
+
+/// Begins to check the newest point, unless a check goes on.
+pub async fn begin(remote: &Rc<Remote>, reads: bool) -> Result<(), TopicError> {
+    let Source { objects, mut points, .. } = Source::open(remote, None).await?;
+    let newest = points
+        .pop()
+        .ok_or_else(|| refused("there is no restore point yet; `ringlog remote point` makes one"))?;
+    if remote.check.borrow().as_ref().is_some_and(|check| !check.is_over) {
+        return Ok(());
+    }
+    let (remote, point_ms) = (Rc::clone(remote), newest.name.time_ms);
+    remote.check.replace(Some(RemoteCheck { point_ms, ..RemoteCheck::default() }));
+    let run = async move {
+        let findings = RefCell::default();
+        let mut checking = pin!(check(&objects, &newest, reads, &findings));
+        loop {
+            let outcome = timeout(REMOTE_LOOKS_EVERY / 4, checking.as_mut()).await.ok();
+            let Findings { partitions, checked, objects, bytes, faults, fault_count, unknown } =
+                findings.borrow().clone();
+            let (is_over, failure) = (
+                outcome.is_some(),
+                outcome.and_then(Result::err).map(|error| error.to_string()).unwrap_or_default(),
+            );
+            remote.check.replace(Some(RemoteCheck {
+                point_ms,
+                is_over,
+                failure,
+                partitions,
+                checked,
+                objects,
+                bytes,
+                faults,
+                fault_count,
+                unknown,
+            }));
+            if is_over {
+                return;
+            }
+        }
+    };
+    spawn(run).detach();
+    Ok(())
+}

@@ -1,0 +1,133 @@
+//! The entries of the object store in the settings of the cluster. `docs/on_disk.md` describes their JSON.
+
+use ringlog_broker_cluster::control::controller::TopicError;
+use ringlog_broker_cluster::inside::Inside;
+use ringlog_remote::address::Address;
+use ringlog_remote::names::{Listed, PointName};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::shard::state::Shard;
+
+/// One entry.
+pub trait Entry: Serialize + DeserializeOwned + PartialEq {
+    const KEY: &str;
+
+    /// The entry as this shard knows it.
+    fn of(shard: &Shard) -> Option<Self> {
+        shard.with_settings(|settings| serde_json::from_str(settings.0.get(Self::KEY)?).ok())
+    }
+
+    /// The change that stores an entry, or removes it.
+    fn change(value: Option<&Self>) -> (String, Option<String>) {
+        (Self::KEY.to_owned(), value.map(|value| serde_json::to_string(value).expect("it is plain data")))
+    }
+}
+
+/// Makes these changes, unless the entry is not `seen` any more. Only on shard 0.
+pub async fn replace<E: Entry>(
+    shard: &Shard,
+    seen: Option<&E>,
+    changes: Vec<(String, Option<String>)>,
+) -> Result<(), TopicError> {
+    // A later release may have written more fields.
+    let stored = shard.with_settings(|settings| settings.0.get(E::KEY).cloned());
+    let is_seen = E::of(shard).as_ref() == seen;
+    match is_seen && shard.decider().replace_entries(vec![(E::KEY.to_owned(), stored)], changes).await? {
+        true => Ok(()),
+        false => {
+            Err(TopicError::Config("another request was faster; see `ringlog remote status`".to_owned()))
+        }
+    }
+}
+
+/// The object store of the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Definition {
+    pub address: Address,
+    pub mode: Mode,
+    /// The cluster that has set it. After `cluster recover` the id is another, and so may be the records.
+    pub cluster: String,
+    /// The folder that the cluster writes to.
+    pub home: u64,
+    /// The folders of earlier clusters, which it reads, and collects in.
+    pub adopted: Vec<u64>,
+    /// Since when it has had this home, in Unix milliseconds.
+    pub since_ms: i64,
+    pub point_ms: u64,
+    pub keep_ms: u64,
+    /// The bytes a second of each node for uploads, and for reads. 0: no limit.
+    pub rates: [u64; 2],
+}
+
+/// What a cluster does with its store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Mode {
+    Active,
+    ReadOnly,
+    /// It was unset. The entry stays, so that a node that was offline forgets its remote parts too.
+    Off,
+}
+
+impl Entry for Definition {
+    const KEY: &str = "remote.store";
+}
+
+impl Definition {
+    /// The store that the cluster has now.
+    pub fn in_use(shard: &Shard) -> Option<Definition> {
+        Definition::of(shard).filter(|definition| definition.mode != Mode::Off)
+    }
+
+    /// All folders of the cluster. Its own is the last.
+    pub fn homes(&self) -> Vec<u64> {
+        self.adopted.iter().copied().chain([self.home]).collect()
+    }
+}
+
+/// The last restore points of the cluster's home.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastPoint {
+    /// The number and the time of the last one that was begun. It is stored before the point is written, so
+    /// a point after it comes from another copy of the cluster.
+    pub begun: (u64, i64),
+    /// The time of the last one that was written.
+    pub written_ms: Option<i64>,
+    pub exact_ms: Option<i64>,
+    /// For people: why that one is not exact. Empty if it is.
+    pub flaw: String,
+}
+
+impl Entry for LastPoint {
+    const KEY: &str = "remote.point";
+}
+
+/// The restore that goes on. Its topics have the setting `remote.restored.from`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Restore {
+    pub address: Address,
+    /// The home, the number and the time of its point.
+    pub point: (u64, u64, i64),
+    pub is_exact: bool,
+    pub point_bytes: u64,
+    /// The name of the only topic, and its new name. `None`: the whole cluster.
+    pub topic: Option<(String, String)>,
+    /// The store is not that of the cluster, so all records are imported.
+    pub is_foreign: bool,
+    pub settings: Vec<(String, String)>,
+    /// Its topics, groups and users exist.
+    pub is_prepared: bool,
+}
+
+impl Entry for Restore {
+    const KEY: &str = "remote.restore";
+}
+
+impl Restore {
+    pub fn listed(&self) -> Listed<PointName> {
+        let (home, number, time_ms) = self.point;
+        let name = PointName { home, number, time_ms, is_exact: self.is_exact };
+        Listed { name, bytes: self.point_bytes, written_ms: time_ms }
+    }
+}

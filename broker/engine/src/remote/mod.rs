@@ -1,0 +1,29 @@
+//! Logs in an object store, restore points, and restores. The crate `ringlog_remote` has the formats and the
+//! calls; this folder decides what is uploaded, and when.
+//!
+//! The store, its last point and a restore are `entries` in the settings of the cluster. Each shard follows
+//! them (`registry`, `tasks`), uploads the logs that it leads (`uploads`), and moves their start (`retention`).
+//! One node (`overseer`) makes the restore points (`points`): it asks all shards (`inquiries`) for their share
+//! (`drafts`, `journaling`). It also collects, and leads a restore (`restores`, `preparation`), for which each shard
+//! imports its partitions (`importing`). Operators reach all of this through `administration` and `status`.
+//!
+//! Invariant: no producer and no local read waits for the store. Tested by
+//! `an_outage_delays_no_producer_and_no_local_reader`.
+
+pub mod administration;
+mod checking;
+pub mod drafts;
+mod entries;
+mod importing;
+pub mod inquiries;
+mod journaling;
+mod overseer;
+mod points;
+mod preparation;
+pub mod registry;
+mod restores;
+mod retention;
+pub mod status;
+mod stores;
+mod tasks;
+mod uploads;

@@ -1,0 +1,92 @@
+//! The work that one node does for all: restore points, the collector, and the steps of a restore. It runs on
+//! shard 0 of each node, and works while that node is in charge.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures_util::future::join;
+use ringlog_broker_base::limits::{REMOTE_LOOKS_EVERY, REMOTE_RETRY_AFTER};
+use ringlog_broker_cluster::inside::Inside;
+use ringlog_reactor::marks::reached;
+use ringlog_reactor::{Instant, Notify, now, sleep, wall_clock_ms};
+use ringlog_remote::collector::collect;
+
+use super::entries::{Entry, LastPoint, Restore};
+use super::registry::{Link, Remote, Work};
+use super::{points, preparation};
+
+/// Makes the points of a store that the cluster writes to, and collects. Runs until it is dropped.
+pub async fn keep_points(remote: Rc<Remote>, link: Rc<Link>) {
+    let made = Notify::new();
+    join(make_points(&remote, &link, &made), collect_twice_a_period(&remote, &link, &made)).await;
+}
+
+async fn make_points(remote: &Remote, link: &Link, made: &Notify) {
+    let (shard, mut has_failed) = (&link.shard, false);
+    loop {
+        let every_ms = link.definition.borrow().point_ms;
+        let begun_ms = LastPoint::of(shard).unwrap_or_default().begun.1;
+        // The clock of another node, or a jump of this one, may have put the last point into the future.
+        let left_ms = every_ms.saturating_sub(wall_clock_ms().abs_diff(begun_ms));
+        // A point of a cluster that is half restored would be the newest one at the address.
+        let is_restored = Restore::of(shard).is_some_and(|restore| restore.topic.is_none());
+        if !shard.decider().is_in_charge() || is_restored {
+            has_failed = false;
+            [Work::Point, Work::Collection].into_iter().for_each(|work| remote.forget(work));
+            sleep(REMOTE_LOOKS_EVERY).await;
+        } else if left_ms > 0 && !has_failed {
+            sleep(REMOTE_LOOKS_EVERY.min(Duration::from_millis(left_ms))).await;
+        } else {
+            let outcome = points::make(link).await;
+            remote.note(Work::Point, &outcome);
+            has_failed = outcome.is_err();
+            match has_failed {
+                true => sleep(Duration::from_millis(every_ms).min(3 * REMOTE_RETRY_AFTER)).await,
+                false => made.notify_all(),
+            }
+        }
+    }
+}
+
+/// The collector begins directly after a point, when the store is known to be that of this cluster.
+async fn collect_twice_a_period(remote: &Remote, link: &Link, made: &Notify) {
+    let (shard, mut next) = (&link.shard, None::<Instant>);
+    let may_delete = || link.is_current() && shard.decider().is_in_charge() && Restore::of(shard).is_none();
+    loop {
+        made.notified().await;
+        if next.is_some_and(|next| now() < next) || !may_delete() {
+            continue;
+        }
+        let definition = link.definition.borrow().clone();
+        let homes = (definition.home, &definition.adopted[..]);
+        let outcome = collect(&link.objects, homes, definition.keep_ms as i64, &may_delete).await;
+        if may_delete() {
+            remote.note(Work::Collection, &outcome);
+        }
+        if let Ok(objects @ 1..) = outcome {
+            reached("objects collected");
+            tracing::info!(objects, "objects that no restore point needs were deleted");
+        }
+        // Without expired points, a round has cost one listing.
+        let parts = if outcome.is_ok_and(|objects| objects > 0) { 2 } else { 20 };
+        next = Some(now() + Duration::from_millis(definition.keep_ms / parts));
+    }
+}
+
+/// Takes a restore to its next stage.
+pub async fn lead_restore(remote: Rc<Remote>, restore: Restore) {
+    let shard = &remote.shard;
+    let goes_on = || !shard.is_stopping() && Restore::of(shard).as_ref() == Some(&restore);
+    while goes_on() {
+        let mut pause = REMOTE_LOOKS_EVERY / 10;
+        if shard.decider().is_in_charge() {
+            shard.decider().catch_up().await;
+            let outcome = if goes_on() { preparation::step(&remote, &restore).await } else { Ok(()) };
+            if goes_on() {
+                remote.note(Work::Preparation, &outcome);
+            }
+            pause = if outcome.is_ok() { pause } else { REMOTE_RETRY_AFTER };
+        }
+        sleep(pause).await;
+    }
+}

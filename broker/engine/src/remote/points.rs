@@ -1,0 +1,263 @@
+//! Makes a restore point, on shard 0 of any node.
+//!
+//! Invariants:
+//! - The point is written last, so everything that it names is in the store.
+//! - It is exact only if the present leader of each partition and of each coordinator's log took part. A
+//!   partition that did not keeps its row of the last point.
+//!
+//! Tested by `a_partition_without_a_leader_keeps_its_row_and_the_point_is_not_exact`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use ringlog_broker_base::limits::SHARES_WITHIN;
+use ringlog_broker_base::metadata::remote_config::{RESTORED_FROM, is_copied, is_restorable};
+use ringlog_broker_base::metadata::topic::Topic;
+use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::replica::role::cluster_id;
+use ringlog_broker_cluster::replica::turn::Turn;
+use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, partition_of};
+use ringlog_reactor::marks::reached;
+use ringlog_reactor::{now, sleep, wall_clock_ms};
+use ringlog_remote::bucket::Error;
+use ringlog_remote::homes;
+use ringlog_remote::names::PointName;
+use ringlog_remote::point::{self, Point, Row, Share};
+use ringlog_replication::cluster::settings::ROUTING;
+use ringlog_storage::PartitionId;
+
+use super::entries::{Entry, LastPoint, replace};
+use super::inquiries::{Answer, Ask, ask, nodes};
+use super::registry::{Link, all_topics};
+use crate::ops::owners::named;
+use crate::shard::state::Shard;
+
+/// The first pause between two questions for the shares. It doubles up to a second.
+const FIRST_PAUSE: Duration = Duration::from_millis(10);
+
+/// What the shards have contributed.
+#[derive(Default)]
+struct Gathered {
+    rows: BTreeMap<PartitionId, Row>,
+    offsets: BTreeMap<String, Vec<point::Offset>>,
+    /// The logs of groups that took part.
+    groups: BTreeSet<u32>,
+    /// For people: the first reason why the point is not exact.
+    flaw: Option<String>,
+}
+
+/// Makes a point. Returns its name, and why it is not exact.
+pub async fn make(link: &Link) -> Result<(PointName, String), String> {
+    let shard = &link.shard;
+    shard.decider().catch_up().await;
+    link.check_own().await.map_err(|error| error.to_string())?;
+    let seen = LastPoint::of(shard);
+    let mut last = seen.clone().unwrap_or_default();
+    last.begun = (last.begun.0 + 1, wall_clock_ms().max(0));
+    let store = async |seen: Option<&LastPoint>, next: &LastPoint| match link.is_current() {
+        true => {
+            replace(shard, seen, vec![LastPoint::change(Some(next))]).await.map_err(|error| error.to_string())
+        }
+        false => Err("the cluster has another store now".to_owned()),
+    };
+    store(seen.as_ref(), &last).await?;
+    let ((number, time_ms), before) = (last.begun, all_topics(shard));
+    let (nodes, held) = note_everything(shard, number).await;
+    shard.decider().catch_up().await;
+    let mut gathered = Gathered::default();
+    if missing_log(shard, TRANSACTIONS_TOPIC, |log| {
+        held.iter().any(|one| one.0 == log.partition && is_leader(shard, log, one.1))
+    })
+    .is_some()
+    {
+        gathered.flaw = Some("the commits of transactions could not be held back".to_owned());
+    }
+    let times = Some(&*link.definition.borrow()).map(|own| (own.point_ms, own.keep_ms));
+    let mut point = Point { times, ..metadata(shard) };
+    gather(link, &mut gathered, nodes, number).await?;
+    complete(link, &mut point, &mut gathered, &before).await?;
+    let name = PointName { home: link.home(), number, time_ms, is_exact: gathered.flaw.is_none() };
+    point.write(&link.objects, name).await.map_err(|error| error.to_string())?;
+    reached(if name.is_exact { "exact restore point" } else { "partial restore point" });
+    let exact_ms = name.is_exact.then_some(time_ms).or(last.exact_ms);
+    let written = LastPoint {
+        written_ms: Some(time_ms),
+        exact_ms,
+        flaw: gathered.flaw.unwrap_or_default(),
+        ..last.clone()
+    };
+    // If a later point has begun, that one is noted.
+    let _ = store(Some(&last), &written).await;
+    Ok((name, written.flaw))
+}
+
+/// Takes all shards through the steps. Returns the nodes that took part, and the logs whose commits were held.
+async fn note_everything(shard: &Shard, number: u64) -> (Vec<u32>, Vec<(u32, i32)>) {
+    let mut nodes = nodes(shard);
+    for step in [Ask::Hold, Ask::NoteGroups, Ask::NoteEnds] {
+        nodes = ask(shard, &nodes, step(number)).await.into_iter().map(|(node, _)| node).collect();
+    }
+    let released =
+        ask(shard, &nodes, Ask::Release(number)).await.into_iter().flat_map(|(_, answers)| answers);
+    (
+        nodes,
+        released.flat_map(|answer| if let Answer::Held(logs) = answer { logs } else { Vec::new() }).collect(),
+    )
+}
+
+/// Whether a partition still has the leader of this epoch. One that was replaced may have noted an old end.
+fn is_leader(shard: &Shard, id: PartitionId, epoch: i32) -> bool {
+    shard.replicas().is_none_or(|all| {
+        all.cluster().partitions.get(&cluster_id(id)).is_some_and(|one| one.leader_epoch == epoch)
+    })
+}
+
+/// The first log of coordinators that has not taken part.
+fn missing_log(shard: &Shard, topic: &str, took_part: impl Fn(PartitionId) -> bool) -> Option<u32> {
+    let topic = named(shard, topic)?;
+    (0..topic.partitions).find(|partition| !took_part(PartitionId { topic: topic.id, partition: *partition }))
+}
+
+/// A point with everything besides the shares.
+fn metadata(shard: &Shard) -> Point {
+    let topics = all_topics(shard).into_iter().filter(|topic| is_restorable(&topic.name)).map(|topic| {
+        let Topic { id, name, partitions, config } = Arc::unwrap_or_clone(topic);
+        point::Topic { id, is_copied: is_copied(&name, &config), name, partitions, config }
+    });
+    let groups = shard.groups().borrow();
+    let groups = groups
+        .iter()
+        .map(|(name, group)| (name.to_string(), serde_json::to_value(&**group).expect("it is plain data")));
+    Point {
+        topics: topics.collect(),
+        groups: groups.collect(),
+        access: shard.decider().with_access(Clone::clone),
+        routing: shard.with_settings(|all| {
+            all.under(ROUTING).map(|(key, value)| (key.to_owned(), value.clone())).collect()
+        }),
+        ..Point::default()
+    }
+}
+
+/// Waits for the shares, and reads them.
+async fn gather(
+    link: &Link,
+    gathered: &mut Gathered,
+    mut nodes: Vec<u32>,
+    number: u64,
+) -> Result<(), String> {
+    let (shard, until, mut pause) = (&link.shard, now() + SHARES_WITHIN, FIRST_PAUSE);
+    let (mut names, mut failure) = (BTreeSet::new(), None);
+    while !nodes.is_empty() && now() < until {
+        sleep(pause).await;
+        pause = Duration::from_secs(1).min(2 * pause);
+        for (node, answers) in ask(shard, &std::mem::take(&mut nodes), Ask::Share(number)).await {
+            nodes.extend(answers.iter().any(|answer| matches!(answer, Answer::Writing)).then_some(node));
+            for answer in answers {
+                match answer {
+                    Answer::Written(name) => drop(names.insert(name)),
+                    Answer::Failed(why) => failure = Some(format!("node {node}: {why}")),
+                    _ => {}
+                }
+            }
+        }
+    }
+    if names.is_empty() {
+        return Err(failure.unwrap_or_else(|| "no node has answered".to_owned()));
+    }
+    gathered.flaw = failure.or(gathered.flaw.take());
+    let groups = named(shard, GROUPS_TOPIC);
+    for name in names {
+        let Share { rows, offsets, coordinators } =
+            Share::read(&link.objects, &name).await.map_err(|error| error.to_string())?;
+        let mut turn = Turn::default();
+        for row in rows {
+            if gathered.rows.get(&row.id()).is_none_or(|known| known.epoch < row.epoch) {
+                gathered.rows.insert(row.id(), row);
+            }
+            turn.step().await;
+        }
+        let Some(groups) = &groups else { continue };
+        let leads = |(partition, epoch): &(u32, i32)| {
+            is_leader(shard, PartitionId { topic: groups.id, partition: *partition }, *epoch)
+        };
+        let logs =
+            BTreeSet::from_iter(coordinators.into_iter().filter(leads).map(|(partition, _)| partition));
+        gathered.offsets.extend(
+            offsets.into_iter().filter(|(name, _)| logs.contains(&partition_of(name, groups.partitions))),
+        );
+        gathered.groups.extend(logs);
+    }
+    Ok(())
+}
+
+/// Gives the point its rows and offsets. What is missing comes from the last point. `before` has the topics
+/// from before the first step: a partition that is newer may have no row.
+async fn complete(
+    link: &Link,
+    point: &mut Point,
+    gathered: &mut Gathered,
+    before: &[Arc<Topic>],
+) -> Result<(), String> {
+    let (shard, mut turn) = (&link.shard, Turn::default());
+    let counts = BTreeMap::from_iter(before.iter().map(|topic| (topic.id, topic.partitions)));
+    let restoring = point.topics.extract_if(.., |topic| topic.config.contains_key(RESTORED_FROM)).count();
+    let (mut rows, mut missing) = (BTreeMap::new(), Vec::new());
+    for topic in point.topics.iter().filter(|topic| topic.is_copied) {
+        for id in (0..topic.partitions).map(|partition| PartitionId { topic: topic.id, partition }) {
+            let row = gathered.rows.remove(&id);
+            let flaw = match &row {
+                Some(row) if !is_leader(shard, id, row.epoch) => Some("has got another leader"),
+                Some(row) => (!row.is_complete).then_some("has records that are not uploaded yet"),
+                None if counts.get(&id.topic).is_none_or(|count| id.partition >= *count) => None,
+                None => {
+                    missing.push(id);
+                    Some("has no leader that took part")
+                }
+            };
+            if let Some(flaw) = flaw {
+                gathered.flaw.get_or_insert_with(|| {
+                    format!("partition {} of topic `{}` {flaw}", id.partition, topic.name)
+                });
+            }
+            rows.extend(row.map(|row| (id, row)));
+            turn.step().await;
+        }
+    }
+    let without_groups = missing_log(shard, GROUPS_TOPIC, |log| gathered.groups.contains(&log.partition));
+    if let Some(log) = without_groups {
+        gathered
+            .flaw
+            .get_or_insert_with(|| format!("partition {log} of {GROUPS_TOPIC} has no leader that took part"));
+    }
+    let mut offsets = std::mem::take(&mut gathered.offsets);
+    if !missing.is_empty() || without_groups.is_some() {
+        let last = last_point(link).await?;
+        missing.retain(|id| last.row(*id).map(|row| rows.insert(*id, row.clone())).is_none());
+        let count = named(shard, GROUPS_TOPIC).map_or(1, |topic| topic.partitions);
+        offsets.extend(
+            last.share
+                .offsets
+                .into_iter()
+                .filter(|(name, _)| !gathered.groups.contains(&partition_of(name, count))),
+        );
+    }
+    point.lacks_rows = restoring > 0 || !missing.is_empty();
+    point.share = Share { rows: rows.into_values().collect(), offsets, coordinators: Vec::new() };
+    Ok(())
+}
+
+/// The newest point of the cluster's own home, or an empty one.
+async fn last_point(link: &Link) -> Result<Point, String> {
+    let read = async {
+        match homes::points(&link.objects, &[link.home()]).await?.last() {
+            Some(last) => Point::read(&link.objects, last).await,
+            None => Ok(Point::default()),
+        }
+    };
+    match read.await {
+        Err(Error::Damaged(..)) => Ok(Point::default()),
+        read => read.map_err(|error| error.to_string()),
+    }
+}

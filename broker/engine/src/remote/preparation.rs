@@ -1,0 +1,229 @@
+//! The steps of a restore that change the metadata: it creates the topics, groups and users of the point, and
+//! opens each topic when the shards have imported it. Each step may be repeated by another node.
+//!
+//! Invariant: a topic accepts clients only when all its partitions and the offsets of all groups are on stable
+//! storage. Tested by `a_lost_cluster_is_restored_with_its_offsets_groups_users_and_jobs`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use ringlog_broker_base::metadata::group::{Group, Logs, QueueEntry, QueueStart};
+use ringlog_broker_base::metadata::remote_config::RESTORED_FROM;
+use ringlog_broker_base::metadata::topic::{Alteration, NewTopic, Topic};
+use ringlog_broker_base::metadata::topic_config::{MIN_IN_SYNC, QUEUE_NAME, REPLICAS, is_of_mirror};
+use ringlog_broker_cluster::control::controller::TopicError;
+use ringlog_broker_cluster::control::topic_checks::check_alone;
+use ringlog_broker_cluster::inside::Inside;
+use ringlog_protocol::internal_topics::{GROUPS_TOPIC, SCHEMAS_TOPIC, is_of_gateways};
+use ringlog_remote::point::{self, Point};
+use ringlog_replication::cluster::settings::ROUTING;
+use ringlog_replication::cluster::spread::{LEADER_RACKS, MIN_IN_SYNC_RACKS};
+use ringlog_storage::PartitionId;
+
+use super::entries::{Entry, Restore, replace};
+use super::inquiries::reports;
+use super::registry::{Remote, Report, all_topics};
+use crate::coordinators::registry::create_logs;
+use crate::ops::access_changes;
+use crate::ops::backlogs::ends;
+use crate::ops::owners::named;
+use crate::shard::state::Shard;
+
+/// So many topics, or entries, are changed together.
+const AT_ONCE: usize = 500;
+
+/// The topics that are being restored, by the ids that they had at the point.
+pub fn unfinished(shard: &Shard) -> BTreeMap<u64, Arc<Topic>> {
+    let source = |topic: Arc<Topic>| Some((topic.config.get(RESTORED_FROM)?.parse().ok()?, topic));
+    all_topics(shard).into_iter().filter_map(source).collect()
+}
+
+/// The topics that a restore creates.
+pub fn new_topics(shard: &Shard, restore: &Restore, point: &Point) -> Vec<NewTopic> {
+    let wanted = point
+        .topics
+        .iter()
+        .filter(|topic| restore.topic.as_ref().is_none_or(|(name, _)| *name == topic.name));
+    let new = |old: &point::Topic| {
+        let name = restore.topic.as_ref().map_or(&old.name, |(_, name)| name).clone();
+        let mut new =
+            NewTopic { name, partitions: old.partitions, config: old.config.clone(), nodes: Vec::new() };
+        new.config.retain(|key, _| !is_of_mirror(key) && (key != QUEUE_NAME || restore.topic.is_none()));
+        if !fits(shard, &new) {
+            // The new cluster has fewer nodes, or other racks.
+            new.config.retain(|key, _| {
+                ![REPLICAS, MIN_IN_SYNC, MIN_IN_SYNC_RACKS, LEADER_RACKS].contains(&key.as_str())
+            });
+        }
+        new.config
+            .extend(restore.settings.iter().cloned().chain([(RESTORED_FROM.to_owned(), old.id.to_string())]));
+        new
+    };
+    wanted.map(new).collect()
+}
+
+/// Whether the cluster has nodes for the replicas of a topic.
+pub fn fits(shard: &Shard, new: &NewTopic) -> bool {
+    (shard.replicas().is_some() || check_alone(&new.config).is_ok())
+        && shard.decider().check_placement(new).is_ok()
+}
+
+/// Does what the restore needs next.
+pub async fn step(remote: &Remote, restore: &Restore) -> Result<(), String> {
+    let shard = &remote.shard;
+
+    let next = if restore.is_prepared {
+        if !open_complete(shard, restore).await.map_err(|error| error.to_string())? {
+            return Ok(());
+        }
+        tracing::info!("the restore is complete");
+        None
+    } else {
+        let point = Point::read(&remote.open(&restore.address), &restore.listed()).await;
+        prepare(shard, restore, &point.map_err(|error| error.to_string())?).await?;
+        Some(Restore { is_prepared: true, ..restore.clone() })
+    };
+    replace(shard, Some(restore), vec![Restore::change(next.as_ref())])
+        .await
+        .map_err(|error| error.to_string())
+}
+
+async fn prepare(shard: &Shard, restore: &Restore, point: &Point) -> Result<(), String> {
+    create_topics(shard, restore, point).await?;
+    let (topics, decider) = (unfinished(shard), shard.decider());
+    let failed = |what: String| move |error: TopicError| format!("{what}: {error}");
+    let scheduled = BTreeSet::from_iter(
+        point.share.rows.iter().filter(|row| row.schedule.is_some()).map(|row| row.topic),
+    );
+    let with_state =
+        BTreeSet::from_iter(point.share.rows.iter().filter(|row| !row.state.is_empty()).map(|row| row.topic));
+    for (old, topic) in topics.iter().filter(|(old, _)| with_state.contains(old) || scheduled.contains(old)) {
+        let logs = if scheduled.contains(old) { Logs::WithSchedule } else { Logs::WithState };
+        decider.add_logs(topic.id, logs).await.map_err(failed(format!("topic `{}`", topic.name)))?;
+    }
+    for (name, old) in &point.groups {
+        let old: Group =
+            serde_json::from_value(old.clone()).map_err(|error| format!("group `{name}`: {error}"))?;
+        // Without a state, a queue repeats jobs and skips none.
+        let queue = |(id, entry): (&u64, &QueueEntry)| {
+            Some((topics.get(id)?.id, QueueEntry { from: QueueStart::Begin, ..*entry }))
+        };
+        let queues = Vec::from_iter(old.queues.iter().filter_map(queue));
+        let add = |group: &mut Group| {
+            if *group == Group::default() {
+                group.config.clone_from(&old.config);
+            }
+            group.queues.extend(queues.iter().copied());
+            Ok(())
+        };
+        if !queues.is_empty() || restore.topic.is_none() {
+            decider.change_group(name, add).await.map_err(failed(format!("group `{name}`")))?;
+        }
+    }
+    if point.share.offsets.values().flatten().any(|(topic, ..)| topics.contains_key(topic)) {
+        create_logs(shard, GROUPS_TOPIC).await;
+        named(shard, GROUPS_TOPIC).ok_or(format!("{GROUPS_TOPIC} cannot be created yet"))?;
+    }
+    if restore.topic.is_none() {
+        add_access_and_routing(shard, point, &topics).await?;
+    }
+    Ok(())
+}
+
+/// The broker creates some topics by itself. The restore was begun only because those are empty.
+async fn create_topics(shard: &Shard, restore: &Restore, point: &Point) -> Result<(), String> {
+    let (existing, new): (Vec<_>, Vec<_>) =
+        new_topics(shard, restore, point).into_iter().partition(|new| named(shard, &new.name).is_some());
+    let mut taken_over = Vec::new();
+    for NewTopic { name, partitions, config, .. } in existing {
+        let here = named(shard, &name).expect("it was there");
+        if here.config.get(RESTORED_FROM) != config.get(RESTORED_FROM) {
+            if !may_take_over(shard, restore, &here, partitions).await {
+                return Err(format!("topic `{name}` was created meanwhile; stop its clients, and delete it"));
+            }
+            taken_over.push(Alteration {
+                name,
+                changes: vec![(RESTORED_FROM.to_owned(), config.get(RESTORED_FROM).cloned())],
+            });
+        }
+    }
+    let failed = |name: &String, error: TopicError| format!("topic `{name}` cannot be created: {error}");
+    for some in new.chunks(AT_ONCE).take_while(|_| Restore::of(shard).as_ref() == Some(restore)) {
+        let results = shard.decider().create_topics(some.to_vec()).await;
+        some.iter()
+            .zip(results)
+            .try_for_each(|(new, result)| result.map(drop).map_err(|error| failed(&new.name, error)))?;
+    }
+    for one in taken_over.chunks(1) {
+        shard.decider().alter_topics(one).await.remove(0).map_err(|error| failed(&one[0].name, error))?;
+    }
+    Ok(())
+}
+
+/// Entries that the cluster has already stay as they are.
+async fn add_access_and_routing(
+    shard: &Shard,
+    point: &Point,
+    topics: &BTreeMap<u64, Arc<Topic>>,
+) -> Result<(), String> {
+    let access = shard.decider().with_access(|present| {
+        let new = point.access.iter().filter(|(key, _)| !present.contains_key(*key));
+        Vec::from_iter(new.map(|(key, value)| (key.clone(), Some(value.clone()))))
+    });
+    if !access.is_empty() {
+        access_changes::store(shard, &access).await.map_err(|error| format!("users and ACLs: {error}"))?;
+    }
+    // The entry of a queue names its topic by the id.
+    let with_new_id = |(key, text): (&String, &String)| {
+        let mut entry: serde_json::Value = serde_json::from_str(text).unwrap_or_default();
+        let Some(id) = entry.get_mut("topic_id") else {
+            return Some((format!("{ROUTING}{key}"), Some(text.clone())));
+        };
+        *id = topics.get(&id.as_u64()?)?.id.into();
+        Some((format!("{ROUTING}{key}"), Some(entry.to_string())))
+    };
+    let mut routing = Vec::from_iter(point.routing.iter().filter_map(with_new_id));
+    routing.retain(|(key, _)| !shard.with_settings(|settings| settings.has(key)));
+    for some in routing.chunks(AT_ONCE) {
+        let added = shard.decider().replace_entries(Vec::new(), some.to_vec()).await;
+        added.map_err(|error| format!("exchanges and bindings: {error}"))?;
+    }
+    Ok(())
+}
+
+/// How many partitions of a topic no shard has reported as complete.
+pub fn left_of(topic: &Topic, restore: &Restore, reports: &[(u32, Report)]) -> u32 {
+    let imported =
+        reports.iter().map(|(_, report)| &report.imported).filter(|one| one.point_ms == restore.point.2);
+    let done = BTreeSet::from_iter(imported.filter_map(|one| one.partitions.get(&topic.id)).flatten());
+    topic.partitions.saturating_sub(done.len() as u32)
+}
+
+/// Lets the complete topics accept clients. Returns whether no other is left.
+async fn open_complete(shard: &Shard, restore: &Restore) -> Result<bool, TopicError> {
+    let (topics, reports) = (unfinished(shard), reports(shard).await);
+    let imported =
+        reports.iter().map(|(_, report)| &report.imported).filter(|one| one.point_ms == restore.point.2);
+    let groups = BTreeSet::from_iter(imported.flat_map(|one| &one.groups));
+    let has_offsets = named(shard, GROUPS_TOPIC).is_none_or(|topic| groups.len() as u32 == topic.partitions);
+    let complete = topics.values().filter(|topic| has_offsets && left_of(topic, restore, &reports) == 0);
+    let opened = Vec::from_iter(complete.map(|topic| Alteration {
+        name: topic.name.clone(),
+        changes: vec![(RESTORED_FROM.to_owned(), None)],
+    }));
+    for some in opened.chunks(AT_ONCE) {
+        shard.decider().alter_topics(some).await.into_iter().collect::<Result<(), _>>()?;
+    }
+    Ok(opened.len() == topics.len())
+}
+
+/// Whether a restore may write into a topic that exists.
+pub async fn may_take_over(shard: &Shard, restore: &Restore, here: &Topic, partitions: u32) -> bool {
+    let is_of_broker = here.name == SCHEMAS_TOPIC || is_of_gateways(&here.name);
+    let is_renamed = restore.topic.as_ref().is_some_and(|(old, new)| old != new);
+    if !is_of_broker || is_renamed || here.partitions != partitions {
+        return false;
+    }
+    let found = ends(shard, (0..partitions).map(|partition| PartitionId { topic: here.id, partition })).await;
+    found.values().filter(|end| **end == 0).count() == partitions as usize
+}

@@ -1,0 +1,290 @@
+//! Gives a cluster its object store, changes it, and takes it away.
+//!
+//! Invariants:
+//! - An address has one cluster that writes. Another one takes it over only on an operator's request, after
+//!   the points of the first have stopped.
+//! - A cluster keeps its store while that has records that no disk has.
+//!
+//! Tested by `a_store_that_cannot_work_is_refused_with_its_cause`.
+
+use std::collections::BTreeSet;
+
+use ringlog_broker_base::metadata::remote_config::{check_limits, is_copied, is_restorable};
+use ringlog_broker_base::metadata::topic::Topic;
+use ringlog_broker_base::metadata::topic_config::partition_config;
+use ringlog_broker_cluster::control::controller::TopicError;
+use ringlog_protocol::messages::{RemoteReply, RemoteSpec, StoreAddress};
+use ringlog_reactor::units::period;
+use ringlog_reactor::wall_clock_ms;
+use ringlog_remote::address::Address;
+use ringlog_remote::bucket::Error;
+use ringlog_remote::homes;
+use ringlog_remote::objects::Objects;
+
+use super::entries::{Definition, Entry, LastPoint, Mode, Restore, replace};
+use super::inquiries::{Answer, Ask, ask, nodes, reports};
+use super::registry::{Remote, all_topics};
+use crate::shard::state::Shard;
+
+const DEFAULT_POINT_MS: u64 = 60_000;
+const DEFAULT_KEEP_MS: u64 = 24 * 60 * 60 * 1000;
+const LEAST_POINT_MS: u64 = 1_000;
+/// The collector reads each kept point.
+const MOST_KEPT_POINTS: u64 = 50_000;
+/// The time that a point may take, for the question whether a cluster has stopped.
+const POINT_TAKES_MS: i64 = 5_000;
+/// So many topics are named in a note.
+const NAMED_TOPICS: usize = 10;
+
+pub fn refused(why: impl ToString) -> TopicError {
+    TopicError::Config(why.to_string())
+}
+
+/// Checks an address of a request.
+pub fn address_of(
+    shard: &Shard,
+    StoreAddress { url, endpoint, region }: &StoreAddress,
+) -> Result<Address, TopicError> {
+    let address = Address::new(url, endpoint, region).map_err(refused)?;
+    let data = std::path::absolute(&shard.security().node().config.broker.data_dir).unwrap_or_default();
+    match address.directory().is_some_and(|path| path.starts_with(&data)) {
+        true => Err(refused(format!("{address} is in the data directory, and would be lost with it"))),
+        false => Ok(address),
+    }
+}
+
+/// The error of a request for which the store has failed.
+pub fn failed(objects: &Objects) -> impl Fn(Error) -> TopicError + '_ {
+    |error| refused(format!("{}: {error}", objects.address()))
+}
+
+/// A definition with the default settings, for a store that is only read.
+pub fn read_only(shard: &Shard, address: Address, adopted: Vec<u64>) -> Definition {
+    let (cluster, mode) = (shard.node().cluster.clone(), Mode::ReadOnly);
+    Definition {
+        address,
+        mode,
+        cluster,
+        home: 0,
+        adopted,
+        since_ms: 0,
+        point_ms: DEFAULT_POINT_MS,
+        keep_ms: DEFAULT_KEEP_MS,
+        rates: [0; 2],
+    }
+}
+
+/// If the newest point of these homes is so young that its cluster may still run: its time, and for how many
+/// milliseconds no other must appear.
+pub async fn wait_for_silence(objects: &Objects, all: &[u64]) -> Result<Option<(i64, u64)>, Error> {
+    let points = homes::points(objects, all).await?;
+    let Some(newest) = points.last() else { return Ok(None) };
+    let recent = &points[points.len().saturating_sub(5)..];
+    let gaps = recent
+        .windows(2)
+        .filter(|pair| pair[0].name.home == newest.name.home)
+        .map(|pair| pair[1].name.time_ms - pair[0].name.time_ms);
+    // Points that an operator has asked for are closer together, and those around an outage farther apart.
+    let every_ms = gaps
+        .max()
+        .filter(|_| recent.len() == 5)
+        .unwrap_or(DEFAULT_POINT_MS as i64)
+        .clamp(0, 10 * DEFAULT_POINT_MS as i64);
+    let left_ms =
+        (newest.written_ms + every_ms + POINT_TAKES_MS - wall_clock_ms()).min(every_ms + POINT_TAKES_MS);
+    Ok((left_ms > 0).then_some((newest.name.time_ms, left_ms as u64)))
+}
+
+/// Gives the cluster a new home that all its nodes find, and ends those that it adopts.
+pub async fn move_in(
+    shard: &Shard,
+    objects: &Objects,
+    mut definition: Definition,
+) -> Result<Definition, TopicError> {
+    homes::try_out(objects).await.map_err(failed(objects))?;
+    let home = homes::create(objects, &shard.node().cluster).await.map_err(failed(objects))?;
+    check_nodes(shard, objects.address(), home).await?;
+    for earlier in &definition.adopted {
+        homes::end(objects, *earlier, home).await.map_err(failed(objects))?;
+    }
+    (definition.home, definition.mode, definition.since_ms) = (home, Mode::Active, wall_clock_ms());
+    definition.cluster.clone_from(&shard.node().cluster);
+    Ok(definition)
+}
+
+/// Checks that all nodes that run find a home.
+pub async fn check_nodes(shard: &Shard, address: &Address, home: u64) -> Result<(), TopicError> {
+    for (node, answers) in ask(shard, &nodes(shard), Ask::Find(address.clone(), home)).await {
+        if let Some(Answer::Failed(why)) = answers.first() {
+            return Err(refused(format!("node {node} cannot use the store: {why}")));
+        }
+    }
+    Ok(())
+}
+
+/// Sets the store, or changes its settings.
+pub async fn set(remote: &Remote, spec: RemoteSpec) -> Result<RemoteReply, TopicError> {
+    let (shard, seen) = (&remote.shard, Definition::of(&remote.shard));
+    let known = seen.as_ref().filter(|known| known.mode != Mode::Off);
+    if Restore::of(shard).is_some() {
+        return Err(refused("a restore goes on; wait for it, or end it with `ringlog restore --cancel`"));
+    }
+    let given = spec.address.as_ref().map(|address| address_of(shard, address)).transpose()?;
+    let address = given.or(known.map(|known| known.address.clone()));
+    let address =
+        address.ok_or_else(|| refused("name the store, as in `ringlog remote set s3://BUCKET/PREFIX`"))?;
+    let objects = remote.open(&address);
+    let before = known.cloned().unwrap_or_else(|| read_only(shard, address.clone(), Vec::new()));
+    let mut next = with_settings(Definition { address, ..before }, &spec)?;
+    let mut changes = Vec::new();
+    // Other settings can be changed during an outage.
+    if spec.address.is_some() && !is_own(shard, &objects, known).await? {
+        next.adopted = homes::all(&objects).await.map_err(failed(&objects))?;
+        let strangers = of_others(shard, &objects, &next.adopted).await.map_err(failed(&objects))?;
+        if known.is_none() && strangers {
+            return Err(refused(format!(
+                "another cluster uses {0}; choose another prefix, or bring that cluster back with `ringlog restore --from {0}`",
+                next.address.url
+            )));
+        }
+        if known.is_some()
+            && !spec.is_urgent
+            && let Some(waits) = wait_for_silence(&objects, &next.adopted).await.map_err(failed(&objects))?
+        {
+            return Ok(RemoteReply { waits: Some(waits), ..RemoteReply::default() });
+        }
+        next = move_in(shard, &objects, next).await?;
+        changes.push(LastPoint::change(None));
+    }
+    changes.push(Definition::change(Some(&next)));
+    replace(shard, seen.as_ref(), changes).await?;
+    Ok(RemoteReply {
+        notes: if known.is_none() { notes(shard) } else { Vec::new() },
+        ..RemoteReply::default()
+    })
+}
+
+fn with_settings(mut next: Definition, spec: &RemoteSpec) -> Result<Definition, TopicError> {
+    (next.point_ms, next.keep_ms) =
+        (spec.point_ms.unwrap_or(next.point_ms), spec.keep_ms.unwrap_or(next.keep_ms));
+    next.rates = [spec.copy_rate.unwrap_or(next.rates[0]), spec.fetch_rate.unwrap_or(next.rates[1])];
+    let [every, kept] = [next.point_ms, next.keep_ms].map(period);
+    match next.keep_ms / next.point_ms.max(1) {
+        _ if next.point_ms < LEAST_POINT_MS => Err(refused("restore points are at least a second apart")),
+        _ if next.keep_ms > i64::MAX as u64 / 1_000_000 => {
+            Err(refused(format!("restore points cannot be kept for {kept}")))
+        }
+        ..5 => Err(refused(format!(
+            "with a point every {every}, they must be kept at least five times as long, and not {kept}"
+        ))),
+        count @ MOST_KEPT_POINTS.. => Err(refused(format!(
+            "a point every {every} for {kept} would be {count} points, and fewer than {MOST_KEPT_POINTS} are possible; raise --point-every, or lower --keep"
+        ))),
+        _ => Ok(next),
+    }
+}
+
+/// Whether the cluster goes on in its home at this address. A copy of the store at another address will do.
+async fn is_own(shard: &Shard, objects: &Objects, known: Option<&Definition>) -> Result<bool, TopicError> {
+    let Some(known) = known else { return Ok(false) };
+    let needed =
+        if known.mode == Mode::Active { known.home } else { known.adopted.first().copied().unwrap_or(0) };
+    if let Err(error) = homes::owner(objects, needed).await {
+        let advice = format!("the cluster uses {}; `ringlog remote unset` gives that up", known.address);
+        return Err(refused(format!("{error}; {advice}")));
+    }
+    if known.mode != Mode::Active || known.cluster != shard.node().cluster {
+        return Ok(false);
+    }
+    match homes::check_own(objects, known.home, || LastPoint::of(shard).unwrap_or_default().begun).await {
+        Err(Error::Taken(_)) => Ok(false),
+        checked => {
+            checked.map_err(failed(objects))?;
+            homes::try_out(objects).await.map_err(failed(objects))?;
+            check_nodes(shard, objects.address(), known.home).await.map(|()| true)
+        }
+    }
+}
+
+/// Whether one of these homes is from another cluster, and this one has not taken it over.
+async fn of_others(shard: &Shard, objects: &Objects, all: &[u64]) -> Result<bool, Error> {
+    let adopted = Definition::of(shard)
+        .filter(|earlier| earlier.home != 0)
+        .map(|earlier| earlier.homes())
+        .unwrap_or_default();
+    for home in all.iter().filter(|home| !adopted.contains(home)) {
+        if homes::owner(objects, *home).await? != shard.node().cluster {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// A sentence about some topics, if there are any.
+pub fn about<'a>(names: impl Iterator<Item = &'a String>, words: &str) -> Option<String> {
+    let names = Vec::from_iter(BTreeSet::from_iter(names.map(String::as_str)));
+    let (named, more) = names.split_at(names.len().min(NAMED_TOPICS));
+    let more = if more.is_empty() { String::new() } else { format!(" and {} more", more.len()) };
+    (!names.is_empty()).then(|| format!("{words}: {}{more}", named.join(", ")))
+}
+
+/// The topics whose settings had no effect until now.
+fn notes(shard: &Shard) -> Vec<String> {
+    let topics = all_topics(shard);
+    let those = |words: &str, is_meant: &dyn Fn(&Topic) -> bool| {
+        about(
+            topics
+                .iter()
+                .filter(|topic| is_restorable(&topic.name) && is_meant(topic))
+                .map(|topic| &topic.name),
+            words,
+        )
+    };
+    let limits = |topic: &Topic| {
+        let config =
+            partition_config(&topic.config).ok().filter(|_| is_copied(&topic.name, &topic.config))?;
+        config.local_retention_ms.or(config.local_retention_bytes).map(|_| check_limits(&config).is_ok())
+    };
+    let notes = [
+        those("not copied, because of remote.storage.enable=false", &|topic| {
+            !is_copied(&topic.name, &topic.config)
+        }),
+        those("local retention now removes uploaded segments from the disks of", &|topic| {
+            limits(topic) == Some(true)
+        }),
+        those("local retention is above the total one, or has no effect with compaction, in", &|topic| {
+            limits(topic) == Some(false)
+        }),
+    ];
+    notes.into_iter().flatten().collect()
+}
+
+/// Ends the use of the store.
+pub async fn unset(shard: &Shard) -> Result<(), TopicError> {
+    let Some(known) = Definition::in_use(shard) else { return Ok(()) };
+    if Restore::of(shard).is_some() {
+        return Err(refused("a restore goes on; wait for it, or end it with `ringlog restore --cancel`"));
+    }
+    let reports = reports(shard).await;
+    let needs_store = |topic: &&std::sync::Arc<Topic>| {
+        let own = || reports.iter().filter_map(|(_, report)| report.topics.get(&topic.id));
+        let has_limit = partition_config(&topic.config)
+            .is_ok_and(|config| config.local_retention_ms.or(config.local_retention_bytes).is_some());
+        let is_unknown =
+            known.mode == Mode::Active && own().map(|one| one.partitions).sum::<u32>() < topic.partitions;
+        is_copied(&topic.name, &topic.config)
+            && (has_limit || is_unknown || own().any(|one| one.remote_only > 0))
+    };
+    let words = "the store may have the only copy of some records. Delete these topics, or give those records up with remote.storage.enable=false and remote.log.delete.on.disable=true";
+    match about(all_topics(shard).iter().filter(needs_store).map(|topic| &topic.name), words) {
+        Some(why) => Err(refused(why)),
+        None => {
+            replace(
+                shard,
+                Some(&known),
+                vec![Definition::change(Some(&Definition { mode: Mode::Off, ..known.clone() }))],
+            )
+            .await
+        }
+    }
+}

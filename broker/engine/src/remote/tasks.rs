@@ -1,0 +1,86 @@
+//! Begins and ends the tasks of a shard for the object store, as the settings say.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use ringlog_broker_base::cores::HOME_SHARD;
+use ringlog_broker_cluster::inside::Inside;
+use ringlog_reactor::{Task, spawn};
+use ringlog_remote::objects::Rate;
+use ringlog_storage::RemoteReader;
+
+use super::entries::{Definition, Entry, Mode, Restore};
+use super::registry::{Link, Remote, Work};
+use super::{importing, overseer, uploads};
+
+impl Remote {
+    /// Runs for as long as the node does.
+    pub async fn follow(self: Rc<Self>) {
+        let (mut of_store, mut of_restore) = ((None, Vec::new()), (None, Vec::new()));
+        loop {
+            let changed = self.shard.settings_changed();
+            let (definition, restore) = (Definition::of(&self.shard), Restore::of(&self.shard));
+            if definition != of_store.0 {
+                self.follow_store(definition.clone(), &mut of_store.1);
+                of_store.0 = definition;
+            }
+            if restore != of_restore.0 {
+                of_restore.1.clear();
+                self.imported.take();
+                [Work::Preparation, Work::Import].into_iter().for_each(|work| self.forget(work));
+                of_restore =
+                    (restore.clone(), restore.map_or_else(Vec::new, |restore| self.begin_restore(restore)));
+            }
+            changed.await;
+        }
+    }
+
+    fn follow_store(self: &Rc<Self>, definition: Option<Definition>, tasks: &mut Vec<Task<()>>) {
+        let (shard, store) = (&self.shard, self.shard.store());
+        let known = self.link.take().filter(|link| definition.as_ref().is_some_and(|new| link.is_for(new)));
+        if known.is_none() {
+            tasks.clear();
+            store.set_remote(None, false);
+            [Work::Upload, Work::Retention, Work::Point, Work::Collection]
+                .into_iter()
+                .for_each(|work| self.forget(work));
+        }
+        let Some(definition) = definition else { return };
+        if definition.mode == Mode::Off {
+            let is_there = |log: &Rc<ringlog_storage::Partition>| {
+                log.remote_part().is_some_and(|part| definition.homes().contains(&part.last_branch().home))
+            };
+            return store.partitions().into_iter().filter(is_there).for_each(|log| log.set_remote_part(None));
+        }
+        let link = known.unwrap_or_else(|| {
+            let (link, is_active) = (Link::new(self, definition.clone()), definition.mode == Mode::Active);
+            store.set_remote(Some(Rc::new(link.reader.clone()) as Rc<dyn RemoteReader>), is_active);
+            tasks.push(spawn(uploads::run(Rc::clone(self), Rc::clone(&link))));
+            if is_active && shard.index() == HOME_SHARD {
+                tasks.push(spawn(overseer::keep_points(Rc::clone(self), Rc::clone(&link))));
+            }
+            link
+        });
+        link.objects.set_rates([0, 1].map(|kind| self.rate(kind, definition.rates[kind])));
+        link.definition.replace(definition);
+        self.link.replace(Some(link));
+    }
+
+    /// All shards of the node share a rate.
+    fn rate(&self, kind: usize, bytes_a_second: u64) -> Option<Rate> {
+        let buckets = &self.shard.security().node().remote_buckets;
+        let bucket = (bytes_a_second > 0).then(|| buckets.by_key(kind, bytes_a_second as f64))?;
+        Some(Rc::new(move |bytes| -> Duration {
+            bucket.charge(bytes);
+            bucket.debt()
+        }))
+    }
+
+    fn begin_restore(self: &Rc<Self>, restore: Restore) -> Vec<Task<()>> {
+        if self.shard.index() == HOME_SHARD {
+            // It is not cancelled, because a change of topics must run to its end.
+            spawn(overseer::lead_restore(Rc::clone(self), restore.clone())).detach();
+        }
+        Vec::from_iter(restore.is_prepared.then(|| spawn(importing::run(Rc::clone(self), restore))))
+    }
+}

@@ -1,0 +1,206 @@
+//! The object store of a cluster, its restore points, and restores. These need version 10.
+
+use rkyv::{Archive, Deserialize, Serialize};
+
+/// The body of `Remote`: what to do.
+#[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
+#[repr(u8)]
+pub enum RemoteRequest {
+    /// Changes nothing, and does not ask the store. The reply has a `status`.
+    Describe,
+    /// Gives the cluster a store, or changes its settings. The reply has `notes`, or `waits`.
+    Set(RemoteSpec),
+    /// Ends the uploads and the restore points. The store stays as it is.
+    Unset,
+    /// Lists the restore points of the cluster's store, or of this one. The reply has `points`.
+    ListPoints(Option<StoreAddress>),
+    /// Makes a restore point now. The reply has it in `points`, and in `notes` why it is not exact.
+    MakePoint,
+    /// Begins a restore. The reply has its point in `points` and `notes`, or `waits`.
+    Restore(RestoreSpec),
+    /// Ends a restore, and deletes the topics that it has not finished.
+    CancelRestore,
+    /// Begins to check the newest point, unless this broker does so. With `true`, all records are read.
+    BeginCheck(bool),
+    /// Asks this broker for its last check. The reply has a `check`, as for `BeginCheck`.
+    DescribeCheck,
+}
+
+/// Where an object store is.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct StoreAddress {
+    /// `s3://BUCKET/PREFIX` or `file:///DIRECTORY`.
+    pub url: String,
+    /// The server, if it is not that of AWS. Otherwise empty.
+    pub endpoint: String,
+    /// Empty: the default.
+    pub region: String,
+}
+
+/// The settings of an object store. In a request, `None` keeps a setting, or gives it its default.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct RemoteSpec {
+    /// Where it is.
+    pub address: Option<StoreAddress>,
+    /// The time between two restore points.
+    pub point_ms: Option<u64>,
+    /// How long a restore point is kept.
+    pub keep_ms: Option<u64>,
+    /// The bytes a second of segments that each node may upload; 0 for no limit.
+    pub copy_rate: Option<u64>,
+    /// The bytes a second that each node may read; 0 for no limit.
+    pub fetch_rate: Option<u64>,
+    /// Do not wait to see that an earlier cluster at this address has stopped.
+    pub is_urgent: bool,
+}
+
+/// What to restore.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct RestoreSpec {
+    /// The store. `None`: that of the cluster.
+    pub from: Option<StoreAddress>,
+    /// The only topic. `None`: the whole cluster.
+    pub topic: Option<String>,
+    /// Another name for that topic.
+    pub new_name: Option<String>,
+    /// The point must be from this time or before it, in Unix milliseconds.
+    pub at_ms: Option<i64>,
+    /// The point need not be exact.
+    pub takes_partial: bool,
+    /// The cluster only reads the store, now and later.
+    pub is_drill: bool,
+    /// Do not wait to see that the old cluster has stopped.
+    pub is_urgent: bool,
+    /// Settings that the topics get instead of their old ones.
+    pub settings: Vec<(String, String)>,
+}
+
+/// The reply to `Remote`. Each request says which fields it fills.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct RemoteReply {
+    /// The state of the store and of the topics.
+    pub status: RemoteStatus,
+    /// Restore points, oldest first.
+    pub points: Vec<RestorePoint>,
+    /// For people: what they should know.
+    pub notes: Vec<String>,
+    /// Nothing was done, because another cluster may still write there. The time of its last point, and after
+    /// how many milliseconds to ask again.
+    pub waits: Option<(i64, u64)>,
+    /// How far a check is.
+    pub check: Option<RemoteCheck>,
+}
+
+/// A restore point.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct RestorePoint {
+    /// When it began, in Unix milliseconds. It has what was on stable storage then.
+    pub time_ms: i64,
+    /// All partitions took part, and each transaction is whole.
+    pub is_exact: bool,
+}
+
+/// The state of a cluster's object store.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct RemoteStatus {
+    /// Its settings. The address is `None` if the cluster has no store.
+    pub spec: RemoteSpec,
+    /// The cluster only reads it, after a drill.
+    pub is_read_only: bool,
+    /// The time of the newest restore point, in Unix milliseconds.
+    pub point_ms: Option<i64>,
+    /// That of the newest exact one.
+    pub exact_point_ms: Option<i64>,
+    /// For people: what does not work.
+    pub problems: Vec<String>,
+    /// The topics that the client may describe.
+    pub topics: Vec<RemoteTopic>,
+    /// The restore that goes on.
+    pub restore: Option<RestoreProgress>,
+}
+
+impl RemoteStatus {
+    /// For people: all that needs an operator at this time, in Unix milliseconds.
+    pub fn problems_at(&self, now_ms: i64) -> Vec<String> {
+        let mut all = self.problems.clone();
+        all.extend(self.restore.iter().flat_map(|restore| restore.obstacles.iter().cloned()));
+        let makes_points = !self.is_read_only && self.restore.is_none();
+        let age_ms =
+            self.point_ms.filter(|_| makes_points).map_or(0, |ms| now_ms.saturating_sub(ms).max(0) as u64);
+        if age_ms > 3 * self.spec.point_ms.unwrap_or(0) + 10_000 {
+            all.push(format!("the newest restore point is {} s old", age_ms / 1000));
+        }
+        all
+    }
+}
+
+/// A topic, and what the store has of it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct RemoteTopic {
+    /// Its name.
+    pub name: String,
+    /// It is copied.
+    pub is_copied: bool,
+    /// Its uploads have a pause.
+    pub is_paused: bool,
+    /// The number of its partitions whose leaders have not reported. The other figures lack them.
+    pub unknown_partitions: u32,
+    /// About how many bytes its segments in the store have.
+    pub remote_bytes: u64,
+    /// About how many bytes are in no such segment. The journals have them up to the newest point.
+    pub waiting_bytes: u64,
+    /// The offsets that only the store has.
+    pub remote_only: u64,
+    /// For how long its oldest upload has been due, in milliseconds.
+    pub due_ms: u64,
+}
+
+impl RemoteTopic {
+    /// For people: whether it is copied.
+    pub fn word(&self) -> &'static str {
+        match self {
+            RemoteTopic { is_copied: false, .. } => "off",
+            RemoteTopic { is_paused: true, .. } => "paused",
+            RemoteTopic { unknown_partitions: 1.., .. } => "unknown",
+            _ => "on",
+        }
+    }
+}
+
+/// How far a restore is.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct RestoreProgress {
+    /// The time of its point, in Unix milliseconds.
+    pub point_ms: i64,
+    /// The topics that do not accept clients yet.
+    pub topics: u32,
+    /// Their partitions that are not complete.
+    pub partitions: u32,
+    /// For people: what it cannot restore without an operator.
+    pub obstacles: Vec<String>,
+}
+
+/// How far a check is, and what it has found.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct RemoteCheck {
+    /// The time of the point, in Unix milliseconds.
+    pub point_ms: i64,
+    /// It has ended.
+    pub is_over: bool,
+    /// Why it has ended early. Otherwise empty.
+    pub failure: String,
+    /// The partitions of the point.
+    pub partitions: u64,
+    /// Those that are checked.
+    pub checked: u64,
+    /// The objects that they need.
+    pub objects: u64,
+    /// The bytes of those.
+    pub bytes: u64,
+    /// For people: the first things that are missing or damaged.
+    pub faults: Vec<String>,
+    /// The number of all of them.
+    pub fault_count: u64,
+    /// The first objects that Ringlog has not written.
+    pub unknown: Vec<String>,
+}

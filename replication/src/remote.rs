@@ -1,0 +1,73 @@
+//! What a leader says about the part of its log that an object store has. `docs/wire.md` describes the packet.
+//!
+//! It is the payload of an [`ENVELOPE`](crate::backlog::ENVELOPE), and is sent from level 8 on.
+
+use rkyv::{Archive, Deserialize, Serialize};
+
+use crate::cluster::codec::{DecodeError, open, read, write};
+use crate::cluster::state::PartitionId;
+use crate::quorum::voter::Epoch;
+
+/// The kind of the archive.
+const REMOTE: u8 = 9;
+
+/// The remote part of a log. Replication does not look into its bytes.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct RemotePacket {
+    /// The log.
+    pub partition: PartitionId,
+    /// The epoch of the sender's leadership.
+    pub leader_epoch: Epoch,
+    /// The remote part, as a checkpoint has it.
+    pub part: Vec<u8>,
+    /// The producers with batches that only the object store has, as a checkpoint has them.
+    pub producers: Vec<u8>,
+}
+
+impl RemotePacket {
+    /// Encodes the payload.
+    pub fn encode(&self) -> Vec<u8> {
+        write(REMOTE, self)
+    }
+
+    /// Decodes a payload. `None` if it is of another kind.
+    ///
+    /// # Errors
+    /// See [`DecodeError`].
+    pub fn decode(payload: &[u8]) -> Result<Option<RemotePacket>, DecodeError> {
+        match open(payload)? {
+            (REMOTE, archive) => read(archive).map(Some),
+            _ => Ok(None),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::{Inquiry, ReportPacket};
+
+    fn example() -> Vec<u8> {
+        let partition = PartitionId { topic: 5, index: 6 };
+        RemotePacket { partition, leader_epoch: 7, part: vec![1, 2], producers: vec![3] }.encode()
+    }
+
+    /// Nodes of other releases read them.
+    #[test]
+    fn the_bytes_of_packets_about_the_object_store_stay_the_same() {
+        let bytes =
+            [example(), ReportPacket::Ask(7, Inquiry::Remote("\"report\"".to_owned())).encode()].concat();
+        assert_eq!((bytes.len(), crc32c::crc32c(&bytes)), (0, 0));
+    }
+
+    /// Any bytes are refused, are of another kind, or can be sent again.
+    #[test]
+    fn fuzz_remote_packet() {
+        ringlog_fuzz::Target::new("remote_packet").seeds([example()]).run(|bytes| {
+            if let Some(packet) = RemotePacket::decode(bytes).map_err(|error| format!("{error:?}"))? {
+                assert_eq!(RemotePacket::decode(&packet.encode()), Ok(Some(packet)));
+            }
+            Ok(())
+        });
+    }
+}
