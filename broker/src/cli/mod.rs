@@ -34,6 +34,7 @@ mod output;
 
 mod produce;
 mod queue;
+mod remote;
 mod resumed;
 mod schema;
 mod serve;
@@ -73,6 +74,8 @@ enum Command {
     Topic(topic::TopicArgs),
     Cluster(cluster::ClusterArgs),
     Mirror(mirror::MirrorArgs),
+    Remote(remote::RemoteArgs),
+    Restore(remote::restore::RestoreArgs),
     Produce(produce::ProduceArgs),
     Consume(Box<consume::ConsumeArgs>),
     Group(group::GroupArgs),
@@ -108,6 +111,8 @@ pub fn main() -> ExitCode {
         Command::Topic(args) => topic::run(&args),
         Command::Cluster(args) => cluster::run(&args),
         Command::Mirror(args) => mirror::run(&args),
+        Command::Remote(args) => remote::run(&args),
+        Command::Restore(args) => remote::restore::run(&args),
         Command::Produce(args) => produce::run(&args),
         Command::Consume(args) => run_consume(&args),
         Command::Group(args) => group::run(&args),
