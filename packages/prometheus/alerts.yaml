@@ -128,6 +128,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Mirror {{ $labels.mirror }} is over five minutes late, or does not copy everything"
+      - alert: RinglogRestorePointOld
+        expr: min by (job) (ringlog_remote_exact_point_age_seconds - ringlog_remote_point_interval_seconds) > 600
+        labels: {severity: warning}
+        annotations:
+          summary: "There has been no exact restore point for over ten minutes; see `ringlog remote status`"
+      - alert: RinglogUploadsLate
+        expr: max by (job) (ringlog_remote_upload_due_seconds) > 600 or max by (job) (ringlog_remote_problems) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Uploads are over ten minutes late, or the object store fails; the disks grow until it works"
       - alert: RinglogReplicasShareRack
         expr: max by (job) (ringlog_partitions_crowded) > 0
         for: 1h

@@ -17,6 +17,7 @@ use ringlog_broker_cluster::replica::replicas::Changes;
 use ringlog_broker_cluster::replica::report::FollowerLag;
 use ringlog_broker_engine::mirrors::progress::Progress;
 use ringlog_broker_engine::mirrors::registry::Mirrors;
+use ringlog_broker_engine::remote::registry::{Figures, Remote};
 use ringlog_broker_engine::shard::clients::Clients;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_broker_http::figures::Move;
@@ -53,6 +54,8 @@ pub struct CoreReport {
     /// The records that wait for their due time, by topic.
     pub scheduled: BTreeMap<String, u64>,
     pub mirrors: Vec<Progress>,
+    /// `None` without an object store.
+    pub remote: Option<Figures>,
     pub changes: Changes,
     /// The other node of each connection.
     pub peer_connections: Vec<NodeId>,
@@ -191,6 +194,7 @@ pub async fn of_core(clients: Rc<Clients>) -> CoreReport {
         queues,
         scheduled: queues::scheduled(shard),
         mirrors: shard.offered::<Mirrors>().map(|mirrors| mirrors.progress()).unwrap_or_default(),
+        remote: shard.offered::<Remote>().and_then(|remote| remote.figures()),
         changes: replicas.map(|replicas| replicas.changes()).unwrap_or_default(),
         peer_connections: replicas.map(|replicas| replicas.connections()).unwrap_or_default(),
     }

@@ -9,7 +9,7 @@ use ringlog_broker_base::limits::{
     HISTORY_EVERY, HISTORY_TIERS, MAX_CONSOLE_CLIENTS, MAX_HISTORY_SLOTS, MAX_NAMED_GROUPS,
 };
 use ringlog_broker_base::meters::{Traffic, Transferred};
-use ringlog_broker_http::figures::{BUCKETS, Client, Disk, Mirror, Present, Question, Reader, Topic};
+use ringlog_broker_http::figures::{BUCKETS, Client, Disk, Mirror, Present, Question, Reader, Remote, Topic};
 use ringlog_reactor::Latencies;
 use ringlog_reactor::mailbox::Receiver;
 use tokio::time::timeout;
@@ -221,6 +221,8 @@ fn outline(all: &Snapshot) -> Present {
         moves: cluster.map(|cluster| cluster.moves.clone()),
         crowded: cluster.map_or(0, |cluster| cluster.crowded),
         mirrors: mirrors(all),
+        remote: metrics::remote::problems(all)
+            .map(|problems| Remote { problems, point_age: metrics::remote::point_age(all, true) }),
         topics: metrics::topics(all).map(stored).collect(),
         ..Present::default()
     }

@@ -136,6 +136,8 @@ pub struct Present {
     pub crowded: u64,
     /// Its part of each mirror, by name.
     pub mirrors: BTreeMap<String, Mirror>,
+    /// `None` without an object store.
+    pub remote: Option<Remote>,
     /// By name.
     pub topics: BTreeMap<String, Topic>,
     /// The consumer groups that it coordinates, and the queues in the partitions that it leads.
@@ -153,6 +155,16 @@ pub struct Move {
     pub to: Vec<u32>,
     /// The new nodes that are not in sync yet.
     pub awaited: Vec<u32>,
+}
+
+/// The object store, as one node sees it.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Remote {
+    /// The things that do not work on this node.
+    pub problems: usize,
+    /// The seconds since the newest exact restore point, and between two points. `None`: there are no points.
+    pub point_age: Option<(f64, f64)>,
 }
 
 /// The part of a mirror that one node runs.

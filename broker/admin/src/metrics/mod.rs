@@ -1,6 +1,7 @@
 //! The table of metrics. Their names are an interface: docs/monitoring.md lists them, and tests hold that
 //! page, the dashboard and the alerts to this table. `sums` adds up what the cores have reported.
 
+pub mod remote;
 mod sums;
 
 use ringlog_reactor::wall_clock_ms;
@@ -185,6 +186,28 @@ pub const OF_NODE: &[Metric<Snapshot>] = table! {
         |all, to| each_mirrored(all, to, |lag| lag.stopped);
     gauge mirror_problems [mirror] "Reasons why this node does not copy topics, ACLs or the offsets of groups."
         |all, to| mirror_problems(all).into_iter().for_each(|(mirror, count)| to.add(&[mirror], count));
+    gauge remote_bytes [topic] "Bytes of the segments in the object store, of the partitions that this node leads."
+        |all, to| remote::each_topic(all, to, |sum| sum.remote_bytes);
+    gauge remote_waiting_bytes [topic] "Bytes of those partitions that are in no such segment yet."
+        |all, to| remote::each_topic(all, to, |sum| sum.waiting_bytes);
+    gauge remote_upload_due_seconds [topic] "For how long the oldest upload of one of them has been due."
+        |all, to| remote::each_topic(all, to, |sum| sum.due_ms as f64 / 1000.0);
+    gauge remote_point_age_seconds [] "The age of the newest restore point. Before the first one, that of the store."
+        |all, to| remote::point_age(all, false).into_iter().for_each(|(age, _)| to.add(&[], age));
+    gauge remote_exact_point_age_seconds [] "The same for the newest exact restore point."
+        |all, to| remote::point_age(all, true).into_iter().for_each(|(age, _)| to.add(&[], age));
+    gauge remote_point_interval_seconds [] "The time between two restore points."
+        |all, to| remote::point_age(all, true).into_iter().for_each(|(_, every)| to.add(&[], every));
+    gauge remote_problems [] "Things that do not work with the object store on this node. `ringlog remote status` names them."
+        |all, to| remote::problems(all).into_iter().for_each(|count| to.add(&[], count));
+    counter remote_calls_total [call] "Calls of the object store, without their repetitions."
+        remote::calls;
+    counter remote_failures_total [] "Those of them that have failed."
+        |all, to| remote::usage(all, to, |usage| usage.failures);
+    counter remote_written_bytes_total [] "Bytes written to the object store."
+        |all, to| remote::usage(all, to, |usage| usage.written_bytes);
+    counter remote_read_bytes_total [] "Bytes read from it."
+        |all, to| remote::usage(all, to, |usage| usage.read_bytes);
 
     counter ring_submissions_total [core] "Operations on sockets and files."
         |all, to| each_core(all, to, |core| core.activity.submissions);

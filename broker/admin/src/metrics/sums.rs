@@ -26,7 +26,7 @@ pub struct TopicSum {
 }
 
 /// All cores, or none.
-fn whole(all: &Snapshot) -> impl Iterator<Item = &CoreReport> {
+pub fn whole(all: &Snapshot) -> impl Iterator<Item = &CoreReport> {
     let is_whole = all.is_whole();
     all.cores().map(|(_, core)| core).filter(move |_| is_whole)
 }

@@ -18,6 +18,7 @@ use crate::figures::{Present, Reader};
 const GROUP_LATE: f64 = 600.0;
 const QUEUE_LATE: f64 = 3600.0;
 pub const MIRROR_LATE: f64 = 300.0;
+const POINT_LATE: f64 = 600.0;
 /// A group is stuck if the offset of a partition with records left does not move for so many seconds.
 const STUCK_AFTER: f64 = 60.0;
 /// A group with members and records should have its first offset after so many seconds.
@@ -131,6 +132,7 @@ impl Verdict {
         survey.figures.iter().for_each(|(number, node)| verdict.add_node(*number, node, is_full(*number)));
         verdict.add_groups(survey);
         verdict.add_mirrors(survey);
+        verdict.add_remote(survey);
         verdict.findings.sort_by_key(|finding| Reverse(finding.state));
         (verdict.state, verdict.headline) = match verdict.findings.first().map(|worst| worst.state) {
             Some(State::Bad) => (State::Bad, "Not serving"),
@@ -211,6 +213,19 @@ impl Verdict {
                 self.add(state, &format!("{words}: {}", counted(count, "partition")), link);
             }
         }
+    }
+
+    fn add_remote(&mut self, survey: &Survey) {
+        let nodes = || survey.figures.values().filter_map(|node| node.remote);
+        let late = nodes().filter_map(|node| node.point_age).find(|(age, every)| *age >= POINT_LATE + every);
+        let words = match late {
+            Some((age, _)) => format!("There has been no exact restore point for {}", words::time(age)),
+            None if nodes().any(|node| node.problems > 0) => {
+                "Something does not work with the object store".to_owned()
+            }
+            None => return,
+        };
+        self.add(State::Warn, &words, Link::new("Object store", "/console/nodes"));
     }
 
     fn add_mirrors(&mut self, survey: &Survey) {

@@ -13,6 +13,7 @@ pub mod overview;
 mod queue;
 pub mod record;
 mod records;
+mod remote;
 pub mod schemas;
 pub mod topic;
 pub mod topics;

@@ -4,7 +4,7 @@ use axum::http::StatusCode;
 use ringlog_client::UpgradeAction;
 use ringlog_client::access::{Operation, Resource};
 
-use super::mirrors;
+use super::{mirrors, remote};
 use crate::console::form::Form;
 use crate::console::survey::Survey;
 use crate::console::table::{Cell, Look, State, Table};
@@ -108,6 +108,7 @@ pub async fn list(visit: &Visit) -> Result<Page, Problem> {
     page.add(table(status, &visit.survey, Some(refusal)));
     page.blocks.extend(moves(status, &visit.survey).map(Block::Table));
     page.blocks.extend(mirrors::blocks(visit).await);
+    page.blocks.extend(remote::blocks(visit).await);
     Ok(page)
 }
 
