@@ -314,4 +314,6 @@ pub const REPLIES: &[(i16, i16, i16, &str)] = &[
     (36, 0, 0, "2sb"),
     (36, 1, 1, "2sb8"),
     (36, 2, 2, "2SB8t"),
+    // DescribeShareGroupOffsets
+    (90, 0, 0, "4{S{Su{4842St}t}2St}t"),
 ];

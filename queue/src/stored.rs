@@ -76,6 +76,11 @@ impl Restored {
         Restored { start, spans: Spans::default() }
     }
 
+    /// All records before this offset are done.
+    pub fn start(&self) -> i64 {
+        self.start
+    }
+
     /// Adds the next update of the state log. `valid_end` is the offset up to which the partition still has
     /// the records that it had when the update was written: the end of the update's leader epoch.
     pub fn apply(&mut self, update: &Update, valid_end: i64) {

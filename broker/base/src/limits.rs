@@ -394,6 +394,8 @@ pub const MIRROR_RETRY_AFTER: Duration = Duration::from_secs(1);
 pub const MIRROR_FETCH_WAIT: Duration = Duration::from_millis(500);
 /// The most bytes of such a fetch, and of one partition in it.
 pub const MIRROR_FETCH_BYTES: (usize, usize) = (8 << 20, 2 << 20);
+/// A mirror asks for so many groups without a wait between them.
+pub const MIRRORED_GROUPS_AT_ONCE: usize = 100;
 /// The longest reply of a source.
 pub const MAX_SOURCE_REPLY_BYTES: usize = 128 << 20;
 /// How long a source has to accept a connection and its login, and to answer a request.

@@ -48,6 +48,7 @@ pub const MUTANTS: &[Mutant] = &[
     row("offset-after-copy", "a group gets an offset after the end of the copy", "O6 mirrors"),
     row("promote-leaves-open", "the transactions of a lost source stay open", "O6 mirrors"),
     row("promote-does-not-wait", "a mirror ends while its source is written to", "O6 mirrors"),
+    row("copied-start-only-grows", "a copied queue skips a job that its source has redriven", "O6 mirrors"),
     row("failed-storage-ends-producer", "a batch fails with the disk of its leader", LIVENESS),
     of_services("unseen-failure-forgotten", "`close` succeeds although records have failed", PROCESSED),
     row("sent-batch-never-expires", "a batch in flight has no delivery time-out", LIVENESS),

@@ -7,7 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use ringlog_broker_base::limits::{MAX_METADATA_BYTES, MIRROR_LOOKS_EVERY, MIRROR_RETRY_AFTER};
+use ringlog_broker_base::limits::{
+    MAX_METADATA_BYTES, MIRROR_LOOKS_EVERY, MIRROR_RETRY_AFTER, MIRRORED_GROUPS_AT_ONCE,
+};
 use ringlog_kafka::Code;
 use ringlog_kafka::group_log::Committed;
 use ringlog_kafka::messages::metadata_response::MetadataResponseTopic;
@@ -21,6 +23,7 @@ use ringlog_storage::PartitionId;
 use super::definition::pattern;
 use super::link::{Link, check};
 use super::progress::GroupProgress;
+use super::queues::{self, QueuesByGroup};
 use super::registry::{Part, Run};
 use super::source::Source;
 use super::topics::is_recreated;
@@ -32,9 +35,6 @@ use crate::ops::backlogs::ends;
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::{is_elsewhere, log_of, named};
 
-/// So many groups are asked for without a wait between them.
-const AT_ONCE: usize = 100;
-
 /// The offsets of one group with their metadata, by the partitions here.
 type Offsets = BTreeMap<PartitionId, (i64, String)>;
 type ByGroup = BTreeMap<String, Offsets>;
@@ -43,8 +43,31 @@ type ByGroup = BTreeMap<String, Offsets>;
 #[derive(Default)]
 struct Found {
     groups: ByGroup,
+    queues: QueuesByGroup,
     /// The groups that have members there.
     active: BTreeSet<String>,
+}
+
+impl Found {
+    /// For people: why the offsets and the starts may not be final. `None` if they have not changed.
+    fn unsettled(&self, before: Option<&Found>) -> Option<String> {
+        let Some(before) = before else {
+            return Some("the offsets of the groups are being copied".to_owned());
+        };
+        if let Some((name, _)) = self.groups.iter().find(|(name, now)| before.groups.get(*name) != Some(now))
+        {
+            return Some(format!("group `{name}` still commits at the source; stop its consumers there"));
+        }
+        if let Some((name, _)) = self.queues.iter().find(|(name, now)| before.queues.get(*name) != Some(now))
+        {
+            return Some(format!("queue `{name}` still changes at the source; stop its workers there"));
+        }
+        // A member commits what it has read when it leaves.
+        let is_copied = |name: &&String| self.groups.contains_key(*name) || self.queues.contains_key(*name);
+        self.active.iter().find(is_copied).map(|name| {
+            format!("group `{name}` still has members at the source; stop its consumers there, or leave it out of --groups")
+        })
+    }
 }
 
 /// Runs for as long as this revision of the mirror does.
@@ -57,24 +80,14 @@ pub async fn follow(run: Rc<Run>) {
             (0..topic.partitions).map(move |partition| PartitionId { topic: topic.id, partition })
         });
         let logs = BTreeSet::from_iter(all.filter(|id| !is_elsewhere(&run.shard, *id)));
-        let (Found { groups: found, active }, mut problems) = read(&run, &mut source, &logs).await;
-        problems.extend(store(&run, &found, before.as_ref(), &mut stored).await);
-        let changed = found.iter().find(|(name, offsets)| {
-            before.as_ref().and_then(|all: &ByGroup| all.get(*name)) != Some(offsets)
-        });
-        let unsettled = match changed {
-            _ if !problems.is_empty() => problems[0].clone(),
-            Some((name, _)) if before.is_some() => {
-                format!("group `{name}` still commits at the source; stop its consumers there")
-            }
-            _ if before.is_none() => "the offsets of the groups are being copied".to_owned(),
-            // A member commits what it has read when it leaves.
-            _ => active.iter().find(|name| found.contains_key(*name)).map_or_else(String::new, |name| {
-                format!("group `{name}` still has members at the source; stop its consumers there, or leave it out of --groups")
-            }),
-        };
+        let (found, mut problems) = read(&run, &mut source, &logs).await;
+        let groups_before = before.as_ref().map(|before: &Found| &before.groups);
+        problems.extend(store(&run, &found.groups, groups_before, &mut stored).await);
+        problems.extend(queues::store(&run, &found.queues).await);
+        let unsettled =
+            problems.first().cloned().or_else(|| found.unsettled(before.as_ref())).unwrap_or_default();
         run.groups.replace(GroupProgress {
-            count: found.len() as u32,
+            count: (found.groups.len() + found.queues.len()) as u32,
             round,
             logs: logs.len() as u32,
             unsettled,
@@ -118,6 +131,10 @@ async fn read(run: &Run, source: &mut Source, logs: &BTreeSet<PartitionId>) -> (
                 .values_mut()
                 .for_each(|offsets| offsets.retain(|id, _| !recreated.contains(&id.topic)));
             found.groups.retain(|_, offsets| !offsets.is_empty());
+            found.queues.retain(|_, queues| {
+                queues.starts.retain(|id, _| !recreated.contains(&id.topic));
+                !queues.starts.is_empty()
+            });
             (found, problems)
         }
         Err(why) => (Found::default(), vec![why]),
@@ -135,19 +152,22 @@ async fn read_at(
         (link.ask(0..=4, ListGroupsRequest::default()).await?, pattern(&run.mirror.spec.groups)?);
     check(listed.error_code)?;
     let is_here = |name: &str| log_of(&run.shard, GROUPS_TOPIC, name).is_ok_and(|(_, id)| logs.contains(&id));
-    let groups =
-        listed.groups.iter().filter(|group| !["share", "connect"].contains(&group.protocol_type.as_str()));
+    let groups = listed.groups.iter().filter(|group| group.protocol_type.as_str() != "connect");
     // Before Kafka 2.6, the state is empty.
     let active = groups.clone().filter(|group| !["", "Empty", "Dead"].contains(&group.group_state.as_str()));
     found.active.extend(active.map(|group| group.group_id.to_string()));
-    let names = groups
-        .map(|group| &group.group_id)
-        .filter(|name| !name.is_empty() && wanted.is_match(name) && is_here(name));
+    let names = |of_queues: bool| {
+        let of_kind =
+            groups.clone().filter(move |group| (group.protocol_type.as_str() == "share") == of_queues);
+        of_kind
+            .map(|group| group.group_id.clone())
+            .filter(|name| !name.is_empty() && wanted.is_match(name) && is_here(name))
+    };
     let requests = Vec::from_iter(
-        names.map(|name| OffsetFetchRequest::default().with_group_id(name.clone()).with_topics(None)),
+        names(false).map(|name| OffsetFetchRequest::default().with_group_id(name).with_topics(None)),
     );
     let mut outcome = Ok(());
-    for some in requests.chunks(AT_ONCE) {
+    for some in requests.chunks(MIRRORED_GROUPS_AT_ONCE) {
         for (request, reply) in some.iter().zip(link.ask_all(5..=7, some).await?) {
             let (name, mut offsets) = (request.group_id.to_string(), Offsets::new());
             if reply.error_code != Code::GroupIdNotFound.code() {
@@ -170,6 +190,10 @@ async fn read_at(
             }
             found.groups.extend((!offsets.is_empty()).then_some((name, offsets)));
         }
+    }
+    if queues::has_queues(link) {
+        outcome =
+            outcome.and(queues::read_at(run, link, &Vec::from_iter(names(true)), &mut found.queues).await);
     }
     outcome
 }

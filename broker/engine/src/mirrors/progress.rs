@@ -39,7 +39,7 @@ pub struct PartitionProgress {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct GroupProgress {
-    /// The groups with offsets in the mirror's topics.
+    /// The groups with offsets or queues in the mirror's topics.
     pub count: u32,
     /// The number of the round, from 1.
     pub round: u64,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
 use ringlog_broker_base::metadata::topic_config::{
-    FOLLOWED, MIRROR_NAME, MIRROR_SOURCE, REPLICAS, describe_settings,
+    FOLLOWED, MIRROR_NAME, MIRROR_SOURCE, REPLICAS, RETENTION_QUEUES, describe_settings,
 };
 use ringlog_broker_cluster::inside::Inside;
 use ringlog_kafka::Uuid;
@@ -106,6 +106,7 @@ impl Plan {
         let marks =
             [(MIRROR_NAME, mirror.name.clone()), (MIRROR_SOURCE, format!("{origin}/{}", topic.topic_id))];
         let marks = marks.map(|(key, value)| (key.to_owned(), value));
+        keep_copied_queues(&mut wanted, mirror)?;
         wanted.extend(mirror.spec.settings.iter().cloned());
         let Some(here) = named(shard, &name) else {
             let config = differing(&Settings::new(), wanted, mirror).chain(marks).collect();
@@ -168,6 +169,20 @@ impl Plan {
     }
 }
 
+/// Retention must wait here for the queues that it waits for at the source, or it would remove their jobs. A
+/// queue that is not copied would keep all records forever.
+fn keep_copied_queues(wanted: &mut Settings, mirror: &Mirror) -> Result<(), String> {
+    let Some(mut names) = wanted.remove(RETENTION_QUEUES).filter(|_| !mirror.spec.groups.is_empty()) else {
+        return Ok(());
+    };
+    if !names.is_empty() {
+        let copied = pattern(&mirror.spec.groups)?;
+        names = Vec::from_iter(names.split(',').filter(|name| copied.is_match(name))).join(",");
+    }
+    wanted.insert(RETENTION_QUEUES.to_owned(), names);
+    Ok(())
+}
+
 fn name_of(topic: &MetadataResponseTopic) -> &str {
     topic.name.as_ref().map_or("", |name| name.as_str())
 }
@@ -208,7 +223,7 @@ async fn settings_of(
     link: &mut Link,
     topics: &[&MetadataResponseTopic],
 ) -> Result<BTreeMap<String, Result<Settings, String>>, String> {
-    let keys = Vec::from_iter(FOLLOWED.into_iter().chain([MIRROR_SOURCE]).map(Into::into));
+    let keys = Vec::from_iter(FOLLOWED.into_iter().chain([MIRROR_SOURCE, RETENTION_QUEUES]).map(Into::into));
     let resource = |topic: &&MetadataResponseTopic| {
         let resource = DescribeConfigsResource::default().with_resource_type(OF_TOPIC);
         resource.with_resource_name(text(name_of(topic))).with_configuration_keys(Some(keys.clone()))

@@ -76,7 +76,7 @@ async fn topic_of_user(shard: &Shard, name: &str, wanted: &str) -> Result<Arc<To
     Ok(named(shard, name).ok_or_else(|| TopicError::Unknown(name.to_owned()))?)
 }
 
-fn check_name(group: &str) -> Result<(), QueueError> {
+pub(super) fn check_name(group: &str) -> Result<(), QueueError> {
     if is_valid(group) { Ok(()) } else { Err(QueueError::invalid(ErrorKind::InvalidGroupId.to_string())) }
 }
 
@@ -85,8 +85,12 @@ pub async fn refuse_consumer_group<A: Action>(
     shard: &Shard,
     group: Allowed<A, &str>,
 ) -> Result<(), QueueError> {
-    let Ok((_, log)) = log_of(shard, GROUPS_TOPIC, *group) else { return Ok(()) };
-    if let [Done::Count(1)] = in_partitions(shard, *group, &[(log, Task::FindConsumerGroup)]).await?[..] {
+    check_no_consumer_group(shard, *group).await
+}
+
+pub(super) async fn check_no_consumer_group(shard: &Shard, group: &str) -> Result<(), QueueError> {
+    let Ok((_, log)) = log_of(shard, GROUPS_TOPIC, group) else { return Ok(()) };
+    if let [Done::Count(1)] = in_partitions(shard, group, &[(log, Task::FindConsumerGroup)]).await?[..] {
         let name = group.escape_debug();
         let words = format!(
             "`{name}` is a consumer group; choose another name, or remove it with `ringlog group delete`"
@@ -97,7 +101,7 @@ pub async fn refuse_consumer_group<A: Action>(
 }
 
 /// Refuses a group that would get its own dead letters as new records.
-fn check_dead_letters(shard: &Shard, group: &Group) -> Result<(), QueueError> {
+pub(super) fn check_dead_letters(shard: &Shard, group: &Group) -> Result<(), QueueError> {
     let target = group.config.get(DEAD_LETTER_TOPIC).and_then(|name| named(shard, name));
     match target.filter(|target| group.queues.contains_key(&target.id)) {
         Some(target) => Err(QueueError::invalid(format!(

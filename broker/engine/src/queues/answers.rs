@@ -12,6 +12,7 @@ use ringlog_reactor::timeout;
 use ringlog_replication::errand::Errand;
 use ringlog_storage::PartitionId;
 
+use super::copied::copy_start;
 use super::errands::{Described, Done, Measure, Outcome, Task, Tasks, encode};
 use super::error::QueueError;
 use super::live::LiveQueue;
@@ -25,8 +26,8 @@ use crate::shard::state::Shard;
 
 /// The results of an errand. It is empty if nothing was done.
 pub async fn answer(_: ByBroker, queues: Rc<Queues>, errand: Errand) -> String {
-    let Ok(Tasks { applied, group, all }) = serde_json::from_str(&errand.tasks) else { return String::new() };
-    if let Some(offset) = applied {
+    let Ok(tasks) = serde_json::from_str::<Tasks>(&errand.tasks) else { return String::new() };
+    if let Some(offset) = tasks.applied {
         let has_applied =
             async move |home: Rc<Shard>| timeout(DECIDED_WITHIN, home.quorum()?.applied(offset)).await.ok();
         if queues.shard().cores().call(HOME_SHARD, has_applied).await.flatten().is_none() {
@@ -34,8 +35,7 @@ pub async fn answer(_: ByBroker, queues: Rc<Queues>, errand: Errand) -> String {
         }
     }
     let batch = Bytes::from(errand.batch);
-    let run = |(topic, partition, task)| run(&queues, PartitionId { topic, partition }, &group, task, &batch);
-    encode(join_all(all.into_iter().map(run)).await)
+    encode(join_all(tasks.iter().map(|(id, task)| run(&queues, id, &tasks.group, task, &batch))).await)
 }
 
 async fn run(queues: &Queues, id: PartitionId, group: &str, task: Task, batch: &Bytes) -> Outcome {
@@ -50,6 +50,10 @@ async fn run(queues: &Queues, id: PartitionId, group: &str, task: Task, batch: &
         Task::CountWorkers => return Ok(Done::Count(queue.await?.workers.get())),
         Task::Describe => return Ok(Done::Described(describe(&*queue.await?).await)),
         Task::Reset(start) => queues.partition(id).await?.reset(group, start).await?.stored().await?,
+        Task::CopyStart(start) => {
+            queue.await?;
+            return copy_start(&*queues.partition(id).await?, group, start).await;
+        }
         Task::Redrive(offsets) => return Ok(Done::LeftOut(redrive(&*queue.await?, offsets).await?)),
         Task::Discard(offsets) => {
             let queue = queue.await?;

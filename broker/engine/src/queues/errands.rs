@@ -56,6 +56,9 @@ pub(super) enum Task {
     /// With `true`, that is a use of the queue.
     Measure(bool),
     Purge,
+    /// The queue has this start at the source of a mirror. It is sent as `Begin`, with [`Tasks::starts`].
+    #[serde(skip)]
+    CopyStart(i64),
 }
 
 /// The result of a task.
@@ -67,6 +70,10 @@ pub(super) enum Done {
     Measured(Measure),
     /// The offsets of the records that could not be redriven or discarded.
     LeftOut(Vec<i64>),
+    /// The result of `CopyStart`. An earlier release has only begun the queue, and gives a count.
+    Copied {
+        has_moved: bool,
+    },
     /// The partition has no leader, so nothing was done.
     Offline,
 }
@@ -104,13 +111,35 @@ pub struct Measure {
 }
 
 /// The tasks of an errand.
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 pub(super) struct Tasks {
     /// The sender has applied the metadata log up to this offset, and the receiver waits for the same.
     pub applied: Option<i64>,
     pub group: String,
     /// Each with the id of its topic, and its partition.
-    pub all: Vec<(u64, u32, Task)>,
+    all: Vec<(u64, u32, Task)>,
+    /// The start of each `CopyStart`, by its place in `all`. Earlier releases ignore an unknown field, but
+    /// would not read an errand with an unknown task.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    starts: BTreeMap<usize, i64>,
+}
+
+impl Tasks {
+    fn push(&mut self, id: PartitionId, mut task: Task) {
+        if let Task::CopyStart(start) = task {
+            self.starts.insert(self.all.len(), start);
+            task = Task::Begin;
+        }
+        self.all.push((id.topic, id.partition, task));
+    }
+
+    /// The tasks, as the sender has had them.
+    pub fn iter(&self) -> impl Iterator<Item = (PartitionId, Task)> {
+        self.all.iter().enumerate().map(|(at, (topic, partition, task))| {
+            let task = self.starts.get(&at).map_or_else(|| task.clone(), |start| Task::CopyStart(*start));
+            (PartitionId { topic: *topic, partition: *partition }, task)
+        })
+    }
 }
 
 pub(super) type Outcome = Result<Done, QueueError>;
@@ -209,10 +238,10 @@ impl Sender<'_> {
         tasks: &[(PartitionId, Task)],
         some: &[usize],
     ) -> Option<Vec<Outcome>> {
-        let all = some.iter().map(|at| &tasks[*at]).map(|(id, task)| (id.topic, id.partition, task.clone()));
         let replicas = self.shard.replicas().filter(|_| node != self.shard.node().number);
-        let all =
-            Tasks { applied: replicas.and(self.applied), group: self.group.to_owned(), all: all.collect() };
+        let mut all =
+            Tasks { applied: replicas.and(self.applied), group: self.group.to_owned(), ..Tasks::default() };
+        some.iter().map(|at| &tasks[*at]).for_each(|(id, task)| all.push(*id, task.clone()));
         let errand = Errand {
             tasks: serde_json::to_string(&all).expect("it is plain data"),
             batch: self.batch.to_vec(),

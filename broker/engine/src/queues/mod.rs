@@ -4,13 +4,14 @@
 //! A record: `Worker::next` → `LiveQueue::scan` → the machine → `Records::read` → the client. Its outcome:
 //! `Worker::settle` → `LiveQueue::change` → `PartitionQueues::store` → `SettleSink::stored`.
 //!
-//! `administration`, `declared`, `inspection` and `revival` run on any core. They send `errands` to the cores
-//! that lead the partitions, on this node or on others, where `answers` does them.
+//! `administration`, `copied`, `declared`, `inspection` and `revival` run on any core. They send `errands` to
+//! the cores that lead the partitions, on this node or on others, where `answers` does them.
 
 pub mod administration;
 mod agenda;
 pub mod answers;
 mod consumers;
+pub(crate) mod copied;
 mod dead_letters;
 pub mod declared;
 mod errands;

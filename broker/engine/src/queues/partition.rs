@@ -31,7 +31,7 @@ use super::dead_letters;
 use super::error::QueueError;
 use super::live::LiveQueue;
 use super::records::Records;
-use super::restoring::{SCHEDULE, end_of, read_states};
+use super::restoring::{SCHEDULE, end_of, id_of_copied, read_states};
 use super::scanning::catch_up;
 use super::scheduler::Scheduler;
 use super::shedding;
@@ -47,6 +47,8 @@ pub(super) struct PartitionQueues {
     state_log: StateLog,
     /// By their ids.
     queues: RefCell<BTreeMap<u64, Rc<LiveQueue>>>,
+    /// The starts that a mirror has last given them, by their ids.
+    pub copied_starts: RefCell<BTreeMap<u64, i64>>,
     agenda: Rc<Agenda>,
     /// Only if the partition has a schedule log.
     scheduler: RefCell<Option<Rc<Scheduler>>>,
@@ -80,8 +82,17 @@ impl PartitionQueues {
         let (mut states, progress) =
             read_states(&state_log, &log).await?.map_err(|why| failed(why.to_string()))?;
         let agenda = Rc::new(Agenda { open_on_core, ..Agenda::default() });
-        let (queues, scheduler, schedule_added, has_ended) = Default::default();
-        let all = PartitionQueues { log, state_log, queues, agenda, scheduler, schedule_added, has_ended };
+        let (queues, copied_starts, scheduler, schedule_added, has_ended) = Default::default();
+        let all = PartitionQueues {
+            log,
+            state_log,
+            queues,
+            copied_starts,
+            agenda,
+            scheduler,
+            schedule_added,
+            has_ended,
+        };
         if let Some((progress, epoch)) = progress {
             let of_schedule = led(shard, id.schedule_log())?;
             let valid_end =
@@ -91,6 +102,8 @@ impl PartitionQueues {
         let groups = Vec::from_iter(shard.groups().borrow().on_topic(id.topic).cloned());
         for group in groups {
             let (entry, config) = all.entry_of(&group).expect("the table has just named it");
+            let copied = states.get(&id_of_copied(entry.id)).map(|copied| (entry.id, copied.start()));
+            all.copied_starts.borrow_mut().extend(copied);
             if let Some(state) = states.remove(&entry.id) {
                 all.begin((entry.id, group), config, state);
             }
@@ -121,6 +134,7 @@ impl PartitionQueues {
             Vec::from_iter(self.queues.borrow().values().filter(is_meant).filter(is_deleted).cloned());
         for queue in deleted {
             self.queues.borrow_mut().remove(&queue.id);
+            self.copied_starts.borrow_mut().remove(&queue.id);
             queue.end(QueueError::unknown(&queue.group));
             self.agenda.has_work.notify_all();
         }
@@ -131,7 +145,7 @@ impl PartitionQueues {
         }
     }
 
-    fn entry_of(&self, group: &str) -> Option<(QueueEntry, GroupConfig)> {
+    pub fn entry_of(&self, group: &str) -> Option<(QueueEntry, GroupConfig)> {
         let groups = self.state_log.shard().groups().borrow();
         let group = groups.get(group)?;
         Some((*group.queues.get(&self.log.id().topic)?, GroupConfig::of(group)))
@@ -315,7 +329,7 @@ impl PartitionQueues {
         for id in self.agenda.changed.take() {
             let Some(queue) = self.queues.borrow().get(&id).cloned() else { continue };
             if let Some((ticket, update)) = queue.change(|machine, _| machine.update()) {
-                records.push(self.record(id, &update));
+                records.extend(self.records_of(id, &update));
                 written.push((queue, ticket, update.start));
             }
         }
@@ -356,12 +370,23 @@ impl PartitionQueues {
         self.queues
             .borrow()
             .values()
-            .map(|queue| self.record(queue.id, &queue.machine().snapshot()))
+            .flat_map(|queue| self.records_of(queue.id, &queue.machine().snapshot()))
             .collect()
     }
 
     pub fn schedule_record(&self) -> Option<StateRecord> {
         Some((SCHEDULE.to_vec(), Some(self.scheduler.borrow().as_ref()?.progress(self.state_log.epoch()))))
+    }
+
+    /// The record of an update. A snapshot also has that of the copied start, until the mirror ends.
+    fn records_of(&self, id: u64, update: &Update) -> impl Iterator<Item = StateRecord> + use<> {
+        let has_copied = update.is_snapshot && self.log.config().is_imported;
+        let start = has_copied.then(|| self.copied_starts.borrow().get(&id).copied()).flatten();
+        let copied = start.map(|start| Update { is_snapshot: true, start, spans: Vec::new() });
+        copied
+            .map(|copied| self.record(id_of_copied(id), &copied))
+            .into_iter()
+            .chain([self.record(id, update)])
     }
 
     fn record(&self, id: u64, update: &Update) -> StateRecord {

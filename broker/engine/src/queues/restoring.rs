@@ -12,6 +12,12 @@ use crate::ops::state_log::StateLog;
 /// The key of the schedule's records in the state log. Those of queues have eight bytes.
 pub(super) const SCHEDULE: &[u8] = b"due";
 
+/// The id under which the state log has the copied start of a queue, as the start of an empty update. No
+/// queue has that id, so an earlier release drops the record.
+pub(super) fn id_of_copied(queue: u64) -> u64 {
+    !queue
+}
+
 /// The state of each queue by its id, and that of the schedule with the epoch of its leader.
 pub(super) type States = (BTreeMap<u64, Restored>, Option<(Progress, i32)>);
 

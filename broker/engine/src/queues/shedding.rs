@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::select;
-use ringlog_broker_base::limits::{DISK_RETRY_AFTER, QUEUE_TICK_WITHIN_MS, SHED_EVERY};
+use ringlog_broker_base::limits::{DISK_RETRY_AFTER, MIRROR_RETRY_AFTER, QUEUE_TICK_WITHIN_MS, SHED_EVERY};
 use ringlog_protocol::headers::{EXPIRED, TOO_MANY};
 use ringlog_reactor::{sleep, spawn, timeout, wall_clock_ms, yield_now};
 use ringlog_storage::ReadError;
@@ -52,6 +52,10 @@ impl LiveQueue {
             }
             if !self.config().sheds() || self.check_running().is_err() {
                 break;
+            }
+            // The source decides which records are dead. Here, those that its workers have count as waiting.
+            if self.records.log().config().is_imported {
+                return Ok(Some(MIRROR_RETRY_AFTER));
             }
             let (head, waiting) =
                 self.change(|machine, _| (machine.head(), machine.waiting(self.records.end())));

@@ -7,7 +7,7 @@ use super::*;
 use crate::kafka::KafkaClient;
 use crate::kafka::admin::delete_records;
 
-const SOURCE: u32 = LATER;
+pub(super) const SOURCE: u32 = LATER;
 const NAME: &str = "old";
 
 /// The clients of both sides.
@@ -32,7 +32,7 @@ fn spec() -> MirrorSpec {
 }
 
 /// The records of `orders`, by their partitions and offsets.
-async fn records(client: &Client, committed: bool) -> BTreeMap<(u32, i64), String> {
+pub(super) async fn records(client: &Client, committed: bool) -> BTreeMap<(u32, i64), String> {
     let consumer = client.consumer("orders").from(Position::Begin);
     let mut consumer = if committed { consumer.read_committed() } else { consumer }.build().await.unwrap();
     let mut all = BTreeMap::new();
@@ -43,7 +43,7 @@ async fn records(client: &Client, committed: bool) -> BTreeMap<(u32, i64), Strin
     all
 }
 
-async fn write(client: &Client, values: Range<u32>) {
+pub(super) async fn write(client: &Client, values: Range<u32>) {
     let producer = client.producer("orders").build().await.unwrap();
     for value in values {
         producer
@@ -75,7 +75,7 @@ impl Sides {
         self.admin.change_mirror(NAME, action).await.unwrap();
     }
 
-    async fn wait_for(&self, is_reached: impl Fn(Option<&MirrorState>) -> bool) {
+    pub async fn wait_for(&self, is_reached: impl Fn(Option<&MirrorState>) -> bool) {
         loop {
             let mirrors = self.admin.mirrors().await;
             if mirrors.as_ref().is_ok_and(|mirrors| is_reached(mirrors.first())) {
@@ -86,7 +86,7 @@ impl Sides {
     }
 
     /// Waits until the copy has what the source has now.
-    async fn caught_up(&self) {
+    pub async fn caught_up(&self) {
         sleep(Duration::from_secs(2)).await;
         let is_complete = |mirror: &MirrorState| {
             mirror.topics.first().is_some_and(|topic| {
@@ -102,7 +102,7 @@ impl Sides {
         assert!(ended.is_ok(), "{:?}", self.admin.mirrors().await);
     }
 
-    async fn stopped_because(&self, words: &str) {
+    pub async fn stopped_because(&self, words: &str) {
         let stopped = self.wait_for(|mirror| mirror.unwrap().topics[0].partitions[0].is_stopped);
         timeout(Duration::from_secs(60), stopped).await.expect("it stops");
         let trouble =

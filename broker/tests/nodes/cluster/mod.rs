@@ -16,6 +16,7 @@ mod levels;
 mod listeners;
 mod lost_majority;
 mod many_partitions;
+mod mirrored_queues;
 mod mirrors;
 mod moves;
 mod near;
