@@ -131,6 +131,7 @@ mod tests {
             seed::<ApiVersionsRequest>(0, &Default::default()),
             seed::<SaslHandshakeRequest>(1, &Default::default()),
             seed::<SaslAuthenticateRequest>(2, &Default::default()),
+            seed::<DescribeProducersRequest>(0, &Default::default()),
             seed::<DescribeShareGroupOffsetsRequest>(0, &Default::default()),
         ];
         ringlog_fuzz::Target::new("replies").seeds(seeds).run(|bytes| {
@@ -144,7 +145,7 @@ mod tests {
             }
             decode!(FetchRequest MetadataRequest ListOffsetsRequest OffsetFetchRequest ListGroupsRequest);
             decode!(DescribeAclsRequest DescribeConfigsRequest ApiVersionsRequest SaslHandshakeRequest);
-            decode!(SaslAuthenticateRequest DescribeShareGroupOffsetsRequest);
+            decode!(SaslAuthenticateRequest DescribeProducersRequest DescribeShareGroupOffsetsRequest);
             Err("no mirror asks for it".to_owned())
         });
     }

@@ -22,6 +22,7 @@ pub mod offset_commit;
 pub mod produce;
 pub mod reply;
 pub mod request;
+pub mod schedules;
 pub mod shape;
 mod shapes;
 pub mod share;

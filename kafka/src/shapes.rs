@@ -314,6 +314,8 @@ pub const REPLIES: &[(i16, i16, i16, &str)] = &[
     (36, 0, 0, "2sb"),
     (36, 1, 1, "2sb8"),
     (36, 2, 2, "2SB8t"),
+    // DescribeProducers
+    (61, 0, 0, "4{S{42S{844848t}t}t}t"),
     // DescribeShareGroupOffsets
     (90, 0, 0, "4{S{Su{4842St}t}2St}t"),
 ];

@@ -49,6 +49,7 @@ pub const MUTANTS: &[Mutant] = &[
     row("promote-leaves-open", "the transactions of a lost source stay open", "O6 mirrors"),
     row("promote-does-not-wait", "a mirror ends while its source is written to", "O6 mirrors"),
     row("copied-start-only-grows", "a copied queue skips a job that its source has redriven", "O6 mirrors"),
+    row("progress-before-its-records", "a mirror drops a due record before it has its copy", "O6 mirrors"),
     row("failed-storage-ends-producer", "a batch fails with the disk of its leader", LIVENESS),
     of_services("unseen-failure-forgotten", "`close` succeeds although records have failed", PROCESSED),
     row("sent-batch-never-expires", "a batch in flight has no delivery time-out", LIVENESS),

@@ -4,6 +4,7 @@
 //! - After each change of a leader, on either side, nothing is appended until the source has sent the last
 //!   copied batch again, or has removed it.
 //! - Offsets are only skipped if the source has them and has no records for them, or before the first record.
+//!   A schedule log also skips those that the source has removed.
 //!
 //! Tested by `a_mirror_stops_when_its_source_differs_and_deletes_nothing` and
 //! `a_mirror_begins_where_its_source_does_and_skips_nothing_later`.
@@ -210,6 +211,21 @@ impl Copy {
         self.stop(&format!("the source ends at offset {end} and the copy at {copied}, so the source has lost records, as after an unclean election"));
     }
 
+    /// The source has no batch before this offset any more, and none of them is needed. Only for a schedule
+    /// log, whose records are removed when they are delivered.
+    pub async fn skip_removed(&self, until: i64, is_wanted: &dyn Fn() -> bool) {
+        let Some(mut tail) = self.state.borrow().tail.filter(|tail| tail.end <= until) else { return };
+        let filled = self.fill(&mut tail, until, is_wanted).await;
+        let mut state = self.state.borrow_mut();
+        (state.tail, state.is_compared) = (filled.is_ok().then_some(tail), filled.is_ok());
+    }
+
+    /// Whether the records of the source before this offset are on the disks of all in-sync replicas.
+    pub fn has_up_to(&self, end: i64) -> bool {
+        let (state, Importer { shard, log, .. }) = (self.state.borrow(), &self.importer);
+        state.is_compared && !state.is_stopped && shard.committed(log).durable_end >= end
+    }
+
     /// Appends what is new. `is_wanted` is asked before each batch.
     pub async fn take(&self, fetched: Fetched, is_wanted: &dyn Fn() -> bool) {
         let Some(before) = self.state.borrow().tail else { return };
@@ -324,7 +340,9 @@ impl Copy {
         let (state, log) = (self.state.borrow(), &self.importer.log);
         let (Tail { lead_in, first_end, .. }, (source, _)) = (state.tail?, state.source?);
         let start = if source < first_end { source } else { lead_in?.min(source) };
-        (log.start_offset() == 0 && (1..=log.high_watermark()).contains(&start)).then_some(start)
+        // The start of a schedule log moves with the progress of its schedule.
+        let may_move = log.start_offset() == 0 && log.id().is_records();
+        (may_move && (1..=log.high_watermark()).contains(&start)).then_some(start)
     }
 
     /// The start has moved, so from now on no offset is skipped.
@@ -349,6 +367,7 @@ impl Copy {
             is_quiet: is_quiet && lag < 2 * MIRROR_RETRY_AFTER && self.due_start().is_none(),
             is_committed: self.importer.is_committed(),
             has_open_transaction: !log.open_transactions().is_empty(),
+            lacks_scheduled: false,
         }
     }
 }

@@ -24,6 +24,8 @@ use ringlog_reactor::{Instant, Task, now, sleep, spawn, timeout, yield_now};
 use super::copy::{Copy, Fetched, SourceLeader};
 use super::link::{Link, check};
 use super::registry::Run;
+use super::schedule::ScheduleCopy;
+use super::schedule_fetcher::ScheduleFetcher;
 use super::source::Source;
 use super::topics::is_recreated;
 use crate::ops::import::Importer;
@@ -72,11 +74,11 @@ async fn list_partitions(run: &Run) {
     for topic in run.topics() {
         for log in logs_on(&run.shard, &topic.name).into_iter().filter_map(|id| led(&run.shard, id).ok()) {
             let (id, known) = (log.id(), run.partitions.borrow().get(&log.id()).cloned());
-            let known = known.filter(|known| known.importer.is_for(&log));
+            let known = known.filter(|known| known.records.importer.is_for(&log));
             all.insert(
                 id,
                 known.unwrap_or_else(|| {
-                    Rc::new(Copy::new(Importer::new(&run.shard, log), Arc::clone(&topic)))
+                    Rc::new(ScheduleCopy::new(Copy::new(Importer::new(&run.shard, log), Arc::clone(&topic))))
                 }),
             );
             turn.step().await;
@@ -161,6 +163,7 @@ fn note_leader(copy: &Copy, topic: Option<&MetadataResponseTopic>) {
 /// Fetches from one broker, until it leads nothing for this shard or fails.
 async fn fetch_from(run: Rc<Run>, broker: i32, address: NodeAddress) {
     let (mut source, mut uncommitted) = (Source::new(&run.shard, &run.mirror), Vec::new());
+    let mut schedules = ScheduleFetcher::default();
     for round in 0_usize.. {
         let mut copies = run.copies();
         copies.retain(|copy| copy.leader().is_some_and(|leader| leader.broker == broker));
@@ -176,11 +179,13 @@ async fn fetch_from(run: Rc<Run>, broker: i32, address: NodeAddress) {
                 asked.push(Asked { copy, leader, offset });
             }
         }
+        let fetch_both = async |link: &mut Link| {
+            fetch(&run, link, &asked, &mut uncommitted).await?;
+            schedules.fetch(&run, link, asked.iter().map(|one| (&*one.copy, one.leader))).await
+        };
         if asked.is_empty() {
             sleep(MIRROR_FETCH_WAIT / 5).await;
-        } else if let Err(why) =
-            source.at(&address, async |link| fetch(&run, link, &asked, &mut uncommitted).await).await
-        {
+        } else if let Err(why) = source.at(&address, fetch_both).await {
             return asked.iter().for_each(|one| one.copy.lose_leader(&why));
         }
     }

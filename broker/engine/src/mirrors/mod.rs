@@ -2,9 +2,10 @@
 //! protocol, so it can be Kafka or Ringlog.
 //!
 //! A mirror is an entry in the settings of the cluster (`definition`), and its topics name it in theirs. Each
-//! shard runs it (`registry`, `tasks`), and copies the partitions that it leads (`fetcher`, `copy`). Each
-//! node copies the offsets and the queues of the groups that it coordinates (`groups`, `queues`). The leader
-//! of the quorum creates the topics, copies the ACLs, and ends the mirror (`overseer`).
+//! shard runs it (`registry`, `tasks`), and copies the partitions that it leads (`fetcher`, `copy`), with
+//! their scheduled records (`schedule_fetcher`, `schedule`). Each node copies the offsets and the queues of
+//! the groups that it coordinates (`groups`, `queues`). The leader of the quorum creates the topics, copies
+//! the ACLs, and ends the mirror (`overseer`).
 //!
 //! Invariant: a copy is a prefix of its source, or has stopped and says why. A mirror never cuts a log, and
 //! deletes no topic. Tested by `a_mirror_stops_when_its_source_differs_and_deletes_nothing`.
@@ -22,6 +23,8 @@ mod properties;
 mod queues;
 pub mod registry;
 pub mod reports;
+mod schedule;
+mod schedule_fetcher;
 mod source;
 mod tasks;
 mod topics;

@@ -90,6 +90,9 @@ async fn promote(
         _ if !one.is_quiet && !mutant("promote-does-not-wait") => {
             Some("the source was written to a moment ago; stop its producers".to_owned())
         }
+        _ if one.lacks_scheduled => {
+            Some("its scheduled records are being copied; stop the producers that schedule them".to_owned())
+        }
         _ if one.has_open_transaction => {
             Some("a transaction is open; the source ends it at its time-out".to_owned())
         }

@@ -33,6 +33,8 @@ pub struct PartitionProgress {
     pub is_quiet: bool,
     pub is_committed: bool,
     pub has_open_transaction: bool,
+    /// Its scheduled records are not known to be like those of the source, or have just changed there.
+    pub lacks_scheduled: bool,
 }
 
 /// The last round of a node for the offsets of groups.

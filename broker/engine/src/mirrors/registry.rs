@@ -12,6 +12,7 @@ use ringlog_storage::PartitionId;
 use super::copy::Copy;
 use super::definition::Mirror;
 use super::progress::{GroupProgress, Progress};
+use super::schedule::ScheduleCopy;
 use crate::shard::state::Shard;
 
 /// The mirrors of a shard.
@@ -32,8 +33,8 @@ pub(super) enum Part {
 pub(super) struct Run {
     pub shard: Rc<Shard>,
     pub mirror: Mirror,
-    /// Those that the shard leads.
-    pub partitions: RefCell<BTreeMap<PartitionId, Rc<Copy>>>,
+    /// Those that the shard leads, each with the copy of its records.
+    pub partitions: RefCell<BTreeMap<PartitionId, Rc<ScheduleCopy>>>,
     pub groups: RefCell<GroupProgress>,
     pub waits_for: RefCell<String>,
     problems: RefCell<BTreeMap<Part, Vec<String>>>,
@@ -77,7 +78,7 @@ impl Run {
     }
 
     pub fn copies(&self) -> Vec<Rc<Copy>> {
-        self.partitions.borrow().values().cloned().collect()
+        self.partitions.borrow().values().map(|one| Rc::clone(&one.records)).collect()
     }
 
     /// All topics of the mirror.

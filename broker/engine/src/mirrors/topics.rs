@@ -2,6 +2,7 @@
 //! settings. It deletes none.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
@@ -22,7 +23,7 @@ use super::definition::{Mirror, pattern};
 use super::link::{Link, check};
 use super::source::Source;
 use crate::ops::backlogs::ends;
-use crate::ops::owners::named;
+use crate::ops::owners::{has_schedule, named, place};
 use crate::shard::state::Shard;
 
 /// Kafka's number for the settings of a topic.
@@ -207,8 +208,13 @@ async fn check_unused(shard: &Shard, here: &Arc<Topic>, partitions: u32) -> Resu
     }
     let found =
         ends(shard, (0..here.partitions).map(|partition| PartitionId { topic: here.id, partition })).await;
+    let (core, first) = place(shard, here, 0).map_err(|error| error.to_string())?;
+    let is_scheduled =
+        shard.cores().call(core, async move |there: Rc<Shard>| has_schedule(&there, first)).await;
     let why = match found.values().any(|end| *end > 0) {
         true => "it exists here, and has records",
+        // Their offsets would be taken for those of the source's scheduled records.
+        false if is_scheduled != Some(false) => "it exists here, and may have scheduled records",
         false if here.partitions > partitions => "it exists here, with more partitions",
         false if found.len() < here.partitions as usize => {
             return Err("it exists here, and not all its leaders answer".to_owned());

@@ -77,7 +77,9 @@ impl Importer {
         // Compaction has left it for its producer's sequence number. It must not begin a transaction.
         let emptied = (header.record_count == 0).then(|| compact::emptied(header));
         self.store(emptied.as_ref().unwrap_or(batch), is_wanted).await?;
-        self.shard.meters().appended(self.log.id().topic, header.record_count as u64, batch.len());
+        if self.log.id().is_records() {
+            self.shard.meters().appended(self.log.id().topic, header.record_count as u64, batch.len());
+        }
         Ok(())
     }
 

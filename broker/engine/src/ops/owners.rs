@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlog_broker_base::metadata::group::Logs;
 use ringlog_broker_base::metadata::topic::{Topic, owner};
 use ringlog_broker_cluster::control::local_topics::describe;
 use ringlog_broker_cluster::inside::Inside;
@@ -106,6 +107,14 @@ pub(crate) fn readable(
     let led = replicas.led(id).filter(|partition| !replicas.gives_up(partition));
     let led = led.filter(|partition| !replicas.may_be_replaced(partition) || is_last_resort());
     led.ok_or(ErrorKind::NotLeader).inspect_err(|_| replicas.note_refusal(id))
+}
+
+/// Whether a partition of this core has a schedule log. In a cluster, any core knows that.
+pub(crate) fn has_schedule(shard: &Shard, id: PartitionId) -> bool {
+    match shard.replicas() {
+        Some(replicas) => replicas.cluster().logs_of(id.topic) == Logs::WithSchedule,
+        None => shard.store().partition(id.schedule_log()).is_some(),
+    }
 }
 
 /// Whether a partition has no leader, or another one than this node.

@@ -63,7 +63,11 @@ pub async fn create(
 
 /// Lets a topic take scheduled records.
 pub async fn add_schedule(shard: &Shard, topic: Allowed<to::Produce, &str>) -> Result<(), QueueError> {
-    let id = topic_of_user(shard, *topic, "scheduled records").await?.id;
+    add_schedule_logs(shard, topic_of_user(shard, *topic, "scheduled records").await?.id).await
+}
+
+/// Gives each partition of the topic with this id a schedule log, unless it has one.
+pub(crate) async fn add_schedule_logs(shard: &Shard, id: u64) -> Result<(), QueueError> {
     let add = async move |home: Rc<Shard>| home.decider().add_logs(id, Logs::WithSchedule).await;
     Ok(shard.cores().call(HOME_SHARD, add).await.ok_or(ErrorKind::ShuttingDown)??)
 }

@@ -217,7 +217,7 @@ impl PartitionQueues {
         }
     }
 
-    fn check_running(&self) -> Result<(), QueueError> {
+    pub fn check_running(&self) -> Result<(), QueueError> {
         if self.state_log.is_current() && !self.has_ended.get() { Ok(()) } else { Err(self.why_ended()) }
     }
 
@@ -244,6 +244,10 @@ impl PartitionQueues {
     /// The topic, and how many records wait for their due time, if the partition has a schedule.
     pub fn scheduled(&self) -> Option<(String, usize)> {
         Some((self.log.topic_name().to_string(), self.scheduler.borrow().as_ref()?.waiting()))
+    }
+
+    pub fn scheduler(&self) -> Option<Rc<Scheduler>> {
+        self.scheduler.borrow().clone()
     }
 
     pub fn all(&self) -> Vec<Rc<LiveQueue>> {

@@ -16,6 +16,7 @@ use ringlog_storage::PartitionId;
 use super::error::QueueError;
 use super::live::LiveQueue;
 use super::partition::PartitionQueues;
+use super::scheduler::Scheduler;
 use crate::ops::entries::catch_up;
 use crate::ops::error::ErrorKind;
 use crate::shard::state::Shard;
@@ -120,6 +121,11 @@ impl Queues {
     /// The queues of a partition, if its state is read.
     pub(super) fn loaded(&self, id: PartitionId) -> Option<Rc<PartitionQueues>> {
         self.partitions.borrow().get(&id)?.peek()?.clone().ok()
+    }
+
+    /// The scheduler of a partition, if its state is read and it has one.
+    pub(crate) fn scheduler(&self, id: PartitionId) -> Option<Rc<Scheduler>> {
+        self.loaded(id)?.scheduler()
     }
 
     /// The partitions whose state is read.

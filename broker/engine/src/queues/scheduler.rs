@@ -5,12 +5,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ringlog_broker_base::limits::{DELIVERY_BYTES, DISK_RETRY_AFTER, PEER_RETRY_AFTER, QUEUE_TICK_WITHIN_MS};
+use ringlog_broker_base::limits::{
+    DELIVERY_BYTES, DISK_RETRY_AFTER, MIRROR_FETCH_WAIT, PEER_RETRY_AFTER, QUEUE_TICK_WITHIN_MS,
+};
 use ringlog_protocol::batch::excerpt::IndexedBatch;
 use ringlog_protocol::batch::{BatchBuilder, Compression, Header, Record, RecordIter, records_section};
 use ringlog_protocol::headers::{DELIVER_AT, SCHEDULED};
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
-use ringlog_queue::{Move, Schedule, Target, Waiting};
+use ringlog_queue::{Move, Progress, Schedule, Target, Waiting};
 use ringlog_reactor::marks::{mutant, reached, shortened};
 use ringlog_reactor::{random_u64, sleep, timeout, wall_clock_ms, yield_now};
 use ringlog_storage::{Partition, ReadError};
@@ -32,13 +34,17 @@ const LATE_MS: i64 = 60_000;
 const LONG_BYTES: u64 = 64 << 20;
 const LONG_BYTES_IN_TESTS: u64 = 16 << 10;
 
-pub(super) struct Scheduler {
+pub(crate) struct Scheduler {
     shard: Rc<Shard>,
     log: Rc<Partition>,
     records: Rc<Partition>,
     machine: RefCell<Schedule>,
     /// Its part of [`Shard::scheduled`].
     counted: Cell<usize>,
+    /// The start of the log at the source of a mirror, for the progress that was last copied.
+    copied_start: Cell<i64>,
+    /// How often a mirror has changed the progress, and how many of these changes are committed.
+    copies: Cell<(u64, u64)>,
 }
 
 fn due_header<'a>(record: &Record<'a>) -> Option<Header<'a>> {
@@ -58,7 +64,8 @@ impl Scheduler {
         machine: Schedule,
     ) -> Scheduler {
         let (shard, records) = (Rc::clone(shard), Rc::clone(records));
-        Scheduler { shard, log, records, machine: RefCell::new(machine), counted: Cell::new(0) }
+        let (counted, copied_start, copies) = Default::default();
+        Scheduler { shard, log, records, machine: RefCell::new(machine), counted, copied_start, copies }
     }
 
     pub fn waiting(&self) -> usize {
@@ -68,6 +75,44 @@ impl Scheduler {
     /// What the state log needs, for a leader in this epoch.
     pub fn progress(&self, epoch: i32) -> Vec<u8> {
         self.machine.borrow().progress().encode(epoch)
+    }
+
+    /// Takes the progress that the source of a mirror has had when its log began at `start`. Both logs must
+    /// have the records that it has moved.
+    pub fn copy(&self, progress: Progress, start: i64) {
+        if !self.is_copy() {
+            return;
+        }
+        if *self.machine.borrow().progress() != progress {
+            self.machine.replace(Schedule::new(progress, |_| i64::MAX));
+            self.copies.update(|(made, saved)| (made + 1, saved));
+        }
+        self.copied_start.set(start);
+    }
+
+    /// Whether the progress that was last copied is committed.
+    pub fn has_saved_copy(&self) -> bool {
+        let (made, saved) = self.copies.get();
+        made == saved
+    }
+
+    /// Whether a mirror writes to the partition. Its source delivers the records then.
+    fn is_copy(&self) -> bool {
+        self.log.config().is_imported || self.records.config().is_imported
+    }
+
+    /// Commits the progress that was last copied, and removes the records that the source has removed.
+    async fn save_copy(&self, save: impl AsyncFn() -> Result<(), ErrorKind>) -> Result<(), QueueError> {
+        let (start, (seen, _)) = (self.copied_start.get(), self.copies.get());
+        if !self.has_saved_copy() {
+            save().await?;
+            self.copies.update(|(made, _)| (made, seen));
+        }
+        if self.log.start_offset() < start {
+            self.log.advance_start(start);
+        }
+        sleep(MIRROR_FETCH_WAIT / 2).await;
+        Ok(())
     }
 
     fn log_of(&self, target: Target) -> &Rc<Partition> {
@@ -94,6 +139,9 @@ impl Scheduler {
         save: impl AsyncFn() -> Result<(), ErrorKind>,
         is_saved: &mut bool,
     ) -> Result<(), QueueError> {
+        if self.is_copy() || !self.has_saved_copy() {
+            return self.save_copy(save).await;
+        }
         let open = self.machine.borrow().open_move();
         if let Some(open) = open {
             let is_committed = self.is_in_log(open).await?;

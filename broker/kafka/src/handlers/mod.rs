@@ -21,6 +21,7 @@ pub mod produce;
 pub mod quorum;
 pub mod quotas;
 pub mod records;
+mod schedules;
 pub mod share_fetch;
 pub mod share_groups;
 pub mod share_offsets;

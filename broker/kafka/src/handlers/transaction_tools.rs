@@ -21,11 +21,13 @@ use ringlog_kafka::messages::write_txn_markers_response::{
 };
 use ringlog_kafka::messages::*;
 use ringlog_kafka::reply::text;
+use ringlog_kafka::schedules::TAG;
 use ringlog_kafka::transaction_log::{PHASES, Transaction};
 use ringlog_protocol::batch::Marker;
 use ringlog_reactor::wall_clock_ms;
 use ringlog_storage::{ActiveProducer, PartitionId};
 
+use super::schedules;
 use crate::client::Call;
 use crate::errors::{code_of, number, refused};
 
@@ -106,7 +108,8 @@ async fn producers_here(
     ids.into_iter().map(|id| Ok(producers::describe(&led(&shard, id).map_err(code_of)?))).collect()
 }
 
-/// Describes the producers of partitions, and their open transactions.
+/// Describes the producers of partitions, and their open transactions. A mirror asks for scheduled records
+/// in a tagged field of this request.
 pub async fn describe_producers(call: &Call, asked: DescribeProducersRequest) -> DescribeProducersResponse {
     let shard = call.shard();
     let partitions = asked.topics.iter().flat_map(|topic| {
@@ -127,7 +130,11 @@ pub async fn describe_producers(call: &Call, asked: DescribeProducersRequest) ->
         });
         TopicResponse::default().with_name(topic.name.clone()).with_partitions(partitions.collect())
     });
-    DescribeProducersResponse::default().with_topics(topics.collect())
+    let reply = DescribeProducersResponse::default().with_topics(topics.collect());
+    match asked.unknown_tagged_fields.get(&TAG) {
+        Some(field) => reply.with_unknown_tagged_field(TAG, schedules::answer(call, field.clone()).await),
+        None => reply,
+    }
 }
 
 fn describe_producer(producer: ActiveProducer) -> ProducerState {

@@ -17,6 +17,7 @@ mod listeners;
 mod lost_majority;
 mod many_partitions;
 mod mirrored_queues;
+mod mirrored_schedules;
 mod mirrors;
 mod moves;
 mod near;

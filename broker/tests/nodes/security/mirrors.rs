@@ -1,8 +1,11 @@
 //! A mirror whose source needs TLS and a login, and has ACLs.
 
 use ringlog_client::{MirrorAction, MirrorSpec};
+use ringlog_kafka::Code;
+use ringlog_kafka::messages::DescribeProducersRequest;
+use ringlog_kafka::schedules::{Question, TAG, decode_answers, encode_questions};
 use ringlog_reactor::sleep;
-use ringlog_security::access::Operation::{Alter, Read, Write};
+use ringlog_security::access::Operation::{Alter, Describe, Read, Write};
 
 use super::*;
 
@@ -54,5 +57,32 @@ fn acls_follow_their_source_and_those_of_this_cluster_stay() {
         source.remove_rules(&all).await.unwrap();
         sleep(LOOKED_AGAIN).await;
         assert_eq!(here.rules().await.unwrap(), [both]);
+    });
+}
+
+#[test]
+fn scheduled_records_are_only_given_to_a_user_who_may_read_their_topic() {
+    run(&[], async |secured| {
+        secured.admin.admin().create_topic(PAYMENTS.1).send().await.unwrap();
+        let scheduler = secured.admin.producer(PAYMENTS.1).build_scheduler().await.unwrap();
+        scheduler
+            .send_after(ringlog_client::Record::new("later"), LOOKED_AGAIN)
+            .await
+            .unwrap()
+            .await
+            .unwrap();
+        let found = kafka("admin").await.ask(12, &crate::kafka::metadata_of([PAYMENTS.1])).await;
+        let question = Question { partition: (found.topics[0].topic_id, 0), leader_epoch: -1, from: 0 };
+        let ask = async |field| {
+            let request = DescribeProducersRequest::default().with_unknown_tagged_field(TAG, field);
+            let mut reply = kafka("alice").await.ask(0, &request).await;
+            decode_answers(reply.unknown_tagged_fields.remove(&TAG).unwrap()).unwrap().remove(0)
+        };
+        let field = encode_questions([question].into_iter());
+        secured.allow(&[(Describe, PAYMENTS), (Write, PAYMENTS)]).await;
+        assert_eq!(ask(field.clone()).await, Err(Code::TopicAuthorizationFailed.code()));
+        secured.allow(&[(Read, PAYMENTS)]).await;
+        assert_eq!(ask(field.slice(1..)).await, Err(Code::InvalidRequest.code()));
+        assert_eq!(ask(field).await.unwrap().unwrap().range, (0, 1));
     });
 }

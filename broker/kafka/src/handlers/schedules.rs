@@ -1,0 +1,78 @@
+//! Ringlog's addition to DescribeProducers, with which a mirror reads scheduled records.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ringlog_broker_base::limits::MIRROR_FETCH_BYTES;
+use ringlog_broker_base::security::throttle::Throttle;
+use ringlog_broker_engine::ops::access::Allowed;
+use ringlog_broker_engine::ops::partitions::led;
+use ringlog_broker_engine::ops::permissions::to;
+use ringlog_broker_engine::queues::registry::Queues;
+use ringlog_broker_engine::queues::schedule_export;
+use ringlog_kafka::Code;
+use ringlog_kafka::schedules::{Answer, Question, SourceSchedule, decode_questions, encode_answers};
+use ringlog_security::access::Rate;
+use ringlog_storage::PartitionId;
+
+use crate::client::Call;
+use crate::errors::{code_of, for_readers};
+use crate::leader_epoch::check_epoch;
+
+/// A question with its place in the request, and its partition.
+type Located = (usize, Allowed<to::Consume, PartitionId>, Question);
+
+/// The field of the reply for that of a request. An invalid one gets a single error.
+pub async fn answer(call: &Call, field: Bytes) -> Bytes {
+    let Some(questions) = decode_questions(field) else {
+        return encode_answers(&[Err(Code::InvalidRequest.code())]);
+    };
+    let mut answers: Vec<Answer> = vec![Err(Code::NotLeaderOrFollower.code()); questions.len()];
+    let mut by_core = BTreeMap::<u32, Vec<Located>>::new();
+    for (at, question) in questions.into_iter().enumerate() {
+        match call.locate_by_id(question.partition) {
+            Ok((core, id)) => by_core.entry(core).or_default().push((at, id, question)),
+            Err(code) => answers[at] = Err(code.code()),
+        }
+    }
+    // The cores read in turn, because they share the limit. The first question is served first, so a mirror
+    // that changes the order leaves no partition out.
+    let mut by_core = Vec::from_iter(by_core);
+    by_core.sort_by_key(|(_, located)| located[0].0);
+    let mut bytes = 0;
+    for (core, located) in by_core {
+        let read = call.shard().cores().call(core, move |queues| read_here(queues, located, bytes)).await;
+        let Some((found, bytes_now)) = read else { continue };
+        found.into_iter().for_each(|(at, answer)| answers[at] = answer);
+        bytes = bytes_now;
+    }
+    // The next fetch of the mirror waits for this.
+    Throttle::new(call.shard().security(), Arc::clone(&call.caller)).charge(Rate::Consume, bytes);
+    encode_answers(&answers)
+}
+
+/// Answers questions about partitions of this core. `bytes` counts the batches of the whole reply.
+async fn read_here(queues: Rc<Queues>, all: Vec<Located>, mut bytes: usize) -> (Vec<(usize, Answer)>, usize) {
+    let mut answers = Vec::new();
+    for (at, id, question) in all {
+        let most_bytes = MIRROR_FETCH_BYTES.0.saturating_sub(bytes).min(MIRROR_FETCH_BYTES.1);
+        let answer = read_one(&queues, id, question, most_bytes).await.map_err(|code| code.code());
+        bytes += answer.iter().flatten().map(|schedule| schedule.batches.len()).sum::<usize>();
+        answers.push((at, answer));
+    }
+    (answers, bytes)
+}
+
+async fn read_one(
+    queues: &Queues,
+    id: Allowed<to::Consume, PartitionId>,
+    question: Question,
+    most_bytes: usize,
+) -> Result<Option<SourceSchedule>, Code> {
+    let partition = led(queues.shard(), id).map_err(code_of)?;
+    check_epoch(partition.leader_epoch(), question.leader_epoch)?;
+    let read = schedule_export::read(queues, &partition, question.from, most_bytes).await;
+    read.map_err(|error| for_readers(&error))
+}
