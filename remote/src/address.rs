@@ -59,6 +59,12 @@ impl Address {
         if !region.chars().all(is_plain) {
             return Err(format!("`{region}` is no region; an example is eu-central-1"));
         }
+        // Some consoles show the address of a bucket in this way.
+        let bucket = path.split('/').next().unwrap_or_default();
+        if let Some(server) = endpoint.strip_suffix(&format!("/{bucket}")).filter(|rest| !rest.ends_with('/'))
+        {
+            return Err(format!("the bucket does not belong into the endpoint; write --endpoint {server}"));
+        }
         check_endpoint(&endpoint).map(|()| Address { url, endpoint, region })
     }
 
@@ -123,6 +129,7 @@ mod tests {
             ("https://store/logs", "", "--endpoint https://HOST"),
             ("s3://logs", "store:9000", "https://HOST"),
             ("s3://logs", "https://key:secret@store", "keys do not belong"),
+            ("s3://logs/eu", "https://store/logs/", "write --endpoint https://store"),
             ("/mnt", "https://store", "only an s3://"),
         ] {
             assert!(Address::new(url, endpoint, "").unwrap_err().contains(words), "{url} {endpoint}");

@@ -2,8 +2,8 @@
 //! record. It has no state, so it can be killed, or run twice at once.
 //!
 //! Invariants:
-//! - An object is deleted only if it is older than the oldest kept point, and no kept point needs it. A leader
-//!   needs no old object that its last row does not: its log only gets shorter at the front.
+//! - An object is deleted only if it is older than the oldest kept point, and no kept point needs it. A
+//!   leader needs no old object that its last row does not: its log only gets shorter at the front.
 //! - Nothing is deleted unless all kept points were read, and the newest one has a row for each partition.
 //! - The newest exact point stays, and so does an object with a name that Ringlog does not write.
 //! - Ages are differences of times that the store reports, so no clock of a node counts.

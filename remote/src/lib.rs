@@ -1,7 +1,7 @@
 //! Logs and restore points in an object store. `docs/on_disk.md` describes the objects.
 //!
-//! - [`bucket`] has the four calls of a store, [`real`] makes them at S3 or in a directory, and [`simulated`] in
-//!   a simulation. [`objects`] adds deadlines, rates and counters.
+//! - [`bucket`] has the four calls of a store, [`real`] makes them at S3 or in a directory, and [`simulated`]
+//!   in a simulation. [`objects`] adds deadlines, rates and counters.
 //! - [`names`], [`pack`] and [`point`] are the formats. The names of the segments are their only list.
 //! - [`segments`] finds them, [`reader`] serves consumers, and [`journals`] a restore.
 //! - [`homes`] keeps two clusters apart, [`collector`] deletes, and [`check`] finds what is missing.

@@ -90,7 +90,8 @@ pub struct SegmentName {
     pub offsets: Range<i64>,
     /// Its largest timestamp, or 0 if that is before 1970.
     pub newest_ms: i64,
-    /// When its upload began, in Unix milliseconds. So a repeated upload has another name, and no object changes.
+    /// When its upload began, in Unix milliseconds. So a repeated upload has another name, and no object
+    /// changes.
     pub uploaded_ms: i64,
 }
 

@@ -1,5 +1,5 @@
-//! A pack: blocks of record batches, and a footer with their index. A remote segment is a pack with the blocks
-//! of one log, and a journal one with those of many.
+//! A pack: blocks of record batches, and a footer with their index. A remote segment is a pack with the
+//! blocks of one log, and a journal one with those of many.
 //!
 //! Invariant: each byte that is used is covered by a checksum, and each batch has the offsets that the index
 //! names. Tested by `a_changed_byte_anywhere_in_a_pack_is_found`.
@@ -39,7 +39,7 @@ pub struct Block {
     pub newest_ms: i64,
     /// Its place in the pack.
     pub bytes: Range<u64>,
-    crc: u32,
+    pub(crate) crc: u32,
 }
 
 /// The index of a pack.
@@ -127,7 +127,7 @@ impl Footer {
     }
 
     /// The length of the footer of a pack that ends with these bytes.
-    fn length(tail: &[u8]) -> Result<u64, String> {
+    pub(crate) fn length(tail: &[u8]) -> Result<u64, String> {
         let mut trailer = &tail.last_chunk::<TRAILER_BYTES>().ok_or("it is cut short")?[..];
         let [blocks, aborted, version, _, magic] = std::array::from_fn(|_| trailer.get_u32_le());
         match (magic, version) {

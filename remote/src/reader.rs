@@ -199,6 +199,18 @@ impl Cache {
         Some(load)
     }
 
+    /// Begins the two loads after `last`, as far as their first offsets are known and below `until`.
+    fn read_ahead(self: &Rc<Self>, id: PartitionId, part: &RemotePart, mut last: Rc<Load>, until: i64) {
+        for _ in 0..2 {
+            let ahead = last.end.get().filter(|end| *end < until).and_then(|end| span_of(id, part, end));
+            let Some((folder, next)) = ahead else { break };
+            let bytes = self.range_bytes().min(4 * last.bytes);
+            let begin = || self.begin(id, (folder, next.clone()), next.start < part.restored_end, bytes);
+            let Some(further) = self.load_with(id, folder, next.start).or_else(begin) else { break };
+            last = further;
+        }
+    }
+
     async fn read(
         self: Rc<Self>,
         id: PartitionId,
@@ -208,7 +220,6 @@ impl Cache {
     ) -> Result<ReadBatches, Error> {
         let span = span_of(id, &part, offsets.start)
             .ok_or_else(|| Error::Missing(format!("offset {}", offsets.start)))?;
-        let is_restored = |offset| offset < part.restored_end;
         self.readers.borrow_mut().insert(id, now());
         let load = loop {
             // Many reads want only a few records, so the first range is small.
@@ -216,7 +227,7 @@ impl Cache {
                 self.begin(
                     id,
                     span.clone(),
-                    is_restored(offsets.start),
+                    offsets.start < part.restored_end,
                     max_bytes.clamp(BLOCK_BYTES, self.range_bytes()),
                 )
             };
@@ -225,29 +236,21 @@ impl Cache {
                 None => sleep(ROOM_CHECKED_EVERY).await,
             }
         };
-        let mut last = Rc::clone(&load);
-        for _ in 0..2 {
-            let ahead = last
-                .end
-                .get()
-                .filter(|end| *end < offsets.end && max_bytes > 1)
-                .and_then(|end| span_of(id, &part, end));
-            let Some((folder, next)) = ahead else { break };
-            let begin = || {
-                self.begin(
-                    id,
-                    (folder, next.clone()),
-                    is_restored(next.start),
-                    self.range_bytes().min(4 * last.bytes),
-                )
-            };
-            let Some(further) = self.load_with(id, folder, next.start).or_else(begin) else { break };
-            last = further;
-        }
+        let read_ahead = || {
+            if max_bytes > 1 {
+                self.read_ahead(id, &part, Rc::clone(&load), offsets.end);
+            }
+        };
+        read_ahead();
         let run = load.result.clone().await?;
         load.used_at.set(now());
         let read = run.slice(offsets.start..offsets.end.min(span.1.end), max_bytes);
         load.is_read.set(load.end.get().is_some_and(|end| read.next_offset >= end.min(offsets.end)));
+        // The end of a new load was not known above, and a reader that takes it whole does not come back to
+        // it.
+        if load.is_read.get() {
+            read_ahead();
+        }
         assert!(read.next_offset > offsets.start, "a load has the offset that it was found by");
         Ok(read)
     }

@@ -269,6 +269,7 @@ fn mutant_line(mutant: &Mutant, caught: &[RunOutcome], seeds: &Range<u64>) -> St
             Finder::Client => "found by the tests in client/src/",
             Finder::Broker => "found by the tests in broker/",
             Finder::Machine => "found on a real machine, by scripts/machine-mutants",
+            Finder::Remote => "found by remote/src/tests/",
             Finder::Security => "found by security/tests/",
         };
         let caught = format!("0 of {count}");

@@ -33,6 +33,8 @@ pub enum Finder {
     Replication,
     /// Random walks of one queue, in `queue/tests/`.
     Queue,
+    /// Tests of the object store alone, in `remote/src/tests/`.
+    Remote,
     /// Tests of the storage alone, in `storage/tests/mutants.rs`. Whole nodes reach these states too rarely.
     Storage,
     /// Unit tests of the client, in `client/src/`. Whole nodes rarely refuse a batch between two that they

@@ -5,6 +5,7 @@ mod health;
 mod machine;
 mod operation;
 mod queues;
+mod remote;
 mod security;
 mod sickness;
 mod storage;
@@ -21,6 +22,7 @@ pub fn all() -> impl Iterator<Item = &'static Mutant> {
         .chain(machine::MUTANTS)
         .chain(operation::MUTANTS)
         .chain(queues::MUTANTS)
+        .chain(remote::MUTANTS)
         .chain(security::MUTANTS)
         .chain(sickness::MUTANTS)
         .chain(storage::MUTANTS)

@@ -221,6 +221,7 @@ fn explain(name: String, error: &object_store::Error) -> Error {
         _ if text.contains("invalid peer certificate") => {
             "; name the CA as ca_bundle in the file of --remote-credentials"
         }
+        _ if text.contains("InvalidContentType") => "; the server has no TLS, so try http:// in --endpoint",
         _ => "",
     };
     let said =
