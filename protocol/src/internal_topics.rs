@@ -4,6 +4,8 @@
 pub const GROUPS_TOPIC: &str = "__consumer_offsets";
 /// The topic with the records of all transactions.
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+/// The topic with the log of a cluster's metadata. Clients do not see it.
+pub const METADATA_TOPIC: &str = "__cluster_metadata";
 /// The topic with logins, refusals and changes.
 pub const AUDIT_TOPIC: &str = "__audit";
 /// The topic of the schema registry. While that is off, another registry may write to it.

@@ -1,4 +1,5 @@
-//! What a leader says about the part of its log that an object store has. `docs/wire.md` describes the packet.
+//! What a leader says about the part of its log that an object store has. `docs/wire.md` describes the
+//! packet.
 //!
 //! It is the payload of an [`ENVELOPE`](crate::backlog::ENVELOPE), and is sent from level 8 on.
 
@@ -57,7 +58,7 @@ mod tests {
     fn the_bytes_of_packets_about_the_object_store_stay_the_same() {
         let bytes =
             [example(), ReportPacket::Ask(7, Inquiry::Remote("\"report\"".to_owned())).encode()].concat();
-        assert_eq!((bytes.len(), crc32c::crc32c(&bytes)), (0, 0));
+        assert_eq!((bytes.len(), crc32c::crc32c(&bytes)), (57, 3_483_048_132));
     }
 
     /// Any bytes are refused, are of another kind, or can be sent again.

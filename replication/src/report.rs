@@ -21,8 +21,8 @@ pub enum Inquiry {
     /// Other nodes are about to lead these partitions, or all of them if there are none. It holds new batches
     /// back for a moment, and answers without any bytes when the others are committed.
     HandOver(Vec<PartitionId>),
-    /// A step of a restore point, or another question about the object store. It and its answer are JSON. Only
-    /// from level 8 on.
+    /// A step of a restore point, or another question about the object store. It and its answer are JSON.
+    /// Only from level 8 on.
     Remote(String),
 }
 

@@ -366,7 +366,8 @@ pub const REMOTE_LOOKS_EVERY: Duration = Duration::from_secs(1);
 pub const REMOTE_RETRY_AFTER: Duration = Duration::from_secs(3);
 /// The uploads of a node at the same time, or one for each shard if those are more.
 pub const UPLOADS_AT_ONCE: u32 = 4;
-/// A log gets a remote segment after this time, however small it is. Until then, the journals have its records.
+/// A log gets a remote segment after this time, however small it is. Until then, the journals have its
+/// records.
 pub const UPLOAD_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
 /// The segments of a log are listed for retention at most so often.
 pub const REMOTE_RETENTION_EVERY: Duration = Duration::from_secs(30);

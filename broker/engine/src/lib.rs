@@ -1,7 +1,8 @@
 //! Internal to Ringlog: the API of this crate changes without notice.
 //!
 //! What the broker does for clients of all protocols: the state of a core, the operations on topics and
-//! records, the coordinators of groups and transactions, queues, mirrors, and the object store. It knows no frames.
+//! records, the coordinators of groups and transactions, queues, mirrors, and the object store. It knows no
+//! frames.
 #![forbid(unsafe_code)]
 
 #[doc(hidden)]

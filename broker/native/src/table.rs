@@ -78,11 +78,8 @@ pub const fn row(kind: Kind) -> Option<Row> {
         Kind::Settle => (Scope::Handle, work::FILE, work::handle_settle),
         Kind::Want => (Scope::Handle, work::FILE, work::handle_want),
         Kind::Queue => (Scope::Any, queues::FILE, queues::handle),
+        Kind::Working | Kind::Settled | Kind::Jobs | Kind::QueueReply => return None,
         Kind::Welcome
-        | Kind::Working
-        | Kind::Settled
-        | Kind::Jobs
-        | Kind::QueueReply
         | Kind::MetadataReply
         | Kind::CreateTopicReply
         | Kind::DeleteTopicReply

@@ -15,6 +15,7 @@ use super::{index, journal_file};
 use crate::partition::epochs::{EpochStart, Epochs};
 use crate::partition::producers::{ProducedBatch, ProducerState};
 use crate::partition::transactions::{AbortedTransaction, EndedTransaction, Transactions};
+use crate::remote::{Branch, RemotePart};
 use crate::types::PartitionId;
 
 const PAGE: &str = include_str!("../../../docs/on_disk.md");
@@ -89,6 +90,19 @@ fn example_checkpoint() -> Checkpoint {
         remote: None,
     };
     Checkpoint { journal: JOURNAL, clean: true, journal_from: 10, partitions: vec![point] }
+}
+
+#[test]
+fn a_remote_part_is_encoded_as_documented() {
+    let branches = vec![Branch { home: 0xabc, topic: 7, epoch: 4, copied_ms: 0, base: 10 }];
+    let (oldest_ms, newest_ms) = (1_600_000_000_000, 1_700_000_000_000);
+    let part =
+        RemotePart { start: 20, end: 900, restored_end: 50, bytes: 4096, oldest_ms, newest_ms, branches };
+    let mut checkpoint = example_checkpoint();
+    checkpoint.partitions[0].remote = Some(Box::new(part));
+    let bytes = checkpoint.encode();
+    assert!(bytes.ends_with(&golden("checkpoint remote part")) && bytes[4] == 5);
+    assert_eq!(Checkpoint::decode(&bytes), Ok(checkpoint));
 }
 
 #[test]

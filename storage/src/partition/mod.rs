@@ -27,7 +27,8 @@ pub(crate) mod lazy_notify;
 pub(crate) mod producers;
 mod read;
 mod readers;
-pub(crate) mod remote;
+mod remote;
+pub(crate) mod remote_state;
 mod replica;
 mod retain;
 mod role;
@@ -72,7 +73,7 @@ use crate::segment::{Segment, SegmentContext};
 use crate::stats::{Counters, count};
 use crate::types::{Appended, PartitionId};
 use readers::Readers;
-use remote::{Remote, SharedRemote};
+use remote_state::{Remote, SharedRemote};
 use runs::Runs;
 use tail::Tail;
 

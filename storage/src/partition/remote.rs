@@ -5,7 +5,7 @@
 //!   checkpoint has both starts, so that also holds after a crash.
 //! - A leader's remote part ends within its log. So the object store has no other records at its offsets.
 
-use std::cell::{Cell, Ref, RefCell};
+use std::cell::Ref;
 use std::rc::Rc;
 
 use ringlog_reactor::marks::{mutant, reached};
@@ -15,53 +15,6 @@ use crate::error::ReadError;
 use crate::format::producer;
 use crate::remote::{RemotePart, RemoteRead, RemoteReader};
 use crate::types::ReadBatches;
-
-/// What the partitions of a shard share about the object store.
-#[derive(Default)]
-pub(crate) struct SharedRemote {
-    pub(crate) reader: RefCell<Option<Rc<dyn RemoteReader>>>,
-    /// The leaders upload, so compaction waits for them.
-    pub(crate) has_uploads: Cell<bool>,
-    /// Counts the changes of all remote parts.
-    pub(crate) changes: Cell<u64>,
-    /// The last of them that a checkpoint has.
-    pub(crate) stored: Cell<u64>,
-    /// The last of them that a follower must store before any further batch.
-    pub(crate) urgent: Cell<u64>,
-}
-
-/// The remote part of a partition. Two of its offsets are also here, because each request needs them.
-pub(super) struct Remote {
-    part: RefCell<Option<Box<RemotePart>>>,
-    /// `i64::MAX` without a part.
-    start: Cell<i64>,
-    restored_end: Cell<i64>,
-    /// Counts its changes; 0 if there was never a part.
-    version: Cell<u32>,
-}
-
-impl Remote {
-    pub(super) fn new(part: Option<Box<RemotePart>>) -> Remote {
-        let remote =
-            Remote { part: None.into(), start: i64::MAX.into(), restored_end: 0.into(), version: 0.into() };
-        if part.is_some() {
-            remote.set(part);
-        }
-        remote
-    }
-
-    fn set(&self, part: Option<Box<RemotePart>>) {
-        self.start.set(part.as_ref().map_or(i64::MAX, |part| part.start));
-        self.restored_end.set(part.as_ref().map_or(0, |part| part.restored_end));
-        self.version.set(self.version.get().checked_add(1).unwrap_or(1));
-        self.part.replace(part);
-    }
-
-    #[inline]
-    pub(super) fn restored_end(&self) -> i64 {
-        self.restored_end.get()
-    }
-}
 
 impl Partition {
     /// The first offset that may be read.
@@ -106,7 +59,10 @@ impl Partition {
         let start = self.start_offset();
         self.remote.set(part.map(Box::new));
         self.shared.remote.changes.update(|count| count + 1);
-        self.note_recovered();
+        self.note_compactable();
+        if self.has_local_retention() {
+            self.shared.agenda.schedule_soon(self.id(), &self.upkeep.retention_due);
+        }
         if start != self.start_offset() {
             self.readers.notify_all();
         }
@@ -165,7 +121,8 @@ impl Partition {
         }
     }
 
-    /// About how many bytes the log has from this offset on, and whether some of them are in a sealed segment.
+    /// About how many bytes the log has from this offset on, and whether some of them are in a sealed
+    /// segment.
     pub fn bytes_from(&self, offset: i64) -> (u64, bool) {
         let segments = self.files.segments.borrow();
         let later = &segments[segments.partition_point(|segment| segment.end_offset() <= offset)..];
@@ -187,12 +144,17 @@ impl Partition {
         out
     }
 
-    /// Remembers the producers that this replica does not know, because only the object store has their batches.
+    /// Remembers the producers that this replica does not know, because only the object store has their
+    /// batches.
     pub fn learn_producers(&self, mut encoded: &[u8]) {
         let mut producers = self.shared.producers.borrow_mut();
         while let Ok((id, state)) = producer::take(&mut encoded, self.local_start()) {
             if producers.get(self.id(), id).is_none() && !mutant("reset-without-producers") {
                 producers.restore(self.id(), vec![(id, state)]);
+                // No journal has its batches, so only a checkpoint keeps it.
+                let remote = &self.shared.remote;
+                remote.changes.update(|count| count + 1);
+                remote.urgent.set(remote.changes.get());
             }
         }
     }

@@ -3,7 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use ringlog_protocol::internal_topics::{AMQP_REPLIES_TOPIC, MQTT_SESSIONS_TOPIC, is_internal};
+use ringlog_protocol::internal_topics::{
+    AMQP_REPLIES_TOPIC, METADATA_TOPIC, MQTT_SESSIONS_TOPIC, is_internal,
+};
 use ringlog_storage::PartitionConfig;
 
 /// With `false`, the topic is not copied.
@@ -46,7 +48,7 @@ pub fn is_copied(topic: &str, settings: &Settings) -> bool {
 
 /// Whether a restore brings a topic back.
 pub fn is_restorable(topic: &str) -> bool {
-    !is_internal(topic) && ![AMQP_REPLIES_TOPIC, MQTT_SESSIONS_TOPIC].contains(&topic)
+    !is_internal(topic) && ![METADATA_TOPIC, AMQP_REPLIES_TOPIC, MQTT_SESSIONS_TOPIC].contains(&topic)
 }
 
 /// Adds the settings to the configuration of a topic's partitions. -2 and -1 keep everything on the disks.

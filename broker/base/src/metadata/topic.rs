@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use ringlog_protocol::internal_topics::AUDIT_TOPIC;
+pub use ringlog_protocol::internal_topics::METADATA_TOPIC;
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use serde::{Deserialize, Serialize};
 
@@ -11,9 +12,7 @@ use crate::metadata::topic_config::{SettingChange, partition_config};
 
 /// How many partitions the topics of coordinators have.
 const INTERNAL_PARTITIONS: u32 = 16;
-/// The topic with the log of a cluster's metadata. Clients do not see it.
-pub const METADATA_TOPIC: &str = "__cluster_metadata";
-/// Its id. No other topic has it.
+/// The id of [`METADATA_TOPIC`]. No other topic has it.
 pub const METADATA_TOPIC_ID: u64 = 0;
 
 /// A request for a new topic.

@@ -149,7 +149,8 @@ impl<'a> Decider<'a> {
         })
     }
 
-    /// Changes entries of gateways or of the object store, if there is room for them. False: the keys of `seen` have other values.
+    /// Changes entries of gateways or of the object store, if there is room for them. False: the keys of
+    /// `seen` have other values.
     pub fn replace_entries(
         self,
         seen: SettingChanges,

@@ -6,6 +6,8 @@
 
 use std::rc::Rc;
 
+use ringlog_reactor::marks::mutant;
+use ringlog_reactor::spawn;
 use ringlog_replication::backlog::ENVELOPE;
 use ringlog_replication::remote::RemotePacket;
 use ringlog_storage::Partition;
@@ -48,6 +50,11 @@ impl Replicas {
         if is_from_leader && let Ok(part) = remote::take(&mut &packet.part[..]) {
             replica.partition.follow_remote_part(part);
             replica.partition.learn_producers(&packet.producers);
+            if self.store.has_urgent_remote_parts() && !mutant("reset-before-remote-part") {
+                // After an error, the next batch tries it again.
+                let store = self.store.clone();
+                spawn(async move { drop(store.store_remote_parts().await) }).detach();
+            }
         }
     }
 }

@@ -60,7 +60,7 @@ pub(super) fn check_changes(shard: &Shard, name: &str, changes: &[SettingChange]
             "`{ENABLE}=false` gives up the records that only the object store has, and needs `{DELETE_ON_DISABLE}=true`; remote.log.copy.disable=true only pauses the uploads"
         )),
         (true, true) if before.compaction.is_none() && after.compaction.is_some() => Err(format!(
-            "compaction cannot reach the records in the object store; first set `{ENABLE}=false` and `{DELETE_ON_DISABLE}=true`, and switch the copy on again afterwards"
+            "compaction cannot reach the records in the object store. `{ENABLE}=false` with `{DELETE_ON_DISABLE}=true` allows it, and gives up all records that only the store has; to keep those, copy the topic into a compacted one"
         )),
         // Settings from the time without a store stay possible.
         (was_copied, true) if !was_copied || check_limits(&before).is_ok() => check_limits(&after),

@@ -7,7 +7,7 @@ use ringlog_protocol::messages::{RemoteReply, RemoteRequest, RestorePoint};
 use ringlog_replication::levels;
 
 use super::entries::{Definition, Entry, Restore};
-use super::registry::Remote;
+use super::registry::{Remote, Work};
 use super::restores::{self, Source, listed};
 use super::stores::{self, refused};
 use super::{checking, points};
@@ -56,7 +56,9 @@ pub async fn change(
             if Restore::of(shard).is_some_and(|restore| restore.topic.is_none()) {
                 return Err(refused("the cluster is being restored; see `ringlog remote status`"));
             }
-            let (name, flaw) = Box::pin(points::make(&link)).await.map_err(refused)?;
+            let outcome = Box::pin(points::make(&link)).await;
+            remote.note(Work::Point, &outcome);
+            let (name, flaw) = outcome.map_err(refused)?;
             reply.points.push(RestorePoint { time_ms: name.time_ms, is_exact: name.is_exact });
             reply.notes.extend((!name.is_exact).then_some(flaw));
         }

@@ -102,7 +102,9 @@ impl Draft {
         let all = coordinators::<TransactionCoordinator>(shard, TRANSACTIONS_TOPIC).await;
         let (commits, until) = (shard.commits(), now() + COMMITS_HELD_FOR);
         commits.hold_until(until);
-        while commits.are_in_progress() || all.iter().any(|one| one.has_unmarked_commit()) {
+        while (commits.are_in_progress() || all.iter().any(|one| one.has_unmarked_commit()))
+            && !mutant("point-without-pause")
+        {
             if now() >= until {
                 return;
             }

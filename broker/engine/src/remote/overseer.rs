@@ -23,6 +23,8 @@ pub async fn keep_points(remote: Rc<Remote>, link: Rc<Link>) {
 
 async fn make_points(remote: &Remote, link: &Link, made: &Notify) {
     let (shard, mut has_failed) = (&link.shard, false);
+    // A restore reads from the newest point for how long it waits for the next, so a new time needs one.
+    let mut known_ms = link.definition.borrow().point_ms;
     loop {
         let every_ms = link.definition.borrow().point_ms;
         let begun_ms = LastPoint::of(shard).unwrap_or_default().begun.1;
@@ -34,9 +36,10 @@ async fn make_points(remote: &Remote, link: &Link, made: &Notify) {
             has_failed = false;
             [Work::Point, Work::Collection].into_iter().for_each(|work| remote.forget(work));
             sleep(REMOTE_LOOKS_EVERY).await;
-        } else if left_ms > 0 && !has_failed {
+        } else if left_ms > 0 && !has_failed && every_ms <= known_ms {
             sleep(REMOTE_LOOKS_EVERY.min(Duration::from_millis(left_ms))).await;
         } else {
+            known_ms = every_ms;
             let outcome = points::make(link).await;
             remote.note(Work::Point, &outcome);
             has_failed = outcome.is_err();

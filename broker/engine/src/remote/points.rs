@@ -92,7 +92,8 @@ pub async fn make(link: &Link) -> Result<(PointName, String), String> {
     Ok((name, written.flaw))
 }
 
-/// Takes all shards through the steps. Returns the nodes that took part, and the logs whose commits were held.
+/// Takes all shards through the steps. Returns the nodes that took part, and the logs whose commits were
+/// held.
 async fn note_everything(shard: &Shard, number: u64) -> (Vec<u32>, Vec<(u32, i32)>) {
     let mut nodes = nodes(shard);
     for step in [Ask::Hold, Ask::NoteGroups, Ask::NoteEnds] {

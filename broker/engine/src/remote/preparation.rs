@@ -1,8 +1,8 @@
 //! The steps of a restore that change the metadata: it creates the topics, groups and users of the point, and
 //! opens each topic when the shards have imported it. Each step may be repeated by another node.
 //!
-//! Invariant: a topic accepts clients only when all its partitions and the offsets of all groups are on stable
-//! storage. Tested by `a_lost_cluster_is_restored_with_its_offsets_groups_users_and_jobs`.
+//! Invariant: a topic accepts clients only when all its partitions and the offsets of all groups are on
+//! stable storage. Tested by `a_lost_cluster_is_restored_with_its_offsets_groups_users_and_jobs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -130,23 +130,10 @@ async fn prepare(shard: &Shard, restore: &Restore, point: &Point) -> Result<(), 
     Ok(())
 }
 
-/// The broker creates some topics by itself. The restore was begun only because those are empty.
+/// Brokers and clients create some topics by themselves. Those are taken over while they are empty.
 async fn create_topics(shard: &Shard, restore: &Restore, point: &Point) -> Result<(), String> {
     let (existing, new): (Vec<_>, Vec<_>) =
         new_topics(shard, restore, point).into_iter().partition(|new| named(shard, &new.name).is_some());
-    let mut taken_over = Vec::new();
-    for NewTopic { name, partitions, config, .. } in existing {
-        let here = named(shard, &name).expect("it was there");
-        if here.config.get(RESTORED_FROM) != config.get(RESTORED_FROM) {
-            if !may_take_over(shard, restore, &here, partitions).await {
-                return Err(format!("topic `{name}` was created meanwhile; stop its clients, and delete it"));
-            }
-            taken_over.push(Alteration {
-                name,
-                changes: vec![(RESTORED_FROM.to_owned(), config.get(RESTORED_FROM).cloned())],
-            });
-        }
-    }
     let failed = |name: &String, error: TopicError| format!("topic `{name}` cannot be created: {error}");
     for some in new.chunks(AT_ONCE).take_while(|_| Restore::of(shard).as_ref() == Some(restore)) {
         let results = shard.decider().create_topics(some.to_vec()).await;
@@ -154,8 +141,30 @@ async fn create_topics(shard: &Shard, restore: &Restore, point: &Point) -> Resul
             .zip(results)
             .try_for_each(|(new, result)| result.map(drop).map_err(|error| failed(&new.name, error)))?;
     }
-    for one in taken_over.chunks(1) {
-        shard.decider().alter_topics(one).await.remove(0).map_err(|error| failed(&one[0].name, error))?;
+    for new in &existing {
+        let in_use = || {
+            format!(
+                "topic `{}` was created or written to meanwhile; stop its clients, and delete it",
+                new.name
+            )
+        };
+        let here = named(shard, &new.name).ok_or_else(in_use)?;
+        if here.config.get(RESTORED_FROM) != new.config.get(RESTORED_FROM) {
+            if !may_take_over(shard, restore, &here, new.partitions).await {
+                return Err(in_use());
+            }
+            let settings =
+                new.config.iter().filter(|(key, _)| ![REPLICAS, MIN_IN_SYNC, "ack"].contains(&key.as_str()));
+            let changes = settings.map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
+            let altered = shard
+                .decider()
+                .alter_topics(&[Alteration { name: new.name.clone(), changes }])
+                .await
+                .remove(0);
+            altered.map_err(|error| failed(&new.name, error))?;
+        }
+        // A record may have come before the topic was closed.
+        is_empty(shard, &here).await.then_some(()).ok_or_else(in_use)?;
     }
     Ok(())
 }
@@ -219,11 +228,16 @@ async fn open_complete(shard: &Shard, restore: &Restore) -> Result<bool, TopicEr
 
 /// Whether a restore may write into a topic that exists.
 pub async fn may_take_over(shard: &Shard, restore: &Restore, here: &Topic, partitions: u32) -> bool {
-    let is_of_broker = here.name == SCHEMAS_TOPIC || is_of_gateways(&here.name);
-    let is_renamed = restore.topic.as_ref().is_some_and(|(old, new)| old != new);
-    if !is_of_broker || is_renamed || here.partitions != partitions {
-        return false;
-    }
-    let found = ends(shard, (0..partitions).map(|partition| PartitionId { topic: here.id, partition })).await;
-    found.values().filter(|end| **end == 0).count() == partitions as usize
+    // A topic of the broker comes back as soon as it is deleted.
+    let is_allowed = restore
+        .topic
+        .as_ref()
+        .is_none_or(|(old, new)| old == new && (old == SCHEMAS_TOPIC || is_of_gateways(old)));
+    is_allowed && here.partitions == partitions && is_empty(shard, here).await
+}
+
+async fn is_empty(shard: &Shard, topic: &Topic) -> bool {
+    let found =
+        ends(shard, (0..topic.partitions).map(|partition| PartitionId { topic: topic.id, partition })).await;
+    found.values().filter(|end| **end == 0).count() == topic.partitions as usize
 }

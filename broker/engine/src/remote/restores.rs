@@ -1,6 +1,6 @@
 //! Begins a restore: chooses its point, and checks that the cluster can take it. Also cancels one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use ringlog_broker_base::metadata::remote_config::{RESTORED_FROM, check_limits};
@@ -61,21 +61,20 @@ impl Source {
         );
         let allowed =
             Vec::from_iter(early.iter().copied().filter(|point| point.name.is_exact || spec.takes_partial));
+        let mut names = BTreeSet::new();
         let why = match (self.points.first(), early.is_empty(), allowed.is_empty()) {
             (None, ..) => format!("{address} has no restore point; check the address, and its prefix"),
             (Some(oldest), true, _) => format!(
-                "the oldest restore point is from {}; earlier ones have expired, or were never made",
-                time(oldest.name.time_ms)
+                "the oldest restore point is from {}; those up to {} have expired, or were never made",
+                time(oldest.name.time_ms),
+                time(spec.at_ms.unwrap_or_default())
             ),
             (_, _, true) => {
                 "no restore point of that time is exact; --partial takes one that is not".to_owned()
             }
-            _ => match self.newest_with(&allowed, spec.topic.as_deref()).await {
+            _ => match self.newest_with(&allowed, spec.topic.as_deref(), &mut names).await {
                 Ok(Some(found)) => return Ok(found),
-                Ok(None) => format!(
-                    "no restore point was found with a topic `{}`; if it has existed only for a while, name that time with --at",
-                    spec.topic.as_deref().unwrap_or_default()
-                ),
+                Ok(None) => not_found(spec, &names),
                 Err(error @ Error::Damaged(..)) => format!("{error}; --at takes an earlier point"),
                 Err(error) => format!("{address}: {error}"),
             },
@@ -84,11 +83,12 @@ impl Source {
     }
 
     /// The newest of these points that has a topic. A deleted one is searched for in growing steps, and then
-    /// by bisection, so that few points are read.
+    /// by bisection, so that few points are read. `names` gets the topics of those.
     async fn newest_with(
         &self,
         points: &[&Listed<PointName>],
         topic: Option<&str>,
+        names: &mut BTreeSet<String>,
     ) -> Result<Option<(Listed<PointName>, Point)>, Error> {
         let (mut found, mut lacks_from, mut step) = (None, points.len(), 0.5_f64);
         loop {
@@ -98,6 +98,7 @@ impl Source {
                 _ => return Ok(found.map(|(at, point): (usize, Point)| (points[at].clone(), point))),
             };
             let point = Point::read(&self.objects, points[at]).await?;
+            names.extend(point.topics.iter().map(|one| one.name.clone()));
             match topic.is_none_or(|name| point.topics.iter().any(|one| one.name == name)) {
                 true => found = Some((at, point)),
                 false => (lacks_from, step) = (at, step * 1.3),
@@ -106,10 +107,26 @@ impl Source {
     }
 }
 
+/// Says that no point has a topic, and which of `names` may be meant.
+fn not_found(spec: &RestoreSpec, names: &BTreeSet<String>) -> String {
+    let topic = spec.topic.as_deref().unwrap_or_default();
+    let is_similar = |name: &&String| {
+        let (name, topic) = (name.to_lowercase(), topic.to_lowercase());
+        name.contains(&topic) || topic.contains(&name)
+    };
+    let others = about(names.iter().filter(is_similar), "; the points have")
+        .or(about(names.iter(), "; the points have"));
+    let advice = match spec.at_ms {
+        Some(at) => format!(" up to {}; it may have been created later", time(at)),
+        None => "; if it has existed only for a while, name that time with --at".to_owned(),
+    };
+    format!("no restore point was found with a topic `{topic}`{advice}{}", others.unwrap_or_default())
+}
+
 /// A time for people.
 fn time(unix_ms: i64) -> String {
     jiff::Timestamp::from_millisecond(unix_ms)
-        .map_or_else(|_| unix_ms.to_string(), |time| format!("{time:.0}"))
+        .map_or_else(|_| unix_ms.to_string(), |time| format!("{time:.3}"))
 }
 
 pub fn listed(point: &Listed<PointName>) -> RestorePoint {
@@ -192,6 +209,14 @@ fn check_spec(shard: &Shard, spec: &RestoreSpec) -> Result<(), TopicError> {
 }
 
 async fn check_topics(shard: &Shard, restore: &Restore, point: &Point) -> Result<(), TopicError> {
+    if let Some((name, _)) = &restore.topic
+        && point.topics.iter().any(|one| one.name == *name && !one.is_copied)
+    {
+        return Err(refused(format!(
+            "topic `{name}` had no copy at {}, because of remote.storage.enable=false; --at takes an earlier point",
+            time(restore.point.2)
+        )));
+    }
     let mut existing = Vec::new();
     for new in new_topics(shard, restore, point) {
         let wrong = |why: String| refused(format!("topic `{}`: {why}", new.name));
@@ -266,7 +291,8 @@ pub async fn cancel(shard: &Shard) -> Result<bool, TopicError> {
     let restore = Restore::of(shard);
     if let Some(restore) = &restore {
         let mut changes = vec![Restore::change(None)];
-        // A cluster that is half restored must not replace the points of the lost one, or collect its objects.
+        // A cluster that is half restored must not replace the points of the lost one, or collect its
+        // objects.
         if let Some(known) = Definition::of(shard).filter(|_| restore.topic.is_none()) {
             changes.push(Definition::change(Some(&Definition { mode: Mode::ReadOnly, ..known })));
         }

@@ -20,6 +20,7 @@ use ringlog_remote::address::Address;
 use ringlog_remote::bucket::Error;
 use ringlog_remote::homes;
 use ringlog_remote::objects::Objects;
+use ringlog_remote::point::Point;
 
 use super::entries::{Definition, Entry, LastPoint, Mode, Restore, replace};
 use super::inquiries::{Answer, Ask, ask, nodes, reports};
@@ -79,17 +80,12 @@ pub fn read_only(shard: &Shard, address: Address, adopted: Vec<u64>) -> Definiti
 pub async fn wait_for_silence(objects: &Objects, all: &[u64]) -> Result<Option<(i64, u64)>, Error> {
     let points = homes::points(objects, all).await?;
     let Some(newest) = points.last() else { return Ok(None) };
-    let recent = &points[points.len().saturating_sub(5)..];
-    let gaps = recent
-        .windows(2)
-        .filter(|pair| pair[0].name.home == newest.name.home)
-        .map(|pair| pair[1].name.time_ms - pair[0].name.time_ms);
-    // Points that an operator has asked for are closer together, and those around an outage farther apart.
-    let every_ms = gaps
-        .max()
-        .filter(|_| recent.len() == 5)
-        .unwrap_or(DEFAULT_POINT_MS as i64)
-        .clamp(0, 10 * DEFAULT_POINT_MS as i64);
+    // The gaps between the points do not show it: operators ask for further ones.
+    let every_ms = match Point::read(objects, newest).await {
+        Err(error @ Error::Unavailable(_)) => return Err(error),
+        read => read.ok().and_then(|point| point.times).map_or(DEFAULT_POINT_MS, |(every_ms, _)| every_ms),
+    };
+    let every_ms = i64::from(u32::try_from(every_ms).unwrap_or(u32::MAX));
     let left_ms =
         (newest.written_ms + every_ms + POINT_TAKES_MS - wall_clock_ms()).min(every_ms + POINT_TAKES_MS);
     Ok((left_ms > 0).then_some((newest.name.time_ms, left_ms as u64)))

@@ -104,6 +104,10 @@ fn segment_bytes(log: &Partition) -> u64 {
     log.config().segment_bytes.min(MAX_PACK_BYTES as u64)
 }
 
+fn block_bytes(log: &Partition) -> usize {
+    BLOCK_BYTES.min(segment_bytes(log) as usize)
+}
+
 /// The offset up to which a log may be uploaded.
 fn uploadable_end(link: &Link, log: &Partition) -> i64 {
     let end = durable_end(&link.shard, log);
@@ -169,14 +173,14 @@ pub async fn read_block(
     log: &Partition,
     Range { start: mut next, end }: Range<i64>,
 ) -> Result<(Vec<Bytes>, i64), ReadError> {
-    let (mut batches, mut bytes) = (Vec::new(), 0);
+    let (mut batches, mut bytes, most) = (Vec::new(), 0, block_bytes(log));
     while next < end {
-        let read = log.read(next, BLOCK_BYTES.saturating_sub(bytes)).await?;
+        let read = log.read(next, most.saturating_sub(bytes)).await?;
         if read.batches.is_empty() {
             return Err(ReadError::OutOfRange { start: log.start_offset(), end: log.high_watermark() });
         }
         for batch in read.batches {
-            if next >= end || bytes > 0 && bytes + batch.len() > BLOCK_BYTES {
+            if next >= end || bytes > 0 && bytes + batch.len() > most {
                 return Ok((batches, next));
             }
             next = BatchHeader::parse(&batch).expect("the storage returns whole batches").next_offset();
@@ -188,21 +192,25 @@ pub async fn read_block(
     Ok((batches, next))
 }
 
-/// Uploads one segment from the first of these offsets on.
+/// Uploads one segment from the first of these offsets on. `None`: retention has removed them meanwhile.
 async fn upload(
     link: &Link,
     one: &Leadership,
     branch: Branch,
     offsets: Range<i64>,
-) -> Result<(SegmentName, u64), Error> {
+) -> Result<Option<(SegmentName, u64)>, Error> {
     link.check_lately().await?;
     let (log, mut packer, mut next) = (&one.log, Packer::default(), offsets.start);
     let unreadable = |why: String| {
         Error::Unavailable(format!("partition {} of topic `{}`: {why}", log.id().label(), log.topic_name()))
     };
-    while next < offsets.end && (packer.bytes() as u64) < segment_bytes(log) {
-        let (batches, end) =
-            read_block(log, next..offsets.end).await.map_err(|error| unreadable(error.to_string()))?;
+    while next < offsets.end && (packer.bytes() + block_bytes(log)) as u64 <= segment_bytes(log) {
+        let (batches, end) = match read_block(log, next..offsets.end).await {
+            Err(ReadError::OutOfRange { .. }) if log.remote_part().is_none_or(|part| part.start > next) => {
+                return Ok(None);
+            }
+            read => read.map_err(|error| unreadable(error.to_string()))?,
+        };
         let bytes = packer.bytes();
         packer.add(log.id(), 0, batches).await?;
         link.objects.pace_upload(packer.bytes() - bytes).await;
@@ -221,7 +229,7 @@ async fn upload(
         // Without its mount, the segment would be on the disk below it.
         homes::owner(&link.objects, link.home()).await?;
     }
-    Ok(uploaded)
+    Ok(Some(uploaded))
 }
 
 fn add(part: &mut RemotePart, (name, bytes): &(SegmentName, u64)) {
@@ -232,7 +240,9 @@ fn add(part: &mut RemotePart, (name, bytes): &(SegmentName, u64)) {
 async fn next_segment(link: &Link, one: &Leadership) -> Result<(), Error> {
     let log = &one.log;
     let (branch, from) = log.remote_part().map(|part| (part.last_branch(), part.end)).expect("it has a job");
-    let uploaded = upload(link, one, branch, from..uploadable_end(link, log)).await?;
+    let Some(uploaded) = upload(link, one, branch, from..uploadable_end(link, log)).await? else {
+        return Ok(());
+    };
     // A point has noted the remote end. Compaction must not change the records after it before they are read.
     while link.journals_in_progress.get() > 0 && log.config().compaction.is_some() {
         link.journal_written.notified().await;
@@ -259,7 +269,7 @@ async fn compacted_copy(link: &Link, one: &Leadership) -> Result<(), Error> {
     let branch = Branch { epoch: one.epoch, copied_ms, base: known.start, ..known.last_branch() };
     let mut copy = RemotePart::new(branch);
     while copy.end < known.end {
-        let uploaded = upload(link, one, branch, copy.end..known.end).await?;
+        let Some(uploaded) = upload(link, one, branch, copy.end..known.end).await? else { return Ok(()) };
         add(&mut copy, &uploaded);
     }
     if one.is_current(&link.shard) {

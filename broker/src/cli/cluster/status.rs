@@ -6,6 +6,7 @@ use std::io::Write;
 use ringlog_broker_http::describe::cluster::{self, Health, NodeState, NodeStatus, State, Status, Symptom};
 use ringlog_client::{Admin, block_on};
 use ringlog_reactor::escape::one_line;
+use ringlog_reactor::{say, wall_clock_ms};
 
 use super::super::failure::Failure;
 use super::super::output::{Output, column_width, counted};
@@ -19,6 +20,15 @@ pub fn show(admin: &Admin, json: bool) -> Result<(), Failure> {
     match json {
         true => output.write_json(&status)?,
         false => output.print(|out| write(&status, out))?,
+    }
+    // The cluster serves without its store, so the state and the exit code stay.
+    if !json
+        && status.state != State::NoQuorum
+        && let Ok(remote) = block_on(admin.remote_status())
+    {
+        for problem in remote.problems_at(wall_clock_ms()) {
+            say!("ringlog: warning: object store: {}", one_line(&problem));
+        }
     }
     match status.state {
         State::Healthy => Ok(()),

@@ -68,7 +68,7 @@ pub fn lines(found: &RemoteCheck, reads: bool) -> Vec<String> {
         (counted(found.partitions as usize, "partition"), counted(found.objects as usize, "object"));
     let verdict = match found.fault_count {
         0 if reads => "all records were read, and are whole".to_owned(),
-        0 => "nothing is missing; --read also compares the checksums".to_owned(),
+        0 => "nothing is missing; `ringlog remote check --read` also compares the checksums".to_owned(),
         count => format!(
             "{}; see \"Missing or damaged objects\" in docs/remote.md",
             counted(count as usize, "fault")

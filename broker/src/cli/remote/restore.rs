@@ -20,6 +20,8 @@ use super::check;
 use super::requests::{Server, ask_when_silent, say_notes, time};
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// The time of a point may be so far ahead of this machine's clock.
+const CLOCKS_DIFFER_MS: i64 = 60_000;
 
 /// Bring back a topic or a whole cluster from the object store, with the same offsets
 #[derive(Args)]
@@ -46,7 +48,8 @@ pub struct RestoreArgs {
     /// Give it this name
     #[arg(long = "as", value_name = "NAME", requires = "topic")]
     new_name: Option<String>,
-    /// Take the newest point up to this time, such as 2027-03-01T10:00Z, or 15m for so long ago [default: now]
+    /// Take the newest point up to this time, such as 2027-03-01T10:00Z, or 15m for so long ago. Without a
+    /// zone, it is UTC [default: now]
     #[arg(long, value_name = "TIME", value_parser = parse_at, allow_hyphen_values = true)]
     at: Option<i64>,
     /// Also take a point that is not exact: some partitions are older, and transactions may be half there
@@ -74,9 +77,20 @@ pub struct RestoreArgs {
     broker: BrokerAddress,
 }
 
+/// `now` is the latest of all times.
 fn parse_at(text: &str) -> Result<i64, String> {
-    parse_time(text, wall_clock_ms())
-        .ok_or_else(|| "expected a time such as 2027-03-01T10:00Z, or 15m for so long ago".to_owned())
+    let (text, now_ms) = (text.trim().trim_start_matches("time:"), wall_clock_ms());
+    match parse_time(text, now_ms) {
+        _ if text.eq_ignore_ascii_case("now") => Ok(i64::MAX),
+        // The newest point would have the mistake that the operator wants to undo.
+        Some(at_ms) if at_ms > now_ms + CLOCKS_DIFFER_MS => Err(format!(
+            "{} is in the future; a time without a zone is UTC, and it is {} now",
+            time(at_ms),
+            time(now_ms)
+        )),
+        found => found
+            .ok_or_else(|| "expected a time such as 2027-03-01T10:00Z, or 15m for so long ago".to_owned()),
+    }
 }
 
 /// Lists, restores or cancels.
@@ -95,7 +109,7 @@ pub fn run(args: &RestoreArgs) -> Result<(), Failure> {
         from,
         topic: args.topic.clone(),
         new_name: args.new_name.clone(),
-        at_ms: args.at,
+        at_ms: args.at.filter(|at| *at != i64::MAX),
         takes_partial: args.partial,
         is_drill: args.drill,
         is_urgent: args.now,

@@ -1,7 +1,7 @@
 //! Warnings about topic settings that will not do what they say.
 
 use ringlog_broker::{check_kept_settings, has_no_effect};
-use ringlog_broker_base::metadata::remote_config::is_of_store;
+use ringlog_broker_base::metadata::remote_config::{ENABLE, LOCAL_BYTES, LOCAL_MS, is_of_store};
 use ringlog_client::{Admin, block_on};
 use ringlog_reactor::escape::one_line;
 use ringlog_reactor::say;
@@ -34,11 +34,16 @@ pub fn warn_without_effect(admin: &Admin, topic: &str, settings: &[(String, Stri
             say!("ringlog: warning: `{key}` is stored for Kafka's tools, and has no effect");
         }
         if is_of_store(key)
-            && block_on(admin.remote_status()).is_ok_and(|status| status.spec.address.is_none())
+            && let Ok(status) = block_on(admin.remote_status())
         {
-            say!(
-                "ringlog: warning: `{key}` has no effect until the cluster has an object store; see `ringlog remote set --help`"
-            );
+            let is_local_limit = [LOCAL_MS, LOCAL_BYTES].contains(&key.as_str());
+            if status.spec.address.is_none() {
+                say!(
+                    "ringlog: warning: `{key}` has no effect until the cluster has an object store; see `ringlog remote set --help`"
+                );
+            } else if is_local_limit && status.topics.iter().any(|one| one.name == topic && !one.is_copied) {
+                say!("ringlog: warning: `{key}` has no effect with {ENABLE}=false");
+            }
         }
         if key == "retention.queues"
             && let Ok(queues) = block_on(admin.queues())
