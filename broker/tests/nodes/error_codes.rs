@@ -62,6 +62,7 @@ const CODES: &[(ErrorKind, ErrorCode, Code)] = &[
     (ErrorKind::InvalidTransactionTimeout, ErrorCode::InvalidTransaction, Code::InvalidTransactionTimeout),
     (ErrorKind::ConcurrentTransactions, ErrorCode::Overloaded, Code::ConcurrentTransactions),
     (ErrorKind::TooManyTransactions, ErrorCode::Overloaded, Code::PolicyViolation),
+    (ErrorKind::RemoteUnavailable, ErrorCode::Overloaded, Code::KafkaStorageError),
     (ErrorKind::Mirrored, ErrorCode::InvalidConfig, Code::PolicyViolation),
     (ErrorKind::ReplacedProducer, ErrorCode::FencedProducer, Code::ProducerFenced),
     (ErrorKind::OtherProducer, ErrorCode::FencedProducer, Code::InvalidProducerIdMapping),

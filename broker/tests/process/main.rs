@@ -39,6 +39,7 @@ mod readers;
 mod readme;
 mod registry;
 mod registry_tools;
+mod remote;
 mod rescue;
 mod schema_ids;
 mod side_files;

@@ -238,6 +238,18 @@ fn of_queues() -> Vec<Vec<u8>> {
         variable(Kind::OpenedNear, &OpenedNear { opened, node: 1, shard: 2 }),
         variable(Kind::Mirror, &MirrorRequest { name: group(), action: MirrorAction::Create(spec.clone()) }),
         variable(Kind::MirrorReply, &MirrorReply { mirrors: vec![mirror(spec)] }),
+        variable(
+            Kind::Remote,
+            &RemoteRequest::Restore(RestoreSpec {
+                topic: Some(group()),
+                settings: vec![(group(), group())],
+                ..Default::default()
+            }),
+        ),
+        variable(
+            Kind::RemoteReply,
+            &RemoteReply { notes: vec![group()], check: Some(RemoteCheck::default()), ..Default::default() },
+        ),
         variable(Kind::Operate, &Operate::Set(vec![(group(), None)])),
         variable(
             Kind::OperateReply,
@@ -308,16 +320,15 @@ fn accepts(frame: Frame<'_>) -> bool {
         Kind::OpenedNear => comes_back::<OpenedNear>(frame),
         Kind::Mirror => comes_back::<MirrorRequest>(frame),
         Kind::MirrorReply => comes_back::<MirrorReply>(frame),
+        Kind::Remote => comes_back::<RemoteRequest>(frame),
+        Kind::RemoteReply => comes_back::<RemoteReply>(frame),
         Kind::Operate => comes_back::<Operate>(frame),
         Kind::OperateReply => comes_back::<OperateReply>(frame),
         Kind::Queue => comes_back::<QueueRequest>(frame),
         Kind::QueueReply => comes_back::<QueueReply>(frame),
         Kind::Error => comes_back::<ErrorReply>(frame),
-        Kind::Ping
-        | Kind::PingReply
-        | Kind::Close
-        | Kind::CloseReply
-        | Kind::DeleteTopicReply
+        Kind::Ping | Kind::PingReply | Kind::Close | Kind::CloseReply => comes_back::<()>(frame),
+        Kind::DeleteTopicReply
         | Kind::AlterTopicReply
         | Kind::UnsubscribeReply
         | Kind::JoinReply

@@ -850,3 +850,87 @@ fn a_list_too_long_for_body_words_fills_its_frame() {
     assert!(frame.payload.is_empty());
     assert_eq!(frame.message::<MetadataReply>(), Ok(reply));
 }
+
+#[test]
+fn requests_about_the_object_store_are_laid_out_as_the_page_says() {
+    use RemoteRequest::*;
+    let address =
+        Some(StoreAddress { url: "url".into(), endpoint: "endpoint".into(), region: "region".into() });
+    let [point_ms, keep_ms, copy_rate, fetch_rate] = [1, 2, 3, 4].map(Some);
+    let spec =
+        RemoteSpec { address: address.clone(), point_ms, keep_ms, copy_rate, fetch_rate, is_urgent: true };
+    let (topic, new_name, settings) =
+        (Some("old".into()), Some("new".into()), vec![("key".into(), "value".into())]);
+    let restore = RestoreSpec {
+        from: address,
+        topic,
+        new_name,
+        at_ms: Some(5),
+        is_drill: true,
+        settings,
+        ..Default::default()
+    };
+    let all = [
+        Describe,
+        Set(spec.clone()),
+        Unset,
+        ListPoints(None),
+        MakePoint,
+        Restore(restore),
+        CancelRestore,
+        BeginCheck(true),
+        DescribeCheck,
+    ];
+    let pages = all.map(|request| by_the_page(Kind::Remote, &request, 64));
+    assert!(pages.iter().map(|page| page.u8(page.root)).eq(0..9));
+    let (page, at) = (&pages[1], pages[1].root + 1);
+    assert_eq!([1, 9, 17].map(|field| page.string(at + field)), ["url", "endpoint", "region"]);
+    assert_eq!(([26, 35, 44, 53].map(|field| page.i64(at + field)), page.u8(at + 61)), ([1, 2, 3, 4], 1));
+    let (page, at) = (&pages[5], pages[5].root + 1);
+    assert_eq!(
+        ([26, 35].map(|field| page.string(at + field)), page.i64(at + 44)),
+        (["old", "new"].map(String::from), 5)
+    );
+    assert_eq!(([52, 53, 54].map(|field| page.u8(at + field)), page.pairs(at + 55).len()), ([0, 1, 0], 1));
+}
+
+#[test]
+fn the_reply_about_the_object_store_is_laid_out_as_the_page_says() {
+    let topics =
+        vec![RemoteTopic { name: "orders".into(), remote_bytes: 6, due_ms: 7, ..Default::default() }];
+    let restore =
+        Some(RestoreProgress { point_ms: 8, topics: 9, partitions: 10, obstacles: vec!["obstacle".into()] });
+    let status =
+        RemoteStatus { point_ms: Some(11), exact_point_ms: Some(12), topics, restore, ..Default::default() };
+    let check = Some(RemoteCheck {
+        point_ms: 13,
+        failure: "failure".into(),
+        bytes: 14,
+        fault_count: 15,
+        ..Default::default()
+    });
+    let (points, notes) = (vec![RestorePoint { time_ms: 16, is_exact: true }], vec!["note".into()]);
+    let page = by_the_page(
+        Kind::RemoteReply,
+        &RemoteReply { status, points, notes, waits: Some((17, 18)), check },
+        229,
+    );
+    let (at, first) = (page.root, |at, bytes| page.elements(at, bytes)[0]);
+    let topic = first(at + 89, 46);
+    let numbers = [
+        topic + 14,
+        topic + 38,
+        at + 98,
+        at + 64,
+        at + 73,
+        at + 156,
+        at + 197,
+        at + 213,
+        first(at + 122, 9),
+        at + 139,
+        at + 147,
+    ];
+    assert_eq!(numbers.map(|at| page.i64(at)), [6, 7, 8, 11, 12, 13, 14, 15, 16, 17, 18]);
+    let texts = [topic, first(at + 114, 8), first(at + 130, 8), at + 165];
+    assert_eq!(texts.map(|at| page.string(at)), ["orders", "obstacle", "note", "failure"]);
+}

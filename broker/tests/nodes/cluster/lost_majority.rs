@@ -12,7 +12,7 @@ impl Machines {
         self.run_on(node, looking).await
     }
 
-    fn lose_disk(&self, node: u32) {
+    pub(super) fn lose_disk(&self, node: u32) {
         self.hosts[&node].replace_disk(SimDisk::new(u64::from(node) + 100));
     }
 }

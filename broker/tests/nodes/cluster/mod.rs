@@ -31,6 +31,7 @@ mod proposals;
 mod queues;
 mod racks;
 mod random_sites;
+mod remote;
 mod scale;
 mod security;
 mod sickness;

@@ -11,11 +11,11 @@ use super::*;
 
 const STEPS: usize = 12;
 
-fn seeds() -> u64 {
+pub(super) fn seeds() -> u64 {
     if std::env::var_os("RINGLOG_ALL_STEPS").is_some() { 100 } else { 6 }
 }
 
-fn one_of(count: u32) -> u32 {
+pub(super) fn one_of(count: u32) -> u32 {
     1 + (random_u64() % u64::from(count)) as u32
 }
 
@@ -23,11 +23,11 @@ fn place(node: u32) -> (&'static str, &'static str) {
     TWO_IN_ONE_RACK[node as usize - 1]
 }
 
-async fn a_while() {
+pub(super) async fn a_while() {
     sleep(Duration::from_millis(random_u64() % (6_000 >> (random_u64() % 6)))).await;
 }
 
-async fn cut_off_for_a_while(machines: &Machines, node: u32) {
+pub(super) async fn cut_off_for_a_while(machines: &Machines, node: u32) {
     machines.cut_off(node, true);
     a_while().await;
     machines.cut_off(node, false);

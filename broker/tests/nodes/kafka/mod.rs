@@ -174,7 +174,7 @@ pub(super) fn fetch(min_bytes: i32, from: &[i64]) -> FetchRequest {
 }
 
 /// Asks for the offsets of these times in partition 0.
-fn list_offsets(times: &[i64]) -> ListOffsetsRequest {
+pub(super) fn list_offsets(times: &[i64]) -> ListOffsetsRequest {
     let partition = ListOffsetsPartition::default().with_current_leader_epoch(-1);
     let partitions = times.iter().map(|time| partition.clone().with_timestamp(*time));
     let topic = ListOffsetsTopic::default().with_name(name()).with_partitions(partitions.collect());

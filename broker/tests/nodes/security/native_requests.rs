@@ -213,6 +213,8 @@ fn of_the_cluster() -> Vec<Row> {
         row(Kind::Operate, &[(AlterConfigs, CLUSTER)], Operate::Set(Vec::new())),
         row(Kind::Mirror, DESCRIBE, MirrorRequest { name: String::new(), action: MirrorAction::Describe }),
         row(Kind::Mirror, ALTER, MirrorRequest { name: "old".into(), action: MirrorAction::Pause }),
+        row(Kind::Remote, DESCRIBE, RemoteRequest::Describe),
+        row(Kind::Remote, ALTER, RemoteRequest::ListPoints(None)),
         row(Kind::Upgrade, DESCRIBE, Upgrade { action: UpgradeAction::Describe }),
         row(Kind::Upgrade, ALTER, Upgrade { action: UpgradeAction::Hold }),
         row(Kind::Access, DESCRIBE, AccessRequest::Users),

@@ -1,0 +1,66 @@
+//! The commands, the metrics and the console for an object store in a directory, with real brokers.
+
+use serde_json::Value;
+
+use super::helpers::{Broker, folder, many_lines, patiently, run};
+use super::web::started;
+
+fn refusal(broker: &Broker, code: i32, arguments: &[&str]) -> String {
+    run(&mut broker.ringlog(arguments)).code(code).stderr
+}
+
+#[test]
+fn a_broker_is_drilled_replaced_and_restored_by_the_commands() {
+    let (store, (web, old, _old)) = (folder(), started(2, &[]));
+    let (url, lines) = (format!("file://{}/", store.path().display()), many_lines(5000));
+    old.run(&["remote", "set", &url]);
+    old.run(&[
+        "topic",
+        "create",
+        "t",
+        "--partitions",
+        "1",
+        "--set",
+        "segment.bytes=16k",
+        "--set",
+        "local.retention.ms=1",
+    ]);
+    old.run_with_input(&["produce", "t"], &lines);
+    let first = old.run(&["consume", "t", "--group", "billing", "--count", "40"]).text().to_owned();
+    let status = || serde_json::from_str::<Value>(old.run(&["remote", "status", "--json"]).text()).unwrap();
+    patiently(|_| (status()["topics"][0]["remote_only_offsets"].as_u64() > Some(40)).then_some(()))
+        .expect("it uploads");
+    patiently(|_| run(&mut old.ringlog(&["remote", "point"])).stderr.contains("made an exact").then_some(()))
+        .unwrap();
+    assert!(old.run(&["remote", "check", "--read"]).text().contains("are whole"));
+    assert!(old.run(&["restore", "--list"]).text().contains("Z  exact"));
+    web.until("/metrics", |page| page.text().contains("ringlog_remote_"));
+    web.until("/console/nodes", |page| page.text().contains(url.trim_end_matches('/')));
+
+    old.run(&["restore", "--topic", "t", "--as", "copy", "--at", "now"]);
+    assert_eq!(old.run(&["consume", "copy", "--until-end"]).text(), lines);
+    assert!(
+        refusal(&old, 2, &["restore", "--topic", "t", "--at", "2999-01-01T10:00"]).contains("in the future")
+    );
+    let plain = [
+        "topic",
+        "create",
+        "plain",
+        "--set",
+        "remote.storage.enable=false",
+        "--set",
+        "local.retention.ms=1h",
+    ];
+    assert!(old.run(&plain).stderr.contains("`local.retention.ms` has no effect with"));
+
+    let ((_, drill, _drill), (_, new, _new)) = (started(1, &[]), started(1, &[]));
+    assert!(drill.run(&["restore", "--from", &url, "--drill"]).stderr.contains("the drill has worked"));
+    assert_eq!(drill.run(&["consume", "t", "--until-end"]).text(), lines);
+    new.run(&["restore", "--from", &url, "--now"]);
+    assert_eq!(first + new.run(&["consume", "t", "--group", "billing", "--until-end"]).text(), lines);
+    assert!(refusal(&old, 1, &["remote", "point"]).contains("another cluster was restored"));
+    assert!(
+        run(&mut old.ringlog(&["remote", "status"])).code(1).text().contains("another cluster was restored")
+    );
+    assert!(old.run(&["cluster", "status"]).stderr.contains("another cluster was restored"));
+}
