@@ -122,6 +122,12 @@ impl ReadBatches {
         ReadBatches { next_offset: offset, ..ReadBatches::default() }
     }
 
+    /// Whether it has batches, and compaction has removed all their records.
+    #[inline]
+    pub fn has_only_empty_batches(&self) -> bool {
+        self.bytes > 0 && self.bytes == self.batches.len() * ringlog_protocol::batch::HEADER_BYTES
+    }
+
     /// Adds the next batch.
     pub fn push(&mut self, batch: Bytes, next_offset: i64) {
         self.bytes += batch.len();

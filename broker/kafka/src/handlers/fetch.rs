@@ -152,6 +152,9 @@ fn read_here(client: &Client, fetching: Fetching) -> Option<Outcome> {
         let left = fetching.most.saturating_sub(gathered.bytes);
         let end = if left == 0 { wanted.offset } else { partition.readable_end(fetching.is_committed) };
         try_read_into(&partition, &mut gathered.read, wanted.offset..end, wanted.most.min(left))?;
+        if gathered.read.has_only_empty_batches() && gathered.read.next_offset < end {
+            return None;
+        }
         let mut found = Found::of(&partition, (wanted.offset, &gathered.read), fetching.is_committed);
         found.place = Some((owner, *id));
         gathered.add(found, fetching.most);
@@ -317,7 +320,7 @@ async fn read_one(shard: &Shard, read: Read, left: usize) -> Result<(Found, Read
     // The other partitions of the fetch do not wait for the object store.
     let result = match partition.is_remote(offset) && !mutant("fetch-waits-for-store") {
         true => try_read_remote(shard, &partition, wanted),
-        false => Some(ops::read::read(shard, &partition, wanted, is_committed).await),
+        false => Some(read_a_record(shard, &partition, wanted, is_committed).await),
     };
     let Some(result) = result else {
         let (mut found, none) = nothing();
@@ -334,6 +337,26 @@ async fn read_one(shard: &Shard, read: Read, left: usize) -> Result<(Found, Read
         }
         Err(error) => Err(for_readers(&error)),
     }
+}
+
+/// Reads on after batches that compaction has emptied. librdkafka takes a reply without a record for a sign
+/// of a record that is too large, and reports an error after ten of them.
+async fn read_a_record(
+    shard: &Shard,
+    partition: &AllowedPartition<to::Consume>,
+    (offset, most): (i64, usize),
+    is_committed: bool,
+) -> Result<ReadBatches, ReadFailure> {
+    let mut found = ops::read::read(shard, partition, (offset, most), is_committed).await?;
+    while found.has_only_empty_batches() && found.bytes < most && !partition.is_remote(found.next_offset) {
+        match ops::read::read(shard, partition, (found.next_offset, most - found.bytes), is_committed).await {
+            Ok(more) if more.bytes > 0 && found.bytes + more.bytes <= most => {
+                more.batches.into_iter().for_each(|batch| found.push(batch, more.next_offset));
+            }
+            _ => break,
+        }
+    }
+    Ok(found)
 }
 
 /// Waits until the watch of one core has ended.

@@ -50,3 +50,28 @@ fn a_deleted_key_does_not_come_back_with_a_replica() {
 fn compaction_that_forgets_a_replica_is_found() {
     assert!(finds("compaction-forgets-replica", delete_a_key_while_a_replica_is_away));
 }
+
+#[test]
+fn a_fetch_of_kafka_reads_on_after_emptied_batches() {
+    run(1, &[], async |machines| {
+        machines.begin_in_sync().await;
+        let client = machines.client().await;
+        let settings =
+            [("cleanup.policy", "compact"), ("segment.bytes", "16384"), ("min.cleanable.dirty.ratio", "0.1")];
+        let settings = settings.map(|(key, value)| (key.to_owned(), Some(value.to_owned())));
+        client.admin().alter_topic("orders", settings).await.unwrap();
+        let producer = client.producer("orders").build().await.unwrap();
+        for _ in 0..60 {
+            producer.send(Record::new(vec![0; 9000]).key("one")).await.unwrap().await.unwrap();
+        }
+        sleep(Duration::from_secs(60)).await;
+        let leader = client.admin().cluster(Some("orders")).await.unwrap().partitions[0].leader;
+        let mut kafka = crate::kafka::KafkaClient::connect_to(kafka_address(leader)).await.unwrap();
+        // The second time, the batches are in memory.
+        for _ in 0..2 {
+            let found = kafka.fetch_one(&crate::kafka::fetch(1, &[0])).await.records.unwrap();
+            let counts = Vec::from_iter(split_batches(&found).map(|batch| batch.unwrap().0.record_count));
+            assert!(counts[0] == 0 && counts.contains(&1), "{counts:?}");
+        }
+    });
+}
