@@ -427,7 +427,7 @@ impl Shard {
                         partition.set_config(config);
                         if was_restoring {
                             // Its queues and its schedule have waited.
-                            self.note_log(&partition);
+                            self.changed_queues.add((id.records(), None));
                         }
                     }
                 }
