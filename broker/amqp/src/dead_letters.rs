@@ -10,7 +10,9 @@ use std::pin::pin;
 use std::rc::Rc;
 
 use futures_util::future::select;
+use ringlog_broker_base::metadata::remote_config::{EARLIER_IDS, earlier_ids};
 use ringlog_broker_engine::ops::entries::{self, catch_up};
+use ringlog_broker_engine::ops::owners::named;
 use ringlog_broker_gateway::limits::{CHORES_EVERY, RETRY_AFTER};
 use ringlog_broker_gateway::routing::entries::Queue;
 use ringlog_broker_gateway::routing::headers::{EXPIRATION, number};
@@ -18,7 +20,7 @@ use ringlog_broker_gateway::sending::Sending;
 use ringlog_broker_gateway::state::Gateway;
 use ringlog_client::steered::{self, Role, Steered, Steering};
 use ringlog_client::{ConsumedRecord, Job};
-use ringlog_protocol::headers::{DEAD_MESSAGE, DEAD_TOPIC_ID, EXPIRED, LAST_DELIVERY, TOO_MANY};
+use ringlog_protocol::headers::{DEAD_MESSAGE, DEAD_TOPIC, DEAD_TOPIC_ID, EXPIRED, LAST_DELIVERY, TOO_MANY};
 use ringlog_protocol::internal_topics::AMQP_DEAD_TOPIC;
 use ringlog_protocol::messages::JobOutcome;
 use ringlog_reactor::{sleep, timeout, wall_clock_ms};
@@ -73,6 +75,17 @@ async fn settle(sending: &Sending<Job>) {
     }
 }
 
+/// The present id of the topic in which a message has died. A restore of the cluster changes the ids.
+fn topic_of(gateway: &Gateway, letter: &ConsumedRecord) -> Option<u64> {
+    let id = number(letter.header(DEAD_TOPIC_ID))?;
+    let present =
+        letter.header(DEAD_TOPIC).and_then(|name| named(&gateway.shard, str::from_utf8(name).ok()?));
+    let restored = present.filter(|topic| {
+        topic.config.get(EARLIER_IDS).is_some_and(|all| earlier_ids(all).any(|one| one == id))
+    });
+    Some(restored.map_or(id, |topic| topic.id))
+}
+
 async fn route(sending: &Sending<Job>, mut letter: ConsumedRecord) {
     let gateway = sending.gateway();
     let reason = match letter.header(DEAD_MESSAGE).and_then(|words| str::from_utf8(words).ok()) {
@@ -81,7 +94,7 @@ async fn route(sending: &Sending<Job>, mut letter: ConsumedRecord) {
         Some(LAST_DELIVERY) => "delivery_limit",
         _ => REJECTED,
     };
-    let Some(topic) = number(letter.header(DEAD_TOPIC_ID)) else { return };
+    let Some(topic) = topic_of(gateway, &letter) else { return };
     letter.headers.retain(|header| !header.name.starts_with("__dlq."));
     for is_last_try in [false, true] {
         let source = gateway.catalog().queue_on(topic).cloned();

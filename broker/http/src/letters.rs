@@ -12,8 +12,10 @@ use axum::http::StatusCode;
 use futures_util::future::{BoxFuture, Either, select};
 use ringlog_broker_base::limits::MAX_REDRIVE_COPIES;
 use ringlog_broker_base::metadata::group_config::DEAD_LETTER_TOPIC;
+use ringlog_broker_base::metadata::remote_config::{EARLIER_IDS, earlier_ids};
 use ringlog_client::{
     AdminError, Client, ConsumedRecord, Consumer, ErrorCode, MultiSendError, OffsetReset, Position, Record,
+    TopicInfo,
 };
 use ringlog_protocol::headers::{
     DEAD_DELIVERIES, DEAD_GROUP, DEAD_MESSAGE, DEAD_OFFSET, DEAD_PARTITION, DEAD_TOPIC, DEAD_TOPIC_ID,
@@ -128,8 +130,8 @@ pub struct Letters<'a> {
     read: std::vec::IntoIter<ConsumedRecord>,
     /// By partition: the offset after the last letter that is decided, if that is not stored yet.
     decided: BTreeMap<u32, i64>,
-    /// The present ids of the topics that letters have named.
-    topic_ids: BTreeMap<String, Option<String>>,
+    /// The ids of the present topics that letters have named, also those from before a restore.
+    topic_ids: BTreeMap<String, Vec<String>>,
 }
 
 impl<'a> Letters<'a> {
@@ -209,15 +211,23 @@ impl<'a> Letters<'a> {
 
     async fn is_orphan(&mut self, letter: &Letter) -> Result<bool, AdminError> {
         if !self.topic_ids.contains_key(&letter.topic) {
-            let id = match self.client.admin().topic(&letter.topic).await {
-                Err(error) if lacks_topic(&error) => None,
-                found => Some(found?.id.to_string()),
-            };
-            self.topic_ids.insert(letter.topic.clone(), id);
+            let mut ids = Vec::new();
+            match self.client.admin().topic(&letter.topic).await {
+                Err(error) if lacks_topic(&error) => {}
+                found => {
+                    let TopicInfo { id, config, .. } = found?;
+                    let earlier = config
+                        .iter()
+                        .filter(|(key, _)| key == EARLIER_IDS)
+                        .flat_map(|(_, value)| earlier_ids(value));
+                    ids.extend([id].into_iter().chain(earlier).map(|id| id.to_string()));
+                }
+            }
+            self.topic_ids.insert(letter.topic.clone(), ids);
         }
         let is_other =
             |id: &String| letter.copy.header(DEAD_TOPIC_ID).is_some_and(|own| own != id.as_bytes());
-        Ok(self.topic_ids[&letter.topic].as_ref().is_none_or(is_other))
+        Ok(self.topic_ids[&letter.topic].iter().all(is_other))
     }
 
     /// Checks that decisions can be stored. Call it before [`Letters::decide`].

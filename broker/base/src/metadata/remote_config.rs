@@ -18,6 +18,9 @@ pub const LOCAL_MS: &str = "local.retention.ms";
 pub const LOCAL_BYTES: &str = "local.retention.bytes";
 /// The id that a topic had at its restore point, until it is restored. Only the broker sets it.
 pub const RESTORED_FROM: &str = "remote.restored.from";
+/// The ids that a topic had in the clusters that its cluster was restored from, newest first, with commas
+/// between them. Dead letters name their topic by its id. Only the broker sets it.
+pub const EARLIER_IDS: &str = "remote.earlier.ids";
 
 /// With Kafka's defaults. Earlier versions have kept them as they were given.
 pub(super) const KEPT: [(&str, &str); 5] = [
@@ -33,6 +36,11 @@ type Settings = BTreeMap<String, String>;
 /// Whether a setting has an effect only with an object store.
 pub fn is_of_store(key: &str) -> bool {
     KEPT.iter().any(|(known, _)| *known == key)
+}
+
+/// The ids in the value of [`EARLIER_IDS`].
+pub fn earlier_ids(value: &str) -> impl Iterator<Item = u64> + '_ {
+    value.split(',').filter_map(|id| id.parse().ok())
 }
 
 /// Whether a setting has this value, in any case of letters.

@@ -10,7 +10,7 @@ use ringlog_replication::levels::{self, Level};
 use ringlog_storage::limits::{MAX_SEGMENT_BYTES, MIN_SEGMENT_BYTES};
 use ringlog_storage::{CompactionRules, PartitionConfig, TimestampType, TopicAck};
 
-use super::remote_config::{self, RESTORED_FROM};
+use super::remote_config::{self, EARLIER_IDS, RESTORED_FROM};
 use crate::limits::MAX_REPLICAS;
 
 /// Kafka's default: seven days.
@@ -219,13 +219,13 @@ pub fn is_of_mirror(key: &str) -> bool {
 
 /// Whether a mirror, a gateway or a restore sets this, and no user.
 pub fn is_set_by_broker(key: &str) -> bool {
-    is_of_mirror(key) || [QUEUE_NAME, RESTORED_FROM].contains(&key)
+    is_of_mirror(key) || [QUEUE_NAME, RESTORED_FROM, EARLIER_IDS].contains(&key)
 }
 
 /// The feature level that a cluster needs for these settings, and one that needs it. `None`: any level.
 pub fn needed_level(settings: &BTreeMap<String, String>) -> Option<(Level, &'static str)> {
     let later: [(Level, &[&str]); _] = [
-        (levels::REMOTE, &[RESTORED_FROM]),
+        (levels::REMOTE, &[RESTORED_FROM, EARLIER_IDS]),
         (levels::GATEWAYS, &[QUEUE_NAME]),
         (levels::SITES, &[MIN_IN_SYNC_RACKS, LEADER_RACKS, MIRROR_NAME, MIRROR_SOURCE]),
         (levels::SCHEMA_IDS, &[KEY_IDS, VALUE_IDS, KEY_SUBJECT, VALUE_SUBJECT, CONTEXT]),
@@ -351,7 +351,7 @@ pub fn describe_settings(settings: &BTreeMap<String, String>) -> Vec<Described> 
     all
 }
 
-const SETTINGS: [Setting; 24] = [
+const SETTINGS: [Setting; 25] = [
     Setting {
         key: "ack",
         help: "disk or memory: a record can be read after it is there (default: disk)",
@@ -447,6 +447,7 @@ const SETTINGS: [Setting; 24] = [
         },
         show: |_| String::new(),
     },
+    Setting { key: EARLIER_IDS, help: "any text", apply: |_, _| true, show: |_| String::new() },
     Setting { key: QUEUE_NAME, help: "any text", apply: |_, _| true, show: |_| String::new() },
     Setting { key: MIRROR_SOURCE, help: "any text", apply: |_, _| true, show: |_| String::new() },
     Setting {

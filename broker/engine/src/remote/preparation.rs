@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ringlog_broker_base::metadata::group::{Group, Logs, QueueEntry, QueueStart};
-use ringlog_broker_base::metadata::remote_config::RESTORED_FROM;
+use ringlog_broker_base::metadata::remote_config::{EARLIER_IDS, RESTORED_FROM, earlier_ids};
 use ringlog_broker_base::metadata::topic::{Alteration, NewTopic, Topic};
 use ringlog_broker_base::metadata::topic_config::{MIN_IN_SYNC, QUEUE_NAME, REPLICAS, is_of_mirror};
 use ringlog_broker_cluster::control::controller::TopicError;
@@ -31,6 +31,8 @@ use crate::shard::state::Shard;
 
 /// So many topics, or entries, are changed together.
 const AT_ONCE: usize = 500;
+/// A topic knows its ids in so many earlier clusters.
+const MOST_EARLIER_IDS: usize = 8;
 
 /// The topics that are being restored, by the ids that they had at the point.
 pub fn unfinished(shard: &Shard) -> BTreeMap<u64, Arc<Topic>> {
@@ -49,6 +51,12 @@ pub fn new_topics(shard: &Shard, restore: &Restore, point: &Point) -> Vec<NewTop
         let mut new =
             NewTopic { name, partitions: old.partitions, config: old.config.clone(), nodes: Vec::new() };
         new.config.retain(|key, _| !is_of_mirror(key) && (key != QUEUE_NAME || restore.topic.is_none()));
+        // Beside a single topic, dead letters may name offsets after the point, which other records get.
+        let earlier = new.config.remove(EARLIER_IDS).unwrap_or_default();
+        if restore.topic.is_none() {
+            let ids = [old.id].into_iter().chain(earlier_ids(&earlier)).take(MOST_EARLIER_IDS);
+            new.config.insert(EARLIER_IDS.to_owned(), Vec::from_iter(ids.map(|id| id.to_string())).join(","));
+        }
         if !fits(shard, &new) {
             // The new cluster has fewer nodes, or other racks.
             new.config.retain(|key, _| {
