@@ -56,6 +56,7 @@ impl JournalWriter {
 /// Finds the blocks that some logs need for a point, in the order of their offsets.
 pub struct JournalWalk<'a> {
     objects: &'a Objects,
+    folder: String,
     /// The journals that are left, the last one first.
     journals: Vec<Object>,
     /// For each log: its writer, the next offset that it needs, and its end.
@@ -72,12 +73,9 @@ impl<'a> JournalWalk<'a> {
         logs: impl Iterator<Item = (PartitionId, &'r LogRow)>,
     ) -> Result<JournalWalk<'a>, Error> {
         let logs = Vec::from_iter(logs.filter(|(_, row)| row.part.end < row.end));
+        let folder = names::journals(point.home);
         let mut journals = match logs.iter().map(|(_, row)| row.first_point).min() {
-            Some(first) => {
-                objects
-                    .list_all(&names::journals(point.home), &names::before_journals(point.home, first))
-                    .await?
-            }
+            Some(first) => objects.list_all(&folder, &names::before_journals(point.home, first)).await?,
             None => Vec::new(),
         };
         journals.retain(
@@ -85,7 +83,7 @@ impl<'a> JournalWalk<'a> {
         );
         journals.reverse();
         let wanted = logs.into_iter().map(|(id, row)| (id, (row.writer, row.part.end, row.end))).collect();
-        Ok(JournalWalk { objects, journals, wanted, damaged: Vec::new() })
+        Ok(JournalWalk { objects, folder, journals, wanted, damaged: Vec::new() })
     }
 
     /// The next journal, and its wanted blocks in groups for one request each.
@@ -131,7 +129,7 @@ impl<'a> JournalWalk<'a> {
     /// After the last journal: the logs whose blocks were not all found.
     pub fn missing(&self) -> impl Iterator<Item = (PartitionId, Error)> + '_ {
         let error = |next: &i64, end: &i64| {
-            Error::Missing(format!("the journal with the offsets {next} to {}", end - 1))
+            Error::Missing(format!("the journal with the offsets {next} to {} in {}/", end - 1, self.folder))
         };
         self.wanted.iter().map(move |(id, (_, next, end))| (*id, error(next, end)))
     }

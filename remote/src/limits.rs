@@ -17,6 +17,8 @@ pub const MAX_CACHED_BYTES: usize = 64 << 20;
 pub const CACHED_IDLE: Duration = Duration::from_secs(5);
 /// Further readers get the error of a read for this long. Then the store is asked again.
 pub const FAILURE_KEPT: Duration = Duration::from_secs(1);
+/// An object that a consumer could not read counts as a problem for this long.
+pub const FAULT_SHOWN: Duration = Duration::from_secs(15 * 60);
 /// The most footers, and the most listings, that a shard keeps.
 pub const MAX_CACHED_INDEXES: usize = 1024;
 /// The names in a listing that looks for one segment.
@@ -31,6 +33,8 @@ pub const CALL_WITHIN: Duration = Duration::from_secs(15);
 pub const SLOWEST_BYTES_A_SECOND: u64 = 256 << 10;
 /// The most bytes of a restore point after decompression.
 pub const MAX_POINT_BYTES: u64 = 1 << 30;
+/// The search for a topic that few points have reads at most so many bytes of points, and so many at once.
+pub const POINTS_SEARCHED: (u64, usize) = (32 << 20, 16);
 /// The most threads of a broker that wait for the store.
 pub const MAX_THREADS: usize = 128;
 /// The file with the keys is read again after this time.

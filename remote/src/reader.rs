@@ -25,7 +25,8 @@ use ringlog_storage::{
 
 use crate::bucket::Error;
 use crate::limits::{
-    BLOCK_BYTES, CACHED_IDLE, FAILURE_KEPT, MAX_CACHED_BYTES, MAX_CACHED_INDEXES, MAX_RANGE_BYTES, NEAR_NAMES,
+    BLOCK_BYTES, CACHED_IDLE, FAILURE_KEPT, FAULT_SHOWN, MAX_CACHED_BYTES, MAX_CACHED_INDEXES,
+    MAX_RANGE_BYTES, NEAR_NAMES,
 };
 use crate::names::{Folder, Listed, SegmentName};
 use crate::objects::Objects;
@@ -47,6 +48,8 @@ struct Cache {
     readers: RefCell<BTreeMap<PartitionId, Instant>>,
     listings: RefCell<BTreeMap<Folder, Rc<Vec<Listed<SegmentName>>>>>,
     footers: RefCell<BTreeMap<String, Rc<Footer>>>,
+    /// The last object that was missing or damaged, and when.
+    fault: RefCell<Option<(Error, Instant)>>,
 }
 
 /// One range of a segment that is being read, or was.
@@ -190,6 +193,9 @@ impl Cache {
                 cache.upgrade().ok_or_else(|| Error::Unavailable("it has another address now".to_owned()))?;
             let run = cache.fetch(span, bytes, is_restored, &known_end).await;
             cache.loads.borrow().get(&(id, offset)).inspect(|load| load.used_at.set(now()));
+            if let Err(error @ (Error::Missing(_) | Error::Damaged(..))) = &run {
+                cache.fault.replace(Some((error.clone(), now())));
+            }
             run.map(Rc::new)
         };
         let result = fetch.boxed_local().shared();
@@ -316,8 +322,13 @@ fn for_reader(offset: i64, error: Error) -> ReadError {
 impl Reader {
     /// A reader with an empty cache.
     pub fn new(objects: &Rc<Objects>) -> Reader {
-        let (loads, readers, listings, footers) = Default::default();
-        Reader(Rc::new(Cache { objects: Rc::clone(objects), loads, readers, listings, footers }))
+        let (loads, readers, listings, footers, fault) = Default::default();
+        Reader(Rc::new(Cache { objects: Rc::clone(objects), loads, readers, listings, footers, fault }))
+    }
+
+    /// What a consumer has lately found missing or damaged.
+    pub fn fault(&self) -> Option<Error> {
+        self.0.fault.borrow().clone().filter(|(_, at)| at.elapsed() < FAULT_SHOWN).map(|(error, _)| error)
     }
 
     /// Frees the batches that no reader has wanted for a while.

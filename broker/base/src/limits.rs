@@ -776,3 +776,7 @@ pub const BACKLOGS_WITHIN: Duration = Duration::from_secs(5);
 
 /// Before a node stops, the clients of its gateways have so long to store their sessions and leave.
 pub const SENT_AWAY_WITHIN: Duration = Duration::from_secs(3);
+
+/// After a deletion of records, the answer waits so long for the new start to reach the followers. They do
+/// not confirm it.
+pub const START_SENT_WITHIN: Duration = Duration::from_millis(20);

@@ -9,6 +9,13 @@ fn refusal(broker: &Broker, code: i32, arguments: &[&str]) -> String {
     run(&mut broker.ringlog(arguments)).code(code).stderr
 }
 
+fn make_point(broker: &Broker) {
+    patiently(|_| {
+        run(&mut broker.ringlog(&["remote", "point"])).stderr.contains("made an exact").then_some(())
+    })
+    .expect("an exact point");
+}
+
 #[test]
 fn a_broker_is_drilled_replaced_and_restored_by_the_commands() {
     let (store, (web, old, _old)) = (folder(), started(2, &[]));
@@ -30,8 +37,7 @@ fn a_broker_is_drilled_replaced_and_restored_by_the_commands() {
     let status = || serde_json::from_str::<Value>(old.run(&["remote", "status", "--json"]).text()).unwrap();
     patiently(|_| (status()["topics"][0]["remote_only_offsets"].as_u64() > Some(40)).then_some(()))
         .expect("it uploads");
-    patiently(|_| run(&mut old.ringlog(&["remote", "point"])).stderr.contains("made an exact").then_some(()))
-        .unwrap();
+    make_point(&old);
     assert!(old.run(&["remote", "check", "--read"]).text().contains("are whole"));
     assert!(old.run(&["restore", "--list"]).text().contains("Z  exact"));
     web.until("/metrics", |page| page.text().contains("ringlog_remote_"));
@@ -63,4 +69,27 @@ fn a_broker_is_drilled_replaced_and_restored_by_the_commands() {
         run(&mut old.ringlog(&["remote", "status"])).code(1).text().contains("another cluster was restored")
     );
     assert!(old.run(&["cluster", "status"]).stderr.contains("another cluster was restored"));
+}
+
+#[test]
+fn queues_go_on_after_a_restore_without_a_worker_and_their_dead_letters_are_redriven() {
+    let (store, (_, old, _old), (_, new, _new)) = (folder(), started(1, &[]), started(1, &[]));
+    let url = store.path().to_str().unwrap();
+    let work = ["consume", "jobs", "--queue", "mails", "--until-end"];
+    old.run(&["remote", "set", url]);
+    ["jobs", "dead"].into_iter().for_each(|topic| old.create_topic(topic, 1));
+    old.run_with_input(&["produce", "jobs"], "fails\n");
+    old.run(&["group", "alter", "mails", "--set", "errors.deadletterqueue.topic.name=dead"]);
+    old.run(&[&work[..], &["--run", "false"]].concat());
+    old.run(&["consume", "dead", "--from", "begin", "--count", "1"]);
+    make_point(&old);
+    new.run(&["restore", "--from", url, "--now"]);
+    make_point(&new);
+    new.run(&["queue", "redrive", "mails"]);
+    assert_eq!(new.run(&work).text(), "fails\n");
+
+    new.run(&["topic", "delete", "jobs"]);
+    new.create_topic("jobs", 1);
+    make_point(&new);
+    assert!(new.run(&["restore", "--topic", "jobs", "--as", "old"]).stderr.contains("had its name before"));
 }

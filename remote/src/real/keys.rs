@@ -30,6 +30,9 @@ impl Keys {
             Err(error) => return Err(format!("{} cannot be read: {error}", file.display())),
         };
         Keys::parse(&text).ok_or_else(|| {
+            if file.exists() {
+                return format!("{} has no keys for S3; it needs the lines `aws_access_key_id = …` and `aws_secret_access_key = …` in UTF-8, in its only profile or in [default]", file.display());
+            }
             format!(
                 "this broker has no keys for S3; put aws_access_key_id and aws_secret_access_key into {} (--remote-credentials)",
                 file.display()
@@ -49,7 +52,7 @@ impl Keys {
                 let key = key.trim_start_matches("export ").trim().to_lowercase();
                 values.insert(
                     key.trim_start_matches("aws_").to_owned(),
-                    value.trim().trim_matches(['"', '\'']),
+                    value.split(" #").next().unwrap_or(value).trim().trim_matches(['"', '\'']),
                 );
             }
         }
@@ -72,7 +75,7 @@ mod tests {
         for text in [
             "\u{feff}[prod]\r\naws_access_key_id = a\r\naws_secret_access_key = b=\r\n",
             "export AWS_ACCESS_KEY_ID=\"a\"\n# old\nexport AWS_SECRET_ACCESS_KEY='b='",
-            "[default]\naws_access_key_id=a\naws_secret_access_key=b=\n[other]\naws_access_key_id=c",
+            "[default]\naws_access_key_id=a # prod\naws_secret_access_key=b=\n[other]\naws_access_key_id=c",
         ] {
             assert_eq!(Keys::parse(text).unwrap().pair, Some(("a".into(), "b=".into())), "{text}");
         }

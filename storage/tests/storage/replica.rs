@@ -13,7 +13,8 @@ use ringlog_reactor::sim::{SimDisk, Simulation};
 use ringlog_reactor::{fs, timeout};
 use ringlog_storage::format::envelope::ENVELOPE_BYTES;
 use ringlog_storage::{
-    AppendError, Appended, CutError, EpochStart, Partition, ReadError, Role, StaleEpoch, Store,
+    AppendError, Appended, Branch, CutError, EpochStart, Partition, ReadError, RemotePart, Role, StaleEpoch,
+    Store,
 };
 
 const EPOCH: i32 = 7;
@@ -335,4 +336,24 @@ fn a_cut_log_forgets_the_producers_batches_that_it_loses() {
         let (_started, store, partition) = start(&mut broker).await;
         check(&store, &partition, &sent);
     });
+}
+
+#[test]
+fn a_follower_keeps_what_it_has_removed_when_a_leader_knows_fewer_uploads() {
+    let (simulation, mut broker) = (Simulation::new(1), replicated());
+    Rc::make_mut(&mut broker.specs[0].config).is_copied = true;
+    simulation.run(async {
+        fs::create_dir_all("/data/topics/orders@7").await.expect("a folder");
+        let (started, store, partition) = start(&mut broker).await;
+        let up_to = |end| RemotePart {
+            end,
+            ..RemotePart::new(Branch { home: 1, topic: 7, epoch: 0, copied_ms: 0, base: 0 })
+        };
+        partition.follow_remote_part(up_to(20));
+        store.reset(&partition, 10).await.expect("it is reset");
+        partition.follow_remote_part(up_to(5));
+        assert_eq!((partition.start_offset(), partition.remote_part().map(|part| part.end)), (0, Some(10)));
+        drop(started);
+    });
+    assert!(simulation.reached().contains_key("follower keeps its remote part"));
 }

@@ -32,8 +32,8 @@ pub(super) fn send(session: &Session, log: &Partition, is_first: bool) {
 }
 
 impl Replicas {
-    /// The remote part of a log that this node leads has changed.
-    pub fn announce_remote_part(&self, log: &Partition) {
+    /// The start or the remote part of a log that this node leads has changed.
+    pub fn announce(&self, log: &Partition) {
         if let Some(replica) = self.replica(log.id())
             && let Role::Leads(leads) = &*replica.role.borrow()
         {

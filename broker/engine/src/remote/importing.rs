@@ -334,7 +334,7 @@ impl Log<'_> {
                 }));
             }
             log.learn_producers(&self.row.producers.0);
-            shard.replicas().inspect(|replicas| replicas.announce_remote_part(log));
+            shard.replicas().inspect(|replicas| replicas.announce(log));
         }
     }
 

@@ -40,6 +40,7 @@ pub struct Remote {
 pub(super) enum Work {
     Upload,
     Retention,
+    Read,
     Point,
     Collection,
     Preparation,
@@ -169,6 +170,7 @@ impl Remote {
         let what = match work {
             Work::Upload => "segments are not uploaded",
             Work::Retention => "retention cannot list the segments",
+            Work::Read => "consumers cannot read an object, see `ringlog remote check`",
             Work::Point => "there is no new restore point",
             Work::Collection => "old objects are not deleted",
             Work::Preparation | Work::Import => "the restore does not go on",
@@ -312,7 +314,7 @@ impl Link {
 
     /// Sends a changed remote part to the followers.
     pub fn announce(&self, log: &Partition) {
-        self.shard.replicas().inspect(|replicas| replicas.announce_remote_part(log));
+        self.shard.replicas().inspect(|replicas| replicas.announce(log));
     }
 
     /// The state of a log that this node leads.

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use futures_util::stream::iter;
+use futures_util::{StreamExt, TryStreamExt};
 use ringlog_broker_base::metadata::remote_config::{RESTORED_FROM, check_limits};
 use ringlog_broker_base::metadata::topic::NewTopic;
 use ringlog_broker_base::metadata::topic_config::{REPLICAS, is_set_by_broker, partition_config};
@@ -12,6 +14,7 @@ use ringlog_broker_cluster::inside::Inside;
 use ringlog_protocol::messages::{RemoteReply, RestorePoint, RestoreSpec, StoreAddress};
 use ringlog_reactor::wall_clock_ms;
 use ringlog_remote::bucket::Error;
+use ringlog_remote::limits::POINTS_SEARCHED;
 use ringlog_remote::names::{Listed, PointName};
 use ringlog_remote::objects::Objects;
 use ringlog_remote::point::{Point, Topic};
@@ -23,6 +26,9 @@ use super::registry::Remote;
 use super::stores::{about, address_of, check_nodes, failed, move_in, read_only, refused, wait_for_silence};
 use crate::ops::owners::named;
 use crate::shard::state::Shard;
+
+/// A restore passes over so many partial points without being asked to.
+const MOST_PASSED_POINTS: usize = 5;
 
 /// A store, and the points in it that can be restored.
 pub struct Source {
@@ -62,6 +68,10 @@ impl Source {
         let allowed =
             Vec::from_iter(early.iter().copied().filter(|point| point.name.is_exact || spec.takes_partial));
         let mut names = BTreeSet::new();
+        let has_topic = |point: &Point| {
+            names.extend(point.topics.iter().map(|one| one.name.clone()));
+            spec.topic.as_ref().is_none_or(|name| point.topics.iter().any(|one| one.name == *name))
+        };
         let why = match (self.points.first(), early.is_empty(), allowed.is_empty()) {
             (None, ..) => format!("{address} has no restore point; check the address, and its prefix"),
             (Some(oldest), true, _) => format!(
@@ -72,23 +82,78 @@ impl Source {
             (_, _, true) => {
                 "no restore point of that time is exact; --partial takes one that is not".to_owned()
             }
-            _ => match self.newest_with(&allowed, spec.topic.as_deref(), &mut names).await {
+            // The restore cannot be undone, and the exact point may be days old.
+            _ if spec.at_ms.is_none()
+                && !spec.takes_partial
+                && early.iter().rev().take_while(|one| !one.name.is_exact).count() > MOST_PASSED_POINTS =>
+            {
+                format!(
+                    "the newest exact point is from {0}, and those up to {1} are partial; `--at {0}` takes the exact one, and --partial the newest",
+                    time(allowed[allowed.len() - 1].name.time_ms),
+                    time(early[early.len() - 1].name.time_ms)
+                )
+            }
+            _ => match self.search(&allowed, has_topic).await {
                 Ok(Some(found)) => return Ok(found),
-                Ok(None) => not_found(spec, &names),
-                Err(error @ Error::Damaged(..)) => format!("{error}; --at takes an earlier point"),
+                Ok(None) => not_found(spec, &names, allowed.len() < early.len()),
+                Err(error @ Error::Damaged(..)) => {
+                    format!("{error}; --at takes an earlier point, and --list has their times")
+                }
                 Err(error) => format!("{address}: {error}"),
             },
         };
         Err(refused(why))
     }
 
+    /// A note, if the operator may mean an earlier topic with the name of the present one.
+    async fn predecessor(&self, shard: &Shard, spec: &RestoreSpec, chosen: &Point) -> Option<String> {
+        let present = named(shard, spec.topic.as_ref().filter(|_| spec.at_ms.is_none())?)?;
+        chosen.topics.iter().find(|one| one.id == present.id)?;
+        let has_other =
+            |point: &Point| point.topics.iter().any(|one| one.name == present.name && one.id != present.id);
+        let home = Definition::in_use(shard).map(|own| own.home);
+        let exact = Vec::from_iter(
+            self.points.iter().filter(|point| point.name.is_exact && Some(point.name.home) == home),
+        );
+        let (found, _) = self.newest_with(&exact, has_other).await.ok()??;
+        Some(format!(
+            "this is the present topic; `--at {}` takes the one that had its name before",
+            time(found.name.time_ms)
+        ))
+    }
+
+    /// As [`Source::newest_with`]. If that finds nothing, the points between its steps are read too.
+    async fn search(
+        &self,
+        points: &[&Listed<PointName>],
+        mut has_topic: impl FnMut(&Point) -> bool,
+    ) -> Result<Option<(Listed<PointName>, Point)>, Error> {
+        if let Some(found) = self.newest_with(points, &mut has_topic).await? {
+            return Ok(Some(found));
+        }
+        let (mut left, at_once) = POINTS_SEARCHED;
+        let within_limit = points
+            .iter()
+            .rev()
+            .take_while(|one| left.checked_sub(one.bytes).map(|rest| left = rest).is_some());
+        let read = async |listed: &&Listed<PointName>| {
+            Ok(((*listed).clone(), Point::read(&self.objects, listed).await?))
+        };
+        let mut all = iter(within_limit).map(read).buffered(at_once);
+        while let Some(found) = all.try_next().await? {
+            if has_topic(&found.1) {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
+    }
+
     /// The newest of these points that has a topic. A deleted one is searched for in growing steps, and then
-    /// by bisection, so that few points are read. `names` gets the topics of those.
+    /// by bisection, so that few points are read.
     async fn newest_with(
         &self,
         points: &[&Listed<PointName>],
-        topic: Option<&str>,
-        names: &mut BTreeSet<String>,
+        mut has_topic: impl FnMut(&Point) -> bool,
     ) -> Result<Option<(Listed<PointName>, Point)>, Error> {
         let (mut found, mut lacks_from, mut step) = (None, points.len(), 0.5_f64);
         loop {
@@ -98,8 +163,7 @@ impl Source {
                 _ => return Ok(found.map(|(at, point): (usize, Point)| (points[at].clone(), point))),
             };
             let point = Point::read(&self.objects, points[at]).await?;
-            names.extend(point.topics.iter().map(|one| one.name.clone()));
-            match topic.is_none_or(|name| point.topics.iter().any(|one| one.name == name)) {
+            match has_topic(&point) {
                 true => found = Some((at, point)),
                 false => (lacks_from, step) = (at, step * 1.3),
             }
@@ -108,7 +172,7 @@ impl Source {
 }
 
 /// Says that no point has a topic, and which of `names` may be meant.
-fn not_found(spec: &RestoreSpec, names: &BTreeSet<String>) -> String {
+fn not_found(spec: &RestoreSpec, names: &BTreeSet<String>, has_partial: bool) -> String {
     let topic = spec.topic.as_deref().unwrap_or_default();
     let is_similar = |name: &&String| {
         let (name, topic) = (name.to_lowercase(), topic.to_lowercase());
@@ -120,7 +184,11 @@ fn not_found(spec: &RestoreSpec, names: &BTreeSet<String>) -> String {
         Some(at) => format!(" up to {}; it may have been created later", time(at)),
         None => "; if it has existed only for a while, name that time with --at".to_owned(),
     };
-    format!("no restore point was found with a topic `{topic}`{advice}{}", others.unwrap_or_default())
+    let partial = if has_partial { "; --partial also searches the points that are not exact" } else { "" };
+    format!(
+        "no restore point was found with a topic `{topic}`{advice}{partial}{}",
+        others.unwrap_or_default()
+    )
 }
 
 /// A time for people.
@@ -177,11 +245,9 @@ pub async fn begin(remote: &Remote, spec: RestoreSpec) -> Result<RemoteReply, To
         changes.extend([Definition::change(Some(&definition)), LastPoint::change(None)]);
     }
     replace::<Restore>(shard, None, changes).await?;
-    Ok(RemoteReply {
-        points: vec![listed(&chosen)],
-        notes: notes(shard, &source, &spec, (&restore, &point)),
-        ..RemoteReply::default()
-    })
+    let mut notes = notes(shard, &source, &spec, (&restore, &point));
+    notes.extend(source.predecessor(shard, &spec, &point).await);
+    Ok(RemoteReply { points: vec![listed(&chosen)], notes, ..RemoteReply::default() })
 }
 
 fn check_spec(shard: &Shard, spec: &RestoreSpec) -> Result<(), TopicError> {

@@ -41,7 +41,7 @@ impl Remote {
         if known.is_none() {
             tasks.clear();
             store.set_remote(None, false);
-            [Work::Upload, Work::Retention, Work::Point, Work::Collection]
+            [Work::Upload, Work::Retention, Work::Read, Work::Point, Work::Collection]
                 .into_iter()
                 .for_each(|work| self.forget(work));
         }

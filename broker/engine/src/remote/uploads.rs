@@ -58,6 +58,7 @@ pub async fn run(remote: Rc<Remote>, link: Rc<Link>) {
                 look(&remote, &link, &due).await;
             }
             link.reader.rest();
+            remote.note(Work::Read, &link.reader.fault().map_or(Ok(()), Err));
             sleep(REMOTE_LOOKS_EVERY).await;
         }
     };

@@ -22,6 +22,8 @@ use super::requests::{Server, ask_when_silent, say_notes, time};
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// The time of a point may be so far ahead of this machine's clock.
 const CLOCKS_DIFFER_MS: i64 = 60_000;
+/// One missing journal is a fault in each of its partitions.
+const SHOWN_FAULTS: usize = 5;
 
 /// Bring back a topic or a whole cluster from the object store, with the same offsets
 #[derive(Args)]
@@ -130,7 +132,9 @@ pub fn run(args: &RestoreArgs) -> Result<(), Failure> {
         None if block_on(admin.remote_status())?.is_read_only => {
             return Err(Failure::said("the restore was cancelled"));
         }
-        None => say!("the cluster is restored, and uses the store from now on; restart its clients"),
+        None => say!(
+            "the cluster is restored, and uses the store from now on; restart its clients. Old segments were not read: `ringlog remote check` shows whether they are all there"
+        ),
     }
     Ok(())
 }
@@ -151,7 +155,10 @@ fn wait(admin: &Admin) -> Result<(), Failure> {
     let style = ProgressStyle::with_template("{bar:40} {pos}/{len} partitions restored").expect("a template");
     let (bar, mut said) = (ProgressBar::new(0).with_style(style), Vec::new());
     loop {
-        let status = block_on(admin.remote_status())?;
+        let status = block_on(admin.remote_status()).inspect_err(|_| {
+bar.finish_and_clear();
+say!("the cluster goes on with the restore when its brokers run; `ringlog remote status` shows how far it is");
+})?;
         let Some(restore) = status.restore else {
             bar.finish_and_clear();
             return Ok(());
@@ -169,7 +176,10 @@ fn wait(admin: &Admin) -> Result<(), Failure> {
         said = status.problems;
         if !restore.obstacles.is_empty() {
             bar.finish_and_clear();
-            restore.obstacles.iter().for_each(|words| say!("fault: {}", one_line(words)));
+            restore.obstacles.iter().take(SHOWN_FAULTS).for_each(|words| say!("fault: {}", one_line(words)));
+            if restore.obstacles.len() > SHOWN_FAULTS {
+                say!("`ringlog remote status` has further faults");
+            }
             return Err(Failure::said(
                 "these topics stay closed, and the others go on. Put the objects back, or delete these topics and restore each from an earlier point with --topic and --at; `ringlog restore --cancel` deletes all unfinished ones",
             ));

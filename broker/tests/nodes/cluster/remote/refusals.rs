@@ -147,3 +147,33 @@ fn a_cluster_at_an_earlier_level_has_no_store() {
         assert!(refusal.contains("an object store needs"), "{refusal}");
     });
 }
+
+#[test]
+fn a_topic_of_one_point_is_found_and_an_old_exact_point_is_taken_only_on_demand() {
+    run(1, &[], async |machines| {
+        let site = Site::start(machines, 200).await;
+        site.create("alone", 1, &[("replication.factor", "1")]).await;
+        for number in 0..50 {
+            match number {
+                10 => site.create("short", 1, &[]).await,
+                11 => site.admin.delete_topic("short").await.unwrap(),
+                _ => {}
+            }
+            site.point().await;
+            sleep(PAUSE).await;
+        }
+        site.restore(RestoreSpec { topic: Some("short".into()), ..RestoreSpec::default() }).await;
+        machines.kill(site.leader("alone").await);
+        let mut partial = 0;
+        while partial < 6 {
+            partial += site.ask(RemoteRequest::MakePoint).await.is_ok() as u32;
+            sleep(SECOND).await;
+        }
+        let spec = RestoreSpec {
+            topic: Some("short".into()),
+            new_name: Some("again".into()),
+            ..RestoreSpec::default()
+        };
+        site.refuses(RemoteRequest::Restore(spec), "--partial the newest").await;
+    });
+}

@@ -357,9 +357,7 @@ fn a_topic_with_a_missing_journal_stays_closed_and_the_others_are_restored() {
                     .for_each(|name| site.bucket.set(name, None));
             }
         }
-        assert!(
-            site.faults().await[0].contains("topic `orders`: the journal with the offsets 0 to 2 is missing")
-        );
+        assert!(site.faults().await[0].contains("topic `orders`: the journal with the offsets 0 to 2 in "));
         let site = site.lose(machines).await;
         site.ask(RemoteRequest::Restore(RestoreSpec {
             from: address(),

@@ -301,3 +301,39 @@ fn retention_that_overtakes_an_upload_is_no_problem() {
         }
     });
 }
+
+#[test]
+fn deleted_records_stay_deleted_when_the_leader_fails_after_its_answer() {
+    run(4, &[], async |machines| {
+        let site = Site::start(machines, 200).await;
+        site.create("orders", 1, TIERED).await;
+        site.write("orders", 0..COUNT).await;
+        site.wait_for_remote("orders", COUNT).await;
+        let leader = site.leader("orders").await;
+        assert_eq!(delete_records(&mut kafka_at_leader(&site).await, "orders", &[20]).await, [(0, 20)]);
+        machines.kill(leader);
+        eventually("another leader", async || ![0, leader].contains(&site.leader("orders").await)).await;
+        assert_eq!(numbers(&site.read("orders").await), Vec::from_iter(20..COUNT));
+    });
+}
+
+#[test]
+fn a_segment_that_a_consumer_misses_is_a_problem_of_the_store() {
+    run(1, &[], async |machines| {
+        let site = Site::start(machines, 200).await;
+        site.create("orders", 1, TIERED).await;
+        site.write("orders", 0..COUNT).await;
+        site.wait_for_remote("orders", COUNT).await;
+        site.bucket
+            .names()
+            .iter()
+            .filter(|name| name.contains("/logs/"))
+            .take(1)
+            .for_each(|name| site.bucket.set(name, None));
+        let mut consumer = site.client.consumer("orders").from(Position::Begin).build().await.unwrap();
+        assert!(consumer.next().await.unwrap().is_err());
+        let is_named =
+            async || site.admin.remote_status().await.unwrap().problems.concat().contains("cannot read");
+        eventually("a problem", is_named).await;
+    });
+}
