@@ -111,7 +111,8 @@ impl Objects {
     /// `bytes` is the most that the call moves.
     async fn call<T>(&self, kind: usize, bytes: u64, call: Call<T>) -> Result<T, Error> {
         let within = CALL_WITHIN + Duration::from_secs(bytes / SLOWEST_BYTES_A_SECOND);
-        let late = |_| Err(Error::Unavailable(format!("it has not answered within {} s", within.as_secs())));
+        let late =
+            |_| Err(Error::Unavailable(format!("the store has not answered within {} s", within.as_secs())));
         let result = match mutant("put-without-deadline") {
             true => call.await,
             false => timeout(within, call).await.unwrap_or_else(late),

@@ -24,6 +24,7 @@ use ringlog_storage::{
 };
 
 use crate::bucket::Error;
+use crate::homes;
 use crate::limits::{
     BLOCK_BYTES, CACHED_IDLE, FAILURE_KEPT, FAULT_SHOWN, MAX_CACHED_BYTES, MAX_CACHED_INDEXES,
     MAX_RANGE_BYTES, NEAR_NAMES,
@@ -99,7 +100,11 @@ impl Cache {
         }
         let listed =
             keep(&self.listings, folder, list(&self.objects, folder, offsets.start, NEAR_NAMES).await?);
-        let found = choose(&listed, offsets.clone()).ok_or_else(|| gap(folder, &listed, offsets).0)?;
+        let Some(found) = choose(&listed, offsets.clone()) else {
+            // Without its mount, a directory lacks everything. That is an outage, and no loss.
+            homes::owner(&self.objects, folder.home).await?;
+            return Err(gap(folder, &listed, offsets).0);
+        };
         Ok((found.clone(), self.footer(&found).await?))
     }
 
@@ -129,12 +134,17 @@ impl Cache {
             .take_while(|block| block.bytes.end <= last_byte && block.offsets.start < found.offsets.end);
         let (blocks, name) = (Vec::from_iter(wanted.cloned()), found.segment.name.to_string());
         end.set(blocks.last().map(|last| last.offsets.end.min(found.offsets.end)));
-        let read = read_blocks(&self.objects, &name, blocks, is_restored).await.inspect_err(|_| {
+        let read = read_blocks(&self.objects, &name, blocks, is_restored).await;
+        if let Err(error) = &read {
             // An operator may put the object back.
             self.listings.borrow_mut().remove(&folder);
             self.footers.borrow_mut().remove(&name);
-        })?;
-        let batches = read.into_iter().flatten().filter(|(header, _)| header.base_offset < found.offsets.end);
+            if matches!(error, Error::Missing(_)) {
+                homes::owner(&self.objects, folder.home).await?;
+            }
+        }
+        let batches =
+            read?.into_iter().flatten().filter(|(header, _)| header.base_offset < found.offsets.end);
         Ok(Run { batches: batches.collect(), aborted: Arc::clone(&footer.aborted) })
     }
 
@@ -268,6 +278,7 @@ impl Cache {
         until: i64,
         time_ms: i64,
     ) -> Result<Option<(i64, i64)>, Error> {
+        homes::owner(&self.objects, part.last_branch().home).await?;
         let mut walk = Walk::new(&self.objects, id, &part, 0);
         while let Some(found) = walk.next().await?.filter(|found| found.offsets.start < until) {
             if found.segment.name.newest_ms < time_ms {

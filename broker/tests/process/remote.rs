@@ -18,13 +18,13 @@ fn make_point(broker: &Broker) {
 
 #[test]
 fn a_broker_is_drilled_replaced_and_restored_by_the_commands() {
-    let (store, (web, old, _old)) = (folder(), started(2, &[]));
+    let (store, (web, old, _old)) = (folder(), started(1, &[]));
     let (url, lines) = (format!("file://{}/", store.path().display()), many_lines(5000));
     old.run(&["remote", "set", &url]);
     old.run(&[
         "topic",
         "create",
-        "t",
+        "events",
         "--partitions",
         "1",
         "--set",
@@ -32,21 +32,29 @@ fn a_broker_is_drilled_replaced_and_restored_by_the_commands() {
         "--set",
         "local.retention.ms=1",
     ]);
-    old.run_with_input(&["produce", "t"], &lines);
-    let first = old.run(&["consume", "t", "--group", "billing", "--count", "40"]).text().to_owned();
+    old.run_with_input(&["produce", "events"], &lines);
+    let first = old.run(&["consume", "events", "--group", "billing", "--count", "40"]).text().to_owned();
     let status = || serde_json::from_str::<Value>(old.run(&["remote", "status", "--json"]).text()).unwrap();
-    patiently(|_| (status()["topics"][0]["remote_only_offsets"].as_u64() > Some(40)).then_some(()))
-        .expect("it uploads");
+    patiently(|wait| {
+std::thread::sleep(10 * wait);
+        status()["topics"]
+            .as_array()?
+            .iter()
+            .any(|one| one["remote_only_offsets"].as_u64() > Some(40))
+            .then_some(())
+    })
+    .expect("it uploads");
     make_point(&old);
     assert!(old.run(&["remote", "check", "--read"]).text().contains("are whole"));
     assert!(old.run(&["restore", "--list"]).text().contains("Z  exact"));
     web.until("/metrics", |page| page.text().contains("ringlog_remote_"));
     web.until("/console/nodes", |page| page.text().contains(url.trim_end_matches('/')));
 
-    old.run(&["restore", "--topic", "t", "--as", "copy", "--at", "now"]);
+    old.run(&["restore", "--topic", "events", "--as", "copy", "--at", "now"]);
     assert_eq!(old.run(&["consume", "copy", "--until-end"]).text(), lines);
     assert!(
-        refusal(&old, 2, &["restore", "--topic", "t", "--at", "2999-01-01T10:00"]).contains("in the future")
+        refusal(&old, 2, &["restore", "--topic", "events", "--at", "2999-01-01T10:00"])
+            .contains("in the future")
     );
     let plain = [
         "topic",
@@ -61,9 +69,9 @@ fn a_broker_is_drilled_replaced_and_restored_by_the_commands() {
 
     let ((_, drill, _drill), (_, new, _new)) = (started(1, &[]), started(1, &[]));
     assert!(drill.run(&["restore", "--from", &url, "--drill"]).stderr.contains("the drill has worked"));
-    assert_eq!(drill.run(&["consume", "t", "--until-end"]).text(), lines);
+    assert_eq!(drill.run(&["consume", "events", "--until-end"]).text(), lines);
     new.run(&["restore", "--from", &url, "--now"]);
-    assert_eq!(first + new.run(&["consume", "t", "--group", "billing", "--until-end"]).text(), lines);
+    assert_eq!(first + new.run(&["consume", "events", "--group", "billing", "--until-end"]).text(), lines);
     assert!(refusal(&old, 1, &["remote", "point"]).contains("another cluster was restored"));
     assert!(
         run(&mut old.ringlog(&["remote", "status"])).code(1).text().contains("another cluster was restored")

@@ -7,7 +7,8 @@ use ringlog_reactor::sleep;
 use ringlog_storage::{ReadError, RemoteReader};
 
 use super::*;
-use crate::limits::BLOCK_BYTES;
+use crate::limits::{BLOCK_BYTES, FAILURE_KEPT};
+use crate::names::identity;
 use crate::reader::Reader;
 use crate::simulated::Behaviour;
 
@@ -96,6 +97,13 @@ fn a_missing_or_damaged_segment_is_named_and_the_others_are_read() {
         damaged[70] ^= 1;
         bucket.set(&names[1], None);
         bucket.set(&names[2], Some(damaged.into()));
+        let without_mount = reader.read(LOG, part(LOG, 0..40), 10..40, 1).await;
+        assert!(
+            matches!(without_mount, Err(ReadError::Unavailable(_))),
+            "the store lacks the name of the cluster too"
+        );
+        bucket.set(&identity(HOME), Some("cluster".into()));
+        sleep(FAILURE_KEPT).await;
         let error = async |offsets| match read_all(&reader, LOG, &part(LOG, offsets), 10).await {
             Err(ReadError::Corrupt { reason, .. }) => reason,
             other => panic!("{other:?}"),
@@ -111,8 +119,9 @@ fn a_missing_or_damaged_segment_is_named_and_the_others_are_read() {
 
 #[test]
 fn of_segments_that_overlap_the_later_upload_counts_also_for_a_time() {
-    run(None, async |_, objects| {
+    run(None, async |bucket, objects| {
         let (folder, reader) = (Folder::of(branch(LOG), LOG), Reader::new(&objects));
+        bucket.set(&identity(HOME), Some("cluster".into()));
         segment(&objects, folder, 0..10, 10).await;
         segment(&objects, folder, 10..30, 99).await;
         for offsets in [10..15, 15..40] {

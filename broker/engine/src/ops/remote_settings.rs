@@ -62,6 +62,9 @@ pub(super) fn check_changes(shard: &Shard, name: &str, changes: &[SettingChange]
         (true, true) if before.compaction.is_none() && after.compaction.is_some() => Err(format!(
             "compaction cannot reach the records in the object store. `{ENABLE}=false` with `{DELETE_ON_DISABLE}=true` allows it, and gives up all records that only the store has; to keep those, copy the topic into a compacted one"
         )),
+        (true, true) if before.compaction.is_some() && after.compaction.is_none() => Err(format!(
+            "the object store has records that compaction has removed, and they would come back; set `{ENABLE}=false` and `{DELETE_ON_DISABLE}=true` with this change, which loses nothing, and switch the copy on again afterwards"
+        )),
         // Settings from the time without a store stay possible.
         (was_copied, true) if !was_copied || check_limits(&before).is_ok() => check_limits(&after),
         _ => Ok(()),

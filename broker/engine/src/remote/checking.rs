@@ -9,7 +9,9 @@ use ringlog_broker_cluster::control::controller::TopicError;
 use ringlog_protocol::messages::RemoteCheck;
 use ringlog_reactor::{spawn, timeout};
 use ringlog_remote::check::{Findings, check};
+use ringlog_remote::homes;
 
+use super::entries::{Definition, Mode};
 use super::registry::Remote;
 use super::restores::Source;
 use super::stores::refused;
@@ -17,6 +19,9 @@ use super::stores::refused;
 /// Begins to check the newest point, unless a check goes on.
 pub async fn begin(remote: &Rc<Remote>, reads: bool) -> Result<(), TopicError> {
     let Source { objects, mut points, .. } = Source::open(remote, None).await?;
+    if let Some(own) = Definition::in_use(&remote.shard).filter(|own| own.mode == Mode::Active) {
+        homes::owner(&objects, own.home).await.map_err(refused)?;
+    }
     let newest = points
         .pop()
         .ok_or_else(|| refused("there is no restore point yet; `ringlog remote point` makes one"))?;

@@ -154,10 +154,19 @@ pub async fn set(remote: &Remote, spec: RemoteSpec) -> Result<RemoteReply, Topic
     }
     changes.push(Definition::change(Some(&next)));
     replace(shard, seen.as_ref(), changes).await?;
-    Ok(RemoteReply {
-        notes: if known.is_none() { notes(shard) } else { Vec::new() },
-        ..RemoteReply::default()
-    })
+    let notes = match known {
+        None => notes(shard),
+        Some(known)
+            if known.address.url != next.address.url || known.address.endpoint != next.address.endpoint =>
+        {
+            vec![format!(
+                "the new address lacks what was uploaded after your copy; copy those objects from {} now, and run `ringlog remote check`",
+                known.address
+            )]
+        }
+        Some(_) => Vec::new(),
+    };
+    Ok(RemoteReply { notes, ..RemoteReply::default() })
 }
 
 fn with_settings(mut next: Definition, spec: &RemoteSpec) -> Result<Definition, TopicError> {

@@ -37,7 +37,7 @@ Examples:
   ringlog restore --topic events                                    # after it was deleted
   ringlog restore --topic events --as events-old --at 2027-03-01T10:00Z
   ringlog restore --from s3://bucket/prefix                         # everything, into a new cluster
-  ringlog restore --from s3://bucket/prefix --drill --broker 127.0.0.1:7181   # while the old one runs")]
+  ringlog restore --from s3://bucket/prefix --drill --broker 127.0.0.1:7181   # beside the old one")]
 pub struct RestoreArgs {
     /// The store of another cluster: s3://BUCKET/PREFIX or file:///DIRECTORY [default: that of this cluster]
     #[arg(long, value_name = "URL")]
@@ -81,18 +81,23 @@ pub struct RestoreArgs {
 
 /// `now` is the latest of all times.
 fn parse_at(text: &str) -> Result<i64, String> {
-    let (text, now_ms) = (text.trim().trim_start_matches("time:"), wall_clock_ms());
-    match parse_time(text, now_ms) {
-        _ if text.eq_ignore_ascii_case("now") => Ok(i64::MAX),
-        // The newest point would have the mistake that the operator wants to undo.
-        Some(at_ms) if at_ms > now_ms + CLOCKS_DIFFER_MS => Err(format!(
-            "{} is in the future; a time without a zone is UTC, and it is {} now",
-            time(at_ms),
-            time(now_ms)
-        )),
-        found => found
-            .ok_or_else(|| "expected a time such as 2027-03-01T10:00Z, or 15m for so long ago".to_owned()),
+    let text = text.trim().trim_start_matches("time:");
+    let found =
+        if text.eq_ignore_ascii_case("now") { Some(i64::MAX) } else { parse_time(text, wall_clock_ms()) };
+    found.ok_or_else(|| "expected a time such as 2027-03-01T10:00Z, or 15m for so long ago".to_owned())
+}
+
+/// Refuses a time in the future: the newest point has the mistake that the operator wants to undo.
+fn check_past(at_ms: i64) -> Result<i64, Failure> {
+    let now_ms = wall_clock_ms();
+    if at_ms <= now_ms + CLOCKS_DIFFER_MS {
+        return Ok(at_ms);
     }
+    Err(Failure::refused(format!(
+        "{} is in the future; a time without a zone is UTC, and it is {} now",
+        time(at_ms),
+        time(now_ms)
+    )))
 }
 
 /// Lists, restores or cancels.
@@ -111,7 +116,7 @@ pub fn run(args: &RestoreArgs) -> Result<(), Failure> {
         from,
         topic: args.topic.clone(),
         new_name: args.new_name.clone(),
-        at_ms: args.at.filter(|at| *at != i64::MAX),
+        at_ms: args.at.filter(|at| *at != i64::MAX).map(check_past).transpose()?,
         takes_partial: args.partial,
         is_drill: args.drill,
         is_urgent: args.now,

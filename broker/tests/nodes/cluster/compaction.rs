@@ -62,9 +62,9 @@ fn a_fetch_of_kafka_reads_on_after_emptied_batches() {
         client.admin().alter_topic("orders", settings).await.unwrap();
         let producer = client.producer("orders").build().await.unwrap();
         for _ in 0..60 {
-            producer.send(Record::new(vec![0; 9000]).key("one")).await.unwrap().await.unwrap();
+            producer.send(Record::new(vec![0; 100_000]).key("one")).await.unwrap().await.unwrap();
+            sleep(Duration::from_secs(1)).await;
         }
-        sleep(Duration::from_secs(60)).await;
         let leader = client.admin().cluster(Some("orders")).await.unwrap().partitions[0].leader;
         let mut kafka = crate::kafka::KafkaClient::connect_to(kafka_address(leader)).await.unwrap();
         // The second time, the batches are in memory.

@@ -50,6 +50,14 @@ fn a_store_that_cannot_work_is_refused_with_its_cause() {
         ] {
             assert!(site.alter("orders", settings).await.unwrap_err().contains(words), "{words}");
         }
+        site.create("table", 1, &[("cleanup.policy", "compact")]).await;
+        assert!(
+            site.alter("table", &[("cleanup.policy", "delete")])
+                .await
+                .unwrap_err()
+                .contains("would come back")
+        );
+        site.admin.delete_topic("table").await.unwrap();
         site.create("plain", 1, &[("remote.storage.enable", "false")]).await;
         site.point().await;
         let of = |topic: &str| RestoreSpec { topic: Some(topic.into()), ..RestoreSpec::default() };
