@@ -2,6 +2,7 @@
 //! describes the data, which brokers of those versions have made.
 
 mod archive;
+mod buckets;
 mod commands;
 mod frames;
 mod programs;

@@ -1,0 +1,39 @@
+//! The object stores in `compat/buckets`, each with the data folder of its broker.
+
+use std::fs::File;
+use std::process::{Command, Stdio};
+
+use tempfile::TempDir;
+
+use super::super::helpers::{Broker, folder};
+use super::archive::compat;
+
+/// The names of objects are too long for the simple reader of the other archives.
+fn unpacked(archive: File) -> TempDir {
+    let to = folder();
+    let mut tar = Command::new("tar").arg("-xC").arg(to.path()).stdin(Stdio::piped()).spawn().unwrap();
+    zstd::stream::copy_decode(archive, tar.stdin.take().unwrap()).unwrap();
+    assert!(tar.wait().unwrap().success());
+    to
+}
+
+fn check(broker: &Broker) {
+    let from = |first: u32| String::from_iter((first..=3000).map(|number| format!("{number}\n")));
+    assert_eq!(broker.run(&["consume", "orders", "--until-end"]).text(), from(1));
+    assert_eq!(broker.run(&["consume", "orders", "--group", "billing", "--until-end"]).text(), from(41));
+    assert_eq!(broker.run(&["consume", "jobs", "--queue", "workers", "--until-end"]).text(), "3\n4\n5\n");
+    broker.run(&["remote", "check", "--read"]);
+}
+
+#[test]
+fn the_store_of_an_earlier_version_is_restored_and_its_broker_goes_on_with_it() {
+    for archive in std::fs::read_dir(compat("buckets")).unwrap() {
+        let (old, data) = (unpacked(File::open(archive.unwrap().path()).unwrap()), folder());
+        let (store, drill) = (old.path().join("store"), Broker::start(data.path()));
+        drill.run(&["restore", "--from", store.to_str().unwrap(), "--drill"]);
+        check(&drill);
+        let broker = Broker::start(&old.path().join("data"));
+        broker.run(&["remote", "set", store.to_str().unwrap()]);
+        check(&broker);
+    }
+}
