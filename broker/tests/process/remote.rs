@@ -36,7 +36,7 @@ fn a_broker_is_drilled_replaced_and_restored_by_the_commands() {
     let first = old.run(&["consume", "events", "--group", "billing", "--count", "40"]).text().to_owned();
     let status = || serde_json::from_str::<Value>(old.run(&["remote", "status", "--json"]).text()).unwrap();
     patiently(|wait| {
-std::thread::sleep(10 * wait);
+        std::thread::sleep(10 * wait);
         status()["topics"]
             .as_array()?
             .iter()

@@ -683,7 +683,7 @@ mod tests {
     fn every_setting_is_described_with_a_value_that_can_be_set() {
         let set = settings(&[("retention.ms", "5"), ("segment.ms", "7")]);
         let described = describe_settings(&set);
-        assert_eq!(described.len(), SETTINGS.len() + kept().count() - 4, "the broker has set nothing");
+        assert_eq!(described.len(), SETTINGS.len() + kept().count() - 5, "the broker has set nothing");
         for Described { key, value, is_set } in described {
             assert_eq!(is_set, set.contains_key(key), "{key}");
             partition_config(&settings(&[(key, &value)])).unwrap();
