@@ -514,9 +514,18 @@ mod tests {
         let mut switches = BTreeSet::new();
         let broker =
             fs::read_dir(root.join("broker")).expect("a folder").map(|entry| entry.expect("an entry").path());
-        let others =
-            ["reactor", "replication", "queue", "schemas", "storage", "broker", "client", "security"]
-                .map(|name| root.join(name));
+        let others = [
+            "reactor",
+            "remote",
+            "replication",
+            "queue",
+            "schemas",
+            "storage",
+            "broker",
+            "client",
+            "security",
+        ]
+        .map(|name| root.join(name));
         for source in broker.chain(others).map(|package| package.join("src")).filter(|source| source.is_dir())
         {
             collect(&source, &mut switches);

@@ -77,12 +77,12 @@ mod tests {
         assert_eq!(speaking(1, 1), Some(1));
         assert_eq!(speaking(2, 2), Some(2));
         assert_eq!(speaking(2, 3), Some(3));
-        assert_eq!(speaking(0, 10), Some(9));
+        assert_eq!(speaking(0, 11), Some(10));
     }
 
     #[test]
     fn without_a_version_in_common_there_is_no_agreement() {
-        assert_eq!(speaking(10, 11), None);
+        assert_eq!(speaking(11, 12), None);
         assert_eq!(speaking(0, 0), None);
         assert_eq!(speaking(9, 1), None);
     }
