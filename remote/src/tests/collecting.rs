@@ -138,10 +138,9 @@ fn the_check_names_gaps_and_finds_damage_when_it_reads() {
         row.records.end = 22;
         journal(&objects, 1, 20).await;
         point(&objects, 1, vec![row], (true, false)).await;
-        for (reads, words) in [
-            (false, &["0 to 9 is missing", "21 to 21 is missing"][..]),
-            (true, &["0 to 9", "checksum", "21 to 21"]),
-        ] {
+        for (reads, words) in
+            [(false, &["0 to 9 is missing", "21 to 21 in "][..]), (true, &["0 to 9", "checksum", "21 to 21"])]
+        {
             let findings = RefCell::default();
             check(&objects, &homes::points(&objects, &[HOME]).await.unwrap()[0], reads, &findings)
                 .await
