@@ -17,7 +17,7 @@ const ASKS_EVERY: Duration = Duration::from_secs(2);
 /// The server of an `s3://` address.
 #[derive(Args)]
 pub struct Server {
-    /// The server, if it is not that of AWS, such as https://store.example:9000
+    /// The server, if it is not that of AWS, such as `https://store.example:9000`
     #[arg(long, value_name = "URL")]
     endpoint: Option<String>,
     /// The region of the bucket [default: that in the broker's --remote-credentials, or us-east-1]
