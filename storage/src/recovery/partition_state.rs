@@ -143,6 +143,14 @@ pub(crate) async fn inspect(
     let folders = Folders::list(config, states.values().filter(|state| may_have_files(state))).await?;
     for state in states.values_mut().filter(|state| may_have_files(state)) {
         let has_files = folders.has(state.spec.id) && state.look(summary).await?;
+        if !has_files
+            && state.point.next_offset == 0
+            && plan.ends.get(&state.spec.id).is_none_or(|end| *end == 0)
+        {
+            // A creation that is undone removes the empty segment, which a checkpoint may have named
+            // meanwhile.
+            state.point.active = None;
+        }
         if !has_files && state.point.active.is_some() && !state.was_quarantined {
             refuse_missing(&config.data_dir, &state.dir).await?;
         }
