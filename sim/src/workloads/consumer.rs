@@ -4,13 +4,16 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlog_client::{Client, ConsumeError, ConsumedRecord, Position};
-use ringlog_reactor::{marks, timeout};
+use ringlog_reactor::{marks, now, timeout};
 
 use crate::context::{Context, LiveTopic};
 use crate::history::{Event, Place};
 use crate::plan::ConsumerPlan;
 use crate::random::Rng;
 use crate::record;
+
+/// For so long the client waits for a broker to name the end of a partition.
+const END_AWAITED_FOR: Duration = Duration::from_secs(10);
 
 /// After this time without a record, a consumer begins again.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -35,11 +38,16 @@ async fn read(context: &Rc<Context>, plan: &ConsumerPlan, rng: &mut Rng, client:
     let builder = client.consumer(&topic.made.name).from(from).prefetch_bytes(plan.prefetch_bytes);
     let reader = context.next_reader();
     context.saw(Event::Beginning { reader, from });
+    let began = now();
     let Some(Ok(mut consumer)) = context.in_time("building a consumer", builder.build()).await else {
         return;
     };
     if context.place(consumer.topic_id(), 0).topic != topic.made.id {
         // The topic was replaced before the consumer was built.
+        return;
+    }
+    if from == Position::End && began.elapsed() >= END_AWAITED_FOR {
+        // No broker has named the end, so the consumer begins at recent records, to skip none.
         return;
     }
     for _ in 0..plan.records {
