@@ -85,6 +85,11 @@ impl Cluster {
         run(&mut self.ringlog(arguments)).ok()
     }
 
+    /// The disk that the tests run on can be above the default of `move.disk.percent`.
+    pub fn allow_moves_to_full_disks(&self) {
+        self.run(&["cluster", "set", "move.disk.percent=100"]);
+    }
+
     /// The leader of the first partition of a topic.
     pub fn leader_of(&self, topic: &str) -> usize {
         let described = self.run(&["topic", "describe", topic, "--json"]);
@@ -172,6 +177,7 @@ fn a_group_is_described_although_a_partition_has_no_leader() {
 #[test]
 fn an_operator_is_told_what_can_be_done() {
     let cluster = Cluster::start();
+    cluster.allow_moves_to_full_disks();
     cluster.run(&["topic", "create", "t", "--partitions", "4"]);
     run_with_input(&mut cluster.ringlog(&["produce", "t"]), b"a\nb\n").ok();
     cluster.run(&["cluster", "drain", "2"]);

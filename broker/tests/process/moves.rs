@@ -19,27 +19,15 @@ fn a_slow_move_shows_its_progress_and_ends_when_its_rate_is_removed() {
     assert_eq!(text(&["cluster", "set"]), "move.rate=1024\n");
     let status = text(&["cluster", "status"]);
     assert!(status.contains("rack /eu/west 1: nodes 1, 2, 3\nmove.rate limits copies"), "{status}");
+    cluster.allow_moves_to_full_disks();
 
     let from = patiently(|_| Some(cluster.leader_of("t")).filter(|node| *node > 0)).expect("a node leads");
     let to = from % 3 + 1;
     std::thread::scope(|scope| {
         let replace = ["cluster", "replace", &from.to_string(), "--by", &to.to_string()].map(str::to_owned);
-        let cluster = &cluster;
-        let begin = |_| {
-            let arguments = replace.clone();
-            let replacing = scope.spawn(move || run(cluster.ringlog(&[]).args(arguments)));
-            while !replacing.is_finished() {
-                if moves()["leaving"].get(0).is_some() {
-                    return Some(replacing);
-                }
-            }
-            // On a busy machine, the successor or the leader of the quorum can be offline for a moment.
-            let refused = replacing.join().unwrap().code(1).stderr;
-            eprintln!("{refused}");
-            cluster.wait_until("healthy");
-            None
-        };
-        let replacing = (0..5).find_map(begin).expect("it begins");
+        let replacing = scope.spawn(|| run(cluster.ringlog(&[]).args(replace)));
+        patiently(|_| (replacing.is_finished() || moves()["leaving"].get(0).is_some()).then_some(()));
+        assert!(!replacing.is_finished(), "{}", replacing.join().unwrap().stderr);
         cluster.run(&["cluster", "moves", "--cancel"]);
         assert!(replacing.join().unwrap().code(1).stderr.contains("was cancelled"));
         cluster.run(&["cluster", "drain", &from.to_string(), "--undo"]);

@@ -51,6 +51,7 @@ fn a_member_goes_on_when_its_offsets_cannot_be_committed() {
 fn a_command_that_moves_partitions_names_the_node_that_it_waits_for() {
     let (mut cluster, logs) = (Cluster::start(), folder());
     let log = logs.path().join("empty");
+    cluster.allow_moves_to_full_disks();
     cluster.run(&["topic", "create", "t", "--replicas", "2", "--set", "min.insync.replicas=2"]);
     cluster.run(&["cluster", "reassign", "t", "--to", "1,2"]);
     // The move ends only when two of the remaining replicas are in sync.
