@@ -198,8 +198,14 @@ fn plan_emptying(cluster: &Cluster, node: NodeId, usage: &Usage) -> Result<Vec<M
             && !mutant("internal-topics-never-shrink")
     };
     placement::empty_or_shrink(cluster, node, usage, may_shrink).map_err(|id| {
-        let (topic, partition) = name_of(cluster, id);
-        OperationError::NoOtherNode { topic, partition }
+        let without_disks = placement::empty_or_shrink(cluster, node, &Usage::default(), may_shrink).err();
+        let (topic, partition) = name_of(cluster, without_disks.unwrap_or(id));
+        match without_disks {
+            Some(_) => OperationError::NoOtherNode { topic, partition },
+            None => {
+                OperationError::DisksTooFull { topic, partition, percent: cluster.settings.disk_percent() }
+            }
+        }
     })
 }
 

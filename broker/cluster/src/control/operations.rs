@@ -33,13 +33,25 @@ pub enum OperationError {
     },
     /// A replica has no other place.
     #[error(
-        "partition {partition} of topic `{topic}` already has a replica on each other node that runs, has space and is not drained, or the others are above move.disk.percent or in the wrong rack; start one more node with `ringlog serve --join`, or name fewer nodes for it with `ringlog cluster reassign`"
+        "partition {partition} of topic `{topic}` already has a replica on each other node that runs, has space and is not drained, or the others are in the wrong rack; start one more node with `ringlog serve --join`, or name fewer nodes for it with `ringlog cluster reassign`"
     )]
     NoOtherNode {
         /// The topic's name.
         topic: String,
         /// The partition.
         partition: u32,
+    },
+    /// A replica has other places, whose disks are too full.
+    #[error(
+        "partition {partition} of topic `{topic}` fits on no other node, because their disks would be more than {percent} % full; free some space, start one more node with `ringlog serve --join`, or raise the limit with `ringlog cluster set move.disk.percent=N`"
+    )]
+    DisksTooFull {
+        /// The topic's name.
+        topic: String,
+        /// The partition.
+        partition: u32,
+        /// The value of `move.disk.percent`.
+        percent: u64,
     },
     /// The records of a partition cannot be copied.
     #[error(

@@ -252,3 +252,18 @@ fn kafkas_throttles_are_the_rate_of_their_node() {
         assert_eq!(alter("2", [None, None]).await, (0, vec![]));
     });
 }
+
+#[test]
+fn the_refusal_to_empty_a_node_names_the_limit_for_the_other_disks() {
+    run(1, &[], async |machines| {
+        let admin = machines.begin_with_spare(1).await;
+        machines.open().await.produce_each(0..RECORDS, &"x".repeat(RECORD_BYTES)).await;
+        machines.hosts[&LATER].disk().set_total_bytes(400 << 20);
+        let limit = |percent: &str| [("move.disk.percent".to_owned(), Some(percent.to_owned()))];
+        admin.alter_cluster(limit("1")).await.unwrap();
+        let refusal = admin.change_cluster(Change::Empty { node: 1 }).await.unwrap_err().to_string();
+        assert!(refusal.contains("more than 1 % full") && refusal.contains("move.disk.percent"), "{refusal}");
+        admin.alter_cluster(limit("85")).await.unwrap();
+        machines.change(&ChangeCluster::Empty { node: 1 }).await;
+    });
+}
