@@ -777,6 +777,6 @@ pub const BACKLOGS_WITHIN: Duration = Duration::from_secs(5);
 /// Before a node stops, the clients of its gateways have so long to store their sessions and leave.
 pub const SENT_AWAY_WITHIN: Duration = Duration::from_secs(3);
 
-/// After a deletion of records, the answer waits so long for the new start to reach the followers. They do
-/// not confirm it.
-pub const START_SENT_WITHIN: Duration = Duration::from_millis(20);
+/// A deletion of records waits so long for each in-sync follower to confirm the new start, or to leave the
+/// in-sync replicas.
+pub const START_CONFIRMED_WITHIN: Duration = Duration::from_secs(15);

@@ -119,6 +119,14 @@ fn next_of(session: &Session, id: PartitionId) -> Option<(Attachment, i64, i64)>
         .map(|cursor| (cursor.attachment, cursor.next, cursor.backlog))
 }
 
+/// Sends the start of a log at once, before batches that wait. Returns false if the follower is not attached.
+pub(super) fn send_start(session: &Rc<Session>, partition: &Partition) -> bool {
+    let cursor = session.cursors.borrow().get(&partition.id()).map(|cursor| (cursor.attachment, cursor.next));
+    let Some((attachment, next_offset)) = cursor else { return false };
+    send(session, partition, attachment, ReadBatches { next_offset, ..ReadBatches::default() }, None);
+    true
+}
+
 fn send(
     session: &Rc<Session>,
     partition: &Partition,

@@ -2,16 +2,81 @@
 //!
 //! A log can only begin at an offset that is in its segments. Records that a client has deleted may still be
 //! in memory, so those are flushed first. Otherwise near readers and the next leader would serve them again.
+//!
+//! Invariant: a client's deletion is answered when each in-sync follower has the new start, because any of
+//! them may lead next. Tested by `deleted_records_stay_deleted_when_the_leader_fails_after_its_answer`.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use ringlog_reactor::spawn;
+use futures_util::future::join_all;
+use ringlog_broker_base::limits::{PEER_RETRY_AFTER, START_CONFIRMED_WITHIN};
+use ringlog_reactor::{now, sleep, spawn};
+use ringlog_replication::levels;
+use ringlog_replication::quorum::voter::NodeId;
 use ringlog_storage::{Partition, PartitionId};
 
+use super::feed::send_start;
 use super::replicas::Replicas;
-use super::role::Role;
+use super::role::{Role, cluster_id};
+use super::session::Session;
+
+/// A log, and one of its followers.
+type Follower = (PartitionId, NodeId);
 
 impl Replicas {
+    /// Sends the starts of these logs to their followers, and waits for those in sync. Returns the logs for
+    /// which one has not answered in time, or before this node has stopped to lead.
+    pub async fn confirm_starts(self: &Rc<Self>, logs: Vec<Rc<Partition>>) -> BTreeSet<PartitionId> {
+        let (until, mut confirmed) = (now() + START_CONFIRMED_WITHIN, BTreeSet::new());
+        loop {
+            let asked = self.send_starts(&logs, &confirmed).into_iter().map(async |(session, sent)| {
+                // Version 0.2 answers no probe.
+                let has_them = session.newest < levels::QUEUES || self.probe(&session, 0).await;
+                if has_them { sent } else { Vec::new() }
+            });
+            let answered = join_all(asked).await;
+            confirmed.extend(answered.into_iter().flatten());
+            let is_left =
+                |id: &PartitionId| self.in_sync_followers(*id).iter().any(|one| !confirmed.contains(one));
+            let left = BTreeSet::from_iter(logs.iter().map(|log| log.id()).filter(is_left));
+            if now() >= until || left.iter().all(|id| self.led(*id).is_none()) {
+                return left;
+            }
+            sleep(PEER_RETRY_AFTER).await;
+        }
+    }
+
+    fn in_sync_followers(&self, id: PartitionId) -> Vec<Follower> {
+        let cluster = self.cluster();
+        let in_sync = cluster.partitions.get(&cluster_id(id)).into_iter().flat_map(|known| &known.isr);
+        in_sync.filter(|node| **node != self.identity.me.node).map(|node| (id, *node)).collect()
+    }
+
+    /// Returns the sessions of the in-sync followers that have not confirmed, and for whom each has a start.
+    fn send_starts(
+        &self,
+        logs: &[Rc<Partition>],
+        confirmed: &BTreeSet<Follower>,
+    ) -> Vec<(Rc<Session>, Vec<Follower>)> {
+        let mut all: Vec<(Rc<Session>, Vec<Follower>)> = Vec::new();
+        for log in logs {
+            let Some(replica) = self.replica(log.id()) else { continue };
+            let Role::Leads(leads) = &*replica.role.borrow() else { continue };
+            let in_sync = self.in_sync_followers(log.id());
+            for session in &leads.sessions {
+                let follower = (log.id(), session.peer.node);
+                if send_start(session, log) && in_sync.contains(&follower) && !confirmed.contains(&follower) {
+                    match all.iter_mut().find(|(known, _)| Rc::ptr_eq(known, session)) {
+                        Some((_, sent)) => sent.push(follower),
+                        None => all.push((Rc::clone(session), vec![follower])),
+                    }
+                }
+            }
+        }
+        all
+    }
+
     /// The leader begins later than this follower.
     #[cold]
     pub(super) fn follow_start(self: &Rc<Self>, partition: &Partition, start: i64) {

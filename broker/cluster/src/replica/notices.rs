@@ -59,9 +59,15 @@ impl Replicas {
             session.peer.node == node && !session.cursors.borrow().contains_key(&METADATA_PARTITION)
         };
         let Some(session) = self.inbound.borrow().iter().rfind(is_for_batches).cloned() else { return false };
+        self.probe(&session, PROBE_BYTES).await
+    }
+
+    /// Whether a probe with so many bytes is answered in time. The other node has then handled all earlier
+    /// packets of the session.
+    pub(super) async fn probe(&self, session: &Session, bytes: usize) -> bool {
         let (done, answer) = mailbox::channel(1);
         let open = self.probes.begin(done);
-        session.notify(&Notice::Probe { number: open.number, padding: vec![0; PROBE_BYTES] });
+        session.notify(&Notice::Probe { number: open.number, padding: vec![0; bytes] });
         timeout(PROBED_WITHIN, answer.recv()).await.is_ok()
     }
 }

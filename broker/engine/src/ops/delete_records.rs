@@ -1,14 +1,13 @@
 //! Lets partitions begin at a later offset.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use ringlog_broker_base::cores::CoreError;
-use ringlog_broker_base::limits::START_SENT_WITHIN;
 use ringlog_broker_base::metadata::topic_config::is_only_compacted;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_cluster::inside::Inside;
 use ringlog_protocol::internal_topics::is_internal;
-use ringlog_reactor::sleep;
 use ringlog_security::access::Resource;
 use ringlog_storage::{Partition, PartitionId};
 
@@ -60,13 +59,15 @@ async fn delete_here(shard: Rc<Shard>, wanted: Vec<Wanted>) -> Vec<Result<i64, E
     let checked: Vec<_> = wanted.into_iter().map(|one| new_start(&shard, one)).collect();
     let valid: Vec<_> = checked.iter().flatten().cloned().collect();
     let deleted = if valid.is_empty() { Ok(()) } else { shard.store().delete_records(&valid).await };
-    if let Some(replicas) = shard.replicas() {
-        // At the next review, the client would have its answer long before, and this node may be gone.
-        valid.iter().for_each(|(log, _)| replicas.announce(log));
-        sleep(START_SENT_WITHIN).await;
-    }
+    let unconfirmed = match shard.replicas().filter(|_| deleted.is_ok()) {
+        Some(replicas) => replicas.confirm_starts(valid.into_iter().map(|(log, _)| log).collect()).await,
+        None => BTreeSet::new(),
+    };
     let deleted = deleted.map_err(|error| CoreError::from(error).kind());
-    let start = |(partition, _): (Rc<Partition>, i64)| deleted.map(|()| partition.start_offset());
+    let start = |(partition, _): (Rc<Partition>, i64)| match unconfirmed.contains(&partition.id()) {
+        true => led(&shard, partition.id()).and(Err(ErrorKind::Undecided)),
+        false => deleted.map(|()| partition.start_offset()),
+    };
     checked.into_iter().map(|checked| checked.and_then(start)).collect()
 }
 

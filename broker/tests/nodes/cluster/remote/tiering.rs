@@ -309,8 +309,11 @@ fn deleted_records_stay_deleted_when_the_leader_fails_after_its_answer() {
         site.create("orders", 1, TIERED).await;
         site.write("orders", 0..COUNT).await;
         site.wait_for_remote("orders", COUNT).await;
-        let leader = site.leader("orders").await;
-        assert_eq!(delete_records(&mut kafka_at_leader(&site).await, "orders", &[20]).await, [(0, 20)]);
+        let (leader, mut kafka) = (site.leader("orders").await, kafka_at_leader(&site).await);
+        all_but(leader).for_each(|node| machines.hosts[&node].pause(SECOND / 5));
+        let began = now();
+        assert_eq!(delete_records(&mut kafka, "orders", &[20]).await, [(0, 20)]);
+        assert!(began.elapsed() >= SECOND / 5, "the followers have not read the new start");
         machines.kill(leader);
         eventually("another leader", async || ![0, leader].contains(&site.leader("orders").await)).await;
         assert_eq!(numbers(&site.read("orders").await), Vec::from_iter(20..COUNT));
@@ -318,10 +321,22 @@ fn deleted_records_stay_deleted_when_the_leader_fails_after_its_answer() {
 }
 
 #[test]
+fn a_deletion_of_records_is_answered_when_a_lost_follower_has_left_the_in_sync_replicas() {
+    run(2, &[], async |machines| {
+        let site = Site::start(machines, 200).await;
+        site.create("orders", 1, TIERED).await;
+        site.write("orders", 0..30).await;
+        let (lost, mut kafka) = (other_than(site.leader("orders").await), kafka_at_leader(&site).await);
+        machines.cut_off(lost, true);
+        assert_eq!(delete_records(&mut kafka, "orders", &[20]).await, [(0, 20)]);
+    });
+}
+
+#[test]
 fn a_segment_that_a_consumer_misses_is_a_problem_of_the_store() {
     run(1, &[], async |machines| {
         let site = Site::start(machines, 200).await;
-        site.create("orders", 1, TIERED).await;
+        site.create("orders", 1, &[TIERED, &[("replication.factor", "1")]].concat()).await;
         site.write("orders", 0..COUNT).await;
         site.wait_for_remote("orders", COUNT).await;
         site.bucket
