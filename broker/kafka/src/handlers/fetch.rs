@@ -63,8 +63,6 @@ enum Outcome {
     WaitHere(Watch),
     /// There are too few bytes. Each core that owns partitions gets a watch.
     Wait(BTreeMap<u32, Watch>),
-    /// As one of those, and batches are on their way from the object store.
-    Loading(Box<Outcome>),
 }
 
 /// Takes the fetch of a client that has no quota and waits for no other reply.
@@ -113,23 +111,23 @@ fn begin(client: &Client, asked: &Fetch<'_>, allowed_bytes: usize) -> Option<Fet
 
 /// Waits and reads until the reply is sent. `outcome` is that of the last reading, if there was one.
 async fn finish(client: &Client, fetching: Fetching, mut outcome: Option<Outcome>) -> Reply {
+    let usual = if fetching.has_rack { FOLLOWER_CHECKED_EVERY } else { FETCH_MAX_WAIT };
+    let mut is_loading = false;
     loop {
-        let mut longest = if fetching.has_rack { FOLLOWER_CHECKED_EVERY } else { FETCH_MAX_WAIT };
-        if let Some(Outcome::Loading(wait)) = outcome {
-            (longest, outcome) = (REMOTE_READ_CHECKED_EVERY, Some(*wait));
-        }
+        let longest = if is_loading { REMOTE_READ_CHECKED_EVERY } else { usual };
         let within = longest.min(fetching.until - now());
         // The result of a wait does not matter: it reads once more in all cases.
         match outcome {
             Some(Outcome::Sent) => return Reply::Sent,
             Some(Outcome::WaitHere(watch)) => drop(timeout(within, watch.wait(&client.core.shard)).await),
             Some(Outcome::Wait(watches)) => Box::pin(wait_on_owners(client, watches, within)).await,
-            Some(Outcome::Loading(_)) | None => {}
+            None => {}
         }
-        outcome = read_here(client, fetching);
-        if outcome.is_none() {
-            outcome = Some(Box::pin(read_on_owners(client, fetching)).await);
-        }
+        let read = match read_here(client, fetching) {
+            Some(outcome) => (outcome, false),
+            None => Box::pin(read_on_owners(client, fetching)).await,
+        };
+        (outcome, is_loading) = (Some(read.0), read.1);
     }
 }
 
@@ -242,7 +240,8 @@ struct Read {
     is_last_resort: bool,
 }
 
-async fn read_on_owners(client: &Client, fetching: Fetching) -> Outcome {
+/// Also returns whether batches are on their way from the object store.
+async fn read_on_owners(client: &Client, fetching: Fetching) -> (Outcome, bool) {
     reached("fetch not answered in place");
     let (shard, Fetching { most, is_committed, has_rack, .. }) = (&client.core.shard, fetching);
     let _room = client.outbox.reserve(most).await;
@@ -273,11 +272,7 @@ async fn read_on_owners(client: &Client, fetching: Fetching) -> Outcome {
     let is_loading = gathered.partitions.iter().any(|found| found.is_loading);
     let outcome = conclude(client, fetching, gathered);
     gathered.clear();
-    if is_loading && !matches!(outcome, Outcome::Sent) {
-        Outcome::Loading(Box::new(outcome))
-    } else {
-        outcome
-    }
+    (outcome, is_loading)
 }
 
 /// Finds a partition by the name or the id of its topic, and its core, if the client may read it.
