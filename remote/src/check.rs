@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 
+use ringlog_protocol::messages::RemoteCheck;
 use ringlog_storage::PartitionId;
 
 use crate::bucket::Error;
@@ -13,31 +14,12 @@ use crate::pack::{Block, read_blocks};
 use crate::point::{LogRow, Point};
 use crate::segments::{Found, Walk};
 
-/// How far a check is, and what it has found.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Findings {
-    /// The partitions of the point.
-    pub partitions: u64,
-    /// Those whose segments are checked.
-    pub checked: u64,
-    /// The segments and journals that are needed.
-    pub objects: u64,
-    /// Their bytes.
-    pub bytes: u64,
-    /// For people: the first things that are missing or damaged.
-    pub faults: Vec<String>,
-    /// The number of all of them.
-    pub fault_count: u64,
-    /// The first objects that Ringlog has not written. They do no harm.
-    pub unknown: Vec<String>,
-}
-
 struct Check<'a> {
     objects: &'a Objects,
     point: &'a Point,
     /// All batches are read, and their checksums compared.
     reads: bool,
-    findings: &'a RefCell<Findings>,
+    findings: &'a RefCell<RemoteCheck>,
 }
 
 /// Checks a point, and keeps `findings` up to date.
@@ -48,7 +30,7 @@ pub async fn check(
     objects: &Objects,
     listed: &Listed<PointName>,
     reads: bool,
-    findings: &RefCell<Findings>,
+    findings: &RefCell<RemoteCheck>,
 ) -> Result<(), Error> {
     let point = &Point::read(objects, listed).await?;
     let check = Check { objects, point, reads, findings };

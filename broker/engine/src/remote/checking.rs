@@ -8,7 +8,7 @@ use ringlog_broker_base::limits::REMOTE_LOOKS_EVERY;
 use ringlog_broker_cluster::control::controller::TopicError;
 use ringlog_protocol::messages::RemoteCheck;
 use ringlog_reactor::{spawn, timeout};
-use ringlog_remote::check::{Findings, check};
+use ringlog_remote::check::check;
 use ringlog_remote::homes;
 
 use super::entries::{Definition, Mode};
@@ -28,35 +28,19 @@ pub async fn begin(remote: &Rc<Remote>, reads: bool) -> Result<(), TopicError> {
     if remote.check.borrow().as_ref().is_some_and(|check| !check.is_over) {
         return Ok(());
     }
-    let (remote, point_ms) = (Rc::clone(remote), newest.name.time_ms);
-    remote.check.replace(Some(RemoteCheck { point_ms, ..RemoteCheck::default() }));
+    let begun = RemoteCheck { point_ms: newest.name.time_ms, ..RemoteCheck::default() };
+    remote.check.replace(Some(begun.clone()));
+    let (remote, findings) = (Rc::clone(remote), RefCell::new(begun));
     let run = async move {
-        let findings = RefCell::default();
         let mut checking = pin!(check(&objects, &newest, reads, &findings));
-        loop {
-            let outcome = timeout(REMOTE_LOOKS_EVERY / 4, checking.as_mut()).await.ok();
-            let Findings { partitions, checked, objects, bytes, faults, fault_count, unknown } =
-                findings.borrow().clone();
-            let (is_over, failure) = (
-                outcome.is_some(),
-                outcome.and_then(Result::err).map(|error| error.to_string()).unwrap_or_default(),
-            );
-            remote.check.replace(Some(RemoteCheck {
-                point_ms,
-                is_over,
-                failure,
-                partitions,
-                checked,
-                objects,
-                bytes,
-                faults,
-                fault_count,
-                unknown,
-            }));
-            if is_over {
-                return;
-            }
-        }
+        let outcome = loop {
+            match timeout(REMOTE_LOOKS_EVERY / 4, checking.as_mut()).await {
+                Ok(outcome) => break outcome,
+                Err(_) => remote.check.replace(Some(findings.borrow().clone())),
+            };
+        };
+        let failure = outcome.err().map(|error| error.to_string()).unwrap_or_default();
+        remote.check.replace(Some(RemoteCheck { is_over: true, failure, ..findings.take() }));
     };
     spawn(run).detach();
     Ok(())
