@@ -119,21 +119,36 @@ impl Cache {
 
     /// Reads about `bytes` from the first of these offsets on.
     async fn fetch(
-        &self,
+        self: &Rc<Self>,
         (folder, offsets): (Folder, Range<i64>),
         bytes: usize,
         is_restored: bool,
         end: &Cell<Option<i64>>,
     ) -> Result<Run, Error> {
-        let (found, footer) = self.locate(folder, offsets).await?;
+        let (found, footer) = self.locate(folder, offsets.clone()).await?;
         let later =
             &footer.blocks[footer.blocks.partition_point(|block| block.offsets.end <= found.offsets.start)..];
-        let last_byte = later[0].bytes.end.max(later[0].bytes.start + bytes as u64);
+        let mut last_byte = later[0].bytes.end.max(later[0].bytes.start + bytes as u64);
+        if later[later.len() - 1].bytes.end <= last_byte + bytes as u64 / 8 {
+            // A small rest is not worth a request of its own.
+            last_byte = u64::MAX;
+        }
         let wanted = later
             .iter()
             .take_while(|block| block.bytes.end <= last_byte && block.offsets.start < found.offsets.end);
         let (blocks, name) = (Vec::from_iter(wanted.cloned()), found.segment.name.to_string());
         end.set(blocks.last().map(|last| last.offsets.end.min(found.offsets.end)));
+        let middle = &footer.blocks[footer.blocks.len() / 2];
+        let next = found.offsets.end..offsets.end;
+        if blocks.iter().any(|block| block.bytes == middle.bytes)
+            && end.get() < Some(next.start)
+            && !next.is_empty()
+        {
+            // Without the next footer, the ranges after this segment would wait for one more request.
+            reached("next footer read ahead");
+            let cache = Rc::clone(self);
+            spawn(async move { drop(cache.locate(folder, next).await) }).detach();
+        }
         let read = read_blocks(&self.objects, &name, blocks, is_restored).await;
         if let Err(error) = &read {
             // An operator may put the object back.

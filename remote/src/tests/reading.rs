@@ -72,6 +72,19 @@ fn a_reader_with_small_reads_gets_large_ranges() {
 }
 
 #[test]
+fn the_footer_of_the_next_segment_is_read_ahead_and_only_once() {
+    let marks = run(None, async |bucket, objects| {
+        for offsets in [0..240, 240..480] {
+            segment(&objects, Folder::of(branch(LOG), LOG), offsets, 130_000).await;
+        }
+        let calls = bucket.used().0;
+        read_all(&Reader::new(&objects), LOG, &part(LOG, 0..480), 130_000).await.unwrap();
+        assert_eq!(bucket.used().0 - calls, 1 + 2 + 5 + 4, "a listing, the footers, and the ranges of each");
+    });
+    assert!(marks.contains(&"next footer read ahead"));
+}
+
+#[test]
 fn more_readers_than_the_cache_holds_take_turns() {
     let marks = run(None, async |_, objects| {
         let logs = Vec::from_iter((0..400).map(|partition| PartitionId { partition, ..LOG }));
