@@ -101,3 +101,25 @@ fn queues_go_on_after_a_restore_without_a_worker_and_their_dead_letters_are_redr
     make_point(&new);
     assert!(new.run(&["restore", "--topic", "jobs", "--as", "old"]).stderr.contains("had its name before"));
 }
+
+#[test]
+fn a_second_command_follows_a_restore_that_waits_for_its_journal() {
+    let (store, (_, broker, _running)) = (folder(), started(1, &[]));
+    broker.run(&["remote", "set", store.path().to_str().unwrap()]);
+    broker.create_topic("events", 1);
+    broker.run_with_input(&["produce", "events"], "kept\n");
+    make_point(&broker);
+    let homes = std::fs::read_dir(store.path()).unwrap().map(|home| home.unwrap().path().join("journal"));
+    let (journals, away) = (homes.into_iter().find(|path| path.exists()).unwrap(), folder());
+    std::fs::rename(&journals, away.path().join("journal")).unwrap();
+    let restore = ["restore", "--topic", "events", "--as", "copy"];
+    assert!(refusal(&broker, 1, &restore).contains("stay closed"));
+    assert!(refusal(&broker, 1, &restore).contains("restore --wait"));
+    assert!(refusal(&broker, 1, &["restore", "--wait"]).contains("stay closed"));
+    std::fs::rename(away.path().join("journal"), &journals).unwrap();
+    patiently(|_| {
+        run(&mut broker.ringlog(&["restore", "--wait"])).stderr.contains("no restore goes on").then_some(())
+    })
+    .expect("it ends");
+    assert_eq!(broker.run(&["consume", "copy", "--until-end"]).text(), "kept\n");
+}

@@ -254,7 +254,7 @@ fn check_spec(shard: &Shard, spec: &RestoreSpec) -> Result<(), TopicError> {
     let has_store = Definition::of(shard).is_some_and(|known| known.mode == Mode::Active);
     let why = match spec {
         _ if Restore::of(shard).is_some() => {
-            "another restore goes on; see `ringlog remote status`, or end it with `ringlog restore --cancel`"
+            "another restore goes on; `ringlog restore --wait` follows it, and `ringlog restore --cancel` ends it"
         }
         RestoreSpec { topic: Some(_), is_drill: true, .. } => {
             "--drill is for a whole cluster; --as restores one topic beside the present one"

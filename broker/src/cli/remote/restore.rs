@@ -30,7 +30,7 @@ const SHOWN_FAULTS: usize = 5;
 #[command(after_help = "\
 A topic comes back with the offsets of its groups, its queues and its scheduled records. A whole cluster also gets its \
 users, ACLs, quotas and schemas; it is restored into brokers with empty data directories, and takes the store over. \
-If the command is interrupted, the cluster goes on.
+If the command is interrupted, the cluster goes on, and --wait follows it again.
 
 Examples:
   ringlog restore --list
@@ -75,6 +75,9 @@ pub struct RestoreArgs {
     /// End the restore that goes on, and delete the topics that it has not finished
     #[arg(long, conflicts_with_all = ["from", "topic", "at", "drill", "set"])]
     cancel: bool,
+    /// Show the progress of the restore that goes on, until it ends
+    #[arg(long, conflicts_with_all = ["from", "topic", "at", "drill", "set", "list", "cancel"])]
+    wait: bool,
     #[command(flatten)]
     broker: BrokerAddress,
 }
@@ -100,7 +103,7 @@ fn check_past(at_ms: i64) -> Result<i64, Failure> {
     )))
 }
 
-/// Lists, restores or cancels.
+/// Lists, restores, waits or cancels.
 pub fn run(args: &RestoreArgs) -> Result<(), Failure> {
     let (from, client) = (args.server.with(args.from.as_deref())?, args.broker.connect()?);
     let admin = client.admin();
@@ -110,6 +113,11 @@ pub fn run(args: &RestoreArgs) -> Result<(), Failure> {
     if args.cancel {
         block_on(admin.remote(RemoteRequest::CancelRestore))?;
         say!("the restore is cancelled, and its unfinished topics are deleted");
+        return Ok(());
+    }
+    if args.wait {
+        wait(&admin)?;
+        say!("no restore goes on; `ringlog topic list` shows what is there");
         return Ok(());
     }
     let spec = RestoreSpec {
@@ -161,9 +169,9 @@ fn wait(admin: &Admin) -> Result<(), Failure> {
     let (bar, mut said) = (ProgressBar::new(0).with_style(style), Vec::new());
     loop {
         let status = block_on(admin.remote_status()).inspect_err(|_| {
-bar.finish_and_clear();
-say!("the cluster goes on with the restore when its brokers run; `ringlog remote status` shows how far it is");
-})?;
+            bar.finish_and_clear();
+            say!("the cluster goes on with the restore when its brokers run; `ringlog restore --wait` follows it");
+        })?;
         let Some(restore) = status.restore else {
             bar.finish_and_clear();
             return Ok(());
