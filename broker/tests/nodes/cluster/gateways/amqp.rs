@@ -1,5 +1,7 @@
 use ringlog_broker_amqp::codec;
 use ringlog_broker_gateway::routing::headers::{EXPIRATION, PRIORITY, REPLY_TO};
+use ringlog_client::{RemoteRequest, RemoteSpec, RestoreSpec, StoreAddress};
+use ringlog_remote::simulated::SimulatedBucket;
 
 use super::*;
 
@@ -437,5 +439,40 @@ fn wrong_frames_get_the_errors_of_the_protocol() {
         }
         let (mut silent, began) = (Amqp::connect_as(ip_of(1), ("", ""), 2).await.unwrap(), now());
         assert_eq!((silent.reply().await, (now() - began).as_secs()), (Err(0), 4));
+    });
+}
+
+#[test]
+fn a_message_that_has_died_before_a_restore_reaches_its_dead_letter_exchange() {
+    on_each(&[1], &[], async |nodes| {
+        let _bucket = SimulatedBucket::create("archive");
+        let address = Some(StoreAddress { url: "sim://archive".into(), ..StoreAddress::default() });
+        let (mut client, admin) = (nodes.amqp(1).await, nodes.client().await.admin());
+        let spec = RemoteSpec { address: address.clone(), ..RemoteSpec::default() };
+        admin.remote(RemoteRequest::Set(spec)).await.unwrap();
+        let dying = declare("q", &[("x-dead-letter-exchange", Value::text("amq.fanout"))]);
+        client.ask_all([dying, declare("dead", &[]), bind("dead", "amq.fanout", "")]).await;
+        // The letter waits while the queue of its exchange refuses it.
+        let limit = |bytes: Option<&str>| [("max.message.bytes".to_owned(), bytes.map(str::to_owned))];
+        admin.alter_topic("dead", limit(Some("1024"))).await.unwrap();
+        let body = "x".repeat(2000);
+        client.fill("q", &[&body]).await;
+        let tag = client.get("q").await.unwrap().unwrap().tag;
+        client.send(Method::BasicReject { tag, requeue: false }).await;
+        sleep(seconds(3)).await;
+        assert!(admin.remote(RemoteRequest::MakePoint).await.unwrap().points[0].is_exact);
+        drop((client, admin));
+
+        nodes.machines.kill(1);
+        nodes.machines.lose_disk(1);
+        nodes.start(1);
+        let admin = nodes.client().await.admin();
+        let spec = RestoreSpec { from: address, is_urgent: true, ..RestoreSpec::default() };
+        admin.remote(RemoteRequest::Restore(spec)).await.unwrap();
+        eventually(async || admin.remote_status().await.unwrap().restore.map_or(Ok(()), Err)).await;
+        admin.alter_topic("dead", limit(None)).await.unwrap();
+        let mut client = nodes.amqp(1).await;
+        client.ask_all([consume("dead", false)]).await;
+        assert_eq!(timeout(seconds(100), client.delivery()).await.unwrap().unwrap().body, body);
     });
 }
