@@ -10,12 +10,12 @@ const SENDERS: &str = "senders";
 const LOOKED_AGAIN: Duration = Duration::from_secs(12);
 
 /// Takes all jobs, and acknowledges those that `is_done` names. Returns their sorted values.
-async fn work(client: &Client, is_done: impl Fn(u32) -> bool) -> Vec<u32> {
-    let mut queue = client.queue("orders", SENDERS).prefetch(100).build().await.unwrap();
+pub(super) async fn take_jobs(client: &Client, topic: &str, is_done: impl Fn(u32) -> bool) -> Vec<u32> {
+    let mut queue = client.queue(topic, SENDERS).prefetch(100).build().await.unwrap();
     let (mut seen, mut kept) = (Vec::new(), Vec::new());
     while let Ok(job) = timeout(Duration::from_secs(2), queue.next()).await {
         let job = job.unwrap();
-        seen.push(value_of(&job).parse().unwrap());
+        seen.push(value_of(&job).trim_end().parse().unwrap());
         if is_done(seen[seen.len() - 1]) { job.ack().await.unwrap() } else { kept.push(job) }
     }
     queue.stop();
@@ -46,14 +46,17 @@ fn a_queue_goes_on_after_a_lost_source_and_skips_no_job() {
         let held = [("retention.queues".to_owned(), Some(SENDERS.to_owned()))];
         sides.source.admin().alter_topic("orders", held).await.unwrap();
         write(&sides.source, 0..20).await;
-        work(&sides.source, |job| job < 10 && job != 6).await;
+        take_jobs(&sides.source, "orders", |job| job < 10 && job != 6).await;
         sides.create().await;
         assert_eq!(starts_later(&sides).await, [3, 5]);
         machines.kill(SOURCE);
         sides.change(MirrorAction::PromoteNow).await;
         sides.ended().await;
         write(&sides.copy, 20..22).await;
-        assert_eq!(work(&sides.copy, |_| true).await, Vec::from_iter([6, 8].into_iter().chain(10..22)));
+        assert_eq!(
+            take_jobs(&sides.copy, "orders", |_| true).await,
+            Vec::from_iter([6, 8].into_iter().chain(10..22))
+        );
         assert!(has_setting(&sides.copy, "share.delivery.count.limit", "9").await);
         let config = sides.copy.admin().topic("orders").await.unwrap().config;
         assert!(config.contains(&("retention.queues".to_owned(), SENDERS.to_owned())));
@@ -70,7 +73,7 @@ fn a_queue_does_not_start_after_the_end_of_a_copy_that_has_stopped() {
         sides.change(MirrorAction::Pause).await;
         sleep(Duration::from_secs(1)).await;
         write(&sides.source, 5..10).await;
-        work(&sides.source, |_| true).await;
+        take_jobs(&sides.source, "orders", |_| true).await;
         let mut kafka = crate::kafka::KafkaClient::connect_to(kafka_address(SOURCE)).await.unwrap();
         crate::kafka::admin::delete_records(&mut kafka, "orders", &[8]).await;
         sides.change(MirrorAction::Resume).await;
@@ -78,24 +81,24 @@ fn a_queue_does_not_start_after_the_end_of_a_copy_that_has_stopped() {
         sides.change(MirrorAction::PromoteNow).await;
         sides.ended().await;
         write(&sides.copy, 10..12).await;
-        assert_eq!(work(&sides.copy, |_| true).await, [10, 11]);
+        assert_eq!(take_jobs(&sides.copy, "orders", |_| true).await, [10, 11]);
     });
 }
 
 async fn move_the_workers_first(machines: &Machines) {
     let sides = Sides::start(machines, 1).await;
     write(&sides.source, 0..10).await;
-    work(&sides.source, |job| job < 3).await;
+    take_jobs(&sides.source, "orders", |job| job < 3).await;
     sides.create().await;
     assert_eq!(starts_later(&sides).await, [3]);
-    assert_eq!(work(&sides.copy, |job| job < 6).await, Vec::from_iter(3..10));
+    assert_eq!(take_jobs(&sides.copy, "orders", |job| job < 6).await, Vec::from_iter(3..10));
     set(&sides.copy, "order", "key").await;
     machines.kill_all();
     machines.start_all();
     assert_eq!(starts_later(&sides).await, [6], "its workers have moved");
     assert!(has_setting(&sides.copy, "order", "key").await);
 
-    work(&sides.source, |job| job < 8).await;
+    take_jobs(&sides.source, "orders", |job| job < 8).await;
     assert_eq!(starts_later(&sides).await, [8], "it goes on at the source");
     sides.change(MirrorAction::Pause).await;
     sides.source.admin().redrive(SENDERS, "orders", &[(0, 7)]).await.unwrap();
@@ -104,7 +107,7 @@ async fn move_the_workers_first(machines: &Machines) {
     sleep(LOOKED_AGAIN).await;
     sides.change(MirrorAction::Promote).await;
     sides.ended().await;
-    assert_eq!(work(&sides.copy, |_| true).await, [7, 8, 9]);
+    assert_eq!(take_jobs(&sides.copy, "orders", |_| true).await, [7, 8, 9]);
 }
 
 #[test]
@@ -139,6 +142,6 @@ fn a_promotion_waits_for_the_workers_of_the_source_and_no_job_expires_here_befor
         }
         sides.wait_for(|mirror| mirror.expect("it waits").waits_for.contains("stop its workers")).await;
         sides.ended().await;
-        assert_eq!(work(&sides.copy, |_| true).await, [58, 59]);
+        assert_eq!(take_jobs(&sides.copy, "orders", |_| true).await, [58, 59]);
     });
 }

@@ -167,8 +167,14 @@ impl Site {
         self.restored().await;
     }
 
+    async fn begin_to_restore_all(&self) {
+        let spec = RestoreSpec { from: address(), is_urgent: true, ..RestoreSpec::default() };
+        self.ask(RemoteRequest::Restore(spec)).await.unwrap();
+    }
+
     async fn restore_all(&self) {
-        self.restore(RestoreSpec { from: address(), is_urgent: true, ..RestoreSpec::default() }).await;
+        self.begin_to_restore_all().await;
+        self.restored().await;
     }
 
     async fn restore_as(&self, topic: &str, new_name: &str, at_ms: Option<i64>) {

@@ -91,13 +91,7 @@ fn a_restore_goes_on_whichever_nodes_and_calls_fail() {
         site.point().await;
         drop(producer);
         let site = site.lose(machines).await;
-        site.ask(RemoteRequest::Restore(RestoreSpec {
-            from: address(),
-            is_urgent: true,
-            ..RestoreSpec::default()
-        }))
-        .await
-        .unwrap();
+        site.begin_to_restore_all().await;
         site.bucket.set_behaviour(Behaviour::Faulty);
         for _ in 0..STEPS / 2 {
             sleep(Duration::from_millis(random_u64() % 700)).await;

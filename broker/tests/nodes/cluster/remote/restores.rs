@@ -7,24 +7,13 @@ use ringlog_remote::homes;
 use ringlog_remote::objects::Objects;
 use ringlog_remote::point::Point;
 
+use super::super::mirrored_queues::take_jobs;
 use super::*;
 
 const COUNT: u32 = 6 * PER_SEGMENT;
 
-/// Takes all jobs, and acknowledges those that `is_done` names. Returns their sorted numbers.
 async fn work(site: &Site, is_done: impl Fn(u32) -> bool) -> Vec<u32> {
-    let mut queue = site.client.queue("jobs", "senders").prefetch(100).build().await.unwrap();
-    let (mut seen, mut kept) = (Vec::new(), Vec::new());
-    while let Ok(job) = timeout(2 * SECOND, queue.next()).await {
-        let job = job.unwrap();
-        seen.push(value_of(&job).trim_end().parse().unwrap());
-        if is_done(seen[seen.len() - 1]) { job.ack().await.unwrap() } else { kept.push(job) }
-    }
-    queue.stop();
-    kept.into_iter().for_each(|job| job.give_back());
-    queue.close().await.unwrap();
-    seen.sort_unstable();
-    seen
+    take_jobs(&site.client, "jobs", is_done).await
 }
 
 #[test]
@@ -359,13 +348,7 @@ fn a_topic_with_a_missing_journal_stays_closed_and_the_others_are_restored() {
         }
         assert!(site.faults().await[0].contains("topic `orders`: the journal with the offsets 0 to 2 in "));
         let site = site.lose(machines).await;
-        site.ask(RemoteRequest::Restore(RestoreSpec {
-            from: address(),
-            is_urgent: true,
-            ..RestoreSpec::default()
-        }))
-        .await
-        .unwrap();
+        site.begin_to_restore_all().await;
         let is_stuck = async || {
             site.admin
                 .remote_status()
