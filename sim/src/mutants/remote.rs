@@ -49,6 +49,8 @@ pub const MUTANTS: &[Mutant] = &[
     of_nodes("offsets-after-data", "a point notes the offsets of groups after the ends", POINTS),
     of_nodes("point-before-journal", "a row names a journal that was not written", POINTS),
     of_nodes("compaction-before-upload", "compaction removes records that are not uploaded", POINTS),
+    of_nodes("segment-after-point", "a restore reads segments that were uploaded after its point", POINTS),
+    of_nodes("copy-after-point", "a compacted copy replaces the segments of earlier points", POINTS),
     of_nodes("restore-leaves-open", "a restore does not abort open transactions", POINTS),
     of_store("collect-by-newest", "the collector keeps only what the newest point needs", COLLECTOR),
     of_store("collect-young", "the collector deletes objects that no point knows yet", COLLECTOR),

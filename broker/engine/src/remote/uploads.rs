@@ -268,6 +268,7 @@ async fn compacted_copy(link: &Link, one: &Leadership) -> Result<(), Error> {
     let known = log.remote_part().expect("it has a job").clone();
     let copied_ms = wall_clock_ms().max(known.last_branch().copied_ms + 1);
     let branch = Branch { epoch: one.epoch, copied_ms, base: known.start, ..known.last_branch() };
+    let branch = if mutant("copy-after-point") { known.last_branch() } else { branch };
     let mut copy = RemotePart::new(branch);
     while copy.end < known.end {
         let Some(uploaded) = upload(link, one, branch, copy.end..known.end).await? else { return Ok(()) };

@@ -170,6 +170,23 @@ fn each_exact_point_restores_whole_transactions_and_the_offsets_of_their_groups(
 }
 
 #[test]
+fn a_transaction_that_was_open_at_the_point_is_aborted_although_later_segments_have_its_commit() {
+    run_and_find(2, &[], &["segment-after-point"], async |machines| {
+        let site = Site::start(machines, 200).await;
+        site.create("orders", 1, TIERED).await;
+        site.write("orders", 0..3).await;
+        let mut open = site.client.transaction("one").build().await.unwrap();
+        open.send("orders", record(8888).partition(0)).await.unwrap().await.unwrap();
+        let time_ms = site.point().await;
+        open.commit().await.unwrap();
+        site.write("orders", 3..COUNT).await;
+        site.wait_for_remote("orders", COUNT).await;
+        site.restore_as("orders", "then", Some(time_ms)).await;
+        assert_eq!(numbers(&site.read("then").await), [0, 1, 2]);
+    });
+}
+
+#[test]
 fn a_point_names_only_journals_that_the_store_has() {
     run_and_find(2, &[], &["point-before-journal"], async |machines| {
         let site = Site::start(machines, 200).await;
@@ -244,19 +261,20 @@ fn a_compacted_topic_is_restored_with_the_values_of_each_point() {
     run_and_find(
         2,
         &["compacted copy uploaded", "partition compacted"],
-        &["compaction-before-upload"],
+        &["compaction-before-upload", "copy-after-point"],
         async |machines| {
             let site = Site::start(machines, 200).await;
             let settings = [
                 ("cleanup.policy", "compact"),
-                ("segment.bytes", "16384"),
+                ("segment.bytes", "262144"),
                 ("min.cleanable.dirty.ratio", "0.01"),
             ];
             site.create("orders", 1, &settings).await;
             let producer = site.client.producer("orders").build().await.unwrap();
             let write = async |numbers: Range<u32>| {
                 for number in numbers {
-                    producer.send(record(number).key((number % 4).to_string())).await.unwrap().await.unwrap();
+                    let key = if number % 1000 == 500 { 4 } else { number % 4 };
+                    producer.send(record(number).key(key.to_string())).await.unwrap().await.unwrap();
                 }
             };
             let mut points = Vec::new();
@@ -265,17 +283,20 @@ fn a_compacted_topic_is_restored_with_the_values_of_each_point() {
             sleep(20 * SECOND).await;
             assert_eq!(site.read("orders").await.len(), 2000, "the store must get each record first");
             site.alter("orders", &[("remote.log.copy.disable", "false")]).await.unwrap();
-            for end in [2100, 2200] {
-                write(end - 100..end).await;
+            eventually("uploads", async || site.copy_of("orders").await.waiting_bytes < 300_000).await;
+            // Records leave the journal, and are compacted, when they have 1 MiB.
+            for (from, end) in [(2000, 2100), (2100, 3200)] {
+                write(from..end).await;
                 points.push((site.point().await, end));
                 sleep(35 * SECOND).await;
             }
-            points.push((site.point().await, 2200));
+            points.push((site.point().await, 3200));
             for (time_ms, end) in points {
                 site.restore_as("orders", &format!("at-{time_ms}"), Some(time_ms)).await;
                 let all = site.read(&format!("at-{time_ms}")).await;
                 assert!(all.iter().all(|(_, offset, number)| *offset == i64::from(*number)));
                 assert!(numbers(&all).ends_with(&Vec::from_iter(end - 4..end)));
+                assert!(numbers(&all).contains(&(end / 1000 * 1000 - 500)), "the value of the rare key");
             }
             assert!(site.copy_of("orders").await.remote_bytes < 1 << 20);
         },
