@@ -1,5 +1,7 @@
 //! Uploads, local and total retention, and reads from the store.
 
+use std::collections::BTreeSet;
+
 use ringlog_client::ChangeCluster as Change;
 use ringlog_reactor::sim::DiskHang;
 use ringlog_reactor::wall_clock_ms;
@@ -121,6 +123,39 @@ fn an_outage_delays_no_producer_and_no_local_reader() {
         assert_eq!(site.read("orders").await.len() as u32, 2 * COUNT);
         eventually("no problem", async || site.admin.remote_status().await.unwrap().problems.is_empty())
             .await;
+    });
+}
+
+#[test]
+fn after_an_outage_of_a_day_all_records_are_uploaded_and_none_is_collected() {
+    const HOUR_MS: i64 = 3_600_000;
+    run(2, &["objects collected"], async |machines| {
+        let site = Site::start(machines, 1).await;
+        site.create("orders", 2, TIERED).await;
+        site.write("orders", 0..COUNT).await;
+        site.wait_for_remote("orders", COUNT).await;
+        let before_ms = site.point().await;
+        for hour in 1..=25 {
+            site.bucket.set_behaviour([Behaviour::Down, Behaviour::Hanging][hour as usize / 8 % 2]);
+            machines.hosts.values().for_each(|host| host.set_clock_skew(i64::from(hour) * HOUR_MS));
+            site.write("orders", COUNT + 8 * (hour - 1)..COUNT + 8 * hour).await;
+            if hour % 7 == 0 {
+                machines.restart(hour / 7);
+            }
+            sleep(3 * SECOND).await;
+        }
+        let all = |records: Vec<Seen>| BTreeSet::from_iter(numbers(&records)).into_iter().eq(0..COUNT + 200);
+        site.bucket.set_behaviour(Behaviour::Sound);
+        // The last point before the outage is older than the time for which points are kept.
+        site.restore_as("orders", "before", Some(before_ms + HOUR_MS / 2)).await;
+        site.wait_for_remote("orders", COUNT + 200).await;
+        sleep(40 * SECOND).await;
+        assert_eq!((site.read("before").await.len() as u32, site.faults().await), (COUNT, Vec::new()));
+        assert_eq!(site.admin.remote_status().await.unwrap().problems, [""; 0]);
+        assert!(all(site.read("orders").await));
+        let site = site.lose(machines).await;
+        site.restore_all().await;
+        assert!(all(site.read("orders").await));
     });
 }
 
