@@ -50,7 +50,14 @@ impl Partition {
             read = self.read_below(until, offset, max_bytes).await;
         }
         if matches!(read, Err(ReadError::OutOfRange { .. })) && self.is_remote(offset) {
+            let _permit =
+                if mutant("shared-permits") { Some(self.shared.cache.permit().await) } else { None };
             read = self.read_remote(offset, max_bytes).await;
+            if mutant("remote-damage-quarantines")
+                && let Err(ReadError::Corrupt { reason, .. }) = &read
+            {
+                self.quarantine_for_now(reason);
+            }
         }
         match read {
             Err(_) if self.is_deleted() => Err(ReadError::Deleted),

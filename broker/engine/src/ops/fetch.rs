@@ -11,7 +11,7 @@ use ringlog_storage::{Partition, ReadBatches};
 
 use super::partitions::{AllowedPartition, Reader};
 use super::permissions::to;
-use super::read::{ReadFailure, read};
+use super::read::{ReadFailure, read_for};
 use crate::shard::state::Shard;
 
 /// The arguments of a fetch.
@@ -73,8 +73,7 @@ async fn wait_and_read(
     loop {
         let changed = partition.log().changed();
         // Room is reserved only while there are bytes to read, not while waiting for records.
-        let room = outbox.reserve(args.max_bytes).await;
-        let found = read(shard, partition, (args.offset, args.max_bytes), false).await?;
+        let (found, room) = read_for(outbox, shard, partition, (args.offset, args.max_bytes), false).await?;
         let left = until - now();
         if found.bytes >= args.min_bytes || left.is_zero() {
             return Ok(fetched(shard, partition.log(), found, Some(room)));

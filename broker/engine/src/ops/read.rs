@@ -1,8 +1,10 @@
 //! Reads batches, for clients of all protocols.
 
 use std::ops::Range;
+use std::rc::Rc;
 
 use futures_util::FutureExt;
+use ringlog_broker_base::net::outbox::{Outbox, Reservation};
 use ringlog_broker_cluster::inside::Inside;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_storage::{Partition, ReadBatches, ReadError, Role};
@@ -67,6 +69,27 @@ pub async fn read(
         false => partition.read(from, most).await,
     };
     read.map_err(|error| ReadFailure::of(shard, partition, error))
+}
+
+/// As [`read`], with room for the batches in an outbox.
+///
+/// Invariant: a read that waits for the object store has no room reserved. Some of those would fill the
+/// outbox, and stop the whole connection. Tested by
+/// `readers_that_wait_for_the_store_delay_no_other_request_of_their_connection`.
+pub(super) async fn read_for(
+    outbox: &Rc<Outbox>,
+    shard: &Shard,
+    partition: &AllowedPartition<to::Consume>,
+    (from, most): (i64, usize),
+    is_committed: bool,
+) -> Result<(ReadBatches, Reservation), ReadFailure> {
+    let mut room = Some(outbox.reserve(most).await);
+    room.take_if(|_| partition.log().is_remote(from) && !mutant("remote-read-holds-room"));
+    let found = read(shard, partition, (from, most), is_committed).await?;
+    match room {
+        Some(room) => Ok((found, room)),
+        None => Ok((found, outbox.reserve(most).await)),
+    }
 }
 
 /// Reads from an offset that only the object store has. `None`: the batches are on their way.

@@ -14,7 +14,7 @@ use ringlog_storage::{Partition, ReadBatches, ReadError, Role};
 
 use super::offsets::{Resolved, resolve_here};
 use super::partitions::Reader;
-use super::read::{ReadFailure, read};
+use super::read::{ReadFailure, read_for};
 use crate::shard::state::Shard;
 
 /// The position of a reader.
@@ -93,11 +93,10 @@ impl Cursor {
             Some(read) => (read, None),
             None => {
                 reached("subscriber reads from the disk");
-                let room = outbox.reserve(most).await;
-                (
-                    read(&self.shard, &self.reader.partition, (self.next, most), self.is_committed).await?,
-                    Some(room),
-                )
+                let (partition, wanted) = (&self.reader.partition, (self.next, most));
+                let (found, room) =
+                    read_for(outbox, &self.shard, partition, wanted, self.is_committed).await?;
+                (found, Some(room))
             }
         };
         if found.batches.is_empty() {

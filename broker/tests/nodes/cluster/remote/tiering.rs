@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use ringlog_client::ChangeCluster as Change;
 use ringlog_reactor::sim::DiskHang;
 use ringlog_reactor::wall_clock_ms;
+use ringlog_storage::limits::MAX_COLD_READS;
 
 use super::*;
 use crate::kafka::admin::delete_records;
@@ -123,6 +124,34 @@ fn an_outage_delays_no_producer_and_no_local_reader() {
         assert_eq!(site.read("orders").await.len() as u32, 2 * COUNT);
         eventually("no problem", async || site.admin.remote_status().await.unwrap().problems.is_empty())
             .await;
+    });
+}
+
+#[test]
+fn readers_that_wait_for_the_store_delay_no_other_request_of_their_connection() {
+    run_and_find(1, &[], &["shared-permits", "remote-read-holds-room"], async |machines| {
+        let site = Site::start(machines, 200).await;
+        let settings =
+            [("segment.bytes", "16384"), ("local.retention.bytes", "50000"), ("replication.factor", "1")];
+        site.create("orders", 1, &settings).await;
+        site.write("orders", 0..2 * COUNT).await;
+        site.wait_for_remote("orders", COUNT).await;
+        // After the start, no batch is in memory.
+        sleep(10 * SECOND).await;
+        let leader = site.leader("orders").await;
+        machines.restart(leader);
+        machines.wait_for_second_start(leader).await;
+        machines.wait_until_sound("orders").await;
+        site.bucket.set_behaviour(Behaviour::Hanging);
+        let mut waiting = Vec::new();
+        for _ in 0..2 * MAX_COLD_READS {
+            waiting.push(site.client.consumer("orders").from(Position::Begin).build().await.unwrap());
+        }
+        sleep(SECOND).await;
+        let local_start = kafka_offset(&site, -4).await;
+        let found = site.read_from("orders", Position::Offset(local_start)).await;
+        assert_eq!(numbers(&found), Vec::from_iter(local_start as u32..2 * COUNT));
+        timeout(SECOND, site.write("orders", 0..1)).await.expect("a producer does not wait");
     });
 }
 
@@ -369,7 +398,7 @@ fn a_deletion_of_records_is_answered_when_a_lost_follower_has_left_the_in_sync_r
 
 #[test]
 fn a_segment_that_a_consumer_misses_is_a_problem_of_the_store() {
-    run(1, &[], async |machines| {
+    run_and_find(1, &[], &["remote-damage-quarantines"], async |machines| {
         let site = Site::start(machines, 200).await;
         site.create("orders", 1, &[TIERED, &[("replication.factor", "1")]].concat()).await;
         site.write("orders", 0..COUNT).await;
@@ -385,5 +414,6 @@ fn a_segment_that_a_consumer_misses_is_a_problem_of_the_store() {
         let is_named =
             async || site.admin.remote_status().await.unwrap().problems.concat().contains("cannot read");
         eventually("a problem", is_named).await;
+        timeout(SECOND, site.write("orders", COUNT..COUNT + 1)).await.expect("the log on the disk is sound");
     });
 }
