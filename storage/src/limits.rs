@@ -187,3 +187,5 @@ const _: () = assert!(DEFAULT_MEMORY_BYTES <= 256 << 20);
 
 /// The most branches of a log in an object store. Each unclean election and each restore adds one.
 pub const MAX_BRANCHES: usize = 1024;
+/// A question for the end of a log waits so long for the object store, if only that has its last records.
+pub const REMOTE_END_WITHIN: Duration = Duration::from_secs(1);

@@ -1,17 +1,34 @@
 //! What a reader has left to read.
 
 use ringlog_protocol::batch::BatchHeader;
+use ringlog_reactor::timeout;
 
 use super::Partition;
+use crate::limits::REMOTE_END_WITHIN;
 
 impl Partition {
     /// The offset after the last record that a reader gets: the high watermark, without the ends of
     /// transactions that come directly before it. A reader that waits for the record before the high
-    /// watermark would wait forever. If the log cannot be read, it is the high watermark.
+    /// watermark would wait forever. If the log cannot be read, it is the high watermark. The object store is
+    /// not asked: an end of a transaction that only it has counts as a record.
+    pub async fn local_records_end(&self) -> i64 {
+        self.records_end_from(self.local_start()).await
+    }
+
+    /// As [`Partition::local_records_end`], and asks the object store if that answers soon.
     pub async fn records_end(&self) -> i64 {
+        let local_end = self.local_records_end().await;
+        if !self.is_remote(local_end - 1) {
+            return local_end;
+        }
+        timeout(REMOTE_END_WITHIN, self.records_end_from(self.start_offset())).await.unwrap_or(local_end)
+    }
+
+    /// Searches back to `start`.
+    async fn records_end_from(&self, start: i64) -> i64 {
         /// Enough for the ends of some transactions.
         const READ_BYTES: usize = 16 << 10;
-        let (start, end) = (self.start_offset(), self.high_watermark());
+        let end = self.high_watermark();
         let (mut upper, mut step) = (end, 1);
         while upper > start {
             let from = (upper - step).max(start);

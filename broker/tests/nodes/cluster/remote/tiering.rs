@@ -156,6 +156,22 @@ fn readers_that_wait_for_the_store_delay_no_other_request_of_their_connection() 
 }
 
 #[test]
+fn the_end_of_a_log_that_only_the_store_has_is_found_also_in_an_outage() {
+    run(1, &[], async |machines| {
+        let site = Site::start(machines, 200).await;
+        site.create("orders", 1, TIERED).await;
+        write_transactions(&site, 2).await;
+        let with_markers = i64::from(COUNT) + 2;
+        site.wait_for_remote("orders", with_markers as u32).await;
+        let end = async || site.admin.offsets("orders", 0, Position::End).await.unwrap().offset;
+        site.bucket.set_behaviour(Behaviour::Hanging);
+        assert_eq!(timeout(2 * SECOND, end()).await, Ok(with_markers));
+        site.bucket.set_behaviour(Behaviour::Sound);
+        eventually("the end without the marker", async || end().await == with_markers - 1).await;
+    });
+}
+
+#[test]
 fn after_an_outage_of_a_day_all_records_are_uploaded_and_none_is_collected() {
     const HOUR_MS: i64 = 3_600_000;
     run(2, &["objects collected"], async |machines| {
