@@ -41,19 +41,17 @@ impl Cluster {
     }
 
     pub fn start_with(file: Option<&str>, flags: &'static [&'static str]) -> Cluster {
+        Cluster::start_in(folder(), file, flags)
+    }
+
+    /// The data folders are `1`, `2` and `3` in `data`.
+    pub fn start_in(data: TempDir, file: Option<&str>, flags: &'static [&'static str]) -> Cluster {
         let password = file.map(str::to_owned);
         let mut addresses = free_addresses(9);
         let admins = addresses.split_off(6);
         let clients = addresses.split_off(3);
-        let mut cluster = Cluster {
-            data: folder(),
-            nodes: addresses,
-            clients,
-            admins,
-            brokers: Vec::new(),
-            password,
-            flags,
-        };
+        let mut cluster =
+            Cluster { data, nodes: addresses, clients, admins, brokers: Vec::new(), password, flags };
         for node in 1..=3 {
             let broker = Running::spawn(&mut cluster.serve(node));
             cluster.brokers.push(Some(broker));

@@ -1,11 +1,12 @@
-//! The object stores in `compat/buckets`, each with the data folder of its broker.
+//! The object stores in `compat/buckets`, each with the data folders of its brokers.
 
 use std::fs::File;
 use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
-use super::super::helpers::{Broker, folder};
+use super::super::cluster::Cluster;
+use super::super::helpers::{Broker, Ran, folder};
 use super::archive::compat;
 
 /// The names of objects are too long for the simple reader of the other archives.
@@ -22,7 +23,7 @@ fn numbers_from(first: u32) -> String {
 }
 
 #[test]
-fn the_store_of_an_earlier_version_is_restored_and_its_broker_goes_on_with_it() {
+fn the_store_of_an_earlier_version_is_restored_and_its_brokers_go_on_with_it() {
     for archive in std::fs::read_dir(compat("buckets")).unwrap() {
         let (old, data) = (unpacked(File::open(archive.unwrap().path()).unwrap()), folder());
         let (store, drill) = (old.path().join("store"), Broker::start(data.path()));
@@ -34,9 +35,17 @@ fn the_store_of_an_earlier_version_is_restored_and_its_broker_goes_on_with_it() 
         );
         assert_eq!(drill.run(&["consume", "jobs", "--queue", "workers", "--until-end"]).text(), "3\n4\n5\n");
         drill.run(&["remote", "check", "--read"]);
-        // The offsets of groups in this folder expire with the calendar, and so do its restore points.
-        let broker = Broker::start(&old.path().join("data"));
-        broker.run(&["remote", "set", store.to_str().unwrap()]);
-        assert_eq!(broker.run(&["consume", "orders", "--until-end"]).text(), numbers_from(1));
+        // The offsets of groups in these folders expire with the calendar, and so do their restore points.
+        let go_on = |run: &dyn Fn(&[&str]) -> Ran| {
+            run(&["remote", "set", store.to_str().unwrap()]);
+            assert_eq!(run(&["consume", "orders", "--until-end"]).text(), numbers_from(1));
+        };
+        if old.path().join("data").exists() {
+            let broker = Broker::start(&old.path().join("data"));
+            go_on(&|arguments| broker.run(arguments));
+        } else {
+            let cluster = Cluster::start_in(old, None, &[]);
+            go_on(&|arguments| cluster.run(arguments));
+        }
     }
 }
