@@ -259,9 +259,10 @@ fn balance_evens_out_bytes_and_load_and_ends() {
 
 #[test]
 fn no_plan_fills_a_disk() {
-    let overfills = |mutant| {
+    let overfills = |_mutant: Option<&'static str>| {
         let simulation = Simulation::new(1);
-        simulation.set_mutant(mutant);
+        #[cfg(feature = "mutants")]
+        simulation.set_mutant(_mutant);
         simulation.run(async {
             let (mut cluster, mut usage) = skewed(200 * GIB);
             let others = 150 * GIB;
