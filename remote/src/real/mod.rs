@@ -218,6 +218,7 @@ fn explain(name: String, error: &object_store::Error) -> Error {
         "RequestTimeTooSkewed" => "; set the clock of this machine",
         "InvalidRange" => return Error::Damaged(name, "it is shorter than its listing says".to_owned()),
         _ if matches!(error, object_store::Error::NotFound { .. }) => return Error::Missing(name),
+        _ if text.contains("not valid for name") => "; use one of those names in --endpoint",
         _ if text.contains("invalid peer certificate") => {
             "; name the CA as ca_bundle in the file of --remote-credentials"
         }
