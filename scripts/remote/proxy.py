@@ -1,8 +1,9 @@
 """A TCP proxy on loopback that delays, cuts and hangs the connections to an object store.
 
-Usage: proxy.py PORT STORE_PORT MODE_FILE
+Usage: proxy.py PORT STORE_PORT MODE_FILE [PEM_FILE]
 
-The file has one of these words, and may be replaced at any time:
+With a key and a certificate in PEM_FILE, its clients use TLS.
+MODE_FILE has one of these words, and may be replaced at any time:
   pass   forwards everything
   slow   delays each request by 30 ms
   flaky  delays each request by up to 200 ms, and cuts a connection in about one of ten requests or answers
@@ -12,6 +13,7 @@ The file has one of these words, and may be replaced at any time:
 
 import asyncio
 import random
+import ssl
 import sys
 from dataclasses import dataclass
 from pathlib import Path
@@ -33,8 +35,8 @@ class Proxy:
         self.mode_file = mode_file
         self.mode = "pass"
 
-    async def run(self, port: int) -> None:
-        async with await asyncio.start_server(self.serve, "127.0.0.1", port, limit=CHUNK_BYTES):
+    async def run(self, port: int, tls: ssl.SSLContext | None) -> None:
+        async with await asyncio.start_server(self.serve, "127.0.0.1", port, limit=CHUNK_BYTES, ssl=tls):
             while True:
                 self.mode = self.mode_file.read_text().strip()
                 await asyncio.sleep(POLL_SECONDS)
@@ -75,5 +77,12 @@ class Proxy:
         writer.close()
 
 
+def tls_of(pem_file: str) -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(pem_file)
+    return context
+
+
 if __name__ == "__main__":
-    asyncio.run(Proxy(int(sys.argv[2]), Path(sys.argv[3])).run(int(sys.argv[1])))
+    tls = tls_of(sys.argv[4]) if len(sys.argv) > 4 else None
+    asyncio.run(Proxy(int(sys.argv[2]), Path(sys.argv[3])).run(int(sys.argv[1]), tls))

@@ -12,7 +12,7 @@ store_port=$((port + 40)) proxy_port=$((port + 48))
 store=http://127.0.0.1:$store_port proxy=http://127.0.0.1:$proxy_port
 # A broker without a key file would take the user's keys from these variables.
 unset "${!AWS_@}"
-export no_proxy=127.0.0.1
+export no_proxy=127.0.0.1,localhost
 
 # The exit code tells callers that no test has failed.
 need() { command -v "$1" > /dev/null || { echo "error: no $1: install $2" >&2; exit 77; }; }
