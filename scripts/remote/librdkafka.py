@@ -115,6 +115,19 @@ def read(brokers: str, topic: str) -> None:
     consumer.close()
 
 
+def offset_for_time(consumer: Consumer, wanted: TopicPartition) -> int:
+    """librdkafka does not ask again when the leader has changed, or the store has failed."""
+    deadline = time.monotonic() + TIMEOUT_SECONDS
+    while True:
+        try:
+            return int(consumer.offsets_for_times([wanted], TIMEOUT_SECONDS)[0].offset)
+        except KafkaException as exception:
+            passing = (KafkaError.NOT_LEADER_FOR_PARTITION, KafkaError.KAFKA_STORAGE_ERROR)
+            if exception.args[0].code() not in passing or time.monotonic() > deadline:
+                raise
+            consumer.list_topics(wanted.topic, TIMEOUT_SECONDS)
+
+
 def by_time(brokers: str, topic: str) -> None:
     consumer = new_consumer(brokers)
     partitions: dict[int, list[int]] = {}
@@ -124,9 +137,9 @@ def by_time(brokers: str, topic: str) -> None:
         samples = times_ms[:: len(times_ms) // 10 + 1]
         for wanted_ms in [1, *samples, *(sample + 1 for sample in samples), max(times_ms) + 1]:
             expected = next((offset for offset, time_ms in enumerate(times_ms) if time_ms >= wanted_ms), -1)
-            [found] = consumer.offsets_for_times([TopicPartition(topic, partition, wanted_ms)], TIMEOUT_SECONDS)
-            if found.offset != expected:
-                sys.exit(f"error: {topic}/{partition} at {wanted_ms}: offset {found.offset} instead of {expected}")
+            found = offset_for_time(consumer, TopicPartition(topic, partition, wanted_ms))
+            if found != expected:
+                sys.exit(f"error: {topic}/{partition} at {wanted_ms}: offset {found} instead of {expected}")
     consumer.close()
 
 
