@@ -52,8 +52,12 @@ impl Partition {
     }
 
     /// The largest timestamp in the first batch with records from `offset` on. `None` if there is none, or
-    /// the log cannot be read. It asks no object store, so a remote offset gets the first local time.
+    /// the log cannot be read. It asks no object store, so a remote offset gets the newest time there.
     pub async fn time_at(&self, mut offset: i64) -> Option<i64> {
+        let remote_ms = self.remote_part().map(|part| part.newest_ms).filter(|ms| (0..i64::MAX).contains(ms));
+        if self.is_remote(offset) && remote_ms.is_some() {
+            return remote_ms;
+        }
         offset = offset.max(self.local_start());
         loop {
             let read = self.read(offset, 1).await.ok()?;
