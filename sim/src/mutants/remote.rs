@@ -62,6 +62,7 @@ pub const MUTANTS: &[Mutant] = &[
     of_store("deleted-topic-stays", "the segments of a deleted topic stay forever", COLLECTOR),
     of_nodes("fetch-waits-for-store", "a fetch of many partitions waits for a remote one", OUTAGE),
     of_nodes("remote-read-holds-room", "readers that wait for the store fill their connection", OUTAGE),
+    of_nodes("job-locked-in-outage", "the lock of a job runs out while the store hangs", OUTAGE),
     of_nodes("shared-permits", "reads from the store take the permits of reads from the disk", OUTAGE),
     of_nodes("remote-damage-quarantines", "a damaged object quarantines the log on the disk", OUTAGE),
     of_store("put-without-deadline", "a call that never returns is awaited forever", OUTAGE),

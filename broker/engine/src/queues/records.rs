@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use ringlog_broker_base::limits::{DELIVERY_BYTES, MAX_CHECK_STEPS, WHOLE_JOB_BATCH_BYTES};
 use ringlog_broker_base::metadata::group_config::GroupConfig;
 use ringlog_protocol::batch::excerpt::IndexedBatch;
@@ -182,7 +183,7 @@ impl Records {
     }
 
     /// Batches with the records of the first pieces, about [`DELIVERY_BYTES`], and the offset up to which
-    /// they have them.
+    /// they have them. They end at a record that is on its way from the object store, so there may be none.
     pub async fn read(&self, pieces: &[Piece]) -> Result<(Vec<Bytes>, i64), ReadError> {
         let (mut batches, mut bytes, mut end) = (Vec::new(), 0, 0);
         let mut ahead = Vec::<Bytes>::new().into_iter();
@@ -196,7 +197,8 @@ impl Records {
                     let batch = match ahead.find(has_wanted) {
                         Some(batch) => batch,
                         None => {
-                            ahead = self.batches(wanted).await?.into_iter();
+                            let Some(read) = self.batches_at_hand(wanted).await else { break };
+                            ahead = read?.into_iter();
                             ahead.next().expect("the log has a batch for each offset that was read")
                         }
                     };
@@ -207,6 +209,14 @@ impl Records {
             batches.push(batch);
         }
         Ok((batches, end))
+    }
+
+    /// As [`Records::batches`]. `None`: they are on their way from the object store.
+    async fn batches_at_hand(&self, offsets: Range<i64>) -> Option<Result<Vec<Bytes>, ReadError>> {
+        match self.log.is_remote(offsets.start) && !mutant("job-locked-in-outage") {
+            true => self.batches(offsets).now_or_never(),
+            false => Some(self.batches(offsets).await),
+        }
     }
 
     /// A batch, or an excerpt if the pieces have less than a quarter of its records.

@@ -121,6 +121,7 @@ impl Worker {
             if pieces.is_empty() {
                 return Ok(Jobs::default());
             }
+            let first = pieces[0].offsets.clone();
             let read =
                 self.queue.records.read(&pieces).await.map_err(|error| self.unless_removed(error, &pieces));
             let allowed = self.check();
@@ -128,6 +129,7 @@ impl Worker {
             self.give_back(&mut pieces, end);
             allowed?;
             match read {
+                Ok((batches, _)) if batches.is_empty() => Box::pin(self.load(first)).await?,
                 // A member of a share group would pass only a few of them in each poll.
                 Ok((batches, _)) if self.queue.records.are_all_removed(&pieces, &batches).await => {
                     pieces.into_iter().for_each(|piece| {
@@ -145,6 +147,17 @@ impl Worker {
                 Err(None) => {}
                 Err(Some(error)) => return Err(error.into()),
             }
+        }
+    }
+
+    /// Waits until the object store has sent these records.
+    ///
+    /// Invariant: they are not locked meanwhile. A lock that expires counts as a delivery, so an outage would
+    /// make them dead. Tested by `a_job_that_waits_for_the_store_uses_up_no_delivery`.
+    async fn load(&self, offsets: Range<i64>) -> Result<(), ReadError> {
+        match self.queue.records.batches(offsets.clone()).await {
+            Err(error) if offsets.start >= self.queue.records.log().start_offset() => Err(error),
+            _ => Ok(()),
         }
     }
 

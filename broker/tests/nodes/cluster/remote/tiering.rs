@@ -156,6 +156,28 @@ fn readers_that_wait_for_the_store_delay_no_other_request_of_their_connection() 
 }
 
 #[test]
+fn a_job_that_waits_for_the_store_uses_up_no_delivery() {
+    run_and_find(1, &[], &["job-locked-in-outage"], async |machines| {
+        let site = Site::start(machines, 200).await;
+        site.create("orders", 1, TIERED).await;
+        site.admin.create_queue("senders", "orders", Position::Begin).await.unwrap();
+        let limit = ("share.delivery.count.limit".to_owned(), Some("2".to_owned()));
+        site.admin.alter_queue("senders", [limit]).await.unwrap();
+        site.write("orders", 0..1).await;
+        let mut queue =
+            site.client.queue("orders", "senders").lock_duration(2 * SECOND).build().await.unwrap();
+        queue.next().await.unwrap().retry_after(20 * SECOND).await.unwrap();
+        site.wait_for_remote("orders", 1).await;
+        site.bucket.set_behaviour(Behaviour::Hanging);
+        assert!(timeout(50 * SECOND, queue.next()).await.is_err());
+        let oldest_ms = site.admin.queue("senders").await.unwrap()[0].oldest_ms;
+        site.bucket.set_behaviour(Behaviour::Sound);
+        assert_eq!(timeout(30 * SECOND, queue.next()).await.unwrap().unwrap().deliveries(), 2);
+        assert!(oldest_ms.is_some_and(|ms| ms < wall_clock_ms() - 50_000), "its lag has an age");
+    });
+}
+
+#[test]
 fn the_end_of_a_log_that_only_the_store_has_is_found_also_in_an_outage() {
     run(1, &[], async |machines| {
         let site = Site::start(machines, 200).await;
