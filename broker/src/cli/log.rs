@@ -19,7 +19,8 @@ pub fn to_stderr(serves: bool) {
     // The subcommands report failed records and lost connections in their own words.
     let problems = "warn,ringlog_client::failures=off,ringlog_client::connection=off";
     // Inner clients report failures in their replies, and the registry expects some: it loses races.
-    let default = if serves { "info,ringlog_client=off" } else { problems };
+    // The library for the object store would log each retry of an outage.
+    let default = if serves { "info,ringlog_client=off,object_store=warn" } else { problems };
     let wanted = env::var_os(VARIABLE).filter(|wanted| !wanted.is_empty());
     let filter = wanted
         .as_ref()
