@@ -249,7 +249,9 @@ fn print(
         let next = output.wait_at_most(timeout, unless_stopped(stop, batches.next()))?;
         let Some(next) = next else {
             output.flush()?;
-            let cause = missing::leader_of(admin, &args.topic).map(|cause| format!(": {cause}"));
+            let cause = missing::leader_of(admin, &args.topic)
+                .or_else(|| args.until_end.then(|| missing::old_records_of(admin, &args.topic))?)
+                .map(|cause| format!(": {cause}"));
             return Err(silent(timeout, ranges.as_deref(), &cause.unwrap_or_default()));
         };
         match next {

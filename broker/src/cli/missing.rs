@@ -22,6 +22,16 @@ pub fn leader_of(admin: &Admin, topic: &str) -> Option<String> {
     block_on_timeout(EXPLAINED_WITHIN, ask).flatten()
 }
 
+/// Says that a reader which has not reached the end of a topic may wait for the object store.
+pub fn old_records_of(admin: &Admin, topic: &str) -> Option<String> {
+    let status = block_on_timeout(EXPLAINED_WITHIN, admin.remote_status())?.ok()?;
+    status.topics.iter().find(|one| one.name == topic && one.remote_only > 0)?;
+    Some(
+        "old records are only in the object store; see `ringlog remote status`, or raise --timeout"
+            .to_owned(),
+    )
+}
+
 /// Fails if other brokers may have newer records. A broker that hears no majority does not know that. If
 /// another one hears it, the client has found the newest leader. Otherwise all others must have ended.
 pub fn newer_records(admin: &Admin) -> Result<(), Failure> {

@@ -16,34 +16,32 @@ fn make_point(broker: &Broker) {
     .expect("an exact point");
 }
 
-#[test]
-fn a_broker_is_drilled_replaced_and_restored_by_the_commands() {
-    let (store, (web, old, _old)) = (folder(), started(1, &[]));
-    let (url, lines) = (format!("file://{}/", store.path().display()), many_lines(5000));
-    old.run(&["remote", "set", &url]);
-    old.run(&[
-        "topic",
-        "create",
-        "events",
-        "--partitions",
-        "1",
-        "--set",
-        "segment.bytes=16k",
-        "--set",
-        "local.retention.ms=1",
-    ]);
-    old.run_with_input(&["produce", "events"], &lines);
-    let first = old.run(&["consume", "events", "--group", "billing", "--count", "40"]).text().to_owned();
-    let status = || serde_json::from_str::<Value>(old.run(&["remote", "status", "--json"]).text()).unwrap();
+/// Creates the topic `events`, and waits until only the store has its first records. Returns all of them.
+fn fill_tiered(broker: &Broker) -> String {
+    let (lines, settings) =
+        (many_lines(5000), ["--set", "segment.bytes=16k", "--set", "local.retention.ms=1"]);
+    broker.run(&[&["topic", "create", "events", "--partitions", "1"], &settings[..]].concat());
+    broker.run_with_input(&["produce", "events"], &lines);
     patiently(|wait| {
         std::thread::sleep(10 * wait);
-        status()["topics"]
+        let status: Value = serde_json::from_str(broker.run(&["remote", "status", "--json"]).text()).unwrap();
+        status["topics"]
             .as_array()?
             .iter()
             .any(|one| one["remote_only_offsets"].as_u64() > Some(40))
             .then_some(())
     })
     .expect("it uploads");
+    lines
+}
+
+#[test]
+fn a_broker_is_drilled_replaced_and_restored_by_the_commands() {
+    let (store, (web, old, _old)) = (folder(), started(1, &[]));
+    let url = format!("file://{}/", store.path().display());
+    old.run(&["remote", "set", &url]);
+    let lines = fill_tiered(&old);
+    let first = old.run(&["consume", "events", "--group", "billing", "--count", "40"]).text().to_owned();
     make_point(&old);
     assert!(old.run(&["remote", "check", "--read"]).text().contains("are whole"));
     assert!(old.run(&["restore", "--list"]).text().contains("Z  exact"));
@@ -122,4 +120,16 @@ fn a_second_command_follows_a_restore_that_waits_for_its_journal() {
     })
     .expect("it ends");
     assert_eq!(broker.run(&["consume", "copy", "--until-end"]).text(), "kept\n");
+}
+
+#[test]
+fn a_reader_that_gives_up_in_an_outage_names_the_store() {
+    let (store, (_, broker, _running)) = (folder(), started(1, &[]));
+    let mount = store.path().join("mount");
+    std::fs::create_dir(&mount).unwrap();
+    broker.run(&["remote", "set", mount.to_str().unwrap()]);
+    fill_tiered(&broker);
+    std::fs::rename(&mount, store.path().join("away")).unwrap();
+    let said = refusal(&broker, 1, &["consume", "events", "--until-end", "--timeout", "1s"]);
+    assert!(said.contains("only in the object store"), "{said}");
 }

@@ -178,17 +178,18 @@ impl Search<'_> {
 
     /// Reads until the end of the window, or else returns the first offset that is corrupt.
     async fn fill_from(&self, window: &mut Window, from: i64) -> Result<Option<i64>, Problem> {
-        let silent = || Problem::unavailable("its leader does not answer");
+        let silent = |_| Problem::unavailable("its leader does not answer");
         let consumer =
             self.client.consumer(self.topic.0).topic_id(self.topic.1).partitions([window.partition]);
         let consumer = consumer.from_offsets([(window.partition, from)]).end_events();
         let consumer =
             consumer.offset_reset(OffsetReset::Earliest).skip_unreadable(true).prefetch_bytes(PREFETCH_BYTES);
-        let mut consumer = timeout(CONSOLE_ANSWER_WITHIN, consumer.build()).await.map_err(|_| silent())??;
+        let mut consumer = timeout(CONSOLE_ANSWER_WITHIN, consumer.build()).await.map_err(silent)??;
         let (mut next, mut counted) = (from, window.bytes);
         while next < window.offsets.end {
             let event = timeout(2 * CONSOLE_ANSWER_WITHIN, consumer.next_event()).await.ok().flatten();
-            let mut record = match event.ok_or_else(silent)? {
+            let late = || Problem::unavailable("its leader or the object store does not send the records");
+            let mut record = match event.ok_or_else(late)? {
                 Ok(ConsumerEvent::Record(record)) if record.offset < window.offsets.end => record,
                 Ok(_) => break,
                 Err(error @ ConsumeError::BadBatch { .. }) if error.next_offset().is_some() => {
