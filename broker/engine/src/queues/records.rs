@@ -197,8 +197,10 @@ impl Records {
                     let batch = match ahead.find(has_wanted) {
                         Some(batch) => batch,
                         None => {
-                            let Some(read) = self.batches_at_hand(wanted).await else { break };
-                            ahead = read?.into_iter();
+                            if self.is_loading(&wanted) {
+                                break;
+                            }
+                            ahead = self.batches(wanted).await?.into_iter();
                             ahead.next().expect("the log has a batch for each offset that was read")
                         }
                     };
@@ -211,12 +213,11 @@ impl Records {
         Ok((batches, end))
     }
 
-    /// As [`Records::batches`]. `None`: they are on their way from the object store.
-    async fn batches_at_hand(&self, offsets: Range<i64>) -> Option<Result<Vec<Bytes>, ReadError>> {
-        match self.log.is_remote(offsets.start) && !mutant("job-locked-in-outage") {
-            true => self.batches(offsets).now_or_never(),
-            false => Some(self.batches(offsets).await),
-        }
+    /// Whether [`Records::batches`] would wait for the object store. That is asked for them then.
+    pub fn is_loading(&self, offsets: &Range<i64>) -> bool {
+        self.log.is_remote(offsets.start)
+            && !mutant("job-locked-in-outage")
+            && self.batches(offsets.clone()).now_or_never().is_none()
     }
 
     /// A batch, or an excerpt if the pieces have less than a quarter of its records.

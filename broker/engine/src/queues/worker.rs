@@ -51,6 +51,19 @@ pub struct Worker {
     checked: Cell<Option<u64>>,
     /// It ends in an orderly way, so it has settled the records that it has looked at.
     is_leaving: Cell<bool>,
+    /// The offsets that its last call has left to arrive from the object store.
+    loading: Cell<Option<Range<i64>>>,
+}
+
+/// What a call for records waits for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Waits {
+    /// It returns at least one.
+    ForRecords,
+    /// It returns none only if the partition has none.
+    ForStore,
+    /// Also not for the object store, because its caller holds locks in other partitions.
+    Never,
 }
 
 /// Records that are locked for a worker.
@@ -88,7 +101,7 @@ impl Worker {
         }
         queue.workers.set(queue.workers.get() + 1);
         let lock_ms = lock_ms.unwrap_or(queue.config().lock_ms);
-        let (checked, is_leaving, is_retired) = Default::default();
+        let (checked, is_leaving, is_retired, loading) = Default::default();
         let epoch = reader.log().leader_epoch();
         Ok(Worker {
             shard,
@@ -102,6 +115,7 @@ impl Worker {
             turn: Notify::new(),
             checked,
             is_leaving,
+            loading,
         })
     }
 
@@ -110,8 +124,8 @@ impl Worker {
         self.lock_ms
     }
 
-    /// Locks up to `most` records. If it `waits`, at least one. One call at a time.
-    pub async fn next(&self, most: usize, waits: bool) -> Result<Jobs, QueueError> {
+    /// Locks up to `most` records. One call at a time.
+    pub async fn next(&self, most: usize, waits: Waits) -> Result<Jobs, QueueError> {
         if self.role == Role::Guest {
             self.queue.consumers.touch();
             Box::pin(self.queue.shed()).await?;
@@ -129,6 +143,10 @@ impl Worker {
             self.give_back(&mut pieces, end);
             allowed?;
             match read {
+                Ok((batches, _)) if batches.is_empty() && waits == Waits::Never => {
+                    self.loading.set(Some(first));
+                    return Ok(Jobs::default());
+                }
                 Ok((batches, _)) if batches.is_empty() => Box::pin(self.load(first)).await?,
                 // A member of a share group would pass only a few of them in each poll.
                 Ok((batches, _)) if self.queue.records.are_all_removed(&pieces, &batches).await => {
@@ -177,8 +195,9 @@ impl Worker {
         pieces.retain(|piece| !piece.offsets.is_empty());
     }
 
-    async fn take(&self, most: usize, waits: bool) -> Result<Vec<Piece>, QueueError> {
+    async fn take(&self, most: usize, waits: Waits) -> Result<Vec<Piece>, QueueError> {
         let (queue, mut place) = (&*self.queue, None);
+        let (skips_store, waits) = (waits == Waits::Never, waits == Waits::ForRecords);
         loop {
             if !self.may_take() {
                 place = None;
@@ -196,7 +215,8 @@ impl Worker {
             }
             let changes = self.changes();
             self.check()?;
-            let unscanned = self.queue.unscanned().filter(|_| queue.machine().counts().ready < most);
+            let mut unscanned = self.queue.unscanned().filter(|_| queue.machine().counts().ready < most);
+            self.loading.set(unscanned.take_if(|offsets| skips_store && queue.records.is_loading(offsets)));
             if let Some(offsets) = unscanned.clone() {
                 self.queue.scan(offsets).await?;
             }
@@ -221,6 +241,10 @@ impl Worker {
     /// Waits until [`Worker::next`] may have records, or an error. It locks none, so a client can wait for
     /// many partitions.
     pub async fn ready(&self) {
+        if let Some(offsets) = self.loading.take() {
+            // The next call gets an error too.
+            let _ = Box::pin(self.load(offsets)).await;
+        }
         loop {
             let changes = self.changes();
             let may_find_more = self.queue.machine().counts().ready == 0;

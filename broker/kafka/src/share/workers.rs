@@ -18,7 +18,7 @@ use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::queues::Role;
 use ringlog_broker_engine::queues::error::QueueError;
 use ringlog_broker_engine::queues::registry::Queues;
-use ringlog_broker_engine::queues::worker::{Jobs, Worker};
+use ringlog_broker_engine::queues::worker::{Jobs, Waits, Worker};
 use ringlog_broker_engine::queues::{Refused, Settlement};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::Code;
@@ -180,7 +180,7 @@ impl Workers {
                 Worker::join(&self.queues, reader, group.clone(), (Some(*lock_ms), Role::Consumer)).await?;
             self.all.insert(*partition, worker);
         }
-        self.all[&partition].next(most, false).await
+        self.all[&partition].next(most, Waits::Never).await
     }
 
     async fn ready(&self) {

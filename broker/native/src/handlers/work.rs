@@ -8,7 +8,7 @@ use ringlog_broker_engine::ops::partitions::Reader;
 use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::queues::error::QueueError;
 use ringlog_broker_engine::queues::registry::Queues;
-use ringlog_broker_engine::queues::worker::Worker;
+use ringlog_broker_engine::queues::worker::{Waits, Worker};
 use ringlog_broker_engine::queues::{self, Piece, Refused, Role, SettleSink};
 use ringlog_broker_engine::shard::acks::AckSink;
 use ringlog_broker_engine::shard::state::Shard;
@@ -72,7 +72,8 @@ async fn deliver(
         // A pause after the records are locked would keep them from other workers.
         session.throttle.take(Rate::Consume, 0).await;
         session.outbox().wait_for_room().await;
-        let jobs = worker.next(records.clamp(1, MAX_JOBS) as usize, waits).await?;
+        let waits_for = if waits { Waits::ForRecords } else { Waits::ForStore };
+        let jobs = worker.next(records.clamp(1, MAX_JOBS) as usize, waits_for).await?;
         let range = |Piece { offsets, deliveries }| JobRange {
             first: offsets.start,
             count: (offsets.end - offsets.start) as u32,

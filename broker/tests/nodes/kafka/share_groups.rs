@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use ringlog_client::{Record, RemoteRequest, RemoteSpec, StoreAddress};
 use ringlog_kafka::Uuid;
 use ringlog_kafka::messages::share_fetch_response::PartitionData as Fetched;
 use ringlog_kafka::messages::{
@@ -9,6 +10,7 @@ use ringlog_kafka::messages::{
     describe_share_group_offsets_request as describe_offsets, incremental_alter_configs_request as configs,
     share_fetch_request as asked,
 };
+use ringlog_remote::simulated::{Behaviour, SimulatedBucket};
 
 use super::*;
 
@@ -174,6 +176,33 @@ fn records_are_accepted_released_and_rejected_one_by_one() {
         assert_eq!((job.offset, job.deliveries()), (2, 2));
         job.ack().await.unwrap();
         assert_eq!(client.starts().await, [4, 0, 0]);
+    });
+}
+
+#[test]
+fn a_partition_that_waits_for_the_object_store_holds_up_no_other() {
+    run(2, async |node, mut client| {
+        let (bucket, admin) = (SimulatedBucket::create("archive"), node.client().await.admin());
+        let address = Some(StoreAddress { url: "sim://archive".into(), ..StoreAddress::default() });
+        admin.remote(RemoteRequest::Set(RemoteSpec { address, ..RemoteSpec::default() })).await.unwrap();
+        admin
+            .alter_topic("orders", [("local.retention.ms".to_owned(), Some("1000".to_owned()))])
+            .await
+            .unwrap();
+        assert_eq!(client.set("share.auto.offset.reset", "earliest").await, 0);
+        let producer = node.client().await.producer("orders").build().await.unwrap();
+        producer.send(Record::new("old").partition(0)).await.unwrap().await.unwrap();
+        while admin.remote_status().await.unwrap().topics.iter().all(|topic| topic.remote_only == 0) {
+            sleep(SECOND).await;
+        }
+        bucket.set_behaviour(Behaviour::Hanging);
+        producer.send(Record::new("new").partition(1)).await.unwrap().await.unwrap();
+        let mut member = Member::join("member").await;
+        assert_eq!(timeout(SECOND, member.take(9)).await, Ok(vec![(1, 0, 1)]));
+        assert_eq!(member.take(9).await, []);
+        bucket.set_behaviour(Behaviour::Sound);
+        sleep(20 * SECOND).await;
+        assert_eq!(timeout(SECOND, member.take(9)).await, Ok(vec![(0, 0, 1)]));
     });
 }
 
