@@ -1,6 +1,7 @@
 //! The temporary folder of the demo. It is removed at the end, even after an error or an interrupt.
 
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
 use std::{fs, thread};
 
 use ringlog_reactor::{probe, signal};
@@ -11,6 +12,15 @@ use super::super::failure::Failure;
 pub struct Workspace {
     folder: TempDir,
     file_system: String,
+    /// The thread for signals holds it from a signal until the end of the process.
+    ending: Arc<Mutex<()>>,
+}
+
+impl Drop for Workspace {
+    /// Without its folder, the broker fails. That error must not end the process before the signal does.
+    fn drop(&mut self) {
+        drop(self.ending.lock());
+    }
 }
 
 impl Workspace {
@@ -23,7 +33,7 @@ impl Workspace {
             })?;
         let file_system =
             probe::file_system(folder.path()).unwrap_or_else(|_| "an unknown file system".to_owned());
-        Ok(Workspace { folder, file_system })
+        Ok(Workspace { folder, file_system, ending: Arc::default() })
     }
 
     /// Where the broker keeps its data.
@@ -39,9 +49,10 @@ impl Workspace {
     /// Starts a thread that waits for the signals that end a process, removes the folder, and ends the
     /// process. These signals must be blocked before.
     pub fn remove_on_signal(&self) -> Result<(), Failure> {
-        let path = self.path().to_path_buf();
+        let (path, ending) = (self.path().to_path_buf(), Arc::clone(&self.ending));
         let wait = move || {
             if let Ok(signal) = signal::wait_for_termination() {
+                let _ending = ending.lock();
                 remove(&path);
                 signal.end_process();
             }
