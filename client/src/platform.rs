@@ -3,9 +3,9 @@
 //! systems have no reactor, and `--cfg ringlog_portable` selects their code on Linux.
 
 #[cfg(any(not(target_os = "linux"), ringlog_portable))]
-pub(crate) use ringlog_base::{
+pub(crate) use ringlog_portable::{
     Latencies, mailbox,
-    portable::{Instant, marks, now, random_u64, wall_clock_ms},
+    system::{Instant, marks, now, random_u64, wall_clock_ms},
 };
 #[cfg(test)]
 pub(crate) use ringlog_reactor::sim;

@@ -1,7 +1,7 @@
 //! Time and random numbers. All other crates use only these, so that a simulation can control them.
 
-pub use ringlog_base::Random;
-use ringlog_base::{Clock, portable};
+pub use ringlog_portable::Random;
+use ringlog_portable::{Clock, system};
 
 use crate::core;
 use crate::sys;
@@ -17,7 +17,7 @@ impl Clock for CoreClock {
 }
 
 /// A time on the core's monotonic clock, in nanoseconds since a fixed start.
-pub type Instant = ringlog_base::Instant<CoreClock>;
+pub type Instant = ringlog_portable::Instant<CoreClock>;
 
 /// The time on the current core's clock: `CLOCK_MONOTONIC`, or the virtual clock in a simulation. On other
 /// threads it is `CLOCK_MONOTONIC`.
@@ -34,10 +34,10 @@ pub fn turn_began() -> Instant {
 /// The wall clock in milliseconds since the Unix epoch. It can jump, so use [`now`] to measure durations.
 pub fn wall_clock_ms() -> i64 {
     let simulated = core::try_with(|core| core.machine().map(|machine| machine.wall_clock_ms()));
-    simulated.flatten().unwrap_or_else(portable::wall_clock_ms)
+    simulated.flatten().unwrap_or_else(system::wall_clock_ms)
 }
 
 /// A random number for identifiers and jitter, not for secrets. In a simulation it follows from the seed.
 pub fn random_u64() -> u64 {
-    core::try_with(|core| core.random()).unwrap_or_else(portable::random_u64)
+    core::try_with(|core| core.random()).unwrap_or_else(system::random_u64)
 }

@@ -24,11 +24,11 @@ const BELOW_THE_BROKER: &[&str] = &[
 
 /// The folder of the crate, its package, and the packages that it may use.
 const LAYERS: &[(&str, &str, &[&str])] = &[
-    ("scripts/fuzzer", FUZZ, &[]),
-    ("base", "ringlog-base", &[]),
-    ("reactor", "ringlog-reactor", &["ringlog-base"]),
+    ("testing/fuzz", FUZZ, &[]),
+    ("reactor/portable", "ringlog-portable", &[]),
+    ("reactor", "ringlog-reactor", &["ringlog-portable"]),
     ("protocol", "ringlog-protocol", &[]),
-    ("security", "ringlog-security", &["ringlog-base", "ringlog-reactor"]),
+    ("security", "ringlog-security", &["ringlog-portable", "ringlog-reactor"]),
     ("kafka", "ringlog-kafka", &[]),
     ("replication", "ringlog-replication", &["ringlog-reactor", "ringlog-protocol"]),
     ("queue", "ringlog-queue", &["ringlog-reactor"]),
@@ -42,7 +42,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     (
         "client",
         "ringlog-client",
-        &["ringlog-base", "ringlog-reactor", "ringlog-protocol", "ringlog-security"],
+        &["ringlog-portable", "ringlog-reactor", "ringlog-protocol", "ringlog-security"],
     ),
     ("flags", "ringlog-flags", &["ringlog-reactor", "ringlog-security", "ringlog-client"]),
     ("broker/base", BASE, &[]),

@@ -2,14 +2,14 @@
 //! system. It uses only the standard library's system calls.
 //!
 //! Other crates take these items from `ringlog-reactor`, which adds the clock and the random numbers of a
-//! simulation. Where there is no reactor, the client takes them from [`portable`].
+//! simulation. Where there is no reactor, the client takes them from [`system`].
 #![forbid(unsafe_code)]
 
 mod instant;
 mod latencies;
 pub mod mailbox;
-pub mod portable;
 mod random;
+pub mod system;
 
 pub use instant::{Clock, Instant};
 pub use latencies::Latencies;
