@@ -29,7 +29,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     ("reactor", "ringlog-reactor", &["ringlog-portable"]),
     ("protocol", "ringlog-protocol", &[]),
     ("security", "ringlog-security", &["ringlog-portable", "ringlog-reactor"]),
-    ("kafka", "ringlog-kafka", &[]),
+    ("protocol/kafka", "ringlog-kafka", &[]),
     ("replication", "ringlog-replication", &["ringlog-reactor", "ringlog-protocol"]),
     ("queue", "ringlog-queue", &["ringlog-reactor"]),
     ("schemas", "ringlog-schemas", &["ringlog-reactor"]),

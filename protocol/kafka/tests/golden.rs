@@ -134,7 +134,7 @@ fn fetched_batches_have_kafkas_bytes() {
 /// A test of the broker compares this page with the versions that it answers.
 #[test]
 fn every_version_that_the_page_names_is_compared() {
-    let page = include_str!("../../docs/kafka.md");
+    let page = include_str!("../../../docs/kafka.md");
     let table = page.split("| number | request | versions |").nth(1).expect("the table").lines().skip(2);
     let mut named = Vec::new();
     for row in table.take_while(|line| line.starts_with('|')) {
