@@ -44,7 +44,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
         "ringlog-client",
         &["ringlog-portable", "ringlog-reactor", "ringlog-protocol", "ringlog-security"],
     ),
-    ("flags", "ringlog-flags", &["ringlog-reactor", "ringlog-security", "ringlog-client"]),
+    ("client/flags", "ringlog-flags", &["ringlog-reactor", "ringlog-security", "ringlog-client"]),
     ("broker/base", BASE, &[]),
     ("broker/cluster", CLUSTER, &[BASE]),
     ("broker/engine", ENGINE, &[BASE, CLUSTER, "ringlog-queue"]),
