@@ -1,10 +1,11 @@
 //! Internal to Ringlog: the API of this crate changes without notice.
 //!
-//! What the listeners for AMQP, MQTT and STOMP share. Their clients know no leaders. So a connection stays
-//! where it arrives, and its core reaches all partitions with the client library: the *inner client*. That
+//! The listeners for AMQP, MQTT and STOMP. Their clients know no leaders. So a connection stays where it
+//! arrives, and its core reaches all partitions with the client library: the *inner client*. The inner client
 //! acts as the node, after `user` has checked the permissions and quotas of the real client.
 //!
 //! # Map
+//! - `amqp`, `mqtt`, `stomp`: the protocols. They share the modules below, and do not use each other.
 //! - `greeting`: the first packets and the login, on shard 0. `websocket` upgrades a connection there.
 //! - `wire`: a connection on its core. `input` has its received bytes.
 //! - `state`: the inner client and the rest of what the connections of a core share.
@@ -17,14 +18,17 @@
 #![forbid(unsafe_code)]
 #![allow(missing_docs, reason = "it has no users outside of the broker")]
 
+pub mod amqp;
 pub mod filters;
 pub mod greeting;
 pub mod input;
 pub mod limits;
+pub mod mqtt;
 pub mod refusal;
 pub mod routing;
 pub mod sending;
 pub mod state;
+pub mod stomp;
 pub mod user;
 mod websocket;
 pub mod wire;

@@ -12,10 +12,8 @@ use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_broker_gateway::greeting::Greeted;
-use {
-    ringlog_broker_amqp as amqp, ringlog_broker_kafka as kafka, ringlog_broker_mqtt as mqtt,
-    ringlog_broker_stomp as stomp,
-};
+use ringlog_broker_gateway::{amqp, mqtt, stomp};
+use ringlog_broker_kafka as kafka;
 
 /// A protocol.
 pub(super) struct Row {

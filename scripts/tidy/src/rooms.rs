@@ -35,8 +35,10 @@ const FLOORS: &[&[&str]] = &[
     &["cli"],
     &["main"],
 ];
-/// Each of these crates counts as one folder.
-const WHOLE_CRATES: &[&str] = &["gateway", "native", "kafka", "amqp", "mqtt", "stomp", "http", "admin"];
+/// Each of these crates counts as one folder, apart from the folders in `GATEWAYS`.
+const WHOLE_CRATES: &[&str] = &["gateway", "native", "kafka", "http", "admin"];
+/// The protocols in `broker/gateway/`.
+const GATEWAYS: &[&str] = &["amqp", "mqtt", "stomp"];
 /// Paths of other crates, the folders that may name them, and the reason. Tests may name all of them.
 const OUTSIDE: &[(&[&str], Rooms, &str)] = &[
     (
@@ -110,8 +112,9 @@ pub fn check(tree: &Tree) -> Vec<String> {
 /// The folder of a file, or its own name if it is in none.
 fn room(file: &str) -> Option<&str> {
     let (package, inside) = file.split_once("/src/")?;
+    let folder = inside.split(['/', '.']).next()?;
     let whole = package.strip_prefix("broker/").filter(|name| WHOLE_CRATES.contains(name));
-    whole.or_else(|| inside.split(['/', '.']).next())
+    Some(whole.filter(|_| !GATEWAYS.contains(&folder)).unwrap_or(folder))
 }
 
 /// The floor of a file, and the place of its folder there.
@@ -147,6 +150,21 @@ mod tests {
             ("broker/base/src/meters.rs", "pub struct Meters;\n"),
         ];
         assert_eq!(check(&Tree::of(&files)).len(), 1);
+    }
+
+    #[test]
+    fn a_gateway_may_use_the_shared_modules_and_no_other_gateway() {
+        let of = |stomp: &'static str, wire: &'static str| {
+            check(&Tree::of(&[
+                ("broker/gateway/src/lib.rs", "mod amqp;\nmod stomp;\nmod wire;\n"),
+                ("broker/gateway/src/amqp/mod.rs", "pub struct Table;\n"),
+                ("broker/gateway/src/stomp/mod.rs", stomp),
+                ("broker/gateway/src/wire.rs", wire),
+            ]))
+        };
+        assert!(of("use crate::wire::Wire;\n", "pub struct Wire;\n").is_empty());
+        assert_eq!(of("use crate::amqp::Table;\n", "").len(), 1);
+        assert_eq!(of("", "use crate::amqp::Table;\n").len(), 1);
     }
 
     /// The number of findings for a crate in which only this module has code.

@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use ringlog_broker_amqp::codec::{self, Frame, PROTOCOL_HEADER};
-pub use ringlog_broker_amqp::codec::{Method, Properties, Table, Value};
+use ringlog_broker_gateway::amqp::codec::{self, Frame, PROTOCOL_HEADER};
+pub use ringlog_broker_gateway::amqp::codec::{Method, Properties, Table, Value};
 
 use super::*;
 

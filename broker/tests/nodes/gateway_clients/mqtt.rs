@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use ringlog_broker_mqtt::codec::properties::{SESSION_EXPIRY, Value};
-pub use ringlog_broker_mqtt::codec::{Connect, Kind, Packet, Properties, Publish, Reason, Version};
+use ringlog_broker_gateway::mqtt::codec::properties::{SESSION_EXPIRY, Value};
+pub use ringlog_broker_gateway::mqtt::codec::{Connect, Kind, Packet, Properties, Publish, Reason, Version};
 
 use super::*;
 

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use ringlog_broker_stomp::codec::{Decoder, Frame, Version};
+use ringlog_broker_gateway::stomp::codec::{Decoder, Frame, Version};
 
 use super::*;
 

@@ -1,4 +1,4 @@
-use ringlog_broker_amqp::codec;
+use ringlog_broker_gateway::amqp::codec;
 use ringlog_broker_gateway::routing::headers::{EXPIRATION, PRIORITY, REPLY_TO};
 use ringlog_client::{RemoteRequest, RemoteSpec, RestoreSpec, StoreAddress};
 use ringlog_remote::simulated::SimulatedBucket;

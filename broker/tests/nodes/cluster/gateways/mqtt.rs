@@ -1,4 +1,4 @@
-use ringlog_broker_mqtt::codec::properties::{self, WILL_DELAY};
+use ringlog_broker_gateway::mqtt::codec::properties::{self, WILL_DELAY};
 
 use super::*;
 use crate::gateway_clients::mqtt::{Connect, Kind, Packet, Properties, Publish, Reason};

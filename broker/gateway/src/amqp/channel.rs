@@ -1,0 +1,166 @@
+//! The state of one channel: its consumers, and the messages that its client has.
+//!
+//! Invariant: consumers have at most the messages that `basic.qos` allows, each and together. Tested by
+//! `a_prefetch_holds_for_each_consumer_or_for_all_and_changes_at_once`.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use ringlog_reactor::Task;
+
+use crate::amqp::exception::Exception;
+use crate::amqp::replies::{Address, Replies};
+use crate::amqp::session::{Outlet, Session};
+use crate::limits::{DEFAULT_PREFETCH, MAX_UNACKNOWLEDGED};
+use crate::routing::consuming::{Consumer, Unacknowledged, Verdict};
+
+/// A consumer with its tag.
+pub struct Subscription {
+    pub tag: String,
+    pub consumer: Consumer,
+    /// Its messages count as acknowledged when they are sent.
+    pub no_ack: bool,
+    /// 0: it has none of its own.
+    pub prefetch: Cell<u16>,
+    pub unacknowledged: Cell<usize>,
+    /// The delivery tag of its last message.
+    pub last_served: Cell<u64>,
+    /// Sends its messages.
+    pub task: Cell<Option<Task<()>>>,
+}
+
+/// A message that the client has, with its consumer unless it came by `basic.get`.
+type Held = (Unacknowledged, Option<Rc<Subscription>>);
+
+pub struct Channel {
+    pub session: Rc<Session>,
+    pub replies: Rc<Replies>,
+    pub outlet: Rc<Outlet>,
+    /// How many messages it has got since `confirm.select`.
+    pub published: Cell<Option<u64>>,
+    /// An empty name of a queue means this one.
+    pub last_queue: RefCell<String>,
+    pub subscriptions: RefCell<BTreeMap<String, Rc<Subscription>>>,
+    /// The worker of the last `basic.get`.
+    pub guest: RefCell<Option<Rc<Consumer>>>,
+    /// Where it gets direct replies.
+    pub reply_address: RefCell<Option<Address>>,
+    /// The last delivery tag.
+    pub delivered: Rc<Cell<u64>>,
+    /// By delivery tag.
+    pub unacknowledged: RefCell<BTreeMap<u64, Held>>,
+    /// The prefetch of each new consumer, and that of all together. 0: there is none.
+    pub prefetch: Cell<[u16; 2]>,
+    /// The client has stopped the deliveries with `channel.flow`.
+    pub is_paused: Cell<bool>,
+}
+
+impl Channel {
+    pub fn new(session: &Rc<Session>, replies: &Rc<Replies>, number: u16) -> Channel {
+        let (
+            published,
+            last_queue,
+            subscriptions,
+            guest,
+            reply_address,
+            delivered,
+            unacknowledged,
+            prefetch,
+            is_paused,
+        ) = Default::default();
+        let (outlet, session, replies) = (session.outlet_for(number), Rc::clone(session), Rc::clone(replies));
+        Channel {
+            session,
+            replies,
+            outlet,
+            published,
+            last_queue,
+            subscriptions,
+            guest,
+            reply_address,
+            delivered,
+            unacknowledged,
+            prefetch,
+            is_paused,
+        }
+    }
+
+    /// Gives each consumer the prefetch that it may have now.
+    pub fn steer(&self) {
+        let all = usize::from(self.prefetch.get()[1]);
+        let free = if all == 0 {
+            MAX_UNACKNOWLEDGED
+        } else {
+            all.saturating_sub(self.unacknowledged.borrow().len())
+        };
+        let mut subscriptions = Vec::from_iter(self.subscriptions.borrow().values().cloned());
+        // If they compete for the channel's prefetch, the one that has waited longest asks first.
+        subscriptions.sort_by_key(|one| one.last_served.get());
+        for one in subscriptions {
+            let own = match one.prefetch.get() {
+                0 => DEFAULT_PREFETCH,
+                own => MAX_UNACKNOWLEDGED.min(own.into()),
+            };
+            one.consumer.set_prefetch(match one.no_ack {
+                _ if self.is_paused.get() => 0,
+                true => DEFAULT_PREFETCH,
+                false => own.min(one.unacknowledged.get() + free),
+            });
+        }
+    }
+
+    /// The client has got or settled messages.
+    pub fn steer_if_shared(&self) {
+        if self.prefetch.get()[1] > 0 {
+            self.steer();
+        }
+    }
+
+    /// Sends a verdict about messages that are not among the unacknowledged ones any more.
+    pub fn settle(&self, messages: impl IntoIterator<Item = Held>, verdict: Verdict) {
+        for (message, subscription) in messages {
+            subscription.inspect(|one| one.unacknowledged.update(|count| count - 1));
+            self.session.verdicts.send(message, verdict);
+        }
+        self.steer_if_shared();
+    }
+
+    /// Ends a consumer. Its messages can still be settled.
+    pub async fn cancel(&self, tag: &str) {
+        let Some(subscription) = self.subscriptions.borrow_mut().remove(tag) else { return };
+        subscription.task.take();
+        self.session.consumers.update(|count| count - 1);
+        let Subscription { consumer, .. } = &*subscription;
+        consumer.leave().await;
+        if !self.session.wire.gateway.has_queue(&consumer.queue) && consumer.queue.options.auto_delete {
+            self.session.exclusive_queues.borrow_mut().retain(|own| own.topic_id != consumer.queue.topic_id);
+        }
+    }
+
+    /// Closes the channel, because of the method with this class and number.
+    pub fn fail(&self, exception: &Exception, ids: (u16, u16)) {
+        self.outlet.send(&exception.of_channel(ids));
+        self.stop();
+    }
+
+    /// It sends nothing from now on, and takes no messages.
+    pub fn stop(&self) {
+        self.outlet.is_open.set(false);
+        self.is_paused.set(true);
+        self.steer();
+    }
+
+    /// Ends its consumers, and returns its messages to their queues.
+    pub async fn release(&self) {
+        self.stop();
+        self.reply_address.take();
+        self.guest.take();
+        let tags = Vec::from_iter(self.subscriptions.borrow().keys().cloned());
+        for tag in tags {
+            self.cancel(&tag).await;
+        }
+        self.settle(self.unacknowledged.take().into_values(), Verdict::Requeue);
+        self.session.verdicts.answered().await;
+    }
+}

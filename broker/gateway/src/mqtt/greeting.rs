@@ -1,0 +1,103 @@
+//! CONNECT, up to the login. The session is taken on the core of MQTT.
+
+use bytes::BytesMut;
+use futures_util::future::LocalBoxFuture;
+use ringlog_broker_base::cores::Cores;
+use ringlog_broker_base::net::stream::Stream;
+use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_base::security::login::FAILED;
+use ringlog_broker_base::security::state::Security;
+
+use crate::greeting::{Greeted, Greeting};
+use crate::limits::MAX_GREETING_BYTES;
+use crate::mqtt::codec::properties::AUTHENTICATION_METHOD;
+use crate::mqtt::codec::{Connect, Fault, Kind, Packet, Reason, Version};
+use crate::mqtt::connection::{self, refusal};
+use crate::mqtt::feed::LISTENER;
+use crate::mqtt::limits::MAX_CLIENT_ID_BYTES;
+use crate::mqtt::publishing::check_topics;
+use crate::refusal::Cause;
+use crate::wire;
+
+/// Does the handshake of a client. `None`: that has failed.
+pub fn greet<'a>(
+    stream: &'a Stream,
+    security: &'a Security,
+    cores: &'a Cores,
+    caller: Caller,
+) -> LocalBoxFuture<'a, Option<Greeted>> {
+    Box::pin(async move {
+        let mut greeting = Greeting::new(stream, security, cores, caller);
+        greeting.accept_websocket(&["mqtt", "mqttv3.1"]).await?;
+        let mut connect = match receive(&mut greeting).await? {
+            Ok(connect) => connect,
+            Err(fault) => {
+                greeting.note(&fault.words);
+                // Other faults leave open which version the client would understand.
+                return refuse(
+                    &greeting,
+                    Some(&fault).filter(|_| fault.reason == Reason::UnsupportedVersion)?,
+                    None,
+                )
+                .await;
+            }
+        };
+        if let Err(fault) = admit(&mut greeting, &connect).await {
+            return refuse(&greeting, &fault, Some(&connect)).await;
+        }
+        connect.password = None;
+        Some(greeting.pass_on(|offers, client| {
+            let server = offers.get();
+            wire::serve(offers, LISTENER, client, |wire, reader| {
+                connection::run(server, wire, reader, connect)
+            });
+        }))
+    })
+}
+
+/// `None`: the connection has ended.
+async fn receive(greeting: &mut Greeting<'_>) -> Option<Result<Box<Connect>, Fault>> {
+    loop {
+        if greeting.input.bytes.first().is_some_and(|first| first >> 4 != Kind::Connect as u8) {
+            return Some(Err(Reason::ProtocolError.because("it does not begin with CONNECT")));
+        }
+        match Packet::take(&mut greeting.input.bytes, Version::V3, MAX_GREETING_BYTES) {
+            Ok(Some(Packet::Connect(connect))) => return Some(Ok(connect)),
+            Ok(_) => greeting.fill().await?,
+            Err(fault) => return Some(Err(fault)),
+        }
+    }
+}
+
+async fn refuse(greeting: &Greeting<'_>, fault: &Fault, connect: Option<&Connect>) -> Option<Greeted> {
+    let mut packet = BytesMut::new();
+    refusal(fault, connect).write(&mut packet, connect.map_or(Version::V3, |connect| connect.version));
+    greeting.send(packet, false).await.and(None)
+}
+
+fn check(connect: &Connect) -> Result<(), Fault> {
+    if connect.properties.get(AUTHENTICATION_METHOD).is_some() {
+        return Err(Reason::BadAuthenticationMethod.because(
+            "Ringlog has no enhanced authentication; send a password, or a token as the user `$token`",
+        ));
+    }
+    if connect.client.len() > MAX_CLIENT_ID_BYTES
+        || connect.client.is_empty() && connect.version == Version::V3 && !connect.is_clean
+    {
+        return Err(Reason::ClientIdNotValid.because(format!(
+            "a client id has at most {MAX_CLIENT_ID_BYTES} bytes, and a session that stays needs one"
+        )));
+    }
+    connect.will.iter().try_for_each(check_topics)
+}
+
+async fn admit(greeting: &mut Greeting<'_>, connect: &Connect) -> Result<(), Fault> {
+    check(connect).inspect_err(|fault| greeting.note(&fault.words))?;
+    let password = connect.password.as_deref().unwrap_or_default();
+    let credentials = connect.user.as_deref().filter(|user| !user.is_empty()).map(|user| (user, password));
+    greeting.log_in(credentials, &connect.client).await.map_err(|refusal| match refusal.cause {
+        Cause::Denied if refusal.words == FAILED => Reason::BadUserOrPassword.because(refusal),
+        Cause::Denied => Reason::NotAuthorized.because(refusal),
+        _ => Reason::ServerUnavailable.because(refusal),
+    })
+}

@@ -1,0 +1,117 @@
+//! The messages that wait for one client, and its place in each partition.
+//!
+//! Invariant: a record that does not fit is not dropped. The client stays at its offset, and gets it from the
+//! log later. Tested by `a_slow_subscriber_gets_all_messages_in_their_order`.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
+
+use ringlog_client::Job;
+use ringlog_reactor::Notify;
+
+use crate::mqtt::entry::Source;
+use crate::mqtt::limits::{MAX_WAITING, MAX_WAITING_BYTES};
+use crate::mqtt::message::Message;
+
+/// Where a client is in a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Place {
+    /// It gets records as they arrive.
+    Live,
+    /// Its inbox had no room for the record at this offset.
+    Parked(i64),
+    /// It waits for a replay from this offset on.
+    Waiting(i64),
+    /// It is in the replay that runs now, from this offset on.
+    Replaying(i64),
+}
+
+/// A message for one client.
+pub struct Letter {
+    pub message: Rc<Message>,
+    pub source: Source,
+    pub qos: u8,
+    pub retain: bool,
+    pub subscription_ids: Vec<u32>,
+    /// The packet id with which an earlier connection has sent it.
+    pub sent_as: Option<u16>,
+    /// That of a shared subscription.
+    pub job: Option<Job>,
+}
+
+/// What an inbox knows of the earlier connection, until it has caught up.
+pub struct Resumed {
+    /// For each lane, the first record that was not sent.
+    pub next: Vec<i64>,
+    /// For each lane, the first record since the client is back.
+    pub returned_at: Vec<i64>,
+    /// The packet ids of the earlier records that the client has not acknowledged.
+    pub open: BTreeMap<Source, u16>,
+}
+
+pub struct Inbox {
+    /// That of its connection.
+    pub number: u64,
+    pub client: Rc<str>,
+    /// By the number of the lane.
+    pub places: Box<[Cell<Place>]>,
+    pub resumed: RefCell<Option<Box<Resumed>>>,
+    letters: RefCell<VecDeque<Letter>>,
+    bytes: Cell<usize>,
+    /// Notified when its client may have something to get.
+    pub changed: Notify,
+}
+
+impl Inbox {
+    pub fn new(number: u64, client: Rc<str>, lanes: usize) -> Rc<Inbox> {
+        let (places, (resumed, letters, bytes, changed)) =
+            (vec![Cell::new(Place::Live); lanes].into(), Default::default());
+        Rc::new(Inbox { number, client, places, resumed, letters, bytes, changed })
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.letters.borrow().len() >= MAX_WAITING || self.bytes.get() >= MAX_WAITING_BYTES
+    }
+
+    /// Whether a replay for it is worth its cost.
+    pub fn is_half_empty(&self) -> bool {
+        self.letters.borrow().len() <= MAX_WAITING / 2 && self.bytes.get() <= MAX_WAITING_BYTES / 2
+    }
+
+    pub fn is_live(&self) -> bool {
+        self.places.iter().all(|place| place.get() == Place::Live)
+    }
+
+    pub fn push(&self, letter: Letter) {
+        self.bytes.update(|bytes| bytes + letter.message.bytes());
+        self.letters.borrow_mut().push_back(letter);
+        self.changed.notify_all();
+    }
+
+    /// The first letter, if its client can take it.
+    pub fn pop_if(&self, can_take: impl FnOnce(&Letter) -> bool) -> Option<Letter> {
+        let mut letters = self.letters.borrow_mut();
+        if letters.is_empty() {
+            // An idle client needs no list.
+            letters.shrink_to_fit();
+        }
+        letters
+            .pop_front_if(|first| can_take(first))
+            .inspect(|letter| self.bytes.update(|bytes| bytes - letter.message.bytes()))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.letters.borrow().is_empty()
+    }
+
+    /// Visits the letters, the last one first.
+    pub fn visit(&self, visit: impl FnMut(&Letter)) {
+        self.letters.borrow().iter().rev().for_each(visit);
+    }
+
+    pub fn clear(&self) {
+        self.letters.take();
+        self.bytes.set(0);
+    }
+}

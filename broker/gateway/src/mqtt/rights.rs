@@ -1,0 +1,23 @@
+//! The ACLs of MQTT's topics. They are those of topics with the name `mqtt:TOPIC`.
+
+use ringlog_broker_base::security::typed_acls::MQTT_PREFIX;
+use ringlog_broker_engine::ops::permissions::Action;
+
+use crate::mqtt::codec::{Fault, Reason};
+use crate::wire::Wire;
+
+/// Whether a client may do something with a topic, or with all that begin like this.
+pub fn may<A: Action>(wire: &Wire, topic: &str) -> bool {
+    !wire.gateway.shard.security().is_enforced() || wire.user.may::<A>((MQTT_PREFIX, topic))
+}
+
+/// Checks what a client has asked for. A refusal gets an audit record.
+pub fn check<A: Action>(wire: &Wire, topic: &str) -> Result<(), Fault> {
+    match may::<A>(wire, topic) {
+        true => Ok(()),
+        false => wire
+            .user
+            .check::<A>((MQTT_PREFIX, topic))
+            .map_err(|refusal| Reason::NotAuthorized.because(refusal)),
+    }
+}

@@ -1,0 +1,109 @@
+//! CONNECT: the version, the heartbeats and the login.
+
+use std::time::Duration;
+
+use futures_util::future::LocalBoxFuture;
+use ringlog_broker_base::cores::Cores;
+use ringlog_broker_base::net::stream::Stream;
+use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_base::security::state::Security;
+
+use crate::greeting::{Greeted, Greeting};
+use crate::refusal::{Cause, Refusal};
+use crate::routing::names::{self, Vhost};
+use crate::stomp::codec::{Decoder, Frame, Version};
+use crate::stomp::connection;
+use crate::stomp::limits::LEAST_HEARTBEAT;
+use crate::stomp::session::{LISTENER, Session, error_frame};
+use crate::wire;
+
+/// The version, and the time between the heartbeats of the client and between those of the broker.
+type Terms = (Version, [Duration; 2]);
+
+/// Does the handshake of a client. `None`: that has failed.
+pub fn greet<'a>(
+    stream: &'a Stream,
+    security: &'a Security,
+    cores: &'a Cores,
+    caller: Caller,
+) -> LocalBoxFuture<'a, Option<Greeted>> {
+    Box::pin(async move {
+        let (mut greeting, mut decoder) =
+            (Greeting::new(stream, security, cores, caller), Decoder::default());
+        greeting.accept_websocket(&["v12.stomp", "v11.stomp", "v10.stomp"]).await?;
+        let first = loop {
+            match decoder.take(&mut greeting.input.bytes, Version::V1_0).transpose() {
+                Some(first) => break first.map_err(|why| Cause::Conflict.because(why)),
+                None => greeting.fill().await?,
+            }
+        };
+        let refusal = match first {
+            Ok(frame) => match negotiate(&mut greeting, &frame).await {
+                Ok(terms) => return Some(pass_on(greeting, &frame, terms)),
+                Err(refusal) => refusal,
+            },
+            Err(refusal) => refusal,
+        };
+        if refusal.cause == Cause::Conflict {
+            greeting.note(&refusal.words);
+        }
+        let mut error = error_frame(&refusal, None);
+        error.headers.push(("version".to_owned(), Version::ALL.map(|(_, name)| name).join(",")));
+        greeting.send(error.encode(Version::V1_0), true).await.and(None)
+    })
+}
+
+async fn negotiate(greeting: &mut Greeting<'_>, frame: &Frame) -> Result<Terms, Refusal> {
+    if !["CONNECT", "STOMP"].contains(&frame.command.as_str()) {
+        return Err(Cause::Conflict.because("the first frame is not CONNECT"));
+    }
+    let is_accepted =
+        |name| frame.get("accept-version").unwrap_or("1.0").split(',').any(|one| one.trim() == name);
+    let version = Version::ALL.into_iter().rfind(|(_, name)| is_accepted(*name));
+    let (version, _) = version.ok_or_else(|| Cause::Conflict.because("the versions are 1.0, 1.1 and 1.2"))?;
+    let time = |text: &str| {
+        let time = Duration::from_millis(text.trim().parse::<u32>().ok()?.into());
+        Some(if time.is_zero() { time } else { time.max(LEAST_HEARTBEAT) })
+    };
+    let times = frame
+        .get("heart-beat")
+        .filter(|_| version != Version::V1_0)
+        .unwrap_or("0,0")
+        .split_once(',')
+        .and_then(|(own, wanted)| Some([time(own)?, time(wanted)?]));
+    let times = times.ok_or_else(|| {
+        Cause::Conflict.because("`heart-beat` is two numbers of milliseconds, such as 10000,10000")
+    })?;
+    let credentials = frame
+        .get("login")
+        .filter(|user| !user.is_empty())
+        .map(|user| (user, frame.get("passcode").unwrap_or_default().as_bytes()));
+    greeting.log_in(credentials, frame.get("client-id").unwrap_or_default()).await?;
+    Ok((version, times))
+}
+
+fn pass_on(greeting: Greeting<'_>, frame: &Frame, (version, [of_client, of_broker]): Terms) -> Greeted {
+    // Most libraries name the broker's machine there.
+    let vhost = frame
+        .get("host")
+        .and_then(|host| Vhost::find(&greeting.security.node().config.gateways, host))
+        .unwrap_or_default();
+    let connected = Frame::new(
+        "CONNECTED",
+        [
+            ("version", Version::ALL[version as usize].1),
+            ("heart-beat", &format!("{},{}", of_broker.as_millis(), of_client.as_millis())),
+            ("server", concat!("Ringlog/", env!("CARGO_PKG_VERSION"))),
+            ("session", &names::random("session-")),
+        ],
+    );
+    greeting.pass_on(move |offers, client| {
+        wire::serve(offers, LISTENER, client, |wire, mut reader| {
+            reader.expect_within(of_client * 5 / 2);
+            let session = Session::new(wire, version, vhost);
+            session.send(&connected);
+            // Libraries allow little delay.
+            connection::run(session, reader, of_broker * 3 / 4)
+        });
+    })
+}
