@@ -21,15 +21,15 @@ use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
 use ringlog_broker_engine::coordinators::registry::Coordinators;
 use ringlog_broker_engine::coordinators::transactions::coordinator::TransactionCoordinator;
 use ringlog_broker_engine::coordinators::transactions::node_requests;
-use ringlog_broker_engine::mirrors::registry::Mirrors;
 use ringlog_broker_engine::ops::audit;
 use ringlog_broker_engine::ops::usage::Loads;
 use ringlog_broker_engine::queues::answers;
 use ringlog_broker_engine::queues::registry::Queues;
-use ringlog_broker_engine::remote::drafts::Drafts;
-use ringlog_broker_engine::remote::registry::Remote;
 use ringlog_broker_engine::shard::clients::Clients;
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_offsite::mirrors::registry::Mirrors;
+use ringlog_broker_offsite::remote::drafts::Drafts;
+use ringlog_broker_offsite::remote::registry::Remote;
 use ringlog_reactor::{Task, mailbox, spawn};
 use ringlog_storage::{Recovered, StoreConfig, recover_in};
 

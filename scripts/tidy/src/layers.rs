@@ -11,6 +11,7 @@ const CLUSTER: &str = "ringlog-broker-cluster";
 const ENGINE: &str = "ringlog-broker-engine";
 const GATEWAY: &str = "ringlog-broker-gateway";
 const HTTP: &str = "ringlog-broker-http";
+const OFFSITE: &str = "ringlog-broker-offsite";
 /// What each crate in `broker/` may use besides its own list.
 const BELOW_THE_BROKER: &[&str] = &[
     "ringlog-reactor",
@@ -48,13 +49,14 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     ("broker/base", BASE, &[]),
     ("broker/cluster", CLUSTER, &[BASE]),
     ("broker/engine", ENGINE, &[BASE, CLUSTER, "ringlog-queue"]),
+    ("broker/offsite", OFFSITE, &[BASE, CLUSTER, ENGINE, "ringlog-queue"]),
     // Without `CLUSTER`, a protocol cannot bypass the operations: see broker/cluster/src/inside.rs.
-    ("broker/native", "ringlog-broker-native", &[BASE, ENGINE]),
+    ("broker/native", "ringlog-broker-native", &[BASE, ENGINE, OFFSITE]),
     ("broker/kafka", "ringlog-broker-kafka", &[BASE, ENGINE]),
     ("broker/gateway", GATEWAY, &[BASE, ENGINE, "ringlog-client"]),
     // Without `ENGINE`, it reaches records only as a client.
     ("broker/http", HTTP, &[BASE, "ringlog-schemas", "ringlog-client"]),
-    ("broker/admin", "ringlog-broker-admin", &[BASE, CLUSTER, ENGINE, HTTP, "ringlog-client"]),
+    ("broker/admin", "ringlog-broker-admin", &[BASE, CLUSTER, ENGINE, OFFSITE, HTTP, "ringlog-client"]),
     (
         "broker",
         "ringlog",
@@ -62,6 +64,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
             BASE,
             CLUSTER,
             ENGINE,
+            OFFSITE,
             "ringlog-broker-native",
             "ringlog-broker-kafka",
             GATEWAY,

@@ -24,7 +24,9 @@ const FLOORS: &[&[&str]] = &[
     &["ops"],
     &["coordinators"],
     &["queues"],
+    // broker/offsite
     &["mirrors", "remote"],
+    // The protocols and the admin port
     &["gateway"],
     &["native", "kafka", "amqp", "mqtt", "stomp", "http", "admin"],
     // broker

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
-use ringlog_broker_engine::remote::registry::{Figures, TopicReport};
+use ringlog_broker_offsite::remote::registry::{Figures, TopicReport};
 use ringlog_reactor::wall_clock_ms;
 use ringlog_remote::objects::{CALLS, Usage};
 

@@ -8,6 +8,6 @@
 pub mod groups;
 pub mod offsets;
 pub mod registry;
-pub(crate) mod state_machine;
+pub mod state_machine;
 pub mod topic_id;
 pub mod transactions;

@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use ringlog_broker_base::limits::MAX_METADATA_BYTES;
 use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_cluster::inside::ByBroker;
 use ringlog_kafka::group_log::Committed;
 use ringlog_reactor::wall_clock_ms;
 use ringlog_security::access::Resource;
@@ -84,7 +85,7 @@ pub async fn commit(
     let id = |(place, new): &(Place, Option<Committed>)| id_of(&(place.clone(), new.clone()?));
     let partitions = offsets.iter().map(id).collect::<Option<Vec<_>>>().unwrap_or_default();
     coordinator.admit_commit(group, client, &partitions)?;
-    if offsets.is_empty() { Ok(()) } else { coordinator.commit(group, offsets).await }
+    if offsets.is_empty() { Ok(()) } else { coordinator.commit(ByBroker, group, offsets).await }
 }
 
 /// In place of the leader epoch: a mirror has stored this offset. Clients get -1, which is none.
@@ -95,7 +96,8 @@ const COPIED: i32 = -2;
 ///
 /// # Errors
 /// [`ErrorKind::GroupInUse`] if the group has members, or why the offsets cannot be stored now.
-pub(crate) async fn store_copied(
+pub async fn store_copied(
+    _: ByBroker,
     coordinator: &GroupCoordinator,
     name: &str,
     mut offsets: Vec<(Place, Committed)>,
@@ -117,7 +119,7 @@ pub(crate) async fn store_copied(
     match offsets.is_empty() {
         _ if has_members => Err(ErrorKind::GroupInUse),
         true => Ok(()),
-        false => coordinator.commit(name, offsets.into_iter().map(copied).collect()).await,
+        false => coordinator.commit(ByBroker, name, offsets.into_iter().map(copied).collect()).await,
     }
 }
 
@@ -164,7 +166,7 @@ pub async fn delete(
     let results = coordinator.look(*name, check_all).ok_or(ErrorKind::UnknownGroup)??;
     let valid = places.iter().zip(&results).filter(|(_, result)| result.is_ok());
     let deleted = valid.map(|(&(topic, partition), _)| ((topic.to_owned(), partition), None));
-    coordinator.commit(*name, deleted.collect()).await?;
+    coordinator.commit(ByBroker, *name, deleted.collect()).await?;
     shard.security().audit.changed(caller, "delete", format_args!("offsets of {}", Resource::group(*name)));
     Ok(results)
 }

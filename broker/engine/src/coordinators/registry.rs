@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use ringlog_broker_base::metadata::topic::NewTopic;
 use ringlog_broker_cluster::control::controller::TopicError;
+use ringlog_broker_cluster::inside::ByBroker;
 use ringlog_kafka::shape::MAX_STRING_BYTES;
 use ringlog_reactor::{sleep, spawn};
 use ringlog_storage::PartitionId;
@@ -61,7 +62,7 @@ impl<T: Coordinator> Coordinators<T> {
     }
 
     /// Whether a partition has a log of such coordinators.
-    pub(crate) fn has(&self, id: PartitionId) -> bool {
+    pub fn has(&self, id: PartitionId) -> bool {
         self.shard.topics().borrow().get(T::TOPIC).is_some_and(|topic| topic.id == id.topic)
     }
 
@@ -89,7 +90,7 @@ impl<T: Coordinator> Coordinators<T> {
     /// # Errors
     /// As [`Coordinators::of`].
     pub async fn at(&self, id: PartitionId) -> Result<Rc<T>, ErrorKind> {
-        let log = led(&self.shard, id).map_err(|_| ErrorKind::NotCoordinator)?;
+        let log = led(ByBroker, &self.shard, id).map_err(|_| ErrorKind::NotCoordinator)?;
         let known = self.by_log.borrow().get(&id).cloned();
         let is_good = |known: &Rc<Started<T>>| {
             !known.has_ended.get()

@@ -6,7 +6,7 @@ use ringlog_broker_base::limits::{MAX_ACCESS_BYTES, MAX_ACCESS_ENTRY_BYTES};
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::secrets::ADMIN;
 use ringlog_broker_base::security::typed_acls::check_topic_name;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::wall_clock_ms;
 use ringlog_security::access::{Access, Change, Entries, Key, Operation, Quotas, Resource, Rule};
@@ -117,7 +117,7 @@ pub fn check_change(shard: &Shard, caller: &Caller, (text, value): &Change) -> R
 }
 
 /// An ACL that can never match is refused, because one that denies would protect nothing.
-pub(crate) fn check_new_rule(rule: &Rule) -> Result<(), String> {
+pub fn check_new_rule(rule: &Rule) -> Result<(), String> {
     rule.check_clients()?;
     check_topic_name(rule).map_err(|why| format!("{why}; `*` alone or a prefixed ACL is for many topics"))
 }
@@ -129,7 +129,7 @@ fn bytes(key: &str, value: Option<&String>) -> usize {
 /// Makes changes. When this returns, they are durable, and all cores of this node follow them.
 pub async fn change(shard: &Shard, caller: &Caller, changes: Vec<Change>) -> Result<(), NotChanged> {
     let keys = changes.iter().map(|one| check_change(shard, caller, one)).collect::<Result<Vec<_>, _>>()?;
-    let stored = if changes.is_empty() { Ok(()) } else { store(shard, &changes).await };
+    let stored = if changes.is_empty() { Ok(()) } else { store(ByBroker, shard, &changes).await };
     if stored.is_ok() || mutant("audit-before-commit") {
         for (key, (_, value)) in keys.iter().zip(&changes) {
             let limit =
@@ -176,7 +176,7 @@ fn keep_old_password(
     Ok(())
 }
 
-pub(crate) async fn store(shard: &Shard, changes: &[Change]) -> Result<(), NotChanged> {
+pub async fn store(_: ByBroker, shard: &Shard, changes: &[Change]) -> Result<(), NotChanged> {
     let decider = shard.decider();
     if !decider.can_store_access().await {
         return Err(NotChanged::of(ErrorKind::LevelTooLow));

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use ringlog_broker_base::limits::{DISK_RETRY_AFTER, PEER_RETRY_AFTER};
 use ringlog_broker_base::metadata::topic::NewTopic;
 use ringlog_broker_base::security::audit::Record;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_protocol::batch::BatchBuilder;
 use ringlog_protocol::internal_topics::AUDIT_TOPIC;
 use ringlog_protocol::limits::DEFAULT_MAX_BATCH_BYTES;
@@ -81,7 +81,7 @@ async fn store(shard: &Shard, batch: Bytes) -> Result<(), ErrorKind> {
 
 /// Appends on the core that leads the partition.
 pub(crate) async fn append_here(shard: Rc<Shard>, batch: Bytes) -> Result<(), ErrorKind> {
-    let partition = led(&shard, locate(&shard, AUDIT_TOPIC, 0)?.1)?;
+    let partition = led(ByBroker, &shard, locate(&shard, AUDIT_TOPIC, 0)?.1)?;
     let stored = async { acknowledged(append_own(&shard, &partition, &batch).await?).await };
     stored.await.map(drop).map_err(|error| error.kind())
 }

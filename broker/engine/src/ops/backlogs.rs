@@ -44,7 +44,8 @@ pub async fn find(
 }
 
 /// The high watermarks of these partitions, where the leader answers.
-pub(crate) async fn ends(
+pub async fn ends(
+    _: ByBroker,
     shard: &Shard,
     partitions: impl Iterator<Item = PartitionId>,
 ) -> BTreeMap<PartitionId, i64> {

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use ringlog_broker_base::cores::CoreError;
 use ringlog_broker_base::metadata::topic_config::is_only_compacted;
 use ringlog_broker_base::security::caller::Caller;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_security::access::Resource;
 use ringlog_storage::{Partition, PartitionId};
@@ -65,7 +65,7 @@ async fn delete_here(shard: Rc<Shard>, wanted: Vec<Wanted>) -> Vec<Result<i64, E
     };
     let deleted = deleted.map_err(|error| CoreError::from(error).kind());
     let start = |(partition, _): (Rc<Partition>, i64)| match unconfirmed.contains(&partition.id()) {
-        true => led(&shard, partition.id()).and(Err(ErrorKind::Undecided)),
+        true => led(ByBroker, &shard, partition.id()).and(Err(ErrorKind::Undecided)),
         false => deleted.map(|()| partition.start_offset()),
     };
     checked.into_iter().map(|checked| checked.and_then(start)).collect()
@@ -73,7 +73,7 @@ async fn delete_here(shard: Rc<Shard>, wanted: Vec<Wanted>) -> Vec<Result<i64, E
 
 /// The partition, and where it is to begin.
 fn new_start(shard: &Shard, (id, before): Wanted) -> Result<(Rc<Partition>, i64), ErrorKind> {
-    let partition = led(shard, *id)?;
+    let partition = led(ByBroker, shard, *id)?;
     if shard.topics().borrow().find(id.topic).is_some_and(|topic| is_only_compacted(&topic.config)) {
         return Err(ErrorKind::OnlyCompacted);
     }

@@ -4,7 +4,7 @@
 use std::rc::Rc;
 
 use ringlog_broker_base::cores::HOME_SHARD;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_replication::cluster::settings::ROUTING;
 
 use super::access::Allowed;
@@ -34,7 +34,9 @@ pub fn changed(shard: &Shard) -> impl Future<Output = ()> + use<> {
 
 /// Visits all entries, in the order of their keys.
 pub fn visit(shard: &Shard, mut visit: impl FnMut(&str, &str)) {
-    shard.with_settings(|settings| settings.under(ROUTING).for_each(|(key, value)| visit(key, value)));
+    shard.with_settings(ByBroker, |settings| {
+        settings.under(ROUTING).for_each(|(key, value)| visit(key, value))
+    });
 }
 
 /// Makes all of these changes, and all cores of this node know them then. False: nothing was changed, because

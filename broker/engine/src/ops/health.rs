@@ -48,7 +48,7 @@ pub async fn describe(
 }
 
 /// Leaves out the names of topics that a client may not describe. Symptoms are texts of other nodes.
-pub(crate) fn without_hidden_topics(text: &str, may_see: impl Fn(&str) -> bool) -> String {
+pub fn without_hidden_topics(text: &str, may_see: impl Fn(&str) -> bool) -> String {
     let names = text.split("topic `").skip(1).filter_map(|rest| Some(rest.split_once('`')?.0));
     let hide = |shown: String, name| shown.replace(&format!("`{name}`"), "(hidden)");
     names.filter(|name| !may_see(name)).fold(text.to_owned(), hide)

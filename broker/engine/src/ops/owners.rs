@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ringlog_broker_base::metadata::group::Logs;
 use ringlog_broker_base::metadata::topic::{Topic, owner};
 use ringlog_broker_cluster::control::local_topics::describe;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_broker_cluster::replica::replicas::Replicas;
 use ringlog_protocol::internal_topics::partition_of;
 use ringlog_reactor::marks::mutant;
@@ -31,7 +31,7 @@ pub fn named(shard: &Shard, name: &str) -> Option<Arc<Topic>> {
 }
 
 /// The wanted topics that the cluster has, and that this node could not create. Other nodes serve them.
-pub(crate) fn not_created(shard: &Shard, is_wanted: impl Fn(&str) -> bool) -> Vec<Arc<Topic>> {
+pub fn not_created(shard: &Shard, is_wanted: impl Fn(&str) -> bool) -> Vec<Arc<Topic>> {
     let Some(replicas) = shard.replicas() else { return Vec::new() };
     let (cluster, table) = (replicas.cluster(), shard.topics().borrow());
     // A request may have thousands of unknown names, and each would cost a search.
@@ -47,7 +47,7 @@ pub(crate) fn not_created(shard: &Shard, is_wanted: impl Fn(&str) -> bool) -> Ve
 ///
 /// # Errors
 /// If it does not exist.
-pub(crate) fn place(shard: &Shard, topic: &Topic, partition: i32) -> Result<(u32, PartitionId), ErrorKind> {
+pub fn place(shard: &Shard, topic: &Topic, partition: i32) -> Result<(u32, PartitionId), ErrorKind> {
     let partition = u32::try_from(partition).ok().filter(|partition| *partition < topic.partitions);
     let partition = partition.ok_or(ErrorKind::UnknownTopic)?;
     Ok((owner(topic.id, partition, shard.cores().count()), PartitionId { topic: topic.id, partition }))
@@ -79,7 +79,8 @@ pub fn logs_on(shard: &Shard, topic: &str) -> Vec<PartitionId> {
         .iter()
         .flat_map(|topic| (0..topic.partitions).map(|partition| PartitionId { topic: topic.id, partition }));
     let is_here = |id: &PartitionId| {
-        owner(id.topic, id.partition, shard.cores().count()) == shard.index() && led(shard, *id).is_ok()
+        owner(id.topic, id.partition, shard.cores().count()) == shard.index()
+            && led(ByBroker, shard, *id).is_ok()
     };
     ids.filter(is_here).collect()
 }
@@ -88,7 +89,7 @@ pub fn logs_on(shard: &Shard, topic: &str) -> Vec<PartitionId> {
 ///
 /// # Errors
 /// If another node leads it, or it was deleted.
-pub(crate) fn led(shard: &Shard, id: PartitionId) -> Result<Rc<Partition>, ErrorKind> {
+pub fn led(_: ByBroker, shard: &Shard, id: PartitionId) -> Result<Rc<Partition>, ErrorKind> {
     readable(shard, id, || false)
 }
 
@@ -110,7 +111,7 @@ pub(crate) fn readable(
 }
 
 /// Whether a partition of this core has a schedule log. In a cluster, any core knows that.
-pub(crate) fn has_schedule(shard: &Shard, id: PartitionId) -> bool {
+pub fn has_schedule(shard: &Shard, id: PartitionId) -> bool {
     match shard.replicas() {
         Some(replicas) => replicas.cluster().logs_of(id.topic) == Logs::WithSchedule,
         None => shard.store().partition(id.schedule_log()).is_some(),

@@ -7,6 +7,7 @@ use ringlog_broker_base::metadata::topic::{NewTopic, Topic};
 use ringlog_broker_base::metadata::topic_config::{
     Described, SettingChange, change_settings, describe_settings, partition_config,
 };
+use ringlog_broker_cluster::inside::ByBroker;
 use ringlog_replication::cluster::settings::REMOTE;
 
 use super::owners::named;
@@ -16,7 +17,7 @@ fn has_store(shard: &Shard) -> bool {
     let is_off = |entry: &String| {
         serde_json::from_str::<serde_json::Value>(entry).is_ok_and(|entry| entry["mode"] == "off")
     };
-    shard.with_settings(|settings| {
+    shard.with_settings(ByBroker, |settings| {
         settings.0.get(&format!("{REMOTE}store")).is_some_and(|entry| !is_off(entry))
     })
 }

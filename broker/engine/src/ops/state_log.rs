@@ -16,6 +16,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use ringlog_broker_base::limits::END_KNOWN_WITHIN;
+use ringlog_broker_cluster::inside::ByBroker;
 use ringlog_protocol::Ack;
 use ringlog_protocol::batch::{BatchBuilder, BatchHeader, Record, RecordIter, records_section};
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
@@ -110,7 +111,7 @@ impl StateLog {
 
     /// Whether this node still leads the log in the same epoch.
     pub fn is_current(&self) -> bool {
-        led(&self.shard, self.log.id()).is_ok() && self.log.leader_epoch() == self.epoch
+        led(ByBroker, &self.shard, self.log.id()).is_ok() && self.log.leader_epoch() == self.epoch
     }
 
     /// Resolves when a write has ended, or [`StateLog::notify`] was called.

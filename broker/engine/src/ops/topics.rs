@@ -13,7 +13,7 @@ use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::throttle::Throttle;
 use ringlog_broker_cluster::control::controller::TopicError;
 use ringlog_broker_cluster::control::topic_checks::{added_partitions, check_request};
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_replication::cluster::settings::mirror_key;
 use ringlog_security::access::{Rate, Resource};
@@ -223,7 +223,7 @@ pub fn check(shard: &Shard, request: &Allowed<to::CreateTopic, NewTopic>) -> Res
 /// The mirror that writes to a topic, if it still exists.
 fn mirror_of(shard: &Shard, topic: &str) -> Option<String> {
     let name = named(shard, topic)?.config.get(MIRROR_NAME)?.clone();
-    shard.with_settings(|settings| settings.has(&mirror_key(&name))).then_some(name)
+    shard.with_settings(ByBroker, |settings| settings.has(&mirror_key(&name))).then_some(name)
 }
 
 /// Checks what this node must have for new settings of a topic. It does not check their values.

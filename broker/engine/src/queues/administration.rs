@@ -11,7 +11,7 @@ use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::metadata::topic_config::SettingChange;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::throttle::Throttle;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, is_internal};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::random_u64;
@@ -63,11 +63,11 @@ pub async fn create(
 
 /// Lets a topic take scheduled records.
 pub async fn add_schedule(shard: &Shard, topic: Allowed<to::Produce, &str>) -> Result<(), QueueError> {
-    add_schedule_logs(shard, topic_of_user(shard, *topic, "scheduled records").await?.id).await
+    add_schedule_logs(ByBroker, shard, topic_of_user(shard, *topic, "scheduled records").await?.id).await
 }
 
 /// Gives each partition of the topic with this id a schedule log, unless it has one.
-pub(crate) async fn add_schedule_logs(shard: &Shard, id: u64) -> Result<(), QueueError> {
+pub async fn add_schedule_logs(_: ByBroker, shard: &Shard, id: u64) -> Result<(), QueueError> {
     let add = async move |home: Rc<Shard>| home.decider().add_logs(id, Logs::WithSchedule).await;
     Ok(shard.cores().call(HOME_SHARD, add).await.ok_or(ErrorKind::ShuttingDown)??)
 }

@@ -71,7 +71,7 @@ async fn run(queues: &Queues, id: PartitionId, group: &str, task: Task, batch: &
             queue.stored().await?;
             return Ok(Done::Count(purged.try_into().unwrap_or(u32::MAX)));
         }
-        Task::Append => _ = acknowledged(append_own(shard, &led(shard, id)?, batch).await?).await?,
+        Task::Append => _ = acknowledged(append_own(shard, &led(ByBroker, shard, id)?, batch).await?).await?,
         Task::FindConsumerGroup => {
             let all = shard.offered::<Coordinators<GroupCoordinator>>().ok_or(ErrorKind::ShuttingDown)?;
             return Ok(Done::Count(all.at(id).await?.look(group, |_| 1).unwrap_or(0)));

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 
 use ringlog_broker_base::metadata::group::{QueueEntry, QueueStart};
 use ringlog_broker_base::metadata::group_config::GroupConfig;
+use ringlog_broker_cluster::inside::ByBroker;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::random_u64;
 use ringlog_storage::PartitionId;
@@ -26,7 +27,7 @@ use crate::shard::state::Shard;
 
 /// Gives a group a queue on each of these topics, unless it has one. It begins at the oldest record, so it
 /// skips no job if its start is never copied.
-pub(crate) async fn create(shard: &Shard, group: &str, mut topics: Vec<u64>) -> Result<(), QueueError> {
+pub async fn create(_: ByBroker, shard: &Shard, group: &str, mut topics: Vec<u64>) -> Result<(), QueueError> {
     let present = topics_of(shard, group);
     topics.retain(|topic| !present.contains(topic));
     if topics.is_empty() {
@@ -47,7 +48,8 @@ pub(crate) async fn create(shard: &Shard, group: &str, mut topics: Vec<u64>) -> 
 
 /// Replaces the settings of a group. Those that this broker does not have, or not with that value, are left
 /// out.
-pub(crate) async fn configure(
+pub async fn configure(
+    _: ByBroker,
     shard: &Shard,
     group: &str,
     mut settings: BTreeMap<String, String>,
@@ -65,7 +67,8 @@ pub(crate) async fn configure(
 
 /// Gives the leaders the starts that the queues of a group have at the source. Returns whether the workers
 /// of the group have moved here.
-pub(crate) async fn copy_starts(
+pub async fn copy_starts(
+    _: ByBroker,
     shard: &Shard,
     group: &str,
     starts: impl Iterator<Item = (PartitionId, i64)>,

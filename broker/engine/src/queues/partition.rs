@@ -19,10 +19,8 @@ use futures_util::future::select;
 use ringlog_broker_base::limits::{DISK_RETRY_AFTER, QUEUE_LOG_BYTES};
 use ringlog_broker_base::metadata::group::{QueueEntry, QueueStart};
 use ringlog_broker_base::metadata::group_config::GroupConfig;
-use ringlog_broker_cluster::inside::Inside;
-
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_queue::{Restored, Schedule, Target, Update};
-
 use ringlog_reactor::{Notify, sleep, spawn, timeout};
 use ringlog_storage::{Health, Partition, PartitionId};
 
@@ -63,7 +61,7 @@ impl PartitionQueues {
         id: PartitionId,
         open_on_core: Rc<Cell<usize>>,
     ) -> Result<PartitionQueues, QueueError> {
-        let (log, of_state) = (led(shard, id)?, led(shard, id.state_log())?);
+        let (log, of_state) = (led(ByBroker, shard, id)?, led(ByBroker, shard, id.state_log())?);
         if log.config().is_restoring {
             return Err(QueueError(ErrorKind::NotLeader, "the topic is being restored".to_owned()));
         }
@@ -94,7 +92,7 @@ impl PartitionQueues {
             has_ended,
         };
         if let Some((progress, epoch)) = progress {
-            let of_schedule = led(shard, id.schedule_log())?;
+            let of_schedule = led(ByBroker, shard, id.schedule_log())?;
             let valid_end =
                 |target| end_of(epoch, if target == Target::Records { &all.log } else { &of_schedule });
             all.begin_schedule(Rc::clone(&of_schedule), Schedule::new(progress, valid_end));

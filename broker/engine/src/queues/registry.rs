@@ -8,7 +8,7 @@ use std::sync::Arc;
 use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, Shared, join};
 use ringlog_broker_base::limits::PEER_RETRY_AFTER;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_broker_cluster::replica::turn::Turn;
 use ringlog_reactor::{sleep, spawn};
 use ringlog_storage::PartitionId;
@@ -124,8 +124,8 @@ impl Queues {
     }
 
     /// The scheduler of a partition, if its state is read and it has one.
-    pub(crate) fn scheduler(&self, id: PartitionId) -> Option<Rc<Scheduler>> {
-        self.loaded(id)?.scheduler()
+    pub fn scheduler(&self, _: ByBroker, id: PartitionId) -> Option<Rc<Scheduler>> {
+        self.loaded(id)?.scheduler(ByBroker)
     }
 
     /// The partitions whose state is read.

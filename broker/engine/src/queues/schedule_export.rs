@@ -1,5 +1,6 @@
 //! Gives the schedule of a partition to a mirror in another cluster, on the core that leads the partition.
 
+use ringlog_broker_cluster::inside::ByBroker;
 use ringlog_kafka::schedules::SourceSchedule;
 use ringlog_queue::Progress;
 
@@ -21,7 +22,7 @@ pub async fn read(
     if !has_schedule(shard, id) {
         return Ok(None);
     }
-    let (log, state) = (led(shard, id.schedule_log())?, queues.partition(id).await?);
+    let (log, state) = (led(ByBroker, shard, id.schedule_log())?, queues.partition(id).await?);
     // Without an await in between, so that the progress has moved all records before the start.
     state.check_running()?;
     let progress =
@@ -32,7 +33,7 @@ pub async fn read(
         true => log.read(from, most_bytes).await?.batches.concat(),
         false => Vec::new(),
     };
-    if led(shard, id)?.leader_epoch() != epoch {
+    if led(ByBroker, shard, id)?.leader_epoch() != epoch {
         return Err(ErrorKind::NotLeader.into());
     }
     let range = (start, log.high_watermark());

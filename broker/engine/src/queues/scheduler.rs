@@ -34,7 +34,7 @@ const LATE_MS: i64 = 60_000;
 const LONG_BYTES: u64 = 64 << 20;
 const LONG_BYTES_IN_TESTS: u64 = 16 << 10;
 
-pub(crate) struct Scheduler {
+pub struct Scheduler {
     shard: Rc<Shard>,
     log: Rc<Partition>,
     records: Rc<Partition>,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use ringlog_broker_cluster::inside::ByBroker;
 use ringlog_broker_cluster::replica::turn::Turn;
 use ringlog_queue::{Progress, Schedule, Target, Unreadable, Update};
 use ringlog_storage::PartitionId;
@@ -15,7 +16,7 @@ use crate::shard::state::Shard;
 
 impl Queues {
     /// The states of the queues of each partition, and the epoch in which this node leads it.
-    pub(crate) async fn states(&self) -> BTreeMap<PartitionId, (i32, Vec<StateRecord>)> {
+    pub async fn states(&self, _: ByBroker) -> BTreeMap<PartitionId, (i32, Vec<StateRecord>)> {
         let (mut all, mut turn) = (BTreeMap::new(), Turn::default());
         for partition in self.running() {
             let log = partition.state_log();
@@ -28,14 +29,15 @@ impl Queues {
     }
 
     /// The progress of the schedule of a partition.
-    pub(crate) fn schedule_state(&self, id: PartitionId) -> Option<StateRecord> {
+    pub fn schedule_state(&self, _: ByBroker, id: PartitionId) -> Option<StateRecord> {
         self.loaded(id)?.schedule_record()
     }
 }
 
 /// Writes the state log of a restored partition. Its logs of records and of the schedule have these `ends`.
 /// Other records get the later offsets, so nothing is done there.
-pub(crate) async fn restore<'a>(
+pub async fn restore<'a>(
+    _: ByBroker,
     shard: &Rc<Shard>,
     id: PartitionId,
     state: impl Iterator<Item = (&'a [u8], &'a [u8])>,
@@ -45,7 +47,7 @@ pub(crate) async fn restore<'a>(
     if state.peek().is_none() {
         return Ok(());
     }
-    let log = StateLog::new(shard, led(shard, id.state_log()).map_err(|error| error.to_string())?);
+    let log = StateLog::new(shard, led(ByBroker, shard, id.state_log()).map_err(|error| error.to_string())?);
     let within_logs = |(key, value): (&[u8], &[u8])| {
         let value = if key == SCHEDULE {
             let valid_end = |target| if target == Target::Records { ends.0 } else { ends.1 };

@@ -15,7 +15,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use futures_util::future::select;
 use ringlog_broker_base::limits::LEAST_WINDOW;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_protocol::limits::{LOCK_MS, MAX_REASON_BYTES};
 use ringlog_queue::{Outcome, Piece, Refused, Settlement};
 use ringlog_reactor::marks::mutant;
@@ -291,7 +291,7 @@ impl Worker {
         self.queue.check_running()?;
         // The task of the partition ends the queue too, but it may be waiting for a write.
         if self.shard.replicas().is_some()
-            && led(&self.shard, self.reader.log().id())?.leader_epoch() != self.epoch
+            && led(ByBroker, &self.shard, self.reader.log().id())?.leader_epoch() != self.epoch
         {
             return Err(ErrorKind::NotLeader.into());
         }

@@ -212,7 +212,7 @@ impl Shard {
     }
 
     /// Looks at the settings of the cluster, or of this node if it is alone.
-    pub(crate) fn with_settings<T>(&self, look: impl FnOnce(&Settings) -> T) -> T {
+    pub fn with_settings<T>(&self, _: ByBroker, look: impl FnOnce(&Settings) -> T) -> T {
         match &self.replicas {
             Some(replicas) => look(&replicas.cluster().settings),
             None => look(&self.settings.borrow()),
@@ -230,7 +230,7 @@ impl Shard {
         self.settings_version.get()
     }
 
-    pub(crate) fn settings_changed(&self) -> Notified {
+    pub fn settings_changed(&self) -> Notified {
         self.settings_changed.notified()
     }
 
@@ -249,7 +249,7 @@ impl Shard {
     }
 
     /// The commits of the transactions that this shard coordinates.
-    pub(crate) fn commits(&self) -> &Commits {
+    pub fn commits(&self, _: ByBroker) -> &Commits {
         &self.commits
     }
 

@@ -1,6 +1,6 @@
 //! Mirror: copies of the topics of another cluster. It runs on the controller's shard.
 
-use ringlog_broker_engine::mirrors::administration::{change, describe};
+use ringlog_broker_offsite::mirrors::administration::{change, describe};
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{MirrorAction, MirrorReply, MirrorRequest};
 

@@ -1,7 +1,7 @@
 //! Remote: the object store, its restore points, and restores. It runs on the controller's shard.
 
-use ringlog_broker_engine::remote::administration::change;
-use ringlog_broker_engine::remote::status::describe;
+use ringlog_broker_offsite::remote::administration::change;
+use ringlog_broker_offsite::remote::status::describe;
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{RemoteReply, RemoteRequest};
 

@@ -511,8 +511,9 @@ impl GroupCoordinator {
     }
 
     /// Stores offsets. The caller has checked that the client may commit.
-    pub(crate) async fn commit(
+    pub async fn commit(
         &self,
+        _: ByBroker,
         group: &str,
         offsets: Vec<((String, i32), Option<Committed>)>,
     ) -> Result<(), ErrorKind> {

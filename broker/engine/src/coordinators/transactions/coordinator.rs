@@ -13,7 +13,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlog_broker_base::limits::{MAX_TRANSACTION_MS, MAX_TRANSACTIONS};
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_broker_cluster::replica::role::cluster_id;
 use ringlog_kafka::transaction_log::{Phase, Transaction, decode, encode};
 use ringlog_protocol::batch::{Marker, Record};
@@ -265,7 +265,7 @@ impl TransactionCoordinator {
         let id = *id;
         let turn = self.turn(id).await?;
         // A restore aborts what is open, so only a commit can be half done.
-        let _commit = if is_commit { Some(self.log.shard().commits().begin().await) } else { None };
+        let _commit = if is_commit { Some(self.log.shard().commits(ByBroker).begin().await) } else { None };
         if let Some((_, next)) = self.replaced.borrow().get(id).filter(|(earlier, _)| *earlier == producer) {
             return Ok(*next);
         }
@@ -368,7 +368,7 @@ impl TransactionCoordinator {
     }
 
     /// Whether a transaction is committed, and some of its partitions may lack their markers.
-    pub(crate) fn has_unmarked_commit(&self) -> bool {
+    pub fn has_unmarked_commit(&self) -> bool {
         let transactions = self.transactions.borrow();
         self.unended.borrow().keys().any(|id| transactions[id].phase == Phase::Ending(true))
     }

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use ringlog_broker_cluster::inside::ByBroker;
 use ringlog_protocol::batch::Marker;
 use ringlog_storage::PartitionId;
 
@@ -22,7 +23,7 @@ pub(crate) async fn end_in_partition(
         // The offsets that the transaction commits become visible, or are forgotten.
         return groups.at(partition).await?.end_transaction(&marker).await;
     }
-    let partition = led(shard, partition)?;
+    let partition = led(ByBroker, shard, partition)?;
     let ended = async { acknowledged(append_marker(shard, &partition, || Ok(marker)).await?).await };
     ended.await.map(drop).map_err(|error| error.kind())
 }

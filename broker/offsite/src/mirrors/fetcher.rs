@@ -9,8 +9,10 @@ use ringlog_broker_base::config::NodeAddress;
 use ringlog_broker_base::limits::{
     MIRROR_FETCH_BYTES, MIRROR_FETCH_WAIT, MIRROR_LOOKS_EVERY, MIRROR_RETRY_AFTER,
 };
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_broker_cluster::replica::turn::Turn;
+use ringlog_broker_engine::ops::import::Importer;
+use ringlog_broker_engine::ops::owners::{led, logs_on};
 use ringlog_kafka::messages::fetch_request::{FetchPartition, FetchTopic};
 use ringlog_kafka::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use ringlog_kafka::messages::metadata_response::MetadataResponseTopic;
@@ -28,8 +30,6 @@ use super::schedule::ScheduleCopy;
 use super::schedule_fetcher::ScheduleFetcher;
 use super::source::Source;
 use super::topics::is_recreated;
-use crate::ops::import::Importer;
-use crate::ops::owners::{led, logs_on};
 
 /// From this version on, a fetch names its topics by their ids.
 const WITH_IDS: i16 = 13;
@@ -72,7 +72,9 @@ pub async fn watch_partitions(run: Rc<Run>) {
 async fn list_partitions(run: &Run) {
     let (mut all, mut turn) = (BTreeMap::new(), Turn::default());
     for topic in run.topics() {
-        for log in logs_on(&run.shard, &topic.name).into_iter().filter_map(|id| led(&run.shard, id).ok()) {
+        for log in
+            logs_on(&run.shard, &topic.name).into_iter().filter_map(|id| led(ByBroker, &run.shard, id).ok())
+        {
             let (id, known) = (log.id(), run.partitions.borrow().get(&log.id()).cloned());
             let known = known.filter(|known| known.records.importer.is_for(&log));
             all.insert(

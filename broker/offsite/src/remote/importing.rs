@@ -15,7 +15,13 @@ use futures_util::stream::iter;
 use ringlog_broker_base::limits::{REMOTE_LOOKS_EVERY, REMOTE_RETRY_AFTER, RESTORED_AT_ONCE};
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::metadata::topic_config::partition_config;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
+use ringlog_broker_engine::coordinators::registry::Coordinators;
+use ringlog_broker_engine::coordinators::topic_id::uuid_of;
+use ringlog_broker_engine::ops::import::{ImportError, Importer};
+use ringlog_broker_engine::ops::owners::{led, logs_on, named};
+use ringlog_broker_engine::queues::snapshots;
 use ringlog_kafka::group_log::Committed;
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, partition_of};
 use ringlog_reactor::marks::mutant;
@@ -32,12 +38,6 @@ use ringlog_storage::{PartitionId, RemotePart};
 use super::entries::Restore;
 use super::preparation::unfinished;
 use super::registry::{Imported, Remote, Work};
-use crate::coordinators::groups::coordinator::GroupCoordinator;
-use crate::coordinators::registry::Coordinators;
-use crate::coordinators::topic_id::uuid_of;
-use crate::ops::import::{ImportError, Importer};
-use crate::ops::owners::{led, logs_on, named};
-use crate::queues::snapshots;
 
 /// Why a log is not restored in this round.
 enum Failure {
@@ -152,7 +152,7 @@ impl<'a> Round<'a> {
     ) -> Option<Vec<(PartitionId, Log<'a>)>> {
         let shard = &self.remote.shard;
         let log = |(old, row): (PartitionId, &'a LogRow)| {
-            let log = led(shard, PartitionId { topic: id.topic, ..old })
+            let log = led(ByBroker, shard, PartitionId { topic: id.topic, ..old })
                 .ok()
                 .filter(|log| log.config().is_restoring)?;
             let stays_remote = log.config().is_copied && log.config().compaction.is_none() && !was_compacted;
@@ -270,7 +270,7 @@ impl<'a> Round<'a> {
             if own.iter().all(|log| log.importer.is_committed() && log.importer.admit().is_ok()) {
                 let ends = (row.records.end, row.schedule.as_ref().map_or(0, |log| log.end));
                 let state = row.state.iter().map(|(key, value)| (&key.0[..], &value.0[..]));
-                snapshots::restore(shard, *id, state, ends).await?;
+                snapshots::restore(ByBroker, shard, *id, state, ends).await?;
                 let later = own.iter().filter(|log| log.importer.log.start_offset() < log.row.part.start);
                 starts.extend(later.map(|log| (Rc::clone(&log.importer.log), log.row.part.start)));
                 complete.push(*id);
@@ -314,7 +314,7 @@ impl<'a> Round<'a> {
             {
                 let offsets = Vec::from_iter(offsets.iter().filter_map(committed));
                 if !offsets.is_empty() {
-                    let commit = async { all.at(log).await?.commit(name, offsets).await };
+                    let commit = async { all.at(log).await?.commit(ByBroker, name, offsets).await };
                     commit.await.map_err(|error| format!("the offsets of group `{name}`: {error}"))?;
                 }
             }

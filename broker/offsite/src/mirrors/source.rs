@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use ringlog_broker_base::config::NodeAddress;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::messages::metadata_request::MetadataRequestTopic;
 use ringlog_kafka::messages::{MetadataRequest, MetadataResponse, TopicName};
 use ringlog_kafka::reply::text;
@@ -11,7 +12,6 @@ use ringlog_kafka::reply::text;
 use super::definition::Mirror;
 use super::link::Link;
 use super::properties::Entry;
-use crate::shard::state::Shard;
 
 /// The source of a mirror, as one task sees it.
 pub struct Source {

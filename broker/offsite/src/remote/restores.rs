@@ -11,6 +11,8 @@ use ringlog_broker_base::metadata::topic_config::{REPLICAS, is_set_by_broker, pa
 use ringlog_broker_cluster::control::controller::TopicError;
 use ringlog_broker_cluster::control::topic_checks::check_request;
 use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_engine::ops::owners::named;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{RemoteReply, RestorePoint, RestoreSpec, StoreAddress};
 use ringlog_reactor::wall_clock_ms;
 use ringlog_remote::bucket::Error;
@@ -24,8 +26,6 @@ use super::entries::{Definition, Entry, LastPoint, Mode, Restore, replace};
 use super::preparation::{fits, may_take_over, new_topics, unfinished};
 use super::registry::Remote;
 use super::stores::{about, address_of, check_nodes, failed, move_in, read_only, refused, wait_for_silence};
-use crate::ops::owners::named;
-use crate::shard::state::Shard;
 
 /// A restore passes over so many partial points without being asked to.
 const MOST_PASSED_POINTS: usize = 5;

@@ -19,6 +19,16 @@ use std::time::Duration;
 use ringlog_broker_base::limits::COMMITS_HELD_FOR;
 use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_broker_cluster::replica::turn::Turn;
+use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
+use ringlog_broker_engine::coordinators::groups::group::Group;
+use ringlog_broker_engine::coordinators::registry::Coordinators;
+use ringlog_broker_engine::coordinators::state_machine::Coordinator;
+use ringlog_broker_engine::coordinators::topic_id::topic_of;
+use ringlog_broker_engine::coordinators::transactions::coordinator::TransactionCoordinator;
+use ringlog_broker_engine::ops::owners::logs_on;
+use ringlog_broker_engine::ops::state_log::StateRecord;
+use ringlog_broker_engine::queues::registry::Queues;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{Task, now, sleep, spawn};
@@ -27,16 +37,6 @@ use ringlog_storage::{Partition, PartitionId};
 
 use super::journaling::{self, InProgress, Noted};
 use super::registry::Link;
-use crate::coordinators::groups::coordinator::GroupCoordinator;
-use crate::coordinators::groups::group::Group;
-use crate::coordinators::registry::Coordinators;
-use crate::coordinators::state_machine::Coordinator;
-use crate::coordinators::topic_id::topic_of;
-use crate::coordinators::transactions::coordinator::TransactionCoordinator;
-use crate::ops::owners::logs_on;
-use crate::ops::state_log::StateRecord;
-use crate::queues::registry::Queues;
-use crate::shard::state::Shard;
 
 /// How often a shard looks whether the commits that have begun have ended.
 const DRAINED_CHECKED_EVERY: Duration = Duration::from_micros(200);
@@ -100,7 +100,7 @@ impl Draft {
         // A log that is read for the first time would take too long later.
         coordinators::<GroupCoordinator>(shard, GROUPS_TOPIC).await;
         let all = coordinators::<TransactionCoordinator>(shard, TRANSACTIONS_TOPIC).await;
-        let (commits, until) = (shard.commits(), now() + COMMITS_HELD_FOR);
+        let (commits, until) = (shard.commits(ByBroker), now() + COMMITS_HELD_FOR);
         commits.hold_until(until);
         while (commits.are_in_progress() || all.iter().any(|one| one.has_unmarked_commit()))
             && !mutant("point-without-pause")
@@ -134,7 +134,7 @@ impl Draft {
             }
         }
         let queues = match shard.offered::<Queues>() {
-            Some(queues) => queues.states().await,
+            Some(queues) => queues.states(ByBroker).await,
             None => BTreeMap::new(),
         };
         let mut state = self.state.borrow_mut();
@@ -184,7 +184,7 @@ impl Draft {
         let mut state = queues.filter(|(epoch, _)| *epoch == log.leader_epoch()).map(|(_, records)| records);
         is_complete &= state.is_some() || store.partition(id.state_log()).is_none();
         if let Some(records) = &mut state {
-            records.extend(link.shard.offered::<Queues>().and_then(|all| all.schedule_state(id)));
+            records.extend(link.shard.offered::<Queues>().and_then(|all| all.schedule_state(ByBroker, id)));
         }
         let state = state
             .into_iter()
@@ -205,7 +205,7 @@ impl Draft {
 
     /// Returns the logs of the coordinators that have committed nothing since step 1, with their epochs.
     pub fn release(&self) -> Vec<(u32, i32)> {
-        let commits = self.link.shard.commits();
+        let commits = self.link.shard.commits(ByBroker);
         commits.release();
         let held = self.state.borrow_mut().held.take();
         let all = held

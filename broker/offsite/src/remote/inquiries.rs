@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use futures_util::future::join_all;
 use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_remote::address::Address;
 use ringlog_remote::homes;
 use ringlog_replication::report::Inquiry;
@@ -12,7 +13,6 @@ use serde::{Deserialize, Serialize};
 
 use super::drafts::Drafts;
 use super::registry::{Remote, Report};
-use crate::shard::state::Shard;
 
 /// A question for each shard. The numbers are those of restore points.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -4,7 +4,12 @@ use ringlog_broker_base::limits::{MAX_MIRRORS, SOURCE_WITHIN};
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_cluster::control::topic_checks::check_alone;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_engine::ops::access::{Allowed, may};
+use ringlog_broker_engine::ops::error::TopicError;
+use ringlog_broker_engine::ops::health::without_hidden_topics;
+use ringlog_broker_engine::ops::permissions::to;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{
     MirrorAction, MirrorSpec, MirrorStage, MirrorState, MirroredPartition, MirroredTopic,
 };
@@ -16,11 +21,6 @@ use super::progress::PartitionProgress;
 use super::reports::Reports;
 use super::source::Source;
 use super::topics::Plan;
-use crate::ops::access::{Allowed, may};
-use crate::ops::error::TopicError;
-use crate::ops::health::without_hidden_topics;
-use crate::ops::permissions::to;
-use crate::shard::state::Shard;
 
 /// One mirror, or all if the name is empty. One that does not exist is left out.
 pub async fn describe(
@@ -30,7 +30,7 @@ pub async fn describe(
     name: &str,
 ) -> Vec<MirrorState> {
     shard.decider().catch_up().await;
-    let mut mirrors = shard.with_settings(Mirror::all);
+    let mut mirrors = shard.with_settings(ByBroker, Mirror::all);
     mirrors.retain(|mirror| name.is_empty() || mirror.name == name);
     if mirrors.is_empty() {
         return Vec::new();
@@ -93,7 +93,7 @@ pub async fn change(
     if !decider.can_mirror().await {
         return Err(TopicError::LevelTooLow("mirrors need".to_owned(), levels::SITES));
     }
-    let present = || shard.with_settings(|settings| Mirror::named(settings, name));
+    let present = || shard.with_settings(ByBroker, |settings| Mirror::named(settings, name));
     let (before, refused) = (present(), |why: String| Err(TopicError::Config(why)));
     let at = |stage, known: &Mirror| Mirror { stage, ..known.clone() };
     let (verb, next) = match (action, &before) {
@@ -132,7 +132,7 @@ pub async fn change(
 }
 
 async fn created(shard: &Shard, name: &str, spec: MirrorSpec) -> Result<Mirror, TopicError> {
-    if shard.with_settings(Mirror::all).len() >= MAX_MIRRORS {
+    if shard.with_settings(ByBroker, Mirror::all).len() >= MAX_MIRRORS {
         return Err(TopicError::Config(format!(
             "a cluster has at most {MAX_MIRRORS} mirrors; one can have many topics"
         )));

@@ -3,6 +3,9 @@
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_cluster::control::controller::TopicError;
 use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_engine::ops::access::Allowed;
+use ringlog_broker_engine::ops::permissions::to;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{RemoteReply, RemoteRequest, RestorePoint};
 use ringlog_replication::levels;
 
@@ -11,9 +14,6 @@ use super::registry::{Remote, Work};
 use super::restores::{self, Source, listed};
 use super::stores::{self, refused};
 use super::{checking, points};
-use crate::ops::access::Allowed;
-use crate::ops::permissions::to;
-use crate::shard::state::Shard;
 
 /// Does what a request says. The store has all records and the keys of all users, so even a listing needs the
 /// permission to change the cluster.

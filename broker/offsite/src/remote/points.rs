@@ -14,9 +14,11 @@ use std::time::Duration;
 use ringlog_broker_base::limits::SHARES_WITHIN;
 use ringlog_broker_base::metadata::remote_config::{RESTORED_FROM, is_copied, is_restorable};
 use ringlog_broker_base::metadata::topic::Topic;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_broker_cluster::replica::role::cluster_id;
 use ringlog_broker_cluster::replica::turn::Turn;
+use ringlog_broker_engine::ops::owners::named;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, partition_of};
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::{now, sleep, wall_clock_ms};
@@ -30,8 +32,6 @@ use ringlog_storage::PartitionId;
 use super::entries::{Entry, LastPoint, replace};
 use super::inquiries::{Answer, Ask, ask, nodes};
 use super::registry::{Link, all_topics};
-use crate::ops::owners::named;
-use crate::shard::state::Shard;
 
 /// The first pause between two questions for the shares. It doubles up to a second.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
@@ -134,7 +134,7 @@ fn metadata(shard: &Shard) -> Point {
         topics: topics.collect(),
         groups: groups.collect(),
         access: shard.decider().with_access(Clone::clone),
-        routing: shard.with_settings(|all| {
+        routing: shard.with_settings(ByBroker, |all| {
             all.under(ROUTING).map(|(key, value)| (key.to_owned(), value.clone())).collect()
         }),
         ..Point::default()

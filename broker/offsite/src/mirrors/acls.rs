@@ -8,7 +8,8 @@ use std::collections::BTreeSet;
 
 use ringlog_broker_base::limits::{MAX_ACCESS_ENTRY_BYTES, MAX_MIRRORED_ACL_BYTES};
 use ringlog_broker_base::security::caller::Caller;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_engine::ops::access_changes::{check_new_rule, store};
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::{DescribeAclsRequest, DescribeAclsResponse};
 use ringlog_security::access::{Key, Operation, Pattern, Permission, ResourceKind, Rule};
@@ -17,7 +18,6 @@ use super::definition::pattern;
 use super::link::check;
 use super::registry::Run;
 use super::source::Source;
-use crate::ops::access_changes::{check_new_rule, store};
 
 /// In a filter: any value.
 const ANY: i8 = 1;
@@ -43,7 +43,7 @@ pub async fn follow(run: &Run, source: &mut Source) -> Result<(), String> {
     check(found.error_code)
         .map_err(|why| format!("{why}; allow Describe on its cluster, or use --acls off"))?;
     let wanted = wanted(run, &found)?;
-    let own = shard.with_settings(|settings| {
+    let own = shard.with_settings(ByBroker, |settings| {
         BTreeSet::from_iter(settings.under(&prefix).map(|(key, _)| key.to_owned()))
     });
     let added = shard
@@ -67,7 +67,7 @@ pub async fn follow(run: &Run, source: &mut Source) -> Result<(), String> {
     let changes = rules(&added).into_iter().map(|key| (key.put(&()), "set", key));
     let changes =
         Vec::from_iter(changes.chain(rules(&removed).into_iter().map(|key| (key.remove(), "remove", key))));
-    store(shard, &Vec::from_iter(changes.iter().map(|(change, ..)| change.clone())))
+    store(ByBroker, shard, &Vec::from_iter(changes.iter().map(|(change, ..)| change.clone())))
         .await
         .map_err(|error| error.to_string())?;
     let mut caller = Caller::node([127, 0, 0, 1].into());

@@ -9,6 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 use ringlog_broker_base::limits::MIRRORED_GROUPS_AT_ONCE;
+use ringlog_broker_cluster::inside::ByBroker;
+use ringlog_broker_engine::ops::owners::named;
+use ringlog_broker_engine::queues::copied;
+use ringlog_broker_engine::queues::error::QueueError;
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::describe_configs_request::DescribeConfigsResource;
 use ringlog_kafka::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
@@ -18,9 +22,6 @@ use ringlog_storage::PartitionId;
 
 use super::link::{Link, check};
 use super::registry::Run;
-use crate::ops::owners::named;
-use crate::queues::copied;
-use crate::queues::error::QueueError;
 
 /// Kafka's number for the settings of a group.
 const OF_GROUP: i8 = 32;
@@ -124,9 +125,9 @@ async fn store_one(run: &Run, name: &str, queues: &SourceQueues) -> Result<(), Q
     let shard = &run.shard;
     let is_new = !shard.groups().borrow().has_queue(name);
     let topics = BTreeSet::from_iter(queues.starts.keys().map(|id| id.topic));
-    copied::create(shard, name, topics.into_iter().collect()).await?;
+    copied::create(ByBroker, shard, name, topics.into_iter().collect()).await?;
     let configure = async || match &queues.settings {
-        Some(settings) => copied::configure(shard, name, settings.clone()).await,
+        Some(settings) => copied::configure(ByBroker, shard, name, settings.clone()).await,
         None => Ok(()),
     };
     // A worker that joins at once would otherwise keep the settings from being copied.
@@ -134,6 +135,6 @@ async fn store_one(run: &Run, name: &str, queues: &SourceQueues) -> Result<(), Q
         configure().await?;
     }
     let known = queues.starts.iter().map(|(id, start)| (*id, *start)).filter(|(_, start)| *start >= 0);
-    let has_moved = copied::copy_starts(shard, name, known).await?;
+    let has_moved = copied::copy_starts(ByBroker, shard, name, known).await?;
     if has_moved { Ok(()) } else { configure().await }
 }

@@ -3,11 +3,14 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ringlog_broker_base::metadata::topic::Topic;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_broker_cluster::replica::role::cluster_id;
+use ringlog_broker_engine::ops::owners::{led, not_created};
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::RemoteCheck;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Instant, Notify, now, random_u64};
@@ -18,11 +21,8 @@ use ringlog_remote::objects::{Objects, Usage};
 use ringlog_remote::reader::Reader;
 use ringlog_storage::{Branch, Partition, PartitionId, RemotePart};
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
 
 use super::entries::{Definition, Entry, LastPoint, Mode};
-use crate::ops::owners::{led, not_created};
-use crate::shard::state::Shard;
 
 /// The state of a shard.
 pub struct Remote {
@@ -352,7 +352,7 @@ impl Link {
 impl Leadership {
     /// Whether this node still leads the log in this epoch.
     pub fn is_current(&self, shard: &Shard) -> bool {
-        led(shard, self.log.id())
+        led(ByBroker, shard, self.log.id())
             .is_ok_and(|log| Rc::ptr_eq(&log, &self.log) && log.leader_epoch() == self.epoch)
     }
 }

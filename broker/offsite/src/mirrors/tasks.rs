@@ -7,20 +7,21 @@
 use std::rc::Rc;
 
 use ringlog_broker_base::cores::HOME_SHARD;
+use ringlog_broker_cluster::inside::ByBroker;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::MirrorStage;
 use ringlog_reactor::spawn;
 
 use super::definition::Mirror;
 use super::registry::{Mirrors, Run};
 use super::{fetcher, groups, overseer};
-use crate::shard::state::Shard;
 
 impl Mirrors {
     /// Begins and ends mirrors as the settings say, for as long as the node runs.
     pub async fn follow(&self) {
         loop {
             let changed = self.shard.settings_changed();
-            let mut wanted = self.shard.with_settings(Mirror::all);
+            let mut wanted = self.shard.with_settings(ByBroker, Mirror::all);
             self.runs.borrow_mut().retain(|run| {
                 run.has_ended.set(wanted.extract_if(.., |mirror| *mirror == run.mirror).count() == 0);
                 !run.has_ended.get()

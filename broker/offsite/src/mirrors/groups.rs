@@ -10,6 +10,14 @@ use std::rc::Rc;
 use ringlog_broker_base::limits::{
     MAX_METADATA_BYTES, MIRROR_LOOKS_EVERY, MIRROR_RETRY_AFTER, MIRRORED_GROUPS_AT_ONCE,
 };
+use ringlog_broker_cluster::inside::ByBroker;
+use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
+use ringlog_broker_engine::coordinators::offsets::store_copied;
+use ringlog_broker_engine::coordinators::registry::{Coordinators, create_logs};
+use ringlog_broker_engine::coordinators::topic_id::uuid_of;
+use ringlog_broker_engine::ops::backlogs::ends;
+use ringlog_broker_engine::ops::error::ErrorKind;
+use ringlog_broker_engine::ops::owners::{is_elsewhere, log_of, named};
 use ringlog_kafka::Code;
 use ringlog_kafka::group_log::Committed;
 use ringlog_kafka::messages::metadata_response::MetadataResponseTopic;
@@ -27,13 +35,6 @@ use super::queues::{self, QueuesByGroup};
 use super::registry::{Part, Run};
 use super::source::Source;
 use super::topics::is_recreated;
-use crate::coordinators::groups::coordinator::GroupCoordinator;
-use crate::coordinators::offsets::store_copied;
-use crate::coordinators::registry::{Coordinators, create_logs};
-use crate::coordinators::topic_id::uuid_of;
-use crate::ops::backlogs::ends;
-use crate::ops::error::ErrorKind;
-use crate::ops::owners::{is_elsewhere, log_of, named};
 
 /// The offsets of one group with their metadata, by the partitions here.
 type Offsets = BTreeMap<PartitionId, (i64, String)>;
@@ -203,7 +204,7 @@ async fn store(run: &Run, found: &ByGroup, before: Option<&ByGroup>, stored: &mu
     stored.retain(|name, _| found.contains_key(name));
     let changed = Vec::from_iter(found.iter().filter(|(name, offsets)| stored.get(*name) != Some(offsets)));
     let ids = BTreeSet::from_iter(changed.iter().flat_map(|(_, offsets)| offsets.keys().copied()));
-    let (ends, mut problems) = (ends(&run.shard, ids.into_iter()).await, Vec::new());
+    let (ends, mut problems) = (ends(ByBroker, &run.shard, ids.into_iter()).await, Vec::new());
     for (name, offsets) in changed.into_iter().take_while(|_| run.is_current()) {
         let within_copy = |(id, (offset, metadata)): (&PartitionId, &(i64, String))| {
             let end = if mutant("offset-after-copy") { i64::MAX } else { *ends.get(id)? };
@@ -242,7 +243,7 @@ async fn store_one(
     let (offsets, name) = (Vec::from_iter(offsets.iter().filter_map(committed)), name.to_owned());
     let (core, _) = log_of(&run.shard, GROUPS_TOPIC, &name)?;
     let store = async move |all: Rc<Coordinators<GroupCoordinator>>| {
-        store_copied(&*all.of(&name).await?, &name, offsets, &renewed).await
+        store_copied(ByBroker, &*all.of(&name).await?, &name, offsets, &renewed).await
     };
     run.shard.cores().call(core, store).await.unwrap_or(Err(ErrorKind::NotCoordinator))
 }

@@ -9,7 +9,10 @@ use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
 use ringlog_broker_base::metadata::topic_config::{
     FOLLOWED, MIRROR_NAME, MIRROR_SOURCE, REPLICAS, RETENTION_QUEUES, describe_settings,
 };
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_engine::ops::backlogs::ends;
+use ringlog_broker_engine::ops::owners::{has_schedule, named, place};
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::Uuid;
 use ringlog_kafka::messages::DescribeConfigsRequest;
 use ringlog_kafka::messages::describe_configs_request::DescribeConfigsResource;
@@ -22,9 +25,6 @@ use ringlog_storage::PartitionId;
 use super::definition::{Mirror, pattern};
 use super::link::{Link, check};
 use super::source::Source;
-use crate::ops::backlogs::ends;
-use crate::ops::owners::{has_schedule, named, place};
-use crate::shard::state::Shard;
 
 /// Kafka's number for the settings of a topic.
 const OF_TOPIC: i8 = 2;
@@ -206,8 +206,12 @@ async fn check_unused(shard: &Shard, here: &Arc<Topic>, partitions: u32) -> Resu
     if let Some(other) = here.config.get(MIRROR_NAME) {
         return Err(format!("mirror `{other}` writes to it"));
     }
-    let found =
-        ends(shard, (0..here.partitions).map(|partition| PartitionId { topic: here.id, partition })).await;
+    let found = ends(
+        ByBroker,
+        shard,
+        (0..here.partitions).map(|partition| PartitionId { topic: here.id, partition }),
+    )
+    .await;
     let (core, first) = place(shard, here, 0).map_err(|error| error.to_string())?;
     let is_scheduled =
         shard.cores().call(core, async move |there: Rc<Shard>| has_schedule(&there, first)).await;

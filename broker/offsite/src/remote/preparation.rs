@@ -13,7 +13,12 @@ use ringlog_broker_base::metadata::topic::{Alteration, NewTopic, Topic};
 use ringlog_broker_base::metadata::topic_config::{MIN_IN_SYNC, QUEUE_NAME, REPLICAS, is_of_mirror};
 use ringlog_broker_cluster::control::controller::TopicError;
 use ringlog_broker_cluster::control::topic_checks::check_alone;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_engine::coordinators::registry::create_logs;
+use ringlog_broker_engine::ops::access_changes;
+use ringlog_broker_engine::ops::backlogs::ends;
+use ringlog_broker_engine::ops::owners::named;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, SCHEMAS_TOPIC, is_of_gateways};
 use ringlog_remote::point::{self, Point};
 use ringlog_replication::cluster::settings::ROUTING;
@@ -23,11 +28,6 @@ use ringlog_storage::PartitionId;
 use super::entries::{Entry, Restore, replace};
 use super::inquiries::reports;
 use super::registry::{Remote, Report, all_topics};
-use crate::coordinators::registry::create_logs;
-use crate::ops::access_changes;
-use crate::ops::backlogs::ends;
-use crate::ops::owners::named;
-use crate::shard::state::Shard;
 
 /// So many topics, or entries, are changed together.
 const AT_ONCE: usize = 500;
@@ -188,7 +188,9 @@ async fn add_access_and_routing(
         Vec::from_iter(new.map(|(key, value)| (key.clone(), Some(value.clone()))))
     });
     if !access.is_empty() {
-        access_changes::store(shard, &access).await.map_err(|error| format!("users and ACLs: {error}"))?;
+        access_changes::store(ByBroker, shard, &access)
+            .await
+            .map_err(|error| format!("users and ACLs: {error}"))?;
     }
     // The entry of a queue names its topic by the id.
     let with_new_id = |(key, text): (&String, &String)| {
@@ -200,7 +202,7 @@ async fn add_access_and_routing(
         Some((format!("{ROUTING}{key}"), Some(entry.to_string())))
     };
     let mut routing = Vec::from_iter(point.routing.iter().filter_map(with_new_id));
-    routing.retain(|(key, _)| !shard.with_settings(|settings| settings.has(key)));
+    routing.retain(|(key, _)| !shard.with_settings(ByBroker, |settings| settings.has(key)));
     for some in routing.chunks(AT_ONCE) {
         let added = shard.decider().replace_entries(Vec::new(), some.to_vec()).await;
         added.map_err(|error| format!("exchanges and bindings: {error}"))?;
@@ -245,7 +247,11 @@ pub async fn may_take_over(shard: &Shard, restore: &Restore, here: &Topic, parti
 }
 
 async fn is_empty(shard: &Shard, topic: &Topic) -> bool {
-    let found =
-        ends(shard, (0..topic.partitions).map(|partition| PartitionId { topic: topic.id, partition })).await;
+    let found = ends(
+        ByBroker,
+        shard,
+        (0..topic.partitions).map(|partition| PartitionId { topic: topic.id, partition }),
+    )
+    .await;
     found.values().filter(|end| **end == 0).count() == topic.partitions as usize
 }

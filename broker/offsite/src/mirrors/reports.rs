@@ -5,12 +5,12 @@ use std::rc::Rc;
 
 use futures_util::future::join_all;
 use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_replication::report::Inquiry;
 
 use super::definition::Mirror;
 use super::progress::{PartitionProgress, Progress};
 use super::registry::Mirrors;
-use crate::shard::state::Shard;
 
 /// The reports of all shards of this node, as the answer to an inquiry.
 pub async fn of_node(_: ByBroker, shard: &Shard) -> Vec<u8> {

@@ -12,7 +12,8 @@ use std::rc::Rc;
 use ringlog_broker_base::limits::{MIRROR_LOOKS_EVERY, MIRROR_RETRY_AFTER};
 use ringlog_broker_base::metadata::topic::Alteration;
 use ringlog_broker_base::metadata::topic_config::{MIRROR_NAME, MIRROR_SOURCE};
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_engine::ops::owners::named;
 use ringlog_protocol::internal_topics::GROUPS_TOPIC;
 use ringlog_protocol::messages::MirrorStage;
 use ringlog_reactor::marks::mutant;
@@ -26,7 +27,6 @@ use super::registry::{Part, Run};
 use super::reports::Reports;
 use super::source::Source;
 use super::topics::Plan;
-use crate::ops::owners::named;
 
 /// Runs on shard 0 of each node, and works while that node is in charge.
 pub async fn oversee(run: Rc<Run>) {
@@ -153,7 +153,7 @@ async fn end(run: &Run) -> Result<(), String> {
         results.into_iter().collect::<Result<(), _>>().map_err(|error| error.to_string())?;
     }
     let prefix = acls::prefix(&run.mirror.name);
-    let of_acls = run.shard.with_settings(|settings| {
+    let of_acls = run.shard.with_settings(ByBroker, |settings| {
         Vec::from_iter(settings.under(&prefix).map(|(key, _)| format!("{prefix}{key}")))
     });
     change(run, of_acls.into_iter().chain([mirror_key(&run.mirror.name)]).map(|key| (key, None)).collect())

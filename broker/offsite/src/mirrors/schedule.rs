@@ -11,6 +11,11 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlog_broker_cluster::inside::ByBroker;
+use ringlog_broker_engine::ops::import::Importer;
+use ringlog_broker_engine::ops::owners::led;
+use ringlog_broker_engine::queues::registry::Queues;
+use ringlog_broker_engine::queues::scheduler::Scheduler;
 use ringlog_kafka::schedules::SourceSchedule;
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_queue::Progress;
@@ -19,10 +24,6 @@ use ringlog_reactor::marks::{mutant, reached};
 
 use super::copy::{Copy, Fetched, SourceLeader};
 use super::progress::PartitionProgress;
-use crate::ops::import::Importer;
-use crate::ops::owners::led;
-use crate::queues::registry::Queues;
-use crate::queues::scheduler::Scheduler;
 
 /// In place of an offset: this node has no schedule log, and only asks whether the source has one.
 pub const WITHOUT_LOG: i64 = i64::MAX;
@@ -57,7 +58,7 @@ impl ScheduleCopy {
     /// The copy of the schedule log, if this node has that log.
     pub fn log(&self) -> Option<Rc<Copy>> {
         let Importer { shard, log: records, .. } = &self.records.importer;
-        let log = led(shard, records.id().schedule_log()).ok()?;
+        let log = led(ByBroker, shard, records.id().schedule_log()).ok()?;
         let mut known = self.log.borrow_mut();
         known.take_if(|known| !known.importer.is_for(&log));
         let new = || Rc::new(Copy::new(Importer::new(shard, log), Arc::clone(&self.records.topic)));
@@ -66,7 +67,7 @@ impl ScheduleCopy {
 
     fn scheduler(&self) -> Option<Rc<Scheduler>> {
         let Importer { shard, log, .. } = &self.records.importer;
-        shard.offered::<Queues>()?.scheduler(log.id())
+        shard.offered::<Queues>()?.scheduler(ByBroker, log.id())
     }
 
     /// The offset to ask this leader for. `None`: it is not to be asked now.

@@ -7,13 +7,14 @@ use std::sync::Arc;
 
 use ringlog_broker_base::limits::MAX_MIRROR_PROBLEMS;
 use ringlog_broker_base::metadata::topic::Topic;
+use ringlog_broker_cluster::inside::ByBroker;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_storage::PartitionId;
 
 use super::copy::Copy;
 use super::definition::Mirror;
 use super::progress::{GroupProgress, Progress};
 use super::schedule::ScheduleCopy;
-use crate::shard::state::Shard;
 
 /// The mirrors of a shard.
 pub struct Mirrors {
@@ -73,7 +74,7 @@ impl Run {
 
     /// Whether the settings still have this revision. They change a moment before the run ends.
     pub fn is_in_settings(&self) -> bool {
-        self.shard.with_settings(|settings| Mirror::named(settings, &self.mirror.name)).as_ref()
+        self.shard.with_settings(ByBroker, |settings| Mirror::named(settings, &self.mirror.name)).as_ref()
             == Some(&self.mirror)
     }
 

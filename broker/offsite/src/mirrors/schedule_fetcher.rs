@@ -6,7 +6,8 @@ use std::collections::btree_map::Entry;
 use std::rc::Rc;
 
 use ringlog_broker_base::limits::{MIRROR_FETCH_WAIT, MIRROR_RETRY_AFTER};
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_engine::queues::administration::add_schedule_logs;
 use ringlog_kafka::messages::DescribeProducersRequest;
 use ringlog_kafka::schedules::{Answer, MAX_QUESTIONS, Question, TAG, decode_answers, encode_questions};
 use ringlog_reactor::{Instant, now};
@@ -16,7 +17,6 @@ use super::link::{Link, check};
 use super::queues::has_queues;
 use super::registry::Run;
 use super::schedule::{ScheduleCopy, WITHOUT_LOG};
-use crate::queues::administration::add_schedule_logs;
 
 /// What is known about the schedules of one broker, for as long as the connection to it lasts.
 #[derive(Default)]
@@ -111,7 +111,7 @@ async fn take(
         (Ok(Some(_)), None) => {
             let topic = records.topic.id;
             if let Entry::Vacant(entry) = added.entry(topic) {
-                let failed = add_schedule_logs(&run.shard, topic).await.err();
+                let failed = add_schedule_logs(ByBroker, &run.shard, topic).await.err();
                 entry.insert(failed.map(|error| error.to_string()).unwrap_or_default());
             }
             schedule.note_trouble(&added[&topic]);

@@ -6,6 +6,10 @@ use ringlog_broker_base::metadata::remote_config::{PAUSE, is_copied, is_restorab
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_engine::ops::access::{Allowed, may};
+use ringlog_broker_engine::ops::health::without_hidden_topics;
+use ringlog_broker_engine::ops::permissions::to;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{RemoteSpec, RemoteStatus, RemoteTopic, RestoreProgress, StoreAddress};
 use ringlog_remote::address::Address;
 
@@ -13,10 +17,6 @@ use super::entries::{Definition, Entry, LastPoint, Mode, Restore};
 use super::inquiries::reports;
 use super::preparation::{left_of, unfinished};
 use super::registry::{Report, TopicReport, all_topics};
-use crate::ops::access::{Allowed, may};
-use crate::ops::health::without_hidden_topics;
-use crate::ops::permissions::to;
-use crate::shard::state::Shard;
 
 /// Describes the store. It runs on the controller's shard.
 pub async fn describe(shard: &Shard, caller: &Caller, _: Allowed<to::DescribeCluster>) -> RemoteStatus {

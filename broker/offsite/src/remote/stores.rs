@@ -13,6 +13,7 @@ use ringlog_broker_base::metadata::remote_config::{check_limits, is_copied, is_r
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::metadata::topic_config::partition_config;
 use ringlog_broker_cluster::control::controller::TopicError;
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{RemoteReply, RemoteSpec, StoreAddress};
 use ringlog_reactor::units::period;
 use ringlog_reactor::wall_clock_ms;
@@ -25,7 +26,6 @@ use ringlog_remote::point::Point;
 use super::entries::{Definition, Entry, LastPoint, Mode, Restore, replace};
 use super::inquiries::{Answer, Ask, ask, nodes, reports};
 use super::registry::{Remote, all_topics};
-use crate::shard::state::Shard;
 
 const DEFAULT_POINT_MS: u64 = 60_000;
 const DEFAULT_KEEP_MS: u64 = 24 * 60 * 60 * 1000;

@@ -18,6 +18,7 @@ use ringlog_broker_base::limits::{
     FEED_BYTES, MAX_FILLED_OFFSETS, MIRROR_FETCH_WAIT, MIRROR_RETRY_AFTER, SOURCE_QUIET_FOR, SOURCE_SHORT_FOR,
 };
 use ringlog_broker_base::metadata::topic::Topic;
+use ringlog_broker_engine::ops::import::{ImportError, Importer};
 use ringlog_kafka::Uuid;
 use ringlog_protocol::batch::{BatchError, BatchHeader, split_batches};
 use ringlog_reactor::marks::{mutant, reached};
@@ -25,7 +26,6 @@ use ringlog_reactor::{Instant, now};
 use ringlog_storage::ReadError;
 
 use super::progress::PartitionProgress;
-use crate::ops::import::{ImportError, Importer};
 
 /// What an operator can do about a copy that has stopped.
 const ADVICE: &str = "to copy it again, delete the topic here; to give it up, first leave it out with `ringlog mirror alter --topics`";

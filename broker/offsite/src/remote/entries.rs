@@ -1,13 +1,12 @@
 //! The entries of the object store in the settings of the cluster. `docs/on_disk.md` describes their JSON.
 
 use ringlog_broker_cluster::control::controller::TopicError;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_remote::address::Address;
 use ringlog_remote::names::{Listed, PointName};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-
-use crate::shard::state::Shard;
 
 /// One entry.
 pub trait Entry: Serialize + DeserializeOwned + PartialEq {
@@ -15,7 +14,7 @@ pub trait Entry: Serialize + DeserializeOwned + PartialEq {
 
     /// The entry as this shard knows it.
     fn of(shard: &Shard) -> Option<Self> {
-        shard.with_settings(|settings| serde_json::from_str(settings.0.get(Self::KEY)?).ok())
+        shard.with_settings(ByBroker, |settings| serde_json::from_str(settings.0.get(Self::KEY)?).ok())
     }
 
     /// The change that stores an entry, or removes it.
@@ -31,7 +30,7 @@ pub async fn replace<E: Entry>(
     changes: Vec<(String, Option<String>)>,
 ) -> Result<(), TopicError> {
     // A later release may have written more fields.
-    let stored = shard.with_settings(|settings| settings.0.get(E::KEY).cloned());
+    let stored = shard.with_settings(ByBroker, |settings| settings.0.get(E::KEY).cloned());
     let is_seen = E::of(shard).as_ref() == seen;
     match is_seen && shard.decider().replace_entries(vec![(E::KEY.to_owned(), stored)], changes).await? {
         true => Ok(()),
