@@ -10,8 +10,8 @@ use std::time::Instant;
 
 use ringlog_broker_base::cores::Cores;
 use ringlog_broker_base::limits::MAX_NAMED_GROUPS;
-use ringlog_broker_cluster::inside::ByBroker;
 use ringlog_broker_cluster::replica::role::cluster_id;
+use ringlog_broker_control::inside::ByBroker;
 use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
 use ringlog_broker_engine::coordinators::groups::group::Group;
 use ringlog_broker_engine::coordinators::registry::Coordinators;

@@ -14,9 +14,9 @@ use ringlog_broker_base::cores::{CoreError, CoreMessage, Cores, HOME_SHARD, Reco
 use ringlog_broker_base::metadata::topic_table::TopicTable;
 use ringlog_broker_base::net::freed_memory::give_back_when_quiet;
 use ringlog_broker_base::security::state::Security;
-use ringlog_broker_cluster::control::controller::Controller;
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_broker_cluster::replica::replicas::Replicas;
+use ringlog_broker_control::controller::Controller;
+use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
 use ringlog_broker_engine::coordinators::registry::Coordinators;
 use ringlog_broker_engine::coordinators::transactions::coordinator::TransactionCoordinator;

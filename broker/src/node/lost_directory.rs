@@ -8,8 +8,8 @@ use std::path::Path;
 use std::pin::pin;
 
 use ringlog_broker_base::limits::{DIRECTORY_AWAITED_FOR, DISK_MEASURED_EVERY, DISK_RETRY_AFTER};
-use ringlog_broker_cluster::control::quorum::Quorum;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_control::inside::Inside;
+use ringlog_broker_control::quorum::Quorum;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::{fs, sleep, timeout};
 

@@ -18,7 +18,7 @@ use ringlog_broker_base::metadata::this_node::Addresses;
 use ringlog_broker_base::security::node::NodeSecurity;
 use ringlog_broker_base::security::secrets::Files;
 use ringlog_broker_base::security::state::Security;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_control::inside::Inside;
 use ringlog_broker_engine::shard::clients::Clients;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::marks::mutant;

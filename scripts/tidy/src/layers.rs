@@ -8,6 +8,7 @@ const FUZZ: &str = "ringlog-fuzz";
 
 const BASE: &str = "ringlog-broker-base";
 const CLUSTER: &str = "ringlog-broker-cluster";
+const CONTROL: &str = "ringlog-broker-control";
 const ENGINE: &str = "ringlog-broker-engine";
 const GATEWAY: &str = "ringlog-broker-gateway";
 const HTTP: &str = "ringlog-broker-http";
@@ -48,21 +49,27 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     ("client/flags", "ringlog-flags", &["ringlog-reactor", "ringlog-security", "ringlog-client"]),
     ("broker/base", BASE, &[]),
     ("broker/cluster", CLUSTER, &[BASE]),
-    ("broker/engine", ENGINE, &[BASE, CLUSTER, "ringlog-queue"]),
-    ("broker/offsite", OFFSITE, &[BASE, CLUSTER, ENGINE, "ringlog-queue"]),
-    // Without `CLUSTER`, a protocol cannot bypass the operations: see broker/cluster/src/inside.rs.
+    ("broker/control", CONTROL, &[BASE, CLUSTER]),
+    ("broker/engine", ENGINE, &[BASE, CLUSTER, CONTROL, "ringlog-queue"]),
+    ("broker/offsite", OFFSITE, &[BASE, CLUSTER, CONTROL, ENGINE, "ringlog-queue"]),
+    // Without `CONTROL`, a protocol cannot bypass the operations: see broker/control/src/inside.rs.
     ("broker/native", "ringlog-broker-native", &[BASE, ENGINE, OFFSITE]),
     ("broker/kafka", "ringlog-broker-kafka", &[BASE, ENGINE]),
     ("broker/gateway", GATEWAY, &[BASE, ENGINE, "ringlog-client"]),
     // Without `ENGINE`, it reaches records only as a client.
     ("broker/http", HTTP, &[BASE, "ringlog-schemas", "ringlog-client"]),
-    ("broker/admin", "ringlog-broker-admin", &[BASE, CLUSTER, ENGINE, OFFSITE, HTTP, "ringlog-client"]),
+    (
+        "broker/admin",
+        "ringlog-broker-admin",
+        &[BASE, CLUSTER, CONTROL, ENGINE, OFFSITE, HTTP, "ringlog-client"],
+    ),
     (
         "broker",
         "ringlog",
         &[
             BASE,
             CLUSTER,
+            CONTROL,
             ENGINE,
             OFFSITE,
             "ringlog-broker-native",

@@ -17,8 +17,8 @@ const FLOORS: &[&[&str]] = &[
     &["cores"],
     // broker/cluster
     &["replica"],
+    // broker/control
     &["control"],
-    &["inside"],
     // broker/engine
     &["shard"],
     &["ops"],
@@ -38,7 +38,7 @@ const FLOORS: &[&[&str]] = &[
     &["main"],
 ];
 /// Each of these crates counts as one folder, apart from the folders in `GATEWAYS`.
-const WHOLE_CRATES: &[&str] = &["gateway", "native", "kafka", "http", "admin"];
+const WHOLE_CRATES: &[&str] = &["control", "gateway", "native", "kafka", "http", "admin"];
 /// The protocols in `broker/gateway/`.
 const GATEWAYS: &[&str] = &["amqp", "mqtt", "stomp"];
 /// Paths of other crates, the folders that may name them, and the reason. Tests may name all of them.

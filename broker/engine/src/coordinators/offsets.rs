@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use ringlog_broker_base::limits::MAX_METADATA_BYTES;
 use ringlog_broker_base::security::caller::Caller;
-use ringlog_broker_cluster::inside::ByBroker;
+use ringlog_broker_control::inside::ByBroker;
 use ringlog_kafka::group_log::Committed;
 use ringlog_reactor::wall_clock_ms;
 use ringlog_security::access::Resource;

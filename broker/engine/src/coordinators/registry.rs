@@ -13,8 +13,8 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use ringlog_broker_base::metadata::topic::NewTopic;
-use ringlog_broker_cluster::control::controller::TopicError;
-use ringlog_broker_cluster::inside::ByBroker;
+use ringlog_broker_control::controller::TopicError;
+use ringlog_broker_control::inside::ByBroker;
 use ringlog_kafka::shape::MAX_STRING_BYTES;
 use ringlog_reactor::{sleep, spawn};
 use ringlog_storage::PartitionId;

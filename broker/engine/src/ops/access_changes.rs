@@ -6,7 +6,7 @@ use ringlog_broker_base::limits::{MAX_ACCESS_BYTES, MAX_ACCESS_ENTRY_BYTES};
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::secrets::ADMIN;
 use ringlog_broker_base::security::typed_acls::check_topic_name;
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::wall_clock_ms;
 use ringlog_security::access::{Access, Change, Entries, Key, Operation, Quotas, Resource, Rule};

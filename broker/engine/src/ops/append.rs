@@ -5,8 +5,8 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use bytes::Bytes;
-use ringlog_broker_cluster::inside::Inside;
 use ringlog_broker_cluster::replica::leading::NotAdmitted;
+use ringlog_broker_control::inside::Inside;
 use ringlog_protocol::Ack;
 use ringlog_protocol::batch::Marker;
 use ringlog_reactor::{Notify, mailbox};

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use ringlog_broker_base::limits::{DISK_RETRY_AFTER, PEER_RETRY_AFTER};
 use ringlog_broker_base::metadata::topic::NewTopic;
 use ringlog_broker_base::security::audit::Record;
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_protocol::batch::BatchBuilder;
 use ringlog_protocol::internal_topics::AUDIT_TOPIC;
 use ringlog_protocol::limits::DEFAULT_MAX_BATCH_BYTES;

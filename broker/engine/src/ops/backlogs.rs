@@ -6,10 +6,10 @@ use std::rc::Rc;
 use ringlog_broker_base::cores::Cores;
 use ringlog_broker_base::limits::MAX_BACKLOGS;
 use ringlog_broker_base::metadata::topic::owner;
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_broker_cluster::replica::backlogs::measure;
 use ringlog_broker_cluster::replica::role::{cluster_id, stored_id};
 use ringlog_broker_cluster::replica::turn::Turn;
+use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_replication::backlog::{Backlog, Reader};
 use ringlog_storage::PartitionId;
 

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use ringlog_broker_base::security::caller::Caller;
-use ringlog_broker_cluster::control::quorum::Quorum;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_control::inside::Inside;
+use ringlog_broker_control::quorum::Quorum;
 use ringlog_protocol::messages::{ChangeCluster, UpgradeAction, UpgradeReply};
 use ringlog_replication::cluster::command::Command;
 

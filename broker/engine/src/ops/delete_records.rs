@@ -6,7 +6,7 @@ use std::rc::Rc;
 use ringlog_broker_base::cores::CoreError;
 use ringlog_broker_base::metadata::topic_config::is_only_compacted;
 use ringlog_broker_base::security::caller::Caller;
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_security::access::Resource;
 use ringlog_storage::{Partition, PartitionId};

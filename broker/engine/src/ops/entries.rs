@@ -4,7 +4,7 @@
 use std::rc::Rc;
 
 use ringlog_broker_base::cores::HOME_SHARD;
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_replication::cluster::settings::ROUTING;
 
 use super::access::Allowed;

@@ -6,9 +6,9 @@
 use std::fmt::Display;
 
 use ringlog_broker_base::cores::CoreError;
-pub use ringlog_broker_cluster::control::controller::TopicError;
-pub use ringlog_broker_cluster::control::operations::OperationError;
-pub use ringlog_broker_cluster::control::quorum_error::QuorumError;
+pub use ringlog_broker_control::controller::TopicError;
+pub use ringlog_broker_control::operations::OperationError;
+pub use ringlog_broker_control::quorum_error::QuorumError;
 use ringlog_protocol::batch::BatchError;
 use ringlog_storage::{AppendError, ReadError, SequenceError};
 

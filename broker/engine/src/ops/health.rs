@@ -2,7 +2,7 @@
 
 use ringlog_broker_base::health::Cause;
 use ringlog_broker_base::security::caller::Caller;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_control::inside::Inside;
 use ringlog_protocol::messages::{DescribeHealthReply, NodeSymptom};
 use ringlog_replication::notice::{Severity, Symptom};
 

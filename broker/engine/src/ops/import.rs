@@ -10,8 +10,8 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use ringlog_broker_cluster::inside::Inside;
 use ringlog_broker_cluster::replica::leading::NotAdmitted;
+use ringlog_broker_control::inside::Inside;
 use ringlog_protocol::Ack;
 use ringlog_protocol::batch::{BatchHeader, Marker, compact, verify_crc};
 use ringlog_protocol::limits::MAX_DECOMPRESSED_BYTES;

@@ -4,16 +4,16 @@
 use std::cell::Ref;
 use std::collections::BTreeMap;
 
-use ringlog_broker_cluster::control::cluster_topics::default_replicas;
-use ringlog_broker_cluster::inside::Inside;
 use ringlog_broker_cluster::replica::replicas::Replicas;
+use ringlog_broker_control::cluster_topics::default_replicas;
+use ringlog_broker_control::inside::Inside;
 use ringlog_replication::cluster::settings::Settings;
 use ringlog_replication::cluster::state::{Cluster, Node, Partition, PartitionId};
 
 use crate::shard::state::Shard;
 
-pub use ringlog_broker_cluster::control::cluster_topics::default_min_in_sync;
 pub use ringlog_broker_cluster::replica::role::cluster_id;
+pub use ringlog_broker_control::cluster_topics::default_min_in_sync;
 
 /// A view of the cluster. It must not be kept while a task waits.
 pub struct Layout<'a> {

@@ -9,8 +9,8 @@
 //! `a_follower_compares_the_epoch_of_the_metadata_and_resets_no_consumer`.
 
 use ringlog_broker_base::security::caller::Caller;
-use ringlog_broker_cluster::inside::Inside;
 use ringlog_broker_cluster::replica::role::cluster_id;
+use ringlog_broker_control::inside::Inside;
 use ringlog_replication::levels;
 use ringlog_replication::quorum::voter::NodeId;
 use ringlog_storage::PartitionId;

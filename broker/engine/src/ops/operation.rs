@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use ringlog_broker_base::security::caller::Caller;
-use ringlog_broker_cluster::control::settings::checked;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_control::inside::Inside;
+use ringlog_broker_control::settings::checked;
 use ringlog_protocol::messages::{OperateReply, PartitionMove};
 use ringlog_replication::cluster::placement::{Move, balanced, holds_up};
 use ringlog_replication::cluster::settings::{BALANCE_CANCELLED, BALANCING, SettingChanges};

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use ringlog_broker_base::metadata::group::Logs;
 use ringlog_broker_base::metadata::topic::{Topic, owner};
-use ringlog_broker_cluster::control::local_topics::describe;
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_broker_cluster::replica::replicas::Replicas;
+use ringlog_broker_control::inside::{ByBroker, Inside};
+use ringlog_broker_control::local_topics::describe;
 use ringlog_protocol::internal_topics::partition_of;
 use ringlog_reactor::marks::mutant;
 use ringlog_storage::{Partition, PartitionId};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::security::caller::Caller;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_control::inside::Inside;
 use ringlog_reactor::marks::mutant;
 use ringlog_storage::{AbortedTransaction, Partition, PartitionConfig, PartitionId, ReadBatches};
 

@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use ringlog_broker_base::limits::MAX_SCHEDULED_RECORDS;
-use ringlog_broker_cluster::inside::Inside;
 use ringlog_broker_cluster::replica::leading::NotAdmitted;
+use ringlog_broker_control::inside::Inside;
 use ringlog_protocol::Ack;
 use ringlog_protocol::batch::{BatchHeader, Compression, Marker, Walked, verify_crc};
 use ringlog_protocol::limits::MAX_BATCH_BYTES;

@@ -4,7 +4,7 @@
 //! before can arrive later, whatever happens to this node.
 
 use ringlog_broker_base::security::caller::Caller;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_control::inside::Inside;
 use ringlog_protocol::batch::Marker;
 use ringlog_protocol::messages::Resumed;
 use ringlog_protocol::producer_ids::{named_producer_id, random_producer_id};

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use futures_util::FutureExt;
 use ringlog_broker_base::net::outbox::{Outbox, Reservation};
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_control::inside::Inside;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_storage::{Partition, ReadBatches, ReadError, Role};
 

@@ -7,7 +7,7 @@ use ringlog_broker_base::metadata::topic::{NewTopic, Topic};
 use ringlog_broker_base::metadata::topic_config::{
     Described, SettingChange, change_settings, describe_settings, partition_config,
 };
-use ringlog_broker_cluster::inside::ByBroker;
+use ringlog_broker_control::inside::ByBroker;
 use ringlog_replication::cluster::settings::REMOTE;
 
 use super::owners::named;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ringlog_broker_base::cores::CoreError;
 use ringlog_broker_base::metadata::topic::Topic;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_control::inside::Inside;
 use ringlog_protocol::messages::ReplicaState;
 use ringlog_storage::{Partition, PartitionId};
 

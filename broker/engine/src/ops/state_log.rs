@@ -16,7 +16,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use ringlog_broker_base::limits::END_KNOWN_WITHIN;
-use ringlog_broker_cluster::inside::ByBroker;
+use ringlog_broker_control::inside::ByBroker;
 use ringlog_protocol::Ack;
 use ringlog_protocol::batch::{BatchBuilder, BatchHeader, Record, RecordIter, records_section};
 use ringlog_protocol::limits::MAX_BATCH_BYTES;

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use ringlog_broker_base::config::ListenerConfig;
-use ringlog_broker_cluster::control::quorum::Quorum;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_control::inside::Inside;
+use ringlog_broker_control::quorum::Quorum;
 use ringlog_protocol::messages::{ClusterNode, DescribeClusterReply, PartitionReplicas};
 use ringlog_reactor::marks::mutant;
 use ringlog_replication::cluster::state::{Cluster, NATIVE, Node};

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use ringlog_broker_base::limits::{FOLLOWER_CHECKED_EVERY, READ_HERE_FOR};
 use ringlog_broker_base::net::outbox::{Outbox, Reservation};
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_control::inside::Inside;
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_protocol::messages::Position;
 use ringlog_reactor::marks::{mutant, reached};

@@ -11,9 +11,9 @@ use ringlog_broker_base::metadata::topic_config::{
 };
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::throttle::Throttle;
-use ringlog_broker_cluster::control::controller::TopicError;
-use ringlog_broker_cluster::control::topic_checks::{added_partitions, check_request};
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_control::controller::TopicError;
+use ringlog_broker_control::inside::{ByBroker, Inside};
+use ringlog_broker_control::topic_checks::{added_partitions, check_request};
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_replication::cluster::settings::mirror_key;
 use ringlog_security::access::{Rate, Resource};

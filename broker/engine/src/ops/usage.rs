@@ -9,9 +9,9 @@ use std::rc::Rc;
 
 use ringlog_broker_base::limits::{LOAD_MEAN_OVER, LOAD_SAMPLED_EVERY};
 use ringlog_broker_base::metadata::topic::METADATA_TOPIC_ID;
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_broker_cluster::replica::role::cluster_id;
 use ringlog_broker_cluster::replica::turn::Turn;
+use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_reactor::{Instant, Workers, fs, now, sleep};
 use ringlog_replication::report::{NodeUsage, ReplicaUsage};
 use ringlog_storage::{Partition, PartitionId, Role};

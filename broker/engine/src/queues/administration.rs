@@ -11,7 +11,7 @@ use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::metadata::topic_config::SettingChange;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::throttle::Throttle;
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, is_internal};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::random_u64;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use ringlog_broker_base::cores::HOME_SHARD;
 use ringlog_broker_base::limits::DECIDED_WITHIN;
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_queue::Holdup;
 use ringlog_reactor::timeout;
 use ringlog_replication::errand::Errand;

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use ringlog_broker_base::metadata::group::{QueueEntry, QueueStart};
 use ringlog_broker_base::metadata::group_config::GroupConfig;
-use ringlog_broker_cluster::inside::ByBroker;
+use ringlog_broker_control::inside::ByBroker;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::random_u64;
 use ringlog_storage::PartitionId;

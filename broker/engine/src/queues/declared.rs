@@ -12,7 +12,7 @@ use ringlog_broker_base::cores::HOME_SHARD;
 use ringlog_broker_base::metadata::group::{Group, QueueEntry, QueueStart};
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::metadata::topic_config::QUEUE_NAME;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_control::inside::Inside;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::random_u64;
 

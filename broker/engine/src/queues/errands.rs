@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use ringlog_broker_base::cores::{CoreMessage, HOME_SHARD};
 use ringlog_broker_base::limits::{DECIDED_WITHIN, PEER_RETRY_AFTER};
 use ringlog_broker_base::metadata::topic::owner;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_control::inside::Inside;
 use ringlog_reactor::{mailbox, now, sleep};
 use ringlog_replication::errand::Errand;
 use ringlog_storage::PartitionId;

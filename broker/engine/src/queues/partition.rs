@@ -19,7 +19,7 @@ use futures_util::future::select;
 use ringlog_broker_base::limits::{DISK_RETRY_AFTER, QUEUE_LOG_BYTES};
 use ringlog_broker_base::metadata::group::{QueueEntry, QueueStart};
 use ringlog_broker_base::metadata::group_config::GroupConfig;
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_queue::{Restored, Schedule, Target, Update};
 use ringlog_reactor::{Notify, sleep, spawn, timeout};
 use ringlog_storage::{Health, Partition, PartitionId};

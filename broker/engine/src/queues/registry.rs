@@ -8,8 +8,8 @@ use std::sync::Arc;
 use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, Shared, join};
 use ringlog_broker_base::limits::PEER_RETRY_AFTER;
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_broker_cluster::replica::turn::Turn;
+use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_reactor::{sleep, spawn};
 use ringlog_storage::PartitionId;
 

@@ -1,6 +1,6 @@
 //! Gives the schedule of a partition to a mirror in another cluster, on the core that leads the partition.
 
-use ringlog_broker_cluster::inside::ByBroker;
+use ringlog_broker_control::inside::ByBroker;
 use ringlog_kafka::schedules::SourceSchedule;
 use ringlog_queue::Progress;
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use ringlog_broker_cluster::inside::ByBroker;
 use ringlog_broker_cluster::replica::turn::Turn;
+use ringlog_broker_control::inside::ByBroker;
 use ringlog_queue::{Progress, Schedule, Target, Unreadable, Update};
 use ringlog_storage::PartitionId;
 

@@ -15,7 +15,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use futures_util::future::select;
 use ringlog_broker_base::limits::LEAST_WINDOW;
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_protocol::limits::{LOCK_MS, MAX_REASON_BYTES};
 use ringlog_queue::{Outcome, Piece, Refused, Settlement};
 use ringlog_reactor::marks::mutant;

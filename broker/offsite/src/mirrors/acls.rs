@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use ringlog_broker_base::limits::{MAX_ACCESS_ENTRY_BYTES, MAX_MIRRORED_ACL_BYTES};
 use ringlog_broker_base::security::caller::Caller;
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::ops::access_changes::{check_new_rule, store};
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::{DescribeAclsRequest, DescribeAclsResponse};

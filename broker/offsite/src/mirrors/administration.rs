@@ -3,8 +3,8 @@
 use ringlog_broker_base::limits::{MAX_MIRRORS, SOURCE_WITHIN};
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::security::caller::Caller;
-use ringlog_broker_cluster::control::topic_checks::check_alone;
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_control::inside::{ByBroker, Inside};
+use ringlog_broker_control::topic_checks::check_alone;
 use ringlog_broker_engine::ops::access::{Allowed, may};
 use ringlog_broker_engine::ops::error::TopicError;
 use ringlog_broker_engine::ops::health::without_hidden_topics;

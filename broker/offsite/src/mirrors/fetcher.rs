@@ -9,8 +9,8 @@ use ringlog_broker_base::config::NodeAddress;
 use ringlog_broker_base::limits::{
     MIRROR_FETCH_BYTES, MIRROR_FETCH_WAIT, MIRROR_LOOKS_EVERY, MIRROR_RETRY_AFTER,
 };
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_broker_cluster::replica::turn::Turn;
+use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::ops::import::Importer;
 use ringlog_broker_engine::ops::owners::{led, logs_on};
 use ringlog_kafka::messages::fetch_request::{FetchPartition, FetchTopic};

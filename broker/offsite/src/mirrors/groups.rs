@@ -10,7 +10,7 @@ use std::rc::Rc;
 use ringlog_broker_base::limits::{
     MAX_METADATA_BYTES, MIRROR_LOOKS_EVERY, MIRROR_RETRY_AFTER, MIRRORED_GROUPS_AT_ONCE,
 };
-use ringlog_broker_cluster::inside::ByBroker;
+use ringlog_broker_control::inside::ByBroker;
 use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
 use ringlog_broker_engine::coordinators::offsets::store_copied;
 use ringlog_broker_engine::coordinators::registry::{Coordinators, create_logs};

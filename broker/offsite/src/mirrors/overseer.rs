@@ -12,7 +12,7 @@ use std::rc::Rc;
 use ringlog_broker_base::limits::{MIRROR_LOOKS_EVERY, MIRROR_RETRY_AFTER};
 use ringlog_broker_base::metadata::topic::Alteration;
 use ringlog_broker_base::metadata::topic_config::{MIRROR_NAME, MIRROR_SOURCE};
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::ops::owners::named;
 use ringlog_protocol::internal_topics::GROUPS_TOPIC;
 use ringlog_protocol::messages::MirrorStage;

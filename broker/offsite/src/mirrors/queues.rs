@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 use ringlog_broker_base::limits::MIRRORED_GROUPS_AT_ONCE;
-use ringlog_broker_cluster::inside::ByBroker;
+use ringlog_broker_control::inside::ByBroker;
 use ringlog_broker_engine::ops::owners::named;
 use ringlog_broker_engine::queues::copied;
 use ringlog_broker_engine::queues::error::QueueError;

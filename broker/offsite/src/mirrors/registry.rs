@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use ringlog_broker_base::limits::MAX_MIRROR_PROBLEMS;
 use ringlog_broker_base::metadata::topic::Topic;
-use ringlog_broker_cluster::inside::ByBroker;
+use ringlog_broker_control::inside::ByBroker;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_storage::PartitionId;
 

@@ -11,7 +11,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use ringlog_broker_cluster::inside::ByBroker;
+use ringlog_broker_control::inside::ByBroker;
 use ringlog_broker_engine::ops::import::Importer;
 use ringlog_broker_engine::ops::owners::led;
 use ringlog_broker_engine::queues::registry::Queues;

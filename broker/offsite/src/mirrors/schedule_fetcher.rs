@@ -6,7 +6,7 @@ use std::collections::btree_map::Entry;
 use std::rc::Rc;
 
 use ringlog_broker_base::limits::{MIRROR_FETCH_WAIT, MIRROR_RETRY_AFTER};
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::queues::administration::add_schedule_logs;
 use ringlog_kafka::messages::DescribeProducersRequest;
 use ringlog_kafka::schedules::{Answer, MAX_QUESTIONS, Question, TAG, decode_answers, encode_questions};

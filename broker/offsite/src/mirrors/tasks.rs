@@ -7,7 +7,7 @@
 use std::rc::Rc;
 
 use ringlog_broker_base::cores::HOME_SHARD;
-use ringlog_broker_cluster::inside::ByBroker;
+use ringlog_broker_control::inside::ByBroker;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::MirrorStage;
 use ringlog_reactor::spawn;

@@ -9,7 +9,7 @@ use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
 use ringlog_broker_base::metadata::topic_config::{
     FOLLOWED, MIRROR_NAME, MIRROR_SOURCE, REPLICAS, RETENTION_QUEUES, describe_settings,
 };
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::ops::backlogs::ends;
 use ringlog_broker_engine::ops::owners::{has_schedule, named, place};
 use ringlog_broker_engine::shard::state::Shard;

@@ -1,8 +1,8 @@
 //! What operators ask of the object store. It runs on the controller's shard.
 
 use ringlog_broker_base::security::caller::Caller;
-use ringlog_broker_cluster::control::controller::TopicError;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_control::controller::TopicError;
+use ringlog_broker_control::inside::Inside;
 use ringlog_broker_engine::ops::access::Allowed;
 use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::shard::state::Shard;

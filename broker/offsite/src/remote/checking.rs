@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::rc::Rc;
 
 use ringlog_broker_base::limits::REMOTE_LOOKS_EVERY;
-use ringlog_broker_cluster::control::controller::TopicError;
+use ringlog_broker_control::controller::TopicError;
 use ringlog_protocol::messages::RemoteCheck;
 use ringlog_reactor::{spawn, timeout};
 use ringlog_remote::check::check;

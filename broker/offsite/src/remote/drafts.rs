@@ -17,8 +17,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlog_broker_base::limits::COMMITS_HELD_FOR;
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_broker_cluster::replica::turn::Turn;
+use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::coordinators::groups::coordinator::GroupCoordinator;
 use ringlog_broker_engine::coordinators::groups::group::Group;
 use ringlog_broker_engine::coordinators::registry::Coordinators;

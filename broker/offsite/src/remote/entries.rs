@@ -1,7 +1,7 @@
 //! The entries of the object store in the settings of the cluster. `docs/on_disk.md` describes their JSON.
 
-use ringlog_broker_cluster::control::controller::TopicError;
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_control::controller::TopicError;
+use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_remote::address::Address;
 use ringlog_remote::names::{Listed, PointName};

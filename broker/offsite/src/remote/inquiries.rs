@@ -4,7 +4,7 @@
 use std::rc::Rc;
 
 use futures_util::future::join_all;
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_remote::address::Address;
 use ringlog_remote::homes;

@@ -6,8 +6,8 @@
 use std::rc::Rc;
 
 use ringlog_broker_base::limits::MAX_JOURNALED_BYTES;
-use ringlog_broker_cluster::inside::Inside;
 use ringlog_broker_cluster::replica::turn::Turn;
+use ringlog_broker_control::inside::Inside;
 use ringlog_protocol::producer_ids::is_named;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::random_u64;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::join;
 use ringlog_broker_base::limits::{REMOTE_LOOKS_EVERY, REMOTE_RETRY_AFTER};
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_control::inside::Inside;
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Instant, Notify, now, sleep, wall_clock_ms};
 use ringlog_remote::collector::collect;

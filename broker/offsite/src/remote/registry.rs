@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ringlog_broker_base::metadata::topic::Topic;
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_broker_cluster::replica::role::cluster_id;
+use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::ops::owners::{led, not_created};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::RemoteCheck;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use ringlog_broker_base::limits::REMOTE_RETENTION_EVERY;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_control::inside::Inside;
 use ringlog_reactor::marks::{reached, shortened};
 use ringlog_reactor::now;
 use ringlog_remote::bucket::Error;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ringlog_broker_base::metadata::remote_config::{PAUSE, is_copied, is_restorable, says};
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::security::caller::Caller;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_control::inside::Inside;
 use ringlog_broker_engine::ops::access::{Allowed, may};
 use ringlog_broker_engine::ops::health::without_hidden_topics;
 use ringlog_broker_engine::ops::permissions::to;

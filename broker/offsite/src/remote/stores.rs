@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use ringlog_broker_base::metadata::remote_config::{check_limits, is_copied, is_restorable};
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::metadata::topic_config::partition_config;
-use ringlog_broker_cluster::control::controller::TopicError;
+use ringlog_broker_control::controller::TopicError;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{RemoteReply, RemoteSpec, StoreAddress};
 use ringlog_reactor::units::period;

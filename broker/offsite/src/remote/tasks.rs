@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlog_broker_base::cores::HOME_SHARD;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_control::inside::Inside;
 use ringlog_reactor::{Task, spawn};
 use ringlog_remote::objects::Rate;
 use ringlog_storage::RemoteReader;

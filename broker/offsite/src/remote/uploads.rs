@@ -18,8 +18,8 @@ use futures_util::future::{join, join_all};
 use ringlog_broker_base::limits::{
     COMPACTED_COPY_BYTES, REMOTE_LOOKS_EVERY, REMOTE_RETRY_AFTER, UPLOAD_AFTER, UPLOADS_AT_ONCE,
 };
-use ringlog_broker_cluster::inside::Inside;
 use ringlog_broker_cluster::replica::turn::Turn;
+use ringlog_broker_control::inside::Inside;
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_reactor::marks::{mutant, reached, shortened};
 use ringlog_reactor::{Notify, now, sleep, wall_clock_ms, yield_now};

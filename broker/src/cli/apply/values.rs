@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use ringlog_broker_base::metadata::topic_config::{MIN_IN_SYNC, describe_settings, is_list};
-use ringlog_broker_cluster::control::cluster_topics::default_min_in_sync;
+use ringlog_broker_control::cluster_topics::default_min_in_sync;
 use ringlog_client::access::Rate;
 
 /// The settings of a topic, by their keys.

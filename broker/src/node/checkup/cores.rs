@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use ringlog_broker_base::health::Cause;
 use ringlog_broker_base::limits::{CORE_SICK_AFTER, SIDE_FILES_COUNTED_EVERY, checkup_every};
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_control::inside::Inside;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::{Instant, Task, fs, now, sleep, spawn};
 use ringlog_replication::notice::Symptom;

@@ -6,8 +6,8 @@ use std::rc::Rc;
 
 use ringlog_broker_base::health::Cause;
 use ringlog_broker_base::limits::PROBE_EVERY;
-use ringlog_broker_cluster::control::quorum::Quorum;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_control::inside::Inside;
+use ringlog_broker_control::quorum::Quorum;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Task, sleep, spawn};

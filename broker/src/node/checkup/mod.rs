@@ -13,8 +13,8 @@ use std::rc::Rc;
 
 use ringlog_broker_base::health::Cause;
 use ringlog_broker_base::limits::{METADATA_LATE_AFTER, checkup_every};
-use ringlog_broker_cluster::control::quorum::Quorum;
-use ringlog_broker_cluster::inside::Inside;
+use ringlog_broker_control::inside::Inside;
+use ringlog_broker_control::quorum::Quorum;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::{Instant, now, sleep};
 use ringlog_replication::notice::{Severity, Symptom};

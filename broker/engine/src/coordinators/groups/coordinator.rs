@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ringlog_broker_base::limits::{MAX_GROUPS, OFFSETS_KEPT_MS};
 use ringlog_broker_base::security::caller::Caller;
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
+use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_kafka::group_log::{Committed, Entry, Generation};
 use ringlog_protocol::batch::{BatchBuilder, Marker, Record};
 use ringlog_protocol::internal_topics::GROUPS_TOPIC;

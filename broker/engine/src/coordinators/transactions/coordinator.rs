@@ -13,8 +13,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlog_broker_base::limits::{MAX_TRANSACTION_MS, MAX_TRANSACTIONS};
-use ringlog_broker_cluster::inside::{ByBroker, Inside};
 use ringlog_broker_cluster::replica::role::cluster_id;
+use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_kafka::transaction_log::{Phase, Transaction, decode, encode};
 use ringlog_protocol::batch::{Marker, Record};
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use ringlog_broker_cluster::inside::ByBroker;
+use ringlog_broker_control::inside::ByBroker;
 use ringlog_protocol::batch::Marker;
 use ringlog_storage::PartitionId;
 

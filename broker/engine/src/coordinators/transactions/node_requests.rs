@@ -3,8 +3,8 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use ringlog_broker_cluster::inside::ByBroker;
 use ringlog_broker_cluster::replica::role::stored_id;
+use ringlog_broker_control::inside::ByBroker;
 use ringlog_protocol::batch::Marker;
 use ringlog_replication::packet::Question;
 

@@ -1,0 +1,205 @@
+//! Sends each change of topics, groups, users, ACLs and quotas to the one who decides about it.
+//!
+//! The futures are boxed. Otherwise each protocol's crate would compile the controller and the quorum again.
+
+use std::sync::Arc;
+
+use futures_util::future::LocalBoxFuture;
+use ringlog_broker_base::limits::ACCESS_CHANGES_TOGETHER;
+use ringlog_broker_base::metadata::group::{Group, Logs};
+use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
+use ringlog_replication::cluster::command::{AccessChanges, Command};
+use ringlog_replication::cluster::settings::SettingChanges;
+use ringlog_replication::levels;
+use ringlog_security::access::{Change, Entries};
+
+use crate::at_once::at_once;
+use crate::controller::{Controller, TopicError};
+use crate::group_checks::check_entries;
+use crate::quorum::Quorum;
+use crate::quorum_error::QuorumError;
+
+/// Who decides: the controller of a single node, or the metadata quorum. Only on the controller's shard.
+#[derive(Clone, Copy)]
+pub enum Decider<'a> {
+    Alone(&'a Controller),
+    Cluster(&'a Quorum),
+}
+
+impl<'a> Decider<'a> {
+    /// Waits until this node has the changes that any node has confirmed, if there is a quorum.
+    pub fn catch_up(self) -> LocalBoxFuture<'a, ()> {
+        Box::pin(async move {
+            if let Decider::Cluster(quorum) = self {
+                quorum.catch_up().await;
+            }
+        })
+    }
+
+    /// Checks that there are nodes for the replicas of a new topic.
+    pub fn check_placement(self, request: &NewTopic) -> Result<(), TopicError> {
+        match self {
+            Decider::Alone(_) => Ok(()),
+            Decider::Cluster(quorum) => quorum.check_placement(request),
+        }
+    }
+
+    pub fn create_topics(
+        self,
+        requests: Vec<NewTopic>,
+    ) -> LocalBoxFuture<'a, Vec<Result<Arc<Topic>, TopicError>>> {
+        Box::pin(async move {
+            match self {
+                Decider::Alone(controller) => controller.create(requests).await,
+                Decider::Cluster(quorum) => quorum.create_topics(requests).await,
+            }
+        })
+    }
+
+    pub fn alter_topics(self, wanted: &'a [Alteration]) -> LocalBoxFuture<'a, Vec<Result<(), TopicError>>> {
+        Box::pin(async move {
+            match self {
+                Decider::Alone(controller) => controller.alter(wanted).await,
+                Decider::Cluster(quorum) => {
+                    at_once(wanted, |one| quorum.alter_topic(&one.name, &one.changes)).await
+                }
+            }
+        })
+    }
+
+    pub fn grow_topics(self, wanted: &'a [Growth]) -> LocalBoxFuture<'a, Vec<Result<(), TopicError>>> {
+        Box::pin(async move {
+            match self {
+                Decider::Alone(controller) => controller.grow(wanted).await,
+                Decider::Cluster(quorum) => quorum.grow_topics(wanted).await,
+            }
+        })
+    }
+
+    pub fn delete_topics(self, names: &'a [String]) -> LocalBoxFuture<'a, Vec<Result<(), TopicError>>> {
+        Box::pin(async move {
+            match self {
+                Decider::Alone(controller) => controller.delete(names).await,
+                Decider::Cluster(quorum) => quorum.delete_topics(names).await,
+            }
+        })
+    }
+
+    /// Changes the settings or queues of a group. `change` gets the group as it is, perhaps more than once.
+    pub fn change_group<E: From<TopicError> + 'a>(
+        self,
+        name: &'a str,
+        change: impl Fn(&mut Group) -> Result<(), E> + 'a,
+    ) -> LocalBoxFuture<'a, Result<(), E>> {
+        Box::pin(async move {
+            match self {
+                Decider::Alone(controller) => controller.change_group(name, change).await,
+                Decider::Cluster(quorum) => quorum.change_group(name, change).await,
+            }
+        })
+    }
+
+    /// Gives each partition of a topic these logs, unless it has them.
+    pub fn add_logs(self, topic: u64, logs: Logs) -> LocalBoxFuture<'a, Result<(), TopicError>> {
+        Box::pin(async move {
+            match self {
+                Decider::Alone(controller) => controller.add_logs(topic, logs).await,
+                Decider::Cluster(quorum) => quorum.add_logs(topic, logs).await,
+            }
+        })
+    }
+
+    /// The space that the settings and queues of groups take in the metadata, with the entries of gateways.
+    pub fn bytes_of_groups(self) -> usize {
+        match self {
+            Decider::Alone(controller) => controller.bytes_of_groups(),
+            Decider::Cluster(quorum) => quorum.bytes_of_groups(),
+        }
+    }
+
+    /// Whether users, ACLs and quotas can be stored. A cluster needs a feature level for them.
+    pub fn can_store_access(self) -> LocalBoxFuture<'a, bool> {
+        self.reaches_level(levels::SECTIONS)
+    }
+
+    /// Whether there can be mirrors. A cluster needs a feature level for them.
+    pub fn can_mirror(self) -> LocalBoxFuture<'a, bool> {
+        self.reaches_level(levels::SITES)
+    }
+
+    /// Whether the cluster has a feature level, or gets it now. A node that is alone has all.
+    pub fn reaches_level(self, level: levels::Level) -> LocalBoxFuture<'a, bool> {
+        Box::pin(async move {
+            match self {
+                Decider::Alone(_) => true,
+                Decider::Cluster(quorum) => quorum.reaches_level(level).await,
+            }
+        })
+    }
+
+    /// Changes entries in the settings of the cluster, without a check.
+    pub fn change_entries(self, changes: SettingChanges) -> LocalBoxFuture<'a, Result<(), TopicError>> {
+        Box::pin(async move {
+            match self {
+                Decider::Alone(controller) => controller.change_settings(&[], &changes).await.map(drop),
+                Decider::Cluster(quorum) => {
+                    quorum.change(Command::ChangeSettings(changes)).await.map_err(TopicError::Quorum)
+                }
+            }
+        })
+    }
+
+    /// Changes entries of gateways or of the object store, if there is room for them. False: the keys of
+    /// `seen` have other values.
+    pub fn replace_entries(
+        self,
+        seen: SettingChanges,
+        changes: SettingChanges,
+    ) -> LocalBoxFuture<'a, Result<bool, TopicError>> {
+        Box::pin(async move {
+            match self {
+                Decider::Alone(controller) => {
+                    check_entries(
+                        &changes,
+                        controller.bytes_of_groups(),
+                        &controller.metadata().cluster.access,
+                    )?;
+                    controller.change_settings(&seen, &changes).await
+                }
+                Decider::Cluster(quorum) => quorum.replace_entries(seen, changes).await,
+            }
+        })
+    }
+
+    /// Whether this node does the work that one node does for all: it is alone, or leads the quorum.
+    pub fn is_in_charge(self) -> bool {
+        match self {
+            Decider::Alone(_) => true,
+            Decider::Cluster(quorum) => quorum.leads(),
+        }
+    }
+
+    /// Looks at the stored users, ACLs and quotas.
+    pub fn with_access<T>(self, look: impl FnOnce(&Entries) -> T) -> T {
+        match self {
+            Decider::Alone(controller) => look(&controller.metadata().cluster.access),
+            Decider::Cluster(quorum) => look(&quorum.cluster().access),
+        }
+    }
+
+    pub fn change_access(self, changes: &'a [Change]) -> LocalBoxFuture<'a, Result<(), TopicError>> {
+        Box::pin(async move {
+            match self {
+                Decider::Alone(controller) => {
+                    controller.change_access(&AccessChanges(changes.to_vec())).await
+                }
+                Decider::Cluster(quorum) => {
+                    let command = |some: &[Change]| Command::ChangeAccess(AccessChanges(some.to_vec()));
+                    let commands = Vec::from_iter(changes.chunks(ACCESS_CHANGES_TOGETHER).map(command));
+                    let decisions = quorum.change_all(&commands).await;
+                    decisions.into_iter().try_for_each(QuorumError::check).map_err(TopicError::Quorum)
+                }
+            }
+        })
+    }
+}

@@ -1,0 +1,62 @@
+//! Proposals for the metadata quorum, and the decisions about them.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+use ringlog_broker_cluster::replica::proposals::Answer;
+use ringlog_reactor::{Notified, Notify};
+use ringlog_replication::cluster::command::Command;
+use ringlog_replication::packet::Decision;
+
+/// A command that this node is to append as the leader.
+pub struct Proposal {
+    /// The command.
+    pub command: Command,
+    /// Its entry.
+    pub encoded: Vec<u8>,
+    /// Takes the decision.
+    pub answer: Answer,
+}
+
+/// The decisions about commands that were proposed together, in their order.
+pub struct Decisions {
+    /// [`Decision::Unknown`] until there is one.
+    made: RefCell<Vec<Decision>>,
+    open: Cell<usize>,
+    all_made: Notify,
+}
+
+impl Decisions {
+    /// For so many commands.
+    pub fn new(commands: usize) -> Rc<Decisions> {
+        let made = RefCell::new(vec![Decision::Unknown; commands]);
+        Rc::new(Decisions { made, open: Cell::new(commands), all_made: Notify::new() })
+    }
+
+    /// Takes the decision about the command at this place.
+    pub fn answer(self: &Rc<Self>, place: usize) -> Answer {
+        let this = Rc::clone(self);
+        Box::new(move |decision| {
+            this.made.borrow_mut()[place] = decision;
+            this.open.set(this.open.get() - 1);
+            if this.open.get() == 0 {
+                this.all_made.notify_all();
+            }
+        })
+    }
+
+    /// Notified when the last decision is made.
+    pub fn all_made(&self) -> Notified {
+        self.all_made.notified()
+    }
+
+    /// Whether all decisions are made.
+    pub fn are_made(&self) -> bool {
+        self.open.get() == 0
+    }
+
+    /// The decisions that are made now.
+    pub fn so_far(&self) -> Vec<Decision> {
+        self.made.borrow().clone()
+    }
+}

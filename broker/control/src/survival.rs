@@ -1,0 +1,89 @@
+//! How many more nodes the cluster can lose, whichever they are, and what limits that.
+
+use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId};
+use ringlog_replication::quorum::voter::NodeId;
+
+use crate::quorum::Quorum;
+
+/// A number of nodes, and for people the part of the cluster that has no more to spare.
+pub type Survival = (u32, String);
+
+impl Quorum {
+    /// How many more nodes may fail while the quorum has a majority and all partitions take records.
+    pub async fn survival(&self) -> Survival {
+        let mut least = of_voters(&self.cluster());
+        self.walk(|cluster, id, partition| {
+            let storing = || partition.isr.iter().copied().filter(|node| !cluster.nodes[node].is_disk_full);
+            let minimum = cluster.minimum(id, partition);
+            let spare = storing().count().saturating_sub(minimum.replicas()) as u32;
+            if spare < least.0 {
+                least = (spare, about(cluster, id, partition, storing().count()));
+            }
+            if !cluster.can_commit(cluster.settings(id), &partition.replicas) && minimum.racks() > 1 {
+                let name = &cluster.topics[&id.topic].name;
+                least = (0, format!("topic `{name}` refuses records: its replicas are in fewer racks than its min.insync.racks"));
+            }
+            if let Some(spare) = minimum.spare_for_racks(storing()).filter(|spare| (*spare as u32) < least.0)
+            {
+                let (name, racks) = (&cluster.topics[&id.topic].name, minimum.racks());
+                least = (
+                    spare as u32,
+                    format!(
+                        "partition {} of topic `{name}` needs replicas in sync in {racks} racks",
+                        id.index
+                    ),
+                );
+            }
+        })
+        .await;
+        least
+    }
+
+    /// Whether the other nodes have a quorum and all records of this one. Its metadata may be old, so only
+    /// those count that it knows to run.
+    pub async fn is_replaceable(&self) -> bool {
+        let (me, mut is_needed) = (self.me().node, false);
+        let health = &self.parts.replicas.health;
+        let runs = |node: &NodeId| {
+            *node != me && (self.hears(*node) || health.is_reporting(*node)) && !health.is_down(*node)
+        };
+        self.walk(|_, _, partition| {
+            is_needed |= partition.replicas.contains(&me) && !partition.isr.iter().any(runs);
+        })
+        .await;
+        !is_needed && self.has_majority_without_me()
+    }
+}
+
+fn of_voters(cluster: &Cluster) -> Survival {
+    let (all, running) =
+        (cluster.voters.len(), cluster.voters.iter().filter(|voter| cluster.is_active(voter.node)).count());
+    let limit = match all {
+        _ if running < all => format!("{running} of {all} voters run"),
+        1 => "there is one voter; three nodes get three".to_owned(),
+        ..5 => format!("there are {all} voters; five nodes get five"),
+        _ => format!("there are {all} voters"),
+    };
+    (running.saturating_sub(cluster.voters.majority()) as u32, limit)
+}
+
+/// `storing` counts the in-sync replicas that have space.
+fn about(cluster: &Cluster, id: PartitionId, partition: &Partition, storing: usize) -> String {
+    let (name, needed) = (&cluster.topics[&id.topic].name, cluster.settings(id).min_insync);
+    let all = partition.replicas.len();
+    if storing < all {
+        let space = if storing < partition.isr.len() { " and with space" } else { "" };
+        return format!(
+            "partition {} of topic `{name}` has {storing} of {all} replicas in sync{space}, and needs {needed}",
+            id.index
+        );
+    }
+    let advice = match all < cluster.nodes.len() {
+        true => "`ringlog cluster reassign` adds replicas",
+        false => "that is its min.insync.replicas",
+    };
+    format!(
+        "topic `{name}` has {all} replica{}, and needs {needed} in sync; {advice}",
+        if all == 1 { "" } else { "s" }
+    )
+}
