@@ -31,12 +31,12 @@ use crate::inbox::Inbox;
 use crate::limits;
 use crate::membership::{Commit, Joined, Membership};
 use crate::plan::{ConsumerPlan, MemberPlan, WorkerPlan};
-use crate::platform::{mailbox, process_id};
+use crate::platform::{mailbox, oneshot, process_id};
 use crate::record::ConsumedRecord;
 use crate::ticket::{Fate, RecordNumber, Source};
 
 /// Takes the reply to one command. The receiver may have been dropped.
-pub(crate) type ReplyTo<T, E> = flume::Sender<Result<T, E>>;
+pub(crate) type ReplyTo<T, E> = oneshot::Sender<Result<T, E>>;
 
 /// A position whose offset is looked up.
 #[derive(Clone, Copy, Debug)]
@@ -244,9 +244,9 @@ impl CommandSender {
             return None;
         }
         self.remember();
-        let (reply, answer) = flume::bounded(1);
+        let (reply, answer) = oneshot::channel();
         self.queue.send(command(reply)).await.ok()?;
-        answer.recv_async().await.ok()
+        answer.await
     }
 
     /// As `ask`, but returns `ConnectError::Closed` if the driver has ended.

@@ -18,7 +18,7 @@ use std::time::Duration;
 use crate::clock::random_u64;
 use crate::core;
 use crate::timer::sleep;
-use crate::{affinity, sys};
+use crate::{affinity, oneshot, sys};
 
 /// The most queued work. Further callers wait.
 const QUEUED: usize = 64;
@@ -59,11 +59,14 @@ impl Workers {
             sleep(Duration::from_micros(random_u64() % SIMULATED_MICROS)).await;
             return Ok(result);
         }
-        let (sender, receiver) = flume::bounded(1);
-        let work: Work = Box::new(move || drop(sender.send(work())));
-        let gone = |_| io::Error::other("the work could not be done");
-        self.queue()?.send_async(work).await.map_err(|_| io::Error::other("the workers have ended"))?;
-        receiver.recv_async().await.map_err(gone)
+        let (sender, receiver) = oneshot::channel();
+        let work: Work = Box::new(move || sender.send(work()));
+        self.enqueue(work).await?;
+        receiver.await.ok_or_else(|| io::Error::other("the work could not be done"))
+    }
+
+    async fn enqueue(&self, work: Work) -> io::Result<()> {
+        self.queue()?.send_async(work).await.map_err(|_| io::Error::other("the workers have ended"))
     }
 
     /// The queue. The first call starts the threads.

@@ -84,7 +84,9 @@ impl Recorder {
             }
             match asked {
                 Ok(Some((question, sender))) => {
-                    drop(recorder.answer(&question).map(|all| sender.try_send(all)))
+                    if let Some(all) = recorder.answer(&question) {
+                        sender.send(all);
+                    }
                 }
                 Ok(None) => return,
                 Err(_) => {}

@@ -7,11 +7,12 @@ use ringlog_broker_base::cores::Cores;
 use ringlog_broker_base::security::node::NodeSecurity;
 use ringlog_broker_http::registry::Registry;
 use ringlog_reactor::mailbox::{Receiver, Sender, channel};
+use ringlog_reactor::oneshot;
 
 use super::process;
 
 /// A question for the figures of the console, as JSON, and where its answer goes.
-pub(super) type Asked = (String, Sender<Vec<u8>>);
+pub(super) type Asked = (String, oneshot::Sender<Vec<u8>>);
 
 /// Further questions get no answer while so many wait.
 const WAITING_QUESTIONS: usize = 64;
@@ -152,9 +153,9 @@ impl Stage {
     /// Answers a question of a console. `None`: this node records no figures, or is too busy.
     #[doc(hidden)]
     pub async fn figures(&self, question: String) -> Option<Vec<u8>> {
-        let (sender, answer) = channel(1);
+        let (sender, answer) = oneshot::channel();
         self.state().recorder.as_ref()?.try_send((question, sender)).ok()?;
-        answer.recv().await
+        answer.await
     }
 
     /// When the node has started, and how long its recovery has taken.

@@ -186,7 +186,7 @@ async fn await_recovery(
         Ok((recovered, summary)) => (Ok(summary), Some((recovered, plan))),
         Err(error) => (Err(error.into()), None),
     };
-    let _ = done.send(answer).await;
+    done.send(answer);
     recovered
 }
 
@@ -207,7 +207,7 @@ async fn await_activation(
     let store = match recovered.activate().await {
         Ok(store) => store,
         Err(error) => {
-            let _ = done.send(Err(error.into())).await;
+            done.send(Err(error.into()));
             return None;
         }
     };
@@ -229,7 +229,7 @@ async fn await_activation(
     if let Some(access) = &plan.access {
         shard.security().set_access(access.clone());
     }
-    let _ = done.send(Ok(())).await;
+    done.send(Ok(()));
     if is_home {
         let shard = shard.clone();
         spawn(async move { shard.controller().clean_up().await }).detach();

@@ -206,7 +206,7 @@ async fn leave_cluster(cores: &Cores) {
                 handing_over.push(home.cores().start(shard, hand_over).await);
             }
             for done in handing_over {
-                done.recv().await;
+                done.await;
             }
         }
         quorum.leave().await;

@@ -165,69 +165,71 @@ impl Engine {
         let pool = &self.pool;
         // Sending fails only if the application has dropped the receiver of the reply.
         match command {
-            Command::Connect { patience, reply } => drop(reply.send(pool.first_connection(patience).await)),
+            Command::Connect { patience, reply } => reply.send(pool.first_connection(patience).await),
             Command::CreateTopic { name, partitions, config, reply } => {
-                drop(reply.send(control::create_topic(pool, name, partitions, config).await));
+                reply.send(control::create_topic(pool, name, partitions, config).await);
             }
-            Command::AlterTopic { ask, reply } => drop(reply.send(control::alter_topic(pool, &ask).await)),
-            Command::DeleteTopic { name, reply } => drop(reply.send(control::delete_topic(pool, name).await)),
-            Command::Topics { reply } => drop(reply.send(control::topics(pool).await)),
+            Command::AlterTopic { ask, reply } => reply.send(control::alter_topic(pool, &ask).await),
+            Command::DeleteTopic { name, reply } => reply.send(control::delete_topic(pool, name).await),
+            Command::Topics { reply } => reply.send(control::topics(pool).await),
             Command::Topic { name, reply } => {
-                drop(reply.send(pool.current_topic(&name).await.map(|topic| (*topic).clone())));
+                reply.send(pool.current_topic(&name).await.map(|topic| (*topic).clone()));
             }
             Command::Offsets { topic, partition, at, patience, reply } => {
-                drop(reply.send(control::offsets(pool, &topic, partition, at, patience).await));
+                reply.send(control::offsets(pool, &topic, partition, at, patience).await);
             }
-            Command::Cluster { topic, reply } => drop(reply.send(control::cluster(pool, topic).await)),
+            Command::Cluster { topic, reply } => reply.send(control::cluster(pool, topic).await),
             Command::ChangeCluster { change, reply } => {
-                drop(reply.send(control::change_cluster(pool, &change).await));
+                reply.send(control::change_cluster(pool, &change).await);
             }
             Command::Group { ask, patience, reply } => {
                 let answer =
-                    coordinators::ask_group(pool, &ask.into(), patience, || !reply.is_disconnected()).await;
-                drop(reply.send(answer));
+                    coordinators::ask_group(pool, &ask.into(), patience, || !reply.is_closed()).await;
+                reply.send(answer);
             }
-            Command::Groups { reply } => drop(reply.send(control::groups(pool).await)),
-            Command::JoinGroup { plan, commands, reply } => drop(reply.send(self.join(plan, commands).await)),
+            Command::Groups { reply } => reply.send(control::groups(pool).await),
+            Command::JoinGroup { plan, commands, reply } => reply.send(self.join(plan, commands).await),
             Command::Commit { member, commit, reply } => {
-                let (patience, is_wanted) = (limits::COORDINATOR_WITHIN, || !reply.is_disconnected());
-                drop(reply.send(commits::commit(pool, &member, commit, patience, is_wanted).await));
+                let (patience, is_wanted) = (limits::COORDINATOR_WITHIN, || !reply.is_closed());
+                let answer = commits::commit(pool, &member, commit, patience, is_wanted).await;
+                reply.send(answer);
             }
             Command::LeaveGroup { member, deadline, awaits_marks, reply } => {
-                drop(reply.send(members::leave(pool, &member, deadline, awaits_marks).await));
+                reply.send(members::leave(pool, &member, deadline, awaits_marks).await);
             }
             Command::Replicas { node, topic_id, reply } => {
-                drop(reply.send(control::replicas(pool, node, topic_id).await));
+                reply.send(control::replicas(pool, node, topic_id).await);
             }
-            Command::BrokerVersion { reply } => drop(reply.send(control::broker_version(pool).await)),
-            Command::Health { reply } => drop(reply.send(control::health(pool).await)),
-            Command::Mirror { ask, reply } => drop(reply.send(control::mirror(pool, &ask).await)),
-            Command::Remote { ask, reply } => drop(reply.send(control::remote(pool, &ask).await)),
-            Command::Operate { ask, reply } => drop(reply.send(control::operate(pool, &ask).await)),
-            Command::Upgrade { action, reply } => drop(reply.send(control::upgrade(pool, action).await)),
-            Command::Access { ask, reply } => drop(reply.send(control::access(pool, &ask).await)),
+            Command::BrokerVersion { reply } => reply.send(control::broker_version(pool).await),
+            Command::Health { reply } => reply.send(control::health(pool).await),
+            Command::Mirror { ask, reply } => reply.send(control::mirror(pool, &ask).await),
+            Command::Remote { ask, reply } => reply.send(control::remote(pool, &ask).await),
+            Command::Operate { ask, reply } => reply.send(control::operate(pool, &ask).await),
+            Command::Upgrade { action, reply } => reply.send(control::upgrade(pool, action).await),
+            Command::Access { ask, reply } => reply.send(control::access(pool, &ask).await),
             Command::Transact { ask, reply } => {
-                drop(reply.send(self.transact(&ask, || !reply.is_disconnected()).await))
+                let answer = self.transact(&ask, || !reply.is_closed()).await;
+                reply.send(answer);
             }
             Command::Resolve { source, after, records, reply } => {
-                drop(reply.send(named::resolve(pool, &source, after, &records).await));
+                reply.send(named::resolve(pool, &source, after, &records).await);
             }
             Command::LastWritten { topic, topic_id, partition, start, reply } => {
-                drop(reply.send(named::last_written(pool, &topic, topic_id, partition, start).await));
+                reply.send(named::last_written(pool, &topic, topic_id, partition, start).await);
             }
             Command::OpenProducer { topic, settings, name, commands, reply } => {
-                drop(reply.send(self.open_producer(topic, settings, name, commands).await));
+                reply.send(self.open_producer(topic, settings, name, commands).await);
             }
             Command::CloseProducer { id, deadline, reply } => {
                 self.retire(id, deadline).await;
-                let _ = reply.send(Ok(()));
+                reply.send(Ok(()));
             }
-            Command::Queue { ask, reply } => drop(reply.send(queues::ask(pool, &ask).await)),
+            Command::Queue { ask, reply } => reply.send(queues::ask(pool, &ask).await),
             Command::OpenQueue { plan, commands, reply } => {
-                drop(reply.send(queues::open(pool, plan, commands).await))
+                reply.send(queues::open(pool, plan, commands).await)
             }
             Command::OpenConsumer { topic, plan, commands, reply } => {
-                drop(reply.send(self.open_consumer(topic, plan, commands).await))
+                reply.send(self.open_consumer(topic, plan, commands).await)
             }
         }
     }

@@ -12,7 +12,7 @@ use super::connection::{Connection, RequestError, unexpected_reply};
 use super::node_shard::NodeShard;
 use super::pool::{Pool, Seat};
 use crate::limits::{FOLLOWER_READY_WITHIN, NEAREST_ASKED_EVERY, QUIET_AFTER};
-use crate::platform::now;
+use crate::platform::{now, oneshot};
 use crate::session::Reply;
 
 /// How often a follower is asked whether it has reached the leader's end.
@@ -66,7 +66,8 @@ impl Pool {
         partition: u32,
     ) -> Option<Reading> {
         let (follower, Opened { topic_id, high_watermark, .. }) = (leader.nearer?, leader.opened);
-        let (pool, topic, (sender, opened)) = (Arc::clone(self), Arc::clone(topic), flume::bounded(1));
+        let (pool, topic) = (Arc::clone(self), Arc::clone(topic));
+        let (sender, opened) = oneshot::channel();
         let open = async move {
             for _ in 0..ATTEMPTS {
                 let seat = pool.seat_at(pool.connection(Some(follower)).await.ok()?).await.ok()?;
@@ -79,8 +80,8 @@ impl Pool {
             None
         };
         // A task of its own, so that a handle that comes too late is closed.
-        self.runtime.spawn(async move { drop(sender.send(open.await)) });
-        self.runtime.timeout(FOLLOWER_READY_WITHIN, opened.recv_async()).await.ok()?.ok()?
+        self.runtime.spawn(async move { sender.send(open.await) });
+        self.runtime.timeout(FOLLOWER_READY_WITHIN, opened).await.ok()??
     }
 
     /// Ends when a consumer should not read over this connection any more.
@@ -98,10 +99,10 @@ impl Pool {
                     return;
                 }
             }
-            let (pool, topic, (sender, answer)) = (Arc::clone(self), Arc::clone(topic), flume::bounded(1));
-            self.runtime
-                .spawn(async move { sender.send(pool.nearest(&topic, partition).await).unwrap_or(()) });
-            if matches!(answer.recv_async().await, Ok(Some(node)) if node != used.shard().node) {
+            let (pool, topic) = (Arc::clone(self), Arc::clone(topic));
+            let (sender, answer) = oneshot::channel();
+            self.runtime.spawn(async move { sender.send(pool.nearest(&topic, partition).await) });
+            if matches!(answer.await, Some(Some(node)) if node != used.shard().node) {
                 return;
             }
         }

@@ -29,7 +29,7 @@ use super::shared::Shared;
 use crate::error::{AdminError, ConnectError, ErrorCode};
 use crate::limits::{BACKOFF_MAX, NEXT_BROKER_AFTER, SILENT_AFTER};
 use crate::platform::marks::reached;
-use crate::platform::{Instant, now};
+use crate::platform::{Instant, now, oneshot};
 
 pub(crate) struct Pool {
     pub runtime: Arc<Runtime>,
@@ -490,15 +490,12 @@ async fn resolve(name: &Arc<str>) -> Result<Vec<SocketAddr>, ConnectError> {
         let reason = "it has letters that no host has".into();
         return Err(ConnectError::BadAddress { address: Arc::clone(name), reason });
     }
-    let (tell, found) = flume::bounded(1);
+    let (sender, found) = oneshot::channel();
     let host = Arc::clone(name);
-    let look_up = move || {
-        // Sending fails only if the receiver was dropped.
-        let _ = tell.send(host.to_socket_addrs().map(Vec::from_iter));
-    };
+    let look_up = move || sender.send(host.to_socket_addrs().map(Vec::from_iter));
     let started = thread::Builder::new().name("ringlog-resolver".into()).spawn(look_up);
     let found = match started {
-        Ok(_) => found.recv_async().await.unwrap_or_else(|_| Err(io::ErrorKind::Other.into())),
+        Ok(_) => found.await.unwrap_or_else(|| Err(io::ErrorKind::Other.into())),
         Err(error) => Err(error),
     };
     found.map_err(|error| match error.kind() {

@@ -8,6 +8,7 @@
 mod instant;
 mod latencies;
 pub mod mailbox;
+pub mod oneshot;
 mod random;
 pub mod system;
 

@@ -265,10 +265,10 @@ impl File {
             Err(error) if error.raw_os_error() == Some(libc::EINVAL) => {
                 // With a descriptor of its own, so that dropping this future cannot close it too early.
                 let file = sys::duplicate(self.descriptor.raw())?;
-                let (done, truncated) = flume::bounded(1);
-                let truncate = move || drop(done.send(sys::truncate(file.as_raw_fd(), len)));
+                let (done, truncated) = crate::oneshot::channel();
+                let truncate = move || done.send(sys::truncate(file.as_raw_fd(), len));
                 thread::Builder::new().name("truncate".to_owned()).spawn(truncate)?;
-                truncated.recv_async().await.map_err(io::Error::other)?
+                truncated.await.ok_or_else(|| io::Error::other("the thread has ended"))?
             }
             result => result.map(drop),
         }

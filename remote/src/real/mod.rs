@@ -16,7 +16,7 @@ use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutPayload, RetryConfig};
-use ringlog_reactor::{mailbox, run_in_background};
+use ringlog_reactor::{oneshot, run_in_background};
 use ringlog_security::tls::Authorities;
 use tokio::runtime::{Builder, Handle};
 use tokio::task::AbortHandle;
@@ -135,18 +135,18 @@ impl RealBucket {
         T: Send + 'static,
         F: Future<Output = object_store::Result<T>> + Send,
     {
-        let (opener, (done, result)) = (Arc::clone(&self.0), mailbox::channel(1));
+        let opener = Arc::clone(&self.0);
+        let (done, result) = oneshot::channel();
         let work = async move {
             let opened = tokio::task::spawn_blocking(move || opener.open()).await;
             let store = opened.unwrap_or_else(|error| Err(error.to_string())).map_err(Error::Unavailable)?;
             work(store, Path::from(name.as_str())).await.map_err(|error| explain(name, &error))
         };
         let call = async move {
-            let task = runtime()
-                .map_err(Error::Unavailable)?
-                .spawn(work.map(move |outcome| drop(done.try_send(outcome))));
+            let task =
+                runtime().map_err(Error::Unavailable)?.spawn(work.map(move |outcome| done.send(outcome)));
             let _running = Running(task.abort_handle());
-            result.recv().await.unwrap_or_else(|| Err(Error::Unavailable("the call has failed".to_owned())))
+            result.await.unwrap_or_else(|| Err(Error::Unavailable("the call has failed".to_owned())))
         };
         call.boxed_local()
     }

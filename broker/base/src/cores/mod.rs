@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlog_reactor::marks::reached;
-use ringlog_reactor::{mailbox, spawn};
+use ringlog_reactor::{mailbox, oneshot, spawn};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::settings::Settings;
 use ringlog_replication::cluster::state::{Cluster, NodeInfo, PartitionId};
@@ -43,11 +43,11 @@ pub use self::connection_id::ConnectionId;
 pub const HOME_SHARD: u32 = 0;
 
 /// Takes the reply to a message that needs one.
-pub type ReplyTo<T> = mailbox::Sender<Result<T, CoreError>>;
+pub type ReplyTo<T> = oneshot::Sender<Result<T, CoreError>>;
 
 /// Runs work in a task of its own, and sends its result. The core that has asked may have ended by then.
-pub fn reply_later<T: Send + 'static>(done: mailbox::Sender<T>, work: impl Future<Output = T> + 'static) {
-    spawn(async move { drop(done.send(work.await).await) }).detach();
+pub fn reply_later<T: Send + 'static>(done: oneshot::Sender<T>, work: impl Future<Output = T> + 'static) {
+    spawn(async move { done.send(work.await) }).detach();
 }
 
 /// Why a core could not do what a message asked for.
@@ -125,11 +125,11 @@ pub enum CoreMessage {
     /// One step of a change to a topic.
     Topics { change: TopicChange, done: ReplyTo<()> },
     /// Answer another node about a transaction, with Kafka's number of an error, or 0.
-    Asked { question: Question, done: mailbox::Sender<i16> },
+    Asked { question: Question, done: oneshot::Sender<i16> },
     /// Do an errand of another node for the queues of this shard.
-    Errand { errand: Errand, done: mailbox::Sender<String> },
+    Errand { errand: Errand, done: oneshot::Sender<String> },
     /// Answer an inquiry about the whole node; only for the controller's shard.
-    Inquiry { inquiry: Inquiry, done: mailbox::Sender<Vec<u8>> },
+    Inquiry { inquiry: Inquiry, done: oneshot::Sender<Vec<u8>> },
     /// About the cluster of this node.
     OfCluster(ClusterMessage),
     /// Finish all commits, write a checkpoint, and stop.
@@ -155,7 +155,7 @@ pub enum ClusterMessage {
     Propose {
         commands: Vec<Command>,
         /// Takes the decisions, in the same order.
-        done: mailbox::Sender<Vec<Decision>>,
+        done: oneshot::Sender<Vec<Decision>>,
     },
     /// This node hears no leader of the metadata quorum, or hears one again. `unseen_starts` counts the
     /// starts of other nodes that it has met without contact.
@@ -313,17 +313,17 @@ impl Cores {
     ///
     /// # Errors If the cluster does not accept it.
     pub async fn join_cluster(&self, join: JoinCluster) -> Result<(), CoreError> {
-        let (done, answer) = mailbox::channel(1);
+        let (done, answer) = oneshot::channel();
         self.send(0, CoreMessage::OfCluster(ClusterMessage::Join { join: Box::new(join), done })).await;
-        answer.recv().await.unwrap_or(Err(CoreError::Ended(0)))
+        answer.await.unwrap_or(Err(CoreError::Ended(0)))
     }
 
     /// Lets the metadata quorum decide about commands. Returns the decisions in their order; none if the node
     /// is stopping.
     pub async fn propose(&self, commands: Vec<Command>) -> Vec<Decision> {
-        let (done, answer) = mailbox::channel(1);
+        let (done, answer) = oneshot::channel();
         self.send(0, CoreMessage::OfCluster(ClusterMessage::Propose { commands, done })).await;
-        answer.recv().await.unwrap_or_default()
+        answer.await.unwrap_or_default()
     }
 
     /// Starts work on a core, which may be this one. The result comes later; there is none if the node is
@@ -332,8 +332,8 @@ impl Cores {
         &self,
         core: u32,
         work: impl FnOnce(Rc<C>) -> F + Send + 'static,
-    ) -> mailbox::Receiver<F::Output> {
-        let (done, result) = mailbox::channel(1);
+    ) -> oneshot::Receiver<F::Output> {
+        let (done, result) = oneshot::channel();
         let work: Work = Box::new(move |offers| reply_later(done, work(offers.get())));
         self.send(core, CoreMessage::Work(work)).await;
         result
@@ -345,7 +345,7 @@ impl Cores {
         core: u32,
         work: impl FnOnce(Rc<C>) -> F + Send + 'static,
     ) -> Option<F::Output> {
-        self.start(core, work).await.recv().await
+        self.start(core, work).await.await
     }
 
     /// Sends a message to all shards and collects their replies, in the order of the shards.
@@ -358,14 +358,14 @@ impl Cores {
     ) -> Result<Vec<T>, CoreError> {
         let mut waiting = Vec::new();
         for shard in 0..self.count() {
-            let (done, answer) = mailbox::channel(1);
+            let (done, answer) = oneshot::channel();
             self.send(shard, message(shard, done)).await;
             waiting.push(answer);
         }
         let mut answers = Vec::new();
         let mut failure = None;
         for (shard, answer) in waiting.into_iter().enumerate() {
-            match answer.recv().await {
+            match answer.await {
                 Some(Ok(answer)) => answers.push(answer),
                 Some(Err(error)) => failure = more_severe(failure, error.of_shard(shard)),
                 None => failure = more_severe(failure, CoreError::Ended(shard)),
@@ -394,7 +394,7 @@ mod tests {
                             panic!("asked to stop")
                         };
                         if let Some(error) = answer {
-                            let _ = done.send(Err(error)).await;
+                            done.send(Err(error));
                         }
                     })
                 });

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use ringlog_reactor::mailbox::{Receiver, Sender, channel};
 use ringlog_reactor::marks::mutant;
+use ringlog_reactor::oneshot;
 
 use crate::limits::WAITING_SCHEMA_QUESTIONS;
 
@@ -16,7 +17,7 @@ pub type Answer = Result<Vec<u32>, String>;
 pub struct Question {
     pub subject: String,
     pub ids: Vec<u32>,
-    pub answer: Sender<Answer>,
+    pub answer: oneshot::Sender<Answer>,
 }
 
 /// The way to the registry. Clones lead to the same one.
@@ -47,9 +48,9 @@ impl RegistryLink {
 
     /// Asks, and waits for the answer.
     pub async fn unknown_ids(&self, subject: String, ids: Vec<u32>) -> Answer {
-        let (answer, answered) = channel(1);
+        let (answer, answered) = oneshot::channel();
         // Without a registry the question is dropped, and so the wait for its answer ends.
         drop(self.questions.send(Question { subject, ids, answer }).await);
-        answered.recv().await.unwrap_or_else(|| Err("the schema registry has failed".to_owned()))
+        answered.await.unwrap_or_else(|| Err("the schema registry has failed".to_owned()))
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use ringlog_broker_base::limits::{BACKLOGS_WITHIN, MAX_BACKLOGS};
-use ringlog_reactor::{mailbox, spawn, timeout};
+use ringlog_reactor::{oneshot, spawn, timeout};
 use ringlog_replication::backlog::{Backlog, BacklogPacket, ENVELOPE, Reader};
 use ringlog_storage::Partition;
 
@@ -67,10 +67,10 @@ impl Replicas {
     /// All readers have partitions of the same shard on another node.
     async fn ask_backlogs(&self, readers: Vec<Reader>) -> Option<Vec<Option<Backlog>>> {
         let session = self.session_to_leader(stored_id(readers.first()?.partition)).await?;
-        let (done, answer) = mailbox::channel(1);
+        let (done, answer) = oneshot::channel();
         let open = self.backlog_questions.begin(done);
         send(&session, &BacklogPacket::Ask(open.number, readers));
-        answer.recv().await
+        answer.await
     }
 
     /// Handles the payload of an [`ENVELOPE`].

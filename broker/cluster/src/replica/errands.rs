@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use ringlog_broker_base::cores::CoreMessage;
 use ringlog_broker_base::limits::{DECIDED_WITHIN, PEER_RETRY_AFTER};
-use ringlog_reactor::{mailbox, now, spawn, timeout};
+use ringlog_reactor::{now, oneshot, spawn, timeout};
 use ringlog_replication::backlog::ENVELOPE;
 use ringlog_replication::errand::{Errand, ErrandPacket};
 use ringlog_storage::PartitionId;
@@ -19,11 +19,11 @@ impl Replicas {
         let until = now() + DECIDED_WITHIN;
         let session = self.session_to_leader(partition).await?;
         session.outbox().wait_for_room().await;
-        let (done, answer) = mailbox::channel(1);
+        let (done, mut answer) = oneshot::channel();
         let open = self.errands.begin(done);
         send(&session, &ErrandPacket::Ask(open.number, errand));
         while now() < until && !session.has_ended() && self.leader_of(partition) == Some(session.peer.node) {
-            if let Ok(answer) = timeout(PEER_RETRY_AFTER, answer.recv()).await {
+            if let Ok(answer) = timeout(PEER_RETRY_AFTER, &mut answer).await {
                 return answer;
             }
         }
@@ -36,9 +36,9 @@ impl Replicas {
             Ok(Some(ErrandPacket::Ask(number, errand))) => {
                 let (cores, session) = (self.cores.clone(), Rc::clone(session));
                 let answer = async move {
-                    let (done, results) = mailbox::channel(1);
+                    let (done, results) = oneshot::channel();
                     cores.send(cores.own(), CoreMessage::Errand { errand, done }).await;
-                    send(&session, &ErrandPacket::Answered(number, results.recv().await.unwrap_or_default()));
+                    send(&session, &ErrandPacket::Answered(number, results.await.unwrap_or_default()));
                 };
                 spawn(answer).detach();
             }

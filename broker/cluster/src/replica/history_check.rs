@@ -12,7 +12,7 @@ use std::rc::Rc;
 use ringlog_broker_base::limits::{CHECKSUM_WITHIN, DISK_RETRY_AFTER};
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_reactor::marks::mutant;
-use ringlog_reactor::{mailbox, now, spawn, timeout};
+use ringlog_reactor::{now, oneshot, spawn, timeout};
 use ringlog_replication::notice::Notice;
 use ringlog_replication::quorum::voter::Offset;
 use ringlog_storage::Partition;
@@ -51,10 +51,10 @@ impl Replicas {
     /// `None`: the session is lost. `Some(None)`: the leader has removed the entry, or is of an earlier
     /// release.
     async fn ask_checksum(&self, session: &Session, offset: Offset) -> Option<Option<u32>> {
-        let (done, answer) = mailbox::channel(1);
+        let (done, answer) = oneshot::channel();
         let open = self.checksums.begin(done);
         session.notify(&Notice::AskChecksum { number: open.number, offset });
-        timeout(CHECKSUM_WITHIN, answer.recv()).await.unwrap_or_else(|_| session.is_alive().then_some(None))
+        timeout(CHECKSUM_WITHIN, answer).await.unwrap_or_else(|_| session.is_alive().then_some(None))
     }
 
     /// Sends the checksum of the batch with an entry of the metadata log.

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use ringlog_broker_base::cores::{CoreMessage, HOME_SHARD};
 use ringlog_broker_base::limits::{HAND_OVER_CHECKED_EVERY, INQUIRY_WITHIN};
-use ringlog_reactor::{mailbox, sleep, spawn, timeout};
+use ringlog_reactor::{oneshot, sleep, spawn, timeout};
 use ringlog_replication::backlog::ENVELOPE;
 use ringlog_replication::levels;
 use ringlog_replication::quorum::voter::NodeId;
@@ -33,18 +33,18 @@ impl Replicas {
                     None => sleep(10 * HAND_OVER_CHECKED_EVERY).await,
                 }
             };
-            let (done, answer) = mailbox::channel(1);
+            let (done, answer) = oneshot::channel();
             let open = self.inquiries.begin(done);
             send(&session, &ReportPacket::Ask(open.number, inquiry));
-            answer.recv().await
+            answer.await
         };
         timeout(INQUIRY_WITHIN, ask).await.ok().flatten()
     }
 
     async fn answer_here(&self, inquiry: Inquiry) -> Option<Vec<u8>> {
-        let (done, answer) = mailbox::channel(1);
+        let (done, answer) = oneshot::channel();
         self.cores.send(HOME_SHARD, CoreMessage::Inquiry { inquiry, done }).await;
-        answer.recv().await
+        answer.await
     }
 
     /// Handles the payload of an envelope, if it is a report.

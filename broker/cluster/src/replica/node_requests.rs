@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use ringlog_broker_base::cores::CoreMessage;
 use ringlog_broker_base::limits::{DECIDED_WITHIN, PEER_RETRY_AFTER};
-use ringlog_reactor::{mailbox, now, sleep, spawn, timeout};
+use ringlog_reactor::{now, oneshot, sleep, spawn, timeout};
 use ringlog_replication::cluster::state::Cluster;
 use ringlog_replication::packet::{Packet, Question};
 use ringlog_replication::quorum::voter::NodeId;
@@ -49,11 +49,11 @@ impl Replicas {
     pub async fn ask(&self, partition: PartitionId, question: Question) -> Result<(), i16> {
         let until = now() + DECIDED_WITHIN;
         let session = self.session_to_leader(partition).await.ok_or(NOT_LEADER)?;
-        let (done, answer) = mailbox::channel(1);
+        let (done, mut answer) = oneshot::channel();
         let open = self.questions.begin(done);
         session.send(&Packet::Ask { number: open.number, question });
         while now() < until && !session.has_ended() {
-            if let Ok(Some(error)) = timeout(PEER_RETRY_AFTER, answer.recv()).await {
+            if let Ok(Some(error)) = timeout(PEER_RETRY_AFTER, &mut answer).await {
                 return if error == 0 { Ok(()) } else { Err(error) };
             }
         }
@@ -68,9 +68,9 @@ impl Replicas {
             let error = match refusal {
                 Some(error) => error,
                 None => {
-                    let (done, answer) = mailbox::channel(1);
+                    let (done, answer) = oneshot::channel();
                     cores.send(cores.own(), CoreMessage::Asked { question, done }).await;
-                    answer.recv().await.unwrap_or(NOT_LEADER)
+                    answer.await.unwrap_or(NOT_LEADER)
                 }
             };
             session.send(&Packet::Answered { number, error });

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use ringlog_broker_base::limits::{PROBE_BYTES, PROBED_WITHIN};
 use ringlog_reactor::marks::mutant;
-use ringlog_reactor::{mailbox, timeout};
+use ringlog_reactor::{oneshot, timeout};
 use ringlog_replication::notice::Notice;
 use ringlog_replication::quorum::voter::NodeId;
 
@@ -65,9 +65,9 @@ impl Replicas {
     /// Whether a probe with so many bytes is answered in time. The other node has then handled all earlier
     /// packets of the session.
     pub(super) async fn probe(&self, session: &Session, bytes: usize) -> bool {
-        let (done, answer) = mailbox::channel(1);
+        let (done, answer) = oneshot::channel();
         let open = self.probes.begin(done);
         session.notify(&Notice::Probe { number: open.number, padding: vec![0; bytes] });
-        timeout(PROBED_WITHIN, answer.recv()).await.is_ok()
+        timeout(PROBED_WITHIN, answer).await.is_ok()
     }
 }

@@ -3,19 +3,19 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
-use ringlog_reactor::mailbox;
+use ringlog_reactor::oneshot;
 
 /// The questions of one shard whose answers are a `T`.
 #[derive(Default)]
 pub struct Questions<T> {
     last_number: Cell<u64>,
     /// Those without an answer.
-    open: RefCell<BTreeMap<u64, mailbox::Sender<T>>>,
+    open: RefCell<BTreeMap<u64, oneshot::Sender<T>>>,
 }
 
 impl<T> Questions<T> {
     /// Numbers a question, from 1.
-    pub fn begin(&self, answer: mailbox::Sender<T>) -> Open<'_, T> {
+    pub fn begin(&self, answer: oneshot::Sender<T>) -> Open<'_, T> {
         let number = self.last_number.get() + 1;
         self.last_number.set(number);
         self.open.borrow_mut().insert(number, answer);
@@ -25,7 +25,7 @@ impl<T> Questions<T> {
     /// An answer has come.
     pub fn answered(&self, number: u64, answer: T) {
         if let Some(waiting) = self.open.borrow_mut().remove(&number) {
-            let _ = waiting.try_send(answer);
+            waiting.send(answer);
         }
     }
 }

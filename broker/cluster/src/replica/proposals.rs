@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use ringlog_broker_base::cores::Cores;
 use ringlog_broker_base::limits::PROPOSED_TOGETHER;
-use ringlog_reactor::{Notify, mailbox};
+use ringlog_reactor::{Notify, oneshot};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::packet::Decision;
 
@@ -31,12 +31,9 @@ impl Proposals {
 
     /// Proposes a command, and waits for the decision.
     pub async fn propose(&self, command: Command) -> Decision {
-        let (done, decided) = mailbox::channel(1);
-        let answer = move |decision| {
-            let _ = done.try_send(decision);
-        };
-        self.add(command, Box::new(answer));
-        decided.recv().await.unwrap_or(Decision::Unknown)
+        let (done, decided) = oneshot::channel();
+        self.add(command, Box::new(move |decision| done.send(decision)));
+        decided.await.unwrap_or(Decision::Unknown)
     }
 
     /// Sends the proposals, for as long as the node runs.

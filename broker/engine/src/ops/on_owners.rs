@@ -46,7 +46,7 @@ where
         fill(places, work(Rc::clone(shard), items).await);
     }
     for (places, results) in waiting {
-        fill(places, results.recv().await.into_iter().flatten().map(&unpack).collect());
+        fill(places, results.await.into_iter().flatten().map(&unpack).collect());
     }
     all
 }

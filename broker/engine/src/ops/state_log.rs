@@ -21,7 +21,7 @@ use ringlog_protocol::Ack;
 use ringlog_protocol::batch::{BatchBuilder, BatchHeader, Record, RecordIter, records_section};
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use ringlog_reactor::marks::{mutant, reached};
-use ringlog_reactor::{Notified, Notify, mailbox, timeout, wall_clock_ms};
+use ringlog_reactor::{Notified, Notify, oneshot, timeout, wall_clock_ms};
 use ringlog_storage::{Partition, PartitionId};
 
 use super::append::{StoredLater, append_own};
@@ -59,7 +59,7 @@ pub struct StateLog {
     /// Writes that are not durable yet.
     writes: Cell<usize>,
     /// It is closed when the last call of [`StateLog::write`] has returned.
-    last_write: Cell<Option<mailbox::Receiver<()>>>,
+    last_write: Cell<Option<oneshot::Receiver<()>>>,
     /// A snapshot is written, so other writes wait.
     is_in_snapshot: Cell<bool>,
     /// Bytes of the last snapshot, and bytes that were written since.
@@ -178,9 +178,9 @@ impl StateLog {
     /// callers change the state in that order.
     pub async fn write(&self, records: Vec<StateRecord>) -> Result<(), ErrorKind> {
         let appended = self.append(records).await?;
-        let (_until_return, returned) = mailbox::channel(1);
+        let (_until_return, returned) = oneshot::channel();
         if let Some(earlier) = self.last_write.replace(Some(returned)) {
-            earlier.recv().await;
+            earlier.await;
         }
         appended.durable().await.map(drop)
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use ringlog_queue::Now;
-use ringlog_reactor::{Notify, mailbox, now, wall_clock_ms};
+use ringlog_reactor::{Notify, now, oneshot, wall_clock_ms};
 
 use super::error::QueueError;
 
@@ -16,9 +16,9 @@ pub trait SettleSink {
     fn stored(self: Box<Self>, result: Result<(), &QueueError>);
 }
 
-impl SettleSink for mailbox::Sender<Result<(), QueueError>> {
+impl SettleSink for oneshot::Sender<Result<(), QueueError>> {
     fn stored(self: Box<Self>, result: Result<(), &QueueError>) {
-        let _ = self.try_send(result.map_err(QueueError::clone));
+        self.send(result.map_err(QueueError::clone));
     }
 }
 

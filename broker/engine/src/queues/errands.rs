@@ -9,7 +9,7 @@ use ringlog_broker_base::cores::{CoreMessage, HOME_SHARD};
 use ringlog_broker_base::limits::{DECIDED_WITHIN, PEER_RETRY_AFTER};
 use ringlog_broker_base::metadata::topic::owner;
 use ringlog_broker_control::inside::Inside;
-use ringlog_reactor::{mailbox, now, sleep};
+use ringlog_reactor::{now, oneshot, sleep};
 use ringlog_replication::errand::Errand;
 use ringlog_storage::PartitionId;
 use serde::{Deserialize, Serialize};
@@ -249,9 +249,9 @@ impl Sender<'_> {
         decode(&match replicas {
             Some(replicas) => replicas.send_errand(tasks[some[0]].0, errand).await?,
             None => {
-                let (done, results) = mailbox::channel(1);
+                let (done, results) = oneshot::channel();
                 self.shard.cores().send(core, CoreMessage::Errand { errand, done }).await;
-                results.recv().await?
+                results.await?
             }
         })
     }

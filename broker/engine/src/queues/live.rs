@@ -14,7 +14,7 @@ use ringlog_broker_base::limits::{
 use ringlog_broker_base::metadata::group_config::GroupConfig;
 use ringlog_queue::{Limits, Now, Order, Queue, Restored};
 use ringlog_reactor::marks::mutant;
-use ringlog_reactor::{Notify, mailbox};
+use ringlog_reactor::{Notify, oneshot};
 
 use super::agenda::{Agenda, SettleSink, present};
 use super::consumers::Consumers;
@@ -176,9 +176,9 @@ impl LiveQueue {
 
     /// Waits until all changes so far are on stable storage.
     pub async fn stored(&self) -> Result<(), QueueError> {
-        let (done, stored) = mailbox::channel(1);
+        let (done, stored) = oneshot::channel();
         self.when_stored(Box::new(done));
-        stored.recv().await.ok_or(ErrorKind::ShuttingDown)?
+        stored.await.ok_or(ErrorKind::ShuttingDown)?
     }
 
     /// Its timer is due.

@@ -190,7 +190,7 @@ impl Registry {
 async fn answer_cores(log: Arc<Log>, questions: Receiver<Question>) {
     while let Some(Question { subject, ids, answer }) = questions.recv().await {
         let log = Arc::clone(&log);
-        tokio::spawn(async move { drop(answer.try_send(log.unknown_ids(&subject, ids).await)) });
+        tokio::spawn(async move { answer.send(log.unknown_ids(&subject, ids).await) });
     }
 }
 

@@ -18,7 +18,7 @@ use ringlog_broker_engine::queues::administration::config_of;
 use ringlog_kafka::Header;
 use ringlog_kafka::request::{Request, RequestError};
 use ringlog_kafka::share::{Answered, Error, Limits, Partition, ShareRequest, Summary, encode_reply};
-use ringlog_reactor::{mailbox, now, timeout};
+use ringlog_reactor::{mailbox, now, oneshot, timeout};
 use ringlog_security::access::Rate;
 
 use crate::client::{Call, Client};
@@ -100,7 +100,7 @@ async fn serve(
         let checked = || Ok((call.locate_by_id(*partition)?, settlements(acknowledgements, renewal_ms)?));
         match (!acknowledgements.is_empty()).then(checked) {
             Some(Ok(((core, readable), outcomes))) => {
-                let (answer, stored) = mailbox::channel(1);
+                let (answer, stored) = oneshot::channel();
                 session.link(call.shard(), core).await.send(Order::Settle(readable, outcomes, answer)).await;
                 settling.push((partition, stored));
             }
@@ -112,7 +112,7 @@ async fn serve(
         fetch(client, call, session, limits, &mut all).await;
     }
     for (partition, stored) in settling {
-        if let Err(refusal) = stored.recv().await.unwrap_or(Err(ErrorKind::ShuttingDown.into())) {
+        if let Err(refusal) = stored.await.unwrap_or(Err(ErrorKind::ShuttingDown.into())) {
             all.entry(*partition).or_default().acknowledge_error = Some(refusal);
         }
     }
@@ -174,9 +174,9 @@ async fn take(call: &Call, session: &mut ShareSession, mut room: Room, all: &mut
     cores.rotate_left(session.epoch as usize % by_core.len().max(1));
     for core in &cores {
         let Some(partitions) = by_core.remove(core).filter(|_| !room.is_full()) else { break };
-        let (answer, taken) = mailbox::channel(1);
+        let (answer, taken) = oneshot::channel();
         session.link(call.shard(), *core).await.send(Order::Take(partitions, room, answer)).await;
-        let Some((taken, left)) = taken.recv().await else { continue };
+        let Some((taken, left)) = taken.await else { continue };
         room = left;
         for (id, jobs) in taken {
             let done = all.entry((uuid_of(id.topic), id.partition as i32)).or_default();

@@ -22,7 +22,7 @@ use ringlog_broker_engine::queues::worker::{Jobs, Waits, Worker};
 use ringlog_broker_engine::queues::{Refused, Settlement};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::Code;
-use ringlog_reactor::mailbox;
+use ringlog_reactor::{mailbox, oneshot};
 use ringlog_storage::PartitionId;
 
 use crate::errors::{Refusal, for_readers, refusal};
@@ -57,9 +57,9 @@ pub type Taken = (Vec<(PartitionId, Result<Jobs, Refusal>)>, Room);
 /// What a session wants of its workers.
 pub enum Order {
     /// Apply all of these outcomes, or none. The answer comes when they are on stable storage.
-    Settle(Readable, Vec<Settlement>, mailbox::Sender<Result<(), Refusal>>),
+    Settle(Readable, Vec<Settlement>, oneshot::Sender<Result<(), Refusal>>),
     /// Lock records that are ready now.
-    Take(Vec<Readable>, Room, mailbox::Sender<Taken>),
+    Take(Vec<Readable>, Room, oneshot::Sender<Taken>),
     /// Answer when a partition of the last `Take` may have records, unless another order comes before.
     Watch(mailbox::Sender<()>),
 }
@@ -67,7 +67,7 @@ pub enum Order {
 /// The session's side of the task.
 pub struct Link {
     orders: mailbox::Sender<Order>,
-    ended: mailbox::Receiver<()>,
+    ended: oneshot::Receiver<()>,
 }
 
 impl Link {
@@ -88,7 +88,7 @@ impl Link {
     /// Ends the workers, and waits for that.
     pub async fn close(self) {
         drop(self.orders);
-        self.ended.recv().await;
+        self.ended.await;
     }
 }
 
@@ -109,7 +109,7 @@ impl Workers {
         while let Some(order) = next {
             match order {
                 Order::Settle(partition, outcomes, done) => self.settle(*partition, &outcomes, done),
-                Order::Take(partitions, room, done) => drop(done.try_send(self.take(partitions, room).await)),
+                Order::Take(partitions, room, done) => done.send(self.take(partitions, room).await),
                 Order::Watch(ready) => {
                     if let Either::Left((order, _)) = select(pin!(inbox.recv()), pin!(self.ready())).await {
                         next = order;
@@ -122,15 +122,15 @@ impl Workers {
         }
     }
 
-    fn settle(&self, id: PartitionId, outcomes: &[Settlement], done: mailbox::Sender<Result<(), Refusal>>) {
-        let (sink, stored) = mailbox::channel::<Result<(), QueueError>>(1);
+    fn settle(&self, id: PartitionId, outcomes: &[Settlement], done: oneshot::Sender<Result<(), Refusal>>) {
+        let (sink, stored) = oneshot::channel::<Result<(), QueueError>>();
         let settle = || {
             let no_records = || Refusal::new(Code::InvalidRecordState, "this session has no records there");
             let worker = self.all.get(&id).ok_or_else(no_records)?;
             worker.check().map_err(|error| refusal(&error))?;
             match worker.settle_all(outcomes) {
                 Ok(true) => worker.when_stored(Box::new(sink)),
-                Ok(false) => drop(sink.try_send(Ok(()))),
+                Ok(false) => sink.send(Ok(())),
                 Err(why @ Refused::BadRanges) => return Err(Refusal::new(Code::InvalidRequest, why)),
                 Err(why) => return Err(Refusal::new(Code::InvalidRecordState, why)),
             }
@@ -139,7 +139,7 @@ impl Workers {
         let settled = settle();
         reply_later(done, async move {
             settled?;
-            stored.recv().await.ok_or(ErrorKind::ShuttingDown)?.map_err(|error| refusal(&error))
+            stored.await.ok_or(ErrorKind::ShuttingDown)?.map_err(|error| refusal(&error))
         });
     }
 

@@ -14,7 +14,7 @@ use ringlog_broker_engine::queues::revival::{self, Fate};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{Position, QueueAction, QueuePartition, QueueReply, QueueRequest};
 use ringlog_protocol::{ErrorCode, Kind};
-use ringlog_reactor::mailbox;
+use ringlog_reactor::oneshot;
 
 use crate::request::{Outcome, Request};
 
@@ -125,9 +125,9 @@ fn change(
 ) -> Outcome {
     request.park(async move |shard, session, number| {
         let caller = Arc::clone(session.caller());
-        let (done, result) = mailbox::channel(1);
+        let (done, result) = oneshot::channel();
         reply_later(done, async move { work(&shard, &caller).await });
-        if let Some(result) = result.recv().await {
+        if let Some(result) = result.await {
             session.answer_long(Kind::QueueReply, number, result.map(|()| QueueReply::Done));
         }
     })

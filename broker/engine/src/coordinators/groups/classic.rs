@@ -18,7 +18,7 @@ use ringlog_kafka::assignment;
 use ringlog_kafka::group_log::Generation;
 use ringlog_kafka::shape::MAX_STRING_BYTES;
 use ringlog_reactor::marks::mutant;
-use ringlog_reactor::{Instant, mailbox, random_u64};
+use ringlog_reactor::{Instant, oneshot, random_u64};
 
 use super::described::{Described, DescribedMember};
 use super::member::{Join, JoinReply, Joined, Member, SyncReply};
@@ -181,23 +181,22 @@ impl ClassicGroup {
         &mut self,
         join: Join,
         now: Instant,
-        reply: mailbox::Sender<JoinReply>,
+        reply: oneshot::Sender<JoinReply>,
     ) -> Option<(Joined, Generation)> {
         match self.take_in(join, now) {
-            Ok(Admitted::Now(joined)) => drop(reply.try_send(Ok(joined))),
+            Ok(Admitted::Now(joined)) => reply.send(Ok(joined)),
             Ok(Admitted::WhenStored(joined)) => return Some((joined, self.snapshot())),
             Ok(Admitted::Next(at)) => {
                 // The client has sent its request again.
                 if let Some(earlier) = self.members[at].joining.replace(reply) {
-                    let _ =
-                        earlier.try_send(Err((ErrorKind::RebalanceInProgress, self.members[at].id.clone())));
+                    earlier.send(Err((ErrorKind::RebalanceInProgress, self.members[at].id.clone())));
                 }
                 if !matches!(self.phase, Phase::Joining { .. }) {
                     self.begin_joining(now);
                 }
                 self.tick(now);
             }
-            Err(refusal) => drop(reply.try_send(Err(refusal))),
+            Err(refusal) => reply.send(Err(refusal)),
         }
         None
     }
@@ -304,7 +303,7 @@ impl ClassicGroup {
 
     fn refuse_syncing(&mut self, code: ErrorKind) {
         for waiting in self.members.iter_mut().filter_map(|member| member.syncing.take()) {
-            let _ = waiting.try_send(Err(code));
+            waiting.send(Err(code));
         }
     }
 
@@ -334,7 +333,7 @@ impl ClassicGroup {
         for at in 0..self.members.len() {
             let Some(reply) = self.members[at].joining.take() else { continue };
             self.members[at].heard(now);
-            let _ = reply.try_send(Ok(self.joined(&self.members[at].id, false)));
+            reply.send(Ok(self.joined(&self.members[at].id, false)));
         }
     }
 
@@ -381,7 +380,7 @@ impl ClassicGroup {
         instance: Option<&str>,
         generation: i32,
         assignments: Vec<(String, Bytes)>,
-        reply: mailbox::Sender<SyncReply>,
+        reply: oneshot::Sender<SyncReply>,
     ) -> Option<Generation> {
         let answer = match (self.check(member, instance, generation), self.phase) {
             (Err(code), _) => Err(code),
@@ -396,7 +395,7 @@ impl ClassicGroup {
                 return Some(self.stored(&self.assigning));
             }
         };
-        let _ = reply.try_send(answer);
+        reply.send(answer);
         None
     }
 
@@ -450,7 +449,7 @@ impl ClassicGroup {
             self.members[at].assignment = self.assigning.remove(&self.members[at].id).unwrap_or_default();
             self.members[at].heard(now);
             if let Some(reply) = self.members[at].syncing.take() {
-                let _ = reply.try_send(Ok(self.partitions_of(at)));
+                reply.send(Ok(self.partitions_of(at)));
             }
         }
         assert!(!self.members.iter().any(Member::waits), "a member that waits would never be lost");
@@ -617,7 +616,7 @@ mod tests {
         let (mut group, begun) = (ClassicGroup::default(), now());
         let seconds = Duration::from_secs;
         let join = Join { instance: Some("one".to_owned()), must_return: true, ..Join::first() };
-        let (reply, joined) = mailbox::channel(1);
+        let (reply, mut joined) = oneshot::channel();
         assert!(group.join(join, begun, reply).is_none());
         group.tick(begun + seconds(1));
         let member = joined.try_recv().expect("a reply").expect("it has joined").member;

@@ -17,7 +17,7 @@ use ringlog_kafka::group_log::{Committed, Entry, Generation};
 use ringlog_protocol::batch::{BatchBuilder, Marker, Record};
 use ringlog_protocol::internal_topics::GROUPS_TOPIC;
 use ringlog_reactor::marks::{mutant, reached};
-use ringlog_reactor::{Instant, mailbox, now, sleep, spawn, timeout, wall_clock_ms};
+use ringlog_reactor::{Instant, now, oneshot, sleep, spawn, timeout, wall_clock_ms};
 use ringlog_storage::PartitionId;
 
 use super::classic::ClassicGroup;
@@ -291,7 +291,7 @@ impl GroupCoordinator {
     /// A client with the classic protocol joins a group.
     pub async fn join(&self, group: Allowed<to::UseGroup, &str>, caller: &Caller, join: Join) -> JoinReply {
         let (group, may_see) = (*group, |topic: &str| may::<to::DescribeTopic>(self.shard(), caller, topic));
-        let (reply, joined) = mailbox::channel(1);
+        let (reply, joined) = oneshot::channel();
         let member = join.member.clone();
         self.has_changed(group);
         let refusal = |code| (code, member.clone());
@@ -309,7 +309,7 @@ impl GroupCoordinator {
         if let Some((joined, generation)) = to_store {
             return self.write_generation(group, generation).await.map(|()| joined).map_err(refusal);
         }
-        joined.recv().await.unwrap_or(Err((ErrorKind::NotCoordinator, member)))
+        joined.await.unwrap_or(Err((ErrorKind::NotCoordinator, member)))
     }
 
     /// A member wants its partitions. They are stored before it gets them.
@@ -327,7 +327,7 @@ impl GroupCoordinator {
         if let Some(assigned) = self.with_consumers(group, by_broker) {
             return self.store_changes(group).await.and(assigned);
         }
-        let (reply, assigned) = mailbox::channel(1);
+        let (reply, assigned) = oneshot::channel();
         let sync =
             |members: &mut ClassicGroup| Ok(members.sync(member, instance, generation, assignments, reply));
         if let Some(to_store) = self.with(group, sync)? {
@@ -337,7 +337,7 @@ impl GroupCoordinator {
                 Ok(())
             });
         }
-        assigned.recv().await.unwrap_or(Err(ErrorKind::NotCoordinator))
+        assigned.await.unwrap_or(Err(ErrorKind::NotCoordinator))
     }
 
     /// A member with the classic protocol shows that it runs.

@@ -231,7 +231,7 @@ mod tests {
     use std::time::Duration;
 
     use ringlog_broker_base::metadata::topic::Topic;
-    use ringlog_reactor::{mailbox, now};
+    use ringlog_reactor::{now, oneshot};
 
     use super::super::member::{Heartbeat, Join};
     use super::*;
@@ -268,7 +268,7 @@ mod tests {
     #[test]
     fn a_transaction_commits_offsets_while_the_leader_assigns_the_partitions() {
         let (mut group, begun) = (Group::default(), now());
-        let (reply, joined) = mailbox::channel(1);
+        let (reply, mut joined) = oneshot::channel();
         let members = group.classic().unwrap();
         assert!(members.join(Join::first(), begun, reply).is_none());
         members.tick(begun + Duration::from_secs(1));

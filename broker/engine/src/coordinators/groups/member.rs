@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ringlog_kafka::group_log::{ClassicInfo, StoredMember};
-use ringlog_reactor::{Instant, mailbox};
+use ringlog_reactor::{Instant, oneshot};
 use ringlog_storage::PartitionId;
 
 use crate::ops::error::ErrorKind;
@@ -164,9 +164,9 @@ pub struct Member {
     /// It is lost if it is silent until then.
     pub alive_until: Instant,
     /// It waits for the next generation.
-    pub joining: Option<mailbox::Sender<JoinReply>>,
+    pub joining: Option<oneshot::Sender<JoinReply>>,
     /// It waits for its partitions.
-    pub syncing: Option<mailbox::Sender<SyncReply>>,
+    pub syncing: Option<oneshot::Sender<SyncReply>>,
 }
 
 impl Member {
@@ -240,10 +240,10 @@ impl Member {
     /// Answers the requests that wait with an error.
     pub fn refuse_waiting(&mut self, code: ErrorKind) {
         if let Some(waiting) = self.joining.take() {
-            let _ = waiting.try_send(Err((code, self.id.clone())));
+            waiting.send(Err((code, self.id.clone())));
         }
         if let Some(waiting) = self.syncing.take() {
-            let _ = waiting.try_send(Err(code));
+            waiting.send(Err(code));
         }
     }
 

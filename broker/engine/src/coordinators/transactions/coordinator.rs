@@ -20,7 +20,7 @@ use ringlog_protocol::batch::{Marker, Record};
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 use ringlog_protocol::producer_ids::random_producer_id;
 use ringlog_reactor::marks::{mutant, reached, shortened};
-use ringlog_reactor::{Instant, mailbox, now, random_u64, sleep, spawn, timeout, wall_clock_ms, yield_now};
+use ringlog_reactor::{Instant, now, oneshot, random_u64, sleep, spawn, timeout, wall_clock_ms, yield_now};
 use ringlog_replication::packet::Question;
 use ringlog_storage::{PartitionId, TopicAck};
 
@@ -303,19 +303,19 @@ impl TransactionCoordinator {
         producer: Producer,
     ) -> Result<Producer, ErrorKind> {
         let next = (decided.producer_id, decided.epoch);
-        let (done, marked) = mailbox::channel(1);
+        let (done, marked) = oneshot::channel();
         let this = Rc::clone(self);
         spawn(async move {
             let ended = match this.mark(&turn.id, decided).await {
                 Ok(ended) => ended,
                 Err(code) => {
-                    let _ = done.try_send(Err(code));
+                    done.send(Err(code));
                     return;
                 }
             };
             let next = (ended.producer_id, ended.epoch);
             if next.0 == producer.0 {
-                let _ = done.try_send(Ok(next));
+                done.send(Ok(next));
                 return this.store_later(turn, ended).await;
             }
             // Its epochs are used up. The new id must be durable first.
@@ -323,10 +323,10 @@ impl TransactionCoordinator {
             if stored.is_ok() {
                 this.replaced.borrow_mut().insert(turn.id.clone(), (producer, next));
             }
-            let _ = done.try_send(stored.map(|_| next));
+            done.send(stored.map(|_| next));
         })
         .detach();
-        let marked = async { marked.recv().await.unwrap_or(Err(ErrorKind::NotCoordinator)) };
+        let marked = async { marked.await.unwrap_or(Err(ErrorKind::NotCoordinator)) };
         match next.1 == last_epoch() {
             true => marked.await,
             false => timeout(MARKED_WITHIN, marked).await.unwrap_or(Ok(next)),
