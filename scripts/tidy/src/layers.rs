@@ -27,7 +27,8 @@ const BELOW_THE_BROKER: &[&str] = &[
 /// The folder of the crate, its package, and the packages that it may use.
 const LAYERS: &[(&str, &str, &[&str])] = &[
     ("testing/fuzz", FUZZ, &[]),
-    ("reactor/portable", "ringlog-portable", &[]),
+    ("reactor/macros", "ringlog-macros", &[]),
+    ("reactor/portable", "ringlog-portable", &["ringlog-macros"]),
     ("reactor", "ringlog-reactor", &["ringlog-portable"]),
     ("protocol", "ringlog-protocol", &[]),
     ("security", "ringlog-security", &["ringlog-portable", "ringlog-reactor"]),

@@ -1,0 +1,142 @@
+//! Internal to Ringlog, with no stable interface. Other crates take [`macro@boxed`] from `ringlog-reactor`.
+#![forbid(unsafe_code)]
+
+use proc_macro::TokenStream;
+use quote::{ToTokens, format_ident, quote};
+use syn::visit_mut::{self, VisitMut};
+use syn::{FnArg, ItemFn, Lifetime, ReturnType, Type, TypeParamBound, parse_macro_input, parse_quote};
+
+/// Compiles the future of an `async fn` once, in its own crate, and returns it in a box.
+///
+/// Without this attribute, each crate that awaits the function compiles it again, with all that it awaits. A
+/// call costs one allocation, so the attribute is for functions that no record waits for.
+///
+/// `#[boxed(Send)]` is for a future that may move to another thread. The function can have no type
+/// parameters, because its callers would compile it then. As in any `async fn`, the body runs at the first
+/// poll, and the arguments are dropped at its end.
+#[proc_macro_attribute]
+pub fn boxed(bound: TokenStream, function: TokenStream) -> TokenStream {
+    let bound = parse_macro_input!(bound with parse_bound);
+    let function = parse_macro_input!(function as ItemFn);
+    match expand(function, bound) {
+        Ok(function) => function.into_token_stream().into(),
+        Err(error) => error.into_compile_error().into(),
+    }
+}
+
+fn parse_bound(input: syn::parse::ParseStream<'_>) -> syn::Result<Option<TypeParamBound>> {
+    if input.is_empty() { Ok(None) } else { input.parse().map(Some) }
+}
+
+fn expand(mut function: ItemFn, bound: Option<TypeParamBound>) -> syn::Result<ItemFn> {
+    let signature = &mut function.sig;
+    let mut inputs = Inputs::default();
+    signature.inputs.iter_mut().for_each(|input| inputs.visit_fn_arg_mut(input));
+    let is_generic = inputs.has_impl_trait || signature.generics.type_params().next().is_some();
+    if signature.asyncness.take().is_none() || is_generic {
+        return Err(syn::Error::new_spanned(
+            &signature.ident,
+            "expected an async fn without type parameters",
+        ));
+    }
+    let mut output: Type = match &signature.output {
+        ReturnType::Default => parse_quote!(()),
+        ReturnType::Type(_, output) => (**output).clone(),
+    };
+    Output(inputs.lifetimes.first()).visit_type_mut(&mut output);
+
+    // The future borrows all arguments, so each of them must live as long as the future.
+    signature.generics.lifetimes_mut().for_each(|named| named.bounds.push(parse_quote!('future)));
+    for lifetime in &inputs.lifetimes {
+        signature.generics.params.push(parse_quote!(#lifetime: 'future));
+    }
+    signature.generics.params.push(parse_quote!('future));
+    if signature.receiver().is_some() {
+        signature.generics.make_where_clause().predicates.push(parse_quote!(Self: 'future));
+    }
+    let bound = bound.iter();
+    signature.output = parse_quote! {
+        -> ::core::pin::Pin<::std::boxed::Box<dyn ::core::future::Future<Output = #output> #(+ #bound)* + 'future>>
+    };
+
+    // An async block captures only what it uses. These statements make it take each argument as a whole.
+    let captures = signature.inputs.iter_mut().enumerate().map(|(index, input)| match input {
+        FnArg::Receiver(receiver) => {
+            let this = receiver.self_token;
+            quote!(let _ = &#this;)
+        }
+        FnArg::Typed(typed) => {
+            let name = format_ident!("argument_{index}");
+            let pattern = std::mem::replace(&mut *typed.pat, parse_quote!(#name));
+            quote!(let #name = #name; let #pattern = #name;)
+        }
+    });
+    let body = &function.block.stmts;
+    *function.block = parse_quote!({
+        ::std::boxed::Box::pin(async move {
+            // This gives the block its type before the compiler reads the body.
+            if let ::core::option::Option::Some(output) = ::core::option::Option::None::<#output> {
+                return output;
+            }
+            #(#captures)*
+            #(#body)*
+        })
+    });
+    function.attrs.push(parse_quote!(#[inline(never)]));
+    function.attrs.push(parse_quote!(#[must_use = "a future does nothing until it is awaited"]));
+    function.attrs.push(parse_quote!(#[allow(clippy::type_complexity, clippy::redundant_locals)]));
+    Ok(function)
+}
+
+/// Gives a name to each elided lifetime of the arguments.
+#[derive(Default)]
+struct Inputs {
+    lifetimes: Vec<Lifetime>,
+    has_impl_trait: bool,
+}
+
+impl VisitMut for Inputs {
+    fn visit_receiver_kind_mut(&mut self, kind: &mut syn::ReceiverKind) {
+        if let syn::ReceiverKind::Reference(_, lifetime, _) = kind {
+            lifetime.get_or_insert(parse_quote!('_));
+        }
+        visit_mut::visit_receiver_kind_mut(self, kind);
+    }
+
+    fn visit_type_reference_mut(&mut self, reference: &mut syn::TypeReference) {
+        reference.lifetime.get_or_insert(parse_quote!('_));
+        visit_mut::visit_type_reference_mut(self, reference);
+    }
+
+    fn visit_lifetime_mut(&mut self, lifetime: &mut Lifetime) {
+        if lifetime.ident == "_" {
+            lifetime.ident = format_ident!("borrow_{}", self.lifetimes.len());
+            self.lifetimes.push(lifetime.clone());
+        }
+    }
+
+    fn visit_type_impl_trait_mut(&mut self, _: &mut syn::TypeImplTrait) {
+        self.has_impl_trait = true;
+    }
+
+    // Elided lifetimes in `dyn Fn(&str)` and `fn(&str)` belong to that function.
+    fn visit_parenthesized_generic_arguments_mut(&mut self, _: &mut syn::ParenthesizedGenericArguments) {}
+
+    fn visit_type_fn_ptr_mut(&mut self, _: &mut syn::TypeFnPtr) {}
+}
+
+/// Replaces each elided lifetime of the result with that of `self`, or of the only borrowed argument.
+struct Output<'a>(Option<&'a Lifetime>);
+
+impl VisitMut for Output<'_> {
+    fn visit_type_reference_mut(&mut self, reference: &mut syn::TypeReference) {
+        reference.lifetime.get_or_insert(parse_quote!('_));
+        visit_mut::visit_type_reference_mut(self, reference);
+    }
+
+    fn visit_lifetime_mut(&mut self, lifetime: &mut Lifetime) {
+        if let Some(first) = self.0.filter(|_| lifetime.ident == "_") {
+            lifetime.clone_from(first);
+        }
+    }
+}
