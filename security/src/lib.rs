@@ -10,6 +10,4 @@
 pub mod access;
 mod platform;
 pub mod sasl;
-#[cfg(feature = "testing")]
-pub mod testing;
 pub mod tls;

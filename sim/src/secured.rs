@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use ringlog_broker::config::{Mode, SecurityConfig};
 use ringlog_client::{Client, ClientBuilder, Login, Tls};
+use ringlog_credentials::Authority;
 use ringlog_reactor::fs;
-use ringlog_security::testing::Authority;
 
 use crate::plan::Plan;
 

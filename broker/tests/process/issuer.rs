@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::{fs, thread};
 
 use ringlog_client::{Client, Login, block_on};
-use ringlog_security::testing::Authority;
+use ringlog_credentials::Authority;
 use ringlog_security::tls::{Acceptor, Identity};
 use serde_json::json;
 

@@ -10,9 +10,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::{Builder, Scope, ScopedJoinHandle, sleep};
 use std::time::{Duration, Instant};
 
+use ringlog_credentials::Authority;
 use ringlog_protocol::Ack;
 use ringlog_reactor::probe;
-use ringlog_security::testing::Authority;
 use rustix::thread::{CpuSet, sched_setaffinity};
 
 use super::acks::one_by_one;

@@ -1,7 +1,7 @@
 //! Goal 19: what TLS costs, at both ends together.
 
+use ringlog_credentials::Authority;
 use ringlog_protocol::Ack;
-use ringlog_security::testing::Authority;
 
 use super::case::{Case, Limit, Row, Sample};
 use super::world::World;

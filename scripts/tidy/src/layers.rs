@@ -3,8 +3,8 @@
 
 use crate::tree::Tree;
 
-/// The fuzz engine knows no other crate, so every crate may use it.
-const FUZZ: &str = "ringlog-fuzz";
+/// These help tests and know no other crate, so every crate may use them.
+const FOR_TESTS: &[&str] = &["ringlog-credentials", "ringlog-fuzz"];
 
 const BASE: &str = "ringlog-broker-base";
 const CLUSTER: &str = "ringlog-broker-cluster";
@@ -26,7 +26,8 @@ const BELOW_THE_BROKER: &[&str] = &[
 
 /// The folder of the crate, its package, and the packages that it may use.
 const LAYERS: &[(&str, &str, &[&str])] = &[
-    ("testing/fuzz", FUZZ, &[]),
+    ("testing/credentials", "ringlog-credentials", &[]),
+    ("testing/fuzz", "ringlog-fuzz", &[]),
     ("reactor/macros", "ringlog-macros", &[]),
     ("reactor/portable", "ringlog-portable", &["ringlog-macros"]),
     ("reactor", "ringlog-reactor", &["ringlog-portable"]),
@@ -137,7 +138,7 @@ pub fn check(tree: &Tree) -> Vec<String> {
         };
         for dependency in workspace_dependencies(text) {
             let is_below = folder.starts_with("broker") && BELOW_THE_BROKER.contains(&dependency);
-            if !allowed.contains(&dependency) && !is_below && dependency != FUZZ {
+            if !allowed.contains(&dependency) && !is_below && !FOR_TESTS.contains(&dependency) {
                 findings.push(format!("{path}: {package} must not use {dependency}"));
             }
         }

@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use rcgen::{CertificateParams, ExtendedKeyUsagePurpose as Usage, Issuer, KeyPair};
+use ringlog_credentials::Authority;
 use ringlog_fuzz::Target;
-use ringlog_security::testing::Authority;
 use ringlog_security::tls::chain::{Link, authorities, chain};
 use ringlog_security::tls::{Acceptor, Authorities, Connector};
 

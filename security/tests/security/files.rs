@@ -2,8 +2,8 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use rcgen::{CertificateParams, DnType, DnValue, KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384};
+use ringlog_credentials::Authority;
 use ringlog_fuzz::Target;
-use ringlog_security::testing::Authority;
 use ringlog_security::tls::certificate::subject;
 use ringlog_security::tls::{Authorities, Identity};
 

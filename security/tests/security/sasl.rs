@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use ringlog_credentials::Authority;
 use ringlog_fuzz::Target;
 use ringlog_security::sasl::credential::{Credential, Hash, Secret, read_secret};
 use ringlog_security::sasl::jwt::{Expected, KeySet};
 use ringlog_security::sasl::scram::{Client, Server};
 use ringlog_security::sasl::single::{bearer, read_bearer, read_plain};
-use ringlog_security::testing::Authority;
 use serde_json::{Value, json};
 
 /// A broker that waits for the proof, the proof, and the answer that the client expects.

@@ -1,8 +1,8 @@
 //! Handshakes, records and the names in certificates.
 
 use bytes::Bytes;
+use ringlog_credentials::{Authority, Flaw};
 use ringlog_fuzz::{Random, Target, mutate};
-use ringlog_security::testing::{Authority, Flaw};
 use ringlog_security::tls::certificate::subject;
 use ringlog_security::tls::names::NameRules;
 use ringlog_security::tls::{Acceptor, Authorities, Connector, Identity, Session, TlsError, begins_with_tls};

@@ -162,9 +162,9 @@ pub fn refuse_handshake(who: &str, caller: &Caller, error: &TlsError, security: 
 mod tests {
     use std::sync::RwLock;
 
+    use ringlog_credentials::Authority;
     use ringlog_reactor::net::Listener;
     use ringlog_reactor::{CoreConfig, spawn, yield_now};
-    use ringlog_security::testing::Authority;
 
     use super::*;
     use crate::config::{BrokerConfig, SecurityConfig};

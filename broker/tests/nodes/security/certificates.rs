@@ -7,8 +7,8 @@ use std::sync::Arc;
 use ringlog_broker::config::{BrokerConfig, SecurityConfig};
 use ringlog_broker::limits::SECRETS_READ_EVERY;
 use ringlog_broker_base::security::node::NodeSecurity;
+use ringlog_credentials::{Authority, Flaw};
 use ringlog_reactor::{fs, sleep, spawn, wall_clock_ms};
-use ringlog_security::testing::{Authority, Flaw};
 use ringlog_security::tls::{Acceptor, Authorities, Connector, Identity};
 
 use super::simulate;

@@ -4,11 +4,11 @@ use std::net::SocketAddr;
 
 use ringlog_broker::config::{AdminConfig, BrokerConfig, KafkaConfig, NodeConfig, SecurityConfig};
 use ringlog_client::{Client, ClientBuilder, Login, Tls};
+use ringlog_credentials::Authority;
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::describe_configs_request::DescribeConfigsResource;
 use ringlog_kafka::messages::*;
 use ringlog_reactor::fs;
-use ringlog_security::testing::Authority;
 
 use super::{FOR_CLIENTS, PASSWORD, client_of, log_in, required, simulate, write_secrets};
 use crate::kafka::{ADDRESS, KafkaClient};

@@ -7,6 +7,7 @@ use ringlog_broker::config::{Mode, SecurityConfig};
 use ringlog_broker::limits::{FAILED_LOGIN_PAUSE, SECRETS_READ_EVERY};
 use ringlog_broker_base::security::login::FAILED;
 use ringlog_client::{Client, ConnectError, Login, Record, Tls};
+use ringlog_credentials::Authority;
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::alter_user_scram_credentials_request::ScramCredentialDeletion;
 use ringlog_kafka::messages::{
@@ -18,7 +19,6 @@ use ringlog_reactor::{fs, now, sleep, wall_clock_ms};
 use ringlog_security::access::Operation::Write;
 use ringlog_security::access::Rule;
 use ringlog_security::sasl::single::bearer;
-use ringlog_security::testing::Authority;
 use serde_json::json;
 
 use super::listeners::start;

@@ -26,13 +26,13 @@ use std::time::Duration;
 
 use ringlog_broker::config::{BrokerConfig, KafkaConfig, Mode, Port, SecurityConfig};
 use ringlog_client::{Client, ClientBuilder, Login, Tls};
+use ringlog_credentials::Authority;
 use ringlog_kafka::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{Authenticate, Authenticated, Hello};
 use ringlog_reactor::sim::{SimDisk, Simulation};
 use ringlog_reactor::{fs, timeout};
 use ringlog_security::access::{Operation, Resource, ResourceKind, Rule};
-use ringlog_security::testing::Authority;
 
 use super::kafka::{ADDRESS, KafkaClient};
 use super::{Prepare, SimNode, Test, config, create_topic};

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use ringlog_broker::config::{BrokerConfig, KafkaConfig, Mode, NodeConfig, SecurityConfig};
 use ringlog_broker::limits::{GUESS_EVERY, MAX_HANDSHAKES, QUICK_GUESSES};
 use ringlog_client::{Client, Login, Position, Tls};
+use ringlog_credentials::Authority;
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::*;
 use ringlog_protocol::internal_topics::AUDIT_TOPIC;
@@ -15,7 +16,6 @@ use ringlog_protocol::{ErrorCode, Kind, try_encode};
 use ringlog_reactor::net::TcpStream;
 use ringlog_reactor::sim::SimDisk;
 use ringlog_reactor::{now, sleep, spawn, timeout};
-use ringlog_security::testing::Authority;
 use serde_json::{Value, json};
 
 use super::listeners::{at, refusal, start};

@@ -1,5 +1,8 @@
+//! Internal to Ringlog: the API of this crate changes without notice.
+//!
 //! Certificates and tokens for tests. All keys are Ed25519, whose signatures have a fixed length: so a
 //! simulation sends the same number of bytes in each run of a seed.
+#![forbid(unsafe_code)]
 
 use std::ops::Range;
 
