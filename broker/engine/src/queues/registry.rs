@@ -125,7 +125,7 @@ impl Queues {
 
     /// The scheduler of a partition, if its state is read and it has one.
     pub fn scheduler(&self, _: ByBroker, id: PartitionId) -> Option<Rc<Scheduler>> {
-        self.loaded(id)?.scheduler(ByBroker)
+        self.loaded(id)?.scheduler()
     }
 
     /// The partitions whose state is read.
