@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::clock::{Instant, now};
-use crate::marks::{mutant, reached};
+use crate::marks::reached;
 
 /// So many pauses are remembered. Earlier ones count as time in which the core has run.
 const MAX_PAUSES: usize = 64;
@@ -49,7 +49,7 @@ impl Attention {
     fn read(&self) -> Instant {
         let now = now();
         let gap = now - self.read_at.replace(now);
-        if gap > 3 * self.read_every && !mutant("own-pause-counts-as-silence") {
+        if gap > 3 * self.read_every {
             reached("own pause not counted");
             let length = gap - self.read_every;
             self.paused.set(self.paused.get() + length);

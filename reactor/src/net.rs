@@ -23,7 +23,6 @@ use bytes::{Bytes, BytesMut};
 
 use crate::core;
 use crate::descriptor::Descriptor;
-use crate::marks::mutant;
 use crate::op::{Event, Gather, Item, Op, Operation, Ticket, to_result};
 pub use crate::pool::RecvBuf;
 use crate::sys::{self, KeepAlive};
@@ -401,9 +400,7 @@ impl TcpStream {
     pub fn into_parts(self) -> SocketParts {
         let inner = Rc::into_inner(self.inner).expect("a socket is handed off by its only handle");
         assert!(inner.receiving.into_inner().is_none(), "a socket is handed off with nothing armed on it");
-        if !mutant("moved-socket-kept") {
-            core::with(|core| core.driver().borrow_mut().release(inner.descriptor.raw()));
-        }
+        core::with(|core| core.driver().borrow_mut().release(inner.descriptor.raw()));
         SocketParts { descriptor: inner.descriptor, peer: inner.peer, rest: inner.rest.into_inner() }
     }
 

@@ -4,7 +4,6 @@ use std::io;
 use std::path::PathBuf;
 
 use ringlog_protocol::batch::BatchError;
-use ringlog_reactor::marks::mutant;
 
 use crate::files::descriptors::is_out_of_descriptors;
 use crate::files::reading::is_of_the_medium;
@@ -262,7 +261,6 @@ impl StoreError {
             io::ErrorKind::NotADirectory => Ok(error.to_string()),
             // The error text already says what is there instead of a file.
             io::ErrorKind::InvalidInput if error.raw_os_error().is_none() => Ok(error.to_string()),
-            _ if mutant("unreadable-taken-for-damage") => Ok(format!("it cannot be read: {error}")),
             io::ErrorKind::PermissionDenied => {
                 let words = "nothing is lost: give it to the user of the broker, and start again";
                 Err(StoreError::io(action, path)(io::Error::new(error.kind(), format!("{error}; {words}"))))

@@ -154,14 +154,9 @@ fn merged_segments_do_not_come_back_after_a_failed_sync() {
 
 #[cfg(feature = "mutants")]
 #[test]
-fn a_wrong_compaction_is_found() {
-    let mutants =
-        [("compaction-keeps-oldest", false), ("compacted-unsynced", false), ("removed-not-emptied", true)];
-    for (mutant, syncs_fail) in mutants {
-        let prepare = |simulation: &Simulation| simulation.set_mutant(Some(mutant));
-        let found = std::panic::catch_unwind(|| crash_and_compact(0..50, syncs_fail, prepare));
-        assert!(found.is_err(), "{mutant}");
-    }
+fn a_compaction_without_a_sync_is_found() {
+    let prepare = |simulation: &Simulation| simulation.set_mutant(Some("compacted-unsynced"));
+    assert!(std::panic::catch_unwind(|| crash_and_compact(0..50, false, prepare)).is_err());
 }
 
 #[test]

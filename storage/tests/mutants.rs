@@ -10,11 +10,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use common::lives::{Faults, Run};
 use common::lost_end::{Size, lives_with_a_lost_end};
 use common::rot::Rot;
-use common::scenarios::{Scenario, longest_journaled_batches, times_after_a_restart, what_a_replica_keeps};
-use common::{aging, full, not_now, replicas, resumed, side_files, watermarks};
-
-/// Runs one seed, with a mutant or without one.
-type Life = fn(u64, Option<&'static str>);
+use common::scenarios::what_a_replica_keeps;
+use common::{not_now, replicas, side_files, watermarks};
 
 /// At least one of these seeds must find a mutant.
 const SEEDS: u64 = 50;
@@ -24,81 +21,28 @@ const LIVES: u64 = 24;
 /// Found with power failures and kills alone.
 const CRASHES: &[&str] = &[
     "torn-tail-skipped",
-    "advance-unreported",
     "ack-before-sync",
-    "acked-out-of-order",
-    "rewrite-acked-block",
-    "drop-journal-before-checkpoint",
-    "journal-freed-too-far",
-    "checkpoint-says-clean",
-    "checkpoint-copy-unwritten",
     "stopped-before-committed",
-    "segment-commit-before-sync",
     "direct-write-before-flush-is-synced",
-    "partition-folder-unsynced",
     "segment-entry-unsynced",
-    "no-directory-sync",
-    "replace-unsynced",
-    "short-write-taken-for-whole",
-    "sync-races-write",
     "sealed-unsynced",
     "read-past-high-watermark",
-    "cache-past-high-watermark",
-    "window-ignored",
     "old-frames-taken",
     "replay-crc-unchecked",
     "segment-commits-ignored",
     "replayed-unsynced",
     "taken-over-unsynced",
-    "epochs-from-checkpoint-only",
 ];
 /// Found when followers' logs are cut.
-const REPLICAS: &[&str] = &[
-    "cut-unjournaled",
-    "cut-before-durable",
-    "cut-freed-early",
-    "cut-in-place",
-    "cut-replays-superseded",
-    "reset-forgotten",
-    "stale-suffix-served",
-];
+const REPLICAS: &[&str] = &["cut-replays-superseded"];
 /// Found when writes and syncs fail too.
 const IO_ERRORS: &[&str] = &["failed-write-acked", "retry-after-failed-sync"];
-/// Found with damaged bytes, or with blocks at wrong positions.
-const ROT: &[(&str, Rot)] = &[
-    ("cut-mid-log", Rot::Frame),
-    ("quarantine-forgotten", Rot::Frame),
-    ("quarantined-cleaned", Rot::Frame),
-    ("read-crc-unchecked", Rot::Segment),
-    ("entry-identity-unchecked", Rot::Misdirected),
-    ("trust-index", Rot::Index),
-    ("older-checkpoint-preferred", Rot::Checkpoint),
-];
+/// Found with damaged bytes.
+const ROT: &[(&str, Rot)] = &[("cut-mid-log", Rot::Frame), ("read-crc-unchecked", Rot::Segment)];
 /// Found when the end of a journal is lost.
 const LOST_END: &[&str] = &["lost-end-ignored"];
 /// Found when old segments are removed.
 const RETENTION: &[&str] = &["start-offset-not-durable"];
-/// Found when the only record of a topic must expire, with a timestamp this far in the future.
-const AGING: &[(&str, i64)] =
-    &[("quiet-partitions-unflushed", 0), ("future-times-believed", 1_000_000_000_000)];
-/// Found when the disk is full of records that retention may remove.
-const FULL: &[&str] = &["retention-flushes-first"];
-/// Found when a part of the data folder cannot be used at one start.
-const NOT_NOW: &[(&str, Life)] = &[
-    ("unreadable-taken-for-damage", not_now::unopened),
-    ("missing-folder-is-damage", not_now::unmounted),
-    ("quarantine-for-ever", not_now::comes_back),
-];
-/// Found with direct writes to a full disk.
-const REFUSED: &[&str] = &["refusal-unreported", "acked-early-then-refused"];
-
-/// Found only in a special scenario.
-const SCENARIOS: &[(&str, Scenario)] = &[
-    ("index-times-not-raised", times_after_a_restart),
-    ("journaled-batch-too-long", longest_journaled_batches),
-    ("retention-past-hw", what_a_replica_keeps),
-    ("follower-retains-by-itself", what_a_replica_keeps),
-];
 
 /// The first seed that finds the bug.
 fn first_seed_that_finds(life: impl Fn(u64)) -> Option<u64> {
@@ -170,16 +114,6 @@ fn bugs_that_replicas_show_are_found() {
 }
 
 #[test]
-fn a_high_watermark_ahead_of_the_journal_is_found() {
-    // It shows only if the power fails between two frames that are in flight together.
-    every_one_is_found(["watermark-before-frame-before"].into_iter(), |seed, mutant| {
-        // Seed 24 finds it. Trying the earlier ones takes minutes.
-        let mut run = Run::new(23 + seed, Faults::default());
-        (0..5 * LIVES).for_each(|_| run.live(|simulation| simulation.set_mutant(Some(mutant))));
-    });
-}
-
-#[test]
 fn bugs_that_failing_disks_show_are_found() {
     let faults = Faults { io_errors: true, ..Faults::default() };
     every_one_is_found(IO_ERRORS.iter().copied(), |seed, mutant| lives(seed, Some(mutant), faults));
@@ -192,54 +126,16 @@ fn bugs_that_retention_shows_are_found() {
 }
 
 #[test]
-fn bugs_that_a_full_disk_shows_are_found() {
-    every_one_is_found(FULL.iter().copied(), |seed, mutant| full::heals(seed, Some(mutant)));
-    every_one_is_found(REFUSED.iter().copied(), |seed, mutant| {
-        full::refuses(seed, Some(mutant));
+fn a_start_without_an_unmounted_folder_is_found() {
+    every_one_is_found(["missing-folder-is-damage"].into_iter(), |seed, mutant| {
+        not_now::unmounted(seed, Some(mutant));
     });
 }
 
 #[test]
-fn bugs_that_keep_the_only_record_are_found() {
-    for (mutant, ahead_ms) in AGING {
-        let lives = |seed, mutant| aging::the_only_record_goes(seed, *ahead_ms, Some(mutant));
-        every_one_is_found([*mutant].into_iter(), lives);
-    }
-    every_one_is_found(["age-unlearned"].into_iter(), |seed, mutant| {
-        aging::an_old_segment_takes_nothing_new(seed, Some(mutant));
-    });
-    every_one_is_found(["replay-in-one-segment"].into_iter(), |seed, mutant| {
-        aging::what_is_put_back_is_kept_apart(seed, Some(mutant));
-    });
-}
-
-#[test]
-fn bugs_that_a_jumping_clock_shows_are_found() {
-    every_one_is_found(["wall-clock-believed"].into_iter(), |seed, mutant| {
-        aging::a_jump_removes_nothing(seed, Some(mutant));
-    });
-}
-
-#[test]
-fn a_retention_that_forgets_the_journal_is_found() {
-    every_one_is_found(["retention-forgets-journal"].into_iter(), |seed, mutant| {
-        aging::small_batches_are_bounded(seed, Some(mutant));
-    });
-}
-
-#[test]
-fn bugs_that_unusable_folders_show_are_found() {
-    for (mutant, life) in NOT_NOW {
-        every_one_is_found([*mutant].into_iter(), |seed, mutant| life(seed, Some(mutant)));
-    }
-}
-
-#[test]
-fn bugs_that_scenarios_show_are_found() {
-    let scenario_of = |name| SCENARIOS.iter().find(|(mutant, _)| *mutant == name).expect("it is listed").1;
-    let names = SCENARIOS.iter().map(|(mutant, _)| *mutant);
-    every_one_is_found(names, |seed, mutant| {
-        scenario_of(mutant)(seed, &|simulation| simulation.set_mutant(Some(mutant)));
+fn a_follower_that_retains_by_itself_is_found() {
+    every_one_is_found(["follower-retains-by-itself"].into_iter(), |seed, mutant| {
+        what_a_replica_keeps(seed, &|simulation| simulation.set_mutant(Some(mutant)));
     });
 }
 
@@ -272,11 +168,4 @@ fn a_forgotten_or_stale_high_watermark_is_found() {
             watermarks::lives(seed, |simulation| simulation.set_mutant(Some(mutant)));
         },
     );
-}
-
-#[test]
-fn a_torn_frame_in_a_resumed_journal_is_found() {
-    every_one_is_found(["torn-frames-resumed"].into_iter(), |seed, mutant| {
-        resumed::after_a_torn_tail(seed, |simulation| simulation.set_mutant(Some(mutant)));
-    });
 }

@@ -11,7 +11,6 @@ use bytes::{Bytes, BytesMut};
 use crate::buffer::DIRECT_ALIGN;
 use crate::descriptor::Descriptor;
 use crate::huge_pages;
-use crate::marks::mutant;
 use crate::op::{Gather, Op, Operation};
 use crate::sys;
 
@@ -205,9 +204,6 @@ impl File {
             }
             data.advance(written);
             offset += written as u64;
-            if mutant("short-write-taken-for-whole") {
-                break;
-            }
         }
         Ok(())
     }

@@ -10,7 +10,6 @@ use bytes::{Bytes, BytesMut};
 
 use super::file::{File, OpenOptions, Sync};
 use crate::core;
-use crate::marks::mutant;
 use crate::op::{FileTimes, Kind, Metadata, Op, Operation};
 use crate::sys;
 
@@ -150,9 +149,6 @@ pub async fn times(path: impl AsRef<Path>) -> io::Result<FileTimes> {
 ///
 /// # Errors Those of open(2) and fsync(2).
 pub async fn sync_dir(path: impl AsRef<Path>) -> io::Result<()> {
-    if mutant("no-directory-sync") {
-        return Ok(());
-    }
     File::open(path, &OpenOptions::new().read(true)).await?.sync_all().await
 }
 
@@ -226,7 +222,7 @@ pub(super) fn list(path: &Path) -> io::Result<Vec<DirEntry>> {
 /// new contents. The temporary file is removed, because on a full disk its space is needed.
 pub async fn replace(path: impl AsRef<Path>, contents: &[u8]) -> io::Result<()> {
     let path = path.as_ref();
-    replace_with(path, contents, !mutant("replace-unsynced")).await?;
+    replace_with(path, contents, true).await?;
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
     sync_dir(folder.unwrap_or(Path::new("."))).await
 }
@@ -242,11 +238,9 @@ pub async fn replace_cache(path: impl AsRef<Path>, contents: &[u8]) -> io::Resul
 async fn replace_with(path: &Path, contents: &[u8], sync: bool) -> io::Result<()> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(".tmp");
-    let temporary = if mutant("replace-in-place") { path.to_path_buf() } else { PathBuf::from(temporary) };
+    let temporary = PathBuf::from(temporary);
     if let Err(error) = write_whole(&temporary, contents, sync).await {
-        if temporary != path {
-            let _may_not_be_there = remove_file(&temporary).await;
-        }
+        let _may_not_be_there = remove_file(&temporary).await;
         return Err(error);
     }
     rename(&temporary, path).await

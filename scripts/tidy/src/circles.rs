@@ -15,7 +15,6 @@ const ACCEPTED: &[&[&str]] = &[&[
     "reactor/src/fs/file.rs",
     "reactor/src/fs/folder.rs",
     "reactor/src/fs/lock.rs",
-    "reactor/src/marks.rs",
     "reactor/src/net.rs",
     "reactor/src/op.rs",
     "reactor/src/shared.rs",

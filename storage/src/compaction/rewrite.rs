@@ -201,20 +201,14 @@ impl Pass {
         if header.is_control() {
             return Ok(self.keeps_marker(header, batch).then(|| batch.clone()));
         }
-        let is_replaced = |key: &[u8], offset| match mutant("compaction-keeps-oldest") {
-            true => !self.newest.is_replaced(key, offset),
-            false => self.newest.is_replaced(key, offset),
-        };
+        let is_replaced = |key: &[u8], offset| self.newest.is_replaced(key, offset);
         let rules = Compaction {
             is_replaced: &is_replaced,
             now_ms: self.now_ms,
             keep_deletes_ms: self.rules.keep_deletes_ms,
             keeps_deletes: self.keeps_deletes,
         };
-        let kept = match is_aborted(header, &self.aborted) && !mutant("aborted-compacted") {
-            true => None,
-            false => compact(batch, &rules)?,
-        };
+        let kept = if is_aborted(header, &self.aborted) { None } else { compact(batch, &rules)? };
         // A new replica learns from the last batch of a producer which ones are repeated.
         let is_last = self.last_batches.contains(&header.base_offset);
         Ok(kept.or_else(|| is_last.then(|| emptied(header))))

@@ -19,7 +19,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlog_reactor::fs::{self, File, OpenOptions};
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Instant, Notify, now, sleep, spawn};
 
 /// The pause before the next try when the system has no descriptor left.
@@ -224,10 +224,6 @@ impl Descriptors {
 
     /// Syncs a folder.
     pub(crate) async fn sync_dir(self: &Rc<Self>, path: &Path) -> io::Result<()> {
-        if mutant("out-of-descriptors-taken-for-synced") {
-            let synced = fs::sync_dir(path).await;
-            return if synced.as_ref().is_err_and(is_out_of_descriptors) { Ok(()) } else { synced };
-        }
         self.with_one(|| fs::sync_dir(path)).await
     }
 

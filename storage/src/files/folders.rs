@@ -9,7 +9,7 @@
 //!
 //! Tested by `a_generation_is_durable_although_a_sync_of_an_earlier_start_has_failed` and
 //! `journals_of_a_generation_that_the_metadata_does_not_know_stay`. The simulator checks the order of the
-//! calls in a start: see the mutant `old-generation-removed-early`.
+//! calls in a start.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};

@@ -133,13 +133,7 @@ pub(crate) async fn checkpoint(inner: &Rc<Inner>, clean: bool) -> Result<(), Sto
     flush_all(inner).await?;
     let partitions: Vec<_> = inner.partitions.borrow().values().cloned().collect();
     sync_all(partitions.iter().filter(|partition| partition.is_unsynced())).await?;
-    let upto =
-        if mutant("journal-freed-too-far") { inner.committer.journal.borrow().durable() } else { upto };
-    if mutant("drop-journal-before-checkpoint") {
-        inner.committer.files.free_upto(upto);
-    }
-    let clean = clean || mutant("checkpoint-says-clean");
-    let journal_from = upto.0 + if mutant("checkpoint-skips-a-frame") { 2 } else { 1 };
+    let journal_from = upto.0 + 1;
     write(inner, clean, journal_from).await?;
     named.into_iter().for_each(|(partition, base_offset)| partition.checkpointed(base_offset));
     inner.committer.files.free_upto(upto);

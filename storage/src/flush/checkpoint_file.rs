@@ -15,7 +15,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use ringlog_reactor::fs;
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 
 use crate::error::{MISSING, RecoveryError, StoreError};
 use crate::files::layout;
@@ -36,8 +36,7 @@ pub(crate) struct ReadCheckpoint {
 
 /// Replaces both copies durably. After an error, each copy has either the old or the new content.
 pub(crate) async fn write(dir: &Path, checkpoint: &Checkpoint) -> io::Result<()> {
-    let copies = if mutant("checkpoint-copy-unwritten") { 1 } else { 2 };
-    replace_copies(dir, &layout::checkpoint_files(dir)[..copies], &checkpoint.encode()).await
+    replace_copies(dir, &layout::checkpoint_files(dir), &checkpoint.encode()).await
 }
 
 /// Reads the checkpoint of a shard's journal.
@@ -54,7 +53,7 @@ pub(crate) async fn read(dir: &Path, generation: u64, shard: u32) -> Result<Read
                 has_one_copy |= is_only_one;
                 read.agree = read.best.as_ref().is_some_and(|best| best.journal_from == copy.journal_from);
                 let is_newer = read.best.as_ref().is_none_or(|best| copy.is_newer_than(best));
-                if is_newer != (mutant("older-checkpoint-preferred") && read.best.is_some()) {
+                if is_newer {
                     read.best = Some(copy);
                 }
             }

@@ -149,7 +149,7 @@ impl Inner {
             reached("batches put back into the journal");
             self.make_room(partition, entries.iter().map(Bytes::len).sum())?;
             let mut journal = self.committer.journal.borrow_mut();
-            for entry in entries.iter().skip(usize::from(entries.len() > 1 && mutant("put-back-loses-one"))) {
+            for entry in &entries {
                 let front = entry.first_chunk().expect("an entry begins with its envelope");
                 let header = BatchHeader::parse(&entry[ENVELOPE_BYTES..]).expect("it was parsed before");
                 journal.append_encoded(partition, entry, Envelope::crc_of(front), header.next_offset());
@@ -283,7 +283,7 @@ impl DirectWrites {
 
     fn refuse_unwritten(&self) {
         self.inner.health.set_disk_full(true);
-        if self.partition.refuse_unwritten() && !mutant("refusal-unreported") {
+        if self.partition.refuse_unwritten() {
             self.inner.committer.note_advanced(&self.partition);
         }
         // A shutdown waits for this notification too.

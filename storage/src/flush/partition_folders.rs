@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use ringlog_reactor::fs::{self, File, OpenOptions};
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 
 use crate::error::{SYNCING, StoreError};
 use crate::files::descriptors::Descriptors;
@@ -46,7 +46,7 @@ pub(crate) async fn make(
     make_entries(shared, &lacking).await?;
     let topics: BTreeSet<_> =
         lacking.iter().filter_map(|partition| partition.dir().parent().map(Path::to_path_buf)).collect();
-    for topic in topics.iter().filter(|_| !mutant("partition-folder-unsynced")) {
+    for topic in &topics {
         shared.descriptors.sync_dir(topic).await.map_err(StoreError::io(SYNCING, topic))?;
     }
     lacking.iter().for_each(|partition| partition.set_folder(Folder::Durable));
@@ -143,11 +143,7 @@ pub(crate) async fn remove_segment(descriptors: &Rc<Descriptors>, path: &Path) -
         // A failed sync must not be repeated, but a failed truncation may.
         Ok(file.sync_all().await)
     };
-    let emptied = match mutant("removed-not-emptied") {
-        true => Ok(Ok(())),
-        false => descriptors.with_one(empty).await,
-    };
-    match emptied {
+    match descriptors.with_one(empty).await {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
         emptied => {
             emptied.map_err(StoreError::io("emptying", path))?.map_err(StoreError::io(SYNCING, path))?

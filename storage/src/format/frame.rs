@@ -59,8 +59,7 @@ pub struct FrameHeader {
 impl FrameHeader {
     /// The last frame that was certainly durable when this one was written.
     pub fn shows_durable(&self) -> u64 {
-        let window = if mutant("window-ignored") { 0 } else { self.window };
-        self.sequence.saturating_sub(1 + u64::from(window))
+        self.sequence.saturating_sub(1 + u64::from(self.window))
     }
 }
 

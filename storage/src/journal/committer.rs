@@ -4,7 +4,6 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use ringlog_reactor::Notify;
-use ringlog_reactor::marks::mutant;
 
 use crate::journal::files::JournalFiles;
 use crate::journal::frames::Journal;
@@ -46,9 +45,7 @@ impl Committer {
     /// The partitions that were added since the last call.
     pub(crate) fn take_advanced(&self) -> Vec<Rc<Partition>> {
         let taken = self.advanced.take();
-        if !mutant("advance-unreported") {
-            taken.iter().for_each(|partition| partition.advance_noted.set(false));
-        }
+        taken.iter().for_each(|partition| partition.advance_noted.set(false));
         taken
     }
 

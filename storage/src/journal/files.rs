@@ -17,7 +17,6 @@ use std::rc::Rc;
 
 use bytes::{BufMut, Bytes};
 use ringlog_reactor::fs::{self, File, OpenOptions, Sync};
-use ringlog_reactor::marks::mutant;
 
 use crate::CommitSeq;
 use crate::error::{SYNCING, StoreError};
@@ -126,9 +125,6 @@ impl JournalFiles {
             recycled,
         };
         active.position += len;
-        if mutant("rewrite-acked-block") && len > BLOCK_BYTES as u64 {
-            active.position -= BLOCK_BYTES as u64;
-        }
         location
     }
 

@@ -15,7 +15,6 @@ use std::rc::Rc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use ringlog_protocol::batch::{BatchError, BatchHeader};
-use ringlog_reactor::marks::mutant;
 
 use crate::CommitSeq;
 use crate::config::TopicAck;
@@ -194,7 +193,6 @@ impl Journal {
     /// The longest batch that fits into a frame of this journal.
     pub(crate) fn max_batch_bytes(&self) -> usize {
         self.max_frame_bytes - FRAME_OVERHEAD - ENVELOPE_BYTES
-            + usize::from(mutant("journaled-batch-too-long"))
     }
 
     /// Makes room for `need` bytes of a partition in an open frame. Returns how many chunks of log memory
@@ -382,27 +380,8 @@ impl Journal {
 
     /// Records that a frame is on stable storage.
     pub(crate) fn written(&mut self, sequence: CommitSeq) {
-        if mutant("acked-out-of-order") {
-            let upto = sequence.0.saturating_sub(self.durable) as usize;
-            return self.writing.iter_mut().take(upto).for_each(|writing| writing.written = true);
-        }
         let index = (sequence.0 - self.durable - 1) as usize;
         self.writing[index].written = true;
-        if mutant("watermark-before-frame-before") {
-            self.publish_ahead(index);
-        }
-    }
-
-    /// A mutant for tests: a partition does not wait for earlier frames that have no entries of it.
-    fn publish_ahead(&self, index: usize) {
-        let has_partition = |frame: &Writing, partition| {
-            frame.partitions.iter().any(|entry| Rc::ptr_eq(&entry.partition, partition))
-        };
-        for PartitionEnd { partition, end, .. } in &self.writing[index].partitions {
-            if !self.writing.iter().take(index).any(|frame| has_partition(frame, partition)) {
-                partition.committed(*end);
-            }
-        }
     }
 
     /// Moves the durable end by one frame, if that frame is on stable storage. Returns the partitions in it.

@@ -3,8 +3,6 @@
 use std::collections::HashSet;
 use std::rc::Rc;
 
-use ringlog_reactor::marks::mutant;
-
 use super::Partition;
 use crate::segment::{Segment, SegmentContext};
 
@@ -38,7 +36,7 @@ impl Partition {
     /// Compaction may change only segments before this offset. The checkpoints and journals that a start
     /// reads can name later ones, and a start compares the size of each named segment with its file.
     pub(crate) fn named_from(&self) -> i64 {
-        if mutant("named-compacted") { i64::MAX } else { self.files.named_from.get() }
+        self.files.named_from.get()
     }
 
     /// The frame with the record of the last cut.

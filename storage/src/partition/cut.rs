@@ -9,7 +9,6 @@
 
 use std::rc::Rc;
 
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::wall_clock_ms;
 
 use super::{Partition, Role};
@@ -88,11 +87,10 @@ impl Partition {
             false => segments.partition_point(|segment| segment.base_offset() < to),
         };
         let gone = segments.split_off(kept);
-        let last = segments.pop_if(|last| last.end_offset() > to && !mutant("stale-suffix-served"));
+        let last = segments.pop_if(|last| last.end_offset() > to);
         if let Some(last) = &last {
             let (base_offset, bytes) = (last.base_offset(), last.written());
-            let shorter =
-                Segment::existing(self.segment_context(), base_offset, bytes, to, !mutant("cut-in-place"));
+            let shorter = Segment::existing(self.segment_context(), base_offset, bytes, to, true);
             segments.push(Rc::new(shorter));
         }
         drop(segments);
@@ -128,9 +126,6 @@ impl Partition {
 
     /// Adds the segment that begins at the cut, when its file exists.
     pub(crate) fn begin_cut_segment(&self, base_offset: i64) {
-        if let Some(active) = self.active_segment().filter(|_| mutant("cut-in-place")) {
-            return self.files.synced.set((base_offset, Some(active.point())));
-        }
         let context = self.segment_context();
         let segment = Segment::existing(context, base_offset, BLOCK_BYTES as u64, base_offset, false);
         segment.begun_at(wall_clock_ms());

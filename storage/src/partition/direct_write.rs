@@ -11,7 +11,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use ringlog_protocol::batch::{BatchError, BatchHeader};
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 
 use super::runs::{OpenRun, Runs};
 use super::tail::ChunkId;
@@ -166,7 +166,6 @@ impl Partition {
     /// removed. Then all appends fail until [`Partition::take_refused`] was called.
     pub(crate) fn refuse_unwritten(&self) -> bool {
         let acked_early_end = match (self.role(), self.config().ack) {
-            (Role::LeadsAlone { .. }, TopicAck::Disk) if mutant("acked-early-then-refused") => 0,
             (Role::LeadsAlone { .. }, TopicAck::Disk) => self.ends.acked_early_end.get(),
             // Other nodes or readers may have it already.
             (Role::Leads { .. } | Role::Follows, _) | (_, TopicAck::Memory) => i64::MAX,

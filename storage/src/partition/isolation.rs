@@ -30,7 +30,7 @@ impl Partition {
 
     /// The aborted transactions of batches that were read from the offset `from` on.
     pub fn aborted_in(&self, from: i64, read: &ReadBatches) -> Vec<AbortedTransaction> {
-        match read.aborted.as_ref().filter(|_| !mutant("aborted-from-local")) {
+        match read.aborted.as_ref() {
             Some(all) => all
                 .iter()
                 .filter(|one| one.marker >= from && one.first_offset < read.next_offset)
@@ -90,8 +90,9 @@ impl Partition {
     /// The transactions of the batches before `offset`.
     pub(super) fn transactions_before(&self, offset: i64) -> Transactions {
         let transactions = self.transactions.borrow();
-        let known = transactions.as_ref().filter(|_| !mutant("transactions-forgotten"));
-        known.map_or_else(Transactions::default, |all| all.as_of(offset, self.high_watermark()))
+        transactions
+            .as_ref()
+            .map_or_else(Transactions::default, |all| all.as_of(offset, self.high_watermark()))
     }
 
     /// Forgets the batches from `offset` on, because they are not in the log any more.

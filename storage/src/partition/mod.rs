@@ -105,7 +105,7 @@ impl Shared {
             pace: Rc::default(),
             agenda: Rc::default(),
             indices: Indices::default(),
-            leader_epoch: if mutant("epoch-kept-over-restart") { 1 } else { config.leader_epoch() },
+            leader_epoch: config.leader_epoch(),
             descriptors: Descriptors::new(config.open_files),
             producers: Rc::default(),
             compactable: Rc::default(),
@@ -465,7 +465,6 @@ impl Partition {
     /// are in the log, a higher high watermark usually does not wake it.
     pub fn grown(&self, offset: i64, bytes: usize) -> Notified {
         let appended = self.bytes_in_memory(offset, self.log_end(), bytes);
-        let appended = if mutant("uncommitted-bytes-uncounted") { Some(0) } else { appended };
         self.readers.grown(appended.map_or(0, |appended| bytes.saturating_sub(appended)))
     }
 
@@ -569,8 +568,7 @@ impl Partition {
             chunk: RECOVERED_CHUNK,
             bytes,
         };
-        let is_forgotten = mutant("epochs-from-checkpoint-only");
-        self.push(entry, if is_forgotten { self.last_epoch.get() } else { header.leader_epoch });
+        self.push(entry, header.leader_epoch);
         self.committed(header.next_offset());
     }
 
@@ -590,7 +588,6 @@ impl Partition {
         let (next_offset, active) = self.files.synced.get();
         let quarantine = self.quarantine.borrow();
         let lasting = quarantine.as_ref().filter(|quarantine| quarantine.lasting);
-        let lasting = lasting.filter(|_| !mutant("quarantine-forgotten"));
         PartitionPoint {
             id: self.id(),
             quarantined: lasting.is_some(),

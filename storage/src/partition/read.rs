@@ -9,7 +9,7 @@ use std::rc::Rc;
 
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_protocol::batch::compact::empty;
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 
 use super::Partition;
 use crate::error::ReadError;
@@ -50,14 +50,7 @@ impl Partition {
             read = self.read_below(until, offset, max_bytes).await;
         }
         if matches!(read, Err(ReadError::OutOfRange { .. })) && self.is_remote(offset) {
-            let _permit =
-                if mutant("shared-permits") { Some(self.shared.cache.permit().await) } else { None };
             read = self.read_remote(offset, max_bytes).await;
-            if mutant("remote-damage-quarantines")
-                && let Err(ReadError::Corrupt { reason, .. }) = &read
-            {
-                self.quarantine_for_now(reason);
-            }
         }
         match read {
             Err(_) if self.is_deleted() => Err(ReadError::Deleted),
@@ -180,7 +173,7 @@ impl Partition {
         let read = self.read_segment(&segment, offset).await;
         match read {
             // The log may have been cut during the read. The caller checks again.
-            _ if segment.is_retired() && !mutant("stale-suffix-served") => Ok(()),
+            _ if segment.is_retired() => Ok(()),
             Ok(run) => {
                 self.shared.cache.keep(self.id(), segment.base_offset(), run);
                 Ok(())

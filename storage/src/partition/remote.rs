@@ -114,7 +114,6 @@ impl Partition {
     /// Compaction may change only what the object store has, so that it gets each record and each tombstone.
     pub(crate) fn compactable_end(&self) -> i64 {
         match self.remote_part() {
-            _ if mutant("compaction-before-upload") => i64::MAX,
             Some(part) => part.end,
             None if self.config().is_copied && self.shared.remote.has_uploads.get() => 0,
             None => i64::MAX,

@@ -115,10 +115,7 @@ impl Partition {
     pub(crate) fn is_unflushed_for_long(&self, now_ms: i64) -> bool {
         let since = self.aged(self.upkeep.unflushed_since.get());
         let flush = |segment_ms: i64| since.saturating_add(segment_ms) <= now_ms;
-        self.has_unflushed()
-            && !self.is_written_directly()
-            && self.segment_ms().is_some_and(flush)
-            && !mutant("quiet-partitions-unflushed")
+        self.has_unflushed() && !self.is_written_directly() && self.segment_ms().is_some_and(flush)
     }
 
     /// A time of the wall clock on the age clock.
@@ -134,10 +131,10 @@ impl Partition {
     /// Whether an entry must begin a new segment because of its time. Recovery can write entries of several
     /// hours at once, and they are separated as they would have been before.
     pub(super) fn is_apart(&self, active: &Segment, entry: &FlushEntry) -> bool {
-        match self.is_replayed.get() {
-            true if mutant("replay-in-one-segment") => false,
-            true => active.holds_records() && self.is_over(active, self.aged(self.replayed_ms(entry))),
-            false => self.is_too_old(active),
+        if self.is_replayed.get() {
+            active.holds_records() && self.is_over(active, self.aged(self.replayed_ms(entry)))
+        } else {
+            self.is_too_old(active)
         }
     }
 
@@ -159,7 +156,7 @@ impl Partition {
     /// Finds the age of an active segment that an earlier start has created. Without it, old and new records
     /// would share a segment, and the old ones would stay too long.
     pub(super) async fn learn_age(&self) {
-        if self.segment_ms().is_none() || mutant("age-unlearned") {
+        if self.segment_ms().is_none() {
             return;
         }
         let unknown = |active: &Rc<Segment>| active.begun_ms().is_none() && !active.is_sealed();
@@ -218,13 +215,10 @@ impl Partition {
     pub(crate) fn is_to_flush(&self) -> bool {
         let unflushed = self.unflushed_bytes();
         unflushed >= EAGER_FLUSH_BYTES
-            || unflushed > 0
-                && (self.keep_bytes().is_some() || self.config().retention_consumed)
-                && !mutant("retention-forgets-journal")
-                && {
-                    let written = self.active_segment().map_or(0, |active| active.written());
-                    written + unflushed as u64 >= self.segment_bytes()
-                }
+            || unflushed > 0 && (self.keep_bytes().is_some() || self.config().retention_consumed) && {
+                let written = self.active_segment().map_or(0, |active| active.written());
+                written + unflushed as u64 >= self.segment_bytes()
+            }
     }
 
     /// The bytes of all records that are kept.
@@ -246,7 +240,7 @@ impl Partition {
         for segment in segments.iter().take(segments.len().saturating_sub(1)) {
             kept_bytes -= segment.written();
             // Direct writes may have written more than is durable.
-            if segment.end_offset() > self.ends.durable_end.get().min(self.committed_end()) {
+            if segment.end_offset() > self.ends.durable_end.get().min(self.ends.high_watermark.get()) {
                 break;
             }
             if segment.end_offset() <= self.ends.start.get() {
@@ -282,7 +276,7 @@ impl Partition {
         let is_kept = |(newest, keep_ms): (i64, i64)| {
             self.aged(newest.clamp(0, self.shared.agenda.wall_ms().max(0))).saturating_add(keep_ms) >= now_ms
         };
-        let keeps_remote = remote_ms.zip(keep_ms).is_some_and(is_kept) && !mutant("old-record-takes-remote");
+        let keeps_remote = remote_ms.zip(keep_ms).is_some_and(is_kept);
         is_consumed
             || !is_held && (too_many || !keeps_remote && self.is_expired(segment, keep_ms, now_ms).await)
     }
@@ -331,15 +325,11 @@ impl Partition {
         self.role.get() != Role::Follows || mutant("follower-retains-by-itself")
     }
 
-    fn committed_end(&self) -> i64 {
-        if mutant("retention-past-hw") { i64::MAX } else { self.ends.high_watermark.get() }
-    }
-
     /// Moves the start offset to the leader's, limited by what is committed and flushed on this node. Call it
     /// again with each start offset that the leader sends. Returns the new start offset. Readers below it get
     /// an error, and segments below it are removed soon. On a follower, this is only the start on the disk.
     pub fn advance_start(&self, to: i64) -> i64 {
-        if self.role.get() != Role::Follows || mutant("follower-takes-local-start") {
+        if self.role.get() != Role::Follows {
             self.change_remote_part(|part| part.begin_at(to.min(self.high_watermark())));
         }
         self.advance_disk_start(to)
@@ -366,9 +356,7 @@ impl Partition {
 
     /// Whether all records of a segment are expired. A segment that cannot be read stays.
     async fn is_expired(&self, segment: &Segment, keep_ms: Option<i64>, now_ms: i64) -> bool {
-        self.expiry(segment, keep_ms)
-            .await
-            .is_ok_and(|expiry| expiry < now_ms || expiry != NEVER && mutant("retention-ignores-time"))
+        self.expiry(segment, keep_ms).await.is_ok_and(|expiry| expiry < now_ms)
     }
 
     /// The time after which a segment may go; [`NEVER`] while it must stay.
@@ -379,7 +367,6 @@ impl Partition {
         let Some(newest) = segment.newest_timestamp().await? else { return Ok(NEVER) };
         let written = segment.last_write_ms().await?;
         let newest = match newest {
-            newest if mutant("future-times-believed") => newest,
             ..0 => written,
             _ if segment.is_undated() => written,
             newest => newest.min(written),

@@ -146,7 +146,7 @@ impl Transactions {
 
     /// The aborted transactions with records from `from` on and before `until`.
     pub fn aborted_in(&self, from: i64, until: i64) -> Vec<AbortedTransaction> {
-        let is_over = |aborted: &AbortedTransaction| aborted.marker < from && !mutant("aborted-named-again");
+        let is_over = |aborted: &AbortedTransaction| aborted.marker < from;
         let first = self.aborted.partition_point(is_over);
         let mut found = Vec::new();
         for aborted in self.aborted.range(first..) {

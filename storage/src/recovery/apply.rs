@@ -35,10 +35,9 @@ pub(super) async fn apply(
         }
     }
     begin_missing_segments(partitions).await?;
-    if mutant("replayed-unsynced") {
-        return Ok(());
+    if !mutant("replayed-unsynced") {
+        sync_all(partitions.values().filter(|partition| partition.is_unsynced())).await?;
     }
-    sync_all(partitions.values().filter(|partition| partition.is_unsynced())).await?;
     Ok(())
 }
 

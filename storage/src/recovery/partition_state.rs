@@ -499,7 +499,7 @@ impl PartitionState {
         let path = layout::index_file(&self.dir, base_offset);
         let Ok(bytes) = fs::read(&path).await else { return Ok(false) };
         let fits = Index::decode(&bytes).is_ok_and(|index| index.covered_bytes <= synced);
-        if fits || mutant("trust-index") {
+        if fits {
             return Ok(false);
         }
         reached("stale index removed");
@@ -513,7 +513,7 @@ impl PartitionState {
 /// generation is active.
 pub(crate) async fn put_aside(states: &PartitionStates) -> Result<Vec<PathBuf>, RecoveryError> {
     let mut aside = Vec::new();
-    let may_change = |state: &&PartitionState| !state.is_quarantined() || mutant("quarantined-cleaned");
+    let may_change = |state: &&PartitionState| !state.is_quarantined();
     for state in states.values().filter(may_change) {
         aside.extend(state.aside_dirs.iter().cloned());
         // The rename of a folder is not synced. The files that a cut has left must not come back.

@@ -10,7 +10,6 @@
 use std::collections::BTreeMap;
 
 use ringlog_reactor::fs::OpenOptions;
-use ringlog_reactor::marks::mutant;
 
 use super::journals::Journals;
 use super::partition_state::{PartitionState, PartitionStates};
@@ -73,7 +72,7 @@ pub(super) async fn examine(
         // The damage up to here is that of the journals.
         state.point.lacks_end |= state.damage.is_some();
     }
-    if !states.values().any(PartitionState::may_be_whole) || mutant("quarantine-for-ever") {
+    if !states.values().any(PartitionState::may_be_whole) {
         return Ok(());
     }
     let journals_dir = list(&layout::journals_dir(&config.data_dir)).await?;

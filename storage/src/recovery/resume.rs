@@ -17,7 +17,7 @@ use std::rc::Rc;
 
 use bytes::BufMut;
 use ringlog_reactor::fs::{self, File, OpenOptions, Sync};
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::{aligned, random_u64};
 
 use super::journals::{self, FrameAt, OldJournal};
@@ -118,7 +118,7 @@ async fn keep_frames(
     partitions: &Partitions,
 ) -> Result<ResumedJournal, RecoveryError> {
     let torn = journal.frames.iter().filter(|frame| frame.sequence > last.sequence);
-    for frame in torn.filter(|_| !mutant("torn-frames-resumed")) {
+    for frame in torn {
         erase(&journal.files[frame.file], frame.offset).await?;
     }
     for (id, partition) in partitions {

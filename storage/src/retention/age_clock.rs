@@ -13,7 +13,6 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{now, wall_clock_ms};
 
 /// A smaller difference between the two clocks is no jump: it is corrected at once. It comes from a slow
@@ -124,8 +123,7 @@ impl Clocks {
             self.doubted_until = Some(monotonic_ms + DOUBTED_FOR_MS);
             self.changes += 1;
         }
-        self.doubted_until =
-            self.doubted_until.filter(|until| monotonic_ms < *until && !mutant("wall-clock-believed"));
+        self.doubted_until = self.doubted_until.filter(|until| monotonic_ms < *until);
         if self.doubted_until.is_none() || ahead_ms < self.ahead_ms {
             self.changes += u64::from((ahead_ms - self.ahead_ms).abs() >= JUMP_MS);
             self.ahead_ms = ahead_ms;
@@ -143,7 +141,7 @@ impl Clocks {
 
     fn last_known(&mut self, wall_ms: i64) {
         let missing = self.wall_ms.saturating_sub(wall_ms);
-        if missing > DOUBTED_FOR_MS && !mutant("wall-clock-believed") {
+        if missing > DOUBTED_FOR_MS {
             self.ahead_ms = self.ahead_ms.min(-missing);
             self.doubted_until = Some(self.monotonic_ms + DOUBTED_FOR_MS);
         }

@@ -19,7 +19,7 @@ use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{fs, sleep, timeout};
 
 use crate::error::StoreError;
-use crate::flush::checkpoint::{checkpoint, checkpoint_starts, flush};
+use crate::flush::checkpoint::{checkpoint_starts, flush};
 use crate::limits::RETENTION_AT_ONCE;
 use crate::partition::Partition;
 use crate::stats::count;
@@ -101,9 +101,7 @@ async fn remove_expired(inner: &Rc<Inner>) -> Result<(), StoreError> {
     if files == 0 {
         return Ok(());
     }
-    if mutant("retention-flushes-first") {
-        checkpoint(inner, false).await?;
-    } else if !mutant("start-offset-not-durable") {
+    if !mutant("start-offset-not-durable") {
         checkpoint_starts(inner).await?;
     }
     assert_eq!(inner.flusher.expired.borrow().len(), files, "the checkpoint is after every file to remove");

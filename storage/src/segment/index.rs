@@ -1,7 +1,7 @@
 //! Completes a segment's index, from its file or by reading the segment.
 
 use ringlog_reactor::fs;
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 
 use super::partial_index::{FIRST_ENTRY, PartialIndex, SearchStart, UNKNOWN_TIME, push};
 use super::read::{Cursor, Found};
@@ -34,7 +34,7 @@ impl Segment {
 
     /// Builds the index again without its file, if a part of it came from there. Returns whether it did.
     pub(crate) async fn distrust_index(&self) -> Result<bool, SegmentError> {
-        if !self.index.borrow().from_file || mutant("trust-index") {
+        if !self.index.borrow().from_file {
             return Ok(false);
         }
         reached("index file was wrong");

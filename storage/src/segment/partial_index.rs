@@ -3,8 +3,6 @@
 //! Invariant: the index covers the bytes from `from_position` to `covered_bytes`, which contain complete
 //! flushes. It is complete when it begins after the segment's header.
 
-use ringlog_reactor::marks::mutant;
-
 use crate::format::index::{Index, IndexEntry};
 use crate::limits::{BLOCK_BYTES, INDEX_INTERVAL_BYTES};
 
@@ -88,10 +86,7 @@ impl PartialIndex {
         self.from_file = from_file;
         let mut entries = front.entries;
         entries.extend(self.index.entries.iter().map(|entry| IndexEntry {
-            timestamp_before: match mutant("index-times-not-raised") {
-                true => entry.timestamp_before,
-                false => entry.timestamp_before.max(front.max_timestamp),
-            },
+            timestamp_before: entry.timestamp_before.max(front.max_timestamp),
             ..*entry
         }));
         self.index.entries = entries;

@@ -174,8 +174,7 @@ impl Segment {
     }
 
     fn accept(&self, entry: Entry, at: usize, cursor: &mut Cursor) -> Found {
-        let mismatch = self.mismatch(&entry, cursor).filter(|_| !mutant("entry-identity-unchecked"));
-        if let Some(reason) = mismatch {
+        if let Some(reason) = self.mismatch(&entry, cursor) {
             return Found::Damage(reason);
         }
         cursor.expected = Some(entry.header.next_offset());

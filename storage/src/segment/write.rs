@@ -12,7 +12,7 @@ use std::rc::Rc;
 use bytes::{BufMut, Bytes, BytesMut};
 use ringlog_reactor::fs::{self, OpenOptions, Sync};
 use ringlog_reactor::marks::{mutant, reached};
-use ringlog_reactor::{spawn, wall_clock_ms};
+use ringlog_reactor::wall_clock_ms;
 
 use super::partial_index::PartialIndex;
 use super::write_run::WriteRun;
@@ -113,12 +113,9 @@ impl Segment {
         let bytes = block_run.len() as u64;
         let file = self.file_to_write().await?;
         file.will_write();
-        let write = async move { file.write_at(vec![block_run.freeze()], from, Sync::None).await };
-        if mutant("sync-races-write") {
-            spawn(write).detach();
-        } else {
-            write.await.map_err(StoreError::io("writing", self.path()))?;
-        }
+        let written = file.write_at(vec![block_run.freeze()], from, Sync::None).await;
+        drop(file);
+        written.map_err(StoreError::io("writing", self.path()))?;
         let mut index = self.index.borrow_mut();
         for (entry, position) in entries.iter().zip(positions) {
             let offsets = (entry.base_offset, entry.last_offset + 1);
@@ -180,8 +177,7 @@ impl Segment {
         position: u64,
     ) -> Result<(), StoreError> {
         assert!(position >= self.written() && position.is_multiple_of(BLOCK), "nothing is written twice");
-        let sync = if mutant("segment-commit-before-sync") { Sync::None } else { Sync::Data };
-        file.write_at(pieces, position, sync).await.map_err(StoreError::io(SYNCING, self.path()))
+        file.write_at(pieces, position, Sync::Data).await.map_err(StoreError::io(SYNCING, self.path()))
     }
 
     /// The file, for a write.

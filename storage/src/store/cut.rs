@@ -22,7 +22,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::{fs, sleep, spawn};
 
 use crate::error::{AppendError, CutError, SYNCING, StoreError};
@@ -163,9 +163,6 @@ impl Inner {
     }
 
     fn put_cut(&self, partition: &Rc<Partition>, record: &CutRecord) -> Result<CommitSeq, AppendError> {
-        if mutant("cut-unjournaled") || record.is_reset && mutant("reset-forgotten") {
-            return Ok(self.committer.journal.borrow().durable());
-        }
         self.make_room(partition, CUT_BYTES)?;
         let bytes = record.encode();
         self.committer.journal.borrow_mut().append_encoded(
@@ -206,8 +203,7 @@ struct Cut {
 
 /// Changes the files when the record is on stable storage.
 async fn finish(inner: Rc<Inner>, cut: Cut, working: Working, lock: Permit) {
-    let lock = (!mutant("cut-freed-early")).then_some(lock);
-    while inner.committer.journal.borrow().durable() < cut.sequence && !mutant("cut-before-durable") {
+    while inner.committer.journal.borrow().durable() < cut.sequence {
         let committed = inner.committer.committed.notified();
         if inner.health.failure().is_some() {
             return;
@@ -238,11 +234,8 @@ impl Cut {
     /// already are skipped.
     async fn change_files(&self, inner: &Inner, aside: &mut Vec<PathBuf>) -> Result<(), StoreError> {
         let is_durable = inner.committer.journal.borrow().durable() >= self.sequence;
-        assert!(
-            is_durable || mutant("cut-before-durable"),
-            "the cut record is durable before a file changes"
-        );
-        assert!(inner.flusher.lock.is_held() || mutant("cut-freed-early"), "no flush sees a partly cut log");
+        assert!(is_durable, "the cut record is durable before a file changes");
+        assert!(inner.flusher.lock.is_held(), "no flush sees a partly cut log");
         let dir = self.partition.dir();
         if is_there(&self.prepared).await? {
             for segment in self.segments.gone.iter().chain(&self.segments.shortened) {

@@ -181,9 +181,7 @@ impl Store {
         if header.base_offset != partition.log_end() {
             return Err(AppendError::Gap { log_end: partition.log_end(), found: header.base_offset });
         }
-        if !mutant("import-keeps-epoch") {
-            header.leader_epoch = leader_epoch;
-        }
+        header.leader_epoch = leader_epoch;
         self.append_of_any_size(partition, batch, &header)
     }
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::{fs, sleep};
 
 use super::Store;
@@ -28,7 +28,7 @@ impl Store {
         loop {
             for (path, was_there) in &mut watched {
                 match fs::exists(&path).await {
-                    Ok(false) if *was_there && !mutant("removed-directory-serves") => {
+                    Ok(false) if *was_there => {
                         reached("data directory gone");
                         return self.inner.health.fail(format!(
                             "the data directory was removed or moved away: {} is missing",

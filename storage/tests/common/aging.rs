@@ -9,14 +9,12 @@ use ringlog_reactor::sim::{Host, SimDisk, Simulation};
 use ringlog_reactor::{fs, sleep, wall_clock_ms};
 use ringlog_storage::PartitionConfig;
 
-use super::full::set_mutant;
 use super::{Broker, Started, append_with_room, spec, wait_for};
 
 /// A topic has a single record, with a timestamp `ahead_ms` in the future and a retention of two seconds. The
 /// record must be gone within a minute.
-pub fn the_only_record_goes(seed: u64, ahead_ms: i64, mutant: Option<&'static str>) {
+pub fn the_only_record_goes(seed: u64, ahead_ms: i64) {
     let simulation = Simulation::new(seed);
-    set_mutant(&simulation, mutant);
     simulation.run(async {
         fs::create_dir_all("/data").await.unwrap();
         fs::sync_dir("/").await.unwrap();
@@ -35,10 +33,9 @@ pub fn the_only_record_goes(seed: u64, ahead_ms: i64, mutant: Option<&'static st
 
 /// A segment from an earlier start must not take a record that arrives a minute later. Otherwise the first
 /// record would be kept for a minute too long.
-pub fn an_old_segment_takes_nothing_new(seed: u64, mutant: Option<&'static str>) {
+pub fn an_old_segment_takes_nothing_new(seed: u64) {
     for (pause_secs, segments) in [(1, 1), (60, 2)] {
         let simulation = Simulation::new(seed);
-        set_mutant(&simulation, mutant);
         simulation.run(async {
             fs::create_dir_all("/data").await.unwrap();
             fs::sync_dir("/").await.unwrap();
@@ -62,11 +59,10 @@ pub fn an_old_segment_takes_nothing_new(seed: u64, mutant: Option<&'static str>)
 /// Records arrive during two minutes, and are only in the journal when the power fails. Recovery must write
 /// them to several segments by their time, or the first one would stay as long as the last one. Wrong
 /// timestamps must not lead to more segments.
-pub fn what_is_put_back_is_kept_apart(seed: u64, mutant: Option<&'static str>) {
+pub fn what_is_put_back_is_kept_apart(seed: u64) {
     const RECORDS: i64 = 60;
     for (is_dated_far_apart, wanted) in [(false, 6..=14), (true, 1..=14)] {
         let simulation = Simulation::new(seed);
-        set_mutant(&simulation, mutant);
         let config = || PartitionConfig { retention_ms: Some(100_000), ..super::tiny() };
         let new = || Broker { specs: vec![spec(0, config())], ..Broker::new(Path::new("/data"), 0) };
         let broker = simulation.run(async {
@@ -100,12 +96,11 @@ pub fn what_is_put_back_is_kept_apart(seed: u64, mutant: Option<&'static str>) {
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 
 /// Runs `main` on a machine of its own, which it can give another wall clock.
-fn on_host<F>(seed: u64, mutant: Option<&'static str>, main: impl FnOnce(Host) -> F + 'static)
+fn on_host<F>(seed: u64, main: impl FnOnce(Host) -> F + 'static)
 where
     F: Future<Output = ()> + 'static,
 {
     let simulation = Simulation::new(seed);
-    set_mutant(&simulation, mutant);
     let host = simulation.host("host", [10, 0, 0, 1].into(), SimDisk::new(seed));
     simulation.run(async {
         let itself = host.clone();
@@ -138,9 +133,9 @@ async fn pause(hours: f64) {
 
 /// The wall clock is eight days ahead for half an hour, while the broker runs or when it starts. Nothing may
 /// be removed because of that, but the records must go in time.
-pub fn a_jump_removes_nothing(seed: u64, mutant: Option<&'static str>) {
+pub fn a_jump_removes_nothing(seed: u64) {
     for at_start in [false, true] {
-        on_host(seed, mutant, move |host| async move {
+        on_host(seed, move |host| async move {
             let mut broker = kept_for_a_week();
             let started = broker.start(1).await;
             append_now(&started).await;
@@ -168,9 +163,9 @@ pub fn a_jump_removes_nothing(seed: u64, mutant: Option<&'static str>) {
 
 /// A machine without a clock of its own begins in 1970, and gets the right time a minute later. What was
 /// written in between is as old as it is, also after a restart.
-pub fn what_was_written_in_1970_stays(seed: u64, mutant: Option<&'static str>) {
+pub fn what_was_written_in_1970_stays(seed: u64) {
     for is_restarted in [false, true] {
-        on_host(seed, mutant, move |host| async move {
+        on_host(seed, move |host| async move {
             host.set_clock_skew(-wall_clock_ms());
             let mut broker = kept_for_a_week();
             let first = broker.start(1).await;
@@ -195,8 +190,8 @@ pub fn what_was_written_in_1970_stays(seed: u64, mutant: Option<&'static str>) {
 }
 
 /// Many small batches that all fit into the journal. At most twice `retention.bytes` may stay.
-pub fn small_batches_are_bounded(seed: u64, mutant: Option<&'static str>) {
-    on_host(seed, mutant, move |_| async move {
+pub fn small_batches_are_bounded(seed: u64) {
+    on_host(seed, move |_| async move {
         const KEPT: u64 = 64 << 10;
         let config = PartitionConfig {
             segment_bytes: KEPT,

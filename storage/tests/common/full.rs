@@ -26,9 +26,8 @@ const HEALED_WITHIN: Duration = Duration::from_secs(5);
 
 /// Appends three times as much as the disk can hold, while the partitions keep a third of that. All appends
 /// must succeed in time, and the kept records must survive a crash.
-pub fn heals(seed: u64, mutant: Option<&'static str>) {
+pub fn heals(seed: u64) {
     let simulation = Simulation::new(seed);
-    set_mutant(&simulation, mutant);
     let disk = simulation.disk();
     let (mut broker, kept) = simulation.run(async {
         fs::create_dir_all("/data").await.unwrap();
@@ -142,9 +141,8 @@ async fn append_some(store: &Store, partition: &Rc<Partition>, rng: &mut Rng, le
 /// Appends large batches until the disk is full, and again when there is some space. No append may wait
 /// longer than until the next check of the disk. Acknowledged batches must survive a crash, also those that
 /// were acknowledged early. Returns how many were refused.
-pub fn refuses(seed: u64, mutant: Option<&'static str>) -> usize {
+pub fn refuses(seed: u64) -> usize {
     let simulation = Simulation::new(seed);
-    set_mutant(&simulation, mutant);
     let disk = simulation.disk();
     let ledger = Rc::new(RefCell::new(Ledger::default()));
     let mut broker = simulation.run(async {
@@ -191,14 +189,4 @@ pub fn refuses(seed: u64, mutant: Option<&'static str>) -> usize {
         }
     });
     ledger.borrow().refused
-}
-
-#[cfg(feature = "mutants")]
-pub fn set_mutant(simulation: &Simulation, mutant: Option<&'static str>) {
-    simulation.set_mutant(mutant);
-}
-
-#[cfg(not(feature = "mutants"))]
-pub fn set_mutant(_: &Simulation, mutant: Option<&'static str>) {
-    assert!(mutant.is_none());
 }

@@ -6,7 +6,6 @@ use ringlog_reactor::fs;
 use ringlog_reactor::sim::{SimDisk, Simulation};
 use ringlog_storage::{PartitionId, RecoverySummary, StoreConfig, prepare_generation, recover};
 
-use super::full::set_mutant;
 use super::{Broker, Model, Started};
 
 pub const DATA: &str = "/data";
@@ -102,10 +101,10 @@ impl Stopped {
 }
 
 /// A file or folder cannot be opened at one start. Nothing may be lost because of that.
-pub fn unopened(seed: u64, mutant: Option<&'static str>) {
+pub fn unopened(seed: u64) {
     for killed in [false, true] {
         for errno in [EACCES, EPERM, EIO, ENOMEM, ESTALE] {
-            let first = Stopped::new(seed, mutant, killed);
+            let first = Stopped::new(seed, None, killed);
             let shard = first.broker.shard_dir(0);
             let mut parts =
                 vec![first.active(), PARTITION.into(), TOPIC.into(), TOPICS.into(), shard.clone()];
@@ -113,7 +112,7 @@ pub fn unopened(seed: u64, mutant: Option<&'static str>) {
                 parts.push(shard.join("journal-0"));
             }
             for part in parts {
-                let stopped = Stopped::new(seed, mutant, killed);
+                let stopped = Stopped::new(seed, None, killed);
                 stopped.disk.forbid(&part, errno, false);
                 let refused = stopped.refusal();
                 assert!(refused.contains(&*part.to_string_lossy()), "{errno}, {}: {refused}", part.display());
@@ -152,8 +151,8 @@ pub fn unmounted(seed: u64, mutant: Option<&'static str>) {
 }
 
 /// A segment is missing at two starts, and then put back.
-pub fn comes_back(seed: u64, mutant: Option<&'static str>) {
-    let mut stopped = Stopped::new(seed, mutant, false);
+pub fn comes_back(seed: u64) {
+    let mut stopped = Stopped::new(seed, None, false);
     let active = stopped.active();
     stopped.machine().run(async {
         fs::rename(&active, "/data/saved").await.unwrap();
@@ -163,4 +162,14 @@ pub fn comes_back(seed: u64, mutant: Option<&'static str>) {
         fs::rename("/data/saved", &active).await.unwrap();
     });
     stopped.starts_with_everything("the file is back");
+}
+
+#[cfg(feature = "mutants")]
+fn set_mutant(simulation: &Simulation, mutant: Option<&'static str>) {
+    simulation.set_mutant(mutant);
+}
+
+#[cfg(not(feature = "mutants"))]
+fn set_mutant(_: &Simulation, mutant: Option<&'static str>) {
+    assert!(mutant.is_none());
 }

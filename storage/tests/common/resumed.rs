@@ -136,13 +136,9 @@ pub fn lives(seed: u64, prepare: impl Fn(&Simulation)) {
 
 /// Of two frames that were written at the same time, only the second one is complete. A start goes on with
 /// the journal, and writes one frame in the place of the first.
-pub fn after_a_torn_tail(seed: u64, prepare: impl Fn(&Simulation)) {
+pub fn after_a_torn_tail(seed: u64) {
     let (disk, known) = (SimDisk::new(seed), Known::default());
-    let life = || {
-        let simulation = Simulation::with_disk(seed, disk.clone());
-        prepare(&simulation);
-        simulation
-    };
+    let life = || Simulation::with_disk(seed, disk.clone());
     let open = async |way| {
         let store = start(&known, way).await;
         (Rc::clone(&store.partitions()[0]), store)

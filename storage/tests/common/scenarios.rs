@@ -1,5 +1,4 @@
-//! Short scenarios for states that random runs do not reach. The tests run them without changes, and
-//! `mutants.rs` runs them with mutants. Each panics if the result is wrong.
+//! Short scenarios for states that random runs do not reach. Each panics if the result is wrong.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -20,12 +19,9 @@ use super::{Broker, Model, append_with_room, batch, patched, read_all, tiny, wai
 /// After this time, retention has checked everything that is due.
 const A_ROUND: Duration = Duration::from_secs(35);
 
-/// A scenario, with the seed of its simulation. It calls `prepare` with each simulation before it is used.
-pub type Scenario = fn(u64, &dyn Fn(&Simulation));
-
 /// A segment gets entries for several index entries before a restart, and as many after it, before any read.
 /// A search by time must then find the first batch that is not earlier, in both parts.
-pub fn times_after_a_restart(seed: u64, prepare: &dyn Fn(&Simulation)) {
+pub fn times_after_a_restart(seed: u64) {
     const BATCH_BYTES: usize = 20_000;
     let mut broker = one_partition();
     Rc::make_mut(&mut broker.specs[0].config).segment_bytes = 1 << 20;
@@ -33,7 +29,6 @@ pub fn times_after_a_restart(seed: u64, prepare: &dyn Fn(&Simulation)) {
     let mut number = 0;
     for life in 0..2 {
         let simulation = Simulation::with_disk(seed + life, disk.clone());
-        prepare(&simulation);
         simulation.run(async {
             make_data_folder().await;
             let started = broker.start(1).await;
@@ -72,7 +67,7 @@ async fn check_times(partition: &Partition) {
 
 /// Appends batches of the largest size for the journal, and one byte less and more, without direct writes. An
 /// accepted batch must become durable and survive, and a longer one must be refused.
-pub fn longest_journaled_batches(seed: u64, prepare: &dyn Fn(&Simulation)) {
+pub fn longest_journaled_batches(seed: u64) {
     let mut broker = one_partition();
     let blocks = [4, 9, 32][seed as usize % 3];
     broker.journal_file_bytes = (blocks * BLOCK_BYTES) as u64;
@@ -82,7 +77,6 @@ pub fn longest_journaled_batches(seed: u64, prepare: &dyn Fn(&Simulation)) {
     let limit = frame - FRAME_OVERHEAD - ENVELOPE_BYTES;
     let mut model = Model::default();
     let simulation = Simulation::new(seed);
-    prepare(&simulation);
     simulation.run(async {
         make_data_folder().await;
         let started = broker.start(1).await;
@@ -123,7 +117,6 @@ pub fn longest_journaled_batches(seed: u64, prepare: &dyn Fn(&Simulation)) {
     });
     simulation.crash();
     let again = Simulation::with_disk(seed + 100, simulation.disk());
-    prepare(&again);
     again.run(async {
         let started = broker.start(1).await;
         assert!(started.summaries[0].damage.is_empty(), "{:?}", started.summaries);

@@ -9,7 +9,7 @@ use ringlog_storage::{PartitionId, ReadError};
 
 #[test]
 fn a_file_that_cannot_be_opened_at_one_start_is_whole_at_the_next() {
-    unopened(1, None);
+    unopened(1);
 }
 
 #[test]
@@ -19,7 +19,7 @@ fn a_folder_whose_disk_is_not_mounted_is_not_empty() {
 
 #[test]
 fn a_partition_whose_file_comes_back_takes_records_again() {
-    comes_back(6, None);
+    comes_back(6);
 }
 
 #[test]

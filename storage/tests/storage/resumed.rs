@@ -34,7 +34,7 @@ fn a_partition_that_the_old_journal_still_names_is_reset_before_it_comes_back() 
 
 #[test]
 fn a_frame_of_a_torn_tail_does_not_follow_a_new_one() {
-    after_a_torn_tail(1, |_| ());
+    after_a_torn_tail(1);
 }
 
 #[test]

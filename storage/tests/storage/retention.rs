@@ -185,7 +185,7 @@ const A_MINUTE: Duration = Duration::from_secs(60);
 #[test]
 fn the_only_record_of_a_quiet_topic_expires() {
     for ahead_ms in [0, 1_000_000_000_000] {
-        (0..5).for_each(|seed| crate::common::aging::the_only_record_goes(seed, ahead_ms, None));
+        (0..5).for_each(|seed| crate::common::aging::the_only_record_goes(seed, ahead_ms));
     }
 }
 
@@ -259,23 +259,23 @@ fn retention_opens_no_files_of_partitions_without_expired_records() {
 
 #[test]
 fn retention_frees_space_on_a_full_disk() {
-    (0..20).for_each(|seed| crate::common::full::heals(seed, None));
+    (0..20).for_each(crate::common::full::heals);
 }
 
 #[test]
 fn a_large_batch_is_refused_on_a_full_disk_and_its_offset_is_used_again() {
-    let refused: usize = (0..50).map(|seed| crate::common::full::refuses(seed, None)).sum();
+    let refused: usize = (0..50).map(crate::common::full::refuses).sum();
     assert!(refused > 100, "{refused}");
 }
 
 #[test]
 fn a_segment_of_an_earlier_start_takes_no_much_later_records() {
-    (0..5).for_each(|seed| crate::common::aging::an_old_segment_takes_nothing_new(seed, None));
+    (0..5).for_each(crate::common::aging::an_old_segment_takes_nothing_new);
 }
 
 #[test]
 fn recovery_separates_replayed_records_by_their_time() {
-    (0..5).for_each(|seed| crate::common::aging::what_is_put_back_is_kept_apart(seed, None));
+    (0..5).for_each(crate::common::aging::what_is_put_back_is_kept_apart);
 }
 
 #[test]
@@ -315,12 +315,12 @@ fn deleted_records_stay_deleted_after_a_crash() {
 #[test]
 fn a_wall_clock_that_jumps_removes_nothing() {
     for seed in 0..3 {
-        crate::common::aging::a_jump_removes_nothing(seed, None);
-        crate::common::aging::what_was_written_in_1970_stays(seed, None);
+        crate::common::aging::a_jump_removes_nothing(seed);
+        crate::common::aging::what_was_written_in_1970_stays(seed);
     }
 }
 
 #[test]
 fn the_journal_counts_for_retention_bytes() {
-    (0..5).for_each(|seed| crate::common::aging::small_batches_are_bounded(seed, None));
+    (0..5).for_each(crate::common::aging::small_batches_are_bounded);
 }
