@@ -47,7 +47,6 @@ impl Record {
             Some(Stored::Parked { deliveries }) => (State::Parked, deliveries, false),
             Some(Stored::Done) => unreachable!("a done record is not opened"),
         };
-        let deliveries = if mutant("count-forgotten") { 0 } else { deliveries };
         Record { state, deliveries, key, is_suspect, is_unsaved: false }
     }
 
@@ -57,9 +56,6 @@ impl Record {
         let ready = |deliveries| (deliveries > 0).then_some(Stored::Ready { deliveries, is_suspect });
         match self.state {
             State::Ready => ready(deliveries),
-            State::Out { .. } if mutant("lock-stored") => {
-                Some(Stored::Delayed { deliveries: deliveries - 1, due_ms: i64::MAX })
-            }
             State::Out { .. } => ready(deliveries - 1),
             State::Delayed { due_ms } => Some(Stored::Delayed { deliveries, due_ms }),
             State::Archiving(cause) => Some(Stored::Archiving { deliveries, cause }),

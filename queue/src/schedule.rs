@@ -14,8 +14,6 @@
 
 use std::collections::BTreeSet;
 
-use ringlog_reactor::marks::mutant;
-
 use crate::encoding::{Fields, Unreadable, VERSION};
 
 /// With so many steps, no more records are read until the due ones are moved. That joins the steps.
@@ -133,7 +131,6 @@ impl Schedule {
 
     /// The records that are due, in their order.
     pub fn due(&self, now_ms: i64) -> impl Iterator<Item = Waiting> {
-        let now_ms = if mutant("due-early") { now_ms + 1_000 } else { now_ms };
         self.waiting.iter().copied().take_while(move |record| record.due_ms <= now_ms)
     }
 
@@ -194,12 +191,11 @@ impl Progress {
     pub fn encode(&self, leader_epoch: i32) -> Vec<u8> {
         let mut out = vec![VERSION];
         out.extend(leader_epoch.to_le_bytes());
-        let open = self.open.filter(|_| !mutant("due-twice"));
-        out.push(open.map_or(0, |(open, _)| 1 + open.target as u8));
+        out.push(self.open.map_or(0, |(open, _)| 1 + open.target as u8));
         out.extend(
-            open.iter().flat_map(|(open, _)| [open.id.to_le_bytes(), open.from.to_le_bytes()]).flatten(),
+            self.open.iter().flat_map(|(open, _)| [open.id.to_le_bytes(), open.from.to_le_bytes()]).flatten(),
         );
-        for Step { end, before } in open.iter().map(|(_, step)| step).chain(&self.steps) {
+        for Step { end, before } in self.open.iter().map(|(_, step)| step).chain(&self.steps) {
             out.extend([*end, before.due_ms, before.offset].into_iter().flat_map(i64::to_le_bytes));
         }
         out

@@ -6,8 +6,6 @@
 
 use std::ops::Range;
 
-use ringlog_reactor::marks::mutant;
-
 use crate::spans::Spans;
 
 /// Why a record is dead.
@@ -84,7 +82,6 @@ impl Restored {
     /// Adds the next update of the state log. `valid_end` is the offset up to which the partition still has
     /// the records that it had when the update was written: the end of the update's leader epoch.
     pub fn apply(&mut self, update: &Update, valid_end: i64) {
-        let valid_end = if mutant("epochs-ignored") { i64::MAX } else { valid_end };
         if update.is_snapshot {
             self.spans = Spans::default();
         }

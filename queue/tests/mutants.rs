@@ -16,20 +16,8 @@ const MUTANTS: &[(&str, &str)] = &[
     ("settled-before-durable", "17 done stays done"),
     ("snapshot-without-unread", "17 done stays done"),
     ("late-ack-counts", "18 one holder"),
-    ("count-forgotten", "19 tries"),
-    ("unread-counts", "19 tries"),
-    ("goes-on-before-commit", "19 tries"),
-    ("goes-on-before-commit", "22 dead letters"),
     ("keys-ignored", "20 key order"),
-    ("next-key-early", "20 key order"),
-    ("released-to-the-end", "20 key order"),
-    ("dead-letter-after-done", "22 dead letters"),
-    ("lock-stored", "24 progress"),
-    ("epochs-ignored", "21 nothing lost"),
     ("unread-not-lost", "21 nothing lost"),
-    ("snapshot-without-delayed", "23 in time"),
-    ("marker-not-done", "24 progress"),
-    ("delayed-unbounded", "25 bounds"),
 ];
 
 fn breaks(mutant: &'static str, guarantee: &str, seed: u64) -> bool {

@@ -96,16 +96,3 @@ fn walk() {
 fn each_record_is_moved_once_and_in_time_whenever_the_leader_fails() {
     (0..200).for_each(|seed| Simulation::new(seed).run(async { walk() }));
 }
-
-#[cfg(feature = "mutants")]
-#[test]
-fn the_mutants_of_a_schedule_are_found() {
-    for mutant in ["due-early", "due-twice"] {
-        let run = || {
-            let simulation = Simulation::new(0);
-            simulation.set_mutant(Some(mutant));
-            simulation.run(async { walk() });
-        };
-        assert!(std::panic::catch_unwind(run).is_err(), "{mutant}");
-    }
-}

@@ -62,7 +62,6 @@ impl Needs {
         match name {
             Name::Segment(segment) => match self.branches.get(&segment.folder) {
                 Some(from) => segment.offsets.end > *from,
-                None if mutant("deleted-topic-stays") => true,
                 None => self
                     .latest
                     .get(&(segment.folder.home, segment.folder.log))
@@ -101,7 +100,7 @@ pub async fn collect(
         return Ok(0);
     }
     let mut needs = Needs::default();
-    for point in &kept[if mutant("collect-by-newest") { kept.len() - 1 } else { 0 }..] {
+    for point in kept {
         let name = point.name;
         needs = Point::read_into(objects, point, move |point| needs.with(name, &point)).await?;
     }

@@ -10,7 +10,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{Workers, sleep, timeout};
 
 use crate::address::{Address, Place};
@@ -113,10 +112,7 @@ impl Objects {
         let within = CALL_WITHIN + Duration::from_secs(bytes / SLOWEST_BYTES_A_SECOND);
         let late =
             |_| Err(Error::Unavailable(format!("the store has not answered within {} s", within.as_secs())));
-        let result = match mutant("put-without-deadline") {
-            true => call.await,
-            false => timeout(within, call).await.unwrap_or_else(late),
-        };
+        let result = timeout(within, call).await.unwrap_or_else(late);
         self.count(|usage| usage.calls[kind] += 1);
         self.count(|usage| usage.failures += u64::from(matches!(result, Err(Error::Unavailable(_)))));
         result

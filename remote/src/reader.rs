@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, Shared};
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Instant, now, sleep, spawn};
 use ringlog_storage::{
     AbortedTransaction, PartitionId, ReadBatches, ReadError, RemotePart, RemoteRead, RemoteReader,
@@ -74,8 +74,6 @@ struct Run {
 /// The branch with an offset, and its offsets from there on.
 fn span_of(id: PartitionId, part: &RemotePart, offset: i64) -> Option<(Folder, Range<i64>)> {
     let (branch, offsets) = part.spans().find(|(_, offsets)| offsets.contains(&offset))?;
-    let branch =
-        if mutant("branch-ignored") { ringlog_storage::Branch { epoch: 0, ..branch } } else { branch };
     Some((Folder::of(branch, id), offset..offsets.end))
 }
 
@@ -340,7 +338,6 @@ impl Run {
 fn for_reader(offset: i64, error: Error) -> ReadError {
     match error {
         Error::Unavailable(why) => ReadError::Unavailable(why),
-        Error::Missing(_) if mutant("missing-is-out-of-range") => ReadError::OutOfRange { start: 0, end: 0 },
         lasting => ReadError::Corrupt { offset, reason: format!("{lasting}; see `ringlog remote check`") },
     }
 }

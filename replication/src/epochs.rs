@@ -13,7 +13,6 @@
 //!   refuses other batches. So a replica whose epochs are all older than the first entry lacks committed
 //!   records, and is in no in-sync set.
 
-use ringlog_reactor::marks::mutant;
 use rkyv::{Archive, Deserialize, Serialize};
 
 /// The most entries of a history.
@@ -98,9 +97,6 @@ pub fn is_history(starts: &[EpochStart], start: i64, end: i64) -> bool {
 /// All logs that have records of an epoch have them in the same order, and have the same records before them.
 /// So if both logs have records of an epoch, they are equal up to the end of the shorter part.
 pub fn common_end(ours: &[EpochStart], our_end: i64, theirs: &[EpochStart], their_end: i64) -> Option<i64> {
-    if mutant("no-divergence-check") {
-        return Some(our_end.min(their_end));
-    }
     let (mut our_end, mut their_end) = (our_end, their_end);
     let (mut ours, mut theirs) = (ours.iter().rev().peekable(), theirs.iter().rev().peekable());
     while let (Some(our), Some(their)) = (ours.peek(), theirs.peek()) {

@@ -175,8 +175,7 @@ impl Follower {
     pub fn heard(&mut self, attachment: Attachment, high_watermark: i64, start: i64, own: Ends) {
         let is_current = attachment == self.attachment || mutant("old-watermark-taken");
         // Until the follower has cut its log, it has records that differ from the leader's.
-        let is_compared = self.is_attached || mutant("watermark-before-cut");
-        if is_current && is_compared {
+        if is_current && self.is_attached {
             self.leader_high_watermark = self.leader_high_watermark.max(high_watermark);
             self.leader_start = self.leader_start.max(start);
             self.stored(own);
@@ -186,7 +185,7 @@ impl Follower {
     /// The follower's own log has reached these ends.
     pub fn stored(&mut self, own: Ends) {
         let readable = self.leader_high_watermark.min(own.at(self.level));
-        if self.is_attached || mutant("watermark-before-cut") {
+        if self.is_attached {
             self.high_watermark = self.high_watermark.max(readable);
         }
     }

@@ -12,8 +12,6 @@
 //!   gives the set a new version, with which all copies are refused.
 //! - Each partition has at most one pending change.
 
-use ringlog_reactor::marks::mutant;
-
 use crate::minimum::Minimum;
 
 /// A proposal without an answer is sent again after this time, in milliseconds.
@@ -71,8 +69,7 @@ impl InSyncSet {
     /// Starts with the committed set at an election.
     pub fn new(committed: InSyncState, minimum: Minimum) -> InSyncSet {
         let nodes = committed.members.iter().map(|member| member.node);
-        let is_met = minimum.is_met(nodes.clone())
-            || mutant("racks-only-in-apply") && nodes.count() >= minimum.replicas();
+        let is_met = minimum.is_met(nodes);
         InSyncSet { committed, joining: Vec::new(), pending: None, minimum, is_too_small: !is_met }
     }
 
@@ -89,11 +86,6 @@ impl InSyncSet {
 
     /// The incarnation of `node` that the high watermark waits for. `None`: it does not wait for this node.
     pub fn awaited(&self, node: u32) -> Option<u64> {
-        if mutant("isr-shrunk-by-leader")
-            && let Some(pending) = &self.pending
-        {
-            return incarnation_of(node, &pending.members);
-        }
         incarnation_of(node, &self.committed.members).or_else(|| incarnation_of(node, &self.joining))
     }
 
@@ -144,11 +136,6 @@ impl InSyncSet {
     pub fn refused(&mut self, version: u64) {
         let is_confirmation = |pending: &Pending| pending.members == self.committed.members;
         if version != self.committed.version || self.pending.as_ref().is_none_or(is_confirmation) {
-            return;
-        }
-        if mutant("refused-proposal-forgotten") {
-            self.pending = None;
-            self.joining.clear();
             return;
         }
         self.pending = Some(Pending { members: self.committed.members.clone(), sent_at_ms: None });

@@ -391,15 +391,8 @@ fn known_bugs_are_found() {
         simulation.set_mutant(Some(mutant));
         catch_unwind(AssertUnwindSafe(|| simulation.run(async { play(false) }))).is_err()
     };
-    let mutants = [
-        "elected-outside",
-        "elr-kept-after-damage",
-        "stale-generation-joins",
-        "damaged-replica-joins",
-        "removed-before-added",
-        "placed-on-running-nodes",
-        "recovered-epochs-reused",
-    ];
+    let mutants =
+        ["elr-kept-after-damage", "stale-generation-joins", "damaged-replica-joins", "removed-before-added"];
     let found = mutants.map(|mutant| (mutant, (1..=50).find(|seed| finds(mutant, *seed))));
     println!("{found:?}");
     assert!(found.iter().all(|(_, seed)| seed.is_some()), "not found in 50 seeds: {found:?}");

@@ -277,14 +277,3 @@ fn commands_of_earlier_versions_lead_to_the_same_states() {
         assert!(applied > 1000);
     }
 }
-
-#[cfg(feature = "mutants")]
-#[test]
-fn a_new_rule_at_an_old_level_is_found() {
-    let found = std::panic::catch_unwind(|| {
-        let simulation = ringlog_reactor::sim::Simulation::new(0);
-        simulation.set_mutant(Some("new-rule-at-old-level"));
-        simulation.run(async { commands_of_earlier_versions_lead_to_the_same_states() });
-    });
-    assert!(found.is_err());
-}

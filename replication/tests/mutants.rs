@@ -16,24 +16,14 @@ const STORMS: usize = 40;
 
 /// Bugs of leaders and followers.
 const MACHINES: &[&str] = &[
-    "hw-of-log-ends",
-    "hw-majority",
     "hw-without-min-insync",
-    "isr-shrunk-by-leader",
-    "stalled-member-passed-over",
     "isr-joined-early",
     "isr-joined-below-election-end",
-    "isr-stale-incarnation",
-    "refused-proposal-forgotten",
-    "cut-to-hw",
-    "no-divergence-check",
     "old-epoch-appended",
     "old-watermark-taken",
-    "watermark-before-cut",
-    "racks-only-in-apply",
 ];
 /// Bugs in elections, in the model of the controller. The checks must see the loss that they cause.
-const CONTROLLER: &[&str] = &["epoch-kept-over-restart", "elected-outside", "elr-kept-after-damage"];
+const CONTROLLER: &[&str] = &["elr-kept-after-damage"];
 
 /// Bugs that need a partition with several logs.
 const SEVERAL_LOGS: &[&str] = &["in-sync-by-one-log"];

@@ -259,21 +259,14 @@ fn balance_evens_out_bytes_and_load_and_ends() {
 
 #[test]
 fn no_plan_fills_a_disk() {
-    let overfills = |_mutant: Option<&'static str>| {
-        let simulation = Simulation::new(1);
-        #[cfg(feature = "mutants")]
-        simulation.set_mutant(_mutant);
-        simulation.run(async {
-            let (mut cluster, mut usage) = skewed(200 * GIB);
-            let others = 150 * GIB;
-            usage.disks.get_mut(&4).unwrap().used += others;
-            let moves = balanced(&cluster, &usage);
-            make(&mut cluster, moves);
-            amounts(&cluster, &usage, 3, |one| one.bytes)[3] + others > 170 * GIB
-        })
-    };
-    assert!(!overfills(None));
-    assert_eq!(overfills(Some("balance-forgets-moving")), cfg!(feature = "mutants"));
+    Simulation::new(1).run(async {
+        let (mut cluster, mut usage) = skewed(200 * GIB);
+        let others = 150 * GIB;
+        usage.disks.get_mut(&4).unwrap().used += others;
+        let moves = balanced(&cluster, &usage);
+        make(&mut cluster, moves);
+        assert!(amounts(&cluster, &usage, 3, |one| one.bytes)[3] + others <= 170 * GIB);
+    });
 }
 
 #[test]

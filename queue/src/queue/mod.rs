@@ -137,8 +137,10 @@ impl Queue {
 
     /// All records before this offset are done.
     pub fn start(&self) -> i64 {
-        let first_open = self.open.iter().next().filter(|_| !mutant("start-over-gap"));
-        first_open.map_or(self.end, |(offset, _)| offset)
+        match self.open.iter().next() {
+            Some((first_open, _)) if !mutant("start-over-gap") => first_open,
+            _ => self.end,
+        }
     }
 
     /// How many offsets before `log_end` are not known to be done.
@@ -188,7 +190,6 @@ impl Queue {
         assert!(offset < self.end, "offset {offset} was read");
         self.changes.set(offset..offset + 1, Stored::Done);
         match self.open.remove(offset).key {
-            Some(key) if mutant("next-key-early") => self.open.free_key(key, offset),
             Some(key) => {
                 self.after_commit.push_back((self.next_update(), AfterCommit::FreeKey(key, offset)));
                 self.keys_to_free += 1;

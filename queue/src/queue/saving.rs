@@ -29,10 +29,7 @@ impl Queue {
         let mut spans = Spans::default();
         spans.set(self.start()..self.end, Stored::Done);
         for (offset, record) in self.open.iter() {
-            let is_left_out = |stored: &Stored| {
-                matches!(stored, Stored::Delayed { .. }) && mutant("snapshot-without-delayed")
-            };
-            match record.stored().filter(|stored| !is_left_out(stored)) {
+            match record.stored() {
                 Some(stored) => spans.set(offset..offset + 1, stored),
                 None => spans.remove(offset..offset + 1),
             }

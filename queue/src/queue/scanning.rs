@@ -49,9 +49,7 @@ impl Queue {
             }
             self.open_next(key.filter(|_| self.order != Order::None));
         }
-        if !mutant("marker-not-done") {
-            self.pass_to(offsets.end);
-        }
+        self.pass_to(offsets.end);
     }
 
     /// Retention has removed the records before this offset. Those that are not done are lost. A record that

@@ -150,7 +150,7 @@ impl Queue {
                 delays += usize::from(matches!(outcome, Outcome::RetryAfter(_)) && !self.is_last(record));
             }
         }
-        if delays > 0 && self.open.delayed() + delays > self.limits.delayed && !mutant("delayed-unbounded") {
+        if delays > 0 && self.open.delayed() + delays > self.limits.delayed {
             return Err(Refused::TooManyDelayed(self.limits.delayed));
         }
         Ok(())
@@ -173,9 +173,6 @@ impl Queue {
             Outcome::Unread | Outcome::Extend(_) => {}
         }
         match outcome {
-            Outcome::Acknowledge if self.is_last(&record) && mutant("dead-letter-after-done") => {
-                self.save(offset, State::Archiving(Cause::DeliveryLimit), false);
-            }
             Outcome::Acknowledge => self.finish(offset),
             Outcome::Extend(ms) => {
                 let until_ms = now.monotonic_ms.saturating_add(ms).min(since_ms + MAX_LOCK_MS);
@@ -189,18 +186,15 @@ impl Queue {
                 self.totals.lost += 1;
                 self.finish(offset);
             }
-            Outcome::Unread if !mutant("unread-counts") => {
+            Outcome::Unread => {
                 self.open.change(offset, |record| {
                     (record.state, record.deliveries) = (State::Ready, record.deliveries - 1)
                 });
             }
-            Outcome::Release | Outcome::Unread => {
+            Outcome::Release => {
                 let is_suspect =
                     self.limits.deliveries.is_some_and(|limit| record.deliveries >= limit.div_ceil(2));
                 self.save(offset, State::Ready, is_suspect);
-                if let Some(key) = record.key.filter(|_| mutant("released-to-the-end")) {
-                    self.open.free_key(key, offset);
-                }
             }
             Outcome::RetryAfter(ms) => {
                 self.save(offset, State::Delayed { due_ms: now.unix_ms.saturating_add_unsigned(ms) }, false);
@@ -211,9 +205,9 @@ impl Queue {
     /// Gives a record a state that must be committed before the record goes on. Otherwise a crash could undo
     /// any number of deliveries, or bring back a record that has a dead letter.
     pub(super) fn save(&mut self, offset: i64, state: State, is_suspect: bool) {
-        let is_unsaved = !mutant("goes-on-before-commit");
-        let record =
-            self.open.change(offset, |record| *record = Record { state, is_suspect, is_unsaved, ..*record });
+        let record = self
+            .open
+            .change(offset, |record| *record = Record { state, is_suspect, is_unsaved: true, ..*record });
         self.totals.dead += u64::from(matches!(state, State::Archiving(_)));
         self.changes.set(offset..offset + 1, record.stored().expect("it was delivered"));
         self.after_commit.push_back((self.next_update(), AfterCommit::Saved(offset)));

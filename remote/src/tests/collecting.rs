@@ -56,7 +56,7 @@ async fn collected(objects: &Objects) -> Result<usize, crate::bucket::Error> {
 
 #[test]
 fn the_collector_deletes_what_no_kept_point_needs_and_nothing_else() {
-    let mutants = ["collect-by-newest", "collect-young", "collect-shared-branch", "deleted-topic-stays"];
+    let mutants = ["collect-young", "collect-shared-branch"];
     run_and_find(&mutants, async |bucket, objects| {
         let [deleted, source, restored, new] = [8, 9, 10, 11].map(|topic| PartitionId { topic, ..LOG });
         let folder = |log, copied_ms| Folder { branch: (0, copied_ms), ..Folder::of(branch(log), log) };

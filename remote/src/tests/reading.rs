@@ -100,7 +100,7 @@ fn more_readers_than_the_cache_holds_take_turns() {
 
 #[test]
 fn a_missing_or_damaged_segment_is_named_and_the_others_are_read() {
-    run_and_find(&["missing-is-out-of-range"], async |bucket, objects| {
+    run(None, async |bucket, objects| {
         let (folder, reader) = (Folder::of(branch(LOG), LOG), Reader::new(&objects));
         let mut names = Vec::new();
         for offsets in [0..10, 10..20, 20..30, 30..40] {

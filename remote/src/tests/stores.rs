@@ -69,7 +69,7 @@ fn s3_does_what_ringlog_assumes() {
 
 #[test]
 fn a_call_that_never_returns_fails_at_its_deadline() {
-    run_and_find(&["put-without-deadline"], async |bucket, objects| {
+    run(None, async |bucket, objects| {
         bucket.set_behaviour(Behaviour::Hanging);
         let put = timeout(CALL_WITHIN + Duration::from_secs(1), objects.put("a".into(), Vec::new())).await;
         assert!(put.unwrap().unwrap_err().to_string().contains("has not answered"));

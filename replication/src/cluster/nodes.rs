@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 
 use crate::cluster::command::{Change, Refusal};
 use crate::cluster::partitions::{take_out, take_out_lost};
@@ -28,7 +28,7 @@ impl Cluster {
             if !has_new_disk && info.generation <= known.info.generation {
                 return Err(Refusal::OldGeneration);
             }
-            if has_new_disk && !known.is_fenced && !mutant("late-disk-admitted") {
+            if has_new_disk && !known.is_fenced {
                 return Err(Refusal::NodeIdTaken);
             }
         }

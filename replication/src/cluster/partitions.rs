@@ -64,17 +64,10 @@ impl Cluster {
     fn choose_leader(&self, partition: &Partition) -> Option<NodeId> {
         let first_of = |is_candidate: &dyn Fn(&NodeId) -> bool| {
             let active = partition.replicas.iter().copied().filter(|node| self.is_active(*node));
-            if mutant("new-rule-at-old-level") {
-                return active.filter(is_candidate).min_by_key(|node| (self.nodes[node].is_avoided(), *node));
-            }
             active.filter(is_candidate).min_by_key(|node| self.nodes[node].is_avoided())
         };
-        let clean = first_of(&|node| partition.isr.contains(node))
-            .or_else(|| first_of(&|node| partition.elr.contains(node)));
-        if clean.is_none() && mutant("elected-outside") {
-            return first_of(&|_| true);
-        }
-        clean
+        first_of(&|node| partition.isr.contains(node))
+            .or_else(|| first_of(&|node| partition.elr.contains(node)))
     }
 
     pub(super) fn alter_isr(

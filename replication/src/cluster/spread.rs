@@ -4,8 +4,6 @@
 
 use std::collections::BTreeMap;
 
-use ringlog_reactor::marks::mutant;
-
 use crate::cluster::state::{Cluster, NodeInfo, Partition, PartitionId, TopicSettings};
 use crate::minimum::Minimum;
 use crate::quorum::membership::MAX_VOTERS;
@@ -73,10 +71,7 @@ impl Cluster {
 
     /// What a committed record needs of the replicas of a partition.
     pub fn minimum(&self, id: PartitionId, partition: &Partition) -> Minimum {
-        match mutant("racks-only-in-leader") {
-            true => Minimum::of(self.settings(id).min_insync as usize),
-            false => self.minimum_of(self.settings(id), &partition.replicas),
-        }
+        self.minimum_of(self.settings(id), &partition.replicas)
     }
 
     /// Whether the in-sync replicas of a partition are enough to commit records.
@@ -106,8 +101,7 @@ impl Cluster {
         let count = |name: &str, of: fn(Place<'_>) -> &str| {
             others.iter().filter(|other| !name.is_empty() && of(self.place_of(**other)) == name).count()
         };
-        let on_machine = if mutant("two-on-one-machine") { 0 } else { count(own.machine, |at| at.machine) };
-        (on_machine, count(own.rack, |at| at.rack))
+        (count(own.machine, |at| at.machine), count(own.rack, |at| at.rack))
     }
 
     /// The most of these nodes that are on one machine, and the most that are in one rack.
@@ -136,7 +130,7 @@ impl Cluster {
     pub fn better_spread(&self, voters: &Voters, leader: NodeId, ready: &[Voter]) -> Option<Voters> {
         let strength = |nodes: &[NodeId]| {
             let (spare, (machine, rack)) = (nodes.len().saturating_sub(1) / 2, self.most_together(nodes));
-            (machine <= spare, rack <= spare || mutant("voters-in-one-rack"), spare, nodes.len() % 2)
+            (machine <= spare, rack <= spare, spare, nodes.len() % 2)
         };
         let all = BTreeMap::from_iter(voters.iter().chain(ready.iter().copied()).map(|one| (one.node, one)));
         let mut order = vec![leader];

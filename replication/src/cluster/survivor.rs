@@ -10,8 +10,6 @@
 
 use std::collections::BTreeMap;
 
-use ringlog_reactor::marks::mutant;
-
 use crate::cluster::state::{Cluster, Partition, PartitionId};
 use crate::quorum::voter::{Epoch, NodeId, Voter};
 
@@ -39,13 +37,12 @@ pub fn survivor(known: &Cluster, me: Voter, logs: &BTreeMap<PartitionId, Remnant
     // It registers at its next start.
     cluster.nodes.remove(&me.node);
     cluster.nodes.values_mut().for_each(|node| node.is_fenced = true);
-    let skipped = if mutant("recovered-epochs-reused") { 0 } else { SKIPPED_EPOCHS };
     for (id, partition) in &mut cluster.partitions {
         let log = logs.get(id);
         let last_epoch = partition.leader_epoch.max(log.map_or(0, |log| log.last_epoch));
         *partition = Partition {
             replicas: replicas(partition, me.node, log),
-            leader_epoch: last_epoch.saturating_add(skipped),
+            leader_epoch: last_epoch.saturating_add(SKIPPED_EPOCHS),
             unclean_epoch: partition.unclean_epoch,
             partition_epoch: partition.partition_epoch + 1,
             elr: [me.node].into(),

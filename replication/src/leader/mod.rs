@@ -107,8 +107,7 @@ impl Follower {
     /// The ends that count for the high watermark: none, if they are from another incarnation than the
     /// awaited one.
     fn counted(&self, awaited: u64) -> Ends {
-        let is_known = self.attachment.incarnation == awaited || mutant("isr-stale-incarnation");
-        if is_known { self.ends } else { Ends::UNKNOWN }
+        if self.attachment.incarnation == awaited { self.ends } else { Ends::UNKNOWN }
     }
 
     /// Whether time alone can make it a member again. One that lacks records must report first.
@@ -329,10 +328,10 @@ impl Leader {
     }
 
     fn attached(&mut self, node: u32, attachment: Attachment) -> Option<&mut Follower> {
-        let is_same = |known: Attachment| known == attachment || mutant("isr-stale-incarnation");
         let mut followers = self.followers.iter_mut();
-        followers
-            .find(|follower| follower.node == node && follower.is_attached && is_same(follower.attachment))
+        followers.find(|follower| {
+            follower.node == node && follower.is_attached && follower.attachment == attachment
+        })
     }
 
     /// The metadata has new replicas, a new in-sync set or a new minimum for this leadership. `followers` are
@@ -461,23 +460,16 @@ impl Leader {
         if self.in_sync.is_too_small() && !mutant("hw-without-min-insync") {
             return;
         }
-        let passed_over = if mutant("hw-majority") { self.slowest() } else { None };
         let mut least = self.own;
-        for follower in self.followers.iter().filter(|follower| Some(follower.node) != passed_over) {
+        for follower in &self.followers {
             let Some(awaited) = follower.awaited else { continue };
             let ends = follower.counted(awaited);
             least.log_end = least.log_end.min(ends.log_end);
-            let durable_end = if mutant("hw-of-log-ends") { ends.log_end } else { ends.durable_end };
-            least.durable_end = least.durable_end.min(durable_end);
+            least.durable_end = least.durable_end.min(ends.durable_end);
         }
         // A follower that is about to join may still be below the high watermark.
         self.watermarks.log_end = self.watermarks.log_end.max(least.log_end);
         self.watermarks.durable_end = self.watermarks.durable_end.max(least.durable_end);
-    }
-
-    fn slowest(&self) -> Option<u32> {
-        let slowest = self.followers.iter().min_by_key(|follower| follower.ends.durable_end);
-        slowest.map(|follower| follower.node)
     }
 }
 
@@ -487,7 +479,6 @@ fn answer((level, epoch): (Level, i32), ours: &Log<'_>, theirs: &Log<'_>) -> Ans
     let common = common_end(ours.epochs, ours.ends.log_end, theirs.epochs, their_end);
     let has_all_epochs = ours.epochs.first().is_some_and(|first| epoch - first.epoch < MAX_EPOCHS as i32 - 1);
     let equal_until = match (common, level) {
-        _ if mutant("cut-to-hw") => theirs.high_watermark,
         (Some(end), _) => end,
         // No epoch can have been merged, so the logs differ wherever both have records. If some of those are
         // committed, this leader has lost them, and the follower refuses the cut.

@@ -11,7 +11,7 @@
 //! Tested by `a_stalled_follower_leaves_only_if_enough_others_have_the_records` and
 //! `each_stall_doubles_the_time_that_a_follower_must_keep_up`.
 
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 
 use super::{Follower, Leader, NEAR_MS};
 
@@ -60,13 +60,6 @@ impl Leader {
         }
         // The high watermark stops waiting for replicas that were only about to join.
         self.in_sync_changed();
-        if mutant("stalled-member-passed-over") {
-            self.followers
-                .iter_mut()
-                .filter(|one| stalled.contains(&one.node))
-                .for_each(|one| one.awaited = None);
-            self.advance();
-        }
         stalled
     }
 
@@ -88,9 +81,7 @@ impl Leader {
 
     /// Whether a follower may not be awaited yet.
     pub(super) fn is_on_probation(&self, follower: &Follower, now_ms: u64) -> bool {
-        follower.stalls.probation.lasts(now_ms)
-            && !self.in_sync.is_too_small()
-            && !mutant("stalled-follower-flaps")
+        follower.stalls.probation.lasts(now_ms) && !self.in_sync.is_too_small()
     }
 
     /// The end of the records that enough members have. `None` if no follower could be spared.

@@ -480,9 +480,6 @@ impl Quorum {
     /// Whether this node can vote for `from`: it has not voted in this epoch, or it has voted for `from`
     /// already. That vote may have been lost on the way.
     fn is_free_for(&self, from: Voter) -> bool {
-        if mutant("votes-twice-an-epoch") {
-            return true;
-        }
         let is_free = match self.voted_for {
             Some(voted_for) => voted_for == from,
             None => self.leader().1.is_none(),
@@ -490,7 +487,7 @@ impl Quorum {
         if !is_free {
             reached("second vote of an epoch refused");
         }
-        is_free
+        is_free || mutant("votes-twice-an-epoch")
     }
 
     /// Whether the other log has all entries of this one that can be committed. The comparison uses the log's

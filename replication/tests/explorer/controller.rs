@@ -58,7 +58,7 @@ impl Controller {
         let in_sync = InSyncState { version: 1, members };
         Controller {
             level,
-            minimum: if mutant("racks-only-in-leader") { Minimum::of(minimum.replicas()) } else { minimum },
+            minimum,
             nodes: (0..nodes).map(|_| Node { incarnation: 1, is_fenced: false }).collect(),
             state: PartitionState { leader: Some(0), leader_epoch: 100, in_sync, lossy_epoch: 0, logs: 1 },
             eligible: Vec::new(),
@@ -84,12 +84,6 @@ impl Controller {
             return false;
         }
         *self.node(node) = Node { incarnation, is_fenced: false };
-        if self.state.leader == Some(node) && !lost && mutant("epoch-kept-over-restart") {
-            let mut members = self.state.in_sync.members.iter_mut();
-            members.find(|member| member.node == node).expect("it leads").incarnation = incarnation;
-            self.state.in_sync.version += 1;
-            return true;
-        }
         let keeps = match self.level {
             _ if mutant("elr-kept-after-damage") => Keeps::All,
             _ if lost => Keeps::Nothing,
@@ -180,9 +174,7 @@ impl Controller {
         let eligible: Vec<u32> = self.eligible.iter().copied().filter(unfenced).collect();
         let is_needed = |_: &u32| self.state.in_sync.members.is_empty() && self.eligible.is_empty();
         let crashed: Vec<u32> = self.crashed.iter().copied().filter(unfenced).filter(is_needed).collect();
-        let any: Vec<u32> = (0..).take(self.nodes.len()).filter(unfenced).collect();
-        let everybody = if mutant("elected-outside") { any } else { Vec::new() };
-        let candidates = [in_sync, eligible, crashed, everybody];
+        let candidates = [in_sync, eligible, crashed];
         let found = candidates.iter().position(|nodes| !nodes.is_empty());
         let leader = found.map(|at| candidates[at][dice.below(candidates[at].len())]);
         if leader.is_none() && self.state.leader.is_none() {

@@ -8,7 +8,6 @@
 
 use std::sync::Arc;
 
-use ringlog_reactor::marks::mutant;
 use serde_json::json;
 
 use super::content::{Content, Version};
@@ -102,7 +101,7 @@ impl State {
     /// The records of a hard delete. The state is valid after each of them.
     fn remove_all(&self, subject: &str, versions: &[&Arc<Version>]) -> Vec<Record> {
         let mut records = Vec::new();
-        if versions.iter().any(|one| one.id == self.highest_id) && !mutant("id-reused-after-compaction") {
+        if versions.iter().any(|one| one.id == self.highest_id) {
             records.push(placeholder((self.highest_id + 1).min(LAST_ID)));
         }
         // A newer version may refer to an older one.

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use ringlog_reactor::marks::mutant;
-
 use super::usage::{Scales, Usage};
 use crate::cluster::spread::min_racks;
 use crate::cluster::state::{Cluster, Node, Partition, PartitionId};
@@ -252,5 +250,5 @@ pub fn may_lead(node: &Node) -> bool {
 }
 
 pub fn is_full(node: &Node) -> bool {
-    node.is_disk_full && !mutant("placed-on-full-nodes")
+    node.is_disk_full
 }

@@ -7,7 +7,7 @@ mod usage;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 
 pub use self::loads::PlacementError;
 use self::loads::{Loads, is_full, may_lead};
@@ -64,9 +64,8 @@ pub fn place_from(
     replicas: usize,
     settings: &BTreeMap<String, String>,
 ) -> Result<Vec<Vec<NodeId>>, PlacementError> {
-    let (usage, is_candidate) =
-        (Usage::default(), |node: &Node| may_lead(node) || !mutant("placed-on-running-nodes"));
-    let mut loads = Loads::of(cluster, all_of(cluster), is_candidate, &usage).for_new(settings, partitions);
+    let usage = Usage::default();
+    let mut loads = Loads::of(cluster, all_of(cluster), |_| true, &usage).for_new(settings, partitions);
     let place_one = |step| {
         let (partition, mut chosen) = (PartitionId { index: first.index + step, ..first }, Vec::new());
         while chosen.len() < replicas.max(1) {

@@ -14,8 +14,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ringlog_reactor::marks::mutant;
-
 use crate::cluster::state::{Cluster, PartitionId};
 use crate::quorum::voter::NodeId;
 
@@ -210,7 +208,7 @@ impl<'a> Scales<'a> {
         let (amounts, lacking) = (self.amounts(partition, leads), self.lacking(node, partition));
         let scale = self.of.get_mut(&node).expect("it can take replicas");
         (0..3).for_each(|at| scale.amounts[at] = scale.amounts[at].saturating_add(change * amounts[at]));
-        if let Some(room) = scale.room.as_mut().filter(|_| !mutant("balance-forgets-moving")) {
+        if let Some(room) = scale.room.as_mut() {
             *room = room.saturating_sub(change * lacking);
         }
     }
