@@ -14,7 +14,6 @@ use crate::command::{Command, CommandSender, Sought};
 use crate::error::{AdminError, ErrorCode};
 use crate::limits::NEXT_LEADER_WITHIN;
 use crate::name::check_name;
-use crate::platform::marks::mutant;
 use crate::position::Position;
 use crate::restart::{Minimum, NodeRestart, Stop, Unseen};
 use crate::upgrade::{UpgradeAction, UpgradeInfo};
@@ -184,7 +183,7 @@ impl Admin {
         seen.iter().for_each(|partition| unseen.see(partition));
         // An ACL for all topics does not cover the audit topic, which has one partition.
         let is_only_audit = !sees_audit && unseen.is_one_sound_partition(&running);
-        if !is_only_audit && !mutant("hidden-topics-ignored") {
+        if !is_only_audit {
             plan.iter_mut()
                 .for_each(|stop| stop.needs.hidden = stop.nodes.iter().map(|node| unseen.of(*node)).sum());
         }

@@ -11,7 +11,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::error::{CloseError, DeliveryError, FlushError};
 use crate::limits::FAILURE_LOGGED_EVERY;
-use crate::platform::marks::mutant;
 use crate::platform::{Instant, now};
 use crate::statistics::Counters;
 use crate::wakes::release_before_callback;
@@ -143,7 +142,7 @@ impl Failures {
     pub async fn until_closed(&self, closing: impl Future<Output = ()>) -> Result<(), CloseError> {
         let seen = {
             let state = self.lock();
-            if mutant("unseen-failure-forgotten") { state.total } else { state.total - state.unseen }
+            state.total - state.unseen
         };
         closing.await;
         match self.total() - seen {

@@ -16,7 +16,6 @@ use crate::event::TopicPartition;
 use crate::inbox::Queues;
 use crate::limits::{LASTING_ERROR_PAUSE, NEXT_LEADER_WITHIN, STARTS_COMMITTED_WITHIN, TOPIC_KNOWN_WITHIN};
 use crate::membership::{Membership, is_lasting};
-use crate::platform::marks::mutant;
 use crate::platform::now;
 
 /// Gives revoked partitions back when the application is done with them, after their last commit.
@@ -90,7 +89,7 @@ pub(super) async fn place(pool: &Arc<Pool>, member: &Membership) {
             Ok(offsets) => {
                 backoff.reset();
                 // The ends of the partitions were committed when the member joined, so others are new.
-                let is_new = member.plan.from == Position::End && !mutant("end-looked-up-late");
+                let is_new = member.plan.from == Position::End;
                 let first = if is_new { Position::Begin } else { member.plan.from };
                 let new = unplaced.iter().filter(|(_, name)| is_new && !offsets.contains_key(name));
                 let topics: BTreeSet<String> = new.map(|(_, name)| name.topic.to_string()).collect();
@@ -110,7 +109,7 @@ pub(super) async fn place(pool: &Arc<Pool>, member: &Membership) {
                     }
                 });
             }
-            Err(error) if is_lasting(&error) || mutant("outage-ends-member") => {
+            Err(error) if is_lasting(&error) => {
                 member.inbox.with(|queues| queues.refused(error));
                 pool.runtime.sleep(LASTING_ERROR_PAUSE).await;
             }

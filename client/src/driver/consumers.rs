@@ -16,7 +16,7 @@ use crate::event::TopicPartition;
 use crate::inbox::{Inbox, QueueId, Queues};
 use crate::limits::{NEXT_LEADER_WITHIN, UNKNOWN_END_COVERS};
 use crate::plan::ConsumerPlan;
-use crate::platform::marks::{mutant, reached};
+use crate::platform::marks::reached;
 use crate::platform::wall_clock_ms;
 
 /// What the driver keeps of a consumer, or of a member of a group.
@@ -87,7 +87,7 @@ impl Checked {
         };
         let queues: Vec<(u32, QueueId)> = self.starts.iter().copied().map(read).collect();
         let earlier = Position::Time(wall_clock_ms() - UNKNOWN_END_COVERS.as_millis() as i64);
-        let awaits_end = |id| inbox.with(|queues| queues.awaits_end(id)) && !mutant("end-looked-up-late");
+        let awaits_end = |id| inbox.with(|queues| queues.awaits_end(id));
         let located = async {
             for (_, id) in &queues {
                 while let changed = inbox.changed.notified()

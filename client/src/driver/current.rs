@@ -17,7 +17,7 @@ use super::pool::Pool;
 use super::race::first_success;
 use crate::error::{AdminError, ErrorCode};
 use crate::limits::{CURRENT_FOR, CURRENT_FOUND_WITHIN, NEXT_BROKER_AFTER};
-use crate::platform::marks::{mutant, reached};
+use crate::platform::marks::reached;
 use crate::platform::now;
 use crate::session::Reply;
 
@@ -36,7 +36,7 @@ impl Description {
         let node = self.connection.shard().node;
         let runs =
             |reply: &DescribeClusterReply| reply.nodes.iter().any(|one| one.node == node && one.is_running);
-        self.knows_leader() && self.reply.as_ref().is_ok_and(runs) || mutant("first-node-believed")
+        self.knows_leader() && self.reply.as_ref().is_ok_and(runs)
     }
 }
 

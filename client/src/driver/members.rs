@@ -15,7 +15,6 @@ use crate::error::AdminError;
 use crate::limits::TOPICS_CHECKED_EVERY;
 use crate::membership::{Joined, Membership};
 use crate::plan::MemberPlan;
-use crate::platform::marks::mutant;
 use crate::platform::now;
 
 /// Joins a group. The member reads from then on.
@@ -28,7 +27,7 @@ pub(super) async fn enter(pool: &Arc<Pool>, plan: MemberPlan) -> Result<Joined, 
     if let Ok(found) = &found {
         warn_of_missing(&member, found);
     }
-    if member.plan.from == Position::End && !mutant("end-looked-up-late") {
+    if member.plan.from == Position::End {
         group_starts::commit_ends(pool, &member, &found?).await?;
     }
     pool.runtime.spawn(work(Arc::clone(pool), member));

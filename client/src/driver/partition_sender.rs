@@ -337,9 +337,6 @@ impl PartitionSender {
 
     /// Fails the batches in flight that have reached the delivery time-out. Returns when the next one does.
     fn expire_in_flight(&self) -> Option<Instant> {
-        if mutant("sent-batch-never-expires") {
-            return None;
-        }
         let settings = &self.owner.settings;
         let mut state = self.state.lock();
         let State { window, stopped, retry_reason, .. } = &mut *state;
@@ -582,11 +579,7 @@ impl State {
                     ErrorCode::DuplicateSequence => Answer::Accepted(NO_OFFSET),
                     // The next leader may have the batch. It recognises a batch with a number.
                     ErrorCode::LeadershipLost if is_numbered => Answer::Lost,
-                    ErrorCode::StorageFailed
-                        if is_numbered && self.is_cluster && !mutant("failed-storage-ends-producer") =>
-                    {
-                        Answer::Lost
-                    }
+                    ErrorCode::StorageFailed if is_numbered && self.is_cluster => Answer::Lost,
                     ErrorCode::BatchTooLarge if is_numbered => {
                         match self
                             .window

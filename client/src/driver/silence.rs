@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::connection::{Connection, End};
 use super::pool::Pool;
 use crate::limits::{NEXT_BROKER_AFTER, SILENCE_CHECKED_EVERY};
-use crate::platform::marks::{mutant, reached};
+use crate::platform::marks::reached;
 use crate::platform::now;
 
 impl Pool {
@@ -18,7 +18,7 @@ impl Pool {
     pub async fn notice_silence(self: Arc<Self>, connection: Arc<Connection>) {
         while !connection.has_ended() {
             self.runtime.sleep(SILENCE_CHECKED_EVERY).await;
-            if !self.is_cluster() || mutant("silent-leader-awaited") {
+            if !self.is_cluster() {
                 continue;
             }
             self.refresh_nodes();
@@ -35,9 +35,6 @@ impl Pool {
     /// Whether the node of a silent connection answers at another address. At the same one, it may only be
     /// slow, and the requests would have to be sent again.
     async fn has_moved(&self, connection: &Connection) -> bool {
-        if mutant("silent-connection-kept") {
-            return false;
-        }
         // The last address may be that of the lost machine, so the others are not tried much later.
         let connecting = self.connect_to_shard(connection.shard(), NEXT_BROKER_AFTER / 10);
         let Ok(Ok(new)) = self.runtime.timeout(NEXT_BROKER_AFTER, connecting).await else { return false };

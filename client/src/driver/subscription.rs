@@ -273,9 +273,7 @@ impl Subscription {
     /// Whether another node may soon serve what this leader cannot read.
     fn awaits_next_leader(&self, refusal: &Refusal) -> bool {
         let since = *self.state.lock().unreadable_since.get_or_insert_with(now);
-        refusal.is_for_next_leader()
-            && now() - since < NEXT_LEADER_WITHIN
-            && !mutant("failed-read-ends-consumer")
+        refusal.is_for_next_leader() && now() - since < NEXT_LEADER_WITHIN
     }
 
     /// Checks that the received records are still in the log, unless the topic's ack level guarantees it. In
@@ -482,9 +480,6 @@ impl Subscription {
         let Some((queued, share)) = self.queued_and_share() else { return Some(Stop::Unwanted) };
         if connection.has_ended() {
             reached("subscription begun again");
-            if mutant("resumed-at-end") {
-                self.state.lock().next = Position::End;
-            }
             return Some(Stop::Retry(Retry::Now));
         }
         let left = connection.credit_left(id)?;

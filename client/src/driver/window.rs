@@ -167,9 +167,7 @@ impl<B> Window<B> {
 
     /// Records an answer, and adds the batch to `completed` if it now has its result.
     pub fn answer(&mut self, id: u64, answer: Answer, completed: &mut Completed<B>) {
-        let oldest = matches!(answer, Answer::Refused(_)) && mutant("refusal-settles-oldest");
-        let is_meant = |flight: &Flight<B>| flight.id == id || oldest;
-        let Some(place) = self.flights.iter().position(is_meant) else { return };
+        let Some(place) = self.flights.iter().position(|flight| flight.id == id) else { return };
         let flight = &mut self.flights[place];
         let result = match answer {
             Answer::Accepted(base_offset) => {
@@ -186,7 +184,9 @@ impl<B> Window<B> {
             }
             Answer::NotSent => return flight.state = State::Back,
             Answer::Lost => {
-                flight.in_doubt = !mutant("lost-batch-not-in-doubt");
+                if !mutant("lost-batch-not-in-doubt") {
+                    flight.in_doubt = true;
+                }
                 return flight.state = State::Back;
             }
             Answer::Refused(refusal) if !flight.in_doubt => {
@@ -223,12 +223,7 @@ impl<B> Window<B> {
             }
         }
         while let Some(Flight { batch, in_doubt, .. }) = self.flights.pop_back() {
-            let returned = Returned { batch, in_doubt };
-            if mutant("refused-resent-backwards") {
-                self.resend.push_back(returned);
-            } else {
-                self.resend.push_front(returned);
-            }
+            self.resend.push_front(Returned { batch, in_doubt });
         }
         self.check();
         true

@@ -17,7 +17,6 @@ use crate::inbox::Interruption;
 use crate::limits::MEMBER_CLOSED_WITHIN;
 use crate::membership::Joined;
 use crate::partition_stream::PartitionStream;
-use crate::platform::marks::mutant;
 use crate::platform::now;
 use crate::position::Position;
 use crate::reader::Reader;
@@ -54,9 +53,6 @@ impl GroupConsumer {
     /// one is tried again every two seconds.
     #[allow(clippy::should_implement_trait, reason = "an async next, as of every stream")]
     pub async fn next(&mut self) -> Result<ConsumedRecord, GroupError> {
-        if mutant("next-begins-again") && !self.reader.with(|queues| queues.unplaced().is_empty()) {
-            self.rewind();
-        }
         poll_fn(|context| self.poll_item(context, Reader::poll_record)).await
     }
 

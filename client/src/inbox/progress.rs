@@ -70,7 +70,10 @@ impl Progress {
 
     /// The offset to commit, if the next record has the offset `position`.
     pub fn processed(&self, position: i64) -> i64 {
-        self.first_open().filter(|_| !mutant("unprocessed-committed")).unwrap_or(position)
+        match self.first_open() {
+            Some(open) if !mutant("unprocessed-committed") => open,
+            _ => position,
+        }
     }
 
     /// Whether the group has this offset from this member.

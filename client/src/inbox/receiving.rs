@@ -5,7 +5,6 @@ use ringlog_protocol::messages::Position;
 use super::Queues;
 use super::queue::{Item, QueueId, Received, Round, Turn};
 use crate::error::ConsumeError;
-use crate::platform::marks::mutant;
 use crate::wakes;
 
 /// What a subscription does next.
@@ -69,7 +68,7 @@ impl Queues {
 
     /// Adds batches, in the order of their offsets. Their records are wanted from the offset `wanted` on.
     pub fn push(&mut self, round: Round, batches: Vec<Received>, wanted: i64) -> Pushed {
-        if self.queued_bytes >= self.most_bytes() && !mutant("prefetch-unbounded") {
+        if self.queued_bytes >= self.most_bytes() {
             return Pushed::NoRoom;
         }
         let (Some(queue), Some(first)) = (self.in_round(round), batches.first()) else {
@@ -103,9 +102,6 @@ impl Queues {
     /// Ends the round with an error, which the application gets after the batches.
     pub fn fail(&mut self, round: Round, failure: ConsumeError) {
         let Some(queue) = self.in_round(round) else { return };
-        if mutant("failure-drops-queued") {
-            queue.items.clear();
-        }
         queue.items.push_back(Item::Failed(failure));
         self.end_turn(round);
         self.list(round.queue);

@@ -8,7 +8,6 @@ use super::Queues;
 use super::queue::{Item, QueueId, Received, Round};
 use crate::error::ConsumeError;
 use crate::event::TopicPartition;
-use crate::platform::marks::mutant;
 
 /// A batch for the application, and which of its records are wanted.
 #[derive(Debug)]
@@ -115,7 +114,7 @@ impl Queues {
         let is_member = self.reading.commits.is_some();
         let Some(queue) = self.in_round(round) else { return };
         let is_gone = matches!(failure, ConsumeError::Gone { .. } | ConsumeError::TopicRecreated { .. });
-        let is_over = !is_member || is_gone || mutant("failed-partition-kept");
+        let is_over = !is_member || is_gone;
         queue.is_over = is_over;
         if let ConsumeError::Truncated { offset, .. } = failure {
             queue.move_to(Position::Offset(*offset));

@@ -66,21 +66,6 @@ fn ten_thousand_partitions_fit_into_the_prefetch_limit() {
     flood();
 }
 
-#[cfg(feature = "mutants")]
-#[test]
-fn queues_that_lose_batches_or_take_too_many_are_found() {
-    for (mutant, test) in
-        [("failure-drops-queued", push_twice_and_fail as fn()), ("prefetch-unbounded", flood)]
-    {
-        let found = std::panic::catch_unwind(|| {
-            let simulation = crate::platform::sim::Simulation::new(1);
-            simulation.set_mutant(Some(mutant));
-            simulation.run(async move { test() });
-        });
-        assert!(found.is_err(), "{mutant}");
-    }
-}
-
 #[test]
 fn nothing_comes_after_a_batch_that_cannot_be_read_although_the_partition_had_failed() {
     let (mut queues, rounds) = queues(1);

@@ -131,7 +131,6 @@ impl Rule {
     pub fn covers(&self, name: &str) -> bool {
         match self.pattern {
             Pattern::Literal => self.name == name || self.name == "*",
-            _ if self.name == "*" && crate::platform::marks::mutant("prefix-star-is-all") => true,
             Pattern::Prefixed => name.starts_with(&self.name),
         }
     }

@@ -62,7 +62,6 @@ impl Rules {
         for rule in named.flatten().filter(|rule| rule.resource == kind && rule.covers(name)) {
             let fits = includes(rule, operation) && rule.is_for(principal, address);
             decision = match decision {
-                Decision::By(_) if mutant("allow-before-deny") => decision,
                 _ if fits && rule.permission == Permission::Deny => return Decision::By(rule),
                 Decision::By(_) => decision,
                 _ if fits => Decision::By(rule),

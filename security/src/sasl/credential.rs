@@ -127,9 +127,6 @@ impl Credential {
         secret: &[u8],
         like: impl FnOnce(usize) -> Option<&'a Credential>,
     ) -> Credential {
-        if crate::platform::marks::mutant("random-salt-for-unknown") {
-            return Credential::without_keys(random_text());
-        }
         let seed = hash.hmac(secret, user);
         let usual = Credential::without_keys(letters(&seed));
         // These bytes are the same for both hash functions, and no client sees them.

@@ -9,7 +9,6 @@ use serde_json::Value;
 
 use super::claims::decode;
 use super::mechanism::SaslError;
-use crate::platform::marks::mutant;
 use crate::tls::curves::verify_es512;
 
 pub use super::claims::{Claims, Expected};
@@ -126,8 +125,6 @@ enum Algorithm {
     Ecdsa(&'static str, &'static algorithms::EcdsaVerificationAlgorithm),
     Es512,
     Ed25519,
-    /// Only for a mutant.
-    Hmac,
 }
 
 impl Algorithm {
@@ -143,7 +140,6 @@ impl Algorithm {
             "ES384" => Algorithm::Ecdsa("P-384", &algorithms::ECDSA_P384_SHA384_FIXED),
             "ES512" => Algorithm::Es512,
             "EdDSA" => Algorithm::Ed25519,
-            "HS256" if mutant("hmac-with-public-key") => Algorithm::Hmac,
             _ => return None,
         })
     }
@@ -179,10 +175,6 @@ impl Key {
             (Algorithm::Es512, "EC", "P-521") => verify_es512(&point()?, signed, signature),
             (Algorithm::Ed25519, "OKP", "Ed25519") => {
                 UnparsedPublicKey::new(&algorithms::ED25519, decode(&self.x)?).verify(signed, signature).ok()
-            }
-            (Algorithm::Hmac, ..) => {
-                let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, &decode(&self.x)?);
-                ring::hmac::verify(&key, signed, signature).ok()
             }
             _ => None,
         }

@@ -50,9 +50,10 @@ impl OtherPort {
         let rest = without(chain, &self.authorities);
         let needs_other_ca = rest != chain && !verify(&rest);
         let is_valid_there = self.verifier.verify_client_cert(leaf, &without(chain, own), now).is_ok();
-        match (needs_other_ca || is_valid_there) && !mutant("certificate-for-both-ports") {
-            true => Err(CertificateError::ApplicationVerificationFailure.into()),
-            false => Ok(()),
+        if (needs_other_ca || is_valid_there) && !mutant("certificate-for-both-ports") {
+            Err(CertificateError::ApplicationVerificationFailure.into())
+        } else {
+            Ok(())
         }
     }
 }

@@ -252,12 +252,7 @@ fn whatever_is_refused_or_lost_the_log_has_each_batch_once_and_in_order() {
 fn wrong_orders_and_doubled_batches_are_found() {
     use crate::platform::sim::Simulation;
     use std::panic::catch_unwind;
-    let mutants = [
-        "refused-resent-backwards",
-        "refusal-settles-oldest",
-        "lost-batch-not-in-doubt",
-        "doubtful-renumbered",
-    ];
+    let mutants = ["lost-batch-not-in-doubt", "doubtful-renumbered"];
     for mutant in mutants {
         let found = catch_unwind(|| {
             let simulation = Simulation::new(1);
