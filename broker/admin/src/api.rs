@@ -91,7 +91,7 @@ impl Gate {
             return Err(problem(guards::login_needed()));
         }
         let (cores, caller) = self.authenticate(request.headers(), visitor).await?;
-        if place.get().is_none() && !mutant("stream-evicts-probe") {
+        if place.get().is_none() {
             let free = CONNECTIONS.try_acquire().ok().zip(cores.connections().reserve());
             // Without a place, a client of the registry gets its answer, and its connection ends.
             if free.map(|free| place.get_or_init(|| free)).is_none() && registry.is_none() {
@@ -175,13 +175,11 @@ impl Gate {
     async fn authenticate(&self, headers: &HeaderMap, visitor: Visitor) -> Result<(Cores, Caller), Problem> {
         let cores = self.stage.active_cores().filter(|_| self.stage.phase() == Phase::Serving);
         let cores = cores.ok_or_else(|| self.not_now())?;
-        let is_trusted = visitor.caller.is_local && mutant("console-open-on-loopback");
-        let caller = match visitor.caller.listener.authentication == Mode::Off || is_trusted {
-            true => visitor.caller,
-            false => {
-                let checked = self.logins.check(&cores, visitor, text(headers, "authorization")).await;
-                checked.ok_or_else(|| self.not_now())?.map_err(problem)?
-            }
+        let caller = if visitor.caller.listener.authentication == Mode::Off {
+            visitor.caller
+        } else {
+            let checked = self.logins.check(&cores, visitor, text(headers, "authorization")).await;
+            checked.ok_or_else(|| self.not_now())?.map_err(problem)?
         };
         check_stranger(&caller)?;
         Ok((cores, caller))

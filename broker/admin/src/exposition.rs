@@ -3,7 +3,6 @@
 use std::fmt::{Display, Write};
 
 use ringlog_reactor::Latencies;
-use ringlog_reactor::marks::mutant;
 
 /// Every name begins with this.
 const PREFIX: &str = "ringlog_";
@@ -107,7 +106,7 @@ impl Write for Escaped<'_> {
     fn write_str(&mut self, text: &str) -> std::fmt::Result {
         for letter in text.chars() {
             match letter {
-                '\\' | '"' if !mutant("label-unescaped") => self.0.extend(['\\', letter]),
+                '\\' | '"' => self.0.extend(['\\', letter]),
                 '\n' => self.0.push_str("\\n"),
                 _ => self.0.push(letter),
             }

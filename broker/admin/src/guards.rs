@@ -45,7 +45,7 @@ impl Hosts {
     /// Checks the header `Host`. Only programs send none.
     pub fn check(&self, header: Option<&str>) -> Result<(), Refusal> {
         let Some(host) = header.map(host_of) else { return Ok(()) };
-        if host.parse::<IpAddr>().is_ok() || self.0.contains(&host) || mutant("host-unchecked") {
+        if host.parse::<IpAddr>().is_ok() || self.0.contains(&host) {
             return Ok(());
         }
         let why = "this port does not know that host name; use an IP address, or give the broker --admin-names NAME";

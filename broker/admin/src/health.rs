@@ -1,7 +1,6 @@
 //! The health checks. An error is the reason, for people.
 
 use ringlog_broker_base::limits::{CORE_ANSWERS_WITHIN, CORE_HANGS_AFTER};
-use ringlog_reactor::marks::mutant;
 
 use super::core_report::ClusterReport;
 use super::observer::{Observer, Pulse};
@@ -11,7 +10,6 @@ use super::stage::Phase;
 pub async fn live(observer: &Observer) -> Result<(), String> {
     match observer.stage.phase() {
         Phase::Serving => silent_core(&observer.pulses().await, CORE_HANGS_AFTER),
-        _ if mutant("live-fails-in-recovery") => Err(observer.stage.describe()),
         _ => Ok(()),
     }
 }

@@ -5,7 +5,6 @@
 
 use std::time::Duration;
 
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{Instant, now, sleep};
 
 /// A slice on a quiet core, and the pause after it.
@@ -31,7 +30,7 @@ impl Pace {
     /// Call this after each step.
     pub async fn step(&mut self) {
         self.steps += 1;
-        if !self.steps.is_multiple_of(STEPS) || now() < self.slice_ends || mutant("report-in-one-turn") {
+        if !self.steps.is_multiple_of(STEPS) || now() < self.slice_ends {
             return;
         }
         let paused = now();

@@ -17,7 +17,6 @@ use bytes::Bytes;
 use ringlog_broker_base::cores::{ClusterChange, ClusterMessage, CoreMessage};
 use ringlog_broker_base::limits::{APPLIED_TOGETHER, DISK_RETRY_AFTER, METADATA_READ_BYTES};
 use ringlog_broker_cluster::replica::steps;
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{now, sleep, timeout, yield_now};
 use ringlog_replication::cluster::command::{Change, Command};
 use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId, TopicId};
@@ -169,9 +168,7 @@ impl Quorum {
     }
 
     async fn apply(&self, offset: Offset, command: Command, effects: &mut Effects) {
-        if let Command::SetLevel(level) = command
-            && !mutant("level-before-stored")
-        {
+        if let Command::SetLevel(level) = command {
             self.name_level(level).await;
         }
         let result = steps::apply(&self.cluster, &command).await;

@@ -7,7 +7,6 @@ use ringlog_broker_base::limits::{DECIDED_WITHIN, PEER_RETRY_AFTER};
 use ringlog_broker_base::metadata::group::{Group, Logs};
 use ringlog_broker_base::metadata::group_config;
 use ringlog_broker_base::metadata::topic_config::needed_level;
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{now, sleep};
 use ringlog_replication::cluster::command::{Command, Refusal};
 use ringlog_replication::cluster::settings::SettingChanges;
@@ -102,9 +101,10 @@ impl Quorum {
     }
 
     async fn require(&self, level: Level, who_needs: &str) -> Result<(), TopicError> {
-        match mutant("queue-before-level") || self.reaches_level(level).await {
-            true => Ok(()),
-            false => Err(TopicError::LevelTooLow(who_needs.to_owned(), level)),
+        if self.reaches_level(level).await {
+            Ok(())
+        } else {
+            Err(TopicError::LevelTooLow(who_needs.to_owned(), level))
         }
     }
 }

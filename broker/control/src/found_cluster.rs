@@ -143,7 +143,7 @@ impl Founder {
     /// recovery, which may take longer than an emptied first node listens. `members` are those of `--join`.
     pub fn remind_first_node(self: &Rc<Self>, file: &QuorumFile, members: &[NodeAddress]) -> Vec<Task<()>> {
         // A node without them is in the list of the first node, which waits for it.
-        if members.is_empty() || file.node == FOUNDER || mutant("silent-during-recovery") {
+        if members.is_empty() || file.node == FOUNDER {
             return Vec::new();
         }
         let greeting = self.packet(&Greeting { from: file.me(), list: [].into(), founding: file.founding() });
@@ -191,7 +191,7 @@ impl Founder {
                 next_round = now() + PEER_BEAT_EVERY;
                 for (node, call) in calls.take() {
                     quiet_rounds = 0;
-                    let is_repeated = explained_at.is_some() || mutant("first-call-warned-of");
+                    let is_repeated = explained_at.is_some();
                     if is_due(&mut explained_at) {
                         call.explain(node, is_repeated);
                     }

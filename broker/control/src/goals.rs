@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use ringlog_broker_base::limits::{AUTO_BALANCE_EVERY, MOVES_CHECKED_EVERY};
 use ringlog_protocol::internal_topics::is_internal;
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Instant, now, sleep};
 use ringlog_replication::cluster::command::{Command, Refusal};
 use ringlog_replication::cluster::placement::{self, Usage, can_move_to};
@@ -35,10 +35,7 @@ impl Quorum {
     pub(crate) async fn set_goal(&self, key: String, value: Option<String>) -> Result<(), QuorumError> {
         let is_due =
             self.cluster().level >= levels::SETTINGS && self.cluster().settings.0.get(&key) != value.as_ref();
-        match is_due && !mutant("goal-only-in-memory") {
-            true => self.change(Command::ChangeSettings(vec![(key, value)])).await,
-            false => Ok(()),
-        }
+        if is_due { self.change(Command::ChangeSettings(vec![(key, value)])).await } else { Ok(()) }
     }
 
     /// Whether this node leads, and has applied all that was proposed. A move that is planned for an earlier

@@ -6,7 +6,6 @@
 use ringlog_broker_base::limits::MOVES_CHECKED_EVERY;
 use ringlog_broker_base::metadata::topic_config::ReplicaSettings;
 use ringlog_protocol::internal_topics::is_internal;
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::sleep;
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::placement::{self, Move, can_move_to};
@@ -71,7 +70,7 @@ impl Quorum {
         if cluster.has_places() && voters.iter().all(|voter| cluster.is_active(voter.node)) {
             return cluster.better_spread(voters, self.me().node, &Vec::from_iter(ready));
         }
-        if voters.len() >= MAX_VOTERS || voters.len() == 3 && mutant("three-voters-stay") {
+        if voters.len() >= MAX_VOTERS {
             return None;
         }
         let first = ready.next()?;
@@ -84,7 +83,7 @@ impl Quorum {
         let (mut internal, mut last_seen): (Vec<TopicId>, TopicId) = (Vec::new(), 0);
         loop {
             sleep(MOVES_CHECKED_EVERY).await;
-            if !self.may_plan() || mutant("internal-topics-stay") {
+            if !self.may_plan() {
                 continue;
             }
             let commands: Vec<Command> = {

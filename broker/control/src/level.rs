@@ -16,7 +16,7 @@ use ringlog_broker_base::limits::{
 };
 use ringlog_broker_cluster::replica::session::Session;
 use ringlog_protocol::messages::NodeUpgrade;
-use ringlog_reactor::marks::{mutant, reached, shortened};
+use ringlog_reactor::marks::{reached, shortened};
 use ringlog_reactor::{now, sleep};
 use ringlog_replication::cluster::codec::DecodeError;
 use ringlog_replication::cluster::command::Command;
@@ -214,8 +214,7 @@ impl Quorum {
         let cluster = self.cluster();
         let registered = cluster.nodes.iter().map(|(&node, known)| Voter { node, data: known.info.data });
         let awaited = cluster.voters.iter().filter(|voter| !cluster.nodes.contains_key(&voter.node));
-        let counts = |member: &Voter| !mutant("down-node-not-counted") || self.hears(member.node);
-        registered.chain(awaited).filter(counts).collect()
+        registered.chain(awaited).collect()
     }
 
     /// What a node has said about itself, if its session is still there. A node that has gone may come back
@@ -247,7 +246,7 @@ impl Quorum {
     /// Whether the data folder of each node names the level, and no other node is about to register.
     pub(crate) fn may_rise_to(&self, level: Level) -> bool {
         let is_named = self.releases().iter().all(|known| known.stored >= level);
-        is_named && self.applied.get() == self.log.log_end() || mutant("level-before-stored")
+        is_named && self.applied.get() == self.log.log_end()
     }
 
     /// Whether a node must not register, because its software may not know the next level.
@@ -258,9 +257,6 @@ impl Quorum {
     /// This node cannot read an entry of the metadata log, so it does not know any more who leads and who
     /// votes. It stops voting now, and its process ends.
     pub(crate) fn cannot_apply(&self, offset: Offset, why: DecodeError) {
-        if mutant("unknown-entry-waits") {
-            return;
-        }
         let reason = match why {
             DecodeError::Newer { level } => format!(
                 "entry {offset} of the metadata log has level {level}, but this version knows levels up to {}; use the version of the other nodes",

@@ -9,7 +9,7 @@ use ringlog_broker_base::limits::{
     MOVES_CHECKED_EVERY,
 };
 use ringlog_broker_cluster::replica::metadata_log::MetadataLog;
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::{now, sleep, timeout};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::{Cluster, Node, Partition, PartitionId};
@@ -33,7 +33,7 @@ impl Quorum {
     pub async fn leave(&self) {
         // Without this, the node would ask to lead again as soon as it is fenced.
         self.standing.retire();
-        if self.standing.is_registered() && self.is_current() || mutant("refused-start-fences") {
+        if self.standing.is_registered() && self.is_current() {
             let _ = timeout(FENCED_AFTER, self.propose(self.own_fence())).await;
             // The next leaders must learn that this is committed, before clients ask them, and before this
             // node stops leading the quorum.
@@ -200,9 +200,7 @@ impl Quorum {
     fn waits_for_health(&self, cluster: &Cluster, partition: &Partition) -> bool {
         let is_weak = |node| self.parts.replicas.health.severity_of(node) >= Some(Severity::Weak);
         let is_kept = partition.leader.is_some_and(|leader| !cluster.nodes[&leader].is_avoided());
-        is_kept
-            && cluster.preferred_leader(partition).is_some_and(is_weak)
-            && !mutant("weak-node-leads-again")
+        is_kept && cluster.preferred_leader(partition).is_some_and(is_weak)
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ringlog_broker_base::limits::{MAX_MOVES, MOVING_BYTES};
 use ringlog_protocol::internal_topics::is_internal;
-use ringlog_reactor::marks::{mutant, shortened};
+use ringlog_reactor::marks::shortened;
 use ringlog_replication::cluster::command::{Command, Refusal};
 use ringlog_replication::cluster::placement::{self, Move, Usage, holds_up};
 use ringlog_replication::cluster::settings::{self, BALANCE_CANCELLED, BALANCING};
@@ -193,9 +193,7 @@ fn plan_emptying(cluster: &Cluster, node: NodeId, usage: &Usage) -> Result<Vec<M
         let storing =
             cluster.nodes.keys().filter(|other| **other == node || cluster.settings.stores_topics(**other));
         let is_on_all = replicas > 1 && replicas >= storing.count();
-        is_internal_topic(cluster, id.topic)
-            && (replicas > DEFAULT_REPLICAS || is_on_all)
-            && !mutant("internal-topics-never-shrink")
+        is_internal_topic(cluster, id.topic) && (replicas > DEFAULT_REPLICAS || is_on_all)
     };
     placement::empty_or_shrink(cluster, node, usage, may_shrink).map_err(|id| {
         let without_disks = placement::empty_or_shrink(cluster, node, &Usage::default(), may_shrink).err();

@@ -3,7 +3,6 @@
 
 use ringlog_broker_base::limits::{DECIDED_WITHIN, PEER_RETRY_AFTER};
 use ringlog_protocol::messages::{ChangeCluster, UpgradeAction, UpgradeReply};
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{now, sleep};
 use ringlog_replication::cluster::command::{Command, Refusal};
 use ringlog_replication::cluster::settings;
@@ -209,7 +208,7 @@ impl Quorum {
                         VoterChangeError::Busy | VoterChangeError::NotLeader,
                     ))
                     | QuorumError::Undecided,
-                ) if now() < until && !mutant("remove-does-not-wait") => sleep(PEER_RETRY_AFTER).await,
+                ) if now() < until => sleep(PEER_RETRY_AFTER).await,
                 changed => return changed,
             }
         }

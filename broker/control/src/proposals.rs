@@ -15,7 +15,7 @@ use ringlog_broker_base::limits::{
 use ringlog_broker_cluster::replica::proposals::Answer;
 use ringlog_broker_cluster::replica::session::Session;
 use ringlog_protocol::Ack;
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::{now, sleep, timeout, yield_now};
 use ringlog_replication::cluster::codec::{decode, encode};
 use ringlog_replication::cluster::command::{Command, Refusal};
@@ -149,7 +149,7 @@ impl Quorum {
 
     /// The level for which entries are encoded.
     fn entry_level(&self) -> Level {
-        if mutant("written-before-level") { levels::newest() } else { self.cluster().level }
+        self.cluster().level
     }
 
     /// Another node proposes a command.
@@ -279,9 +279,6 @@ impl Quorum {
                     taken.push(next);
                 }
                 Err(refusal) => (next.answer)(Decision::Refused(refusal)),
-            }
-            if mutant("isr-change-for-each-partition") {
-                break;
             }
         }
         taken

@@ -12,7 +12,7 @@ use ringlog_broker_base::limits::{
 };
 use ringlog_broker_base::metadata::stopped_file::follows_orderly_stop;
 use ringlog_broker_cluster::replica::session::Session;
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::{now, sleep};
 use ringlog_replication::cluster::command::{Command, Refusal};
 use ringlog_replication::cluster::state::{KAFKA, NATIVE, NODES, NodeInfo};
@@ -109,7 +109,6 @@ impl Quorum {
         cluster.level < levels::SECTIONS
             && cluster.nodes.is_empty()
             && self.parts.info.listeners.keys().any(is_named)
-            && !mutant("listeners-lost-at-founding")
     }
 
     /// A start registers only once, so the level must rise before that.
@@ -252,7 +251,7 @@ impl Quorum {
     /// # Errors
     /// The refusal that the node gets.
     pub(crate) fn check_proposer(&self, session: &Session, command: &Command) -> Result<(), Refusal> {
-        if !self.leads() || mutant("refused-start-fences") {
+        if !self.leads() {
             return Ok(());
         }
         match command {

@@ -8,7 +8,7 @@
 
 use ringlog_broker_base::health::Cause;
 use ringlog_broker_base::limits::{DISK_KNOWN_WITHIN, PEER_BEAT_EVERY};
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::{now, sleep};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::notice::Symptom;
@@ -52,7 +52,7 @@ impl Quorum {
         let (node, generation) = (self.me().node, self.parts.info.generation);
         let known = self.cluster().nodes.get(&node).map(|node| (node.is_fenced, node.is_disk_full));
         // A node that cannot create a replica has no room for its records either.
-        let lacks_replica = !self.not_created.borrow().is_empty() && !mutant("missing-replica-leads");
+        let lacks_replica = !self.not_created.borrow().is_empty();
         let is_full = self.standing.is_disk_full() || lacks_replica;
         match known {
             Some((true, _)) => {
@@ -74,9 +74,7 @@ impl Quorum {
 
     /// Whether this node is sick, and leaves its work to the others.
     pub(crate) fn steps_aside(&self) -> bool {
-        self.parts.replicas.health.is_down(self.me().node)
-            && self.has_majority_without_me()
-            && !mutant("hung-disk-keeps-leading")
+        self.parts.replicas.health.is_down(self.me().node) && self.has_majority_without_me()
     }
 
     /// Whether the quorum works without this node. If it does not, no other node can be elected for anything.

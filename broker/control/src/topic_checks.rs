@@ -3,14 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ringlog_broker_base::limits::MAX_PARTITIONS;
-use ringlog_broker_base::metadata::cluster_file::ClusterFile;
 use ringlog_broker_base::metadata::hosted_topic::HostedTopic;
 use ringlog_broker_base::metadata::load::Metadata;
 use ringlog_broker_base::metadata::topic::{NewTopic, Topic};
 use ringlog_broker_base::metadata::topic_config::{ReplicaSettings, check_new, partition_config};
 use ringlog_protocol::TopicName;
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
-use ringlog_reactor::marks::mutant;
 use ringlog_replication::cluster::spread::{MIN_IN_SYNC_RACKS, min_racks};
 
 use crate::topic_error::TopicError;
@@ -25,10 +23,8 @@ pub(crate) struct Room {
 impl Room {
     pub(crate) fn of(metadata: &Metadata) -> Room {
         let cluster = &metadata.cluster;
-        let next_id =
-            if mutant("topic-id-reused") { id_after_the_last(cluster) } else { cluster.next_topic_id };
         let names = cluster.topics.iter().map(|topic| topic.name.clone()).collect();
-        Room { names, partitions: logs_of(metadata), next_id }
+        Room { names, partitions: logs_of(metadata), next_id: cluster.next_topic_id }
     }
 
     /// Checks a request, and takes the place for its topic.
@@ -103,10 +99,4 @@ pub fn check_request(request: &NewTopic) -> Result<(), TopicError> {
         return Err(TopicError::PartitionCount(request.partitions));
     }
     partition_config(&request.config).and_then(|_| check_new(&request.config)).map_err(TopicError::Config)
-}
-
-/// A mutant: the id after the last one that is in use, which a deleted topic may have had.
-fn id_after_the_last(cluster: &ClusterFile) -> u64 {
-    let last_id = cluster.topics.iter().map(|topic| topic.id).max();
-    last_id.map_or(ClusterFile::first_topic_id(cluster.cluster), |id| id + 1)
 }

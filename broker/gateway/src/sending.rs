@@ -12,7 +12,6 @@ use std::task::{Context, Poll, ready};
 
 use ringlog_client::{Acked, Delivery, Record};
 use ringlog_reactor::Notify;
-use ringlog_reactor::marks::mutant;
 
 use crate::limits::{MESSAGE_OVERHEAD_BYTES, SENDING_BYTES, SENDING_BYTES_OF_CORE};
 use crate::refusal::{Cause, Refusal};
@@ -143,7 +142,6 @@ impl<T> Sending<T> {
         let mut entries = self.entries.borrow_mut();
         let first = entries.front_mut().expect("only this task removes entries");
         let failure = match &mut first.progress {
-            Progress::Sent(..) if first.mark.is_none() && mutant("confirm-before-all-queues") => None,
             Progress::Sent(delivery, of_queue) => ready!(Pin::new(delivery).poll(context))
                 .err()
                 .filter(|_| !self.is_gone(*of_queue))

@@ -11,7 +11,6 @@ use ringlog_broker_base::limits::HTTP_REQUEST_WITHIN;
 use ringlog_client::{
     AdminError, Client, ConsumedRecord, Consumer, ConsumerEvent, Header, Position, TopicInfo,
 };
-use ringlog_reactor::marks::mutant;
 use tokio::time::{Instant, timeout};
 
 use crate::call::Call;
@@ -173,8 +172,7 @@ impl Reading {
         match self.next_event().await? {
             ConsumerEvent::Record(record) => {
                 self.unfinished.insert(record.partition);
-                let gap = i64::from(mutant("stream-resumes-with-gap"));
-                self.cursor.offsets.insert(record.partition, record.offset + 1 + gap);
+                self.cursor.offsets.insert(record.partition, record.offset + 1);
                 let is_wanted = self.filters.iter().all(|filter| filter.matches(&record));
                 Ok(if is_wanted { Step::Record(record) } else { Step::Passed(bytes_of(&record)) })
             }

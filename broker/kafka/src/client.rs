@@ -22,11 +22,10 @@ use ringlog_broker_engine::ops::error::HasKind;
 use ringlog_broker_engine::ops::last_resort::LastResort;
 use ringlog_broker_engine::ops::partitions::{Located, locate, place};
 use ringlog_broker_engine::ops::permissions::{Action, to};
-use ringlog_broker_engine::ops::{access, access_changes, owners};
+use ringlog_broker_engine::ops::{access, access_changes};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::messages::ApiKey;
 use ringlog_kafka::{Code, Uuid};
-use ringlog_reactor::marks::mutant;
 use ringlog_security::access::Change;
 
 use super::errors::{IntoCode, Refusal, for_clients, refusal};
@@ -191,9 +190,6 @@ impl Call {
 
     /// Finds a partition and its core, if the client may do the action `A` with it.
     pub fn locate<A: Action>(&self, topic: &str, partition: i32) -> Result<Located<A>, Code> {
-        if mutant("existence-shown") && owners::locate(self.shard(), topic, partition).is_err() {
-            return Err(Code::UnknownTopicOrPartition);
-        }
         locate(self.shard(), self.check(topic)?, partition).map_err(code_of)
     }
 

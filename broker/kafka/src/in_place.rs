@@ -28,7 +28,7 @@ use ringlog_kafka::offset_commit::OffsetCommit;
 use ringlog_kafka::produce::{self, Produce};
 use ringlog_protocol::Ack;
 use ringlog_protocol::internal_topics::is_internal;
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::turn_began;
 use ringlog_security::access::Rate;
 
@@ -139,7 +139,7 @@ fn take_produce(client: &Client, asked: &Produce<'_>) -> Taken {
             if batches > 0 {
                 reached("produce begun in place");
             }
-            return Taken::First(if mutant("in-place-batches-repeated") { 0 } else { batches });
+            return Taken::First(batches);
         }
         batches += 1;
     }

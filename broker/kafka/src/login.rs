@@ -159,7 +159,7 @@ impl<'a> Dialogue<'a> {
 
     /// After an error the connection stays open: franz-go tries its next mechanism on it.
     fn begin(&mut self, asked: &SaslHandshakeRequest, caller: &Caller) -> SaslHandshakeResponse {
-        let may_renew = matches!(caller.proof, Proof::Login(_)) && !mutant("renewal-not-reset");
+        let may_renew = matches!(caller.proof, Proof::Login(_));
         let is_possible = caller.listener.authentication != Mode::Off
             && matches!(self.state, State::Idle)
             && (may_renew || !self.has_served);

@@ -2,17 +2,13 @@
 //! into one request, up to 100 MiB in all. They are appended as they arrive, so there is one of them in
 //! memory.
 
-use std::sync::Arc;
-
 use bytes::{Buf, Bytes};
 use ringlog_broker_base::limits::{MAX_PARTITIONS, REASSEMBLY_FREE_BYTES};
-use ringlog_broker_base::security::secrets::ADMIN;
 use ringlog_kafka::StrBytes;
 use ringlog_kafka::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use ringlog_kafka::messages::{ApiKey, ProduceRequest, TopicName, TransactionalId};
 use ringlog_kafka::request::RequestError;
 use ringlog_protocol::limits::MAX_FRAME_BYTES;
-use ringlog_reactor::marks::mutant;
 
 use super::client::Client;
 use super::handlers::produce::append_all;
@@ -38,10 +34,7 @@ pub async fn begin(client: &Client, receiver: &mut Receiver<'_>, length: usize) 
     }
     // The client's name. Its length is never compact.
     client.set_name(&from.text().await?);
-    let mut call = client.call(ApiKey::Produce, version);
-    if mutant("long-produce-unchecked") {
-        Arc::make_mut(&mut call.caller).principal.user = ADMIN.to_owned();
-    }
+    let call = client.call(ApiKey::Produce, version);
     from.is_flexible = version >= FLEXIBLE;
     from.tags().await?;
     let transaction = Some(from.text().await?).filter(|id| !id.is_empty()).map(TransactionalId);

@@ -64,7 +64,7 @@ pub struct Admitted {
 pub async fn hold_produce(client: &Client, acks: i16, bytes: usize) -> Result<Admitted, Ending> {
     let waited = hold(client, Rate::Produce, acks != 0).await?;
     client.throttle().charge(Rate::Produce, bytes);
-    let may_probe = acks != 0 && client.replies.is_idle() && !mutant("gone-client-not-probed");
+    let may_probe = acks != 0 && client.replies.is_idle();
     let Some(waited) = waited.filter(|_| may_probe) else { return Ok(Admitted { has_first_byte: false }) };
     // The end of the stream cannot arrive while the client's kernel has more requests to send. But a closed
     // socket answers any byte with a reset, so the first byte of the reply is sent early.

@@ -121,7 +121,7 @@ impl ReplyQueue {
     pub fn next_commit(&self) -> Option<u64> {
         match self.requests.borrow().back() {
             Some((Waiting::Commit { ticket, .. }, _)) => Some(ticket + 1),
-            _ => (self.is_idle() || mutant("in-place-commit-overtakes")).then_some(0),
+            _ => self.is_idle().then_some(0),
         }
     }
 

@@ -17,7 +17,7 @@ use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_engine::ops::record_checks::check_on_worker;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::split_frame;
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Notify, Task, spawn};
 
 use crate::request::{Handled, Request};
@@ -78,11 +78,6 @@ impl ForwardedClients {
             return served.client.clone();
         }
         reached("requests forwarded to another core");
-        let caller = if mutant("principal-not-forwarded") {
-            Arc::new(Caller::new(Arc::clone(&caller.listener), caller.address, false))
-        } else {
-            caller
-        };
         let client = Rc::new(ForwardedClient {
             id,
             session: Session::new(shard, id.version, caller),
@@ -102,11 +97,7 @@ impl ForwardedClient {
     async fn serve(self: Rc<Self>, shard: Rc<Shard>) {
         loop {
             let arrived = self.arrived.notified();
-            let request = if mutant("forwarded-backwards") {
-                self.requests.borrow_mut().pop_back()
-            } else {
-                self.requests.borrow_mut().pop_front()
-            };
+            let request = self.requests.borrow_mut().pop_front();
             let Some((number, request)) = request else {
                 arrived.await;
                 continue;

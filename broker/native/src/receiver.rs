@@ -26,7 +26,7 @@ use ringlog_broker_engine::ops::record_checks::{Check, Verdict, check_on_worker}
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::frame::AT_BASE_OFFSET;
 use ringlog_protocol::{Ack, ErrorCode, FrameError, FrameHeader, Kind, split_frame};
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::net::RecvBuf;
 use ringlog_reactor::{Elapsed, Instant, now, timeout};
 use ringlog_security::access::Rate;
@@ -344,10 +344,7 @@ impl<'a> Receiver<'a> {
     fn check_client_is_there(&self) -> Result<(), Ending> {
         let FrameHeader { kind, flags, .. } = self.front.expect("its frame waits").header;
         let wants_reply = kind != Kind::Produce || flags & !AT_BASE_OFFSET != Ack::None.flags();
-        match wants_reply && self.parts.stream.has_peer_closed() && !mutant("gone-native-client-served") {
-            true => Err(Ending::Gone),
-            false => Ok(()),
-        }
+        if wants_reply && self.parts.stream.has_peer_closed() { Err(Ending::Gone) } else { Ok(()) }
     }
 
     async fn wait_for_memory(&mut self, have: usize, whole: usize) {

@@ -24,7 +24,7 @@ use ringlog_protocol::messages::{GroupReply, Jobs, Produced};
 use ringlog_protocol::{
     Body, ErrorCode, FixedBody, Kind, PAUSES_VERSION, encode_error, encode_into, encode_jobs, try_encode,
 };
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Notify, Task};
 use ringlog_security::access::Rate;
 use ringlog_storage::PartitionId;
@@ -66,8 +66,7 @@ pub struct Credit {
 impl Credit {
     /// Adds credit, up to 2^31 - 1 bytes.
     pub fn grant(&self, bytes: u32) {
-        let times = if mutant("credit-counted-twice") { 2 } else { 1 };
-        self.bytes.set((self.bytes.get() + times * i64::from(bytes)).min(i64::from(i32::MAX)));
+        self.bytes.set((self.bytes.get() + i64::from(bytes)).min(i64::from(i32::MAX)));
         self.granted.notify_all();
     }
 
@@ -158,7 +157,7 @@ impl Session {
     /// requests to send, but that kernel answers any byte with a reset.
     pub async fn wait_for_quota(&self, rate: Rate) {
         let pause_ms = self.throttle.stated_ms(rate).unsigned_abs();
-        if self.version >= PAUSES_VERSION && pause_ms > 0 && !mutant("native-pause-unstated") {
+        if self.version >= PAUSES_VERSION && pause_ms > 0 {
             self.outbox.push_small(|to| encode_into(to, Kind::PingReply, 0, pause_ms, 0, &(), 0));
         }
         self.throttle.wait(rate).await;

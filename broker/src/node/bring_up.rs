@@ -107,9 +107,6 @@ pub(super) async fn bring_up(
     recovery[HOME_SHARD as usize].spare_copies.extend(damaged_copies);
 
     let replaced = previous.filter(|_| !is_resumed);
-    if let Some(old) = replaced.filter(|_| mutant("old-generation-removed-early")) {
-        remove_generation(data_dir, old.generation).await.map_err(failed(data_dir))?;
-    }
     if let Some(member) = member {
         member.store_start(data_dir).await.map_err(in_folder)?;
     }

@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::by_machine::ByMachine;
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::net::Listener;
 use ringlog_reactor::{Task, sleep, spawn, yield_now};
 
@@ -41,7 +40,6 @@ impl Handshakes {
             let oldest = self.running.borrow_mut().take_oldest_of_largest();
             drop(oldest);
         }
-        let address = if mutant("one-queue-of-handshakes") { [0; 4].into() } else { address };
         let (ticket, running) = (self.running.borrow_mut().add(address, None), Rc::downgrade(&self.running));
         let task = spawn(async move {
             handshake.await;

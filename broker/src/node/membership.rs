@@ -23,7 +23,6 @@ use ringlog_broker_cluster::replica::role::cluster_id;
 use ringlog_broker_control::found_cluster::Founder;
 use ringlog_broker_control::topics_of_single_node;
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::net::Listener;
 use ringlog_reactor::{Task, random_u64, spawn};
 use ringlog_replication::cluster::spread::Place;
@@ -92,7 +91,7 @@ pub(super) async fn find_cluster(
             file.store(data_dir).await.map_err(in_folder)?;
             file
         }
-        Some(file) if file.node != cluster.node && !mutant("other-disk-taken") => {
+        Some(file) if file.node != cluster.node => {
             return Err(wrong(format!(
                 "the data folder {} belongs to node {}, not to node {}; correct --node or --data",
                 data_dir.display(),

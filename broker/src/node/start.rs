@@ -21,7 +21,6 @@ use ringlog_broker_base::security::state::Security;
 use ringlog_broker_control::inside::Inside;
 use ringlog_broker_engine::shard::clients::Clients;
 use ringlog_broker_engine::shard::state::Shard;
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{CoreConfig, CoreThread, launch, mailbox, now, spawn};
 use ringlog_storage::{PreviousGeneration, RecoverySummary, Way};
 
@@ -200,7 +199,7 @@ async fn leave_cluster(cores: &Cores) {
     };
     let leave = async move |home: Rc<Shard>| {
         let Some(quorum) = home.quorum() else { return };
-        if quorum.can_hand_over() && !mutant("fence-before-handover") {
+        if quorum.can_hand_over() {
             let mut handing_over = Vec::new();
             for shard in 0..home.cores().count() {
                 handing_over.push(home.cores().start(shard, hand_over).await);
@@ -314,7 +313,7 @@ async fn recover(
         tracing::debug!(?way, %error, "a try to recover has found no space");
         let previous =
             Metadata::load(&config.data_dir).await.ok().and_then(|read| read.metadata.node.previous());
-        (way, shards) = match previous.filter(|_| way == Way::InFreeSpace && !mutant("start-needs-space")) {
+        (way, shards) = match previous.filter(|_| way == Way::InFreeSpace) {
             Some(PreviousGeneration { shards, .. }) => {
                 tracing::warn!(
                     shards,

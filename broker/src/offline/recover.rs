@@ -26,7 +26,6 @@ use ringlog_broker_cluster::replica::role::cluster_id;
 use ringlog_broker_control::local_topics::settings;
 use ringlog_broker_control::log_entries::entries;
 use ringlog_protocol::batch::BatchHeader;
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{CoreConfig, fs};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::spread::{MIN_IN_SYNC_RACKS, min_racks};
@@ -160,11 +159,7 @@ pub async fn look(data_dir: &Path, accepts_loss: bool) -> Result<Remains, Recove
             let replicas = ReplicaSettings::of(&topic.settings.others).replicas;
             topic.settings = settings(topic.settings.others.clone(), replicas.unwrap_or(1), 1);
         }
-        let cluster = match mutant("recovered-keeps-cluster") {
-            true => RandomId::from_bits(founding.cluster),
-            false => RandomId::draw(),
-        };
-        file.begin_alone(cluster, &next);
+        file.begin_alone(RandomId::draw(), &next);
         file.store(data_dir).await?;
     }
     Ok(remains)

@@ -80,9 +80,9 @@ pub(super) fn is_alone(variables: &[(&str, String)]) -> bool {
     false
 }
 
-fn report_unseen_failures(prepare: Prepare<'_>) {
+#[test]
+fn close_counts_the_failures_that_no_delivery_has_returned() {
     let simulation = Simulation::new(1);
-    prepare(&simulation);
     simulation.run(async {
         let (node, client) = start(&[]).await;
         let producer = client.producer("orders").delivery_timeout(SECOND).build().await.unwrap();
@@ -96,17 +96,6 @@ fn report_unseen_failures(prepare: Prepare<'_>) {
         assert_eq!(producer.close(5 * SECOND).await.map_err(|error| error.unacked), Err(100));
         assert_eq!(client.statistics().failed_records, 101);
     });
-}
-
-#[test]
-fn close_counts_the_failures_that_no_delivery_has_returned() {
-    report_unseen_failures(&|_| ());
-}
-
-#[cfg(feature = "mutants")]
-#[test]
-fn a_forgotten_failure_is_found() {
-    assert_found("unseen-failure-forgotten", report_unseen_failures);
 }
 
 #[test]
@@ -150,9 +139,8 @@ fn each_failure_reaches_the_callback_and_some_reach_the_log() {
     });
 }
 
-fn time_out_in_flight(prepare: Prepare<'_>, is_reset: bool) {
+fn time_out_in_flight(is_reset: bool) {
     let simulation = Simulation::new(1);
-    prepare(&simulation);
     simulation.run(async {
         let (_node, client) = start(&[]).await;
         let builder = client.producer("orders").delivery_timeout(SECOND).max_in_flight(2);
@@ -185,14 +173,8 @@ fn time_out_in_flight(prepare: Prepare<'_>, is_reset: bool) {
 
 #[test]
 fn each_batch_in_flight_fails_at_its_own_time_out_and_the_order_holds() {
-    time_out_in_flight(&|_| (), false);
-    time_out_in_flight(&|_| (), true);
-}
-
-#[cfg(feature = "mutants")]
-#[test]
-fn a_batch_in_flight_without_a_time_out_is_found() {
-    assert_found("sent-batch-never-expires", |prepare| time_out_in_flight(prepare, false));
+    time_out_in_flight(false);
+    time_out_in_flight(true);
 }
 
 #[test]

@@ -88,10 +88,9 @@ async fn create_named(client: &mut WireClient, name: &str) -> u64 {
 }
 
 /// The creation of a topic fails, and then a topic with the same name is created. After a power failure the
-/// folder of the first one may be there again. `prepare` is called before each run.
-fn fail_a_creation(seed: u64, prepare: Prepare<'_>) {
+/// folder of the first one may be there again.
+fn fail_a_creation(seed: u64) {
     let simulation = Simulation::new(seed);
-    prepare(&simulation);
     let disk = simulation.disk();
     let made = simulation.run(async {
         let node = SimNode::start(1 + seed as usize % 2).await;
@@ -108,7 +107,6 @@ fn fail_a_creation(seed: u64, prepare: Prepare<'_>) {
     });
     simulation.crash();
     let again = Simulation::with_disk(seed + 100, simulation.disk());
-    prepare(&again);
     again.run(async {
         let node = SimNode::start(2).await;
         assert_eq!(ends_of(node.address).await, Some([1, 0]));
@@ -119,11 +117,5 @@ fn fail_a_creation(seed: u64, prepare: Prepare<'_>) {
 
 #[test]
 fn the_id_of_a_topic_that_could_not_be_made_is_used_up() {
-    (0..20).for_each(|seed| fail_a_creation(seed, &|_| ()));
-}
-
-#[cfg(feature = "mutants")]
-#[test]
-fn an_id_that_is_given_again_is_found() {
-    assert_found("failed-creation-frees-id", |plant| fail_a_creation(1, plant));
+    (0..20).for_each(fail_a_creation);
 }

@@ -21,7 +21,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use ringlog_reactor::fs::{self, Kind};
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_storage::{StoreError, replace_copies, replace_copies_in_free_space};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -192,10 +192,8 @@ impl CopiedFile {
         }
         let bytes = self.encode(contents);
         let stored = match space {
-            Space::Free if !mutant("creation-takes-reserve") => {
-                replace_copies_in_free_space(data_dir, &paths, &bytes).await
-            }
-            _ => replace_copies(data_dir, &paths, &bytes).await,
+            Space::Free => replace_copies_in_free_space(data_dir, &paths, &bytes).await,
+            Space::Reserved => replace_copies(data_dir, &paths, &bytes).await,
         };
         Ok(stored?)
     }

@@ -34,7 +34,7 @@ pub async fn follows_orderly_stop(data_dir: &Path, present: Generation) -> bool 
 /// Otherwise the cluster may not know yet that the start before it has crashed.
 pub async fn note_orderly_stop(data_dir: &Path, present: Generation, has_joined: bool) {
     let may_hide_crash = !has_joined && !follows_orderly_stop(data_dir, present).await;
-    if may_hide_crash && !mutant("stop-hides-crash") || mutant("orderly-stop-forgotten") {
+    if may_hide_crash {
         return;
     }
     if let Err(error) = STOPPED_FILE.store(data_dir, &Contents { generation: present }).await {

@@ -99,11 +99,7 @@ pub async fn secure_node(stream: &mut Stream, security: &Security) -> Result<(),
     let acceptor = security.node().secrets().for_nodes.as_ref().map(|(acceptor, _)| acceptor.clone());
     let is_required = security.config().peer_tls() == PeerTls::Require && !mutant("plain-peer-taken");
     let node = Caller::node(stream.peer_addr().ip());
-    let computed = match mutant("nodes-wait-for-logins") {
-        true => Computed::InTurn(&security.turns, node.address),
-        false => Computed::ForNodes,
-    };
-    secure(stream, acceptor, is_required, computed, ("another node", &node, security)).await
+    secure(stream, acceptor, is_required, Computed::ForNodes, ("another node", &node, security)).await
 }
 
 async fn secure(

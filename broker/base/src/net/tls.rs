@@ -8,7 +8,6 @@ use std::io;
 use std::net::IpAddr;
 
 use bytes::{Bytes, BytesMut};
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::net::{RecvBuf, TcpStream};
 use ringlog_reactor::{Instant, now, timeout};
 use ringlog_security::tls::{Session, TlsError};
@@ -85,9 +84,6 @@ impl Tls {
             let sent = socket.send(vec![output]).await;
             outcome.map_err(failed).and(sent)?;
             if !session.is_handshaking() {
-                if mutant("bytes-lost-at-handover") {
-                    plain.clear();
-                }
                 return Ok(Tls { session: session.into(), plain: plain.into() });
             }
             let received = socket.recv_once(RECEIVE_BYTES).await?;
@@ -158,9 +154,6 @@ impl Tls {
         until: &mut Option<Instant>,
     ) -> io::Result<Option<RecvBuf>> {
         if self.session.borrow().is_closed() {
-            if mutant("close-ends-both-sides") {
-                socket.shutdown();
-            }
             return Ok(None);
         }
         let receiving = async {
@@ -170,7 +163,7 @@ impl Tls {
             let bytes = socket.recv_once(RECEIVE_BYTES).await?;
             Ok((!bytes.is_empty()).then(|| bytes.into()))
         };
-        if !self.session.borrow().is_within_record() || mutant("half-record-for-ever") {
+        if !self.session.borrow().is_within_record() {
             *until = None;
             return receiving.await;
         }

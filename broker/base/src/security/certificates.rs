@@ -13,7 +13,6 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::wall_clock_ms;
 use ringlog_security::tls::chain::{self, Link};
 use ringlog_security::tls::{Acceptor, Authorities, Connector, Identity, as_client};
@@ -62,11 +61,7 @@ impl Own {
     }
 
     fn chain(&self) -> Vec<Link> {
-        let mut chain = chain::chain(self.identity.certificates(), wall_clock_ms());
-        if mutant("only-first-certificate-counts") {
-            chain.truncate(1);
-        }
-        chain
+        chain::chain(self.identity.certificates(), wall_clock_ms())
     }
 
     /// Whether the certificate itself has expired.
@@ -98,7 +93,7 @@ impl Own {
 
     /// What else the TLS library finds in this part of its chain. It names only one fault, and not the link.
     fn verify(&self, chain: &[Link]) -> Option<String> {
-        if !self.faults(chain, &[]).is_empty() || mutant("chain-not-verified") {
+        if !self.faults(chain, &[]).is_empty() {
             return None;
         }
         let error = as_client::verify(&self.identity, chain.last()?, wall_clock_ms()).err()?;
@@ -108,7 +103,7 @@ impl Own {
     /// Checks a renewal for the clients' port. A fault that both have is no reason to keep the earlier one:
     /// the clients of this node may not mind it.
     pub fn check_renewal(&self, earlier: &Own, hosts: &[String]) -> Result<(), String> {
-        if earlier.has_expired() || mutant("refused-renewal-taken") {
+        if earlier.has_expired() {
             return Ok(());
         }
         let (before, mut chain) = (earlier.chain(), self.chain());

@@ -145,11 +145,7 @@ impl Login {
     fn wait_of(&self, security: &Security, caller: &Caller, verified: &Verified) -> Option<Duration> {
         // A wrong password ends the connection, so a client that renews its login has only one guess.
         let is_renewal = matches!(caller.proof, Proof::Login(_));
-        if self.user.is_empty()
-            || matches!(verified, Ok((_, None)))
-            || is_renewal
-            || mutant("guesses-unlimited")
-        {
+        if self.user.is_empty() || matches!(verified, Ok((_, None))) || is_renewal {
             return Some(Duration::ZERO);
         }
         let (address, user, is_right) = (caller.address, &*self.user, verified.is_ok());

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use ringlog_reactor::mailbox::{Receiver, Sender, channel};
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::oneshot;
 
 use crate::limits::WAITING_SCHEMA_QUESTIONS;
@@ -41,9 +40,7 @@ impl RegistryLink {
 
     /// The registry calls this after a change, and before it confirms the change to a client.
     pub fn note_change(&self) {
-        if !mutant("deleted-schema-id-taken") {
-            self.changes.fetch_add(1, Ordering::Release);
-        }
+        self.changes.fetch_add(1, Ordering::Release);
     }
 
     /// Asks, and waits for the answer.

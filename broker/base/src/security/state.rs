@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use ringlog_reactor::marks::mutant;
 use ringlog_replication::cluster::state::NODES;
 use ringlog_security::access::Access;
 use ringlog_security::sasl::credential::{Credential, Hash};
@@ -83,9 +82,6 @@ impl Security {
     }
 
     pub(super) fn record(&self, caller: &Caller, mechanism: &'static str, refusal: Option<&str>) {
-        if refusal.is_some() && mutant("refusal-unrecorded") {
-            return;
-        }
         self.audit.tried(caller, "login", mechanism, refusal);
         let logins = &mut self.counts.borrow_mut().logins;
         logins.entry((caller.listener.protocol, mechanism)).or_default()[usize::from(refusal.is_some())] += 1;

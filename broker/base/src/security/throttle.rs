@@ -9,11 +9,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{Instant, now, sleep};
 use ringlog_security::access::Rate;
 
-use super::buckets::{Bucket, Buckets};
+use super::buckets::Bucket;
 use super::caller::{Caller, Proof};
 use super::state::Security;
 use crate::limits::QUOTA_WINDOW;
@@ -54,9 +53,7 @@ impl Throttle {
         }
         let (clients, limit) =
             self.security.access().quotas.find(&self.caller.principal.user, &self.caller.client, rate)?;
-        let buckets =
-            if mutant("rate-for-each-core") { &Buckets::default() } else { &self.security.node().buckets };
-        Some(buckets.of(clients, rate, limit))
+        Some(self.security.node().buckets.of(clients, rate, limit))
     }
 
     /// Whether the client has no quota for any of these.
@@ -95,7 +92,7 @@ impl Throttle {
     /// How long the client's next request has to wait.
     pub fn pause(&self, rate: Rate) -> Duration {
         let pause = |bucket: &Bucket| {
-            let turn = self.turns.get()[rate as usize].filter(|_| !mutant("quota-without-turns"));
+            let turn = self.turns.get()[rate as usize];
             // The first request of a connection waits too. Otherwise a client could connect for each one.
             let turn = turn.unwrap_or_else(|| self.take_turn(rate, bucket));
             bucket.debt().min(turn.saturating_since(now()))
@@ -105,10 +102,7 @@ impl Throttle {
 
     /// The whole pause for a reply, in milliseconds: that of this rate, or that of the requests.
     pub fn stated_ms(&self, rate: Rate) -> i32 {
-        let mut pause = self.pause(rate).max(self.pause(Rate::Requests));
-        if mutant("pause-understated") {
-            pause = pause.min(QUOTA_WINDOW);
-        }
+        let pause = self.pause(rate).max(self.pause(Rate::Requests));
         i32::try_from(pause.as_micros().div_ceil(1000)).unwrap_or(i32::MAX)
     }
 

@@ -10,7 +10,6 @@ use std::net::IpAddr;
 use std::rc::Rc;
 
 use ringlog_reactor::Notify;
-use ringlog_reactor::marks::mutant;
 use ringlog_security::sasl::SaslError;
 
 use super::by_machine::{ByMachine, Ticket};
@@ -43,7 +42,6 @@ impl Turns {
             self.running.set(self.running.get() + 1);
             return Turn(self, None);
         }
-        let address = if mutant("one-queue-for-workers") { [0; 4].into() } else { address };
         let called = Rc::new(Notify::new());
         let turn = Turn(self, Some(self.waiting.borrow_mut().add(address, Rc::clone(&called))));
         called.notified().await;

@@ -12,7 +12,6 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use ringlog_broker_base::config::NodeAddress;
-use ringlog_reactor::marks::mutant;
 use ringlog_replication::cluster::state::{Cluster, NODES};
 use ringlog_replication::quorum::voter::NodeId;
 
@@ -54,7 +53,6 @@ impl AddressBook {
         let (introduced, registered) = (self.introduced.borrow(), self.registered.borrow());
         let named = self.named.borrow();
         let known = [&self.first, &*introduced, &*registered, &*named];
-        let known = if mutant("only-configured-addresses") { &known[..1] } else { &known };
         let mut found: Vec<NodeAddress> = Vec::new();
         for address in known.iter().filter_map(|known| known.get(&node)).chain(&self.members) {
             if !found.contains(address) {

@@ -54,7 +54,7 @@ impl Replicas {
             ));
         }
         let was_accepted = history.was_accepted || accepted.is_some();
-        if was_accepted && self.is_taken(*voter) && !mutant("late-disk-admitted") {
+        if was_accepted && self.is_taken(*voter) {
             return denied(format!(
                 "another data folder belongs to node {} now: to add this one again, choose an empty folder and a free number",
                 voter.node

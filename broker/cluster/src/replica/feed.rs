@@ -5,7 +5,7 @@
 use std::rc::Rc;
 
 use ringlog_broker_base::limits::FEED_BYTES;
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::spawn;
 use ringlog_replication::messages::Attachment;
 use ringlog_replication::packet::Packet;
@@ -106,8 +106,8 @@ fn must_wait(
     partition: &Partition,
     (next, backlog): (i64, i64),
 ) -> bool {
-    let is_backlog = partition.log_end() - next <= backlog || mutant("rate-stops-move");
-    let is_needed = || replicas.needs_follower(partition, session.peer.node) && !mutant("rate-slows-in-sync");
+    let is_backlog = partition.log_end() - next <= backlog;
+    let is_needed = || replicas.needs_follower(partition, session.peer.node);
     is_backlog && next < partition.log_end() && !is_needed()
 }
 
@@ -151,7 +151,7 @@ fn send(
         cursor.sent = (high_watermark, start);
         if let Some(slot) = &mut slot {
             slot.sent = (read.next_offset, read.batches.iter().map(|batch| batch.len()).sum());
-            cursor.backlog -= if mutant("rate-stops-move") { 0 } else { read.next_offset - cursor.next };
+            cursor.backlog -= read.next_offset - cursor.next;
         }
         if read.next_offset >= partition.log_end() {
             cursor.backlog = 0;

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use ringlog_broker_base::limits::{DISK_RETRY_AFTER, PEER_RETRY_AFTER};
 use ringlog_protocol::batch::{BatchHeader, split_batches};
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::{now, spawn};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::follower::{Follower, Next, Refusal};
@@ -85,10 +85,7 @@ impl Replicas {
         self.take_watermark(replica, follows);
         let id = replica.partition.id();
         let Some(attachment) = follows.follower.attachment() else { return };
-        let mut ends = replica.ends();
-        if mutant("progress-before-sync") {
-            ends.durable_end = ends.log_end;
-        }
+        let ends = replica.ends();
         let session = self.session_to(follows.leader, id);
         if let Some(session) = session.filter(|_| follows.reported != Some(ends)) {
             follows.reported = Some(ends);
@@ -229,9 +226,7 @@ impl Replicas {
 
     /// Without the wait, a crash could undo the reset after the replica was in sync.
     async fn reset_durably(&self, partition: &Rc<Partition>, at: Offset) -> Result<(), CutError> {
-        if !mutant("reset-before-remote-part") {
-            self.store.store_remote_parts().await?;
-        }
+        self.store.store_remote_parts().await?;
         self.store.reset(partition, at).await?;
         Ok(self.store.sync().await.map_err(ringlog_storage::StoreError::from)?)
     }
@@ -308,13 +303,7 @@ impl Replicas {
         (high_watermark, start): (Offset, Offset),
     ) {
         let Role::Follows(follows) = &mut *replica.role.borrow_mut() else { return };
-        let is_trusting = mutant("near-past-watermark") && follows.readers_noted.is_some();
-        follows.follower.heard(
-            attachment,
-            if is_trusting { i64::MAX } else { high_watermark },
-            start,
-            replica.ends(),
-        );
+        follows.follower.heard(attachment, high_watermark, start, replica.ends());
         // Each node removes the entries of the metadata log that it has applied itself.
         let partition = &replica.partition;
         if follows.follower.start() > partition.disk_start() && partition.id() != METADATA_PARTITION {

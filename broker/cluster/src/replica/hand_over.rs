@@ -7,7 +7,7 @@ use std::time::Duration;
 use ringlog_broker_base::limits::{
     CLIENTS_MOVE_WITHIN, HAND_OVER_CHECKED_EVERY, HANDED_OVER_WITHIN, HELD_BACK_FOR,
 };
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::{now, sleep, spawn};
 use ringlog_replication::quorum::voter::NodeId;
 use ringlog_storage::{Partition, PartitionId};
@@ -30,7 +30,7 @@ impl Replicas {
             [] => self.led_logs(),
             _ => only.iter().flat_map(|id| self.logs_of(*id)).filter(|log| log.is_leader()).collect(),
         };
-        if logs.is_empty() || mutant("election-without-hand-over") {
+        if logs.is_empty() {
             return;
         }
         reached("batches held back for an election");

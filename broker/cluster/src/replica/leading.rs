@@ -4,7 +4,6 @@ use std::rc::Rc;
 
 use ringlog_broker_base::limits::SENT_AGAIN_WITHIN;
 use ringlog_protocol::Ack;
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::now;
 use ringlog_replication::cluster::state;
 use ringlog_replication::leader::NotEnoughReplicas;
@@ -60,9 +59,7 @@ impl Replicas {
     }
 
     fn is_replaceable(&self, leads: &Leads) -> bool {
-        !self.has_contact.get()
-            && !leads.leader.is_only_candidate()
-            && !mutant("cut-off-leader-keeps-clients")
+        !self.has_contact.get() && !leads.leader.is_only_candidate()
     }
 
     /// Whether this node hears the metadata quorum.

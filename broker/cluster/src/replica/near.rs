@@ -6,7 +6,7 @@
 use std::rc::Rc;
 
 use ringlog_broker_base::limits::READERS_NOTED_FOR;
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::now;
 use ringlog_replication::levels;
 use ringlog_replication::quorum::voter::{Epoch, NodeId};
@@ -30,9 +30,6 @@ impl Replicas {
         })?;
         let Role::Follows(follows) = &mut *replica.role.borrow_mut() else { return None };
         let found = (Rc::clone(&replica.partition), follows.follower.leader_epoch());
-        if mutant("near-cut-off-serves") {
-            return Some(found);
-        }
         let cluster = self.cluster();
         let is_in_sync = cluster.partitions.get(&cluster_id(id))?.isr.contains(&self.identity.me.node);
         let is_current = is_in_sync && self.has_contact() && follows.follower.attachment().is_some();

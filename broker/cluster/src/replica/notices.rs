@@ -18,21 +18,18 @@ impl Replicas {
     /// those without a vote need the leader of the quorum to learn about each other.
     pub(super) fn symptoms_for(&self, to: NodeId) -> Vec<Notice> {
         let (me, Some(log)) = (self.identity.me.node, self.metadata_log()) else { return Vec::new() };
-        if mutant("notices-unknown") {
-            return Vec::new();
-        }
         let leads = log.leader().is_some_and(|(_, leader)| leader.node == me);
         let is_for_it = |node: &NodeId| {
             *node == me || leads && !log.voters().iter().any(|voter| [*node, to].contains(voter))
         };
-        let all = self.health.all().into_iter().filter(|(node, _)| is_for_it(node));
+        let all =
+            self.health.all().into_iter().filter(|(node, _)| is_for_it(node) && !mutant("notices-unknown"));
         all.map(|(node, symptoms)| Notice::Symptoms { node, symptoms }).collect()
     }
 
     /// Handles the payload of an envelope, if it is a notice.
     pub(super) fn received_notice(&self, session: &Rc<Session>, payload: &[u8]) {
         match Notice::decode(payload) {
-            _ if mutant("notices-unknown") => {}
             // Another process may have been started with the number of a running node.
             Ok(Some(Notice::Symptoms { node, symptoms })) if !self.is_taken(session.peer) => {
                 self.health.hear(node, symptoms);

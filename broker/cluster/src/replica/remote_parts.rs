@@ -6,7 +6,6 @@
 
 use std::rc::Rc;
 
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::spawn;
 use ringlog_replication::backlog::ENVELOPE;
 use ringlog_replication::remote::RemotePacket;
@@ -50,7 +49,7 @@ impl Replicas {
         if is_from_leader && let Ok(part) = remote::take(&mut &packet.part[..]) {
             replica.partition.follow_remote_part(part);
             replica.partition.learn_producers(&packet.producers);
-            if self.store.has_urgent_remote_parts() && !mutant("reset-before-remote-part") {
+            if self.store.has_urgent_remote_parts() {
                 // After an error, the next batch tries it again.
                 let store = self.store.clone();
                 spawn(async move { drop(store.store_remote_parts().await) }).detach();

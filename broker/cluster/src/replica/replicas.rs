@@ -306,7 +306,9 @@ impl Replicas {
             Packet::Ask { number, question } => self.answer(session, number, question),
             packet if packet == ENVELOPE => {
                 self.received_backlogs(session, &payload);
-                self.received_notice(session, &payload);
+                if !mutant("notices-unknown") {
+                    self.received_notice(session, &payload);
+                }
                 self.received_errand(session, &payload);
                 self.received_report(session, &payload);
                 self.received_remote_part(session, &payload);
@@ -359,7 +361,7 @@ impl Replicas {
         let is_new =
             self.shard_of(node, id).is_some_and(|shard| self.needed.borrow_mut().insert((node, shard)));
         // Producers wait until the followers of a new leader are attached.
-        if is_new && !mutant("session-awaits-its-turn") {
+        if is_new {
             self.session_needed.notify_all();
         }
     }

@@ -12,7 +12,6 @@ use std::ops::Bound;
 use std::rc::Rc;
 
 use ringlog_broker_base::limits::{ATTACHED_EACH_WITHIN, FENCED_FIRST_WITHIN};
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{Instant, now, spawn};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::Node;
@@ -106,9 +105,7 @@ impl Replicas {
             Role::Leads(leads) if id != METADATA_PARTITION => {
                 return self.find_unreached(id, leads, unreached) || !leads.leader.is_settled();
             }
-            Role::Follows(follows) if follows.follower.attachment().is_none() => {
-                follows.asking.is_due() && !mutant("never-attached-again")
-            }
+            Role::Follows(follows) if follows.follower.attachment().is_none() => follows.asking.is_due(),
             Role::Follows(_) | Role::Leads(_) | Role::Idle => return false,
         };
         if is_due {
@@ -154,8 +151,7 @@ impl Replicas {
         let must_stay_out = |(node, known): (&NodeId, &Node)| {
             let is_stuck =
                 known.is_disk_full && leaders.iter().any(|one| one.falls_back(*node, self.now_ms()));
-            let is_fenced = known.is_fenced && !mutant("fenced-node-proposed");
-            (is_fenced || is_stuck).then_some(*node)
+            (known.is_fenced || is_stuck).then_some(*node)
         };
         let out: Vec<NodeId> = self.cluster().nodes.iter().filter_map(must_stay_out).collect();
         let heard_at = |node| match self.lost.borrow().contains(&node) {
@@ -164,10 +160,8 @@ impl Replicas {
             true => self.ms_of(since),
             false => self.now_ms(),
         };
-        if !mutant("stalled-follower-awaited") {
-            let stalled = remove_stalled_from_logs(leaders, self.now_ms(), |node| self.stalls.limit_ms(node));
-            stalled.into_iter().for_each(|node| self.stalls.log(node, self.now_ms()));
-        }
+        let stalled = remove_stalled_from_logs(leaders, self.now_ms(), |node| self.stalls.limit_ms(node));
+        stalled.into_iter().for_each(|node| self.stalls.log(node, self.now_ms()));
         review_logs(leaders, self.now_ms(), heard_at)
     }
 

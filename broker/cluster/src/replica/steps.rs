@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::{spawn, yield_now};
 use ringlog_replication::cluster::command::{Change, Command, Refusal};
 use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId};
@@ -18,7 +18,7 @@ use super::turn::Turn;
 /// # Errors
 /// The refusal of the command.
 pub async fn apply(cluster: &RefCell<Cluster>, command: &Command) -> Result<Vec<Change>, Refusal> {
-    let Some(mut sweep) = Sweep::of(command).filter(|_| !mutant("fence-in-one-step")) else {
+    let Some(mut sweep) = Sweep::of(command) else {
         return cluster.borrow_mut().apply(command);
     };
     let Swept { changes, replaced } = loop {

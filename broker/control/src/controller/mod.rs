@@ -19,7 +19,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use ringlog_reactor::Notify;
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_replication::cluster::command::AccessChanges;
 use ringlog_replication::cluster::settings::{self, Settings};
 use ringlog_replication::levels::Level;
@@ -188,9 +188,6 @@ impl Controller {
             Err(why) => Err(StoreFailure { why, replaced: false }),
         };
         if let Err(failure) = made {
-            if mutant("failed-creation-frees-id") {
-                self.metadata.borrow_mut().cluster.next_topic_id -= 1;
-            }
             self.undo(topics, &failure).await;
             return Err(failure);
         }
@@ -240,10 +237,6 @@ impl Controller {
         for topic in topics {
             assert!(hosted.contains(&topic.id), "a topic is in `hosted` before it is published");
             cluster.topics.push(topic.clone());
-        }
-        if mutant("topic-answered-early") {
-            self.metadata.borrow_mut().cluster = cluster;
-            return Ok(());
         }
         self.store_cluster(cluster, Space::Free).await
     }

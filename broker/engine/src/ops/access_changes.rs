@@ -7,7 +7,6 @@ use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::secrets::ADMIN;
 use ringlog_broker_base::security::typed_acls::check_topic_name;
 use ringlog_broker_control::inside::{ByBroker, Inside};
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::wall_clock_ms;
 use ringlog_security::access::{Access, Change, Entries, Key, Operation, Quotas, Resource, Rule};
 use ringlog_security::sasl::credential::Credential;
@@ -130,7 +129,7 @@ fn bytes(key: &str, value: Option<&String>) -> usize {
 pub async fn change(shard: &Shard, caller: &Caller, changes: Vec<Change>) -> Result<(), NotChanged> {
     let keys = changes.iter().map(|one| check_change(shard, caller, one)).collect::<Result<Vec<_>, _>>()?;
     let stored = if changes.is_empty() { Ok(()) } else { store(ByBroker, shard, &changes).await };
-    if stored.is_ok() || mutant("audit-before-commit") {
+    if stored.is_ok() {
         for (key, (_, value)) in keys.iter().zip(&changes) {
             let limit =
                 value.as_ref().filter(|_| matches!(key, Key::Quota(..))).map(|limit| format!(": {limit}"));

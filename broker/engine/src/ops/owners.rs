@@ -9,7 +9,6 @@ use ringlog_broker_cluster::replica::replicas::Replicas;
 use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_control::local_topics::describe;
 use ringlog_protocol::internal_topics::partition_of;
-use ringlog_reactor::marks::mutant;
 use ringlog_storage::{Partition, PartitionId};
 
 use super::error::ErrorKind;
@@ -35,7 +34,7 @@ pub fn not_created(shard: &Shard, is_wanted: impl Fn(&str) -> bool) -> Vec<Arc<T
     let Some(replicas) = shard.replicas() else { return Vec::new() };
     let (cluster, table) = (replicas.cluster(), shard.topics().borrow());
     // A request may have thousands of unknown names, and each would cost a search.
-    if cluster.topics.len() <= table.count() || mutant("uncreated-topic-unknown") {
+    if cluster.topics.len() <= table.count() {
         return Vec::new();
     }
     let missing =

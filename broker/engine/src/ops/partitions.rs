@@ -7,7 +7,6 @@ use std::sync::Arc;
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_control::inside::Inside;
-use ringlog_reactor::marks::mutant;
 use ringlog_storage::{AbortedTransaction, Partition, PartitionConfig, PartitionId, ReadBatches};
 
 use super::access::{Allowed, Denied, Rights};
@@ -114,7 +113,6 @@ pub fn followed(
     id: Allowed<to::Consume, PartitionId>,
 ) -> Option<(AllowedPartition<to::Consume>, i32)> {
     let (log, epoch) = shard.replicas()?.followed(*id)?;
-    let epoch = if mutant("near-batch-epoch") { log.leader_epoch() } else { epoch };
     Some((id.for_part(LedPartition(log)), epoch))
 }
 

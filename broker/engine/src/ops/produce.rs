@@ -231,9 +231,7 @@ pub fn check_for_transaction(shard: &Shard, partition: &LedPartition) -> Result<
 pub(super) fn admit(shard: &Shard, partition: &Partition) -> Result<(), ProduceError> {
     match shard.replicas() {
         // Other nodes lead now. Clients must look for them, and not wait until this one runs again.
-        Some(_) if shard.is_stopping() && !mutant("stopping-leader-keeps-clients") => {
-            Err(NotAdmitted::NotLeader.into())
-        }
+        Some(_) if shard.is_stopping() => Err(NotAdmitted::NotLeader.into()),
         _ if shard.is_stopping() => Err(ProduceError::Stopping),
         Some(replicas) => {
             Ok(replicas.admit(partition).inspect_err(|_| replicas.note_refusal(partition.id()))?)
@@ -276,7 +274,6 @@ pub(super) fn produce_anywhere(
         return Err(ProduceError::NewLeader);
     }
     if let Some(appended) = found? {
-        let ack = if mutant("duplicate-acked-early") { Ack::Memory } else { ack };
         return Ok(acknowledge(shard, partition, appended, ack, sink, ticket));
     }
     if is_conditional {

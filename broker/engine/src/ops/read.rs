@@ -6,7 +6,7 @@ use std::rc::Rc;
 use futures_util::FutureExt;
 use ringlog_broker_base::net::outbox::{Outbox, Reservation};
 use ringlog_broker_control::inside::Inside;
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_storage::{Partition, ReadBatches, ReadError, Role};
 
 use super::access::Denied;
@@ -48,9 +48,7 @@ impl ReadFailure {
                 ReadFailure::NotLeader
             }
             // A consumer would reset its offset, which only the leader can know to be wrong.
-            Some(_) if partition.role() == Role::Follows && !mutant("near-out-of-range") => {
-                ReadFailure::NotLeader
-            }
+            Some(_) if partition.role() == Role::Follows => ReadFailure::NotLeader,
             _ => error.into(),
         }
     }
@@ -84,7 +82,7 @@ pub(super) async fn read_for(
     is_committed: bool,
 ) -> Result<(ReadBatches, Reservation), ReadFailure> {
     let mut room = Some(outbox.reserve(most).await);
-    room.take_if(|_| partition.log().is_remote(from) && !mutant("remote-read-holds-room"));
+    room.take_if(|_| partition.log().is_remote(from));
     let found = read(shard, partition, (from, most), is_committed).await?;
     match room {
         Some(room) => Ok((found, room)),

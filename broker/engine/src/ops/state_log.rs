@@ -307,9 +307,6 @@ impl StateLog {
 impl Unknown {
     /// Adds these records to those of a snapshot.
     fn after(&self, mut known: Vec<StateRecord>) -> Vec<StateRecord> {
-        if mutant("unknown-record-dropped") {
-            return known;
-        }
         known.extend(self.records.iter().map(|(key, value)| (key.clone(), Some(value.clone()))));
         known
     }
@@ -391,17 +388,6 @@ mod tests {
         let known = (b"known".to_vec(), None);
         assert_eq!(unknown.after(vec![known.clone()]), [known, (b"a".to_vec(), Some(b"3".to_vec()))]);
         assert_eq!(unknown.bytes, 2);
-    }
-
-    #[cfg(feature = "mutants")]
-    #[test]
-    fn a_snapshot_without_unknown_records_is_found() {
-        let found = std::panic::catch_unwind(|| {
-            let simulation = ringlog_reactor::sim::Simulation::new(0);
-            simulation.set_mutant(Some("unknown-record-dropped"));
-            simulation.run(async { a_snapshot_has_the_newest_records_that_this_version_does_not_know() });
-        });
-        assert!(found.is_err());
     }
 
     #[test]

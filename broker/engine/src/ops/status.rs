@@ -7,7 +7,6 @@ use ringlog_broker_base::config::ListenerConfig;
 use ringlog_broker_control::inside::Inside;
 use ringlog_broker_control::quorum::Quorum;
 use ringlog_protocol::messages::{ClusterNode, DescribeClusterReply, PartitionReplicas};
-use ringlog_reactor::marks::mutant;
 use ringlog_replication::cluster::state::{Cluster, NATIVE, Node};
 use ringlog_storage::Health;
 
@@ -26,8 +25,8 @@ pub async fn status(
     topic: Option<Allowed<to::DescribeTopic, String>>,
 ) -> Result<DescribeClusterReply, FindError> {
     let is_current = match shard.quorum() {
-        Some(quorum) if !mutant("status-of-old-state") => quorum.catch_up().await,
-        _ => true,
+        Some(quorum) => quorum.catch_up().await,
+        None => true,
     };
     let find = |name: Allowed<_, String>| {
         named(shard, &name).ok_or_else(|| FindError::UnknownTopic(name.into_inner()))

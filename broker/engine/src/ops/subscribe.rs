@@ -104,8 +104,7 @@ impl Cursor {
             return self.wait(changed).await.map(|()| None);
         }
         let high_watermark = self.partition.high_watermark();
-        self.next =
-            if found.bytes >= most && mutant("credit-gap") { high_watermark } else { found.next_offset };
+        self.next = found.next_offset;
         if self.is_committed {
             leave_out_aborted(&self.partition, &mut found);
             if found.batches.is_empty() {

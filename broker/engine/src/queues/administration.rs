@@ -13,7 +13,6 @@ use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::throttle::Throttle;
 use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, is_internal};
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::random_u64;
 use ringlog_security::access::{Rate, Resource};
 use ringlog_storage::PartitionId;
@@ -48,8 +47,7 @@ pub async fn create(
             if named(home, &topic.name).is_none_or(|now| now.id != id) {
                 return Err(TopicError::Unknown(topic.name.clone()).into());
             }
-            let new_id = || if mutant("old-queue-id-kept") { 1 } else { random_u64() };
-            group.queues.entry(id).or_insert_with(|| QueueEntry { id: new_id(), partitions, from });
+            group.queues.entry(id).or_insert_with(|| QueueEntry { id: random_u64(), partitions, from });
             check_dead_letters(home, group)
         })
         .await?;

@@ -12,7 +12,6 @@ use std::collections::BTreeMap;
 use ringlog_broker_base::metadata::group::{QueueEntry, QueueStart};
 use ringlog_broker_base::metadata::group_config::GroupConfig;
 use ringlog_broker_control::inside::ByBroker;
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::random_u64;
 use ringlog_storage::PartitionId;
 
@@ -92,7 +91,7 @@ pub(super) async fn copy_start(partition: &PartitionQueues, group: &str, at_sour
     let copied = partition.copied_starts.borrow().get(&queue.id).copied().or(has_all.then_some(0));
     let wanted = at_source.max(log.start_offset());
     let copied = copied.filter(|copied| (*copied..=start).contains(&wanted));
-    if let Some(copied) = copied.or(Some(0).filter(|_| wanted < start && mutant("copied-start-only-grows"))) {
+    if let Some(copied) = copied {
         return Ok(Done::Copied { has_moved: start > copied.max(log.start_offset()) });
     }
     let queue = partition.reset(group, wanted).await?;

@@ -13,7 +13,6 @@ use ringlog_broker_base::limits::{
 };
 use ringlog_broker_base::metadata::group_config::GroupConfig;
 use ringlog_queue::{Limits, Now, Order, Queue, Restored};
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{Notify, oneshot};
 
 use super::agenda::{Agenda, SettleSink, present};
@@ -158,9 +157,7 @@ impl LiveQueue {
 
     /// As [`LiveQueue::change`], if workers may have work afterwards.
     pub fn change_and_wake<T>(&self, change: impl FnOnce(&mut Queue, Now) -> T) -> T {
-        if !mutant("worker-not-woken") {
-            self.changed.notify_all();
-        }
+        self.changed.notify_all();
         self.change(change)
     }
 

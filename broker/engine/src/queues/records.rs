@@ -215,9 +215,7 @@ impl Records {
 
     /// Whether [`Records::batches`] would wait for the object store. That is asked for them then.
     pub fn is_loading(&self, offsets: &Range<i64>) -> bool {
-        self.log.is_remote(offsets.start)
-            && !mutant("job-locked-in-outage")
-            && self.batches(offsets.clone()).now_or_never().is_none()
+        self.log.is_remote(offsets.start) && self.batches(offsets.clone()).now_or_never().is_none()
     }
 
     /// A batch, or an excerpt if the pieces have less than a quarter of its records.

@@ -13,7 +13,7 @@ use ringlog_protocol::batch::{BatchBuilder, Compression, Header, Record, RecordI
 use ringlog_protocol::headers::{DELIVER_AT, SCHEDULED};
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use ringlog_queue::{Move, Progress, Schedule, Target, Waiting};
-use ringlog_reactor::marks::{mutant, reached, shortened};
+use ringlog_reactor::marks::{reached, shortened};
 use ringlog_reactor::{random_u64, sleep, timeout, wall_clock_ms, yield_now};
 use ringlog_storage::{Partition, ReadError};
 
@@ -237,11 +237,8 @@ impl Scheduler {
             };
             let record = batch.records_from(offset).next().expect("a schedule log is not compacted");
             let due_ms = due_ms(&record);
-            let timestamp = match due_ms < now_ms - LATE_MS || open.target == Target::Schedule {
-                _ if mutant("due-with-old-timestamp") => batch.header().max_timestamp,
-                true => now_ms,
-                false => due_ms,
-            };
+            let timestamp =
+                if due_ms < now_ms - LATE_MS || open.target == Target::Schedule { now_ms } else { due_ms };
             // A record that is scheduled a second time keeps only the newest of each.
             let is_own =
                 |header: &Header<'_>| ![DELIVER_AT, SCHEDULED].map(str::as_bytes).contains(&header.key);

@@ -130,9 +130,6 @@ impl PendingAcks {
     fn next_if(&self, partition: &Partition, is_due: impl Fn(&PendingAck) -> bool) -> Option<PendingAck> {
         let mut queues = self.queues.borrow_mut();
         let queue = queues.get_mut(partition.index())?;
-        if mutant("acked-backwards") {
-            return queue.pop_back_if(|ack| is_due(ack));
-        }
         queue.pop_front_if(|ack| is_due(ack))
     }
 
@@ -155,9 +152,6 @@ impl PendingAcks {
     /// durable.
     pub fn partition_deleted(&self, partition: &Partition) {
         for ack in self.take_from(partition, 0) {
-            if mutant("deleted-unanswered") {
-                continue;
-            }
             reached("record refused because its topic was deleted");
             ack.refuse(&AckError::Deleted);
         }

@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Instant, Notify, now, timeout};
 
 /// The commits of the coordinators on one core.
@@ -20,9 +20,7 @@ pub struct Commit<'a>(&'a Commits);
 impl Commits {
     /// Waits until commits may begin.
     pub async fn begin(&self) -> Commit<'_> {
-        while let Some(until) =
-            self.held_until.get().filter(|until| now() < *until && !mutant("point-without-pause"))
-        {
+        while let Some(until) = self.held_until.get().filter(|until| now() < *until) {
             reached("commit held for a restore point");
             let _ = timeout(until - now(), self.released.notified()).await;
         }

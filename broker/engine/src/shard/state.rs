@@ -24,7 +24,6 @@ use ringlog_broker_control::controller::Controller;
 use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_control::quorum::{Parts, Quorum};
 use ringlog_protocol::Ack;
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{Notified, Notify, timeout};
 use ringlog_replication::cluster::settings::Settings;
 use ringlog_replication::levels;
@@ -347,8 +346,6 @@ impl Shard {
                 if let Some(replicas) = &self.replicas {
                     replicas.stored(partition);
                     if replicas.take_deposed(partition) {
-                        let committed = if mutant("deposed-leader-acks") { i64::MAX } else { 0 };
-                        acks.iter().for_each(|acks| acks.answer(partition, committed));
                         acks.iter().for_each(|acks| acks.leadership_lost(partition));
                     }
                 }

@@ -14,7 +14,6 @@ use ringlog_broker_base::limits::SENT_AWAY_WITHIN;
 use ringlog_broker_base::net::client::Client;
 use ringlog_broker_engine::ops::entries::catch_up;
 use ringlog_broker_engine::ops::gateways::{self, Run};
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{sleep, timeout, wall_clock_ms};
 
 use crate::limits::{CHORES_EVERY, RETRY_AFTER};
@@ -94,10 +93,7 @@ async fn store_progress(server: &Server, hub: &Hub) {
             .is_some_and(|own| own.entry.state.as_ref().is_some_and(|state| state.is_idle));
         !one.is_idle() || !is_stored_as_idle
     };
-    join_all(
-        due.iter().filter(is_needed).filter(|_| !mutant("mark-passes-open-messages")).map(|one| one.store()),
-    )
-    .await;
+    join_all(due.iter().filter(is_needed).map(|one| one.store())).await;
     let is_past = |next: &Positions| {
         hub.feed
             .lanes
@@ -110,10 +106,7 @@ async fn store_progress(server: &Server, hub: &Hub) {
             || hub.sessions.state_of(&known.entry).is_some_and(|state| is_past(&state.next))
     };
     let all = moved();
-    if !all.is_empty()
-        && hub.sessions.mark(run).as_ref() != Some(&mark)
-        && (all.iter().all(is_right) || mutant("mark-passes-open-messages"))
-    {
+    if !all.is_empty() && hub.sessions.mark(run).as_ref() != Some(&mark) && all.iter().all(is_right) {
         let _ = hub.sessions.write_mark(&hub.gateway, run, Some(&mark)).await;
     }
 }

@@ -10,7 +10,6 @@ use std::time::Duration;
 use ringlog_broker_base::config::{AMQP, STOMP};
 use ringlog_broker_engine::ops::entries::catch_up;
 use ringlog_broker_engine::ops::gateways;
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{Instant, now, sleep, spawn};
 
 use super::entries::Queue;
@@ -45,7 +44,7 @@ pub async fn run(gateway: Rc<Gateway>) {
 }
 
 fn is_orphan(gateway: &Gateway, queue: &Queue) -> bool {
-    queue.owner.is_some_and(|owner| owner.run.has_ended(&gateway.shard)) && !mutant("exclusive-outlives-node")
+    queue.owner.is_some_and(|owner| owner.run.has_ended(&gateway.shard))
 }
 
 /// For how long a queue may be without use, if that is limited.

@@ -11,7 +11,6 @@ use bytes::Bytes;
 use futures_util::stream;
 use ringlog_broker_base::limits::{HTTP_REQUEST_WITHIN, MAX_HTTP_READ_PARTITIONS};
 use ringlog_client::{ConsumedRecord, Position};
-use ringlog_reactor::marks::mutant;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -74,9 +73,5 @@ fn write_csv(out: &mut impl Write, record: &ConsumedRecord) -> io::Result<()> {
 fn csv_field(bytes: &[u8]) -> String {
     let Ok(text) = str::from_utf8(bytes) else { return format!("base64:{}", STANDARD.encode(bytes)) };
     let is_formula = text.trim_start_matches(' ').starts_with(['=', '+', '-', '@', '\t', '\r', '\n']);
-    format!(
-        "\"{}{}\"",
-        if is_formula && !mutant("csv-formula-kept") { "'" } else { "" },
-        text.replace('"', "\"\"")
-    )
+    format!("\"{}{}\"", if is_formula { "'" } else { "" }, text.replace('"', "\"\""))
 }

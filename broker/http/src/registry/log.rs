@@ -18,7 +18,6 @@ use ringlog_client::{
 };
 use ringlog_protocol::internal_topics::SCHEMAS_TOPIC;
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
-use ringlog_reactor::marks::mutant;
 use ringlog_schemas::registry::{self, Code, Plan, Refusal, State};
 use tokio::sync::{Mutex, Notify};
 use tokio::time::{Instant, sleep, timeout};
@@ -180,7 +179,7 @@ impl Log {
             ids.retain(|id| !state.has_id(subject, *id));
             !ids.is_empty()
         };
-        if any_is_unknown() && !mutant("new-schema-id-refused") {
+        if any_is_unknown() {
             self.catch_up_unless_down().await?;
             any_is_unknown();
         }
@@ -275,11 +274,7 @@ impl Log {
             Some(known) => producer.insert(known),
             None => producer.insert(self.open(topic_id).await?),
         };
-        let conditional =
-            (end..).zip(&plan.records).map(|(offset, record)| match mutant("id-without-condition") {
-                true => to_send(record),
-                false => to_send(record).offset(offset),
-            });
+        let conditional = (end..).zip(&plan.records).map(|(offset, record)| to_send(record).offset(offset));
         let mut next = end;
         for record in Vec::from_iter(conditional.chain(plan.cleanup.iter().map(to_send))) {
             let delivery =

@@ -27,7 +27,7 @@ use ringlog_kafka::fetch::{Fetch, Summary, put_reply};
 use ringlog_kafka::messages::ApiKey;
 use ringlog_kafka::request::{Request, RequestError};
 use ringlog_kafka::{Code, Header};
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Instant, mailbox, now, timeout, turn_began};
 use ringlog_security::access::Rate;
 use ringlog_storage::{PartitionId, ReadBatches, ReadError};
@@ -313,9 +313,10 @@ async fn read_one(shard: &Shard, read: Read, left: usize) -> Result<(Found, Read
     }
     let wanted = (offset, read.most.min(left));
     // The other partitions of the fetch do not wait for the object store.
-    let result = match partition.is_remote(offset) && !mutant("fetch-waits-for-store") {
-        true => try_read_remote(shard, &partition, wanted),
-        false => Some(read_a_record(shard, &partition, wanted, is_committed).await),
+    let result = if partition.is_remote(offset) {
+        try_read_remote(shard, &partition, wanted)
+    } else {
+        Some(read_a_record(shard, &partition, wanted, is_committed).await)
     };
     let Some(result) = result else {
         let (mut found, none) = nothing();

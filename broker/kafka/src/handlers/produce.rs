@@ -17,7 +17,6 @@ use ringlog_kafka::{Code, Header};
 use ringlog_protocol::Ack;
 use ringlog_protocol::batch::{BatchHeader, Compression};
 use ringlog_protocol::internal_topics::is_internal;
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::spawn;
 use ringlog_security::access::Rate;
 
@@ -81,9 +80,6 @@ fn batches_of(asked: &ProduceRequest) -> impl Iterator<Item = &Bytes> {
 /// Appends the batches of a request that was counted for the client's quota.
 pub async fn append_all(call: &Call, throttle: &Throttle, asked: ProduceRequest) -> Begun {
     let (shard, version) = (call.shard(), call.version);
-    if mutant("throttle-before-answer") {
-        throttle.take(Rate::Produce, 0).await;
-    }
     let transaction = transaction_of(call, &asked);
     let ack = ack_of(asked.acks);
     let mut batches = Vec::new();

@@ -9,7 +9,6 @@ use ringlog_broker_engine::ops::subscribe::Cursor;
 use ringlog_protocol::frame::COMMITTED;
 use ringlog_protocol::messages::{Credit, Delivery, Subscribe, Subscribed, Unsubscribe};
 use ringlog_protocol::{ErrorCode, Kind};
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::spawn;
 use ringlog_security::access::Rate;
 
@@ -90,7 +89,7 @@ async fn deliver(
         session.outbox().wait_for_room().await;
         let Some(next) = cursor.next(most, session.outbox()).await? else { continue };
 
-        credit.spend(if mutant("credit-underspent") { next.bytes.min(most) } else { next.bytes });
+        credit.spend(next.bytes);
         let body = Delivery { high_watermark: next.high_watermark };
         session.reply_with_batches(Kind::Delivery, id, &body, next.batches);
     }

@@ -20,7 +20,6 @@ use ringlog_kafka::messages::{BrokerId, FetchRequest, ListOffsetsRequest, TopicN
 use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, Uuid};
 use ringlog_protocol::messages::MirrorStage;
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{Instant, Task, now, sleep, spawn, timeout, yield_now};
 
 use super::copy::{Copy, Fetched, SourceLeader};
@@ -48,7 +47,7 @@ pub async fn watch_partitions(run: Rc<Run>) {
     while run.is_current() {
         list_partitions(&run).await;
         let copies = run.copies();
-        if run.mirror.stage == MirrorStage::Ending && !mutant("promote-leaves-open") {
+        if run.mirror.stage == MirrorStage::Ending {
             for copy in &copies {
                 copy.pause(
                     &copy

@@ -24,7 +24,6 @@ use ringlog_kafka::messages::metadata_response::MetadataResponseTopic;
 use ringlog_kafka::messages::{ListGroupsRequest, OffsetFetchRequest};
 use ringlog_protocol::internal_topics::GROUPS_TOPIC;
 use ringlog_protocol::messages::MirrorStage;
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{sleep, wall_clock_ms};
 use ringlog_storage::PartitionId;
 
@@ -207,7 +206,7 @@ async fn store(run: &Run, found: &ByGroup, before: Option<&ByGroup>, stored: &mu
     let (ends, mut problems) = (ends(ByBroker, &run.shard, ids.into_iter()).await, Vec::new());
     for (name, offsets) in changed.into_iter().take_while(|_| run.is_current()) {
         let within_copy = |(id, (offset, metadata)): (&PartitionId, &(i64, String))| {
-            let end = if mutant("offset-after-copy") { i64::MAX } else { *ends.get(id)? };
+            let end = *ends.get(id)?;
             Some((*id, (end.min(*offset), metadata.clone())))
         };
         let new = Offsets::from_iter(offsets.iter().filter_map(within_copy));

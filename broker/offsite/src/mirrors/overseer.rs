@@ -141,8 +141,7 @@ fn check_partitions(
 async fn end(run: &Run) -> Result<(), String> {
     let reports = Reports::collect(&run.shard).await;
     check_partitions(run, &reports, |one| {
-        (one.has_open_transaction && !mutant("promote-leaves-open"))
-            .then(|| format!("its open transactions are being aborted {}", one.trouble))
+        one.has_open_transaction.then(|| format!("its open transactions are being aborted {}", one.trouble))
     })?;
     let changes = [MIRROR_NAME, MIRROR_SOURCE].map(|key| (key.to_owned(), None)).to_vec();
     let released = Vec::from_iter(

@@ -30,7 +30,6 @@ use ringlog_broker_engine::ops::state_log::StateRecord;
 use ringlog_broker_engine::queues::registry::Queues;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{Task, now, sleep, spawn};
 use ringlog_remote::point::{Blob, Row, Share};
 use ringlog_storage::{Partition, PartitionId};
@@ -102,9 +101,7 @@ impl Draft {
         let all = coordinators::<TransactionCoordinator>(shard, TRANSACTIONS_TOPIC).await;
         let (commits, until) = (shard.commits(ByBroker), now() + COMMITS_HELD_FOR);
         commits.hold_until(until);
-        while (commits.are_in_progress() || all.iter().any(|one| one.has_unmarked_commit()))
-            && !mutant("point-without-pause")
-        {
+        while commits.are_in_progress() || all.iter().any(|one| one.has_unmarked_commit()) {
             if now() >= until {
                 return;
             }
@@ -155,10 +152,6 @@ impl Draft {
         let this = Rc::downgrade(self);
         let write = async move {
             let Some(draft) = this.upgrade() else { return };
-            if mutant("offsets-after-data") {
-                sleep(COMMITS_HELD_FOR).await;
-                draft.note_groups().await;
-            }
             let share = std::mem::take(&mut draft.state.borrow_mut().share);
             let outcome = journaling::write(reading, draft.number, noted, share).await;
             draft.state.borrow_mut().outcome = Some(outcome.map_err(|error| error.to_string()));
@@ -208,9 +201,7 @@ impl Draft {
         let commits = self.link.shard.commits(ByBroker);
         commits.release();
         let held = self.state.borrow_mut().held.take();
-        let all = held
-            .filter(|(_, begun)| *begun == commits.begun() || mutant("point-without-pause"))
-            .map(|(all, _)| all);
+        let all = held.filter(|(_, begun)| *begun == commits.begun()).map(|(all, _)| all);
         let all = all.into_iter().flatten().filter(|one| one.log().is_current());
         all.map(|one| (one.log().id().partition, one.log().epoch())).collect()
     }

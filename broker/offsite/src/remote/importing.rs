@@ -87,7 +87,7 @@ struct Round<'a> {
 pub async fn run(remote: Rc<Remote>, restore: Restore) {
     remote.imported.replace(Imported { point_ms: restore.point.2, ..Imported::default() });
     let objects = remote.open(&restore.address);
-    let mut point = loop {
+    let point = loop {
         let read = Point::read(&objects, &restore.listed()).await;
         remote.note(Work::Import, &read);
         match read {
@@ -99,9 +99,6 @@ pub async fn run(remote: Rc<Remote>, restore: Restore) {
         }
         sleep(REMOTE_RETRY_AFTER).await;
     };
-    if mutant("segment-after-point") {
-        point.share.rows.iter_mut().for_each(|row| row.records.part.end = row.records.end);
-    }
     loop {
         let round = Round {
             remote: &remote,

@@ -12,7 +12,7 @@ use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::ops::owners::{led, not_created};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::RemoteCheck;
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Instant, Notify, now, random_u64};
 use ringlog_remote::address::Address;
 use ringlog_remote::bucket::Error;
@@ -360,10 +360,7 @@ impl Leadership {
 /// The offset up to which a log that this node leads is on the disks of all in-sync replicas. With
 /// `ack=memory`, records that may be read can still be lost.
 pub(super) fn durable_end(shard: &Shard, log: &Partition) -> i64 {
-    match mutant("upload-from-memory") {
-        true => log.high_watermark(),
-        false => shard.committed(log).durable_end.min(log.high_watermark()),
-    }
+    shard.committed(log).durable_end.min(log.high_watermark())
 }
 
 /// All topics of the cluster.

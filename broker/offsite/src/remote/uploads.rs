@@ -21,7 +21,7 @@ use ringlog_broker_base::limits::{
 use ringlog_broker_cluster::replica::turn::Turn;
 use ringlog_broker_control::inside::Inside;
 use ringlog_protocol::batch::BatchHeader;
-use ringlog_reactor::marks::{mutant, reached, shortened};
+use ringlog_reactor::marks::{reached, shortened};
 use ringlog_reactor::{Notify, now, sleep, wall_clock_ms, yield_now};
 use ringlog_remote::bucket::Error;
 use ringlog_remote::limits::{BLOCK_BYTES, MAX_PACK_BYTES};
@@ -112,7 +112,7 @@ fn block_bytes(log: &Partition) -> usize {
 /// The offset up to which a log may be uploaded.
 fn uploadable_end(link: &Link, log: &Partition) -> i64 {
     let end = durable_end(&link.shard, log);
-    if mutant("upload-past-undecided") { end } else { log.decided_before(end) }
+    log.decided_before(end)
 }
 
 fn job_of(link: &Link, one: &Leadership) -> Option<Job> {
@@ -221,9 +221,6 @@ async fn upload(
     if !one.is_current(&link.shard) {
         return Err(unreadable("another node leads it now".to_owned()));
     }
-    if mutant("end-before-put") {
-        log.change_remote_part(|part| part.end = part.end.max(next));
-    }
     let aborted = log.aborted_transactions(offsets.start, next);
     let uploaded = segments::upload(&link.objects, Folder::of(branch, log.id()), packer, aborted).await?;
     if link.objects.address().directory().is_some() {
@@ -268,7 +265,6 @@ async fn compacted_copy(link: &Link, one: &Leadership) -> Result<(), Error> {
     let known = log.remote_part().expect("it has a job").clone();
     let copied_ms = wall_clock_ms().max(known.last_branch().copied_ms + 1);
     let branch = Branch { epoch: one.epoch, copied_ms, base: known.start, ..known.last_branch() };
-    let branch = if mutant("copy-after-point") { known.last_branch() } else { branch };
     let mut copy = RemotePart::new(branch);
     while copy.end < known.end {
         let Some(uploaded) = upload(link, one, branch, copy.end..known.end).await? else { return Ok(()) };

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use ringlog_broker_base::health::Cause;
 use ringlog_broker_base::limits::{DISK_HANGS_AFTER, DISK_SLOW_AFTER, DISK_SLOW_FOR, OPERATION_HANGS_AFTER};
-use ringlog_reactor::marks::mutant;
 use ringlog_replication::notice::Symptom;
 
 /// The disk of a core at one moment. The times do not include pauses of the core.
@@ -57,9 +56,7 @@ impl DiskWatch {
             let words = format!("its disk hangs: {what} has not ended for {} s", age.as_secs());
             Some(Cause::DiskHangs.symptom(words))
         };
-        if now.synced_write >= DISK_HANGS_AFTER
-            || now.synced_write >= DISK_SLOW_AFTER && mutant("slow-disk-counts-as-hung")
-        {
+        if now.synced_write >= DISK_HANGS_AFTER {
             return hangs("a synced write", now.synced_write);
         }
         if blocked >= DISK_HANGS_AFTER || now.operation >= OPERATION_HANGS_AFTER {

@@ -9,7 +9,7 @@ use ringlog_broker_base::limits::PROBE_EVERY;
 use ringlog_broker_control::inside::Inside;
 use ringlog_broker_control::quorum::Quorum;
 use ringlog_broker_engine::shard::state::Shard;
-use ringlog_reactor::marks::{mutant, reached};
+use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Task, sleep, spawn};
 use ringlog_replication::notice::{Severity, Symptom};
 use ringlog_replication::quorum::voter::NodeId;
@@ -34,7 +34,7 @@ impl Link {
     ) -> Option<Symptom> {
         // A follower with a symptom of its own explains the lag.
         unreached.retain(|node, _| home.health().severity_of(*node) < Some(Severity::Weak));
-        if !unreached.is_empty() && !mutant("unreached-leader-stays") && probation.may_hand_over() {
+        if !unreached.is_empty() && probation.may_hand_over() {
             reached("unreached leader hands over");
             quorum.hand_over();
             self.probing.extend(

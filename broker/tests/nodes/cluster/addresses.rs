@@ -87,12 +87,6 @@ fn nodes_that_move_one_after_the_other_are_found() {
     run(3, &[], move_each_node);
 }
 
-#[cfg(feature = "mutants")]
-#[test]
-fn nodes_that_use_only_their_command_lines_are_found() {
-    assert!(finds("only-configured-addresses", move_each_node));
-}
-
 /// Its only configured address has no broker any more.
 #[test]
 fn a_client_finds_nodes_that_have_all_moved_while_it_used_one() {

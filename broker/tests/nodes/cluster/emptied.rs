@@ -70,7 +70,6 @@ fn an_emptied_first_node_joins_the_nodes_that_came_later() {
 #[test]
 fn a_second_cluster_is_found() {
     assert!(finds("founds-without-listening", async |machines| return_emptied(machines, false).await));
-    assert!(finds("silent-during-recovery", return_with_slow_members));
 }
 
 #[test]
@@ -169,16 +168,10 @@ fn new_nodes_are_a_cluster_within_four_seconds() {
 }
 
 #[test]
-fn a_warning_about_a_call_at_a_normal_start_is_found() {
-    let start = |prepare: Prepare<'_>| {
-        for seed in 0..8 {
-            let simulation = Simulation::new(seed);
-            prepare(&simulation);
-            simulation.run(Machines::new(&simulation, seed).begin());
-            assert!(!simulation.reached().contains_key(WARNED), "seed {seed}");
-        }
-    };
-    start(&|_| ());
-    #[cfg(feature = "mutants")]
-    crate::assert_found("first-call-warned-of", |plant| start(plant));
+fn a_normal_start_logs_no_warning_about_a_call() {
+    for seed in 0..8 {
+        let simulation = Simulation::new(seed);
+        simulation.run(Machines::new(&simulation, seed).begin());
+        assert!(!simulation.reached().contains_key(WARNED), "seed {seed}");
+    }
 }

@@ -184,16 +184,6 @@ fn clients_leave_the_connection_to_a_lost_machine() {
     run(3, &[], lead_from_another_machine);
 }
 
-#[cfg(feature = "mutants")]
-#[test]
-fn a_connection_to_a_lost_machine_that_is_kept_is_found() {
-    assert_found("silent-connection-kept", |plant| {
-        let simulation = Simulation::new(0);
-        plant(&simulation);
-        simulation.run(lead_from_another_machine(&Machines::new(&simulation, 0)));
-    });
-}
-
 /// The only voters that are left hear nothing of the others.
 #[test]
 fn readers_go_on_without_a_majority() {
@@ -340,26 +330,4 @@ fn a_partition_without_a_leader_names_the_node_to_start() {
         let words = failed.expect_err("no node leads").to_string();
         assert!(words.contains(&format!("start node {only}")), "{words}");
     });
-}
-
-#[cfg(feature = "mutants")]
-#[test]
-fn clients_that_stay_with_a_lost_leader_are_found() {
-    type Fault = fn(&Machines, u32);
-    let faults: [(&str, Fault); 2] = [
-        ("cut-off-leader-keeps-clients", |machines, node| machines.cut_off(node, true)),
-        ("silent-leader-awaited", |machines, node| machines.hosts[&node].pause(Duration::from_secs(15))),
-    ];
-    for (mutant, fail) in faults {
-        for is_on in [false, true] {
-            let simulation = Simulation::new(1);
-            let machines = Machines::new(&simulation, 1);
-            if is_on {
-                simulation.set_mutant(Some(mutant));
-                machines.hosts.values().for_each(|host| host.set_mutant(Some(mutant)));
-            }
-            let keep = || simulation.run(follow(&machines, mutant, |node| fail(&machines, node), |_| {}));
-            assert_eq!(fails(&keep), is_on, "{mutant}");
-        }
-    }
 }

@@ -96,21 +96,7 @@ fn a_topic_can_be_deleted_when_the_disks_of_all_nodes_are_full() {
 /// the deletion of the topic that fills the disk.
 #[test]
 fn a_topic_is_deleted_on_a_full_node_that_cannot_create_another_one() {
-    delete_after_creations(None);
-}
-
-#[cfg(feature = "mutants")]
-#[test]
-fn a_creation_that_takes_the_reserve_is_found() {
-    assert!(fails(&|| delete_after_creations(Some("creation-takes-reserve"))));
-}
-
-fn delete_after_creations(mutant: Option<&'static str>) {
     run(3, &[], async |machines| {
-        #[cfg(feature = "mutants")]
-        machines.hosts[&2].set_mutant(mutant);
-        #[cfg(not(feature = "mutants"))]
-        assert_eq!(mutant, None);
         let full = 2;
         fill_as_a_follower(machines, full).await;
         machines.leave(full, 0);

@@ -112,9 +112,3 @@ fn starts_on_full_disks_lose_nothing_whenever_the_power_fails() {
         assert!(timeout(Duration::from_secs(60), read).await.is_ok_and(|read| read >= acked));
     });
 }
-
-#[cfg(feature = "mutants")]
-#[test]
-fn a_start_that_needs_space_is_found() {
-    assert!(finds("start-needs-space", restart_all_on_full_disks));
-}

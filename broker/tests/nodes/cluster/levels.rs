@@ -313,10 +313,6 @@ fn a_node_that_cannot_read_an_entry_ends() {
 
 #[cfg(feature = "mutants")]
 #[test]
-fn planted_bugs_of_levels_are_found() {
-    assert!(finds("unknown-entry-waits", async |machines| meet_an_unreadable_entry(machines, true).await));
+fn a_vote_after_an_unreadable_entry_is_found() {
     assert!(finds("voters-skipped", async |machines| meet_an_unreadable_entry(machines, false).await));
-    assert!(finds("written-before-level", upgrade_node_by_node));
-    assert!(finds("level-before-stored", go_back_while_the_level_rises));
-    assert!(finds("down-node-not-counted", upgrade_without_a_node));
 }

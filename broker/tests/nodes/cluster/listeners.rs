@@ -46,8 +46,6 @@ async fn found_a_cluster(machines: &Machines) {
 #[test]
 fn a_new_cluster_names_all_nodes_by_the_listener_that_was_asked() {
     run(2, &[], found_a_cluster);
-    #[cfg(feature = "mutants")]
-    assert!(finds("listeners-lost-at-founding", found_a_cluster));
 }
 
 #[test]

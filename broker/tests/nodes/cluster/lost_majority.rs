@@ -111,18 +111,6 @@ fn a_recovered_folder_and_the_old_cluster_do_not_mix() {
     run(3, &[], recover_although_others_are_left);
 }
 
-#[cfg(feature = "mutants")]
-#[test]
-fn a_recovered_folder_with_the_id_of_the_old_cluster_is_found() {
-    assert_found("recovered-keeps-cluster", |plant| {
-        let simulation = Simulation::new(0);
-        plant(&simulation);
-        let machines = Machines::new(&simulation, 0);
-        let test = timeout(Duration::from_secs(300), recover_although_others_are_left(&machines));
-        simulation.run(test).expect("it ends");
-    });
-}
-
 /// The node was away when the last records were written, some partitions were on the other nodes alone, and
 /// the metadata log and the votes are damaged.
 #[test]

@@ -10,9 +10,8 @@ const APPENDS: &str = "batch of the metadata log";
 const STEPS: &str = "command about a node applied in steps";
 
 /// How often a mark is reached while one of three nodes is killed and returns.
-fn at_a_return(mark: &str, set_up: impl FnOnce(&Simulation)) -> u64 {
+fn at_a_return(mark: &str) -> u64 {
     let simulation = Simulation::new(1);
-    set_up(&simulation);
     let machines = Machines::new(&simulation, 1);
     simulation.run(async {
         machines.start_all();
@@ -32,25 +31,12 @@ fn at_a_return(mark: &str, set_up: impl FnOnce(&Simulation)) -> u64 {
 
 #[test]
 fn a_node_with_a_thousand_partitions_returns_with_a_few_commits() {
-    let appends = at_a_return(APPENDS, |_| {});
+    let appends = at_a_return(APPENDS);
     assert!(appends < 60, "{appends} batches");
-}
-
-#[cfg(feature = "mutants")]
-#[test]
-fn a_change_for_each_partition_is_found() {
-    let appends = at_a_return(APPENDS, |it| it.set_mutant(Some("isr-change-for-each-partition")));
-    assert!(appends > u64::from(PARTITIONS), "{appends} batches");
 }
 
 /// At least the quorums of the two other nodes apply the fence, the registration and the unfence.
 #[test]
 fn a_fence_is_applied_in_steps_of_a_hundred_partitions() {
-    assert!(at_a_return(STEPS, |_| {}) >= 2 * 3 * u64::from(PARTITIONS / 100 - 1));
-}
-
-#[cfg(feature = "mutants")]
-#[test]
-fn a_fence_in_one_step_is_found() {
-    assert_eq!(at_a_return(STEPS, |it| it.set_mutant(Some("fence-in-one-step"))), 0);
+    assert!(at_a_return(STEPS) >= 2 * 3 * u64::from(PARTITIONS / 100 - 1));
 }

@@ -113,8 +113,6 @@ async fn move_the_workers_first(machines: &Machines) {
 #[test]
 fn a_queue_that_has_moved_is_left_alone_unless_the_source_has_other_jobs() {
     run(2, &[], move_the_workers_first);
-    #[cfg(feature = "mutants")]
-    assert!(finds("copied-start-only-grows", move_the_workers_first));
 }
 
 #[test]

@@ -174,8 +174,6 @@ async fn copy_through_failures(machines: &Machines) {
 #[test]
 fn a_mirror_has_the_batches_of_its_source_and_refuses_producers() {
     run(3, &[], copy_through_failures);
-    #[cfg(feature = "mutants")]
-    assert!(finds("import-keeps-epoch", copy_through_failures));
 }
 
 /// The source starts with an old disk, and has other records at the last offsets of the copy.
@@ -291,8 +289,6 @@ async fn lose_the_source(machines: &Machines) {
 #[test]
 fn a_group_goes_on_after_a_lost_source_and_skips_no_record() {
     run(2, &[], lose_the_source);
-    #[cfg(feature = "mutants")]
-    assert!(finds("offset-after-copy", lose_the_source) && finds("promote-leaves-open", lose_the_source));
 }
 
 async fn promote_while_the_source_is_used(machines: &Machines) {

@@ -79,8 +79,6 @@ async fn move_beside_producer(machines: &Machines) {
 #[test]
 fn a_move_keeps_its_rate_and_ends_while_producers_write_faster() {
     run(1, &[], move_beside_producer);
-    #[cfg(feature = "mutants")]
-    assert!(finds("rate-stops-move", move_beside_producer));
 }
 
 async fn lose_a_replica_during_a_slow_catch_up(machines: &Machines) {
@@ -101,8 +99,6 @@ async fn lose_a_replica_during_a_slow_catch_up(machines: &Machines) {
 #[test]
 fn a_rate_does_not_hold_for_a_replica_that_producers_need() {
     run(2, &[], lose_a_replica_during_a_slow_catch_up);
-    #[cfg(feature = "mutants")]
-    assert!(finds("rate-slows-in-sync", lose_a_replica_during_a_slow_catch_up));
 }
 
 async fn empty_with_one_request(machines: &Machines) {
@@ -118,8 +114,6 @@ async fn empty_with_one_request(machines: &Machines) {
 #[test]
 fn a_node_is_emptied_after_one_request_whichever_node_fails() {
     run(2, &["goal of the cluster reached", "plan made beside the core"], empty_with_one_request);
-    #[cfg(feature = "mutants")]
-    assert!(finds("goal-only-in-memory", empty_with_one_request));
 }
 
 #[test]

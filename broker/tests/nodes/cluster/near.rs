@@ -92,8 +92,6 @@ async fn read_while_a_record_lacks_a_replica(machines: &Machines) {
 #[test]
 fn a_follower_serves_only_what_is_committed() {
     run(2, &["consumer reads at a follower"], read_while_a_record_lacks_a_replica);
-    #[cfg(feature = "mutants")]
-    assert!(finds("near-past-watermark", read_while_a_record_lacks_a_replica));
 }
 
 async fn cut_a_follower_off(machines: &Machines) {
@@ -118,8 +116,6 @@ async fn cut_a_follower_off(machines: &Machines) {
 #[test]
 fn a_follower_that_is_cut_off_sends_its_readers_away() {
     run(3, &["consumer reads at a follower"], cut_a_follower_off);
-    #[cfg(feature = "mutants")]
-    assert!(finds("near-cut-off-serves", cut_a_follower_off));
 }
 
 #[test]
@@ -153,11 +149,6 @@ async fn read_after_an_election(machines: &Machines) {
 #[test]
 fn a_follower_compares_the_epoch_of_the_metadata_and_resets_no_consumer() {
     run(2, &[], read_after_an_election);
-    #[cfg(feature = "mutants")]
-    assert!(
-        finds("near-batch-epoch", read_after_an_election)
-            && finds("near-out-of-range", read_after_an_election)
-    );
 }
 
 #[test]

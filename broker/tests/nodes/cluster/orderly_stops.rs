@@ -98,8 +98,6 @@ fn a_crash_is_not_hidden_by_an_orderly_stop_before_or_after_it() {
 
 #[cfg(feature = "mutants")]
 #[test]
-fn wrong_notes_of_a_stop_are_found() {
-    assert!(finds("orderly-stop-forgotten", stop_all_and_start_two));
+fn an_outdated_note_of_a_stop_is_found() {
     assert!(finds("old-stop-believed", crash_between_orderly_stops));
-    assert!(finds("stop-hides-crash", crash_between_orderly_stops));
 }

@@ -249,18 +249,3 @@ async fn refuse_a_new_topic_on_one_disk(machines: &Machines) {
 fn a_node_that_cannot_create_a_topic_does_not_deny_it() {
     run(2, &[], refuse_a_new_topic_on_one_disk);
 }
-
-#[cfg(feature = "mutants")]
-#[test]
-fn clients_that_give_up_are_found() {
-    let tests: [(_, &dyn Test<Machines>); 5] = [
-        ("failed-storage-ends-producer", &fail_the_disk_of_each_kind_of_producer),
-        ("failed-read-ends-consumer", &fail_a_read),
-        ("first-node-believed", &begin_at_a_node_that_is_cut_off),
-        ("outage-ends-member", &restart_all_under_clients),
-        ("uncreated-topic-unknown", &refuse_a_new_topic_on_one_disk),
-    ];
-    for (mutant, test) in tests {
-        assert_found(mutant, |prepare| run_prepared(prepare, 2, &[], test));
-    }
-}

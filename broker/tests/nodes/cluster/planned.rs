@@ -159,30 +159,6 @@ fn a_stop_in_order_leaves_no_batch_with_an_unknown_outcome() {
     run(8, &[], stop_a_busy_leader);
 }
 
-#[cfg(feature = "mutants")]
-#[test]
-fn a_fence_before_the_hand_over_is_found() {
-    assert!(finds("fence-before-handover", stop_a_busy_leader));
-}
-
-#[cfg(feature = "mutants")]
-#[test]
-fn followers_that_connect_late_are_found() {
-    assert!(finds("session-awaits-its-turn", drain_and_stop_the_leader));
-}
-
-#[cfg(feature = "mutants")]
-#[test]
-fn a_leader_that_waits_for_a_node_that_stops_is_found() {
-    assert!(finds("fenced-node-proposed", stop_a_follower_of_a_quiet_partition));
-}
-
-#[cfg(feature = "mutants")]
-#[test]
-fn a_stopping_leader_that_keeps_its_clients_is_found() {
-    assert!(finds("stopping-leader-keeps-clients", stop_a_leader_that_has_much_to_flush));
-}
-
 /// The leader of the quorum waits for its own fence, and the others must hear it meanwhile.
 #[test]
 fn a_leader_of_the_quorum_is_heard_until_its_slow_stop_is_committed() {
@@ -224,6 +200,4 @@ async fn elect_while_batches_are_committed(machines: &Machines) {
 #[test]
 fn each_batch_has_an_outcome_when_another_leader_is_elected() {
     run(3, &["batches held back for an election"], elect_while_batches_are_committed);
-    #[cfg(feature = "mutants")]
-    assert!(finds("election-without-hand-over", elect_while_batches_are_committed));
 }

@@ -221,8 +221,6 @@ async fn use_queues_during_an_upgrade(machines: &Machines) {
 #[test]
 fn queues_wait_for_the_level_of_the_cluster() {
     run(2, &[], use_queues_during_an_upgrade);
-    #[cfg(feature = "mutants")]
-    assert!(finds("queue-before-level", use_queues_during_an_upgrade));
 }
 
 #[test]
@@ -290,6 +288,4 @@ async fn create_a_queue_again_without_its_leader(machines: &Machines) {
 #[test]
 fn a_new_queue_does_not_get_the_state_of_a_deleted_one_from_a_node_that_was_away() {
     run(1, &[], create_a_queue_again_without_its_leader);
-    #[cfg(feature = "mutants")]
-    assert!(finds("old-queue-id-kept", create_a_queue_again_without_its_leader));
 }

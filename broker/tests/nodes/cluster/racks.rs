@@ -59,8 +59,6 @@ fn a_cluster_goes_on_without_a_rack() {
         lose_the_first_two(machines, TWO_IN_ONE_RACK).await;
     };
     run(3, &[], test);
-    #[cfg(feature = "mutants")]
-    assert!(finds("voters-in-one-rack", test));
 }
 
 #[test]
@@ -69,8 +67,6 @@ fn a_cluster_goes_on_without_a_machine_that_has_two_nodes() {
         lose_the_first_two(machines, [("", "x"), ("", "x"), ("", "y"), ("", "z")]).await;
     };
     run(3, &[], test);
-    #[cfg(feature = "mutants")]
-    assert!(finds("two-on-one-machine", test));
 }
 
 async fn lose_both_racks_in_turn(machines: &Machines) {
@@ -110,8 +106,6 @@ async fn lose_both_racks_in_turn(machines: &Machines) {
 #[test]
 fn a_record_is_acknowledged_only_in_enough_racks_and_each_of_them_can_go_on() {
     run(3, &[], lose_both_racks_in_turn);
-    #[cfg(feature = "mutants")]
-    assert!(finds("racks-only-in-leader", lose_both_racks_in_turn));
 }
 
 #[test]

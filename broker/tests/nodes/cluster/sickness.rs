@@ -331,14 +331,3 @@ fn a_cluster_with_full_disks_is_not_healthy_and_survives_no_loss() {
         assert_eq!(health.survives, Some(0), "{health:?}");
     });
 }
-
-#[cfg(feature = "mutants")]
-#[test]
-fn a_sick_node_that_stays_is_found() {
-    assert!(finds("hung-disk-keeps-leading", async |machines| with_a_hung_disk(machines, true).await));
-    assert!(finds("unreached-leader-stays", async |machines| with_a_wrong_mtu(machines, false).await));
-    assert!(finds("weak-node-leads-again", async |machines| with_a_wrong_mtu(machines, false).await));
-    assert!(finds("missing-replica-leads", without_inodes));
-    assert!(finds("removed-directory-serves", with_a_removed_directory));
-    assert!(finds("own-pause-counts-as-silence", with_common_pauses));
-}

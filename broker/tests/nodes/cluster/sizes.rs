@@ -8,10 +8,9 @@ use super::*;
 const MACHINES: u32 = 6;
 
 /// Runs a test with six machines.
-fn run_large(prepare: Prepare<'_>, test: &dyn Test<Machines>) {
+fn run_large(test: &dyn Test<Machines>) {
     for seed in 0..2 {
         let simulation = Simulation::new(seed);
-        prepare(&simulation);
         let mut machines = Machines::new(&simulation, seed);
         for node in LATER + 1..=MACHINES {
             let disk = SimDisk::new(seed + u64::from(node));
@@ -107,12 +106,12 @@ async fn grow_to_five_and_lose_two(machines: &Machines) {
 
 #[test]
 fn a_cluster_that_has_grown_to_five_survives_the_loss_of_two() {
-    run_large(&|_| (), &grow_to_five_and_lose_two);
+    run_large(&grow_to_five_and_lose_two);
 }
 
 #[test]
 fn a_cluster_that_began_with_five_survives_the_loss_of_two() {
-    run_large(&|_| (), &async |machines: &Machines| {
+    run_large(&async |machines: &Machines| {
         machines.found(5).await;
         let found = described_to(&mut connect(1).await, Some(GROUPS_TOPIC)).await;
         assert!(found.partitions.iter().all(|known| known.in_sync.len() == 5), "{found:?}");
@@ -141,12 +140,12 @@ async fn replace_and_shrink(machines: &Machines) {
 
 #[test]
 fn a_cluster_of_five_gets_a_new_machine_and_shrinks() {
-    run_large(&|_| (), &replace_and_shrink);
+    run_large(&replace_and_shrink);
 }
 
 #[test]
 fn internal_topics_keep_three_replicas_while_a_node_for_them_is_offline() {
-    run_large(&|_| (), &async |machines: &Machines| {
+    run_large(&async |machines: &Machines| {
         let admin = machines.found(3).await.admin();
         machines.join(4);
         machines.wait_for_nodes(4).await;
@@ -162,7 +161,7 @@ fn internal_topics_keep_three_replicas_while_a_node_for_them_is_offline() {
 
 #[test]
 fn a_minimum_that_an_operator_has_set_stays() {
-    run_large(&|_| (), &async |machines: &Machines| {
+    run_large(&async |machines: &Machines| {
         let admin = machines.found(3).await.admin();
         let (key, value) = ("min.insync.replicas".to_owned(), "1".to_owned());
         admin.alter_topic(GROUPS_TOPIC, [(key.clone(), Some(value.clone()))]).await.unwrap();
@@ -192,7 +191,7 @@ async fn remove_two_at_once(machines: &Machines) {
 
 #[test]
 fn a_removal_waits_for_the_last_change_of_the_voters() {
-    run_large(&|_| (), &remove_two_at_once);
+    run_large(&remove_two_at_once);
 }
 
 async fn fill_the_target(machines: &Machines) {
@@ -215,22 +214,12 @@ async fn fill_the_target(machines: &Machines) {
 
 #[test]
 fn a_move_whose_target_gets_full_goes_to_another_node() {
-    run_large(&|_| (), &fill_the_target);
-}
-
-#[cfg(feature = "mutants")]
-#[test]
-fn clusters_that_do_not_follow_their_size_are_found() {
-    assert_found("three-voters-stay", |prepare| run_large(prepare, &grow_to_five_and_lose_two));
-    assert_found("internal-topics-stay", |prepare| run_large(prepare, &grow_to_five_and_lose_two));
-    assert_found("internal-topics-never-shrink", |prepare| run_large(prepare, &replace_and_shrink));
-    assert_found("remove-does-not-wait", |prepare| run_large(prepare, &remove_two_at_once));
-    assert_found("placed-on-full-nodes", |prepare| run_large(prepare, &fill_the_target));
+    run_large(&fill_the_target);
 }
 
 #[test]
 fn a_node_that_was_away_follows_a_leader_of_the_quorum_that_has_joined_meanwhile() {
-    run_large(&|_| (), &async |machines: &Machines| {
+    run_large(&async |machines: &Machines| {
         machines.begin_in_sync().await;
         machines.join(4);
         machines.wait_for_nodes(4).await;

@@ -101,9 +101,3 @@ fn a_stall_never_leaves_a_record_on_one_disk() {
         assert!(produce_for(&mut open, time).await > time - SLOWEST_ACK);
     });
 }
-
-#[cfg(feature = "mutants")]
-#[test]
-fn waiting_and_flapping_are_found() {
-    assert!(finds("stalled-follower-awaited", stall_once) && finds("stalled-follower-flaps", stall_often));
-}

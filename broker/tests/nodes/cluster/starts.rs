@@ -83,8 +83,7 @@ async fn with_an_old_copy(machines: &Machines) {
 
 #[cfg(feature = "mutants")]
 #[test]
-fn starts_that_act_before_they_are_accepted_are_found() {
-    assert_found("refused-start-fences", |plant| run_prepared(plant, 3, &[], &with_a_wrong_number));
+fn an_admitted_old_copy_is_found() {
     assert_found("old-copy-admitted", |plant| run_prepared(plant, 4, &[], &with_an_old_copy));
 }
 

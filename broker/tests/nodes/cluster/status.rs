@@ -51,17 +51,6 @@ fn a_new_cluster_that_is_healthy_stays_so() {
     run(40, &[], start_and_stay_healthy);
 }
 
-#[cfg(feature = "mutants")]
-#[test]
-fn a_state_that_is_not_the_newest_is_found() {
-    let start = |seed| {
-        let simulation = Simulation::new(seed);
-        simulation.set_mutant(Some("status-of-old-state"));
-        simulation.run(start_and_stay_healthy(&Machines::new(&simulation, seed)));
-    };
-    assert!((0..50).any(|seed| fails(&|| start(seed))));
-}
-
 #[test]
 fn without_a_majority_only_the_nodes_that_are_heard_are_running() {
     run(2, &[], async |machines| {

@@ -25,7 +25,7 @@ async fn dropped_after<T>(polls: usize, future: impl Future<Output = T>) -> Opti
 
 #[test]
 fn a_member_that_is_never_awaited_gets_all_records() {
-    run(16, &["next-begins-again"], async |shop| {
+    run(16, &[], async |shop| {
         shop.send(0..16, 60).await;
         let (mut member, mut count) = (shop.group().build().await.unwrap(), 0);
         for _ in 0..15_000 {

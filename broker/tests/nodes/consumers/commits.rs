@@ -6,7 +6,7 @@ use super::*;
 
 #[test]
 fn a_new_group_gets_every_record_that_is_acknowledged_after_its_build() {
-    run(2, &["end-looked-up-late"], async |shop| {
+    run(2, &[], async |shop| {
         shop.send([0, 1], 3).await;
         let group = shop.group().from(Position::End).manual_commits();
         let mut first = group.clone().build().await.unwrap();

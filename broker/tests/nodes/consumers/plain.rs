@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn a_consumer_gets_every_record_that_is_acknowledged_after_its_build() {
-    run(200, &["end-looked-up-late"], async |shop| {
+    run(200, &[], async |shop| {
         let producer = shop.client.producer(ORDERS).build().await.unwrap();
         for round in 0..5 {
             producer.send(Record::new("before").partition(199)).await.unwrap().await.unwrap();

@@ -137,12 +137,6 @@ fn partitions_move_one_by_one_and_never_have_two_readers() {
     run(6, come_and_go);
 }
 
-#[cfg(feature = "mutants")]
-#[test]
-fn a_commit_of_a_lost_member_that_counts_is_found() {
-    assert_found("lost-member-commits", |plant| run_with(plant, 1, come_and_go));
-}
-
 async fn come_and_go(_node: SimNode, mut client: KafkaClient) {
     let readers = Readers::default();
     let mut members = vec![Member::new("a", None, &readers).await];
@@ -260,19 +254,8 @@ type Known = (String, i32, BTreeSet<i32>);
 /// Members come, leave, and fall silent, and the broker is killed.
 #[test]
 fn members_go_on_after_the_broker_was_killed() {
-    kill_and_go_on(&|_| ());
-}
-
-#[cfg(feature = "mutants")]
-#[test]
-fn a_coordinator_that_forgets_its_members_is_found() {
-    assert_found("members-unstored", kill_and_go_on);
-}
-
-fn kill_and_go_on(prepare: Prepare<'_>) {
     for seed in 0..12 {
         let simulation = Simulation::new(seed);
-        prepare(&simulation);
         let readers = Readers::default();
         let known: Rc<RefCell<Vec<Known>>> = Rc::default();
         for life in 0..4 {

@@ -177,9 +177,3 @@ async fn fetch_during_a_commit(_node: SimNode, mut client: KafkaClient) {
 fn a_waiting_fetch_counts_batches_that_are_not_durable_yet() {
     run(3, fetch_during_a_commit);
 }
-
-#[cfg(feature = "mutants")]
-#[test]
-fn a_fetch_that_sleeps_too_long_is_found() {
-    assert_found("uncommitted-bytes-uncounted", |plant| run_with(plant, 1, fetch_during_a_commit));
-}

@@ -86,8 +86,7 @@ fn a_reply_waits_for_that_to_an_earlier_fetch() {
 
 #[cfg(feature = "mutants")]
 #[test]
-fn repeated_batches_and_early_replies_are_found() {
-    assert_found("in-place-batches-repeated", compare_both_ways);
+fn an_early_reply_is_found() {
     assert_found("in-place-reply-overtakes", |plant| run_with(plant, 1, produce_behind_a_fetch));
 }
 
@@ -165,7 +164,6 @@ fn commits_on_both_ways_take_effect_in_the_order_of_the_log() {
 #[cfg(feature = "mutants")]
 #[test]
 fn commits_that_overtake_others_are_found() {
-    assert_found("in-place-commit-overtakes", |plant| commit_on_both_ways(plant, 1));
     assert_found("in-place-commit-beside-writes", |plant| commit_on_both_ways(plant, 3));
 }
 

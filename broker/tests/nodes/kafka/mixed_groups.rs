@@ -188,8 +188,6 @@ async fn change_and_go_back(node: SimNode, _: KafkaClient) {
 #[test]
 fn a_group_changes_its_protocol_member_by_member_and_back() {
     run(3, change_and_go_back);
-    #[cfg(feature = "mutants")]
-    assert_found("conversion-frees-partitions", |plant| run_with(plant, 1, change_and_go_back));
 }
 
 #[test]

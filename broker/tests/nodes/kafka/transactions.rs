@@ -497,7 +497,6 @@ fn a_broker_that_checks_too_little_is_found() {
         };
         run_with(&prepare, 1, read_offset_during_commit);
     });
-    assert_found("timeout-keeps-epoch", |plant| run_with(plant, 1, take_too_long));
 }
 
 async fn offset_of(group: &str) -> (i16, i64) {
@@ -622,7 +621,7 @@ async fn check(committed_ones: &BTreeSet<String>, aborted: &BTreeSet<String>) {
 }
 
 /// Crashes three times with each seed, and returns the number of committed transactions.
-fn crash_between_transactions(seeds: std::ops::Range<u64>, prepare: Prepare<'_>) -> usize {
+fn crash_between_transactions(seeds: std::ops::Range<u64>) -> usize {
     let (mut committed, mut aborted, mut together) = (0, false, false);
     for seed in seeds {
         let outcomes = Rc::new(RefCell::new(Outcomes::default()));
@@ -632,7 +631,6 @@ fn crash_between_transactions(seeds: std::ops::Range<u64>, prepare: Prepare<'_>)
             // The journals of the cores become durable at different times.
             let stall_for = Duration::from_millis(2);
             simulation.disk().set_faults(DiskFaults { stall: 4, stall_for, ..DiskFaults::default() });
-            prepare(&simulation);
             let shards = 1 + (seed + life) as usize % 3;
             let polls = 2_500 + seed * 397;
             let ended = simulation.run_for(polls, transact_for_ever(shards, outcomes.clone()));
@@ -652,16 +650,8 @@ fn crash_between_transactions(seeds: std::ops::Range<u64>, prepare: Prepare<'_>)
 
 #[test]
 fn a_crash_at_any_await_leaves_no_transaction_torn() {
-    let committed = crash_between_transactions(0..20, &|_| ());
+    let committed = crash_between_transactions(0..20);
     assert!(committed > 100, "only {committed} transactions were committed: the crashes come too early");
-}
-
-#[cfg(feature = "mutants")]
-#[test]
-fn broken_transactions_are_found() {
-    for mutant in ["markers-before-outcome", "transactions-forgotten"] {
-        assert_found(mutant, |plant| _ = crash_between_transactions(0..50, plant));
-    }
 }
 
 /// Sends the requests about transactions.

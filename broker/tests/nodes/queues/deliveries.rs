@@ -128,7 +128,7 @@ fn a_wrong_range_is_refused_alone() {
 
 #[test]
 fn a_retry_comes_after_its_delay_and_others_go_on_meanwhile() {
-    run(1, &["worker-not-woken"], async |shop| {
+    run(1, &[], async |shop| {
         shop.set("share.partition.max.record.locks", "1").await;
         shop.send(0..3, 1).await;
         let (mut worker, began) = (shop.worker(1).await, now());

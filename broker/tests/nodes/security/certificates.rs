@@ -96,7 +96,7 @@ fn a_certificate_of_a_client_is_no_node_after_any_reload() {
 
 #[test]
 fn a_renewal_is_taken_only_when_clients_would_accept_it() {
-    simulate(&["refused-renewal-taken", "only-first-certificate-counts"], async |simulation| {
+    simulate(&[], async |simulation| {
         let [root, middle, nodes] = ["root", "middle", "nodes"].map(Authority::new);
         let next_year = 1972 + (wall_clock_ms() / YEAR_MS) as i32;
         let (ca, past) = (middle.signed_by(&root, 1970..3000), middle.signed_by(&root, 1970..1971));
@@ -161,7 +161,7 @@ fn cas_for_clients_that_cannot_be_read_stop_a_start() {
 
 #[test]
 fn the_end_of_an_intermediate_or_a_ca_is_found() {
-    simulate(&["only-first-certificate-counts"], async |simulation| {
+    simulate(&[], async |simulation| {
         let [root, middle, apps, nodes] = ["root", "middle", "apps", "nodes"].map(Authority::new);
         let [middle_ca, apps_ca] = [&middle, &apps].map(|ca| ca.signed_by(&root, 1970..2100));
         let broker = middle.issue("broker", HOST) + &middle_ca;
@@ -180,7 +180,7 @@ fn the_end_of_an_intermediate_or_a_ca_is_found() {
 
 #[test]
 fn a_chain_that_clients_refuse_is_found() {
-    simulate(&["chain-not-verified"], async |_| {
+    simulate(&[], async |_| {
         let [root, middle, next, nodes] = ["root", "middle", "next", "nodes"].map(Authority::new);
         let (good, own) = (middle.issue("broker", HOST), nodes.issue("node", HOST));
         let good = good + &middle.signed_by(&root, 1970..3000);

@@ -17,5 +17,5 @@ async fn ask_whether_it_may_stop(secured: &Secured) {
 
 #[test]
 fn a_node_must_not_stop_if_its_topics_are_hidden() {
-    run(&["hidden-topics-ignored"], ask_whether_it_may_stop);
+    run(&[], ask_whether_it_may_stop);
 }

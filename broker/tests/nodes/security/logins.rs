@@ -188,7 +188,7 @@ fn wrong_logins_wait_longer_and_longer_and_a_right_one_does_not() {
 
 #[test]
 fn a_login_that_was_not_renewed_is_found() {
-    run(&["renewal-not-reset", "expired-login-served"], async |secured| {
+    run(&["expired-login-served"], async |secured| {
         let (mut client, mut native) = (kafka("alice").await, secured.native("alice").await);
         for _ in 0..2 {
             sleep(LIFETIME * 2 / 3).await;

@@ -10,7 +10,7 @@ use super::{GROUP, ORDERS, client_of, run};
 
 #[test]
 fn a_member_that_stays_silent_after_a_refusal_is_found() {
-    run(&["failed-partition-kept"], async |secured| {
+    run(&[], async |secured| {
         secured.allow(&[(Read, ORDERS), (Read, GROUP)]).await;
         let alice = client_of("alice").connect([secured.node.address.to_string()]).await.unwrap();
         let mut member = alice.consumer_group("billing").topics(["orders"]).build().await.unwrap();

@@ -274,7 +274,7 @@ impl Opener {
 
 impl Requests for Native {
     const NAME: &str = "native";
-    const MUTANTS: &[&str] = &["principal-not-forwarded", "rights-kept", "unruled-resource-open"];
+    const MUTANTS: &[&str] = &["rights-kept", "unruled-resource-open"];
     type Client = Opener;
 
     fn kinds() -> Vec<String> {

@@ -33,7 +33,7 @@ async fn next_offset(partition: i32) -> i64 {
 
 #[test]
 fn the_whole_pause_is_found_in_each_reply() {
-    run(&["pause-understated"], async |secured| {
+    run(&[], async |secured| {
         let (mut client, request) = (kafka("alice").await, produce(-1, &[(0, large_batch(0, 10_000))]));
         secured.limit(Rate::Produce, 1000.0).await;
         let (stated_ms, begun) = (client.ask(9, &request).await.throttle_time_ms, now());
@@ -56,7 +56,7 @@ fn the_whole_pause_is_found_in_each_reply() {
 /// Three producers of one user obey their pauses, as Java's do.
 #[test]
 fn a_request_that_waits_after_its_stated_pause_is_found() {
-    run(&["quota-without-turns"], async |secured| {
+    run(&[], async |secured| {
         secured.limit(Rate::Produce, 1000.0).await;
         let begun = now();
         let producers = [0; 3].map(|_| {
@@ -101,7 +101,7 @@ fn a_client_that_has_gone_is_found_and_its_requests_are_not_stored() {
 
 #[test]
 fn a_native_client_that_has_gone_is_found_on_any_core() {
-    run(&["gone-native-client-served"], async |secured| {
+    run(&[], async |secured| {
         secured.limit(Rate::Produce, 1000.0).await;
         for partition in 0..2 {
             let mut client = secured.native("alice").await;
@@ -120,7 +120,7 @@ fn a_native_client_that_has_gone_is_found_on_any_core() {
 
 #[test]
 fn a_pause_that_the_bundled_client_takes_for_a_time_out_is_found() {
-    run(&["native-pause-unstated"], async |secured| {
+    run(&[], async |secured| {
         secured.limit(Rate::Produce, 1000.0).await;
         let client = client_of("alice").request_timeout(Duration::from_secs(3));
         let client = client.connect([secured.node.address.to_string()]).await.unwrap();

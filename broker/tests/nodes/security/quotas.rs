@@ -12,7 +12,7 @@ use crate::{fetch_from, large_batch, open};
 
 #[test]
 fn a_user_over_its_quota_is_found_at_its_next_request_on_any_core() {
-    run(&["rate-for-each-core", "throttle-before-answer"], async |secured| {
+    run(&[], async |secured| {
         secured.allow(&[(Write, ORDERS)]).await;
         let alice = Entity { user: Name::Is("alice".into()), client: Name::Any };
         secured.admin.admin().set_quotas(&alice, &[(Rate::Produce, Some(1000.0))]).await.unwrap();

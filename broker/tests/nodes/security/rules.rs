@@ -53,7 +53,7 @@ fn a_waiting_reader_that_has_lost_its_right_is_found() {
 
 #[test]
 fn a_very_long_produce_without_the_right_is_found() {
-    run(&["long-produce-unchecked"], async |_| {
+    run(&[], async |_| {
         let batch = batch_of(&[&"x".repeat(500_000)]);
         let batches = vec![(0, batch); MAX_FRAME_BYTES / 500_000 + 1];
         let reply = kafka("alice").await.ask(9, &produce(-1, &batches)).await;
@@ -115,14 +115,14 @@ fn records_of_a_transaction_need_its_id() {
 
 #[test]
 fn a_topic_cannot_be_found_without_a_right() {
-    run(&["existence-shown"], async |_| {
+    run(&[], async |_| {
         assert_eq!([read("alice", "orders").await, read("alice", "other").await], [denied(), denied()]);
     });
 }
 
 #[test]
 fn only_what_has_happened_is_found_in_the_audit_topic() {
-    run(&["audit-before-commit"], async |secured| {
+    run(&[], async |secured| {
         secured.allow(&[(Read, Resource::topic("*"))]).await;
         assert_eq!(read("alice", AUDIT_TOPIC).await, denied());
         sleep(Duration::from_secs(1)).await;

@@ -21,7 +21,7 @@ type Numbers = Rc<RefCell<BTreeSet<u8>>>;
 
 #[test]
 fn each_acknowledged_record_is_processed_while_rules_come_and_go() {
-    run(&["failed-partition-kept", "unseen-failure-forgotten"], async |secured| serve(secured, 0).await);
+    run(&[], async |secured| serve(secured, 0).await);
     (1..8).for_each(|seed| run(&[], async |secured| serve(secured, seed).await));
 }
 

@@ -163,7 +163,7 @@ fn connections_count_for_their_address_before_their_login() {
 
 #[test]
 fn a_flood_from_one_machine_ends_no_login_of_another() {
-    simulate(&["one-queue-of-handshakes"], async |simulation| {
+    simulate(&[], async |simulation| {
         let address = SocketAddr::from(([10, 0, 0, 1], 7171));
         let [broker, stranger] =
             [1, 2].map(|last| simulation.host("", [10, 0, 0, last].into(), SimDisk::new(0)));
@@ -204,7 +204,7 @@ fn more_clients_than_a_full_node_has_handshakes_log_in_together_after_a_start() 
 
 #[test]
 fn a_login_does_not_wait_for_all_those_of_another_machine() {
-    simulate(&["one-queue-for-workers"], async |_| {
+    simulate(&[], async |_| {
         let _node = start(required(), &[BEHIND_PROXY]).await;
         let log_in_from =
             |address| spawn(async move { try_password(kafka_at(address).await, "admin", PASSWORD).await });
@@ -219,7 +219,7 @@ fn a_login_does_not_wait_for_all_those_of_another_machine() {
 
 #[test]
 fn a_right_password_among_many_guesses_is_not_noticed() {
-    simulate(&["guesses-unlimited"], async |_| {
+    simulate(&[], async |_| {
         let node = start(required(), &[BEHIND_PROXY]).await;
         let admin = client_of("admin").connect([node.address.to_string()]).await.unwrap();
         admin.admin().set_password("alice", PASSWORD.as_bytes(), Duration::ZERO).await.unwrap();
@@ -248,7 +248,7 @@ fn a_right_password_among_many_guesses_is_not_noticed() {
 
 #[test]
 fn each_refusal_has_an_audit_record_with_the_subject_that_was_shown() {
-    simulate(&["refusal-unrecorded"], async |_| {
+    simulate(&[], async |_| {
         let rules = "RULE:CN=(shop)/$1/".parse().ok();
         let security =
             SecurityConfig { tls_ca: Some("/keys/clients".into()), tls_principal: rules, ..required() };

@@ -30,7 +30,7 @@ async fn connect() -> (TcpStream, Session, Bytes) {
 
 #[test]
 fn a_request_between_handshake_and_close_is_found_and_answered() {
-    run(&["bytes-lost-at-handover", "close-ends-both-sides"], async |_| {
+    run(&[], async |_| {
         // The network cuts the bytes at other places each time.
         for offset in 0..10 {
             let (socket, mut session, unsent) = connect().await;
@@ -48,7 +48,7 @@ fn a_request_between_handshake_and_close_is_found_and_answered() {
 
 #[test]
 fn a_client_that_stops_within_a_record_is_found() {
-    run(&["half-record-for-ever"], async |_| {
+    run(&[], async |_| {
         let (socket, _, unsent) = connect().await;
         socket.send(vec![unsent.slice(..unsent.len() - 10)]).await.unwrap();
         let closed = async { while let Ok(Some(_)) = socket.recv().await {} };

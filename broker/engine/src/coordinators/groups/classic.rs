@@ -17,7 +17,6 @@ use ringlog_broker_base::limits::{MAX_MEMBERS, MAX_SUBSCRIPTION_BYTES, MAX_WISHE
 use ringlog_kafka::assignment;
 use ringlog_kafka::group_log::Generation;
 use ringlog_kafka::shape::MAX_STRING_BYTES;
-use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{Instant, oneshot, random_u64};
 
 use super::described::{Described, DescribedMember};
@@ -310,7 +309,7 @@ impl ClassicGroup {
     /// Begins the next generation with the members that have joined.
     fn begin_generation(&mut self, now: Instant) {
         // A member with a name of its own may still come back.
-        let may_come = |member: &Member| member.instance.is_some() || mutant("absent-member-joins");
+        let may_come = |member: &Member| member.instance.is_some();
         self.members.retain(|member| member.joining.is_some() || may_come(member));
         let longest = self.longest_rebalance();
         let Some(first) = self.members.iter().find(|member| member.joining.is_some()) else {
@@ -499,7 +498,7 @@ impl ClassicGroup {
             return Ok(());
         }
         let leaving = self.members[self.find(member, instance)?].id.clone();
-        self.remove(|known| known.id == leaving && !mutant("left-member-stays"), now);
+        self.remove(|known| known.id == leaving, now);
         Ok(())
     }
 
@@ -523,7 +522,7 @@ impl ClassicGroup {
     pub fn tick(&mut self, now: Instant) {
         self.expected.retain(|_, until| *until > now);
         let is_late = matches!(self.phase, Phase::Syncing { until } if now >= until);
-        let is_silent = |member: &Member| member.alive_until <= now && !mutant("silent-member-stays");
+        let is_silent = |member: &Member| member.alive_until <= now;
         let is_lost = |member: &Member| !member.waits() && (is_silent(member) || is_late);
         if self.members.iter().any(is_lost) {
             // This ends with another look.

@@ -387,7 +387,7 @@ impl ConsumerGroup {
             has_changed = true;
             member.assigned.retain(|partition| !surplus.contains(partition));
         }
-        if !has_released(&surplus) && !mutant("release-unawaited") {
+        if !has_released(&surplus) {
             member.revoking = surplus;
             member.revoke_until = Some(now + member.rebalance());
             self.changes.members.insert(id.to_owned());
@@ -463,8 +463,7 @@ impl ConsumerGroup {
                 // The coordinator has started since.
                 member.revoke_until = Some(now + member.rebalance());
             }
-            let is_silent = alive_until <= now && !mutant("silent-reader-stays");
-            if is_silent || member.revoke_until.is_some_and(|until| until <= now) {
+            if alive_until <= now || member.revoke_until.is_some_and(|until| until <= now) {
                 lost.push(id.clone());
             }
         }

@@ -443,7 +443,7 @@ impl GroupCoordinator {
             return Ok(());
         };
         self.storing.borrow_mut().insert(group.to_owned());
-        let stored = if mutant("members-unstored") { Ok(()) } else { self.write(&entries).await };
+        let stored = self.write(&entries).await;
         self.storing.borrow_mut().remove(group);
         self.log.notify();
         if stored.is_err() {

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use ringlog_broker_base::metadata::topic_table::TopicTable;
 use ringlog_kafka::group_log::{Committed, Entry, Generation};
-use ringlog_reactor::marks::mutant;
 use ringlog_storage::PartitionId;
 
 use super::classic::{ClassicGroup, Phase};
@@ -108,7 +107,7 @@ impl Group {
     pub fn check_commit(&self, client: CommitAs<'_>, partitions: &[PartitionId]) -> Result<(), ErrorKind> {
         let CommitAs { member, instance, generation } = client;
         // Some clients have an id without being members.
-        if generation < 0 && !self.has_members() || mutant("lost-member-commits") {
+        if generation < 0 && !self.has_members() {
             return Ok(());
         }
         match &self.members {
@@ -127,7 +126,7 @@ impl Group {
         let CommitAs { member, instance, generation } = client;
         match &self.members {
             _ if generation < 0 && member.is_empty() => Ok(()),
-            Members::Classic(group) if group.has_members() && !mutant("lost-member-commits") => {
+            Members::Classic(group) if group.has_members() => {
                 group.check(member, instance, generation).map(drop)
             }
             _ => self.check_commit(client, partitions),

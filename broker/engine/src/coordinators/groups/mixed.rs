@@ -14,7 +14,6 @@ use ringlog_broker_base::metadata::topic_table::TopicTable;
 use ringlog_kafka::assignment::{self, PartitionsByName};
 use ringlog_kafka::group_log::{ClassicInfo, Generation, MemberInfo, StoredMember};
 use ringlog_reactor::Instant;
-use ringlog_reactor::marks::mutant;
 use ringlog_storage::PartitionId;
 
 use super::classic::{self, ClassicGroup};
@@ -59,7 +58,6 @@ fn converted(old: &member::Member, epoch: i32, table: &TopicTable) -> Option<Mem
         ..MemberInfo::default()
     };
     let (assigned, revoking) = (ids_by_name(&assigned, table), ids_by_name(&owned, table));
-    let assigned = if mutant("conversion-frees-partitions") { BTreeSet::new() } else { assigned };
     info.classic.is_some().then(|| Member {
         info,
         epoch,

@@ -123,9 +123,7 @@ impl Coordinator for TransactionCoordinator {
 
     fn state(&self) -> Vec<StateRecord> {
         let transactions = self.transactions.borrow();
-        let is_in = |one: &&Transaction| !(mutant("open-left-out") && one.phase == Phase::Ongoing);
-        let all = transactions.iter().filter(|(_, transaction)| is_in(transaction));
-        all.map(|(id, transaction)| encode(id, Some(transaction))).collect()
+        transactions.iter().map(|(id, transaction)| encode(id, Some(transaction))).collect()
     }
 
     /// Aborts transactions that take too long, goes on with those that are not completely ended, and forgets
@@ -403,9 +401,10 @@ impl TransactionCoordinator {
         let transactions = self.transactions.borrow();
         let transaction = transactions.get(id).filter(|transaction| transaction.producer_id == producer);
         let transaction = transaction.ok_or(ErrorKind::OtherProducer)?;
-        match transaction.epoch == epoch || mutant("earlier-producer-accepted") {
-            true => Ok(transaction.clone()),
-            false => Err(ErrorKind::ReplacedProducer),
+        if transaction.epoch == epoch || mutant("earlier-producer-accepted") {
+            Ok(transaction.clone())
+        } else {
+            Err(ErrorKind::ReplacedProducer)
         }
     }
 
@@ -445,9 +444,6 @@ impl TransactionCoordinator {
     /// Stores the outcome of a transaction. The markers that go into the same journal need no commit of their
     /// own, so they are written, too. Returns the transaction with the partitions that still need one.
     async fn decide(&self, id: &str, decided: Transaction) -> Result<Transaction, ErrorKind> {
-        if mutant("markers-before-outcome") {
-            self.mark(id, decided.clone()).await?;
-        }
         let outcome = self.log.append(vec![encode(id, Some(&decided))]).await?;
         let (mut left, mut early) = (decided.clone(), Vec::new());
         // In a cluster, the other replicas must have the outcome first.
@@ -556,8 +552,7 @@ impl TransactionCoordinator {
                 Phase::Ending(_) => {}
                 Phase::Ongoing if is_late => {
                     late = Some(transaction.epoch);
-                    let renews = !mutant("timeout-keeps-epoch");
-                    let decided = decided(transaction, false, renews);
+                    let decided = decided(transaction, false, true);
                     let Ok(stored) = this.store(&id, decided).await else { return };
                     transaction = stored;
                 }

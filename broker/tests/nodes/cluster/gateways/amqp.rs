@@ -11,7 +11,7 @@ fn with(name: &'static str, value: &str) -> Properties {
 
 #[test]
 fn a_confirm_waits_for_each_queue_of_its_message() {
-    on_each(&[NODES], &["confirm-before-all-queues"], async |nodes| {
+    on_each(&[NODES], &[], async |nodes| {
         nodes.machines.create("strict", 1, "3").await;
         let mut client = nodes.amqp(1).await;
         let queues = ["strict", "usual"].map(|queue| [declare(queue, &[]), bind(queue, "amq.fanout", "")]);
@@ -61,7 +61,7 @@ fn a_publisher_waits_on_a_full_disk_and_loses_nothing() {
 
 #[test]
 fn an_exclusive_queue_ends_with_its_connection_and_with_its_node() {
-    on_both(&["exclusive-outlives-node"], async |nodes| {
+    on_both(&[], async |nodes| {
         let (mut owner, mut other, own) =
             (nodes.amqp(1).await, nodes.amqp(2).await, declare_as("own", [false, true, false]));
         owner.ask_all([own.clone(), bind("own", "amq.fanout", "")]).await;

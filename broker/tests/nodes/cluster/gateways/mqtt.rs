@@ -53,7 +53,7 @@ fn a_slow_subscriber_gets_all_messages_in_their_order() {
 
 #[test]
 fn a_session_goes_on_after_a_crash_with_what_it_has_not_acknowledged() {
-    on_both(&["mark-passes-open-messages"], async |nodes| {
+    on_both(&[], async |nodes| {
         let (mut writer, mut reader) =
             (nodes.mqtt(1, hello("w", 0)).await, nodes.mqtt(2, hello("r", DAY)).await);
         assert_eq!((reader.is_present, reader.subscribe("a", 1).await), (false, Some(1)));

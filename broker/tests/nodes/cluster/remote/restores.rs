@@ -100,78 +100,71 @@ async fn points() -> Vec<(i64, bool, Point)> {
 
 #[test]
 fn each_exact_point_restores_whole_transactions_and_the_offsets_of_their_groups() {
-    run_and_find(
-        2,
-        &["commit held for a restore point"],
-        &["point-without-pause", "offsets-after-data"],
-        async |machines| {
-            let site = Site::start(machines, 200).await;
-            site.create("orders", 3, &[]).await;
-            // The nodes note their ends at different times.
-            machines.network.set_delay_between(
-                ip_of(1),
-                ip_of(2),
-                Duration::from_millis(5),
-                Duration::from_millis(5),
-            );
-            machines.network.set_delay_between(
-                ip_of(3),
-                ip_of(2),
-                Duration::from_millis(5),
-                Duration::from_millis(5),
-            );
-            let (client, admin) = (site.client.clone(), site.admin.clone());
-            let writing = spawn(async move {
-                let mut transaction = client.transaction("one").build().await.unwrap();
-                for number in 0.. {
-                    let mut end = 0;
-                    for partition in 0..3 {
-                        let sent = transaction
-                            .send("orders", Record::new(number.to_string()).partition(partition))
-                            .await;
-                        end = sent.unwrap().await.unwrap().offset;
-                    }
-                    if number % 5 == 4 {
-                        transaction.abort().await.unwrap()
-                    } else {
-                        transaction.commit().await.unwrap()
-                    }
-                    if number % 10 == 0 {
-                        admin.set_group_offsets("billing", [(("orders".to_owned(), 2), end)]).await.unwrap();
-                    }
+    run(2, &["commit held for a restore point"], async |machines| {
+        let site = Site::start(machines, 200).await;
+        site.create("orders", 3, &[]).await;
+        // The nodes note their ends at different times.
+        machines.network.set_delay_between(
+            ip_of(1),
+            ip_of(2),
+            Duration::from_millis(5),
+            Duration::from_millis(5),
+        );
+        machines.network.set_delay_between(
+            ip_of(3),
+            ip_of(2),
+            Duration::from_millis(5),
+            Duration::from_millis(5),
+        );
+        let (client, admin) = (site.client.clone(), site.admin.clone());
+        let writing = spawn(async move {
+            let mut transaction = client.transaction("one").build().await.unwrap();
+            for number in 0.. {
+                let mut end = 0;
+                for partition in 0..3 {
+                    let sent = transaction
+                        .send("orders", Record::new(number.to_string()).partition(partition))
+                        .await;
+                    end = sent.unwrap().await.unwrap().offset;
                 }
-            });
-            sleep(SECOND / 2).await;
-            for _ in 0..6 {
-                site.point().await;
+                if number % 5 == 4 {
+                    transaction.abort().await.unwrap()
+                } else {
+                    transaction.commit().await.unwrap()
+                }
+                if number % 10 == 0 {
+                    admin.set_group_offsets("billing", [(("orders".to_owned(), 2), end)]).await.unwrap();
+                }
             }
-            drop(writing);
-            for (time_ms, _, point) in points()
-                .await
-                .into_iter()
-                .filter(|(_, is_exact, point)| *is_exact && point.share.rows.len() == 3)
-            {
-                assert!(
-                    point
-                        .share
-                        .offsets
-                        .values()
-                        .flatten()
-                        .all(|(.., offset, _)| *offset <= point.share.rows[2].records.end)
-                );
-                let name = format!("at-{time_ms}");
-                site.restore_as("orders", &name, Some(time_ms)).await;
-                let all = site.read(&name).await;
-                let whole = Vec::from_iter((0..).filter(|number| number % 5 != 4).take(all.len() / 3));
-                assert_eq!(numbers(&all), whole.repeat(3));
-            }
-        },
-    );
+        });
+        sleep(SECOND / 2).await;
+        for _ in 0..6 {
+            site.point().await;
+        }
+        drop(writing);
+        for (time_ms, _, point) in
+            points().await.into_iter().filter(|(_, is_exact, point)| *is_exact && point.share.rows.len() == 3)
+        {
+            assert!(
+                point
+                    .share
+                    .offsets
+                    .values()
+                    .flatten()
+                    .all(|(.., offset, _)| *offset <= point.share.rows[2].records.end)
+            );
+            let name = format!("at-{time_ms}");
+            site.restore_as("orders", &name, Some(time_ms)).await;
+            let all = site.read(&name).await;
+            let whole = Vec::from_iter((0..).filter(|number| number % 5 != 4).take(all.len() / 3));
+            assert_eq!(numbers(&all), whole.repeat(3));
+        }
+    });
 }
 
 #[test]
 fn a_transaction_that_was_open_at_the_point_is_aborted_although_later_segments_have_its_commit() {
-    run_and_find(2, &[], &["segment-after-point"], async |machines| {
+    run(2, &[], async |machines| {
         let site = Site::start(machines, 200).await;
         site.create("orders", 1, TIERED).await;
         site.write("orders", 0..3).await;
@@ -258,49 +251,44 @@ fn a_deleted_topic_is_restored_and_keeps_its_old_segments_from_the_collector() {
 
 #[test]
 fn a_compacted_topic_is_restored_with_the_values_of_each_point() {
-    run_and_find(
-        2,
-        &["compacted copy uploaded", "partition compacted"],
-        &["compaction-before-upload", "copy-after-point"],
-        async |machines| {
-            let site = Site::start(machines, 200).await;
-            let settings = [
-                ("cleanup.policy", "compact"),
-                ("segment.bytes", "262144"),
-                ("min.cleanable.dirty.ratio", "0.01"),
-            ];
-            site.create("orders", 1, &settings).await;
-            let producer = site.client.producer("orders").build().await.unwrap();
-            let write = async |numbers: Range<u32>| {
-                for number in numbers {
-                    let key = if number % 1000 == 500 { 4 } else { number % 4 };
-                    producer.send(record(number).key(key.to_string())).await.unwrap().await.unwrap();
-                }
-            };
-            let mut points = Vec::new();
-            site.alter("orders", &[("remote.log.copy.disable", "true")]).await.unwrap();
-            write(0..2000).await;
-            sleep(20 * SECOND).await;
-            assert_eq!(site.read("orders").await.len(), 2000, "the store must get each record first");
-            site.alter("orders", &[("remote.log.copy.disable", "false")]).await.unwrap();
-            eventually("uploads", async || site.copy_of("orders").await.waiting_bytes < 300_000).await;
-            // Records leave the journal, and are compacted, when they have 1 MiB.
-            for (from, end) in [(2000, 2100), (2100, 3200)] {
-                write(from..end).await;
-                points.push((site.point().await, end));
-                sleep(35 * SECOND).await;
+    run(2, &["compacted copy uploaded", "partition compacted"], async |machines| {
+        let site = Site::start(machines, 200).await;
+        let settings = [
+            ("cleanup.policy", "compact"),
+            ("segment.bytes", "262144"),
+            ("min.cleanable.dirty.ratio", "0.01"),
+        ];
+        site.create("orders", 1, &settings).await;
+        let producer = site.client.producer("orders").build().await.unwrap();
+        let write = async |numbers: Range<u32>| {
+            for number in numbers {
+                let key = if number % 1000 == 500 { 4 } else { number % 4 };
+                producer.send(record(number).key(key.to_string())).await.unwrap().await.unwrap();
             }
-            points.push((site.point().await, 3200));
-            for (time_ms, end) in points {
-                site.restore_as("orders", &format!("at-{time_ms}"), Some(time_ms)).await;
-                let all = site.read(&format!("at-{time_ms}")).await;
-                assert!(all.iter().all(|(_, offset, number)| *offset == i64::from(*number)));
-                assert!(numbers(&all).ends_with(&Vec::from_iter(end - 4..end)));
-                assert!(numbers(&all).contains(&(end / 1000 * 1000 - 500)), "the value of the rare key");
-            }
-            assert!(site.copy_of("orders").await.remote_bytes < 1 << 20);
-        },
-    );
+        };
+        let mut points = Vec::new();
+        site.alter("orders", &[("remote.log.copy.disable", "true")]).await.unwrap();
+        write(0..2000).await;
+        sleep(20 * SECOND).await;
+        assert_eq!(site.read("orders").await.len(), 2000, "the store must get each record first");
+        site.alter("orders", &[("remote.log.copy.disable", "false")]).await.unwrap();
+        eventually("uploads", async || site.copy_of("orders").await.waiting_bytes < 300_000).await;
+        // Records leave the journal, and are compacted, when they have 1 MiB.
+        for (from, end) in [(2000, 2100), (2100, 3200)] {
+            write(from..end).await;
+            points.push((site.point().await, end));
+            sleep(35 * SECOND).await;
+        }
+        points.push((site.point().await, 3200));
+        for (time_ms, end) in points {
+            site.restore_as("orders", &format!("at-{time_ms}"), Some(time_ms)).await;
+            let all = site.read(&format!("at-{time_ms}")).await;
+            assert!(all.iter().all(|(_, offset, number)| *offset == i64::from(*number)));
+            assert!(numbers(&all).ends_with(&Vec::from_iter(end - 4..end)));
+            assert!(numbers(&all).contains(&(end / 1000 * 1000 - 500)), "the value of the rare key");
+        }
+        assert!(site.copy_of("orders").await.remote_bytes < 1 << 20);
+    });
 }
 
 #[test]
