@@ -260,9 +260,7 @@ fn mutant_line(mutant: &Mutant, caught: &[RunOutcome], seeds: &Range<u64>) -> St
     let count = seeds.end - seeds.start;
     let Some(first) = caught.iter().map(|outcome| outcome.order.seed).min() else {
         let verdict = match mutant.finder {
-            Finder::Nodes | Finder::Clusters | Finder::Services | Finder::Workers | Finder::Incident(_) => {
-                "NOT FOUND"
-            }
+            Finder::Nodes | Finder::Clusters | Finder::Services | Finder::Incident(_) => "NOT FOUND",
             Finder::Replication => "found by replication/tests/mutants.rs",
             Finder::Queue => "found by queue/tests/mutants.rs",
             Finder::Storage => "found by storage/tests/mutants.rs",

@@ -25,8 +25,6 @@ pub enum Finder {
     Clusters,
     /// Only runs whose plans have services.
     Services,
-    /// Only runs whose plans have a queue.
-    Workers,
     /// Runs with this incident of a cluster.
     Incident(Incident),
     /// Random walks of one partition's replicas, and of the metadata quorum, in `replication/tests/`.
@@ -44,7 +42,7 @@ pub enum Finder {
     Broker,
     /// Tests of rules and logins alone, in `security/tests/`.
     Security,
-    /// Tests on a real machine, which `scripts/machine-mutants` names. The simulation has no epoll or HTTP.
+    /// Tests on a real machine, which `scripts/machine-mutants` names. The simulation has no HTTP.
     Machine,
 }
 
@@ -60,7 +58,6 @@ impl Mutant {
         (first..).filter(move |seed| match finder {
             Finder::Clusters => draw(*seed).nodes.len() > 1,
             Finder::Services => draw(*seed).services,
-            Finder::Workers => draw(*seed).queue.is_some(),
             Finder::Incident(incident) => draw(*seed).incidents.contains(&incident),
             _ => true,
         })
@@ -68,10 +65,7 @@ impl Mutant {
 
     /// Whether runs of whole nodes must find it.
     pub fn is_for_runs(&self) -> bool {
-        matches!(
-            self.finder,
-            Finder::Nodes | Finder::Clusters | Finder::Services | Finder::Workers | Finder::Incident(_)
-        )
+        matches!(self.finder, Finder::Nodes | Finder::Clusters | Finder::Services | Finder::Incident(_))
     }
 
     /// Names other tests that must find it.
