@@ -2,7 +2,8 @@
 //!
 //! Checks of the repository that the compiler does not make: dependencies between crates and folders, circles
 //! of imports, `unsafe`, the length of files and functions, the language of comments, unused coverage marks,
-//! limits outside of `limits.rs`, fields for one protocol in stored formats, and the links of the pages.
+//! the number of mutants, limits outside of `limits.rs`, fields for one protocol in stored formats, and the
+//! links of the pages.
 //!
 //! Run it in the root of the workspace (`cargo run -p ringlog-tidy`). It prints `tidy: ok`, or all findings
 //! and exits with 1.
@@ -16,6 +17,7 @@ mod imports;
 mod invariants;
 mod layers;
 mod marks;
+mod mutants;
 mod rooms;
 mod source;
 mod tree;
@@ -42,6 +44,7 @@ fn main() -> ExitCode {
     findings.extend(docs::check(&tree));
     findings.extend(words::check(&tree));
     findings.extend(marks::check(&tree));
+    findings.extend(mutants::check(&tree));
     findings.extend(bounds::check(&tree));
     if findings.is_empty() {
         println!("tidy: ok");
