@@ -1,4 +1,4 @@
-//! The pages of the console, as their HTML. `scripts/console/check` has them in a browser.
+//! The pages of the console, as their HTML. `scripts/interop/console/check` has them in a browser.
 
 use std::collections::BTreeSet;
 use std::io::Write;

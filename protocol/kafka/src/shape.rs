@@ -148,7 +148,7 @@ impl Walk<'_> {
                         self.fields(inner)?;
                     }
                 }
-                _ => unreachable!("`scripts/kafka-shapes` writes no other character"),
+                _ => unreachable!("`scripts/generate/kafka-shapes` writes no other character"),
             }
         }
         Ok(())

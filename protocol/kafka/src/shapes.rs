@@ -1,4 +1,4 @@
-//! The fields of Kafka's requests. `scripts/kafka-shapes` makes this file from the schemas of Kafka.
+//! The fields of Kafka's requests. `scripts/generate/kafka-shapes` makes this file from the schemas of Kafka.
 
 /// All requests: the number of the kind, the first and the last version, and the fields.
 pub const SHAPES: &[(i16, i16, i16, &str)] = &[

@@ -1,5 +1,6 @@
-//! Compares the bytes of this crate with those that Kafka's own classes write. `scripts/kafka-golden` puts
-//! them into `golden.txt`, for every request and version that `docs/kafka.md` names.
+//! Compares the bytes of this crate with those that Kafka's own classes write.
+//! `scripts/generate/kafka-golden` puts them into `golden.txt`, for every request and version that
+//! `docs/kafka.md` names.
 #![forbid(unsafe_code)]
 
 mod common;
@@ -162,7 +163,7 @@ fn assignments_of_members_are_read() {
     }
 }
 
-/// The value that `scripts/kafka-golden` gives to the n-th field of a message.
+/// The value that `scripts/generate/kafka-golden` gives to the n-th field of a message.
 fn int(field: i32) -> i32 {
     0x100_0000 + field
 }

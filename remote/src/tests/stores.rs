@@ -60,7 +60,7 @@ fn a_directory_does_what_ringlog_assumes() {
 }
 
 #[test]
-#[ignore = "scripts/remote/loop starts a server for it"]
+#[ignore = "scripts/faults/remote-loop starts a server for it"]
 fn s3_does_what_ringlog_assumes() {
     let [url, endpoint, keys] =
         ["URL", "ENDPOINT", "KEYS"].map(|name| std::env::var(format!("RINGLOG_TEST_S3_{name}")).unwrap());

@@ -1,6 +1,6 @@
 # Fetches, builds and runs the clients in scripts/interop/clients/exchange.d. This file is sourced, not run.
 
-source scripts/kafka-jars.sh
+source scripts/interop/kafka-jars.sh
 programs=scripts/interop/clients/exchange.d
 jars=$target/interop/kafka-tools-$kafka_version
 clients=$target/interop/exchange

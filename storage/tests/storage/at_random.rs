@@ -1,7 +1,7 @@
 //! Damages files at random, and then runs the checker and a start. Both must find the same damage. Everything
 //! else must be served, no record may be served at a wrong offset, and no damaged file may be deleted.
 //!
-//! `scripts/damage-loop` runs any number of cycles. Add a seed that failed to `PAST`.
+//! `scripts/faults/damage-loop` runs any number of cycles. Add a seed that failed to `PAST`.
 
 use std::path::Path;
 

@@ -3,7 +3,7 @@
 //! `memory`, only the last ones may be missing. Consumers that run all the time see no gap and no repeated
 //! record.
 //!
-//! `scripts/crash-loop` runs more cycles. The test reads these variables: `RINGLOG_CRASH_CYCLES`,
+//! `scripts/faults/crash-loop` runs more cycles. The test reads these variables: `RINGLOG_CRASH_CYCLES`,
 //! `RINGLOG_CRASH_DATA` and `RINGLOG_CRASH_SEED`. The same seed gives the same plan (moments, cores, sizes),
 //! but not the same timing of the machine.
 

@@ -172,7 +172,7 @@ class Golden {
     }
 
     public static void main(String[] arguments) throws ReflectiveOperationException {
-        System.out.println("# Made by scripts/kafka-golden with Kafka " + AppInfoParser.getVersion());
+        System.out.println("# Made by scripts/generate/kafka-golden with Kafka " + AppInfoParser.getVersion());
         Scanner page = new Scanner(System.in, StandardCharsets.UTF_8);
         Pattern row = Pattern.compile("\\| (\\d+) \\| \\w+ \\| (\\d+) to (\\d+) \\|");
         while (page.hasNextLine()) {

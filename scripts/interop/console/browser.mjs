@@ -1,4 +1,4 @@
-// The part of scripts/console/check that runs the browser.
+// The part of scripts/interop/console/check that runs the browser.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";

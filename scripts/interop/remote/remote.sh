@@ -1,8 +1,8 @@
-# Brokers and an object store for the scripts of this folder. This file is sourced, not run.
+# Brokers and an object store for `streams`, faults/remote-loop and benchmarks/measure-remote. This file is sourced, not run.
 
 source scripts/interop/gateways/gateways.sh
 # Its prepare_python uses these.
-here=$PWD/scripts/remote
+here=$PWD/scripts/interop/remote
 built=$target/remote
 python=$built/python/bin/python
 broker_flags=(--admin-listen none)

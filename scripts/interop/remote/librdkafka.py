@@ -1,4 +1,4 @@
-"""Kafka's client for the scripts of this folder.
+"""Kafka's client for the scripts that use remote.sh.
 
 Usage: librdkafka.py COMMAND BROKERS TOPIC [ARGUMENT]
   transact STOP_FILE  commits and aborts transactions until the file exists, and prints the committed values
