@@ -1,5 +1,5 @@
 //! Sends requests of the native protocol, and prints the bytes of each one and of its answers. The script
-//! `scripts/compat-folder` compiles this with the protocol crate of the commit that makes a folder. So it
+//! `scripts/compat/make` compiles this with the protocol crate of the commit that makes a folder. So it
 //! uses only what that of 27d4f5c has.
 
 use std::error::Error;

@@ -1,5 +1,5 @@
 //! Leaves consumer groups, transactions, named producers and a compacted topic, and prints one line of JSON
-//! for everything that the broker has acknowledged. `scripts/compat-folder` compiles this with the client
+//! for everything that the broker has acknowledged. `scripts/compat/make` compiles this with the client
 //! library of the commit that makes a folder. So it uses only what the library of ee1e531 has.
 
 use std::collections::BTreeMap;

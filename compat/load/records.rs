@@ -1,5 +1,5 @@
 //! Writes records of every kind, and prints one line of JSON for everything that the broker has acknowledged.
-//! `scripts/compat-folder` compiles this with the client library of the commit that makes a folder. So it
+//! `scripts/compat/make` compiles this with the client library of the commit that makes a folder. So it
 //! uses only what the library of 27d4f5c has.
 
 use std::collections::VecDeque;

@@ -52,7 +52,7 @@ fn folders_of_earlier_versions_are_whole_with_any_number_of_cores() {
     }
 }
 
-/// The paused mirror of `scripts/compat-mirrors` is there, with its records and its group, and can be
+/// The paused mirror of `scripts/compat/make mirrors` is there, with its records and its group, and can be
 /// promoted.
 pub(super) async fn promote_old_mirror(client: &Client) {
     let admin = client.admin();

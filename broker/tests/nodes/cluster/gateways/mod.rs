@@ -169,7 +169,7 @@ fn a_cluster_serves_these_clients_only_from_its_level_on() {
     });
 }
 
-/// The folders are those of `scripts/compat-gateways`.
+/// The folders are those of `scripts/compat/make gateways`.
 #[test]
 fn the_exchanges_queues_and_sessions_of_an_earlier_version_go_on() {
     for count in [1, NODES] {
