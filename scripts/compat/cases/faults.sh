@@ -1,4 +1,4 @@
-# shellcheck disable=SC2034,SC2154 # the variables are shared with scripts/compat/make
+# shellcheck shell=bash disable=SC2034,SC2154 # the variables are shared with scripts/compat/make
 # The formats that a broker writes only after a fault.
 files=("folders/$name-"{full,side-file-cluster}".*")
 # The disk that becomes full is mounted in a namespace of the script.

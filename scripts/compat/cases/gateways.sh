@@ -1,4 +1,4 @@
-# shellcheck disable=SC2034,SC2154 # the variables are shared with scripts/compat/make
+# shellcheck shell=bash disable=SC2034,SC2154 # the variables are shared with scripts/compat/make
 # A single broker and a cluster (level 7) that have exchanges, queues, a retained message and a session of MQTT.
 # Needs python3 with pika, and Mosquitto's clients.
 files=("folders/$name-gateways"{,-cluster}".*")

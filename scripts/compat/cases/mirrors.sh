@@ -1,4 +1,4 @@
-# shellcheck disable=SC2034,SC2154 # the variables are shared with scripts/compat/make
+# shellcheck shell=bash disable=SC2034,SC2154 # the variables are shared with scripts/compat/make
 # A single broker and a cluster (level 6) that have a paused mirror.
 files=("folders/$name-mirror"{,-cluster}".*")
 

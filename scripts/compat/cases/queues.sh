@@ -1,4 +1,4 @@
-# shellcheck disable=SC2034,SC2154 # the variables are shared with scripts/compat/make
+# shellcheck shell=bash disable=SC2034,SC2154 # the variables are shared with scripts/compat/make
 # Queues on a single broker, whose state logs have records in segments and in the journals, and on a cluster (level 3), which
 # also has scheduled records.
 files=("folders/$name-queues"{,-cluster}".*")

@@ -1,4 +1,4 @@
-# shellcheck disable=SC2034,SC2154 # the variables are shared with scripts/compat/make
+# shellcheck shell=bash disable=SC2034,SC2154 # the variables are shared with scripts/compat/make
 # The data of each release: the programs of compat/load/, built with the client library of the commit, fill a broker and a
 # cluster. It also records what the broker and the command line answer, and entries of the metadata log.
 files=("folders/$name-"{stopped,killed,cluster}".*" "answers/$name.json" "commands/$name.zst")

@@ -1,4 +1,4 @@
-# shellcheck disable=SC2034,SC2154 # the variables are shared with scripts/compat/make
+# shellcheck shell=bash disable=SC2034,SC2154 # the variables are shared with scripts/compat/make
 # Object stores in directories, with the data directories of a single broker (checkpoint 5) and of a cluster (level 8).
 files=("buckets/$name"{,-cluster}.tar.zst)
 

@@ -1,4 +1,4 @@
-# shellcheck disable=SC2034,SC2154 # the variables are shared with scripts/compat/make
+# shellcheck shell=bash disable=SC2034,SC2154 # the variables are shared with scripts/compat/make
 # A cluster with the settings that need the feature levels 4 and 5.
 files=("folders/$name-settings-cluster.*")
 

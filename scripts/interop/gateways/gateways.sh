@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Brokers and clients for the scripts of AMQP, MQTT and STOMP. This file is sourced, not run.
 
 source scripts/interop/common.sh
@@ -16,14 +17,14 @@ not_fetched() { echo "error: $1 cannot be fetched" >&2; exit 77; }
 prepare_python() {
   cmp -s "$here/requirements.txt" "$built/python/installed" && return
   need python3 "Python 3.11 or newer"
-  python3 -m venv --clear "$built/python" && "$python" -m pip install --quiet -r "$here/requirements.txt" ||
-    not_fetched "a client for Python"
+  python3 -m venv --clear "$built/python" || not_fetched "a client for Python"
+  "$python" -m pip install --quiet -r "$here/requirements.txt" || not_fetched "a client for Python"
   cp "$here/requirements.txt" "$built/python/installed"
 }
 
 # Starts RabbitMQ with its plugin for STOMP, after start_broker. It is stopped when the script ends.
-start_rabbitmq() { # [OPTIONS OF scripts/benchmarks/rabbitmq]
+start_rabbitmq() {
   rabbitmq_port=$((port + 30))
   trap 'scripts/benchmarks/rabbitmq stop "$data/rabbitmq"; stop_brokers' EXIT
-  PLUGINS=stomp scripts/benchmarks/rabbitmq start "$data/rabbitmq" --port "$rabbitmq_port" "$@" > /dev/null
+  PLUGINS=stomp scripts/benchmarks/rabbitmq start "$data/rabbitmq" --port "$rabbitmq_port" > /dev/null
 }

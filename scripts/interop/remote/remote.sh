@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Brokers and an object store for `streams`, faults/remote-loop and benchmarks/measure-remote. This file is sourced, not run.
 
 source scripts/interop/gateways/gateways.sh
@@ -9,6 +10,7 @@ broker_flags=(--admin-listen none)
 seaweedfs=${PEERS_CACHE:-$target/peers}/seaweedfs-4.18
 # SeaweedFS has eight ports from here on.
 store_port=$((port + 40)) proxy_port=$((port + 48))
+# shellcheck disable=SC2034 # the callers use $store
 store=http://127.0.0.1:$store_port proxy=http://127.0.0.1:$proxy_port
 # A broker without a key file would take the user's keys from these variables.
 unset "${!AWS_@}"
@@ -16,12 +18,6 @@ export no_proxy=127.0.0.1,localhost
 
 # The exit code tells callers that no test has failed.
 need() { command -v "$1" > /dev/null || { echo "error: no $1: install $2" >&2; exit 77; }; }
-
-check_python() {
-  prepare_python
-  (cd "$here" && "$python" -m ruff check --quiet --no-cache . &&
-    "$python" -m mypy --strict --ignore-missing-imports --no-error-summary --cache-dir "$built/mypy" ./*.py >&2)
-}
 
 # Runs a command until it succeeds.
 await() { # SECONDS WHAT COMMAND…

@@ -10,10 +10,10 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
-import grpc_tools  # type: ignore[import-untyped]
+import grpc_tools
 from google.protobuf import descriptor_pool, message_factory
 from google.protobuf.descriptor_pb2 import FileDescriptorProto, FileDescriptorSet
-from google.type import date_pb2  # type: ignore[import-untyped]
+from google.type import date_pb2
 from grpc_tools import protoc
 
 from answers import Json, ask_ringlog, report
