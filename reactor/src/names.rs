@@ -11,7 +11,7 @@ use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::{Mutex, PoisonError};
 use std::thread;
 
-use crate::core;
+use crate::{boxed, core};
 
 type Found = Result<Vec<IpAddr>, (io::ErrorKind, String)>;
 
@@ -22,6 +22,7 @@ static WAITING: Mutex<BTreeMap<String, Vec<flume::Sender<Found>>>> = Mutex::new(
 /// [`SimNet::set_name`](crate::sim::SimNet::set_name).
 ///
 /// # Errors If the name is not known, or no name server answers.
+#[boxed]
 pub async fn look_up(host: &str) -> io::Result<Vec<IpAddr>> {
     if let Ok(address) = host.parse() {
         return Ok(vec![address]);

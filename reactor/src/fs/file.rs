@@ -10,9 +10,9 @@ use bytes::{Bytes, BytesMut};
 
 use crate::buffer::DIRECT_ALIGN;
 use crate::descriptor::Descriptor;
-use crate::huge_pages;
 use crate::op::{Gather, Op, Operation};
 use crate::sys;
+use crate::{boxed, huge_pages};
 
 /// Options to open a file. All are off by default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -135,7 +135,11 @@ impl File {
     /// # Errors
     /// Those of open(2).
     pub async fn open(path: impl AsRef<Path>, options: &OpenOptions) -> io::Result<File> {
-        let path = path.as_ref();
+        File::open_path(path.as_ref(), options).await
+    }
+
+    #[boxed]
+    async fn open_path(path: &Path, options: &OpenOptions) -> io::Result<File> {
         let flags = options.flags();
         match open_once(path, flags).await {
             Ok(descriptor) if !options.direct || takes_blocks(&descriptor) => {
@@ -224,6 +228,7 @@ impl File {
         self.sync(false).await
     }
 
+    #[boxed]
     async fn sync(&self, data_only: bool) -> io::Result<()> {
         Operation::start(Op::Sync { file: self.held(), data_only }).await.0.map(drop)
     }
@@ -232,6 +237,7 @@ impl File {
     ///
     /// # Errors
     /// Those of statx(2).
+    #[boxed]
     pub async fn len(&self) -> io::Result<u64> {
         let op = Op::Stat {
             file: Some(self.held()),
@@ -248,6 +254,7 @@ impl File {
     ///
     /// # Errors Those of fallocate(2): `ENOSPC` on a full disk, `EOPNOTSUPP` if the file system does not
     /// support it.
+    #[boxed]
     pub async fn allocate(&self, offset: u64, len: u64) -> io::Result<()> {
         Operation::start(Op::Allocate { file: self.held(), offset, len }).await.0.map(drop)
     }
@@ -256,6 +263,7 @@ impl File {
     /// thread does it, because freeing many blocks can take tens of milliseconds.
     ///
     /// # Errors Those of ftruncate(2).
+    #[boxed]
     pub async fn truncate(&self, len: u64) -> io::Result<()> {
         match Operation::start(Op::Truncate { file: self.held(), len }).await.0 {
             Err(error) if error.raw_os_error() == Some(libc::EINVAL) => {

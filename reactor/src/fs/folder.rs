@@ -1,23 +1,23 @@
 //! Folders, and operations on whole files.
 
 use std::fs;
-use std::future::Future;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-use std::pin::Pin;
 
 use bytes::{Bytes, BytesMut};
 
 use super::file::{File, OpenOptions, Sync};
-use crate::core;
 use crate::op::{FileTimes, Kind, Metadata, Op, Operation};
 use crate::sys;
+use crate::{boxed, core};
 
+#[boxed]
 async fn perform(op: Op) -> io::Result<Op> {
     let (result, op) = Operation::start(op).await;
     result.map(|_| op)
 }
 
+#[boxed]
 async fn stat(path: &Path, follow: bool) -> io::Result<Metadata> {
     let op = Op::Stat { file: None, path: sys::c_path(path)?, follow, found: Metadata::default() };
     let Op::Stat { found, .. } = perform(op).await? else { unreachable!("a stat comes back as a stat") };
@@ -29,8 +29,13 @@ async fn stat(path: &Path, follow: bool) -> io::Result<Metadata> {
 ///
 /// # Errors Those of mkdir(2).
 pub async fn create_dir_all(path: impl AsRef<Path>) -> io::Result<Vec<PathBuf>> {
+    create_missing(path.as_ref()).await
+}
+
+#[boxed]
+async fn create_missing(path: &Path) -> io::Result<Vec<PathBuf>> {
     let mut missing = Vec::new();
-    let mut at = Some(path.as_ref());
+    let mut at = Some(path);
     while let Some(folder) = at.filter(|folder| !folder.as_os_str().is_empty()) {
         match stat(folder, true).await {
             Ok(found) if found.kind == Kind::Folder => break,
@@ -53,6 +58,7 @@ pub async fn create_dir_all(path: impl AsRef<Path>) -> io::Result<Vec<PathBuf>> 
 }
 
 /// Removes folders that [`create_dir_all`] has created, unless they have contents.
+#[boxed]
 pub async fn unmake(made: &[PathBuf]) {
     for folder in made.iter().rev() {
         if remove_dir(folder).await.is_err() {
@@ -85,23 +91,22 @@ pub async fn remove_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     remove_tree(path.as_ref().to_path_buf()).await
 }
 
-fn remove_tree(path: PathBuf) -> Pin<Box<dyn Future<Output = io::Result<()>>>> {
-    Box::pin(async move {
-        for entry in read_dir(&path).await? {
-            let child = path.join(&entry.name);
-            let removed = match entry.kind {
-                Kind::Folder => remove_tree(child).await,
-                _ => remove_file(child).await,
-            };
-            // Another process may have removed it.
-            if let Err(error) = removed
-                && error.kind() != ErrorKind::NotFound
-            {
-                return Err(error);
-            }
+#[boxed]
+async fn remove_tree(path: PathBuf) -> io::Result<()> {
+    for entry in read_dir(&path).await? {
+        let child = path.join(&entry.name);
+        let removed = match entry.kind {
+            Kind::Folder => remove_tree(child).await,
+            _ => remove_file(child).await,
+        };
+        // Another process may have removed it.
+        if let Err(error) = removed
+            && error.kind() != ErrorKind::NotFound
+        {
+            return Err(error);
         }
-        remove_dir(path).await
-    })
+    }
+    remove_dir(path).await
 }
 
 /// Renames a file or folder. A file at `to` is replaced atomically. The folder is not synced: see
@@ -157,7 +162,11 @@ pub async fn sync_dir(path: impl AsRef<Path>) -> io::Result<()> {
 /// # Errors Those of open(2) and read(2), and `InvalidInput` if it is not a file, because opening a pipe
 /// could block forever.
 pub async fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
-    let path = path.as_ref();
+    read_whole(path.as_ref()).await
+}
+
+#[boxed]
+async fn read_whole(path: &Path) -> io::Result<Vec<u8>> {
     match stat(path, true).await?.kind {
         Kind::File => {}
         kind => return Err(io::Error::new(ErrorKind::InvalidInput, format!("it is {kind}, not a file"))),
@@ -183,7 +192,10 @@ pub struct DirEntry {
 ///
 /// # Errors Those of opendir(3), readdir(3) and stat(2).
 pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<Vec<DirEntry>> {
-    let path = path.as_ref();
+    sorted_entries(path.as_ref())
+}
+
+fn sorted_entries(path: &Path) -> io::Result<Vec<DirEntry>> {
     let simulated = core::with(|core| core.machine().map(|machine| machine.list(path)));
     let mut entries = match simulated {
         Some(entries) => entries?,
@@ -235,6 +247,7 @@ pub async fn replace_cache(path: impl AsRef<Path>, contents: &[u8]) -> io::Resul
     replace_with(path.as_ref(), contents, false).await
 }
 
+#[boxed]
 async fn replace_with(path: &Path, contents: &[u8], sync: bool) -> io::Result<()> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(".tmp");

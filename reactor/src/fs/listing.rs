@@ -4,12 +4,13 @@ use std::io;
 use std::path::PathBuf;
 
 use super::folder::{DirEntry, list, read_dir};
-use crate::core;
 use crate::workers::Workers;
+use crate::{boxed, core};
 
 /// As [`read_dir`], but a worker thread waits for the disk, so the core can do other work.
 ///
 /// # Errors Those of [`read_dir`], and if no thread can be started.
+#[boxed]
 pub async fn read_dir_on_worker(path: PathBuf) -> io::Result<Vec<DirEntry>> {
     static LISTING: Workers = Workers::new("ringlog-listing", 1);
     if core::with(|core| core.machine().is_some()) {
