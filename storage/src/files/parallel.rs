@@ -1,6 +1,7 @@
 //! Runs many small operations at the same time on one core.
 
 use std::cell::RefCell;
+use std::pin::Pin;
 use std::rc::Rc;
 
 use ringlog_reactor::spawn;
@@ -20,16 +21,22 @@ where
     T: Clone + 'a,
     F: Future<Output = Result<(), StoreError>> + 'static,
 {
+    run_all(at_once, &mut all.map(|one| Box::pin(action(one.clone())) as Action)).await
+}
+
+type Action = Pin<Box<dyn Future<Output = Result<(), StoreError>>>>;
+
+async fn run_all(at_once: usize, all: &mut dyn Iterator<Item = Action>) -> Result<(), StoreError> {
     let permits = Permits::new(at_once);
     let failed: Rc<RefCell<Option<StoreError>>> = Rc::default();
     let mut tasks = Vec::new();
-    for one in all {
+    loop {
         let permit = permits.acquire().await;
         if failed.borrow().is_some() {
             break;
         }
+        let Some(action) = all.next() else { break };
         let failed = Rc::clone(&failed);
-        let action = action(one.clone());
         tasks.push(spawn(async move {
             if let Err(error) = action.await {
                 let mut failed = failed.borrow_mut();

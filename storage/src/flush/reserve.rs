@@ -12,6 +12,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use bytes::{BufMut, Bytes, BytesMut};
+use ringlog_reactor::boxed;
 use ringlog_reactor::fs::{self, File, OpenOptions, Sync};
 use ringlog_reactor::marks::reached;
 
@@ -133,6 +134,7 @@ impl Reserve {
 ///
 /// # Errors
 /// The first error. Each copy has either the old or the new content.
+#[boxed]
 pub async fn replace_copies(folder: &Path, copies: &[PathBuf], contents: &[u8]) -> io::Result<()> {
     let reserves = Reserve::both_of(folder);
     assert!(copies.len() <= reserves.len(), "each copy has a reserve of its own");
@@ -190,6 +192,7 @@ async fn refill(folder: &Path, reserves: &[Reserve; 2], file_bytes: usize) -> io
 ///
 /// # Errors
 /// The first error. On a full disk, both copies have the old content.
+#[boxed]
 pub async fn replace_copies_in_free_space(
     folder: &Path,
     copies: &[PathBuf],

@@ -9,6 +9,7 @@ use std::rc::Rc;
 
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_protocol::batch::compact::empty;
+use ringlog_reactor::boxed;
 use ringlog_reactor::marks::reached;
 
 use super::Partition;
@@ -160,6 +161,7 @@ impl Partition {
     }
 
     /// Reads batches from the segment that holds `offset` into the cache.
+    #[boxed]
     async fn load_run(&self, until: fn(&Partition) -> i64, offset: i64) -> Result<(), ReadError> {
         let _permit = self.shared.cache.permit().await;
         if self.is_deleted() {
@@ -265,6 +267,7 @@ impl Partition {
 
     /// The first readable batch with a timestamp of at least `timestamp_ms`: its base offset and its largest
     /// timestamp. `None` if there is no such batch.
+    #[boxed]
     pub async fn offset_for_time(&self, timestamp_ms: i64) -> Result<Option<(i64, i64)>, ReadError> {
         loop {
             let local_start = self.local_start();

@@ -1,7 +1,7 @@
 //! What a reader has left to read.
 
 use ringlog_protocol::batch::BatchHeader;
-use ringlog_reactor::timeout;
+use ringlog_reactor::{boxed, timeout};
 
 use super::Partition;
 use crate::limits::REMOTE_END_WITHIN;
@@ -11,11 +11,13 @@ impl Partition {
     /// transactions that come directly before it. A reader that waits for the record before the high
     /// watermark would wait forever. If the log cannot be read, it is the high watermark. The object store is
     /// not asked: an end of a transaction that only it has counts as a record.
+    #[boxed]
     pub async fn local_records_end(&self) -> i64 {
         self.records_end_from(self.local_start()).await
     }
 
     /// As [`Partition::local_records_end`], and asks the object store if that answers soon.
+    #[boxed]
     pub async fn records_end(&self) -> i64 {
         let local_end = self.local_records_end().await;
         if !self.is_remote(local_end - 1) {
@@ -53,6 +55,7 @@ impl Partition {
 
     /// The largest timestamp in the first batch with records from `offset` on. `None` if there is none, or
     /// the log cannot be read. It asks no object store, so a remote offset gets the newest time there.
+    #[boxed]
     pub async fn time_at(&self, mut offset: i64) -> Option<i64> {
         let remote_ms = self.remote_part().map(|part| part.newest_ms).filter(|ms| (0..i64::MAX).contains(ms));
         if self.is_remote(offset) && remote_ms.is_some() {

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::rc::Rc;
 
 use ringlog_reactor::marks::{mutant, reached};
-use ringlog_reactor::{fs, spawn};
+use ringlog_reactor::{boxed, fs, spawn};
 
 use crate::error::{SYNCING, StoreError};
 use crate::files::layout;
@@ -27,6 +27,7 @@ use crate::{compaction, retention};
 impl Recovered {
     /// Opens the journal and starts the store's tasks on this core. Call it after every
     /// shard has recovered and the metadata names the new generation durably.
+    #[boxed]
     pub async fn activate(mut self) -> Result<Store, StoreError> {
         let is_new = self.config.previous.is_none_or(|previous| previous.generation < self.config.generation);
         assert!(is_new, "only the journals of an earlier generation are reused");

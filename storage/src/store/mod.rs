@@ -19,7 +19,7 @@ use ringlog_protocol::TopicName;
 use ringlog_protocol::batch::{BatchError, BatchHeader, Marker, check_for_produce};
 use ringlog_reactor::Latencies;
 use ringlog_reactor::marks::{mutant, reached};
-use ringlog_reactor::{Notified, fs, yield_now};
+use ringlog_reactor::{Notified, boxed, fs, yield_now};
 
 use crate::config::PartitionSpec;
 use crate::error::{AppendError, StoreError, StoreFailure};
@@ -243,6 +243,7 @@ impl Store {
     }
 
     /// Waits until everything that was appended so far is on stable storage.
+    #[boxed]
     pub async fn sync(&self) -> Result<(), StoreFailure> {
         let newest = self.inner.committer.journal.borrow().newest();
         while self.durable() < newest {
