@@ -13,7 +13,7 @@ use ringlog_broker_base::cores::{ClusterMessage, CoreMessage};
 use ringlog_broker_base::limits::{DECIDED_WITHIN, FENCED_AFTER, QUORUM_TICK};
 use ringlog_broker_cluster::replica::metadata_log::MetadataLog;
 use ringlog_reactor::marks::reached;
-use ringlog_reactor::{Instant, now, sleep, timeout};
+use ringlog_reactor::{Instant, boxed, now, sleep, timeout};
 use ringlog_replication::levels::Level;
 use ringlog_replication::quorum::election::{ELECTION_SPREAD, ELECTION_TIMEOUT};
 use ringlog_replication::quorum::message::Role;
@@ -24,6 +24,7 @@ use crate::quorum::Quorum;
 impl Quorum {
     /// Whether the cluster has this level. A new cluster gets it a moment after its start, so this waits a
     /// little.
+    #[boxed]
     pub async fn reaches_level(&self, level: Level) -> bool {
         let until = now() + DECIDED_WITHIN / 2;
         while self.cluster().level < level && now() < until {
@@ -81,6 +82,7 @@ impl Quorum {
 
     /// Waits until this node has applied everything that was committed before the call. Returns false if that
     /// is not possible now, because it hears no leader of the quorum, or is sick.
+    #[boxed]
     pub async fn catch_up(&self) -> bool {
         if self.steps_aside() {
             return false;

@@ -1,13 +1,11 @@
 //! Sends each change of topics, groups, users, ACLs and quotas to the one who decides about it.
-//!
-//! The futures are boxed. Otherwise each protocol's crate would compile the controller and the quorum again.
 
 use std::sync::Arc;
 
-use futures_util::future::LocalBoxFuture;
 use ringlog_broker_base::limits::ACCESS_CHANGES_TOGETHER;
 use ringlog_broker_base::metadata::group::{Group, Logs};
 use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
+use ringlog_reactor::boxed;
 use ringlog_replication::cluster::command::{AccessChanges, Command};
 use ringlog_replication::cluster::settings::SettingChanges;
 use ringlog_replication::levels;
@@ -26,14 +24,13 @@ pub enum Decider<'a> {
     Cluster(&'a Quorum),
 }
 
-impl<'a> Decider<'a> {
+impl Decider<'_> {
     /// Waits until this node has the changes that any node has confirmed, if there is a quorum.
-    pub fn catch_up(self) -> LocalBoxFuture<'a, ()> {
-        Box::pin(async move {
-            if let Decider::Cluster(quorum) = self {
-                quorum.catch_up().await;
-            }
-        })
+    #[boxed]
+    pub async fn catch_up(self) {
+        if let Decider::Cluster(quorum) = self {
+            quorum.catch_up().await;
+        }
     }
 
     /// Checks that there are nodes for the replicas of a new topic.
@@ -44,69 +41,59 @@ impl<'a> Decider<'a> {
         }
     }
 
-    pub fn create_topics(
-        self,
-        requests: Vec<NewTopic>,
-    ) -> LocalBoxFuture<'a, Vec<Result<Arc<Topic>, TopicError>>> {
-        Box::pin(async move {
-            match self {
-                Decider::Alone(controller) => controller.create(requests).await,
-                Decider::Cluster(quorum) => quorum.create_topics(requests).await,
-            }
-        })
+    #[boxed]
+    pub async fn create_topics(self, requests: Vec<NewTopic>) -> Vec<Result<Arc<Topic>, TopicError>> {
+        match self {
+            Decider::Alone(controller) => controller.create(requests).await,
+            Decider::Cluster(quorum) => quorum.create_topics(requests).await,
+        }
     }
 
-    pub fn alter_topics(self, wanted: &'a [Alteration]) -> LocalBoxFuture<'a, Vec<Result<(), TopicError>>> {
-        Box::pin(async move {
-            match self {
-                Decider::Alone(controller) => controller.alter(wanted).await,
-                Decider::Cluster(quorum) => {
-                    at_once(wanted, |one| quorum.alter_topic(&one.name, &one.changes)).await
-                }
+    #[boxed]
+    pub async fn alter_topics(self, wanted: &[Alteration]) -> Vec<Result<(), TopicError>> {
+        match self {
+            Decider::Alone(controller) => controller.alter(wanted).await,
+            Decider::Cluster(quorum) => {
+                at_once(wanted, |one| quorum.alter_topic(&one.name, &one.changes)).await
             }
-        })
+        }
     }
 
-    pub fn grow_topics(self, wanted: &'a [Growth]) -> LocalBoxFuture<'a, Vec<Result<(), TopicError>>> {
-        Box::pin(async move {
-            match self {
-                Decider::Alone(controller) => controller.grow(wanted).await,
-                Decider::Cluster(quorum) => quorum.grow_topics(wanted).await,
-            }
-        })
+    #[boxed]
+    pub async fn grow_topics(self, wanted: &[Growth]) -> Vec<Result<(), TopicError>> {
+        match self {
+            Decider::Alone(controller) => controller.grow(wanted).await,
+            Decider::Cluster(quorum) => quorum.grow_topics(wanted).await,
+        }
     }
 
-    pub fn delete_topics(self, names: &'a [String]) -> LocalBoxFuture<'a, Vec<Result<(), TopicError>>> {
-        Box::pin(async move {
-            match self {
-                Decider::Alone(controller) => controller.delete(names).await,
-                Decider::Cluster(quorum) => quorum.delete_topics(names).await,
-            }
-        })
+    #[boxed]
+    pub async fn delete_topics(self, names: &[String]) -> Vec<Result<(), TopicError>> {
+        match self {
+            Decider::Alone(controller) => controller.delete(names).await,
+            Decider::Cluster(quorum) => quorum.delete_topics(names).await,
+        }
     }
 
     /// Changes the settings or queues of a group. `change` gets the group as it is, perhaps more than once.
-    pub fn change_group<E: From<TopicError> + 'a>(
+    pub async fn change_group<E: From<TopicError>>(
         self,
-        name: &'a str,
-        change: impl Fn(&mut Group) -> Result<(), E> + 'a,
-    ) -> LocalBoxFuture<'a, Result<(), E>> {
-        Box::pin(async move {
-            match self {
-                Decider::Alone(controller) => controller.change_group(name, change).await,
-                Decider::Cluster(quorum) => quorum.change_group(name, change).await,
-            }
-        })
+        name: &str,
+        change: &dyn Fn(&mut Group) -> Result<(), E>,
+    ) -> Result<(), E> {
+        match self {
+            Decider::Alone(controller) => controller.change_group(name, change).await,
+            Decider::Cluster(quorum) => quorum.change_group(name, change).await,
+        }
     }
 
     /// Gives each partition of a topic these logs, unless it has them.
-    pub fn add_logs(self, topic: u64, logs: Logs) -> LocalBoxFuture<'a, Result<(), TopicError>> {
-        Box::pin(async move {
-            match self {
-                Decider::Alone(controller) => controller.add_logs(topic, logs).await,
-                Decider::Cluster(quorum) => quorum.add_logs(topic, logs).await,
-            }
-        })
+    #[boxed]
+    pub async fn add_logs(self, topic: u64, logs: Logs) -> Result<(), TopicError> {
+        match self {
+            Decider::Alone(controller) => controller.add_logs(topic, logs).await,
+            Decider::Cluster(quorum) => quorum.add_logs(topic, logs).await,
+        }
     }
 
     /// The space that the settings and queues of groups take in the metadata, with the entries of gateways.
@@ -118,57 +105,50 @@ impl<'a> Decider<'a> {
     }
 
     /// Whether users, ACLs and quotas can be stored. A cluster needs a feature level for them.
-    pub fn can_store_access(self) -> LocalBoxFuture<'a, bool> {
-        self.reaches_level(levels::SECTIONS)
+    pub async fn can_store_access(self) -> bool {
+        self.reaches_level(levels::SECTIONS).await
     }
 
     /// Whether there can be mirrors. A cluster needs a feature level for them.
-    pub fn can_mirror(self) -> LocalBoxFuture<'a, bool> {
-        self.reaches_level(levels::SITES)
+    pub async fn can_mirror(self) -> bool {
+        self.reaches_level(levels::SITES).await
     }
 
     /// Whether the cluster has a feature level, or gets it now. A node that is alone has all.
-    pub fn reaches_level(self, level: levels::Level) -> LocalBoxFuture<'a, bool> {
-        Box::pin(async move {
-            match self {
-                Decider::Alone(_) => true,
-                Decider::Cluster(quorum) => quorum.reaches_level(level).await,
-            }
-        })
+    #[boxed]
+    pub async fn reaches_level(self, level: levels::Level) -> bool {
+        match self {
+            Decider::Alone(_) => true,
+            Decider::Cluster(quorum) => quorum.reaches_level(level).await,
+        }
     }
 
     /// Changes entries in the settings of the cluster, without a check.
-    pub fn change_entries(self, changes: SettingChanges) -> LocalBoxFuture<'a, Result<(), TopicError>> {
-        Box::pin(async move {
-            match self {
-                Decider::Alone(controller) => controller.change_settings(&[], &changes).await.map(drop),
-                Decider::Cluster(quorum) => {
-                    quorum.change(Command::ChangeSettings(changes)).await.map_err(TopicError::Quorum)
-                }
+    #[boxed]
+    pub async fn change_entries(self, changes: SettingChanges) -> Result<(), TopicError> {
+        match self {
+            Decider::Alone(controller) => controller.change_settings(&[], &changes).await.map(drop),
+            Decider::Cluster(quorum) => {
+                quorum.change(Command::ChangeSettings(changes)).await.map_err(TopicError::Quorum)
             }
-        })
+        }
     }
 
     /// Changes entries of gateways or of the object store, if there is room for them. False: the keys of
     /// `seen` have other values.
-    pub fn replace_entries(
+    #[boxed]
+    pub async fn replace_entries(
         self,
         seen: SettingChanges,
         changes: SettingChanges,
-    ) -> LocalBoxFuture<'a, Result<bool, TopicError>> {
-        Box::pin(async move {
-            match self {
-                Decider::Alone(controller) => {
-                    check_entries(
-                        &changes,
-                        controller.bytes_of_groups(),
-                        &controller.metadata().cluster.access,
-                    )?;
-                    controller.change_settings(&seen, &changes).await
-                }
-                Decider::Cluster(quorum) => quorum.replace_entries(seen, changes).await,
+    ) -> Result<bool, TopicError> {
+        match self {
+            Decider::Alone(controller) => {
+                check_entries(&changes, controller.bytes_of_groups(), &controller.metadata().cluster.access)?;
+                controller.change_settings(&seen, &changes).await
             }
-        })
+            Decider::Cluster(quorum) => quorum.replace_entries(seen, changes).await,
+        }
     }
 
     /// Whether this node does the work that one node does for all: it is alone, or leads the quorum.
@@ -187,19 +167,16 @@ impl<'a> Decider<'a> {
         }
     }
 
-    pub fn change_access(self, changes: &'a [Change]) -> LocalBoxFuture<'a, Result<(), TopicError>> {
-        Box::pin(async move {
-            match self {
-                Decider::Alone(controller) => {
-                    controller.change_access(&AccessChanges(changes.to_vec())).await
-                }
-                Decider::Cluster(quorum) => {
-                    let command = |some: &[Change]| Command::ChangeAccess(AccessChanges(some.to_vec()));
-                    let commands = Vec::from_iter(changes.chunks(ACCESS_CHANGES_TOGETHER).map(command));
-                    let decisions = quorum.change_all(&commands).await;
-                    decisions.into_iter().try_for_each(QuorumError::check).map_err(TopicError::Quorum)
-                }
+    #[boxed]
+    pub async fn change_access(self, changes: &[Change]) -> Result<(), TopicError> {
+        match self {
+            Decider::Alone(controller) => controller.change_access(&AccessChanges(changes.to_vec())).await,
+            Decider::Cluster(quorum) => {
+                let command = |some: &[Change]| Command::ChangeAccess(AccessChanges(some.to_vec()));
+                let commands = Vec::from_iter(changes.chunks(ACCESS_CHANGES_TOGETHER).map(command));
+                let decisions = quorum.change_all(&commands).await;
+                decisions.into_iter().try_for_each(QuorumError::check).map_err(TopicError::Quorum)
             }
-        })
+        }
     }
 }

@@ -27,7 +27,7 @@ use ringlog_broker_base::security::state::Security;
 use ringlog_broker_cluster::replica::packets::{read_first, read_opening};
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::net::Listener;
-use ringlog_reactor::{Task, mailbox, now, sleep, spawn, timeout};
+use ringlog_reactor::{Task, boxed, mailbox, now, sleep, spawn, timeout};
 use ringlog_replication::introduction::Opening;
 use ringlog_replication::packet::{Hello, Packet};
 use ringlog_replication::quorum::bootstrap::{
@@ -73,6 +73,7 @@ impl Founder {
     ///
     /// # Errors
     /// What is wrong, and what to do.
+    #[boxed]
     pub async fn join(
         security: &Rc<Security>,
         ask: &[NodeAddress],
@@ -123,6 +124,7 @@ impl Founder {
     }
 
     /// The first of these nodes that belongs to another cluster than this one, if one answers.
+    #[boxed]
     pub async fn find_member<'a>(
         ask: &'a [NodeAddress],
         file: &QuorumFile,
@@ -169,6 +171,7 @@ impl Founder {
     ///
     /// # Errors
     /// If it cannot be stored.
+    #[boxed]
     pub async fn found(
         &self,
         listener: Rc<Listener>,
@@ -229,6 +232,7 @@ impl Founder {
     }
 
     /// The answer to a node that does not know the cluster yet.
+    #[boxed]
     pub async fn answer(&self, greeting: Packet) -> Option<Packet> {
         let greeted = match self.greeted(greeting) {
             Ok(actions) => actions.into_iter().find_map(|action| match action {

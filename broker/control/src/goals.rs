@@ -9,7 +9,7 @@ use std::sync::Arc;
 use ringlog_broker_base::limits::{AUTO_BALANCE_EVERY, MOVES_CHECKED_EVERY};
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_reactor::marks::reached;
-use ringlog_reactor::{Instant, now, sleep};
+use ringlog_reactor::{Instant, boxed, now, sleep};
 use ringlog_replication::cluster::command::{Command, Refusal};
 use ringlog_replication::cluster::placement::{self, Usage, can_move_to};
 use ringlog_replication::cluster::settings::{self, BALANCE_CANCELLED, BALANCING, REPLICAS_NONE};
@@ -172,6 +172,7 @@ impl Quorum {
     ///
     /// # Errors
     /// See [`OperationError`].
+    #[boxed]
     pub async fn replace(&self, node: NodeId, by: NodeId) -> Result<(), OperationError> {
         self.catch_up().await;
         if !self.reaches_level(levels::SETTINGS).await {
@@ -189,6 +190,7 @@ impl Quorum {
     ///
     /// # Errors
     /// See [`OperationError`].
+    #[boxed]
     pub async fn cancel_moves(&self) -> Result<(), OperationError> {
         self.catch_up().await;
         let mut goals = Vec::from_iter(self.cluster().settings.goals().map(|key| (key.clone(), None)));

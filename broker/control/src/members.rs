@@ -10,7 +10,7 @@ use ringlog_broker_base::limits::{
 };
 use ringlog_broker_cluster::replica::metadata_log::MetadataLog;
 use ringlog_reactor::marks::reached;
-use ringlog_reactor::{now, sleep, timeout};
+use ringlog_reactor::{boxed, now, sleep, timeout};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::{Cluster, Node, Partition, PartitionId};
 use ringlog_replication::notice::Severity;
@@ -30,6 +30,7 @@ impl Quorum {
     }
 
     /// Before a stop: lets other nodes lead.
+    #[boxed]
     pub async fn leave(&self) {
         // Without this, the node would ask to lead again as soon as it is fenced.
         self.standing.retire();
@@ -49,6 +50,7 @@ impl Quorum {
 
     /// The storage of a shard has failed, so this node acknowledges nothing more until its next start.
     /// Others lead from now on, also the quorum.
+    #[boxed]
     pub async fn storage_failed(&self) {
         reached("node retired because its storage failed");
         if !self.standing.retire() {
@@ -145,6 +147,7 @@ impl Quorum {
     }
 
     /// Before an election: the leaders of these partitions complete the batches that they have accepted.
+    #[boxed]
     pub async fn hand_over_all(&self, partitions: &[PartitionId]) {
         let mut by_leader = BTreeMap::<NodeId, Vec<PartitionId>>::new();
         for id in partitions {

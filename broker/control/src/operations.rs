@@ -3,7 +3,7 @@
 
 use ringlog_broker_base::limits::{DECIDED_WITHIN, PEER_RETRY_AFTER};
 use ringlog_protocol::messages::{ChangeCluster, UpgradeAction, UpgradeReply};
-use ringlog_reactor::{now, sleep};
+use ringlog_reactor::{boxed, now, sleep};
 use ringlog_replication::cluster::command::{Command, Refusal};
 use ringlog_replication::cluster::settings;
 use ringlog_replication::cluster::state::PartitionId;
@@ -106,6 +106,7 @@ impl Quorum {
     ///
     /// # Errors
     /// See [`OperationError`].
+    #[boxed]
     pub async fn operate(&self, change: ChangeCluster) -> Result<u32, OperationError> {
         match change {
             ChangeCluster::Drain { node, on: true } => self.drain(node).await?,
@@ -144,6 +145,7 @@ impl Quorum {
     ///
     /// # Errors
     /// See [`OperationError`].
+    #[boxed]
     pub async fn upgrade(&self, action: UpgradeAction) -> Result<UpgradeReply, OperationError> {
         if !self.leads() || !self.catch_up().await {
             return Err(QuorumError::NoQuorum.into());

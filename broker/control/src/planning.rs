@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use ringlog_broker_base::limits::{PLANNED_ON_CORE, USAGE_KNOWN_FOR};
 use ringlog_reactor::marks::{reached, shortened};
-use ringlog_reactor::{Workers, now};
+use ringlog_reactor::{Workers, boxed, now};
 use ringlog_replication::cluster::placement::{self, Disk, Move, Usage};
 use ringlog_replication::cluster::state::Cluster;
 use ringlog_replication::quorum::voter::NodeId;
@@ -62,6 +62,7 @@ impl Quorum {
     }
 
     /// Asks all nodes, and decides what a balance that begins now evens out.
+    #[boxed]
     pub async fn fresh_usage(&self) -> Arc<Usage> {
         let nodes = Vec::from_iter(self.cluster().nodes.keys().copied());
         let ask = async |node| Some((node, self.parts.replicas.inquire(node, Inquiry::Usage).await?));

@@ -16,7 +16,7 @@ use ringlog_broker_cluster::replica::proposals::Answer;
 use ringlog_broker_cluster::replica::session::Session;
 use ringlog_protocol::Ack;
 use ringlog_reactor::marks::reached;
-use ringlog_reactor::{now, sleep, timeout, yield_now};
+use ringlog_reactor::{boxed, now, sleep, timeout, yield_now};
 use ringlog_replication::cluster::codec::{decode, encode};
 use ringlog_replication::cluster::command::{Command, Refusal};
 use ringlog_replication::levels::{self, Level};
@@ -74,6 +74,7 @@ impl Quorum {
     }
 
     /// Changes the cluster with many commands. When this returns, the changes are applied on this node too.
+    #[boxed]
     pub async fn change_all(&self, commands: &[Command]) -> Vec<Decision> {
         let decisions = self.propose_all(commands).await;
         let applied = decisions.iter().filter_map(|decision| match decision {

@@ -27,7 +27,7 @@ use ringlog_broker_cluster::replica::replicas::Replicas;
 use ringlog_broker_cluster::replica::session::Session;
 use ringlog_broker_cluster::replica::steps;
 use ringlog_reactor::marks::{mutant, reached};
-use ringlog_reactor::{Instant, Notify, now, random_u64, sleep, spawn};
+use ringlog_reactor::{Instant, Notify, boxed, now, random_u64, sleep, spawn};
 use ringlog_replication::cluster::codec::DecodeError;
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::{Cluster, NODES, NodeInfo, Partition, PartitionId, TopicId};
@@ -120,6 +120,7 @@ pub struct Quorum {
 
 impl Quorum {
     /// Starts to vote, and to apply the log.
+    #[boxed]
     pub async fn start(mut parts: Parts) -> Rc<Quorum> {
         let log = parts.store.partition(METADATA_PARTITION).expect("each start has the metadata log");
         // When all disks are full, the cluster must still be able to delete a topic.

@@ -13,7 +13,7 @@ use ringlog_broker_base::limits::{
 use ringlog_broker_base::metadata::stopped_file::follows_orderly_stop;
 use ringlog_broker_cluster::replica::session::Session;
 use ringlog_reactor::marks::reached;
-use ringlog_reactor::{now, sleep};
+use ringlog_reactor::{boxed, now, sleep};
 use ringlog_replication::cluster::command::{Command, Refusal};
 use ringlog_replication::cluster::state::{KAFKA, NATIVE, NODES, NodeInfo};
 use ringlog_replication::introduction::Start;
@@ -29,6 +29,7 @@ impl Quorum {
     ///
     /// # Errors
     /// If the cluster does not accept the node.
+    #[boxed]
     pub async fn registered(&self) -> Result<(), String> {
         loop {
             let has_applied = self.has_applied.notified();

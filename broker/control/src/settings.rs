@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use ringlog_reactor::boxed;
 use ringlog_reactor::units::{parse_bytes, parse_duration};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::settings::{
@@ -24,6 +25,7 @@ impl Quorum {
     ///
     /// # Errors
     /// See [`OperationError`].
+    #[boxed]
     pub async fn change_settings(&self, changes: SettingChanges) -> Result<(), OperationError> {
         self.catch_up().await;
         let mut changes = checked(&self.cluster(), changes).map_err(OperationError::Setting)?;

@@ -1,5 +1,6 @@
 //! How many more nodes the cluster can lose, whichever they are, and what limits that.
 
+use ringlog_reactor::boxed;
 use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId};
 use ringlog_replication::quorum::voter::NodeId;
 
@@ -10,6 +11,7 @@ pub type Survival = (u32, String);
 
 impl Quorum {
     /// How many more nodes may fail while the quorum has a majority and all partitions take records.
+    #[boxed]
     pub async fn survival(&self) -> Survival {
         let mut least = of_voters(&self.cluster());
         self.walk(|cluster, id, partition| {
@@ -41,6 +43,7 @@ impl Quorum {
 
     /// Whether the other nodes have a quorum and all records of this one. Its metadata may be old, so only
     /// those count that it knows to run.
+    #[boxed]
     pub async fn is_replaceable(&self) -> bool {
         let (me, mut is_needed) = (self.me().node, false);
         let health = &self.parts.replicas.health;

@@ -111,7 +111,7 @@ impl Gateway {
     ) -> Result<Arc<Topic>, Refusal> {
         let config = settings.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
         let request = NewTopic { name: name.to_owned(), partitions, config, nodes: Vec::new() };
-        Ok(Box::pin(topics::provide(&self.shard, self.as_node(request))).await?)
+        Ok(topics::provide(&self.shard, self.as_node(request)).await?)
     }
 
     /// The producer for the topic that has this name now.

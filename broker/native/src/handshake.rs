@@ -16,7 +16,7 @@ use ringlog_protocol::{
     ErrorCode, FrameError, Kind, PROTOCOL_VERSION_MIN, REMOTE_VERSION, SECURITY_VERSION, encode_error,
     split_frame, try_encode,
 };
-use ringlog_reactor::timeout;
+use ringlog_reactor::{boxed, timeout};
 use ringlog_security::tls::begins_with_tls;
 
 use crate::request::{Outcome, Request};
@@ -44,6 +44,7 @@ pub fn handle_another(request: Request<'_>) -> Outcome {
 }
 
 /// Waits for a client's `Hello`. If it is late or invalid, sends an error and returns `None`.
+#[boxed]
 pub async fn receive(
     stream: &mut Stream,
     caller: Caller,
@@ -89,6 +90,7 @@ pub(crate) async fn receive_secured(
 }
 
 /// Answers the `Hello` of a client with an error.
+#[boxed]
 pub async fn turn_away(mut stream: Stream, caller: Caller, security: &Security, error: HelloError) {
     if let Some(introduced) = receive(&mut stream, caller, 1, security).await {
         refuse(&stream, introduced.request, error).await;

@@ -13,7 +13,7 @@ use ringlog_broker_base::security::state::{NO_LOGIN, Security};
 use ringlog_protocol::limits::HEADER_BYTES;
 use ringlog_protocol::messages::{Authenticate, Authenticated};
 use ringlog_protocol::{ErrorCode, FrameHeader, Kind, try_encode};
-use ringlog_reactor::{now, timeout};
+use ringlog_reactor::{boxed, now, timeout};
 
 use super::handshake::{HelloError, refuse};
 use super::request::{Outcome, Request};
@@ -28,6 +28,7 @@ fn required() -> HelloError {
 }
 
 /// Lets a client log in, if it wants to or must. `None`: it was refused.
+#[boxed]
 pub async fn admit(
     stream: &Stream,
     security: &Security,

@@ -8,7 +8,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 
-use ringlog_reactor::look_up;
+use ringlog_reactor::{boxed, look_up};
 use serde::{Deserialize, Serialize};
 
 /// The address of a node for other nodes: a host name or an IP address, and a port.
@@ -50,6 +50,7 @@ impl NodeAddress {
     /// has an IPv6 address that nothing listens on.
     ///
     /// # Errors Those of [`look_up`].
+    #[boxed]
     pub async fn find(&self) -> io::Result<SocketAddr> {
         let found = look_up(&self.host).await?;
         let found = found.iter().find(|address| address.is_ipv4()).or(found.first());

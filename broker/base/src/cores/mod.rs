@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlog_reactor::marks::reached;
-use ringlog_reactor::{mailbox, oneshot, spawn};
+use ringlog_reactor::{boxed, mailbox, oneshot, spawn};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::settings::Settings;
 use ringlog_replication::cluster::state::{Cluster, NodeInfo, PartitionId};
@@ -312,6 +312,7 @@ impl Cores {
     /// Takes part in the metadata quorum. Waits until the cluster has accepted this node.
     ///
     /// # Errors If the cluster does not accept it.
+    #[boxed]
     pub async fn join_cluster(&self, join: JoinCluster) -> Result<(), CoreError> {
         let (done, answer) = oneshot::channel();
         self.send(0, CoreMessage::OfCluster(ClusterMessage::Join { join: Box::new(join), done })).await;
@@ -320,6 +321,7 @@ impl Cores {
 
     /// Lets the metadata quorum decide about commands. Returns the decisions in their order; none if the node
     /// is stopping.
+    #[boxed]
     pub async fn propose(&self, commands: Vec<Command>) -> Vec<Decision> {
         let (done, answer) = oneshot::channel();
         self.send(0, CoreMessage::OfCluster(ClusterMessage::Propose { commands, done })).await;

@@ -10,6 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use ringlog_reactor::boxed;
 use ringlog_security::access::{Access, Entries};
 use serde::{Deserialize, Serialize};
 
@@ -99,6 +100,7 @@ impl ClusterFile {
     /// Writes both copies durably.
     ///
     /// # Errors If one cannot be written. Each copy then has its old or its new contents.
+    #[boxed]
     pub async fn store(&mut self, data_dir: &Path) -> Result<(), MetadataError> {
         debug_assert!(self.topics.iter().all(|topic| topic.id < self.next_topic_id), "no id is used again");
         self.revision += 1;
@@ -106,6 +108,7 @@ impl ClusterFile {
     }
 
     /// Writes both copies without a new revision.
+    #[boxed]
     pub async fn store_in(&self, space: Space, data_dir: &Path) -> Result<(), MetadataError> {
         let format = match (self.groups.is_empty(), self.access.is_empty()) {
             _ if !self.settings.is_empty() => CLUSTER_FILE.format,

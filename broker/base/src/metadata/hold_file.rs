@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use ringlog_reactor::boxed;
 use ringlog_replication::readiness::Hold;
 use serde::{Deserialize, Serialize};
 
@@ -24,6 +25,7 @@ struct Contents {
 ///
 /// # Errors
 /// If the file cannot be read now, or has a newer format.
+#[boxed]
 pub async fn load(data_dir: &Path) -> Result<Hold, MetadataError> {
     match HOLD_FILE.load_optional(data_dir, |contents: &Contents| contents.number).await {
         Ok(None) => Ok(Hold::default()),
@@ -40,6 +42,7 @@ pub async fn load(data_dir: &Path) -> Result<Hold, MetadataError> {
 ///
 /// # Errors
 /// If it cannot be written.
+#[boxed]
 pub async fn store(hold: Hold, data_dir: &Path) -> Result<(), MetadataError> {
     HOLD_FILE.store(data_dir, &Contents { number: hold.number, is_on: hold.is_on }).await
 }

@@ -16,8 +16,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ringlog_reactor::fs;
 use ringlog_reactor::marks::reached;
+use ringlog_reactor::{boxed, fs};
 use ringlog_replication::cluster::settings::{REMOTE, ROUTING};
 use ringlog_replication::levels::{self, Level};
 use ringlog_storage::{partition_has_files, topic_has_files};
@@ -63,6 +63,7 @@ impl Metadata {
     /// Reads the files of a data folder. A folder without them, and without other files of Ringlog, is new.
     ///
     /// # Errors If a file cannot be read, or the two files do not belong together.
+    #[boxed]
     pub async fn load(data_dir: &Path) -> Result<ReadMetadata, MetadataError> {
         if !NODE_FILE.exists(data_dir).await? {
             for there in ["journal", "topics"] {
@@ -255,6 +256,7 @@ mod tests {
         metadata.cluster.store(Path::new(DATA)).await.unwrap();
     }
 
+    #[boxed]
     async fn load() -> Result<ReadMetadata, MetadataError> {
         Metadata::load(Path::new(DATA)).await
     }

@@ -16,6 +16,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use ringlog_reactor::boxed;
+use ringlog_replication::levels::{self, Level};
+use ringlog_storage::PreviousGeneration;
+use ringlog_storage::check::Known;
+use ringlog_storage::limits::MAX_GENERATION;
 use serde::{Deserialize, Serialize};
 
 use crate::metadata::copied_file::{CopiedFile, Space};
@@ -24,10 +29,6 @@ use crate::metadata::hosted_topic::{HostedTopic, ranges};
 use crate::metadata::old_formats::{self, OldFile};
 use crate::metadata::random_id::RandomId;
 use crate::metadata::topic::{Topic, check_settings};
-use ringlog_replication::levels::{self, Level};
-use ringlog_storage::PreviousGeneration;
-use ringlog_storage::check::Known;
-use ringlog_storage::limits::MAX_GENERATION;
 
 /// `metadata` and its copy. Format 4 names the level of the cluster, and is written from level 2 on. Before
 /// that, the earlier release can still start the folder. Format 5 is written only with `resumed_by`, and
@@ -149,6 +150,7 @@ impl NodeFile {
     /// Writes both copies durably.
     ///
     /// # Errors If one cannot be written. Each copy then has its old or its new contents.
+    #[boxed]
     pub async fn store(&mut self, data_dir: &Path) -> Result<(), MetadataError> {
         let is_hosted = |left: &HostedTopic| {
             self.hosted
@@ -163,6 +165,7 @@ impl NodeFile {
     /// Writes both copies durably, with the revision as it is.
     ///
     /// # Errors If one cannot be written. Each copy then has its old or its new contents.
+    #[boxed]
     pub async fn store_in(&self, space: Space, data_dir: &Path) -> Result<(), MetadataError> {
         let format = match self.resumed_by {
             _ if self.hosted.iter().chain(&self.deleting).any(|topic| topic.has_state_logs) => {

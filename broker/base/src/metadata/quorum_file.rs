@@ -11,6 +11,7 @@
 use std::net::SocketAddr;
 use std::path::Path;
 
+use ringlog_reactor::boxed;
 use ringlog_replication::cluster::codec::DecodeError;
 use ringlog_replication::cluster::state::Cluster;
 use ringlog_replication::quorum::bootstrap::Founding;
@@ -82,6 +83,7 @@ impl QuorumFile {
     ///
     /// # Errors
     /// If neither copy can be read.
+    #[boxed]
     pub async fn load(data_dir: &Path) -> Result<Option<QuorumFile>, MetadataError> {
         Ok(QuorumFile::read(data_dir).await?.map(|read| read.newest))
     }
@@ -90,6 +92,7 @@ impl QuorumFile {
     ///
     /// # Errors
     /// If neither copy can be read.
+    #[boxed]
     pub async fn read(data_dir: &Path) -> Result<Option<ReadCopies<QuorumFile>>, MetadataError> {
         QUORUM_FILE.load_optional(data_dir, |file: &QuorumFile| file.revision).await
     }
@@ -98,6 +101,7 @@ impl QuorumFile {
     ///
     /// # Errors
     /// If one cannot be written. Each copy then has its old or its new contents.
+    #[boxed]
     pub async fn store(&mut self, data_dir: &Path) -> Result<(), MetadataError> {
         self.revision += 1;
         let format = if self.is_recovered() || self.lacks_log { QUORUM_FILE.format } else { 1 };

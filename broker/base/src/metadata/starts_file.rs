@@ -11,6 +11,7 @@
 
 use std::path::Path;
 
+use ringlog_reactor::boxed;
 use ringlog_replication::cluster::state::Generation;
 use ringlog_replication::introduction::{History, MAX_STARTS, Start};
 use serde::{Deserialize, Serialize};
@@ -40,6 +41,7 @@ impl StartsFile {
     ///
     /// # Errors
     /// If it cannot be read now, or has a newer format.
+    #[boxed]
     pub async fn load(data_dir: &Path) -> Result<StartsFile, MetadataError> {
         match STARTS_FILE.load_optional(data_dir, |file: &StartsFile| file.revision).await {
             Ok(read) => Ok(read.map(|read| read.newest).unwrap_or_default()),
@@ -66,6 +68,7 @@ impl StartsFile {
     ///
     /// # Errors
     /// If the file cannot be written.
+    #[boxed]
     pub async fn ask(&mut self, data_dir: &Path, present: Start) -> Result<(), MetadataError> {
         let start = (present.generation, present.id);
         if self.starts.contains(&start) {
@@ -83,6 +86,7 @@ impl StartsFile {
     ///
     /// # Errors
     /// If the file cannot be written.
+    #[boxed]
     pub async fn decided(
         &mut self,
         data_dir: &Path,
@@ -103,6 +107,7 @@ impl StartsFile {
     ///
     /// # Errors
     /// If the file cannot be written.
+    #[boxed]
     pub async fn store(&mut self, data_dir: &Path) -> Result<(), MetadataError> {
         self.revision += 1;
         STARTS_FILE.store(data_dir, self).await

@@ -7,6 +7,7 @@
 
 use std::path::Path;
 
+use ringlog_reactor::boxed;
 use ringlog_reactor::marks::mutant;
 use ringlog_replication::cluster::state::Generation;
 use serde::{Deserialize, Serialize};
@@ -24,6 +25,7 @@ struct Contents {
 }
 
 /// Whether the start before `present` has stopped in order. False if that is not known.
+#[boxed]
 pub async fn follows_orderly_stop(data_dir: &Path, present: Generation) -> bool {
     let read = STOPPED_FILE.load_optional(data_dir, |contents: &Contents| contents.generation).await;
     let stopped = read.ok().flatten().map(|read| read.newest.generation);
@@ -32,6 +34,7 @@ pub async fn follows_orderly_stop(data_dir: &Path, present: Generation) -> bool 
 
 /// Notes that the start `present` has written everything. `has_joined`: the cluster has accepted it.
 /// Otherwise the cluster may not know yet that the start before it has crashed.
+#[boxed]
 pub async fn note_orderly_stop(data_dir: &Path, present: Generation, has_joined: bool) {
     let may_hide_crash = !has_joined && !follows_orderly_stop(data_dir, present).await;
     if may_hide_crash {

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use ringlog_reactor::{memory, sleep};
+use ringlog_reactor::{boxed, memory, sleep};
 
 use crate::limits::FREED_BYTES;
 use crate::net::reassembly_budget::ReassemblyBudget;
@@ -17,6 +17,7 @@ const QUIET: Duration = Duration::from_secs(5);
 
 /// Checks every `QUIET` whether the use of memory was above [`FREED_BYTES`] and is below it now. If so,
 /// returns freed memory.
+#[boxed]
 pub async fn give_back_when_quiet(reassembly: &ReassemblyBudget, replies: &ReplyBudget) {
     let mut is_due = false;
     loop {

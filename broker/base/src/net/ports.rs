@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
 use ringlog_reactor::marks::mutant;
-use ringlog_reactor::timeout;
+use ringlog_reactor::{boxed, timeout};
 use ringlog_security::access::Principal;
 use ringlog_security::tls::certificate::{subject, thumbprint};
 use ringlog_security::tls::{Acceptor, TlsError, begins_with_tls};
@@ -29,6 +29,7 @@ pub enum NotSecured {
 }
 
 /// The client of a new connection. If that comes from a proxy, it is the one that the proxy names.
+#[boxed]
 pub async fn identify(
     stream: &mut Stream,
     listener: &Arc<ListenerConfig>,
@@ -51,6 +52,7 @@ pub async fn identify(
 }
 
 /// For a port of clients. Returns the client as its certificate names it.
+#[boxed]
 pub async fn secure_client(
     stream: &mut Stream,
     caller: Caller,
@@ -95,6 +97,7 @@ pub fn with_certificate(caller: Caller, certificate: &[u8], security: &Security)
 }
 
 /// Accepts TLS on a connection from another node, as `--peer-tls` demands.
+#[boxed]
 pub async fn secure_node(stream: &mut Stream, security: &Security) -> Result<(), NotSecured> {
     let acceptor = security.node().secrets().for_nodes.as_ref().map(|(acceptor, _)| acceptor.clone());
     let is_required = security.config().peer_tls() == PeerTls::Require && !mutant("plain-peer-taken");

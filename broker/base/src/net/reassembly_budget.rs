@@ -17,7 +17,7 @@ use std::cell::Cell;
 use std::rc::{Rc, Weak};
 
 use ringlog_reactor::marks::reached;
-use ringlog_reactor::{Notify, timeout};
+use ringlog_reactor::{Notify, boxed, timeout};
 
 use crate::limits::{REASSEMBLY_BYTES, REASSEMBLY_FREE_BYTES, SLOW_CLIENT_CHECK_EVERY};
 use crate::net::holder::{Deadlines, Holder};
@@ -66,6 +66,7 @@ impl ReassemblyBudget {
 
     /// Waits for memory for a frame of `whole` bytes, of which `have` are received: for one step, or for the
     /// whole frame.
+    #[boxed]
     pub async fn take_step(
         self: &Rc<Self>,
         have: usize,

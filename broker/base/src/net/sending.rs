@@ -4,7 +4,7 @@
 //! Tested by `sending_ends_when_the_client_reads_nothing`.
 
 use bytes::Bytes;
-use ringlog_reactor::{Elapsed, Watchdog};
+use ringlog_reactor::{Elapsed, Watchdog, boxed};
 
 use super::outbox::Outbox;
 use super::stream::Stream;
@@ -12,6 +12,7 @@ use crate::limits::STALLED_AFTER;
 
 /// Sends until the outbox is closed, the socket fails, or the client reads nothing for too long. `connection`
 /// is its number, for the log.
+#[boxed]
 pub async fn send_all(outbox: &Outbox, stream: &Stream, connection: u64) {
     let mut watchdog = Watchdog::new(STALLED_AFTER);
     let mut pieces = Vec::new();

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use ringlog_reactor::boxed;
 use ringlog_reactor::net::{RecvBuf, SocketParts, TcpStream};
 use ringlog_security::tls::{Acceptor, Connector};
 
@@ -38,11 +39,13 @@ impl From<TcpStream> for Stream {
 
 impl Stream {
     /// Connects to another node, with TLS if there is a connector.
+    #[boxed]
     pub async fn connect(address: SocketAddr, tls: Option<Connector>) -> io::Result<Stream> {
         Stream::connect_to_host(address, address.ip().to_string(), tls).await
     }
 
     /// Connects to a host. With TLS, its certificate must have this name.
+    #[boxed]
     pub async fn connect_to_host(
         address: SocketAddr,
         host: String,
@@ -84,6 +87,7 @@ impl Stream {
     }
 
     /// Reads so many bytes and no more, so that the stream can still move to another core.
+    #[boxed]
     pub async fn read_exactly(&self, bytes: usize) -> io::Result<BytesMut> {
         let mut received = BytesMut::with_capacity(bytes);
         while received.len() < bytes {

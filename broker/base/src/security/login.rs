@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use ringlog_reactor::marks::mutant;
-use ringlog_reactor::{now, sleep, wall_clock_ms};
+use ringlog_reactor::{boxed, now, sleep, wall_clock_ms};
 use ringlog_security::access::Principal;
 use ringlog_security::sasl::credential::Hash;
 use ringlog_security::sasl::single::read_plain;
@@ -105,6 +105,7 @@ impl Login {
     }
 
     /// Answers the next message. A refusal comes after a pause.
+    #[boxed]
     pub async fn step(
         &mut self,
         security: &Security,

@@ -4,7 +4,7 @@
 use std::sync::{Arc, Mutex, OnceLock};
 
 use ringlog_reactor::marks::reached;
-use ringlog_reactor::sleep;
+use ringlog_reactor::{boxed, sleep};
 use ringlog_security::sasl::jwt::{Expected, KeySet};
 use ringlog_security::tls::Connector;
 
@@ -49,6 +49,7 @@ pub struct NodeSecurity {
 
 impl NodeSecurity {
     /// Checks the settings, and reads their files.
+    #[boxed]
     pub async fn load(config: &NodeConfig) -> Result<(Arc<NodeSecurity>, Files), ConfigError> {
         config.check()?;
         let (files, mut secrets) = (Files::read(config).await, Secrets::default());
@@ -83,6 +84,7 @@ impl NodeSecurity {
     }
 
     /// Fetches the keys of the issuer, if it has them at a URL.
+    #[boxed]
     pub async fn fetch_keys(&self) -> Result<(), String> {
         match &self.issuer {
             Some(issuer) => issuer.refresh(self.secrets().issuer_ca.as_ref()).await,
@@ -91,6 +93,7 @@ impl NodeSecurity {
     }
 
     /// Keeps the keys of the issuer fresh, for as long as the node runs. A start does not wait for them.
+    #[boxed]
     pub async fn follow_issuer(self: Arc<Self>) {
         while self.issuer.is_some() {
             let outcome = self.fetch_keys().await;
@@ -105,6 +108,7 @@ impl NodeSecurity {
     }
 
     /// Uses changed files for new connections, for as long as the node runs.
+    #[boxed]
     pub async fn reload(self: Arc<Self>, mut known: Files) {
         let (mut errors, mut logged) = (Vec::<String>::new(), Vec::new());
         loop {

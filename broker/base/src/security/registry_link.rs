@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use ringlog_reactor::mailbox::{Receiver, Sender, channel};
-use ringlog_reactor::oneshot;
+use ringlog_reactor::{boxed, oneshot};
 
 use crate::limits::WAITING_SCHEMA_QUESTIONS;
 
@@ -44,6 +44,7 @@ impl RegistryLink {
     }
 
     /// Asks, and waits for the answer.
+    #[boxed]
     pub async fn unknown_ids(&self, subject: String, ids: Vec<u32>) -> Answer {
         let (answer, answered) = oneshot::channel();
         // Without a registry the question is dropped, and so the wait for its answer ends.

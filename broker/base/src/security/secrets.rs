@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ringlog_reactor::{Workers, fs};
+use ringlog_reactor::{Workers, boxed, fs};
 use ringlog_security::sasl::credential::{Credential, Hash, read_secret};
 use ringlog_security::sasl::jwt::KeySet;
 use ringlog_security::tls::{Acceptor, Authorities, Connector, Identity};
@@ -47,6 +47,7 @@ pub struct Secrets {
 
 impl Files {
     /// Reads all files that the settings name.
+    #[boxed]
     pub async fn read(config: &NodeConfig) -> Files {
         let (own, issuer_ca, config) =
             (own_certificates(config), &config.trust.oauth_ca, &config.broker.security);

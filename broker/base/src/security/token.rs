@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ringlog_reactor::{timeout, wall_clock_ms};
+use ringlog_reactor::{boxed, timeout, wall_clock_ms};
 use ringlog_security::access::Principal;
 use ringlog_security::sasl::SaslError;
 use ringlog_security::sasl::jwt::{Claims, UNKNOWN_KEY, WRONG_SIGNATURE};
@@ -48,6 +48,7 @@ pub(super) async fn verify(
     Ok((Principal { user, groups, has_unknown_groups }, Duration::from_millis(valid_ms)))
 }
 
+#[boxed]
 async fn check(security: &Security, caller: &Caller, token: &str) -> Result<Claims, SaslError> {
     let (node, token, now_ms) = (Arc::clone(security.node()), token.to_owned(), wall_clock_ms());
     let keys = node.token_keys().ok_or(UNKNOWN_KEY)?;

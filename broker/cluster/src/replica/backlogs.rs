@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use ringlog_broker_base::limits::{BACKLOGS_WITHIN, MAX_BACKLOGS};
-use ringlog_reactor::{oneshot, spawn, timeout};
+use ringlog_reactor::{boxed, oneshot, spawn, timeout};
 use ringlog_replication::backlog::{Backlog, BacklogPacket, ENVELOPE, Reader};
 use ringlog_storage::Partition;
 
@@ -33,6 +33,7 @@ pub async fn measure(partition: &Partition, Reader { offset, known, .. }: Reader
 
 impl Replicas {
     /// The backlogs of these readers, in their order. `None` where the leader does not answer.
+    #[boxed]
     pub async fn backlogs(self: &Rc<Self>, readers: &[Reader]) -> Vec<Option<Backlog>> {
         let mut by_leader: BTreeMap<_, Vec<usize>> = BTreeMap::new();
         for (place, reader) in readers.iter().enumerate() {

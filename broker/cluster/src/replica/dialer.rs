@@ -10,7 +10,7 @@ use ringlog_broker_base::limits::{
 };
 use ringlog_broker_base::metadata::identity::{Identity, OtherNode};
 use ringlog_broker_base::net::stream::Stream;
-use ringlog_reactor::{Instant, Task, now, sleep, spawn, timeout};
+use ringlog_reactor::{Instant, Task, boxed, now, sleep, spawn, timeout};
 use ringlog_replication::introduction::{Denial, History, INTRODUCED, Opening, Reception};
 use ringlog_replication::levels;
 use ringlog_replication::packet::{Hello, Packet, VERSION};
@@ -159,6 +159,7 @@ async fn connect(
 }
 
 /// Serves the connection of another node to this shard. Its `Hello` was checked.
+#[boxed]
 pub async fn accept(replicas: Rc<Replicas>, stream: Stream, other: OtherNode) {
     let denial = match replicas.check_node(&other) {
         Ok(()) => None,

@@ -8,7 +8,7 @@ use ringlog_broker_base::limits::{
     CLIENTS_MOVE_WITHIN, HAND_OVER_CHECKED_EVERY, HANDED_OVER_WITHIN, HELD_BACK_FOR,
 };
 use ringlog_reactor::marks::reached;
-use ringlog_reactor::{now, sleep, spawn};
+use ringlog_reactor::{boxed, now, sleep, spawn};
 use ringlog_replication::quorum::voter::NodeId;
 use ringlog_storage::{Partition, PartitionId};
 
@@ -18,6 +18,7 @@ use super::role::{Replica, Role};
 
 impl Replicas {
     /// Holds new batches back from now on, and waits until the in-sync replicas have stored the others.
+    #[boxed]
     pub async fn hand_over(&self) {
         self.hands_over.set(true);
         self.complete(&self.led_logs()).await;
@@ -25,6 +26,7 @@ impl Replicas {
 
     /// Holds new batches of these partitions back, or of all, and completes the others. It does so only for a
     /// moment: the election may not happen.
+    #[boxed]
     pub async fn hand_over_for_election(self: &Rc<Self>, only: &[PartitionId]) {
         let logs = match only {
             [] => self.led_logs(),

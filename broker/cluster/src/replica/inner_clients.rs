@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use ringlog_broker_base::metadata::identity::Identity;
 use ringlog_broker_base::security::caller::{Caller, Proof};
 use ringlog_broker_base::security::state::{CERTIFICATE, NO_LOGIN};
+use ringlog_reactor::boxed;
 use ringlog_replication::introduction::{INTRODUCED, InnerClient, Opening};
 use ringlog_replication::packet::{Hello, Packet};
 use ringlog_replication::quorum::voter::NodeId;
@@ -45,6 +46,7 @@ pub fn opening_for(caller: &Caller) -> Opening {
 
 impl Replicas {
     /// The way to a node, for a connection that begins with `opening`.
+    #[boxed]
     pub async fn route_to(&self, to: NodeId, opening: &Opening) -> Route {
         let mut addresses = Vec::new();
         for address in self.addresses().find(to) {

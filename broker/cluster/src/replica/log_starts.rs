@@ -11,7 +11,7 @@ use std::rc::Rc;
 
 use futures_util::future::join_all;
 use ringlog_broker_base::limits::{PEER_RETRY_AFTER, START_CONFIRMED_WITHIN};
-use ringlog_reactor::{now, sleep, spawn};
+use ringlog_reactor::{boxed, now, sleep, spawn};
 use ringlog_replication::levels;
 use ringlog_replication::quorum::voter::NodeId;
 use ringlog_storage::{Partition, PartitionId};
@@ -27,6 +27,7 @@ type Follower = (PartitionId, NodeId);
 impl Replicas {
     /// Sends the starts of these logs to their followers, and waits for those in sync. Returns the logs for
     /// which one has not answered in time, or before this node has stopped to lead.
+    #[boxed]
     pub async fn confirm_starts(self: &Rc<Self>, logs: Vec<Rc<Partition>>) -> BTreeSet<PartitionId> {
         let (until, mut confirmed) = (now() + START_CONFIRMED_WITHIN, BTreeSet::new());
         loop {

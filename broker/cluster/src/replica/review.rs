@@ -12,7 +12,7 @@ use std::ops::Bound;
 use std::rc::Rc;
 
 use ringlog_broker_base::limits::{ATTACHED_EACH_WITHIN, FENCED_FIRST_WITHIN};
-use ringlog_reactor::{Instant, now, spawn};
+use ringlog_reactor::{Instant, boxed, now, spawn};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::Node;
 use ringlog_replication::isr::{Member, Proposal};
@@ -43,6 +43,7 @@ impl Replicas {
     }
 
     /// Call this regularly. Attaches replicas that are not attached, and proposes changes of in-sync sets.
+    #[boxed]
     pub async fn review(self: &Rc<Self>) {
         self.note_silent_nodes();
         self.watch_some();

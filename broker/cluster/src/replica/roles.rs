@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use ringlog_broker_base::metadata::topic::owner;
 use ringlog_reactor::marks::mutant;
-use ringlog_reactor::now;
+use ringlog_reactor::{boxed, now};
 use ringlog_replication::cluster::command::{Change, Command};
 use ringlog_replication::cluster::state::{self, Cluster, TopicId};
 use ringlog_replication::follower::Follower;
@@ -24,6 +24,7 @@ use super::turn::Turn;
 
 impl Replicas {
     /// This node has applied its registration: takes over the state of the cluster, and every role in it.
+    #[boxed]
     pub async fn install(self: &Rc<Self>, cluster: Cluster) {
         self.addresses.learn(&cluster);
         let ids: Vec<_> = cluster.partitions.keys().copied().collect();
@@ -37,6 +38,7 @@ impl Replicas {
     }
 
     /// Applies the next entries of the metadata log.
+    #[boxed]
     pub async fn apply(self: &Rc<Self>, commands: &[Command]) {
         let mut turn = Turn::default();
         for command in commands {

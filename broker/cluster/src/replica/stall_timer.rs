@@ -6,7 +6,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlog_reactor::{now, sleep};
+use ringlog_reactor::{boxed, now, sleep};
 
 use super::replicas::Replicas;
 use super::role::Role;
@@ -17,6 +17,7 @@ const TICK: Duration = Duration::from_millis(1);
 
 impl Replicas {
     /// Removes stalled followers from their in-sync sets, for as long as the node runs.
+    #[boxed]
     pub async fn find_stalls(self: Rc<Self>) {
         loop {
             let arrived = self.stalls.arrived.notified();

@@ -12,6 +12,7 @@ use ringlog_broker_base::cores::{CoreError, TopicChange};
 use ringlog_broker_base::metadata::copied_file::Space;
 use ringlog_broker_base::metadata::hosted_topic::HostedTopic;
 use ringlog_broker_base::metadata::node_file::NodeFile;
+use ringlog_reactor::boxed;
 use ringlog_reactor::marks::reached;
 use ringlog_storage::{remove_leftover_topics, remove_partitions, remove_topic};
 
@@ -86,6 +87,7 @@ impl Controller {
     /// Finishes what an earlier run of the broker has begun: removes the files of deleted topics, and of
     /// topics that were not completely created. This start has written the metadata files again. So the names
     /// in them are durable, which is not certain for files that a start only reads.
+    #[boxed]
     pub async fn clean_up(&self) {
         let Ok(_turn) = self.take_turn().await else { return };
         let NodeFile { hosted, deleting, .. } = self.metadata.borrow().node.clone();

@@ -7,7 +7,7 @@ use ringlog_broker_base::limits::MAX_METADATA_BYTES;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_control::inside::ByBroker;
 use ringlog_kafka::group_log::Committed;
-use ringlog_reactor::wall_clock_ms;
+use ringlog_reactor::{boxed, wall_clock_ms};
 use ringlog_security::access::Resource;
 use ringlog_storage::PartitionId;
 
@@ -75,6 +75,7 @@ fn id_of(((_, partition), new): &(Place, Committed)) -> Option<PartitionId> {
 ///
 /// # Errors
 /// If the client may not commit, or they cannot be stored now.
+#[boxed]
 pub async fn commit(
     coordinator: &GroupCoordinator,
     group: Allowed<to::UseGroup, &str>,
@@ -96,6 +97,7 @@ const COPIED: i32 = -2;
 ///
 /// # Errors
 /// [`ErrorKind::GroupInUse`] if the group has members, or why the offsets cannot be stored now.
+#[boxed]
 pub async fn store_copied(
     _: ByBroker,
     coordinator: &GroupCoordinator,
@@ -127,6 +129,7 @@ pub async fn store_copied(
 ///
 /// # Errors
 /// If the client may not commit, the transaction is not open, or they cannot be stored now.
+#[boxed]
 pub async fn commit_in_transaction(
     coordinator: Rc<GroupCoordinator>,
     group: Allowed<to::UseGroup, &str>,
@@ -148,6 +151,7 @@ pub async fn commit_in_transaction(
 ///
 /// # Errors
 /// If the group does not exist, has members that do not say what they read, or cannot be stored now.
+#[boxed]
 pub async fn delete(
     coordinator: &GroupCoordinator,
     caller: &Caller,
@@ -190,6 +194,7 @@ pub fn has_none(
 ///
 /// # Errors
 /// If the client is not that member.
+#[boxed]
 pub async fn read(
     shard: &Shard,
     caller: &Caller,

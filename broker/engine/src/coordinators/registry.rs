@@ -16,7 +16,7 @@ use ringlog_broker_base::metadata::topic::NewTopic;
 use ringlog_broker_control::controller::TopicError;
 use ringlog_broker_control::inside::ByBroker;
 use ringlog_kafka::shape::MAX_STRING_BYTES;
-use ringlog_reactor::{sleep, spawn};
+use ringlog_reactor::{boxed, sleep, spawn};
 use ringlog_storage::PartitionId;
 
 use crate::coordinators::state_machine::Coordinator;
@@ -39,6 +39,8 @@ pub struct Coordinators<T> {
     /// The size at which [`StateLog::shorten`] writes a snapshot.
     log_bytes: usize,
     by_log: RefCell<BTreeMap<PartitionId, Rc<Started<T>>>>,
+    /// Spawns [`run`]. With a direct call, each crate that asks a coordinator would compile all of its work.
+    start: fn(Weak<Started<T>>, usize),
 }
 
 struct Started<T> {
@@ -53,7 +55,8 @@ impl<T: Coordinator> Coordinators<T> {
     /// The coordinators of a core. Each reads its log when the first client asks, or in
     /// [`Coordinators::start_all`].
     pub fn new(shard: &Rc<Shard>, log_bytes: usize) -> Rc<Coordinators<T>> {
-        Rc::new(Coordinators { shard: Rc::clone(shard), log_bytes, by_log: RefCell::default() })
+        let start = |started, log_bytes| spawn(run(started, log_bytes)).detach();
+        Rc::new(Coordinators { shard: Rc::clone(shard), log_bytes, by_log: RefCell::default(), start })
     }
 
     /// The shard of this core.
@@ -103,7 +106,7 @@ impl<T: Coordinator> Coordinators<T> {
                 let coordinator = Rc::new(T::new(StateLog::new(&self.shard, log)));
                 let new =
                     Rc::new(Started { coordinator, loaded: Cell::new(None), has_ended: Cell::new(false) });
-                spawn(run(Rc::downgrade(&new), self.log_bytes)).detach();
+                (self.start)(Rc::downgrade(&new), self.log_bytes);
                 let earlier = self.by_log.borrow_mut().insert(id, Rc::clone(&new));
                 // Requests that wait there get an error, and are sent again.
                 if let Some(earlier) = earlier {
@@ -176,6 +179,7 @@ pub async fn ask<
 }
 
 /// Creates the topic with the logs of coordinators, if this is the first client that needs it.
+#[boxed]
 pub async fn create_logs(shard: &Shard, topic: &'static str) {
     if shard.topics().borrow().get(topic).is_some() {
         return;

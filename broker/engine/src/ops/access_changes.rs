@@ -7,7 +7,7 @@ use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::secrets::ADMIN;
 use ringlog_broker_base::security::typed_acls::check_topic_name;
 use ringlog_broker_control::inside::{ByBroker, Inside};
-use ringlog_reactor::wall_clock_ms;
+use ringlog_reactor::{boxed, wall_clock_ms};
 use ringlog_security::access::{Access, Change, Entries, Key, Operation, Quotas, Resource, Rule};
 use ringlog_security::sasl::credential::Credential;
 
@@ -40,6 +40,7 @@ impl NotChanged {
 }
 
 /// The users and the ACLs.
+#[boxed]
 pub async fn users_and_acls(shard: &Shard, _: Allowed<to::ListUsersAndAcls>) -> Arc<Access> {
     newest(shard).await
 }
@@ -50,6 +51,7 @@ pub async fn before_change(shard: &Shard, _: Allowed<to::ChangeUsersAndAcls>) ->
 }
 
 /// Whether any client may do something, and why.
+#[boxed]
 pub async fn explain(
     shard: &Shard,
     _: Allowed<to::ListUsersAndAcls>,
@@ -62,11 +64,13 @@ pub async fn explain(
 }
 
 /// The quotas.
+#[boxed]
 pub async fn quotas(shard: &Shard, _: Allowed<to::ListQuotas>) -> Quotas {
     Quotas(newest(shard).await.quotas.0.clone())
 }
 
 /// Waits until this node has the newest users and ACLs, so that a check sees a right that was just granted.
+#[boxed]
 pub async fn catch_up(shard: &Shard) {
     shard.decider().catch_up().await;
 }
@@ -126,6 +130,7 @@ fn bytes(key: &str, value: Option<&String>) -> usize {
 }
 
 /// Makes changes. When this returns, they are durable, and all cores of this node follow them.
+#[boxed]
 pub async fn change(shard: &Shard, caller: &Caller, changes: Vec<Change>) -> Result<(), NotChanged> {
     let keys = changes.iter().map(|one| check_change(shard, caller, one)).collect::<Result<Vec<_>, _>>()?;
     let stored = if changes.is_empty() { Ok(()) } else { store(ByBroker, shard, &changes).await };
@@ -145,6 +150,7 @@ pub async fn change(shard: &Shard, caller: &Caller, changes: Vec<Change>) -> Res
 }
 
 /// As [`change`]. The old password of each changed user stays valid for so long.
+#[boxed]
 pub async fn change_keeping_passwords(
     shard: &Shard,
     caller: &Caller,
@@ -175,6 +181,7 @@ fn keep_old_password(
     Ok(())
 }
 
+#[boxed]
 pub async fn store(_: ByBroker, shard: &Shard, changes: &[Change]) -> Result<(), NotChanged> {
     let decider = shard.decider();
     if !decider.can_store_access().await {

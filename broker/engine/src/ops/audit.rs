@@ -11,7 +11,7 @@ use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_protocol::batch::BatchBuilder;
 use ringlog_protocol::internal_topics::AUDIT_TOPIC;
 use ringlog_protocol::limits::DEFAULT_MAX_BATCH_BYTES;
-use ringlog_reactor::sleep;
+use ringlog_reactor::{boxed, sleep};
 use ringlog_replication::levels;
 use ringlog_replication::packet::Question;
 use serde::Serialize;
@@ -34,6 +34,7 @@ struct Line<'a> {
 }
 
 /// Writes for as long as the core runs. A batch whose outcome is unknown is written again.
+#[boxed]
 pub async fn write(shard: Rc<Shard>) {
     loop {
         for records in shard.security().audit.take().await.chunks(RECORDS_TOGETHER) {

@@ -7,6 +7,7 @@ use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_control::inside::Inside;
 use ringlog_broker_control::quorum::Quorum;
 use ringlog_protocol::messages::{ChangeCluster, UpgradeAction, UpgradeReply};
+use ringlog_reactor::boxed;
 use ringlog_replication::cluster::command::Command;
 
 use super::access::Allowed;
@@ -19,6 +20,7 @@ fn quorum_of(shard: &Shard) -> Result<&Rc<Quorum>, OperationError> {
 }
 
 /// Makes a change, and waits until this node has applied it. Returns the number of partitions that move.
+#[boxed]
 pub async fn change(
     shard: &Shard,
     caller: &Caller,
@@ -31,6 +33,7 @@ pub async fn change(
 }
 
 /// Removes a node that is empty and stopped.
+#[boxed]
 pub async fn remove_node(
     shard: &Shard,
     caller: &Caller,
@@ -44,6 +47,7 @@ pub async fn remove_node(
 ///
 /// # Panics
 /// If a command is of another kind, or the node belongs to no cluster.
+#[boxed]
 pub async fn change_partitions(
     shard: &Shard,
     caller: &Caller,
@@ -80,6 +84,7 @@ pub async fn change_partitions(
 }
 
 /// The releases of the nodes, and the feature level.
+#[boxed]
 pub async fn releases(
     shard: &Shard,
     _: Allowed<to::DescribeCluster>,
@@ -88,6 +93,7 @@ pub async fn releases(
 }
 
 /// Holds, releases or raises the feature level. Returns the [`releases`] after that.
+#[boxed]
 pub async fn change_level(
     shard: &Shard,
     caller: &Caller,

@@ -8,6 +8,7 @@ use ringlog_broker_base::metadata::topic_config::is_only_compacted;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_protocol::internal_topics::is_internal;
+use ringlog_reactor::boxed;
 use ringlog_security::access::Resource;
 use ringlog_storage::{Partition, PartitionId};
 
@@ -31,6 +32,7 @@ pub struct Deletion<'a> {
 type Wanted = (Allowed<to::DeleteRecords, PartitionId>, Option<i64>);
 
 /// Deletes records in all partitions at the same time. Returns the first offset that is left in each.
+#[boxed]
 pub async fn delete_records(
     shard: &Rc<Shard>,
     caller: &Caller,

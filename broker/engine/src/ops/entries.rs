@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use ringlog_broker_base::cores::HOME_SHARD;
 use ringlog_broker_control::inside::{ByBroker, Inside};
+use ringlog_reactor::boxed;
 use ringlog_replication::cluster::settings::ROUTING;
 
 use super::access::Allowed;
@@ -16,6 +17,7 @@ use crate::shard::state::Shard;
 pub type Entries = Vec<(String, Option<String>)>;
 
 /// Waits until this node has the changes of the metadata that any node has confirmed.
+#[boxed]
 pub async fn catch_up(shard: &Shard) {
     if shard.replicas().is_some() {
         shard.cores().call(HOME_SHARD, async |home: Rc<Shard>| home.decider().catch_up().await).await;
@@ -41,6 +43,7 @@ pub fn visit(shard: &Shard, mut visit: impl FnMut(&str, &str)) {
 
 /// Makes all of these changes, and all cores of this node know them then. False: nothing was changed, because
 /// an entry is not as `seen` says.
+#[boxed]
 pub async fn replace(
     shard: &Shard,
     _: Allowed<to::ChangeEntries>,

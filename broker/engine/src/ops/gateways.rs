@@ -12,7 +12,7 @@ use ringlog_broker_cluster::replica::inner_clients::opening_for;
 use ringlog_broker_cluster::replica::packets::read_first;
 use ringlog_broker_control::inside::Inside;
 use ringlog_reactor::net::TcpStream;
-use ringlog_reactor::timeout;
+use ringlog_reactor::{boxed, timeout};
 use ringlog_replication::cluster::state::PartitionId;
 use ringlog_replication::levels;
 use ringlog_replication::packet::Packet;
@@ -89,6 +89,7 @@ pub fn connect_here(cores: &Cores, caller: Caller) -> io::Result<Stream> {
 }
 
 /// A connection of an inner client to another node, through its port for nodes.
+#[boxed]
 pub async fn connect_to(cores: &Cores, node: u32, caller: &Caller) -> io::Result<Stream> {
     let opening = opening_for(caller);
     let find = async move |home: Rc<Shard>| {

@@ -4,6 +4,7 @@ use ringlog_broker_base::health::Cause;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_control::inside::Inside;
 use ringlog_protocol::messages::{DescribeHealthReply, NodeSymptom};
+use ringlog_reactor::boxed;
 use ringlog_replication::notice::{Severity, Symptom};
 
 use super::access::{Allowed, may};
@@ -11,6 +12,7 @@ use super::permissions::to;
 use crate::shard::state::Shard;
 
 /// What this node knows. It hears the symptoms of the voters also without a quorum.
+#[boxed]
 pub async fn describe(
     shard: &Shard,
     caller: &Caller,

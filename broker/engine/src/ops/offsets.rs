@@ -3,6 +3,7 @@
 use ringlog_protocol::codec::first_since;
 use ringlog_protocol::limits::MAX_DECOMPRESSED_BYTES;
 use ringlog_protocol::messages::Position;
+use ringlog_reactor::boxed;
 use ringlog_storage::{Partition, ReadError};
 
 use super::partitions::AllowedPartition;
@@ -23,6 +24,7 @@ pub struct Resolved {
 }
 
 /// Finds the first record with this timestamp or a later one: its offset and its timestamp.
+#[boxed]
 pub(crate) async fn first_record_since(
     partition: &Partition,
     time_ms: i64,
@@ -42,6 +44,7 @@ pub(crate) async fn first_record_since(
 }
 
 /// Finds the record with the highest timestamp: its offset and its timestamp.
+#[boxed]
 pub(crate) async fn newest_record(partition: &Partition) -> Result<Option<(i64, i64)>, ReadError> {
     let Some(mut newest) = first_record_since(partition, 0).await? else { return Ok(None) };
     // There is no record from this time on.
@@ -63,6 +66,7 @@ pub(crate) async fn newest_record(partition: &Partition) -> Result<Option<(i64, 
 
 /// Finds the offset for a position. An offset is returned unchanged, even if it is out of range. The search
 /// for a time may read from the disk.
+#[boxed]
 pub async fn resolve(
     shard: &Shard,
     partition: &AllowedPartition<to::DescribeTopic>,

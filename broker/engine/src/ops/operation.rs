@@ -6,6 +6,7 @@ use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_control::inside::Inside;
 use ringlog_broker_control::settings::checked;
 use ringlog_protocol::messages::{OperateReply, PartitionMove};
+use ringlog_reactor::boxed;
 use ringlog_replication::cluster::placement::{Move, balanced, holds_up};
 use ringlog_replication::cluster::settings::{BALANCE_CANCELLED, BALANCING, SettingChanges};
 use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId};
@@ -17,6 +18,7 @@ use super::permissions::to;
 use crate::shard::state::Shard;
 
 /// The newest state.
+#[boxed]
 pub async fn describe(
     shard: &Shard,
     caller: &Caller,
@@ -89,6 +91,7 @@ pub fn check_settings(shard: &Shard, changes: SettingChanges) -> Result<(), Oper
 }
 
 /// Changes settings of the cluster.
+#[boxed]
 pub async fn change_settings(
     shard: &Shard,
     caller: &Caller,
@@ -103,6 +106,7 @@ pub async fn change_settings(
 }
 
 /// The moves after which the cluster is balanced, as it is now.
+#[boxed]
 pub async fn plan_balance(
     shard: &Shard,
     caller: &Caller,
@@ -127,6 +131,7 @@ pub async fn plan_balance(
 }
 
 /// Drains a node, and begins to move each of its replicas to the node `by`.
+#[boxed]
 pub async fn replace(
     shard: &Shard,
     caller: &Caller,
@@ -143,6 +148,7 @@ pub async fn replace(
 }
 
 /// Ends all goals and all moves.
+#[boxed]
 pub async fn cancel_moves(
     shard: &Shard,
     caller: &Caller,

@@ -8,7 +8,7 @@ use ringlog_broker_control::inside::Inside;
 use ringlog_protocol::batch::Marker;
 use ringlog_protocol::messages::Resumed;
 use ringlog_protocol::producer_ids::{named_producer_id, random_producer_id};
-use ringlog_reactor::random_u64;
+use ringlog_reactor::{boxed, random_u64};
 use ringlog_storage::ActiveProducer;
 
 use super::access::{Allowed, Denied, check, may_write_any};
@@ -33,6 +33,7 @@ pub fn describe(partition: &AllowedPartition<to::DescribeProducers>) -> Vec<Acti
 
 /// Begins a new epoch of a named producer, which ends the producer that has the name now. It appends the end
 /// of a transaction that never was: its epoch counts from now on.
+#[boxed]
 pub async fn begin_epoch(
     shard: &Shard,
     partition: &AllowedPartition<to::Produce>,

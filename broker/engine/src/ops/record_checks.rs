@@ -108,8 +108,7 @@ pub async fn check_on_worker<M: Lent>(shard: &Shard, memory: M, check: Check) ->
     let (memory, read) = read_on_worker(memory, check).await;
     let verdict = match read {
         Ok((walked, ids)) if check.schema_demand.is_on() => {
-            // Boxed, so that the futures of all connections do not grow for it.
-            let confirmed = Box::pin(schema_ids::confirm(shard, check.topic, &ids)).await;
+            let confirmed = schema_ids::confirm(shard, check.topic, &ids).await;
             confirmed.map(|()| walked).map_err(|error| Unreadable::Schema(error.into()))
         }
         read => read.map(|(walked, _)| walked),

@@ -7,6 +7,7 @@ use ringlog_broker_base::cores::CoreError;
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_control::inside::Inside;
 use ringlog_protocol::messages::ReplicaState;
+use ringlog_reactor::boxed;
 use ringlog_storage::{Partition, PartitionId};
 
 use super::access::Allowed;
@@ -14,6 +15,7 @@ use super::permissions::to;
 use crate::shard::state::Shard;
 
 /// The replicas of a topic on this node, in the order of their numbers.
+#[boxed]
 pub async fn of_topic(
     shard: &Shard,
     topic: Allowed<to::DescribeTopic, Arc<Topic>>,
@@ -22,6 +24,7 @@ pub async fn of_topic(
 }
 
 /// As [`of_topic`], for an operator. A topic that does not exist has none.
+#[boxed]
 pub async fn of_any_topic(
     shard: &Shard,
     _: Allowed<to::DescribeCluster>,

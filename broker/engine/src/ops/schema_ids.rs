@@ -19,6 +19,7 @@ use ringlog_protocol::batch::RecordIter;
 use ringlog_protocol::batch::compact::open;
 use ringlog_protocol::internal_topics::{SCHEMAS_TOPIC, is_internal};
 use ringlog_protocol::schema_id;
+use ringlog_reactor::boxed;
 use ringlog_storage::SchemaDemand;
 
 use super::error::{ErrorKind, HasKind};
@@ -125,6 +126,7 @@ pub(super) fn list(batch: &[u8], demand: SchemaDemand) -> Result<Listed, SchemaE
 }
 
 /// Asks the registry for those of the ids that this core does not know.
+#[boxed]
 pub(super) async fn confirm(shard: &Shard, topic: u64, listed: &Listed) -> Result<(), SchemaError> {
     let registry =
         shard.security().node().registry.get().ok_or(SchemaError::NoRegistry(shard.node().number))?;

@@ -1,5 +1,6 @@
 //! Finds the offset of a position: of a time, of an end, or of the newest record.
 
+use ringlog_reactor::boxed;
 use ringlog_storage::ReadError;
 
 use super::offsets::{first_record_since, newest_record};
@@ -42,6 +43,7 @@ const NOWHERE: Position = Position { offset: NONE, timestamp: NONE, leader_epoch
 
 /// Finds a position. If `is_committed`, the end is that of the records whose transactions have ended. `None`:
 /// the end is not known yet.
+#[boxed]
 pub async fn seek(
     shard: &Shard,
     partition: &AllowedPartition<to::DescribeTopic>,
@@ -77,6 +79,7 @@ pub async fn seek(
 
 /// The last epoch up to this one that the log has, and the offset where the next one begins. A leader that
 /// has written nothing is not in the log, so the asked epoch may be returned without a batch.
+#[boxed]
 pub async fn end_of_epoch(
     shard: &Shard,
     partition: &AllowedPartition<to::FindEndOfEpoch>,

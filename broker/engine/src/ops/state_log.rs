@@ -21,7 +21,7 @@ use ringlog_protocol::Ack;
 use ringlog_protocol::batch::{BatchBuilder, BatchHeader, Record, RecordIter, records_section};
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use ringlog_reactor::marks::{mutant, reached};
-use ringlog_reactor::{Notified, Notify, oneshot, timeout, wall_clock_ms};
+use ringlog_reactor::{Notified, Notify, boxed, oneshot, timeout, wall_clock_ms};
 use ringlog_storage::{Partition, PartitionId};
 
 use super::append::{StoredLater, append_own};
@@ -176,6 +176,7 @@ impl StateLog {
 
     /// Writes records, and waits until they are durable. Such writes return in the order of the log, so their
     /// callers change the state in that order.
+    #[boxed]
     pub async fn write(&self, records: Vec<StateRecord>) -> Result<(), ErrorKind> {
         let appended = self.append(records).await?;
         let (_until_return, returned) = oneshot::channel();

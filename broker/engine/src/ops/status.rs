@@ -7,6 +7,7 @@ use ringlog_broker_base::config::ListenerConfig;
 use ringlog_broker_control::inside::Inside;
 use ringlog_broker_control::quorum::Quorum;
 use ringlog_protocol::messages::{ClusterNode, DescribeClusterReply, PartitionReplicas};
+use ringlog_reactor::boxed;
 use ringlog_replication::cluster::state::{Cluster, NATIVE, Node};
 use ringlog_storage::Health;
 
@@ -19,6 +20,7 @@ use crate::shard::state::Shard;
 /// The newest state. Without a leader of the metadata quorum, that is unknown: then the result names none,
 /// and the nodes that this one hears are running. Every client may see the nodes, with their addresses for
 /// its `listener`.
+#[boxed]
 pub async fn status(
     shard: &Shard,
     listener: &ListenerConfig,
@@ -168,6 +170,7 @@ pub struct QuorumNode {
 
 /// The newest state of the quorum. `None`: this node hears no leader. A node without a cluster is the only
 /// voter of an empty log.
+#[boxed]
 pub async fn quorum(shard: &Shard, _: Allowed<to::DescribeCluster>) -> Option<QuorumStatus> {
     let Some(quorum) = shard.quorum() else {
         let (node, epoch) = (shard.node().number, shard.store().leader_epoch());

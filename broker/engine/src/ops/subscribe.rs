@@ -9,7 +9,7 @@ use ringlog_broker_control::inside::Inside;
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_protocol::messages::Position;
 use ringlog_reactor::marks::{mutant, reached};
-use ringlog_reactor::{Notified, timeout};
+use ringlog_reactor::{Notified, boxed, timeout};
 use ringlog_storage::{Partition, ReadBatches, ReadError, Role};
 
 use super::offsets::{Resolved, resolve_here};
@@ -43,6 +43,7 @@ pub struct Delivery {
 
 impl Cursor {
     /// Starts at a position, and returns the offset it means.
+    #[boxed]
     pub async fn open(
         shard: &Rc<Shard>,
         reader: Reader,

@@ -15,6 +15,7 @@ use ringlog_broker_control::controller::TopicError;
 use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_control::topic_checks::{added_partitions, check_request};
 use ringlog_protocol::internal_topics::is_internal;
+use ringlog_reactor::boxed;
 use ringlog_replication::cluster::settings::mirror_key;
 use ringlog_security::access::{Rate, Resource};
 use ringlog_storage::{Partition, PartitionId};
@@ -118,6 +119,7 @@ pub(crate) async fn create_anywhere(shard: &Shard, request: NewTopic) -> Result<
 }
 
 /// Creates a topic unless it exists, without quota and audit record. Any core may call this.
+#[boxed]
 pub async fn provide(
     shard: &Shard,
     request: Allowed<to::CreateTopic, NewTopic>,
@@ -136,6 +138,7 @@ pub async fn provide(
 
 /// Creates topics, on this node or in its cluster. Many take hardly longer than one. Returns the results in
 /// their order.
+#[boxed]
 pub async fn create_all(
     shard: &Shard,
     caller: &Arc<Caller>,
@@ -249,6 +252,7 @@ pub fn check_alteration(shard: &Shard, topic: &str, changes: &[SettingChange]) -
 }
 
 /// Changes settings of different topics. Many take hardly longer than one. Returns the results in order.
+#[boxed]
 pub async fn alter_all(
     shard: &Shard,
     caller: &Caller,
@@ -281,6 +285,7 @@ pub fn check_growth(shard: &Shard, wanted: &Allowed<to::AddPartitions, Growth>) 
 }
 
 /// Adds partitions to topics. Many take hardly longer than one. Returns the results in their order.
+#[boxed]
 pub async fn grow_all(
     shard: &Shard,
     caller: &Arc<Caller>,
@@ -294,6 +299,7 @@ pub async fn grow_all(
 }
 
 /// Deletes topics and all their records. Many take hardly longer than one. Returns the results in order.
+#[boxed]
 pub async fn delete_all(
     shard: &Shard,
     caller: &Arc<Caller>,

@@ -12,7 +12,7 @@ use ringlog_broker_base::metadata::topic::METADATA_TOPIC_ID;
 use ringlog_broker_cluster::replica::role::cluster_id;
 use ringlog_broker_cluster::replica::turn::Turn;
 use ringlog_broker_control::inside::{ByBroker, Inside};
-use ringlog_reactor::{Instant, Workers, fs, now, sleep};
+use ringlog_reactor::{Instant, Workers, boxed, fs, now, sleep};
 use ringlog_replication::report::{NodeUsage, ReplicaUsage};
 use ringlog_storage::{Partition, PartitionId, Role};
 
@@ -53,6 +53,7 @@ impl Loads {
     }
 
     /// Takes samples for as long as the node runs, if it belongs to a cluster.
+    #[boxed]
     pub async fn sample(&self) {
         let Some(replicas) = self.shard.replicas() else { return };
         loop {
@@ -115,6 +116,7 @@ impl Loads {
 }
 
 /// The disk of this node, and the replicas of all its shards.
+#[boxed]
 pub async fn of_node(_: ByBroker, shard: &Shard) -> NodeUsage {
     let folder = shard.security().node().config.broker.data_dir.clone();
     let space = SPACE.run(move || fs::space(folder)).await.flatten();

@@ -13,7 +13,7 @@ use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::throttle::Throttle;
 use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, is_internal};
-use ringlog_reactor::random_u64;
+use ringlog_reactor::{boxed, random_u64};
 use ringlog_security::access::{Rate, Resource};
 use ringlog_storage::PartitionId;
 
@@ -29,6 +29,7 @@ use crate::shard::state::Shard;
 
 /// Gives a group a queue on a topic, unless it has one. When this returns, its start in each partition is on
 /// stable storage, unless that partition has no leader.
+#[boxed]
 pub async fn create(
     shard: &Shard,
     caller: &Arc<Caller>,
@@ -60,11 +61,13 @@ pub async fn create(
 }
 
 /// Lets a topic take scheduled records.
+#[boxed]
 pub async fn add_schedule(shard: &Shard, topic: Allowed<to::Produce, &str>) -> Result<(), QueueError> {
     add_schedule_logs(ByBroker, shard, topic_of_user(shard, *topic, "scheduled records").await?.id).await
 }
 
 /// Gives each partition of the topic with this id a schedule log, unless it has one.
+#[boxed]
 pub async fn add_schedule_logs(_: ByBroker, shard: &Shard, id: u64) -> Result<(), QueueError> {
     let add = async move |home: Rc<Shard>| home.decider().add_logs(id, Logs::WithSchedule).await;
     Ok(shard.cores().call(HOME_SHARD, add).await.ok_or(ErrorKind::ShuttingDown)??)
@@ -136,6 +139,7 @@ pub fn check_changes(
 }
 
 /// Changes settings of a group. Its queues follow them when this returns.
+#[boxed]
 pub async fn alter(
     shard: &Shard,
     caller: &Caller,
@@ -166,6 +170,7 @@ pub fn config_of(shard: &Shard, group: Allowed<to::UseGroup, &str>) -> GroupConf
 
 /// Lets a queue without workers start at these offsets, by partition, as if it were new. An offset outside of
 /// the log means its nearer end.
+#[boxed]
 pub async fn reset(
     shard: &Shard,
     caller: &Caller,
@@ -187,6 +192,7 @@ pub async fn reset(
 }
 
 /// Deletes the queues and the settings of a group that has no workers.
+#[boxed]
 pub async fn delete(
     shard: &Shard,
     caller: &Caller,
@@ -197,6 +203,7 @@ pub async fn delete(
 }
 
 /// Deletes the queue of a group on one topic, if it has no workers.
+#[boxed]
 pub async fn delete_queue(
     shard: &Shard,
     caller: &Caller,
@@ -262,7 +269,7 @@ pub(super) async fn change(
 ) -> Result<(), QueueError> {
     let name = name.to_owned();
     let there =
-        async move |home: Rc<Shard>| home.decider().change_group(&name, |group| change(&home, group)).await;
+        async move |home: Rc<Shard>| home.decider().change_group(&name, &|group| change(&home, group)).await;
     shard.cores().call(HOME_SHARD, there).await.ok_or(ErrorKind::ShuttingDown)?
 }
 

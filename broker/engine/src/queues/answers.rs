@@ -8,7 +8,7 @@ use ringlog_broker_base::cores::HOME_SHARD;
 use ringlog_broker_base::limits::DECIDED_WITHIN;
 use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_queue::Holdup;
-use ringlog_reactor::timeout;
+use ringlog_reactor::{boxed, timeout};
 use ringlog_replication::errand::Errand;
 use ringlog_storage::PartitionId;
 
@@ -25,6 +25,7 @@ use crate::ops::owners::led;
 use crate::shard::state::Shard;
 
 /// The results of an errand. It is empty if nothing was done.
+#[boxed]
 pub async fn answer(_: ByBroker, queues: Rc<Queues>, errand: Errand) -> String {
     let Ok(tasks) = serde_json::from_str::<Tasks>(&errand.tasks) else { return String::new() };
     if let Some(offset) = tasks.applied {

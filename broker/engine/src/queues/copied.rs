@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use ringlog_broker_base::metadata::group::{QueueEntry, QueueStart};
 use ringlog_broker_base::metadata::group_config::GroupConfig;
 use ringlog_broker_control::inside::ByBroker;
-use ringlog_reactor::random_u64;
+use ringlog_reactor::{boxed, random_u64};
 use ringlog_storage::PartitionId;
 
 use super::administration::{
@@ -26,6 +26,7 @@ use crate::shard::state::Shard;
 
 /// Gives a group a queue on each of these topics, unless it has one. It begins at the oldest record, so it
 /// skips no job if its start is never copied.
+#[boxed]
 pub async fn create(_: ByBroker, shard: &Shard, group: &str, mut topics: Vec<u64>) -> Result<(), QueueError> {
     let present = topics_of(shard, group);
     topics.retain(|topic| !present.contains(topic));
@@ -47,6 +48,7 @@ pub async fn create(_: ByBroker, shard: &Shard, group: &str, mut topics: Vec<u64
 
 /// Replaces the settings of a group. Those that this broker does not have, or not with that value, are left
 /// out.
+#[boxed]
 pub async fn configure(
     _: ByBroker,
     shard: &Shard,

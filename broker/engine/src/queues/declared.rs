@@ -14,7 +14,7 @@ use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::metadata::topic_config::QUEUE_NAME;
 use ringlog_broker_control::inside::Inside;
 use ringlog_reactor::marks::mutant;
-use ringlog_reactor::random_u64;
+use ringlog_reactor::{boxed, random_u64};
 
 use super::administration::{change, in_partitions, refuse_consumer_group, topics_of};
 pub use super::errands::Measure;
@@ -34,6 +34,7 @@ pub fn exists(shard: &Shard, name: &str, topic: u64) -> bool {
 
 /// Gives a topic a queue from its first record on, with the settings `wanted` and `usual`. If it has one
 /// already, that must have the `wanted` ones.
+#[boxed]
 pub async fn create(
     shard: &Shard,
     group: Allowed<to::UseGroup, Arc<Topic>>,
@@ -76,6 +77,7 @@ pub async fn create(
 }
 
 /// Removes the queue on the topic with this id, also if it has workers.
+#[boxed]
 pub async fn delete(
     shard: &Shard,
     group: Allowed<to::DeleteGroup, &str>,
@@ -109,6 +111,7 @@ pub async fn delete(
 }
 
 /// The figures of a queue, over all its partitions. With `is_use`, its time without use begins again.
+#[boxed]
 pub async fn measure(
     shard: &Shard,
     group: Allowed<to::DescribeGroup, &str>,
@@ -127,6 +130,7 @@ pub async fn measure(
 }
 
 /// Makes the records done that no worker has, and returns their number.
+#[boxed]
 pub async fn purge(shard: &Shard, group: Allowed<to::UseGroup, &str>, topic: u64) -> Result<u64, QueueError> {
     let all = in_partitions(shard, *group, &everywhere(shard, &[topic], &Task::Purge)).await?;
     Ok(all.into_iter().map(|done| if let Done::Count(count) = done { count.into() } else { 0 }).sum())

@@ -9,7 +9,7 @@ use ringlog_broker_base::cores::{CoreMessage, HOME_SHARD};
 use ringlog_broker_base::limits::{DECIDED_WITHIN, PEER_RETRY_AFTER};
 use ringlog_broker_base::metadata::topic::owner;
 use ringlog_broker_control::inside::Inside;
-use ringlog_reactor::{now, oneshot, sleep};
+use ringlog_reactor::{boxed, now, oneshot, sleep};
 use ringlog_replication::errand::Errand;
 use ringlog_storage::PartitionId;
 use serde::{Deserialize, Serialize};
@@ -180,6 +180,7 @@ pub(super) async fn run(shard: &Shard, group: &str, tasks: &[(PartitionId, Task)
 }
 
 /// Appends a batch to a partition, and waits until it is on stable storage.
+#[boxed]
 pub(super) async fn append(shard: &Shard, id: PartitionId, batch: &[u8]) -> Outcome {
     Sender { shard, applied: None, group: "", batch }.run(&[(id, Task::Append)]).await.remove(0)
 }

@@ -6,6 +6,7 @@ use ringlog_broker_base::metadata::group_config;
 use ringlog_broker_base::metadata::topic_config;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_queue::{Counts, Totals};
+use ringlog_reactor::boxed;
 
 use super::administration::{known, topics_of};
 pub use super::errands::Described;
@@ -56,6 +57,7 @@ pub fn list(shard: &Shard, caller: &Caller) -> Vec<String> {
 }
 
 /// The queues of a group in the partitions of the topics that the client may see.
+#[boxed]
 pub async fn describe(
     shard: &Shard,
     caller: &Caller,

@@ -10,7 +10,7 @@ use futures_util::future::{LocalBoxFuture, Shared, join};
 use ringlog_broker_base::limits::PEER_RETRY_AFTER;
 use ringlog_broker_cluster::replica::turn::Turn;
 use ringlog_broker_control::inside::{ByBroker, Inside};
-use ringlog_reactor::{sleep, spawn};
+use ringlog_reactor::{boxed, sleep, spawn};
 use ringlog_storage::PartitionId;
 
 use super::error::QueueError;
@@ -54,6 +54,7 @@ impl Queues {
 
     /// Lets the queues follow the metadata and the leaders, for as long as the node runs. They have work
     /// without any client: dead letters, due records, and their hold on retention.
+    #[boxed]
     pub async fn follow(&self) {
         let leaders = async {
             while let Some(replicas) = self.shard.replicas() {
@@ -142,6 +143,7 @@ fn is_leader(shard: &Shard, id: PartitionId) -> bool {
     }
 }
 
+#[boxed]
 async fn follow(partition: Loading, group: Option<Arc<str>>) {
     if let Ok(partition) = partition.await {
         partition.follow(group).await;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use ringlog_broker_base::security::caller::Caller;
+use ringlog_reactor::boxed;
 use ringlog_security::access::Resource;
 use ringlog_storage::PartitionId;
 
@@ -24,6 +25,7 @@ pub enum Fate {
 
 /// Decides about records, by partition and offset. Returns those that are left out: for a redrive, because
 /// their logs do not have them, and for a discard, because they are not dead.
+#[boxed]
 pub async fn decide(
     shard: &Shard,
     caller: &Caller,

@@ -3,6 +3,7 @@
 use ringlog_broker_control::inside::ByBroker;
 use ringlog_kafka::schedules::SourceSchedule;
 use ringlog_queue::Progress;
+use ringlog_reactor::boxed;
 
 use super::error::QueueError;
 use super::registry::Queues;
@@ -12,6 +13,7 @@ use crate::ops::partitions::AllowedPartition;
 use crate::ops::permissions::to;
 
 /// The progress of a schedule, and about `most_bytes` of its log from an offset on. `None`: it has no log.
+#[boxed]
 pub async fn read(
     queues: &Queues,
     partition: &AllowedPartition<to::Consume>,

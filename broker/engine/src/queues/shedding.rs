@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::select;
 use ringlog_broker_base::limits::{DISK_RETRY_AFTER, MIRROR_RETRY_AFTER, QUEUE_TICK_WITHIN_MS, SHED_EVERY};
 use ringlog_protocol::headers::{EXPIRED, TOO_MANY};
-use ringlog_reactor::{sleep, spawn, timeout, wall_clock_ms, yield_now};
+use ringlog_reactor::{boxed, sleep, spawn, timeout, wall_clock_ms, yield_now};
 use ringlog_storage::ReadError;
 
 use super::live::LiveQueue;
@@ -45,6 +45,7 @@ async fn run(queue: Rc<LiveQueue>) {
 
 impl LiveQueue {
     /// Sheds what is due. Returns when to look again, if the next record can expire.
+    #[boxed]
     pub async fn shed(&self) -> Result<Option<Duration>, ReadError> {
         for step in (1..=RECORDS_IN_ONE_TURN).cycle() {
             if step == RECORDS_IN_ONE_TURN {

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use ringlog_broker_cluster::replica::turn::Turn;
 use ringlog_broker_control::inside::ByBroker;
 use ringlog_queue::{Progress, Schedule, Target, Unreadable, Update};
+use ringlog_reactor::boxed;
 use ringlog_storage::PartitionId;
 
 use super::registry::Queues;
@@ -16,6 +17,7 @@ use crate::shard::state::Shard;
 
 impl Queues {
     /// The states of the queues of each partition, and the epoch in which this node leads it.
+    #[boxed]
     pub async fn states(&self, _: ByBroker) -> BTreeMap<PartitionId, (i32, Vec<StateRecord>)> {
         let (mut all, mut turn) = (BTreeMap::new(), Turn::default());
         for partition in self.running() {

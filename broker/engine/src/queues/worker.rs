@@ -19,7 +19,7 @@ use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_protocol::limits::{LOCK_MS, MAX_REASON_BYTES};
 use ringlog_queue::{Outcome, Piece, Refused, Settlement};
 use ringlog_reactor::marks::mutant;
-use ringlog_reactor::{Notify, yield_now};
+use ringlog_reactor::{Notify, boxed, yield_now};
 use ringlog_storage::ReadError;
 
 use super::agenda::SettleSink;
@@ -78,6 +78,7 @@ pub struct Jobs {
 
 impl Worker {
     /// Joins the queue of a group. Without `lock_ms`, its locks last as long as the group's settings say.
+    #[boxed]
     pub async fn join(
         queues: &Queues,
         reader: Reader,
@@ -128,7 +129,7 @@ impl Worker {
     pub async fn next(&self, most: usize, waits: Waits) -> Result<Jobs, QueueError> {
         if self.role == Role::Guest {
             self.queue.consumers.touch();
-            Box::pin(self.queue.shed()).await?;
+            self.queue.shed().await?;
         }
         loop {
             let mut pieces = self.take(most, waits).await?;
@@ -147,7 +148,7 @@ impl Worker {
                     self.loading.set(Some(first));
                     return Ok(Jobs::default());
                 }
-                Ok((batches, _)) if batches.is_empty() => Box::pin(self.load(first)).await?,
+                Ok((batches, _)) if batches.is_empty() => self.load(first).await?,
                 // A member of a share group would pass only a few of them in each poll.
                 Ok((batches, _)) if self.queue.records.are_all_removed(&pieces, &batches).await => {
                     pieces.into_iter().for_each(|piece| {
@@ -172,6 +173,7 @@ impl Worker {
     ///
     /// Invariant: they are not locked meanwhile. A lock that expires counts as a delivery, so an outage would
     /// make them dead. Tested by `a_job_that_waits_for_the_store_uses_up_no_delivery`.
+    #[boxed]
     async fn load(&self, offsets: Range<i64>) -> Result<(), ReadError> {
         match self.queue.records.batches(offsets.clone()).await {
             Err(error) if offsets.start >= self.queue.records.log().start_offset() => Err(error),

@@ -9,7 +9,7 @@ use ringlog_broker_base::cores::ConnectionId;
 use ringlog_broker_base::limits::{DRAIN_WITHIN, SENT_AWAY_WITHIN};
 use ringlog_broker_base::meters::{Listener, Transferred};
 use ringlog_broker_base::net::client::Client;
-use ringlog_reactor::{now, sleep, spawn, timeout};
+use ringlog_reactor::{boxed, now, sleep, spawn, timeout};
 
 use crate::shard::state::Shard;
 
@@ -79,6 +79,7 @@ impl Clients {
 
     /// Lets the clients leave that need the running node for it: those of gateways, whose sessions are
     /// records.
+    #[boxed]
     pub async fn send_away(&self) {
         self.is_sending_away.set(true);
         let until = now() + SENT_AWAY_WITHIN;
@@ -93,6 +94,7 @@ impl Clients {
     }
 
     /// Sends the replies that are due, and disconnects all clients.
+    #[boxed]
     pub async fn disconnect(&self) {
         let clients = self.connected();
         let drained = async {

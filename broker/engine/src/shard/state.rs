@@ -24,7 +24,7 @@ use ringlog_broker_control::controller::Controller;
 use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_control::quorum::{Parts, Quorum};
 use ringlog_protocol::Ack;
-use ringlog_reactor::{Notified, Notify, timeout};
+use ringlog_reactor::{Notified, Notify, boxed, timeout};
 use ringlog_replication::cluster::settings::Settings;
 use ringlog_replication::levels;
 use ringlog_replication::messages::Ends;
@@ -275,6 +275,7 @@ impl Shard {
     /// Takes part in the metadata quorum.
     ///
     /// # Panics On any other shard than the controller's, and on a node without a cluster.
+    #[boxed]
     pub async fn join(&self, data_dir: PathBuf, join: JoinCluster) -> Rc<Quorum> {
         let JoinCluster { file, starts, info, damaged } = join;
         let quorum = Quorum::start(Parts {
@@ -332,6 +333,7 @@ impl Shard {
 
     /// Acknowledges requests as their batches are committed. Ends when the store has failed, and refuses all
     /// requests then.
+    #[boxed]
     pub async fn acknowledge(&self) {
         let acks = [&self.disk_acks, &self.memory_acks];
         loop {
@@ -361,6 +363,7 @@ impl Shard {
 
     /// Ends the requests for the partitions that other nodes may lead, because this one has no contact with
     /// the metadata quorum. Their clients must look for the new leaders.
+    #[boxed]
     pub async fn send_clients_away(&self) {
         // A batch that waits for room holds up its whole connection. It is refused now.
         self.store.end_waits_for_room();
@@ -376,6 +379,7 @@ impl Shard {
 
     /// Refuses new records from now on. Other nodes of the cluster lead the partitions, and may have the
     /// batches that still wait here.
+    #[boxed]
     pub async fn begin_to_stop(&self) {
         self.stopping.set(true);
         self.replicas.iter().for_each(|replicas| replicas.set_contact(false));
@@ -388,6 +392,7 @@ impl Shard {
     }
 
     /// Executes one step of creating, changing or deleting a topic.
+    #[boxed]
     pub async fn change_topics(&self, _: ByBroker, change: TopicChange) -> Result<(), CoreError> {
         let shards = self.cores.count();
         match change {

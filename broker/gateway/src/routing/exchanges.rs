@@ -30,7 +30,7 @@ impl Visitor<'_> {
             return Ok(exchange);
         }
         // Another node may just have declared it.
-        Box::pin(catch_up(&self.gateway.shard)).await;
+        catch_up(&self.gateway.shard).await;
         find()
             .ok_or_else(|| Cause::NotFound.because(format!("no exchange '{name}' in vhost '{}'", self.vhost)))
     }

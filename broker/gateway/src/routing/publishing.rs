@@ -74,7 +74,7 @@ impl Visitor<'_> {
             queues
         };
         match find() {
-            none if none.is_empty() && may_lag() => Box::pin(catch_up(&gateway.shard)).await,
+            none if none.is_empty() && may_lag() => catch_up(&gateway.shard).await,
             queues => return Ok(queues),
         }
         Ok(find())

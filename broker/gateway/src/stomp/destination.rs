@@ -104,7 +104,7 @@ pub async fn provide_topic<A: Action>(visitor: Visitor<'_>, name: &str) -> Resul
     }
     user.check::<A>(("", &topic))?;
     if named(&gateway.shard, &topic).is_none() {
-        Box::pin(catch_up(&gateway.shard)).await;
+        catch_up(&gateway.shard).await;
     }
     if named(&gateway.shard, &topic).is_none() {
         user.check::<to::CreateTopic>(("", &topic))?;

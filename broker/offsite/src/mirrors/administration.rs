@@ -13,7 +13,7 @@ use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{
     MirrorAction, MirrorSpec, MirrorStage, MirrorState, MirroredPartition, MirroredTopic,
 };
-use ringlog_reactor::timeout;
+use ringlog_reactor::{boxed, timeout};
 use ringlog_replication::levels;
 
 use super::definition::{Mirror, check};
@@ -23,6 +23,7 @@ use super::source::Source;
 use super::topics::Plan;
 
 /// One mirror, or all if the name is empty. One that does not exist is left out.
+#[boxed]
 pub async fn describe(
     shard: &Shard,
     caller: &Caller,
@@ -81,6 +82,7 @@ fn of_partition(reported: Option<&PartitionProgress>) -> MirroredPartition {
 ///
 /// # Errors
 /// If the request is wrong, the source cannot be mirrored, or the change cannot be stored.
+#[boxed]
 pub async fn change(
     shard: &Shard,
     caller: &Caller,

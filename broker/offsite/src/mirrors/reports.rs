@@ -6,6 +6,7 @@ use std::rc::Rc;
 use futures_util::future::join_all;
 use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_reactor::boxed;
 use ringlog_replication::report::Inquiry;
 
 use super::definition::Mirror;
@@ -13,6 +14,7 @@ use super::progress::{PartitionProgress, Progress};
 use super::registry::Mirrors;
 
 /// The reports of all shards of this node, as the answer to an inquiry.
+#[boxed]
 pub async fn of_node(_: ByBroker, shard: &Shard) -> Vec<u8> {
     serde_json::to_vec(&of_shards(shard).await).expect("it has only texts and numbers")
 }

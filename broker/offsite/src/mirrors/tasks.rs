@@ -10,7 +10,7 @@ use ringlog_broker_base::cores::HOME_SHARD;
 use ringlog_broker_control::inside::ByBroker;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::MirrorStage;
-use ringlog_reactor::spawn;
+use ringlog_reactor::{boxed, spawn};
 
 use super::definition::Mirror;
 use super::registry::{Mirrors, Run};
@@ -18,6 +18,7 @@ use super::{fetcher, groups, overseer};
 
 impl Mirrors {
     /// Begins and ends mirrors as the settings say, for as long as the node runs.
+    #[boxed]
     pub async fn follow(&self) {
         loop {
             let changed = self.shard.settings_changed();

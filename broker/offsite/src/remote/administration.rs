@@ -7,6 +7,7 @@ use ringlog_broker_engine::ops::access::Allowed;
 use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{RemoteReply, RemoteRequest, RestorePoint};
+use ringlog_reactor::boxed;
 use ringlog_replication::levels;
 
 use super::entries::{Definition, Entry, Restore};
@@ -20,6 +21,7 @@ use super::{checking, points};
 ///
 /// # Errors
 /// If the request is wrong, the store fails, or the change cannot be stored.
+#[boxed]
 pub async fn change(
     shard: &Shard,
     caller: &Caller,

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use futures_util::future::join_all;
 use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_reactor::boxed;
 use ringlog_remote::address::Address;
 use ringlog_remote::homes;
 use ringlog_replication::report::Inquiry;
@@ -42,6 +43,7 @@ pub(super) enum Answer {
 }
 
 /// The answers of the shards of this node.
+#[boxed]
 pub async fn of_node(_: ByBroker, shard: &Shard, question: &str) -> Vec<u8> {
     let answers = match serde_json::from_str(question) {
         Ok(ask) => of_shards(shard, &ask).await,

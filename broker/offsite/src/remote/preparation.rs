@@ -125,7 +125,7 @@ async fn prepare(shard: &Shard, restore: &Restore, point: &Point) -> Result<(), 
             Ok(())
         };
         if !queues.is_empty() || restore.topic.is_none() {
-            decider.change_group(name, add).await.map_err(failed(format!("group `{name}`")))?;
+            decider.change_group(name, &add).await.map_err(failed(format!("group `{name}`")))?;
         }
     }
     if point.share.offsets.values().flatten().any(|(topic, ..)| topics.contains_key(topic)) {

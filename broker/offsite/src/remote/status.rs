@@ -11,6 +11,7 @@ use ringlog_broker_engine::ops::health::without_hidden_topics;
 use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{RemoteSpec, RemoteStatus, RemoteTopic, RestoreProgress, StoreAddress};
+use ringlog_reactor::boxed;
 use ringlog_remote::address::Address;
 
 use super::entries::{Definition, Entry, LastPoint, Mode, Restore};
@@ -19,6 +20,7 @@ use super::preparation::{left_of, unfinished};
 use super::registry::{Report, TopicReport, all_topics};
 
 /// Describes the store. It runs on the controller's shard.
+#[boxed]
 pub async fn describe(shard: &Shard, caller: &Caller, _: Allowed<to::DescribeCluster>) -> RemoteStatus {
     shard.decider().catch_up().await;
     let (definition, restore) = (Definition::in_use(shard), Restore::of(shard));

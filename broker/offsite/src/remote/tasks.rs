@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ringlog_broker_base::cores::HOME_SHARD;
 use ringlog_broker_control::inside::Inside;
-use ringlog_reactor::{Task, spawn};
+use ringlog_reactor::{Task, boxed, spawn};
 use ringlog_remote::objects::Rate;
 use ringlog_storage::RemoteReader;
 
@@ -15,6 +15,7 @@ use super::{importing, overseer, uploads};
 
 impl Remote {
     /// Runs for as long as the node does.
+    #[boxed]
     pub async fn follow(self: Rc<Self>) {
         let (mut of_store, mut of_restore) = ((None, Vec::new()), (None, Vec::new()));
         loop {

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use ringlog_broker_base::security::caller::Caller;
+use ringlog_reactor::boxed;
 use ringlog_security::access::Resource;
 
 use super::coordinator::GroupCoordinator;
@@ -14,6 +15,7 @@ use crate::ops::permissions::to;
 use crate::shard::state::Shard;
 
 /// The groups of this node that the client may see, by core.
+#[boxed]
 pub async fn list(shard: &Shard, caller: &Caller) -> Vec<Result<Vec<Listed>, ErrorKind>> {
     let here = async |coordinators: Rc<Coordinators<GroupCoordinator>>| {
         Ok(Vec::from_iter(coordinators.all().await?.iter().flat_map(|coordinator| coordinator.list())))
@@ -29,6 +31,7 @@ pub async fn list(shard: &Shard, caller: &Caller) -> Vec<Result<Vec<Listed>, Err
 }
 
 /// Describes a group, if there is one.
+#[boxed]
 pub async fn describe(
     shard: &Shard,
     group: Allowed<to::DescribeGroup, &str>,
@@ -43,6 +46,7 @@ pub async fn describe(
 ///
 /// # Errors
 /// If it has members, or does not exist.
+#[boxed]
 pub async fn delete(
     shard: &Shard,
     caller: &Caller,

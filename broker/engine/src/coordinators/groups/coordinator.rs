@@ -17,7 +17,7 @@ use ringlog_kafka::group_log::{Committed, Entry, Generation};
 use ringlog_protocol::batch::{BatchBuilder, Marker, Record};
 use ringlog_protocol::internal_topics::GROUPS_TOPIC;
 use ringlog_reactor::marks::{mutant, reached};
-use ringlog_reactor::{Instant, now, oneshot, sleep, spawn, timeout, wall_clock_ms};
+use ringlog_reactor::{Instant, boxed, now, oneshot, sleep, spawn, timeout, wall_clock_ms};
 use ringlog_storage::PartitionId;
 
 use super::classic::ClassicGroup;
@@ -289,6 +289,7 @@ impl GroupCoordinator {
     // What clients ask.
 
     /// A client with the classic protocol joins a group.
+    #[boxed]
     pub async fn join(&self, group: Allowed<to::UseGroup, &str>, caller: &Caller, join: Join) -> JoinReply {
         let (group, may_see) = (*group, |topic: &str| may::<to::DescribeTopic>(self.shard(), caller, topic));
         let (reply, joined) = oneshot::channel();
@@ -313,6 +314,7 @@ impl GroupCoordinator {
     }
 
     /// A member wants its partitions. They are stored before it gets them.
+    #[boxed]
     pub async fn sync(
         &self,
         group: Allowed<to::UseGroup, &str>,
@@ -373,6 +375,7 @@ impl GroupCoordinator {
     ///
     /// # Errors
     /// If it must join again, or asks for something that is not possible.
+    #[boxed]
     pub async fn heartbeat(
         &self,
         group: Allowed<to::UseGroup, &str>,
@@ -410,6 +413,7 @@ impl GroupCoordinator {
     ///
     /// # Errors
     /// If there is no such member, or that cannot be stored now.
+    #[boxed]
     pub async fn leave(
         &self,
         group: Allowed<to::UseGroup, &str>,
@@ -511,6 +515,7 @@ impl GroupCoordinator {
     }
 
     /// Stores offsets. The caller has checked that the client may commit.
+    #[boxed]
     pub async fn commit(
         &self,
         _: ByBroker,

@@ -6,7 +6,7 @@ use ringlog_broker_base::security::caller::Caller;
 use ringlog_kafka::transaction_log::Transaction;
 use ringlog_protocol::batch::Marker;
 use ringlog_protocol::internal_topics::TRANSACTIONS_TOPIC;
-use ringlog_reactor::spawn;
+use ringlog_reactor::{boxed, spawn};
 
 use super::coordinator::{Place, TransactionCoordinator};
 use super::ending::end_in_partition;
@@ -28,6 +28,7 @@ async fn all_of(shard: &Shard, core: u32) -> Listed {
 }
 
 /// The transactions that this node coordinates and the client may see, by core.
+#[boxed]
 pub async fn list(shard: &Shard, caller: &Caller) -> Vec<Listed> {
     let mut all = Vec::new();
     for core in 0..shard.cores().count() {
@@ -40,6 +41,7 @@ pub async fn list(shard: &Shard, caller: &Caller) -> Vec<Listed> {
 }
 
 /// The transaction with this id, if there is one. It has only the topics that the client may see.
+#[boxed]
 pub async fn describe(
     shard: &Shard,
     caller: &Caller,

@@ -20,7 +20,9 @@ use ringlog_protocol::batch::{Marker, Record};
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 use ringlog_protocol::producer_ids::random_producer_id;
 use ringlog_reactor::marks::{mutant, reached, shortened};
-use ringlog_reactor::{Instant, now, oneshot, random_u64, sleep, spawn, timeout, wall_clock_ms, yield_now};
+use ringlog_reactor::{
+    Instant, boxed, now, oneshot, random_u64, sleep, spawn, timeout, wall_clock_ms, yield_now,
+};
 use ringlog_replication::packet::Question;
 use ringlog_storage::{PartitionId, TopicAck};
 
@@ -154,6 +156,7 @@ impl TransactionCoordinator {
     ///
     /// # Errors
     /// If another producer has the id, or this cannot be stored now.
+    #[boxed]
     pub async fn begin(
         self: &Rc<Self>,
         id: Allowed<to::UseTransaction, &str>,
@@ -253,6 +256,7 @@ impl TransactionCoordinator {
     ///
     /// # Errors
     /// If the producer has no open transaction, or this cannot be stored now.
+    #[boxed]
     pub async fn end_by(
         self: &Rc<Self>,
         id: Allowed<to::UseTransaction, &str>,

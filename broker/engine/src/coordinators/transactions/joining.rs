@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ringlog_broker_cluster::replica::role::cluster_id;
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, partition_of};
+use ringlog_reactor::boxed;
 use ringlog_replication::packet::Question;
 use ringlog_storage::PartitionId;
 
@@ -34,6 +35,7 @@ impl TransactionOf {
     }
 
     /// As `join_transaction`, for a partition with the records of clients.
+    #[boxed]
     pub async fn join(
         &self,
         shard: &Rc<Shard>,
@@ -50,6 +52,7 @@ impl TransactionOf {
 
 impl TransactionCoordinator {
     /// Adds partitions to a transaction, before its producer writes to them.
+    #[boxed]
     pub async fn add_partitions(
         self: &Rc<Self>,
         id: Allowed<to::UseTransaction, &str>,
@@ -61,6 +64,7 @@ impl TransactionCoordinator {
     }
 
     /// Adds the log of a group to a transaction, before its producer commits offsets.
+    #[boxed]
     pub async fn add_offsets(
         self: &Rc<Self>,
         id: Allowed<to::UseTransaction, &str>,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ringlog_broker_cluster::replica::role::stored_id;
 use ringlog_broker_control::inside::ByBroker;
 use ringlog_protocol::batch::Marker;
+use ringlog_reactor::boxed;
 use ringlog_replication::packet::Question;
 
 use super::coordinator::TransactionCoordinator;
@@ -17,6 +18,7 @@ use crate::coordinators::registry::Coordinators;
 use crate::ops::audit;
 
 /// Answers another node with the number of an error, or 0.
+#[boxed]
 pub async fn answer(
     _: ByBroker,
     groups: Rc<Coordinators<GroupCoordinator>>,
