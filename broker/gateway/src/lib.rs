@@ -2,7 +2,8 @@
 //!
 //! The listeners for AMQP, MQTT and STOMP. Their clients know no leaders. So a connection stays where it
 //! arrives, and its core reaches all partitions with the client library: the *inner client*. The inner client
-//! acts as the node, after `user` has checked the permissions and quotas of the real client.
+//! acts as the node, after `user` has checked the permissions and quotas of the real client. `permit` has the
+//! proofs of those checks.
 //!
 //! # Map
 //! - `amqp`, `mqtt`, `stomp`: the protocols. They share the modules below, and do not use each other.
@@ -24,6 +25,7 @@ pub mod greeting;
 pub mod input;
 pub mod limits;
 pub mod mqtt;
+pub mod permit;
 pub mod refusal;
 pub mod routing;
 pub mod sending;

@@ -10,10 +10,12 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
+use ringlog_broker_engine::ops::permissions::to;
 use ringlog_client::{Acked, Delivery, Record};
 use ringlog_reactor::Notify;
 
 use crate::limits::{MESSAGE_OVERHEAD_BYTES, SENDING_BYTES, SENDING_BYTES_OF_CORE};
+use crate::permit::{Permit, Target};
 use crate::refusal::{Cause, Refusal};
 use crate::state::Gateway;
 
@@ -51,9 +53,12 @@ impl<T> Sending<T> {
         &self.gateway
     }
 
-    /// Waits for room, and sends a record with about so many bytes. If the topic is that of a queue,
-    /// `of_queue` is its id: the record is not needed any more when that is deleted.
-    pub async fn send(&self, (topic, of_queue): (&str, Option<u64>), record: Record, bytes: usize) {
+    /// Waits for room, and sends a record of about `bytes` to the target of the permit.
+    pub async fn send(&self, permit: Permit<to::Produce, Target<'_>>, mut record: Record, bytes: usize) {
+        let Target { topic, queue: of_queue, key } = permit.into_inner();
+        if let Some(key) = key {
+            record = record.key(key.to_owned());
+        }
         self.room().await;
         while self.gateway.sending_bytes.get() >= SENDING_BYTES_OF_CORE {
             self.gateway.has_sent.notified().await;
@@ -164,9 +169,10 @@ impl<T> Drop for Sending<T> {
 }
 
 impl Gateway {
-    /// Sends a record of the gateway itself. It is stored after those that earlier calls have sent to its
-    /// partition. The future that this returns waits for that.
-    pub async fn store(
+    /// Sends a record without a permit, as the node: a session, a retained message or a will of MQTT. The
+    /// record is stored after those that earlier calls sent to its partition. The returned future waits until
+    /// it is stored.
+    pub async fn store_as_node(
         &self,
         topic: &str,
         record: Record,

@@ -27,12 +27,15 @@ use ringlog_reactor::net::RecvBuf;
 use ringlog_reactor::{Instant, Notify};
 use ringlog_security::access::Principal;
 
+use crate::filters::mqtt_matches;
 use crate::limits::SENDING_BYTES_OF_TOPIC;
 use crate::refusal::{Cause, Refusal};
 use crate::routing::catalog::Catalog;
 
 /// The name of inner clients in logs. Their permissions come from [`Proof::Gateway`].
 const NAME: &str = "ringlog-gateway";
+/// The topic for the messages that `--mqtt-map` sends to no other.
+pub const DEFAULT_MQTT_TOPIC: &str = "mqtt";
 
 pub struct Gateway {
     pub shard: Rc<Shard>,
@@ -100,6 +103,13 @@ impl Gateway {
             self.catalog.borrow_mut().follow(&self.shard);
         }
         self.catalog.borrow()
+    }
+
+    /// The topic of Ringlog that stores the messages with this topic of MQTT.
+    pub fn topic_for_mqtt(&self, topic: &str) -> &str {
+        let map = &self.shard.security().node().config.gateways.mqtt_map;
+        let mapped = map.iter().flatten().find(|(filter, _)| mqtt_matches(filter, topic));
+        mapped.map_or(DEFAULT_MQTT_TOPIC, |(_, stored)| stored)
     }
 
     /// Creates a topic unless it exists.

@@ -24,6 +24,7 @@ use crate::amqp::codec::{Table, Value};
 use crate::amqp::content::Content;
 use crate::amqp::limits::DEAD_LETTERS_IN_FLIGHT;
 use crate::limits::{CHORES_EVERY, RETRY_AFTER};
+use crate::permit::Permit;
 use crate::routing::entries::Queue;
 use crate::routing::headers::{EXPIRATION, number};
 use crate::sending::Sending;
@@ -108,7 +109,8 @@ async fn route(sending: &Sending<Job>, mut letter: ConsumedRecord) {
             let is_meant = |queue: &&Queue| {
                 gateway.has_queue(queue) && !circle.iter().any(|name| name == queue.local_name())
             };
-            let queues = Vec::from_iter(queues.iter().map(Rc::as_ref).filter(is_meant));
+            let queues =
+                Vec::from_iter(queues.iter().map(Rc::as_ref).filter(is_meant).map(Permit::for_dead_letter));
             if !queues.is_empty() {
                 return sending.enqueue(queues, message).await;
             }

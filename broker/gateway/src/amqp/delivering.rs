@@ -150,7 +150,8 @@ async fn consume(
         // Which message comes first depends on all that the client has published.
         session.settled().await;
     }
-    let consumer = Consumer::join(&session.wire, queue, role).await?;
+    let permit = session.wire.user.permit_consumer(queue)?;
+    let consumer = Consumer::join(&session.wire, permit, role).await?;
     let (unacknowledged, last_served, task) = Default::default();
     let prefetch = Cell::new(channel.prefetch.get()[0]);
     let subscription = Rc::new(Subscription {
@@ -234,12 +235,15 @@ fn keep(
 async fn get(channel: &Channel, name: &str, no_ack: bool) -> Result<Option<Method>, Exception> {
     let session = &channel.session;
     let queue = session.visitor().queue::<to::Consume>(name).await?;
-    session.visitor().check_reader(&queue)?;
+    session.wire.user.check_reader(&queue)?;
     session.settled().await;
     let known = channel.guest.take().filter(|guest| Rc::ptr_eq(&guest.queue, &queue));
     let guest = match known {
         Some(guest) => guest,
-        None => Rc::new(Consumer::join(&session.wire, queue, Role::Guest).await?),
+        None => {
+            let permit = session.wire.user.permit_consumer(queue)?;
+            Rc::new(Consumer::join(&session.wire, permit, Role::Guest).await?)
+        }
     };
     channel.guest.replace(Some(Rc::clone(&guest)));
     let Some((record, message)) = guest.next_if_any().await? else {

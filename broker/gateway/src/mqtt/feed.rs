@@ -4,12 +4,12 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use ringlog_broker_base::config::{GatewayConfig, MQTT};
+use ringlog_broker_base::config::MQTT;
 use ringlog_broker_base::meters::{Listener, RequestKind};
 use ringlog_client::ConsumedRecord;
 use ringlog_reactor::Notify;
 
-use crate::filters::{Filters, Syntax, mqtt_matches};
+use crate::filters::{Filters, Syntax};
 use crate::mqtt::codec::{Kind, Reason};
 use crate::mqtt::entry::{Positions, Source, Subscription};
 use crate::mqtt::inbox::{Inbox, Letter, Place};
@@ -18,8 +18,6 @@ use crate::mqtt::message::{Message, topic_of};
 use crate::state::Gateway;
 
 pub const LISTENER: Listener = Listener::named(MQTT.name);
-/// The topic for the messages that `--mqtt-map` sends to no other.
-pub const DEFAULT_TOPIC: &str = "mqtt";
 
 impl RequestKind<Feed> for Kind {
     const LISTENER: Listener = LISTENER;
@@ -27,12 +25,6 @@ impl RequestKind<Feed> for Kind {
     fn number(self) -> u8 {
         self as u8
     }
-}
-
-/// The topic of Ringlog that has the messages with this topic of MQTT.
-pub fn stored_in<'a>(config: &'a GatewayConfig, topic: &str) -> &'a str {
-    let mapped = config.mqtt_map.iter().flatten().find(|(filter, _)| mqtt_matches(filter, topic));
-    mapped.map_or(DEFAULT_TOPIC, |(_, stored)| stored)
 }
 
 pub struct Lane {
@@ -135,9 +127,7 @@ impl Feed {
     /// The topic of a record, if that belongs where the record is. Otherwise the permission to write one
     /// topic of Ringlog would be enough for all topics of MQTT.
     pub fn topic_of<'a>(&self, record: &'a ConsumedRecord) -> Option<&'a str> {
-        topic_of(record).filter(|topic| {
-            stored_in(&self.gateway.shard.security().node().config.gateways, topic) == &*record.topic
-        })
+        topic_of(record).filter(|topic| self.gateway.topic_for_mqtt(topic) == &*record.topic)
     }
 
     /// Passes a record to the inboxes that are live in its lane, or else to those in the replay.

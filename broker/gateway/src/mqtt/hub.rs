@@ -12,7 +12,7 @@ use ringlog_reactor::{Notify, Task, spawn, timeout};
 
 use crate::mqtt::codec::{Fault, Reason};
 use crate::mqtt::entry::Will;
-use crate::mqtt::feed::{DEFAULT_TOPIC, Feed, stored_in};
+use crate::mqtt::feed::Feed;
 use crate::mqtt::limits::END_AWAITED_FOR;
 use crate::mqtt::log::Log;
 use crate::mqtt::message::Message;
@@ -20,7 +20,7 @@ use crate::mqtt::replay;
 use crate::mqtt::retained::Retained;
 use crate::mqtt::sessions::Sessions;
 use crate::refusal::Refusal;
-use crate::state::Gateway;
+use crate::state::{DEFAULT_MQTT_TOPIC, Gateway};
 
 /// Those of a new topic for messages.
 const PARTITIONS: u32 = 8;
@@ -65,7 +65,7 @@ impl Hub {
             .flatten()
             .map(|(_, topic)| topic.as_str());
         let mut logs = Vec::new();
-        for name in BTreeSet::from_iter(mapped.chain([DEFAULT_TOPIC])) {
+        for name in BTreeSet::from_iter(mapped.chain([DEFAULT_MQTT_TOPIC])) {
             let topic = gateway
                 .provide_topic(name, PARTITIONS, &[("retention.ms", "86400000"), LARGEST_BATCH])
                 .await?;
@@ -155,11 +155,6 @@ impl Hub {
         self.round_ended.notify_all();
     }
 
-    /// The topic of Ringlog for a message.
-    pub fn topic_for(&self, message: &Message) -> &str {
-        stored_in(&self.gateway.shard.security().node().config.gateways, &message.topic)
-    }
-
     /// Makes a message the retained one of its topic. Do that before it is published: a new subscription that
     /// misses the message then finds it here.
     pub async fn retain(&self, message: &Message) -> Result<(), Refusal> {
@@ -168,7 +163,7 @@ impl Hub {
         } else {
             message.to_record()
         };
-        self.gateway.store(MQTT_RETAINED_TOPIC, record.partition(0)).await?.await.map(drop)
+        self.gateway.store_as_node(MQTT_RETAINED_TOPIC, record.partition(0)).await?.await.map(drop)
     }
 
     pub async fn publish_will(&self, will: &Will, client: &str) -> Result<(), Refusal> {
@@ -178,6 +173,7 @@ impl Hub {
         if message.retain && self.retained.has_room_for(&message) {
             self.retain(&message).await?;
         }
-        self.gateway.store(self.topic_for(&message), message.to_record()).await?.await.map(drop)
+        let topic = self.gateway.topic_for_mqtt(&message.topic);
+        self.gateway.store_as_node(topic, message.to_record()).await?.await.map(drop)
     }
 }

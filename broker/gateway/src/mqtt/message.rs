@@ -87,20 +87,22 @@ impl Message {
         Publish { topic: self.topic.clone(), properties, payload: self.payload.clone(), ..Publish::default() }
     }
 
+    /// The record, with the topic as its key.
     pub fn to_record(&self) -> Record {
-        let mut record = Record::new(self.payload.clone()).key(self.topic.clone());
-        record = record
+        self.to_record_without_key().key(self.topic.clone())
+    }
+
+    /// The record for `Sending::send`, which takes the key from the permit.
+    pub fn to_record_without_key(&self) -> Record {
+        let mut record = Record::new(self.payload.clone())
             .header(QOS, ["0", "1", "2"][usize::from(self.qos)])
             .header(CLIENT_ID, self.publisher.clone());
-        record = self
-            .retain
-            .then_some("true")
-            .into_iter()
-            .fold(record, |record, value| record.header(RETAIN, value));
-        record = self
-            .expires_at_ms
-            .into_iter()
-            .fold(record, |record, at| record.header(EXPIRES_AT, at.to_string()));
+        if self.retain {
+            record = record.header(RETAIN, "true");
+        }
+        if let Some(at) = self.expires_at_ms {
+            record = record.header(EXPIRES_AT, at.to_string());
+        }
         self.properties.0.iter().fold(record, |record, (id, value)| {
             match (PROPERTIES.iter().find(|(known, _)| known == id), value.clone()) {
                 (Some((_, name)), Value::Number(number)) => record.header(*name, number.to_string()),

@@ -3,14 +3,12 @@
 use std::collections::BTreeMap;
 
 use futures_util::FutureExt;
-use ringlog_broker_engine::ops::permissions::to;
 use ringlog_reactor::now;
 
 use crate::mqtt::codec::properties::{RESPONSE_TOPIC, SUBSCRIPTION_ID, TOPIC_ALIAS, Value};
 use crate::mqtt::codec::{Fault, Kind, Packet, Publish, Reason, Version};
 use crate::mqtt::limits::MAX_ALIASES;
 use crate::mqtt::message::{Message, is_topic};
-use crate::mqtt::rights;
 use crate::mqtt::session::{Due, Session};
 use crate::refusal::Refusal;
 use crate::user::Rate;
@@ -88,8 +86,11 @@ fn not_stored(refusal: Refusal) -> Fault {
 
 async fn send(session: &Session, publish: Publish) -> Result<(), Fault> {
     let Session { hub, wire, .. } = session;
-    rights::check::<to::Produce>(wire, &publish.topic)?;
     let message = Message::new(publish, &session.hold.client);
+    let permit = wire
+        .user
+        .permit_mqtt(&hub.gateway, &message.topic)
+        .map_err(|refusal| Reason::NotAuthorized.because(refusal))?;
     wire.user.take(Rate::Produce, message.bytes()).await;
     if message.retain {
         if !hub.retained.has_room_for(&message) {
@@ -97,7 +98,7 @@ async fn send(session: &Session, publish: Publish) -> Result<(), Fault> {
         }
         Box::pin(hub.retain(&message)).await.map_err(not_stored)?;
     }
-    session.sending.send((hub.topic_for(&message), None), message.to_record(), message.bytes()).await;
+    session.sending.send(permit, message.to_record_without_key(), message.bytes()).await;
     Ok(())
 }
 

@@ -222,7 +222,7 @@ impl Sessions {
     async fn append(&self, gateway: &Gateway, key: String, json: Option<Vec<u8>>) -> Result<(), Refusal> {
         let record =
             json.map_or_else(|| Record::tombstone(key.clone()), |json| Record::new(json).key(key.clone()));
-        let stored = gateway.store(&self.log.topic, record.partition(0)).await?.await?;
+        let stored = gateway.store_as_node(&self.log.topic, record.partition(0)).await?.await?;
         self.log.reaches(stored.offset + 1).await;
         Ok(())
     }

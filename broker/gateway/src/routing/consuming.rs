@@ -11,6 +11,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use ringlog_broker_engine::ops::entries::catch_up;
 use ringlog_broker_engine::ops::gateways::leader_epoch;
+use ringlog_broker_engine::ops::permissions::to;
 pub use ringlog_client::steered::Role;
 use ringlog_client::steered::{self, Outcome, Steered, Steering};
 use ringlog_client::{AdminError, ConsumedRecord, ErrorCode, Job, QueueError};
@@ -20,8 +21,8 @@ use ringlog_reactor::{sleep, timeout, wall_clock_ms};
 
 use super::entries::{QUEUE, Queue, json};
 use super::headers::{self, EXPIRATION};
-use super::queues::Visitor;
 use crate::limits::{LEADER_AWAITED_FOR, RETRY_AFTER, UNREAD_FOR};
+use crate::permit::Permit;
 use crate::refusal::{Cause, Refusal};
 use crate::user::Rate;
 use crate::wire::Wire;
@@ -109,9 +110,13 @@ pub struct Consumer {
 
 impl Consumer {
     /// Joins a queue. It gets no message before it has a prefetch.
-    pub async fn join(wire: &Rc<Wire>, queue: Rc<Queue>, role: Role) -> Result<Consumer, Refusal> {
+    pub async fn join(
+        wire: &Rc<Wire>,
+        permit: Permit<to::Consume, Rc<Queue>>,
+        role: Role,
+    ) -> Result<Consumer, Refusal> {
         let gateway = &wire.gateway;
-        Visitor { gateway, user: &wire.user, vhost: &queue.vhost }.check_reader(&queue)?;
+        let queue = permit.into_inner();
         let steering = Steering { role, has_priorities: queue.options.max_priority > 0 };
         let started =
             Steered::start(gateway.client().await?.queue(&queue.topic, &queue.topic), steering).await;
@@ -222,7 +227,7 @@ impl Consumer {
     /// `None` if the message has expired. The leader looks only at the oldest one.
     fn hand_out(&self, mut job: Job) -> Result<Option<(ConsumedRecord, Unacknowledged)>, Refusal> {
         let (Wire { gateway, user, .. }, queue) = (&*self.wire, &self.queue);
-        if let Err(refusal) = (Visitor { gateway, user, vhost: &queue.vhost }).check_reader(queue) {
+        if let Err(refusal) = user.check_reader(queue) {
             job.give_back();
             return Err(refusal);
         }

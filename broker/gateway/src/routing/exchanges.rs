@@ -25,7 +25,12 @@ impl Visitor<'_> {
         check_not_default(name)?;
         let full = self.full(name)?;
         self.user.check::<A>((EXCHANGE_PREFIX, &full))?;
-        let find = || self.gateway.catalog().exchange(self.vhost, &full);
+        self.find_exchange(name, &full).await
+    }
+
+    /// Finds an exchange without a check of the ACLs.
+    pub(super) async fn find_exchange(self, name: &str, full: &str) -> Result<Exchange, Refusal> {
+        let find = || self.gateway.catalog().exchange(self.vhost, full);
         if let Some(exchange) = find() {
             return Ok(exchange);
         }

@@ -10,9 +10,9 @@ use ringlog_reactor::now;
 
 use super::entries::Queue;
 use super::headers::{self, PRIORITY};
-use super::names::topic_of;
 use super::queues::Visitor;
 use crate::limits::LENGTH_TRUSTED_FOR;
+use crate::permit::{Permit, Route};
 use crate::refusal::{Cause, Refusal};
 use crate::sending::Sending;
 
@@ -55,49 +55,40 @@ impl Visitor<'_> {
         exchange: &str,
         (keys, headers): (&[&str], &[Header]),
         may_lag: impl FnOnce() -> bool,
-    ) -> Result<Vec<Rc<Queue>>, Refusal> {
+    ) -> Result<Permit<to::Produce, Vec<Rc<Queue>>>, Refusal> {
         let Visitor { gateway, user, vhost } = self;
-        if exchange.is_empty() {
-            for full in keys.iter().map(|key| vhost.full(key)) {
-                match gateway.catalog().queue(&full) {
-                    Some(queue) => self.check::<to::Produce>(queue)?,
-                    None => user.check::<to::Produce>(("", &topic_of(&full)))?,
-                }
-            }
-        } else if self.exchange::<to::Produce>(exchange).await?.internal {
+        let full = if exchange.is_empty() { String::new() } else { self.full(exchange)? };
+        let route = user.permit_route(gateway, Route { vhost, exchange: &full, keys })?;
+        if !exchange.is_empty() && self.find_exchange(exchange, &full).await?.internal {
             return Err(Cause::Denied
                 .because(format!("cannot publish to internal exchange '{exchange}' in vhost '{vhost}'")));
         }
-        let find = || {
-            let mut queues = gateway.catalog().route((vhost, exchange), keys, headers);
-            queues.retain(|queue| gateway.has_queue(queue));
-            queues
-        };
-        match find() {
-            none if none.is_empty() && may_lag() => catch_up(&gateway.shard).await,
-            queues => return Ok(queues),
+        let queues = route.queues(gateway, headers);
+        if !queues.is_empty() || !may_lag() {
+            return Ok(queues);
         }
-        Ok(find())
+        catch_up(&gateway.shard).await;
+        Ok(route.queues(gateway, headers))
     }
 }
 
 impl<T> Sending<T> {
     /// Sends a message to these queues. One that is full makes it fail, and the others still get it.
-    pub async fn publish(&self, queues: &[Rc<Queue>], message: Message) {
+    pub async fn publish(&self, queues: &Permit<to::Produce, Vec<Rc<Queue>>>, message: Message) {
         let mut open = Vec::with_capacity(queues.len());
-        for queue in queues {
+        for queue in queues.each() {
             match queue.options.max_length.filter(|_| queue.options.refuses) {
-                Some(most) if let Err(refusal) = Box::pin(self.take_place(queue, most)).await => {
+                Some(most) if let Err(refusal) = Box::pin(self.take_place(&queue, most)).await => {
                     self.fail(refusal)
                 }
-                _ => open.push(&**queue),
+                _ => open.push(queue),
             }
         }
         self.enqueue(open, message).await;
     }
 
     /// Sends a message to these queues, whatever their lengths are.
-    pub async fn enqueue(&self, queues: Vec<&Queue>, message: Message) {
+    pub async fn enqueue(&self, queues: Vec<Permit<to::Produce, &Queue>>, message: Message) {
         let priority = message.headers.iter().rfind(|header| header.name == PRIORITY);
         let priority: u8 = headers::number(priority.and_then(|header| header.value.as_ref())).unwrap_or(0);
         let bytes = message.bytes();
@@ -106,7 +97,7 @@ impl<T> Sending<T> {
                 0 => record,
                 most => record.partition(priority.min(most).into()),
             };
-            self.send((&queue.topic, Some(queue.topic_id)), record, bytes).await;
+            self.send(queue.target(), record, bytes).await;
         }
     }
 

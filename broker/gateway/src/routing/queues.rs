@@ -216,26 +216,8 @@ impl Visitor<'_> {
         }
     }
 
-    fn is_owner(self, queue: &Queue) -> bool {
-        queue.owner.is_some_and(|owner| owner.connection == self.user.connection)
-    }
-
-    /// Checks a permission for the topic or the group of a queue.
-    pub fn check<A: Action>(self, queue: &Queue) -> Result<(), Refusal> {
-        if queue.named_by_broker && self.is_owner(queue) {
-            self.user.check_own::<A>(&queue.topic)
-        } else {
-            self.user.check::<A>(("", &queue.topic))
-        }
-    }
-
-    /// Checks the permissions to take the messages of a queue.
-    pub fn check_reader(self, queue: &Queue) -> Result<(), Refusal> {
-        self.check::<to::Consume>(queue).and_then(|()| self.check::<to::UseGroup>(queue))
-    }
-
     fn check_owner(self, queue: &Queue) -> Result<(), Refusal> {
-        if queue.owner.is_none() || self.is_owner(queue) { Ok(()) } else { Err(self.locked(queue)) }
+        if queue.owner.is_none() || self.user.owns(queue) { Ok(()) } else { Err(self.locked(queue)) }
     }
 
     fn locked(self, queue: &Queue) -> Refusal {
@@ -256,7 +238,7 @@ impl Visitor<'_> {
             self.user.check::<A>(("", &topic_of(&full)))?;
             return Err(Cause::NotFound.because(format!("no queue '{name}' in vhost '{}'", self.vhost)));
         };
-        self.check::<A>(&queue).and_then(|()| self.check_owner(&queue)).map(|()| queue)
+        self.user.check_queue::<A>(&queue).and_then(|()| self.check_owner(&queue)).map(|()| queue)
     }
 
     /// Creates a queue, or checks that it is as the client says. Without a name, the broker chooses one. Its
@@ -337,7 +319,7 @@ impl Visitor<'_> {
 
     fn check_same(self, old: &Queue, new: &Queue) -> Result<(), Refusal> {
         if !self.user.may::<to::CreateTopic>(("", &old.topic)) {
-            self.check::<to::DescribeTopic>(old)?;
+            self.user.check_queue::<to::DescribeTopic>(old)?;
         }
         if old.owner != new.owner {
             return Err(self.locked(old));
@@ -349,9 +331,9 @@ impl Visitor<'_> {
     /// Creates a queue, unless another client is faster.
     async fn create_queue(self, new: &Queue) -> Result<(), Refusal> {
         let Visitor { gateway, user, .. } = self;
-        self.check::<to::CreateTopic>(new)?;
+        self.user.check_queue::<to::CreateTopic>(new)?;
         if let Some(exchange) = &new.options.dead_letter_exchange {
-            self.check_reader(new)?;
+            self.user.check_reader(new)?;
             match (exchange.as_str(), &new.options.dead_letter_key) {
                 ("", Some(queue)) => user.check::<to::Produce>(("", &topic_of(&self.full(queue)?)))?,
                 _ => user.check::<to::Produce>((EXCHANGE_PREFIX, &self.full(exchange)?))?,
@@ -359,7 +341,7 @@ impl Visitor<'_> {
         }
         user.take(Rate::Mutations, 0).await;
         let (key, earlier) = gateway.catalog().seen(format!("{QUEUE}{}", new.name));
-        let topic_id = gateway.provide(new, || self.check_reader(new)).await?;
+        let topic_id = gateway.provide(new, || self.user.check_reader(new)).await?;
         let mut changes = match gateway.catalog().queue(&new.name) {
             Some(old) if old.topic_id != topic_id => gateway
                 .catalog()
@@ -383,7 +365,7 @@ impl Visitor<'_> {
         if named(&self.gateway.shard, &queue.topic)
             .is_some_and(|topic| !topic.config.contains_key(QUEUE_NAME))
         {
-            self.check::<to::DeleteGroup>(queue)?;
+            self.user.check_queue::<to::DeleteGroup>(queue)?;
         }
         self.user.take(Rate::Mutations, 0).await;
         let measure = self.gateway.measure(queue, false).await?;
@@ -396,7 +378,7 @@ impl Visitor<'_> {
     /// Removes the messages that no consumer has, and returns their number.
     pub async fn purge(self, name: &str) -> Result<u64, Refusal> {
         let queue = self.queue::<to::Consume>(name).await?;
-        self.check_reader(&queue)?;
+        self.user.check_reader(&queue)?;
         let purged =
             declared::purge(&self.gateway.shard, self.gateway.as_node(&*queue.topic), queue.topic_id).await?;
         self.user.has_changed("purge", ("", &queue.topic));

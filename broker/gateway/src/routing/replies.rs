@@ -7,6 +7,7 @@ use ringlog_protocol::internal_topics::AMQP_REPLIES_TOPIC;
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 
 use super::publishing::Message;
+use crate::permit::Permit;
 use crate::refusal::Refusal;
 use crate::sending::Sending;
 use crate::state::Gateway;
@@ -38,7 +39,7 @@ impl<T> Sending<T> {
         let bytes = message.bytes();
         match provide_topic(self.gateway()).await {
             Ok(()) => {
-                self.send((AMQP_REPLIES_TOPIC, None), message.into_record().partition(partition), bytes).await
+                self.send(Permit::for_direct_reply(), message.into_record().partition(partition), bytes).await
             }
             Err(refusal) => self.fail(refusal),
         }

@@ -246,10 +246,10 @@ impl Connection {
         visitor.user.take(Rate::Produce, frame.body.len()).await;
         let (exchange, key) = match &destination {
             Destination::Topic(name) => {
-                let (topic, message) =
-                    (provide_topic::<to::Produce>(visitor, name).await?, message_of(frame, None));
+                let topic = provide_topic::<to::Produce>(visitor, name).await?;
+                let message = message_of(frame, None);
                 let bytes = message.bytes();
-                session.sending.send((&topic, None), message.into_record(), bytes).await;
+                session.sending.send(topic.target(), message.into_record(), bytes).await;
                 return Ok(());
             }
             Destination::Queue(name) => {

@@ -7,6 +7,7 @@ use ringlog_broker_engine::ops::owners::named;
 use ringlog_broker_engine::ops::permissions::{Action, to};
 use ringlog_protocol::TopicName;
 
+use crate::permit::Permit;
 use crate::refusal::{Cause, Refusal};
 use crate::routing::entries::{Options, Queue};
 use crate::routing::queues::Visitor;
@@ -97,12 +98,16 @@ pub async fn provide_queue<A: Action>(
 }
 
 /// The full name of a topic, which is created if it is new. The client must have the permission for `A`.
-pub async fn provide_topic<A: Action>(visitor: Visitor<'_>, name: &str) -> Result<String, Refusal> {
-    let (Visitor { gateway, user, .. }, topic) = (visitor, visitor.full(name)?);
+pub async fn provide_topic<A: Action>(
+    visitor: Visitor<'_>,
+    name: &str,
+) -> Result<Permit<A, String>, Refusal> {
+    let Visitor { gateway, user, .. } = visitor;
+    let topic = visitor.full(name)?;
     if topic.starts_with('_') {
         return Err(Cause::Denied.because("topics that begin with `_` belong to the broker"));
     }
-    user.check::<A>(("", &topic))?;
+    let topic = user.permit_topic::<A>(topic)?;
     if named(&gateway.shard, &topic).is_none() {
         catch_up(&gateway.shard).await;
     }

@@ -10,6 +10,7 @@ use ringlog_client::{ConsumeError, ConsumedRecord};
 use ringlog_reactor::{Task, spawn};
 
 use crate::limits::{DEFAULT_PREFETCH, MAX_UNACKNOWLEDGED};
+use crate::permit::Permit;
 use crate::refusal::{Cause, Refusal};
 use crate::routing::chores::remove_exclusive;
 use crate::routing::consuming::{Consumer, Role, Unacknowledged, Verdict};
@@ -98,7 +99,8 @@ impl Subscription {
             if let Some(binding) = &binding {
                 visitor.bind(binding).await?;
             }
-            Consumer::join(&session.wire, Rc::clone(queue), Role::Consumer).await
+            let permit = session.wire.user.permit_consumer(Rc::clone(queue))?;
+            Consumer::join(&session.wire, permit, Role::Consumer).await
         };
         let consumer = match &queue {
             Some(queue) => Some(join(queue).await.inspect(|consumer| consumer.set_prefetch(prefetch))?),
@@ -245,7 +247,11 @@ fn terms(frame: &Frame) -> Result<(Mode, usize), Refusal> {
     }
 }
 
-async fn read_topic(session: &Session, topic: &str) -> Result<ringlog_client::Consumer, Refusal> {
-    let reader = session.wire.gateway.client().await?.consumer(topic).prefetch_bytes(TOPIC_PREFETCH_BYTES);
+async fn read_topic(
+    session: &Session,
+    topic: &Permit<to::Consume, String>,
+) -> Result<ringlog_client::Consumer, Refusal> {
+    let reader =
+        session.wire.gateway.client().await?.consumer(topic.as_str()).prefetch_bytes(TOPIC_PREFETCH_BYTES);
     Box::pin(reader.build()).await.map_err(|error| Cause::Unavailable.because(error))
 }
