@@ -14,14 +14,14 @@ use ringlog_broker_base::cores::{Cores, HOME_SHARD};
 use ringlog_broker_base::limits::{MAX_FIGURES_BYTES, PEER_CONNECT_WITHIN};
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_cluster::replica::inner_clients::opening_for;
-use ringlog_broker_control::inside::Inside;
-use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_engine::ops::inner_client::{
+    check_reply, reply_bytes, reserve, route_to, stopping, try_each,
+};
 use ringlog_client::dialer::Dialer;
 use ringlog_client::dialer::on_tokio::Duplex;
-use ringlog_protocol::limits::MAX_HANDSHAKE_BYTES;
 use ringlog_reactor::net::{self, SocketParts};
 use ringlog_replication::introduction::Opening;
-use ringlog_replication::packet::{HEADER_BYTES, Packet, lengths};
+use ringlog_replication::packet::HEADER_BYTES;
 use ringlog_security::tls::Connector;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
@@ -35,20 +35,15 @@ pub fn dialer(cores: Cores, own: u32, caller: Caller) -> Dialer {
     Dialer::Tokio(Arc::new(move |node| {
         let (cores, caller) = (cores.clone(), caller.clone());
         Box::pin(async move {
-            let reserved = cores.connections().reserve();
-            let reserved =
-                reserved.ok_or_else(|| io::Error::other("this broker has no room for another connection"))?;
-            let stream = match node == own {
-                true => to_this_node(&cores, caller).await?,
-                false => to_other_node(&cores, node, opening_for(&caller)).await?,
+            let reserved = reserve(&cores)?;
+            let stream = if node == own {
+                to_this_node(&cores, caller).await?
+            } else {
+                to_other_node(&cores, node, opening_for(&caller)).await?
             };
             Ok(Box::new(Counted(stream, reserved)) as Box<dyn Duplex>)
         })
     }))
-}
-
-fn stopping() -> io::Error {
-    io::Error::other("this broker stops")
 }
 
 async fn to_this_node(cores: &Cores, caller: Caller) -> io::Result<Box<dyn Duplex>> {
@@ -68,24 +63,17 @@ pub async fn ask(cores: &Cores, node: u32, question: String) -> io::Result<Vec<u
 }
 
 async fn to_other_node(cores: &Cores, node: u32, opening: Opening) -> io::Result<Box<dyn Duplex>> {
-    let find = async move |home: Rc<Shard>| {
-        let route =
-            home.replicas().ok_or("this broker belongs to no cluster")?.route_to(node, &opening).await;
-        Ok::<_, &str>((route, home.security().node().connector()))
+    let (route, tls) = route_to(cores, node, opening).await?;
+    let tls = tls.as_ref();
+    let opening = &route.opening;
+    let connect = move |address| async move {
+        let connected = timeout(PEER_CONNECT_WITHIN, handshake(address, tls, opening)).await;
+        connected.unwrap_or_else(|late| Err(late.into()))
     };
-    let (route, tls) = cores.call(HOME_SHARD, find).await.ok_or_else(stopping)?.map_err(io::Error::other)?;
-    let mut failure = None;
-    for address in route.addresses {
-        let connected = timeout(PEER_CONNECT_WITHIN, connect(address, tls.as_ref(), &route.opening)).await;
-        match connected.unwrap_or_else(|late| Err(late.into())) {
-            Ok(stream) => return Ok(stream),
-            Err(error) => failure = failure.or(Some(error)),
-        }
-    }
-    Err(failure.unwrap_or_else(|| io::Error::other("its address is not known")))
+    try_each(&route, connect).await
 }
 
-async fn connect(
+async fn handshake(
     address: SocketAddr,
     tls: Option<&Connector>,
     opening: &[u8],
@@ -101,15 +89,10 @@ async fn connect(
     let mut header = [0; HEADER_BYTES];
     let closed = |error| io::Error::other(format!("it stops, or its version has no HTTP API: {error}"));
     stream.read_exact(&mut header).await.map_err(closed)?;
-    let no_node = || io::Error::other("its answer is not that of a node");
-    let length = lengths(header, 0).ok().map(|(body, _)| body).filter(|body| *body <= MAX_HANDSHAKE_BYTES);
-    let mut body = vec![0; length.ok_or_else(no_node)?];
+    let mut body = vec![0; reply_bytes(header)?];
     stream.read_exact(&mut body).await?;
-    match Packet::decode(&body) {
-        Ok(Packet::Welcome { .. }) => Ok(stream),
-        Ok(Packet::Refused { reason }) => Err(io::Error::other(reason)),
-        _ => Err(no_node()),
-    }
+    check_reply(&body)?;
+    Ok(stream)
 }
 
 /// A stream that counts among the connections of this node until it is dropped.

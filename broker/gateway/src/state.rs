@@ -18,7 +18,7 @@ use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::{Caller, Proof};
 use ringlog_broker_engine::ops::access::{Allowed, Subject, allows};
 use ringlog_broker_engine::ops::permissions::Action;
-use ringlog_broker_engine::ops::{entries, gateways, topics};
+use ringlog_broker_engine::ops::{entries, gateways, inner_client, topics};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_client::dialer::Dialer;
 use ringlog_client::dialer::on_core::Duplex;
@@ -155,12 +155,11 @@ impl Gateway {
 }
 
 async fn dial(cores: Cores, (own, node): (u32, u32), caller: Caller) -> io::Result<Rc<dyn Duplex>> {
-    let reserved = cores.connections().reserve();
-    let _reserved =
-        reserved.ok_or_else(|| io::Error::other("this broker has no room for another connection"))?;
-    let stream = match node == own {
-        true => gateways::connect_here(&cores, caller)?,
-        false => gateways::connect_to(&cores, node, &caller).await?,
+    let _reserved = inner_client::reserve(&cores)?;
+    let stream = if node == own {
+        inner_client::connect_here(&cores, caller)?
+    } else {
+        inner_client::connect_to(&cores, node, &caller).await?
     };
     Ok(Rc::new(Inner { stream, _reserved }))
 }

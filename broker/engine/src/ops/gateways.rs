@@ -1,21 +1,8 @@
-//! What a gateway needs to know about the cluster: which nodes run, and the way to them.
+//! What a gateway needs to know about the cluster: which nodes run, and which topics and leaders it has.
 
-use std::io;
-use std::rc::Rc;
-
-use ringlog_broker_base::cores::inner::InnerPort;
-use ringlog_broker_base::cores::{Cores, HOME_SHARD};
-use ringlog_broker_base::limits::PEER_CONNECT_WITHIN;
-use ringlog_broker_base::net::stream::Stream;
-use ringlog_broker_base::security::caller::Caller;
-use ringlog_broker_cluster::replica::inner_clients::opening_for;
-use ringlog_broker_cluster::replica::packets::read_first;
 use ringlog_broker_control::inside::Inside;
-use ringlog_reactor::net::TcpStream;
-use ringlog_reactor::{boxed, timeout};
 use ringlog_replication::cluster::state::PartitionId;
 use ringlog_replication::levels;
-use ringlog_replication::packet::Packet;
 use serde::{Deserialize, Serialize};
 
 use crate::shard::state::Shard;
@@ -75,42 +62,4 @@ pub fn has_topic(shard: &Shard, id: u64) -> bool {
 pub fn leader_epoch(shard: &Shard, topic: u64, partition: u32) -> Option<i32> {
     let Some(replicas) = shard.replicas() else { return Some(shard.leader_epoch_alone()) };
     Some(replicas.cluster().partitions.get(&PartitionId { topic, index: partition })?.leader_epoch)
-}
-
-fn stopping() -> io::Error {
-    io::Error::other("this broker stops")
-}
-
-/// A connection of an inner client to this node. The native protocol begins on it.
-pub fn connect_here(cores: &Cores, caller: Caller) -> io::Result<Stream> {
-    let [own, other] = TcpStream::pair((caller.address, 0).into())?;
-    cores.pass_on(HOME_SHARD, other.into(), |offers, stream| (offers.get::<InnerPort>().0)(stream, caller));
-    Ok(own.into())
-}
-
-/// A connection of an inner client to another node, through its port for nodes.
-#[boxed]
-pub async fn connect_to(cores: &Cores, node: u32, caller: &Caller) -> io::Result<Stream> {
-    let opening = opening_for(caller);
-    let find = async move |home: Rc<Shard>| {
-        Some((home.replicas()?.route_to(node, &opening).await, home.security().node().connector()))
-    };
-    let (route, tls) = cores.call(HOME_SHARD, find).await.flatten().ok_or_else(stopping)?;
-    let mut failure = None;
-    for address in route.addresses {
-        let connect = async {
-            let stream = Stream::connect(address, tls.clone()).await?;
-            stream.send(vec![route.opening.clone().into()]).await?;
-            match read_first(&stream).await? {
-                Packet::Welcome { .. } => Ok(stream),
-                Packet::Refused { reason } => Err(io::Error::other(reason)),
-                _ => Err(io::Error::other("its answer is not that of a node")),
-            }
-        };
-        match timeout(PEER_CONNECT_WITHIN, connect).await.unwrap_or_else(|late| Err(io::Error::other(late))) {
-            Ok(stream) => return Ok(stream),
-            Err(error) => failure = failure.or(Some(error)),
-        }
-    }
-    Err(failure.unwrap_or_else(|| io::Error::other("its address is not known")))
 }

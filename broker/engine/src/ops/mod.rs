@@ -14,6 +14,7 @@ pub mod fetch;
 pub mod gateways;
 pub mod health;
 pub mod import;
+pub mod inner_client;
 pub mod last_resort;
 pub mod layout;
 pub mod near;
