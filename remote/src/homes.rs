@@ -66,11 +66,15 @@ pub async fn points(objects: &Objects, homes: &[u64]) -> Result<Vec<Listed<Point
 }
 
 /// Checks that a cluster may write into its home. `announced` is asked after the listing.
-pub async fn check_own(objects: &Objects, home: u64, announced: impl Fn() -> Announced) -> Result<(), Error> {
+pub async fn check_own(
+    objects: &Objects,
+    home: u64,
+    announced: impl Fn() -> Result<Announced, Error>,
+) -> Result<(), Error> {
     owner(objects, home).await?;
     let folder = names::points(home);
-    let found = objects.list(&folder, &format!("{folder}/{:012}", announced().0), PAGE_NAMES).await?;
-    let (number, time_ms) = announced();
+    let found = objects.list(&folder, &format!("{folder}/{:012}", announced()?.0), PAGE_NAMES).await?;
+    let (number, time_ms) = announced()?;
     let is_foreign = |point: Listed<PointName>| {
         point.name.number > number || point.name.number == number && point.name.time_ms != time_ms
     };

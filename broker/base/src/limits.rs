@@ -359,6 +359,11 @@ pub const HELD_BACK_FOR: Duration = Duration::from_millis(250);
 pub const READERS_NOTED_FOR: Duration = Duration::from_secs(9);
 /// The most mirrors of a cluster. Each shard has connections for each of them.
 pub const MAX_MIRRORS: usize = 32;
+/// The changed keys of the cluster's settings that a core remembers. A reader that has missed more compares
+/// all its entries.
+pub const MAX_CHANGED_KEYS: usize = 256;
+/// The bytes of such a key that an error shows.
+pub const MAX_SHOWN_KEY_BYTES: usize = 300;
 
 /// How often a shard looks for logs to upload, and for partitions to restore.
 pub const REMOTE_LOOKS_EVERY: Duration = Duration::from_secs(1);

@@ -115,8 +115,9 @@ impl User {
         }
         for full in route.keys.iter().map(|key| route.vhost.full(key)) {
             match gateway.catalog().queue(&full) {
-                Some(queue) => self.check_queue::<to::Produce>(queue)?,
-                None => self.check::<to::Produce>(("", &topic_of(&full)))?,
+                Ok(Some(queue)) => self.check_queue::<to::Produce>(queue)?,
+                // `queues` reports an unreadable entry, so only a client with the permission learns of it.
+                Ok(None) | Err(_) => self.check::<to::Produce>(("", &topic_of(&full)))?,
             }
         }
         Ok(Permit::new(route))
@@ -125,11 +126,15 @@ impl User {
 
 impl Permit<to::Produce, Route<'_>> {
     /// The queues that the route leads to now.
-    pub fn queues(&self, gateway: &Gateway, headers: &[Header]) -> Permit<to::Produce, Vec<Rc<Queue>>> {
+    pub fn queues(
+        &self,
+        gateway: &Gateway,
+        headers: &[Header],
+    ) -> Result<Permit<to::Produce, Vec<Rc<Queue>>>, Refusal> {
         let Route { vhost, exchange, keys } = self.0;
-        let mut queues = gateway.catalog().route((vhost, vhost.local(exchange)), keys, headers);
+        let mut queues = gateway.catalog().route((vhost, vhost.local(exchange)), keys, headers)?;
         queues.retain(|queue| gateway.has_queue(queue));
-        Permit::new(queues)
+        Ok(Permit::new(queues))
     }
 }
 

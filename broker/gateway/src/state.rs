@@ -18,7 +18,7 @@ use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::{Caller, Proof};
 use ringlog_broker_engine::ops::access::{Allowed, Subject, allows};
 use ringlog_broker_engine::ops::permissions::Action;
-use ringlog_broker_engine::ops::{entries, gateways, inner_client, topics};
+use ringlog_broker_engine::ops::{gateways, inner_client, topics};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_client::dialer::Dialer;
 use ringlog_client::dialer::on_core::Duplex;
@@ -99,7 +99,7 @@ impl Gateway {
 
     /// The exchanges, queues and bindings, as this core knows them now.
     pub fn catalog(&self) -> Ref<'_, Catalog> {
-        if self.catalog.borrow().version != entries::version(&self.shard) {
+        if self.catalog.borrow().is_outdated(&self.shard) {
             self.catalog.borrow_mut().follow(&self.shard);
         }
         self.catalog.borrow()

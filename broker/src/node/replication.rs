@@ -40,19 +40,14 @@ pub(super) fn handle(shard: &Rc<Shard>, data_dir: &Path, message: ClusterMessage
                         let known =
                             Vec::from_iter(shard.groups().borrow().iter().map(|(name, _)| Arc::clone(name)));
                         take_groups(&shard, &cluster, known.iter().chain(cluster.groups.keys()));
+                        shard.announce_setting(ByBroker, None);
                         replicas.install((*cluster).clone()).await;
                         shard.note_settings(ByBroker, None);
                     }
                     ClusterChange::Apply(commands) => {
+                        let changes_settings = announce_settings(&shard, &commands);
                         replicas.apply(&commands).await;
-                        if commands.iter().any(|one| {
-                            matches!(
-                                one,
-                                Command::ChangeSettings(_)
-                                    | Command::ReplaceSettings { .. }
-                                    | Command::Snapshot(_)
-                            )
-                        }) {
+                        if changes_settings {
                             shard.note_settings(ByBroker, None);
                         }
                         let changed = commands.iter().filter_map(|command| {
@@ -104,6 +99,22 @@ pub(super) async fn answer(shard: Rc<Shard>, inquiry: Inquiry) -> Vec<u8> {
     };
     join_all((0..shard.cores().count()).map(hand_over)).await;
     Vec::new()
+}
+
+/// Announces the keys of the settings that these commands change. Returns whether there is such a command.
+fn announce_settings(shard: &Shard, commands: &[Command]) -> bool {
+    let mut has_any = false;
+    for command in commands {
+        match command {
+            Command::ChangeSettings(changes) | Command::ReplaceSettings { changes, .. } => {
+                changes.iter().for_each(|(key, _)| shard.announce_setting(ByBroker, Some(key)));
+            }
+            Command::Snapshot(_) => shard.announce_setting(ByBroker, None),
+            _ => continue,
+        }
+        has_any = true;
+    }
+    has_any
 }
 
 /// Gives the shard these groups as the cluster has them.

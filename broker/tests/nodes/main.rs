@@ -28,6 +28,7 @@ mod timestamps;
 mod topics;
 mod transactions;
 mod unreadable;
+mod unreadable_entries;
 mod wire_client;
 
 use std::cell::Cell;

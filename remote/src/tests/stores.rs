@@ -81,7 +81,7 @@ fn a_call_that_never_returns_fails_at_its_deadline() {
 fn a_copy_of_a_cluster_stops_at_a_point_that_it_has_not_made() {
     run_and_find(&["old-copy-uploads"], async |_, objects| {
         let home = homes::create(&objects, "one").await.unwrap();
-        let check = async |announced| homes::check_own(&objects, home, || announced).await;
+        let check = async |announced| homes::check_own(&objects, home, || Ok(announced)).await;
         check((0, 0)).await.unwrap();
         Point::default()
             .write(&objects, PointName { home, number: 2, time_ms: 50, is_exact: true })
@@ -95,7 +95,7 @@ fn a_copy_of_a_cluster_stops_at_a_point_that_it_has_not_made() {
         }
         homes::end(&objects, home, 1).await.unwrap();
         assert!(check((3, 60)).await.unwrap_err().to_string().contains("was restored from it"));
-        let elsewhere = homes::check_own(&objects, home + 1, || (0, 0)).await;
+        let elsewhere = homes::check_own(&objects, home + 1, || Ok((0, 0))).await;
         assert!(elsewhere.unwrap_err().to_string().contains("check the endpoint, or the mount"));
     });
 }

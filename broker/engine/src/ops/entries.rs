@@ -4,14 +4,24 @@
 use std::rc::Rc;
 
 use ringlog_broker_base::cores::HOME_SHARD;
-use ringlog_broker_control::inside::{ByBroker, Inside};
+use ringlog_broker_control::inside::Inside;
 use ringlog_reactor::boxed;
 use ringlog_replication::cluster::settings::ROUTING;
 
 use super::access::Allowed;
 use super::error::TopicError;
 use super::permissions::to;
+use crate::shard::entries::{Change, Entry, Keys, Table, Unreadable};
 use crate::shard::state::Shard;
+
+/// The keys of the gateways' entries.
+pub const KEYS: Keys = Keys::Under(ROUTING);
+
+impl From<Unreadable> for TopicError {
+    fn from(error: Unreadable) -> TopicError {
+        TopicError::Config(error.to_string())
+    }
+}
 
 /// Keys and their values. `None`: there is no such entry.
 pub type Entries = Vec<(String, Option<String>)>;
@@ -34,11 +44,10 @@ pub fn changed(shard: &Shard) -> impl Future<Output = ()> + use<> {
     shard.settings_changed()
 }
 
-/// Visits all entries, in the order of their keys.
-pub fn visit(shard: &Shard, mut visit: impl FnMut(&str, &str)) {
-    shard.with_settings(ByBroker, |settings| {
-        settings.under(ROUTING).for_each(|(key, value)| visit(key, value))
-    });
+/// Brings a table of the gateways' entries up to date, and returns what has changed.
+pub fn update<E: Entry>(shard: &Shard, table: &mut Table<E>) -> Vec<Change<E>> {
+    assert_eq!(E::KEYS, KEYS, "a gateway reads no other entries");
+    shard.update_entries(&mut table.0).into_iter().map(Change::typed).collect()
 }
 
 /// Makes all of these changes, and all cores of this node know them then. False: nothing was changed, because

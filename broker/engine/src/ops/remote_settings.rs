@@ -8,18 +8,30 @@ use ringlog_broker_base::metadata::topic_config::{
     Described, SettingChange, change_settings, describe_settings, partition_config,
 };
 use ringlog_broker_control::inside::ByBroker;
-use ringlog_replication::cluster::settings::REMOTE;
 
 use super::owners::named;
+use crate::shard::entries::{Entry, Keys, Table};
 use crate::shard::state::Shard;
 
+/// What the checks need of the entry of the object store.
+struct StoreMode {
+    is_off: bool,
+}
+
+impl Entry for StoreMode {
+    const KEYS: Keys = Keys::Exactly("remote.store");
+
+    /// An unreadable entry counts as a store, so the checks stay on. `broker/offsite` reports it.
+    fn parse(_: &str, text: &str) -> serde_json::Result<StoreMode> {
+        let is_off =
+            serde_json::from_str::<serde_json::Value>(text).is_ok_and(|entry| entry["mode"] == "off");
+        Ok(StoreMode { is_off })
+    }
+}
+
 fn has_store(shard: &Shard) -> bool {
-    let is_off = |entry: &String| {
-        serde_json::from_str::<serde_json::Value>(entry).is_ok_and(|entry| entry["mode"] == "off")
-    };
-    shard.with_settings(ByBroker, |settings| {
-        settings.0.get(&format!("{REMOTE}store")).is_some_and(|entry| !is_off(entry))
-    })
+    let mode = shard.with_entries(ByBroker, |table: &Table<StoreMode>| table.get(""));
+    mode.is_ok_and(|mode| mode.is_some_and(|mode| !mode.is_off))
 }
 
 fn only_by_restore() -> String {

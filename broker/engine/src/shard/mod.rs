@@ -4,6 +4,7 @@ pub mod acks;
 pub mod clients;
 pub mod commits;
 pub mod decompressed;
+pub mod entries;
 pub mod joining;
 pub mod known_schemas;
 pub mod state;

@@ -1,13 +1,14 @@
 //! The state of one core: its store, its pending acknowledgements, its memory budgets, and its copy of the
 //! topic table. Only the core's thread uses it.
 
+use std::any::Any;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::path::PathBuf;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
 use ringlog_broker_base::cores::call::Offers;
-use ringlog_broker_base::cores::{CoreError, Cores, JoinCluster, TopicChange};
+use ringlog_broker_base::cores::{CoreError, Cores, HOME_SHARD, JoinCluster, TopicChange};
 use ringlog_broker_base::health::NodeHealth;
 use ringlog_broker_base::limits::{END_KNOWN_WITHIN, checkup_every};
 use ringlog_broker_base::metadata::group::{Group, GroupTable};
@@ -33,6 +34,7 @@ use ringlog_storage::{Appended, Partition, PartitionId, PartitionSpec, Store, St
 use crate::shard::acks::{AckSink, PendingAcks};
 use crate::shard::commits::Commits;
 use crate::shard::decompressed::Decompressed;
+use crate::shard::entries::{AnyTable, Change, ChangedKeys, Entry, Table};
 use crate::shard::joining::Joining;
 use crate::shard::known_schemas::KnownSchemas;
 
@@ -47,7 +49,9 @@ pub struct Shard {
     /// Those of a node that is alone. A cluster has them in its metadata.
     settings: RefCell<Arc<Settings>>,
     settings_changed: Notify,
-    settings_version: Cell<u64>,
+    changed_keys: RefCell<ChangedKeys>,
+    /// A `RefCell<Table<_>>` for each type of entries that was read.
+    entry_tables: RefCell<Vec<Rc<dyn Any>>>,
     /// The partitions whose queues must follow the metadata: that of one group, or all.
     changed_queues: Pending<(PartitionId, Option<Arc<str>>)>,
     /// The records that wait for their due time.
@@ -98,7 +102,8 @@ impl Shard {
             groups: RefCell::default(),
             settings: RefCell::default(),
             settings_changed: Notify::new(),
-            settings_version: Cell::new(0),
+            changed_keys: RefCell::default(),
+            entry_tables: RefCell::default(),
             changed_queues: Pending::default(),
             scheduled: Cell::new(0),
             disk_acks: PendingAcks::new(Ack::Disk, &meters),
@@ -218,15 +223,48 @@ impl Shard {
         }
     }
 
-    /// The settings have changed. A node that is alone has these now.
+    /// The metadata log is about to change this key of the settings. `None`: it may change any key.
+    /// [`Shard::note_settings`] follows the change.
+    pub fn announce_setting(&self, _: ByBroker, key: Option<&str>) {
+        self.changed_keys.borrow_mut().announce(key);
+    }
+
+    /// The settings have changed. A node that is alone gets a whole copy of them.
     pub fn note_settings(&self, _: ByBroker, alone: Option<Arc<Settings>>) {
-        alone.into_iter().for_each(|settings| drop(self.settings.replace(settings)));
-        self.settings_version.update(|version| version + 1);
+        if let Some(settings) = alone {
+            self.announce_setting(ByBroker, None);
+            self.settings.replace(settings);
+        }
+        self.changed_keys.borrow_mut().advance();
         self.settings_changed.notify_all();
     }
 
     pub(crate) fn settings_version(&self) -> u64 {
-        self.settings_version.get()
+        self.changed_keys.borrow().version()
+    }
+
+    /// Looks at the entries of one type, as the settings have them now.
+    pub fn with_entries<E: Entry, T>(&self, _: ByBroker, look: impl FnOnce(&Table<E>) -> T) -> T {
+        let known = self.entry_tables.borrow().iter().find_map(|table| Rc::clone(table).downcast().ok());
+        let table: Rc<RefCell<Table<E>>> = known.unwrap_or_else(|| {
+            let new = Rc::new(RefCell::new(Table::default()));
+            self.entry_tables.borrow_mut().push(new.clone());
+            new
+        });
+        self.update_entries(&mut table.borrow_mut().0);
+        look(&table.borrow())
+    }
+
+    /// Brings a table up to date. All cores have the same entries, so only one logs those that are unreadable.
+    pub(crate) fn update_entries(&self, table: &mut AnyTable) -> Vec<Change<dyn Any>> {
+        let changes =
+            self.with_settings(ByBroker, |settings| table.update(settings, &self.changed_keys.borrow()));
+        if self.index() == HOME_SHARD {
+            for error in changes.iter().filter_map(|change| change.new.as_ref()?.as_ref().err()) {
+                tracing::error!("{error}");
+            }
+        }
+        changes
     }
 
     pub fn settings_changed(&self) -> Notified {

@@ -25,6 +25,7 @@ use crate::amqp::content::Content;
 use crate::amqp::limits::DEAD_LETTERS_IN_FLIGHT;
 use crate::limits::{CHORES_EVERY, RETRY_AFTER};
 use crate::permit::Permit;
+use crate::refusal::Refusal;
 use crate::routing::entries::Queue;
 use crate::routing::headers::{EXPIRATION, number};
 use crate::sending::Sending;
@@ -54,7 +55,9 @@ async fn work(gateway: &Rc<Gateway>) -> Option<()> {
     let sending = Sending::new(gateway);
     let routing = async {
         while let Ok(mut job) = worker.next().await {
-            route(&sending, steered::take_record(&mut job)).await;
+            if let Err(refusal) = route(&sending, steered::take_record(&mut job)).await {
+                sending.fail(refusal);
+            }
             sending.mark(job);
         }
     };
@@ -87,7 +90,8 @@ fn topic_of(gateway: &Gateway, letter: &ConsumedRecord) -> Option<u64> {
     Some(restored.map_or(id, |topic| topic.id))
 }
 
-async fn route(sending: &Sending<Job>, mut letter: ConsumedRecord) {
+/// Sends a dead letter to its queues. After an error, the dead letter is tried again later.
+async fn route(sending: &Sending<Job>, mut letter: ConsumedRecord) -> Result<(), Refusal> {
     let gateway = sending.gateway();
     let reason = match letter.header(DEAD_MESSAGE).and_then(|words| str::from_utf8(words).ok()) {
         Some(EXPIRED) => "expired",
@@ -95,24 +99,25 @@ async fn route(sending: &Sending<Job>, mut letter: ConsumedRecord) {
         Some(LAST_DELIVERY) => "delivery_limit",
         _ => REJECTED,
     };
-    let Some(topic) = topic_of(gateway, &letter) else { return };
+    let Some(topic) = topic_of(gateway, &letter) else { return Ok(()) };
     letter.headers.retain(|header| !header.name.starts_with("__dlq."));
     for is_last_try in [false, true] {
-        let source = gateway.catalog().queue_on(topic).cloned();
+        let source = gateway.catalog().queue_on(topic)?.cloned();
         if let Some((source, exchange)) =
             source.as_ref().and_then(|queue| Some((queue, queue.options.dead_letter_exchange.as_ref()?)))
         {
             let (content, circle) = bury(Content::of(letter.clone(), source.local_name()), source, reason);
             let keys = keys_of(&content);
             let (keys, message) = (Vec::from_iter(keys.iter().map(String::as_str)), content.into_message());
-            let queues = gateway.catalog().route((&source.vhost, exchange), &keys, &message.headers);
+            let queues = gateway.catalog().route((&source.vhost, exchange), &keys, &message.headers)?;
             let is_meant = |queue: &&Queue| {
                 gateway.has_queue(queue) && !circle.iter().any(|name| name == queue.local_name())
             };
             let queues =
                 Vec::from_iter(queues.iter().map(Rc::as_ref).filter(is_meant).map(Permit::for_dead_letter));
             if !queues.is_empty() {
-                return sending.enqueue(queues, message).await;
+                sending.enqueue(queues, message).await;
+                return Ok(());
             }
         }
         // Another node may just have declared what is missing.
@@ -120,6 +125,7 @@ async fn route(sending: &Sending<Job>, mut letter: ConsumedRecord) {
             catch_up(&gateway.shard).await;
         }
     }
+    Ok(())
 }
 
 /// The routing key of a message, and those in its header `CC`.

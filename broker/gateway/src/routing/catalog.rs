@@ -1,15 +1,21 @@
 //! A core's copy of the exchanges, queues and bindings, and the way of a message through them.
+//!
+//! Invariant: a lookup or a route that depends on an unreadable entry fails. So no message is dropped, and
+//! nothing is declared again, because an entry looks absent. Tested by
+//! `a_route_fails_if_it_depends_on_an_unreadable_entry`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use ringlog_broker_engine::ops::entries::{self, Entries};
+use ringlog_broker_engine::shard::entries::{Change, Table};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_client::Header;
 
-use super::entries::{BINDING, Binding, Destination, EXCHANGE, Exchange, Kind, QUEUE, Queue};
-use super::names::{Vhost, topic_of};
+use super::entries::{BINDING, Binding, Declared, Destination, EXCHANGE, Exchange, Kind, QUEUE, Queue};
+use super::names::Vhost;
 use crate::filters::{Filters, Syntax};
+use crate::refusal::{Cause, Refusal};
 
 /// The bindings of one exchange.
 struct Routes {
@@ -20,10 +26,9 @@ struct Routes {
 
 #[derive(Default)]
 pub struct Catalog {
-    /// That of the entries.
-    pub(crate) version: u64,
-    /// Also those that this version cannot read. They are never changed.
-    texts: BTreeMap<Rc<str>, String>,
+    table: Table<Declared>,
+    /// The keys of the entries that cannot be read. Those entries are never changed.
+    unreadable: BTreeSet<Rc<str>>,
     exchanges: BTreeMap<String, Exchange>,
     queues: BTreeMap<String, Rc<Queue>>,
     /// The full names of the queues, by the ids of their topics.
@@ -33,46 +38,62 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    /// Takes over the entries that have changed. Only those are parsed.
-    pub(crate) fn follow(&mut self, shard: &Shard) {
-        let (mut known, mut changes) = (self.texts.iter().peekable(), Vec::new());
-        entries::visit(shard, |key, value| {
-            while let Some((gone, _)) = known.next_if(|(earlier, _)| &***earlier < key) {
-                changes.push((Rc::clone(gone), None));
-            }
-            if known.next_if(|(same, _)| &***same == key).is_none_or(|(_, old)| old != value) {
-                changes.push((key.into(), Some(value.to_owned())));
-            }
-        });
-        changes.extend(known.map(|(gone, _)| (Rc::clone(gone), None)));
-        changes.into_iter().for_each(|(key, value)| self.set(key, value));
-        self.version = entries::version(shard);
+    /// Whether the entries have changed since [`Catalog::follow`].
+    pub(crate) fn is_outdated(&self, shard: &Shard) -> bool {
+        self.table.version() != Some(entries::version(shard))
     }
 
-    fn set(&mut self, key: Rc<str>, value: Option<String>) {
-        if let Some(name) = key.strip_prefix(EXCHANGE) {
-            self.exchanges.remove(name);
-            self.exchanges.extend(
-                value.as_ref().and_then(|text| Some((name.to_owned(), serde_json::from_str(text).ok()?))),
-            );
-        } else if let Some(name) = key.strip_prefix(QUEUE) {
-            self.queues.remove(name).inspect(|old| drop(self.by_topic.remove(&old.topic_id)));
-            if let Some(queue) = value.as_ref().and_then(|text| serde_json::from_str::<Queue>(text).ok()) {
-                self.by_topic.insert(queue.topic_id, name.to_owned());
-                self.queues.insert(
-                    name.to_owned(),
-                    Rc::new(Queue { name: name.to_owned(), topic: topic_of(name), ..queue }),
-                );
-            }
-        } else if let Some(binding) =
-            key.strip_prefix(BINDING).and_then(|text| serde_json::from_str(text).ok())
-        {
-            self.set_binding(&key, Rc::new(binding), value.is_some());
+    /// Takes over the entries that have changed.
+    pub(crate) fn follow(&mut self, shard: &Shard) {
+        for change in entries::update(shard, &mut self.table) {
+            self.apply(change);
         }
-        match value {
-            Some(value) => self.texts.insert(key, value),
-            None => self.texts.remove(&key),
-        };
+    }
+
+    fn apply(&mut self, Change { name: key, old, new }: Change<Declared>) {
+        let exchange_name = || &key[EXCHANGE.len()..];
+        match old.as_ref().map(Result::as_deref) {
+            Some(Ok(Declared::Exchange(_))) => _ = self.exchanges.remove(exchange_name()),
+            Some(Ok(Declared::Queue(queue))) => {
+                self.queues.remove(&queue.name);
+                self.by_topic.remove(&queue.topic_id);
+            }
+            Some(Ok(Declared::Binding(binding))) => self.set_binding(&key, Rc::clone(binding), false),
+            Some(Err(_)) => _ = self.unreadable.remove(&key),
+            Some(Ok(Declared::Other)) | None => {}
+        }
+        match new.as_ref().map(Result::as_deref) {
+            Some(Ok(Declared::Exchange(exchange))) => {
+                self.exchanges.insert(exchange_name().to_owned(), exchange.clone());
+            }
+            Some(Ok(Declared::Queue(queue))) => {
+                self.by_topic.insert(queue.topic_id, queue.name.clone());
+                self.queues.insert(queue.name.clone(), Rc::clone(queue));
+            }
+            Some(Ok(Declared::Binding(binding))) => self.set_binding(&key, Rc::clone(binding), true),
+            Some(Err(_)) => _ = self.unreadable.insert(key),
+            Some(Ok(Declared::Other)) | None => {}
+        }
+    }
+
+    /// Fails if an unreadable entry has this prefix, and `is_meant` accepts the rest of its key. Only the log names
+    /// the key, because the client may lack the permission to see it.
+    fn check_readable(&self, prefix: &str, is_meant: &dyn Fn(&str) -> bool) -> Result<(), Refusal> {
+        if self.unreadable.iter().any(|key| key.strip_prefix(prefix).is_some_and(is_meant)) {
+            let kind = prefix.trim_end_matches('.');
+            return Err(Cause::Unavailable.because(format!(
+                "this broker cannot read a stored {kind} that is needed; its log has the entry"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Fails if an unreadable binding may belong to the exchange with this full name.
+    pub(super) fn check_bindings_from(&self, exchange: &str) -> Result<(), Refusal> {
+        self.check_readable(BINDING, &|json| {
+            let binding = serde_json::from_str::<serde_json::Value>(json).unwrap_or_default();
+            binding["from"].as_str().is_none_or(|from| from == exchange)
+        })
     }
 
     fn set_binding(&mut self, key: &Rc<str>, binding: Rc<Binding>, exists: bool) {
@@ -95,22 +116,28 @@ impl Catalog {
 
     /// The entry with this key as it is now, for a change that depends on it.
     pub(super) fn seen(&self, key: String) -> (String, Option<String>) {
-        let value = self.texts.get(key.as_str()).cloned();
+        let value = self.table.text(&key).map(str::to_owned);
         (key, value)
     }
 
     /// The exchange with this full name, unless it is the default one.
-    pub fn exchange(&self, vhost: &Vhost, full: &str) -> Option<Exchange> {
-        self.exchanges.get(full).cloned().or_else(|| Exchange::predeclared(vhost.local(full)))
+    pub fn exchange(&self, vhost: &Vhost, full: &str) -> Result<Option<Exchange>, Refusal> {
+        self.check_readable(EXCHANGE, &|name| name == full)?;
+        Ok(self.exchanges.get(full).cloned().or_else(|| Exchange::predeclared(vhost.local(full))))
     }
 
     /// The entry of the queue with this full name. An operator may have deleted its topic.
-    pub fn queue(&self, full: &str) -> Option<&Rc<Queue>> {
-        self.queues.get(full)
+    pub fn queue(&self, full: &str) -> Result<Option<&Rc<Queue>>, Refusal> {
+        self.check_readable(QUEUE, &|name| name == full)?;
+        Ok(self.queues.get(full))
     }
 
-    pub fn queue_on(&self, topic: u64) -> Option<&Rc<Queue>> {
-        self.queues.get(self.by_topic.get(&topic)?)
+    /// The queue that has this topic. If none is known, any unreadable queue may have it.
+    pub fn queue_on(&self, topic: u64) -> Result<Option<&Rc<Queue>>, Refusal> {
+        match self.by_topic.get(&topic) {
+            Some(name) => self.queue(name),
+            None => self.check_readable(QUEUE, &|_| true).map(|()| None),
+        }
     }
 
     pub fn queues(&self) -> impl Iterator<Item = &Rc<Queue>> {
@@ -147,7 +174,7 @@ impl Catalog {
             }
             let left = lost.entry(from).or_insert_with(|| self.bindings_from(from).count());
             *left -= 1;
-            if *left == 0 {
+            if *left == 0 && self.check_bindings_from(from).is_ok() {
                 keys.insert(format!("{EXCHANGE}{from}"));
                 open.extend(
                     self.bindings()
@@ -164,32 +191,37 @@ impl Catalog {
         (vhost, exchange): (&Vhost, &str),
         keys: &[&str],
         headers: &[Header],
-    ) -> Vec<Rc<Queue>> {
-        let (mut queues, first) = (Vec::new(), vhost.full(exchange));
-        let (mut open, mut visited) = (vec![first.as_str()], BTreeSet::new());
+    ) -> Result<Vec<Rc<Queue>>, Refusal> {
+        let first = vhost.full(exchange);
+        let mut queues = Vec::new();
+        let mut open = vec![first.as_str()];
+        let mut visited = BTreeSet::new();
         while let Some(name) = open.pop() {
             if vhost.local(name).is_empty() {
-                let named = keys.iter().filter_map(|key| self.queues.get(&vhost.full(key)));
-                queues.extend(named.filter(|queue| queue.vhost == *vhost));
+                for key in keys {
+                    queues.extend(self.queue(&vhost.full(key))?.filter(|queue| queue.vhost == *vhost));
+                }
                 continue;
             }
+            self.check_readable(EXCHANGE, &|unreadable| unreadable == name)?;
             let declared = self.exchanges.get(name);
             let kind =
                 declared.map(|one| one.kind).or_else(|| Some(Exchange::predeclared(vhost.local(name))?.kind));
             let Some(kind) = kind.filter(|_| visited.insert(name)) else { continue };
+            self.check_bindings_from(name)?;
             let matches =
                 self.routes.get(name).map(|routes| routes.matching(kind, keys, headers)).unwrap_or_default();
             open.extend(declared.and_then(|one| one.alternate.as_deref()).filter(|_| matches.is_empty()));
             for binding in matches {
                 match &binding.to {
-                    Destination::Queue(name) => queues.extend(self.queues.get(name)),
+                    Destination::Queue(name) => queues.extend(self.queue(name)?),
                     Destination::Exchange(name) => open.push(name),
                 }
             }
         }
         queues.sort_unstable_by_key(|queue| queue.topic_id);
         queues.dedup_by_key(|queue| queue.topic_id);
-        queues.into_iter().cloned().collect()
+        Ok(queues.into_iter().cloned().collect())
     }
 }
 
@@ -226,22 +258,30 @@ fn has_headers(binding: &Binding, headers: &[Header]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use ringlog_broker_engine::shard::entries::{Entry, Unreadable};
+
     use super::*;
+
+    impl Catalog {
+        fn add(&mut self, key: &str, text: &str) {
+            let new = Declared::parse(key, text).map(Rc::new).map_err(|_| Unreadable::new(key));
+            self.apply(Change { name: key.into(), old: None, new: Some(new) });
+        }
+    }
 
     /// Exchanges as `NAME=JSON`, and bindings as `FROM TO KEY`. Names with `q` are queues.
     fn catalog(exchanges: &[(&str, &str)], bindings: &[&str]) -> Catalog {
         let mut catalog = Catalog::default();
-        exchanges
-            .iter()
-            .for_each(|(name, text)| catalog.set(format!("{EXCHANGE}{name}").into(), Some(text.to_string())));
-        (1..5).for_each(|id| {
-            catalog.set(format!("{QUEUE}q{id}").into(), Some(format!("{{\"topic_id\":{id}}}")))
-        });
+        for (name, text) in exchanges {
+            catalog.add(&format!("{EXCHANGE}{name}"), text);
+        }
+        for id in 1..5 {
+            catalog.add(&format!("{QUEUE}q{id}"), &format!(r#"{{"topic_id":{id}}}"#));
+        }
         for line in bindings {
             let [from, to, key] = Vec::from_iter(line.split(' ').map(str::to_owned)).try_into().unwrap();
             let to = if to.starts_with('q') { Destination::Queue(to) } else { Destination::Exchange(to) };
-            catalog
-                .set(Binding { from, to, key, arguments: [].into() }.entry_key().into(), Some(String::new()));
+            catalog.add(&Binding { from, to, key, arguments: [].into() }.entry_key(), "");
         }
         catalog
     }
@@ -255,7 +295,11 @@ mod tests {
         );
         let route = |exchange, key| {
             Vec::from_iter(
-                catalog.route((&Vhost::default(), exchange), &[key], &[]).iter().map(|one| one.topic_id),
+                catalog
+                    .route((&Vhost::default(), exchange), &[key], &[])
+                    .unwrap()
+                    .iter()
+                    .map(|one| one.topic_id),
             )
         };
         assert_eq!(
@@ -272,6 +316,24 @@ mod tests {
         let removed = catalog.removals(|binding| binding.to == Destination::Queue("q1".into()));
         let exchanges = Vec::from_iter(removed.iter().filter_map(|(key, _)| key.strip_prefix(EXCHANGE)));
         assert_eq!((exchanges, removed.len()), (vec!["a", "b"], 5));
+    }
+
+    #[test]
+    fn a_route_fails_if_it_depends_on_an_unreadable_entry() {
+        let exchanges = [("a", "{}"), ("b", r#"{"kind":"later"}"#), ("c", r#"{"auto_delete":true}"#)];
+        let mut catalog = catalog(&exchanges, &["a q1 good", "a q5 to-queue", "a b to-exchange", "c q1 k"]);
+        catalog.add("queue.q5", r#"{"topic_id":"later"}"#);
+        catalog.add(r#"binding.{"from":"c","stream":"s","key":"k"}"#, "");
+        catalog.add("policy.later", "?");
+        let vhost = Vhost::default();
+        let works = |exchange, key| catalog.route((&vhost, exchange), &[key], &[]).is_ok();
+        assert!(works("a", "good") && works("", "q1") && works("", "q6"));
+        for (exchange, key) in [("a", "to-queue"), ("a", "to-exchange"), ("", "q5"), ("b", ""), ("c", "k")] {
+            assert!(!works(exchange, key), "{exchange} {key}");
+        }
+        assert!(catalog.queue("q5").is_err() && catalog.queue_on(5).is_err() && catalog.queue_on(1).is_ok());
+        assert!(catalog.exchange(&vhost, "b").is_err());
+        assert_eq!(catalog.removals(|binding| binding.from == "c").len(), 1, "the exchange stays");
     }
 
     #[test]

@@ -23,6 +23,8 @@ pub async fn run(gateway: Rc<Gateway>) {
     let mut due = BTreeMap::<u64, Instant>::new();
     loop {
         sleep(CHORES_EVERY).await;
+        // Reading the catalog logs unreadable entries, so each node does it.
+        drop(gateway.catalog());
         if !gateways::is_in_charge(&gateway.shard, &[AMQP.name, STOMP.name]) {
             continue;
         }

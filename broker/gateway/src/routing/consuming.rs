@@ -148,7 +148,7 @@ impl Consumer {
     async fn mark_used(&self) -> Result<(), Refusal> {
         let gateway = &self.wire.gateway;
         let is_new = |now: &Rc<Queue>| now.options.auto_delete && now.owner.is_none() && !now.used;
-        let Some(now) = gateway.queue(&self.queue.name).filter(is_new) else { return Ok(()) };
+        let Some(now) = gateway.queue(&self.queue.name)?.filter(is_new) else { return Ok(()) };
         let seen = gateway.catalog().seen(format!("{QUEUE}{}", now.name));
         let change = (seen.0.clone(), Some(json(&Queue { used: true, ..Queue::clone(&now) })));
         gateway.replace(vec![seen], vec![change]).await.map(drop)

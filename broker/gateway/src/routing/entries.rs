@@ -1,11 +1,14 @@
 //! Exchanges, queues and bindings as the metadata has them. `docs/on_disk.md` describes their JSON.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
+use ringlog_broker_engine::ops::entries;
 use ringlog_broker_engine::ops::gateways::Run;
+use ringlog_broker_engine::shard::entries::{Entry, Keys};
 use serde::{Deserialize, Serialize};
 
-use super::names::Vhost;
+use super::names::{Vhost, topic_of};
 
 /// The key of an exchange is this and its full name.
 pub(super) const EXCHANGE: &str = "exchange.";
@@ -13,6 +16,35 @@ pub(super) const EXCHANGE: &str = "exchange.";
 pub(super) const QUEUE: &str = "queue.";
 /// The key of a binding is this and its JSON. So equal bindings are one.
 pub(super) const BINDING: &str = "binding.";
+
+/// Any entry of the gateways.
+pub(super) enum Declared {
+    Exchange(Exchange),
+    Queue(Rc<Queue>),
+    Binding(Rc<Binding>),
+    /// A later release can add further kinds. This one ignores them.
+    Other,
+}
+
+impl Entry for Declared {
+    const KEYS: Keys = entries::KEYS;
+
+    fn parse(key: &str, text: &str) -> serde_json::Result<Declared> {
+        Ok(if key.starts_with(EXCHANGE) {
+            Declared::Exchange(serde_json::from_str(text)?)
+        } else if let Some(name) = key.strip_prefix(QUEUE) {
+            Declared::Queue(Rc::new(Queue {
+                name: name.to_owned(),
+                topic: topic_of(name),
+                ..serde_json::from_str(text)?
+            }))
+        } else if let Some(json) = key.strip_prefix(BINDING) {
+            Declared::Binding(Rc::new(serde_json::from_str(json)?))
+        } else {
+            Declared::Other
+        })
+    }
+}
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()

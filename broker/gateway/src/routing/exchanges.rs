@@ -31,12 +31,12 @@ impl Visitor<'_> {
     /// Finds an exchange without a check of the ACLs.
     pub(super) async fn find_exchange(self, name: &str, full: &str) -> Result<Exchange, Refusal> {
         let find = || self.gateway.catalog().exchange(self.vhost, full);
-        if let Some(exchange) = find() {
+        if let Some(exchange) = find()? {
             return Ok(exchange);
         }
         // Another node may just have declared it.
         catch_up(&self.gateway.shard).await;
-        find()
+        find()?
             .ok_or_else(|| Cause::NotFound.because(format!("no exchange '{name}' in vhost '{}'", self.vhost)))
     }
 
@@ -49,14 +49,14 @@ impl Visitor<'_> {
         catch_up(&gateway.shard).await;
         for _ in 0..ATTEMPTS {
             let old = gateway.catalog().exchange(vhost, &full);
-            if let Some(old) = old {
+            if let Some(old) = old.transpose() {
                 if !user.may::<to::CreateTopic>(acl) {
                     user.check::<to::DescribeTopic>(acl)?;
                 }
                 return check_equivalent(
                     &format!("exchange '{name}'"),
                     vhost,
-                    [new.arguments(), old.arguments()],
+                    [new.arguments(), old?.arguments()],
                 );
             }
             user.check::<to::CreateTopic>(acl)?;
@@ -92,13 +92,14 @@ impl Visitor<'_> {
         }
         user.take(Rate::Mutations, 0).await;
         catch_up(&gateway.shard).await;
+        gateway.catalog().check_bindings_from(&full)?;
         if only_if_unused && gateway.catalog().bindings_from(&full).next().is_some() {
             return Err(Cause::Conflict.because(format!("exchange '{name}' in vhost '{vhost}' in use")));
         }
         let (key, destination) = (format!("{EXCHANGE}{full}"), Destination::Exchange(full.clone()));
         let bindings =
             || gateway.catalog().removals(|binding| binding.from == full || binding.to == destination);
-        if gateway.catalog().exchange(vhost, &full).is_none() {
+        if gateway.catalog().exchange(vhost, &full)?.is_none() {
             return Ok(());
         }
         gateway.replace(Vec::new(), [bindings(), vec![(key.clone(), None)]].concat()).await?;

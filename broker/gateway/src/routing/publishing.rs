@@ -63,12 +63,12 @@ impl Visitor<'_> {
             return Err(Cause::Denied
                 .because(format!("cannot publish to internal exchange '{exchange}' in vhost '{vhost}'")));
         }
-        let queues = route.queues(gateway, headers);
+        let queues = route.queues(gateway, headers)?;
         if !queues.is_empty() || !may_lag() {
             return Ok(queues);
         }
         catch_up(&gateway.shard).await;
-        Ok(route.queues(gateway, headers))
+        route.queues(gateway, headers)
     }
 }
 

@@ -67,8 +67,8 @@ impl Gateway {
     }
 
     /// The queue with this full name, as this core knows it.
-    pub fn queue(&self, full: &str) -> Option<Rc<Queue>> {
-        self.catalog().queue(full).filter(|queue| self.has_queue(queue)).cloned()
+    pub fn queue(&self, full: &str) -> Result<Option<Rc<Queue>>, Refusal> {
+        Ok(self.catalog().queue(full)?.filter(|queue| self.has_queue(queue)).cloned())
     }
 
     /// Changes entries. False: those in `seen` have changed, and this node knows that now.
@@ -99,7 +99,7 @@ impl Gateway {
             let (seen, mut changes) = {
                 let catalog = self.catalog();
                 if catalog
-                    .queue(&queue.name)
+                    .queue(&queue.name)?
                     .is_some_and(|now| now.topic_id != queue.topic_id || self.has_queue(now))
                 {
                     return Ok(());
@@ -230,12 +230,14 @@ impl Visitor<'_> {
     /// refusal does not show whether the queue exists.
     pub async fn queue<A: Action>(self, name: &str) -> Result<Rc<Queue>, Refusal> {
         let full = self.full(name)?;
-        if self.gateway.queue(&full).is_none() {
+        if self.gateway.queue(&full) == Ok(None) {
             // Another node may just have declared it.
             catch_up(&self.gateway.shard).await;
         }
-        let Some(queue) = self.gateway.queue(&full) else {
+        let found = self.gateway.queue(&full);
+        let Ok(Some(queue)) = found else {
             self.user.check::<A>(("", &topic_of(&full)))?;
+            found?;
             return Err(Cause::NotFound.because(format!("no queue '{name}' in vhost '{}'", self.vhost)));
         };
         self.user.check_queue::<A>(&queue).and_then(|()| self.check_owner(&queue)).map(|()| queue)
@@ -294,7 +296,9 @@ impl Visitor<'_> {
             if !name.is_empty() {
                 catch_up(&gateway.shard).await;
             }
-            match gateway.queue(&new.name) {
+            // As for a queue that can be read, the permission comes first.
+            let found = gateway.queue(&new.name).or_else(|error| self.check_visible(&new).and(Err(error)))?;
+            match found {
                 Some(old) if old.owner.is_some_and(|owner| owner.run.has_ended(&gateway.shard)) => {
                     gateway.remove_queue(&old).await?
                 }
@@ -317,10 +321,16 @@ impl Visitor<'_> {
         }
     }
 
-    fn check_same(self, old: &Queue, new: &Queue) -> Result<(), Refusal> {
-        if !self.user.may::<to::CreateTopic>(("", &old.topic)) {
-            self.user.check_queue::<to::DescribeTopic>(old)?;
+    /// Checks that the client may learn that a queue exists.
+    fn check_visible(self, queue: &Queue) -> Result<(), Refusal> {
+        if self.user.may::<to::CreateTopic>(("", &queue.topic)) {
+            return Ok(());
         }
+        self.user.check_queue::<to::DescribeTopic>(queue)
+    }
+
+    fn check_same(self, old: &Queue, new: &Queue) -> Result<(), Refusal> {
+        self.check_visible(old)?;
         if old.owner != new.owner {
             return Err(self.locked(old));
         }
@@ -342,7 +352,7 @@ impl Visitor<'_> {
         user.take(Rate::Mutations, 0).await;
         let (key, earlier) = gateway.catalog().seen(format!("{QUEUE}{}", new.name));
         let topic_id = gateway.provide(new, || self.user.check_reader(new)).await?;
-        let mut changes = match gateway.catalog().queue(&new.name) {
+        let mut changes = match gateway.catalog().queue(&new.name)? {
             Some(old) if old.topic_id != topic_id => gateway
                 .catalog()
                 .removals(|binding| matches!(&binding.to, Destination::Queue(name) if *name == new.name)),

@@ -16,7 +16,7 @@ pub fn handle(request: Request<'_>) -> Outcome {
         let allowed = request.require(())?;
         return request.park(async move |shard, session, number| {
             let mirrors = describe(&shard, session.caller(), allowed, &name).await;
-            session.reply_long(Kind::MirrorReply, number, &MirrorReply { mirrors });
+            session.answer_long(Kind::MirrorReply, number, mirrors.map(|mirrors| MirrorReply { mirrors }));
         });
     }
     let allowed = request.require(())?;

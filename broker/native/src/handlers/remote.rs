@@ -17,7 +17,8 @@ pub fn handle(request: Request<'_>) -> Outcome {
         let allowed = request.require(())?;
         return request.park(async move |shard, session, number| {
             let status = describe(&shard, session.caller(), allowed).await;
-            session.reply_long(Kind::RemoteReply, number, &RemoteReply { status, ..RemoteReply::default() });
+            let reply = status.map(|status| RemoteReply { status, ..RemoteReply::default() });
+            session.answer_long(Kind::RemoteReply, number, reply);
         });
     }
     let allowed = request.require(())?;

@@ -1,9 +1,11 @@
 //! What operators ask of mirrors. It runs on the controller's shard.
 
+use std::rc::Rc;
+
 use ringlog_broker_base::limits::{MAX_MIRRORS, SOURCE_WITHIN};
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::security::caller::Caller;
-use ringlog_broker_control::inside::{ByBroker, Inside};
+use ringlog_broker_control::inside::Inside;
 use ringlog_broker_control::topic_checks::check_alone;
 use ringlog_broker_engine::ops::access::{Allowed, may};
 use ringlog_broker_engine::ops::error::TopicError;
@@ -23,18 +25,24 @@ use super::source::Source;
 use super::topics::Plan;
 
 /// One mirror, or all if the name is empty. One that does not exist is left out.
+///
+/// # Errors
+/// If the entry of such a mirror cannot be read.
 #[boxed]
 pub async fn describe(
     shard: &Shard,
     caller: &Caller,
     _: Allowed<to::DescribeCluster>,
     name: &str,
-) -> Vec<MirrorState> {
+) -> Result<Vec<MirrorState>, TopicError> {
     shard.decider().catch_up().await;
-    let mut mirrors = shard.with_settings(ByBroker, Mirror::all);
-    mirrors.retain(|mirror| name.is_empty() || mirror.name == name);
+    let mirrors = if name.is_empty() {
+        Mirror::all(shard).into_iter().collect::<Result<_, _>>()?
+    } else {
+        Vec::from_iter(Mirror::named(shard, name)?)
+    };
     if mirrors.is_empty() {
-        return Vec::new();
+        return Ok(Vec::new());
     }
     let (reports, may_see) =
         (Reports::collect(shard).await, |topic: &str| may::<to::DescribeTopic>(shard, caller, topic));
@@ -65,7 +73,7 @@ pub async fn describe(
                 .collect(),
         }
     };
-    mirrors.iter().map(describe).collect()
+    Ok(mirrors.iter().map(Rc::as_ref).map(describe).collect())
 }
 
 fn of_partition(reported: Option<&PartitionProgress>) -> MirroredPartition {
@@ -95,10 +103,10 @@ pub async fn change(
     if !decider.can_mirror().await {
         return Err(TopicError::LevelTooLow("mirrors need".to_owned(), levels::SITES));
     }
-    let present = || shard.with_settings(ByBroker, |settings| Mirror::named(settings, name));
-    let (before, refused) = (present(), |why: String| Err(TopicError::Config(why)));
+    let before = Mirror::named(shard, name)?;
+    let refused = |why: String| Err(TopicError::Config(why));
     let at = |stage, known: &Mirror| Mirror { stage, ..known.clone() };
-    let (verb, next) = match (action, &before) {
+    let (verb, next) = match (action, before.as_deref()) {
         (MirrorAction::Describe, _) => return Ok(()),
         (MirrorAction::Create(_), Some(_)) => {
             return refused(format!("mirror `{name}` exists; `ringlog mirror alter` changes it"));
@@ -124,7 +132,7 @@ pub async fn change(
         (MirrorAction::PromoteNow, Some(known)) => ("promote", at(MirrorStage::Ending, known)),
     };
     decider.catch_up().await;
-    if present() != before {
+    if Mirror::named(shard, name)? != before {
         return refused(format!("mirror `{name}` was changed meanwhile; see `ringlog mirror status`"));
     }
     let from = next.spec.from.join(",");
@@ -134,7 +142,7 @@ pub async fn change(
 }
 
 async fn created(shard: &Shard, name: &str, spec: MirrorSpec) -> Result<Mirror, TopicError> {
-    if shard.with_settings(ByBroker, Mirror::all).len() >= MAX_MIRRORS {
+    if Mirror::all(shard).len() >= MAX_MIRRORS {
         return Err(TopicError::Config(format!(
             "a cluster has at most {MAX_MIRRORS} mirrors; one can have many topics"
         )));

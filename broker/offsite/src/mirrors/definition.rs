@@ -1,14 +1,18 @@
 //! A mirror as the settings of the cluster have it.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use regex::Regex;
 use ringlog_broker_base::config::NodeAddress;
 use ringlog_broker_base::limits::MAX_MIRROR_NAME_BYTES;
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::metadata::topic_config::{MIRROR_NAME, check_new, is_of_mirror, partition_config};
+use ringlog_broker_control::inside::ByBroker;
+use ringlog_broker_engine::shard::entries::{Entry, Keys, Parsed, Table, Unreadable};
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{MirrorSpec, MirrorStage};
-use ringlog_replication::cluster::settings::{MIRRORS, Settings, mirror_key};
+use ringlog_replication::cluster::settings::{MIRRORS, mirror_key};
 use serde::{Deserialize, Serialize};
 
 /// A mirror as the settings of the cluster have it, in JSON.
@@ -46,19 +50,26 @@ struct Spec {
     settings: Vec<(String, String)>,
 }
 
+impl Entry for Mirror {
+    const KEYS: Keys = Keys::Under(MIRRORS);
+
+    fn parse(name: &str, text: &str) -> serde_json::Result<Mirror> {
+        Ok(Mirror { name: name.to_owned(), ..serde_json::from_str(text)? })
+    }
+}
+
 impl Mirror {
     pub fn new(name: &str, stage: MirrorStage, spec: MirrorSpec) -> Mirror {
         Mirror { name: name.to_owned(), revision: 0, stage, cluster: String::new(), spec }
     }
 
     /// All mirrors, in the order of their names.
-    pub fn all(settings: &Settings) -> Vec<Mirror> {
-        settings.under(MIRRORS).filter_map(|(name, _)| Mirror::named(settings, name)).collect()
+    pub fn all(shard: &Shard) -> Vec<Parsed<Mirror>> {
+        shard.with_entries(ByBroker, Table::all)
     }
 
-    pub fn named(settings: &Settings, name: &str) -> Option<Mirror> {
-        let stored: Mirror = serde_json::from_str(settings.0.get(&mirror_key(name))?).ok()?;
-        Some(Mirror { name: name.to_owned(), ..stored })
+    pub fn named(shard: &Shard, name: &str) -> Result<Option<Rc<Mirror>>, Unreadable> {
+        shard.with_entries(ByBroker, |table| table.get(name))
     }
 
     /// The change of the settings that stores its next revision.
@@ -167,7 +178,8 @@ mod tests {
         let spec =
             r#"{"from":["a:1"],"topics":".*","groups":"","properties":"","copies_acls":false,"settings":[]}"#;
         assert_eq!(text, Some(format!(r#"{{"revision":2,"stage":"paused","cluster":"c","spec":{spec}}}"#)));
-        assert_eq!(Mirror::all(&Settings([(key, text.unwrap())].into())), [Mirror { revision: 2, ..mirror }]);
+        assert_eq!(key, "mirror.m");
+        assert_eq!(Mirror::parse("m", &text.unwrap()).unwrap(), Mirror { revision: 2, ..mirror });
     }
 
     #[test]

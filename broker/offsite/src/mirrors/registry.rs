@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use ringlog_broker_base::limits::MAX_MIRROR_PROBLEMS;
 use ringlog_broker_base::metadata::topic::Topic;
-use ringlog_broker_control::inside::ByBroker;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_storage::PartitionId;
 
@@ -74,8 +73,8 @@ impl Run {
 
     /// Whether the settings still have this revision. They change a moment before the run ends.
     pub fn is_in_settings(&self) -> bool {
-        self.shard.with_settings(ByBroker, |settings| Mirror::named(settings, &self.mirror.name)).as_ref()
-            == Some(&self.mirror)
+        Mirror::named(&self.shard, &self.mirror.name)
+            .is_ok_and(|stored| stored.as_deref() == Some(&self.mirror))
     }
 
     pub fn copies(&self) -> Vec<Rc<Copy>> {

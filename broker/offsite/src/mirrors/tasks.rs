@@ -7,7 +7,6 @@
 use std::rc::Rc;
 
 use ringlog_broker_base::cores::HOME_SHARD;
-use ringlog_broker_control::inside::ByBroker;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::MirrorStage;
 use ringlog_reactor::{boxed, spawn};
@@ -22,7 +21,9 @@ impl Mirrors {
     pub async fn follow(&self) {
         loop {
             let changed = self.shard.settings_changed();
-            let mut wanted = self.shard.with_settings(ByBroker, Mirror::all);
+            // A mirror whose entry is unreadable does not run. Its topics stay closed to producers.
+            let mut wanted =
+                Vec::from_iter(Mirror::all(&self.shard).into_iter().flatten().map(Rc::unwrap_or_clone));
             self.runs.borrow_mut().retain(|run| {
                 run.has_ended.set(wanted.extract_if(.., |mirror| *mirror == run.mirror).count() == 0);
                 !run.has_ended.get()

@@ -40,7 +40,7 @@ pub async fn change(
         RemoteRequest::Describe => {}
         RemoteRequest::Set(spec) => {
             reply = Box::pin(stores::set(&remote, spec)).await?;
-            if let Some(definition) = Definition::of(shard).filter(|_| reply.waits.is_none()) {
+            if let Some(definition) = Definition::of(shard)?.filter(|_| reply.waits.is_none()) {
                 audit.changed(caller, "set", format_args!("the object store {}", definition.address));
             }
         }
@@ -55,7 +55,7 @@ pub async fn change(
             let link = remote.active().ok_or_else(|| {
                 refused("this cluster writes to no object store; see `ringlog remote set --help`")
             })?;
-            if Restore::of(shard).is_some_and(|restore| restore.topic.is_none()) {
+            if Restore::of(shard)?.is_some_and(|restore| restore.topic.is_none()) {
                 return Err(refused("the cluster is being restored; see `ringlog remote status`"));
             }
             let outcome = Box::pin(points::make(&link)).await;

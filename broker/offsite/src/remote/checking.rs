@@ -19,7 +19,7 @@ use super::stores::refused;
 /// Begins to check the newest point, unless a check goes on.
 pub async fn begin(remote: &Rc<Remote>, reads: bool) -> Result<(), TopicError> {
     let Source { objects, mut points, .. } = Source::open(remote, None).await?;
-    if let Some(own) = Definition::in_use(&remote.shard).filter(|own| own.mode == Mode::Active) {
+    if let Some(own) = Definition::in_use(&remote.shard)?.filter(|own| own.mode == Mode::Active) {
         homes::owner(&objects, own.home).await.map_err(refused)?;
     }
     let newest = points

@@ -1,26 +1,57 @@
 //! The entries of the object store in the settings of the cluster. `docs/on_disk.md` describes their JSON.
 
+use std::rc::Rc;
+
 use ringlog_broker_control::controller::TopicError;
 use ringlog_broker_control::inside::{ByBroker, Inside};
+use ringlog_broker_engine::shard::entries::{self, Keys, Unreadable};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_remote::address::Address;
+use ringlog_remote::bucket::Error;
+use ringlog_remote::homes::Announced;
 use ringlog_remote::names::{Listed, PointName};
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// One entry.
-pub trait Entry: Serialize + DeserializeOwned + PartialEq {
+/// One of the three entries.
+pub trait Entry: entries::Entry + Serialize + Clone + PartialEq {
     const KEY: &str;
 
-    /// The entry as this shard knows it.
-    fn of(shard: &Shard) -> Option<Self> {
-        shard.with_settings(ByBroker, |settings| serde_json::from_str(settings.0.get(Self::KEY)?).ok())
+    /// The entry as this shard knows it. `Ok(None)`: it does not exist.
+    fn of(shard: &Shard) -> Result<Option<Self>, Unreadable> {
+        Ok(Self::shared(shard)?.map(Rc::unwrap_or_clone))
+    }
+
+    /// As [`Entry::of`], without a copy.
+    fn shared(shard: &Shard) -> Result<Option<Rc<Self>>, Unreadable> {
+        shard.with_entries(ByBroker, |table| table.get(""))
     }
 
     /// The change that stores an entry, or removes it.
     fn change(value: Option<&Self>) -> (String, Option<String>) {
         (Self::KEY.to_owned(), value.map(|value| serde_json::to_string(value).expect("it is plain data")))
     }
+}
+
+macro_rules! keys {
+    ($($type:ty => $key:literal,)*) => {
+        $(impl Entry for $type {
+            const KEY: &str = $key;
+        }
+
+        impl entries::Entry for $type {
+            const KEYS: Keys = Keys::Exactly($key);
+
+            fn parse(_: &str, text: &str) -> serde_json::Result<Self> {
+                serde_json::from_str(text)
+            }
+        })*
+    };
+}
+
+keys! {
+    Definition => "remote.store",
+    LastPoint => "remote.point",
+    Restore => "remote.restore",
 }
 
 /// Makes these changes, unless the entry is not `seen` any more. Only on shard 0.
@@ -31,12 +62,11 @@ pub async fn replace<E: Entry>(
 ) -> Result<(), TopicError> {
     // A later release may have written more fields.
     let stored = shard.with_settings(ByBroker, |settings| settings.0.get(E::KEY).cloned());
-    let is_seen = E::of(shard).as_ref() == seen;
-    match is_seen && shard.decider().replace_entries(vec![(E::KEY.to_owned(), stored)], changes).await? {
-        true => Ok(()),
-        false => {
-            Err(TopicError::Config("another request was faster; see `ringlog remote status`".to_owned()))
-        }
+    let is_seen = E::shared(shard)?.as_deref() == seen;
+    if is_seen && shard.decider().replace_entries(vec![(E::KEY.to_owned(), stored)], changes).await? {
+        Ok(())
+    } else {
+        Err(TopicError::Config("another request was faster; see `ringlog remote status`".to_owned()))
     }
 }
 
@@ -69,14 +99,10 @@ pub enum Mode {
     Off,
 }
 
-impl Entry for Definition {
-    const KEY: &str = "remote.store";
-}
-
 impl Definition {
     /// The store that the cluster has now.
-    pub fn in_use(shard: &Shard) -> Option<Definition> {
-        Definition::of(shard).filter(|definition| definition.mode != Mode::Off)
+    pub fn in_use(shard: &Shard) -> Result<Option<Definition>, Unreadable> {
+        Ok(Definition::of(shard)?.filter(|definition| definition.mode != Mode::Off))
     }
 
     /// All folders of the cluster. Its own is the last.
@@ -98,8 +124,12 @@ pub struct LastPoint {
     pub flaw: String,
 }
 
-impl Entry for LastPoint {
-    const KEY: &str = "remote.point";
+impl LastPoint {
+    /// [`LastPoint::begun`], for the check that no other cluster writes to the home.
+    pub fn announced(shard: &Shard) -> Result<Announced, Error> {
+        let last = LastPoint::shared(shard).map_err(|error| Error::Unavailable(error.to_string()))?;
+        Ok(last.map_or((0, 0), |last| last.begun))
+    }
 }
 
 /// The restore that goes on. Its topics have the setting `remote.restored.from`.
@@ -119,11 +149,12 @@ pub struct Restore {
     pub is_prepared: bool,
 }
 
-impl Entry for Restore {
-    const KEY: &str = "remote.restore";
-}
-
 impl Restore {
+    /// Whether the settings still have this restore.
+    pub fn goes_on(&self, shard: &Shard) -> bool {
+        Restore::shared(shard).is_ok_and(|stored| stored.as_deref() == Some(self))
+    }
+
     pub fn listed(&self) -> Listed<PointName> {
         let (home, number, time_ms) = self.point;
         let name = PointName { home, number, time_ms, is_exact: self.is_exact };

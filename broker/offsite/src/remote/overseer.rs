@@ -27,12 +27,16 @@ async fn make_points(remote: &Remote, link: &Link, made: &Notify) {
     let mut known_ms = link.definition.borrow().point_ms;
     loop {
         let every_ms = link.definition.borrow().point_ms;
-        let begun_ms = LastPoint::of(shard).unwrap_or_default().begun.1;
+        // If the entry is unreadable, a point is due. `points::make` then fails with that error.
+        let begun_ms = LastPoint::announced(shard).map_or(0, |(_, time_ms)| time_ms);
         // The clock of another node, or a jump of this one, may have put the last point into the future.
         let left_ms = every_ms.saturating_sub(wall_clock_ms().abs_diff(begun_ms));
         // A point of a cluster that is half restored would be the newest one at the address.
-        let is_restored = Restore::of(shard).is_some_and(|restore| restore.topic.is_none());
-        if !shard.decider().is_in_charge() || is_restored {
+        let may_be_restored = match Restore::shared(shard) {
+            Ok(restore) => restore.is_some_and(|restore| restore.topic.is_none()),
+            Err(_) => true,
+        };
+        if !shard.decider().is_in_charge() || may_be_restored {
             has_failed = false;
             [Work::Point, Work::Collection].into_iter().for_each(|work| remote.forget(work));
             sleep(REMOTE_LOOKS_EVERY).await;
@@ -54,7 +58,8 @@ async fn make_points(remote: &Remote, link: &Link, made: &Notify) {
 /// The collector begins directly after a point, when the store is known to be that of this cluster.
 async fn collect_twice_a_period(remote: &Remote, link: &Link, made: &Notify) {
     let (shard, mut next) = (&link.shard, None::<Instant>);
-    let may_delete = || link.is_current() && shard.decider().is_in_charge() && Restore::of(shard).is_none();
+    let may_delete =
+        || link.is_current() && shard.decider().is_in_charge() && Restore::shared(shard) == Ok(None);
     loop {
         made.notified().await;
         if next.is_some_and(|next| now() < next) || !may_delete() {
@@ -79,7 +84,7 @@ async fn collect_twice_a_period(remote: &Remote, link: &Link, made: &Notify) {
 /// Takes a restore to its next stage.
 pub async fn lead_restore(remote: Rc<Remote>, restore: Restore) {
     let shard = &remote.shard;
-    let goes_on = || !shard.is_stopping() && Restore::of(shard).as_ref() == Some(&restore);
+    let goes_on = || !shard.is_stopping() && restore.goes_on(shard);
     while goes_on() {
         let mut pause = REMOTE_LOOKS_EVERY / 10;
         if shard.decider().is_in_charge() {

@@ -52,7 +52,7 @@ pub async fn make(link: &Link) -> Result<(PointName, String), String> {
     let shard = &link.shard;
     shard.decider().catch_up().await;
     link.check_own().await.map_err(|error| error.to_string())?;
-    let seen = LastPoint::of(shard);
+    let seen = LastPoint::of(shard).map_err(|error| error.to_string())?;
     let mut last = seen.clone().unwrap_or_default();
     last.begun = (last.begun.0 + 1, wall_clock_ms().max(0));
     let store = async |seen: Option<&LastPoint>, next: &LastPoint| match link.is_current() {

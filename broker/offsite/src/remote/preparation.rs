@@ -143,7 +143,7 @@ async fn create_topics(shard: &Shard, restore: &Restore, point: &Point) -> Resul
     let (existing, new): (Vec<_>, Vec<_>) =
         new_topics(shard, restore, point).into_iter().partition(|new| named(shard, &new.name).is_some());
     let failed = |name: &String, error: TopicError| format!("topic `{name}` cannot be created: {error}");
-    for some in new.chunks(AT_ONCE).take_while(|_| Restore::of(shard).as_ref() == Some(restore)) {
+    for some in new.chunks(AT_ONCE).take_while(|_| restore.goes_on(shard)) {
         let results = shard.decider().create_topics(some.to_vec()).await;
         some.iter()
             .zip(results)

@@ -199,7 +199,9 @@ impl Remote {
     /// `None` without a store.
     pub fn figures(&self) -> Option<Figures> {
         let link = self.link.borrow().clone()?;
-        let (last, definition) = (LastPoint::of(&self.shard).unwrap_or_default(), link.definition.borrow());
+        // If the entry is unreadable, the figures show that a point is overdue.
+        let last = LastPoint::of(&self.shard).ok().flatten().unwrap_or_default();
+        let definition = link.definition.borrow();
         Some(Figures {
             topics: link.topics.borrow().clone(),
             problems: self.troubles.borrow().values().cloned().collect(),
@@ -243,7 +245,7 @@ impl Link {
     /// The settings change a moment before the link does.
     pub fn is_current(&self) -> bool {
         !self.shard.is_stopping()
-            && Definition::of(&self.shard).is_some_and(|definition| self.is_for(&definition))
+            && matches!(Definition::shared(&self.shard), Ok(Some(definition)) if self.is_for(&definition))
     }
 
     /// Checks that the cluster may write to its home now.
@@ -252,7 +254,7 @@ impl Link {
             let why = "this cluster was recovered from one node, and may lack records that the store has; `ringlog remote set` goes on from these";
             return Err(Error::Taken(why.to_owned()));
         }
-        let announced = || LastPoint::of(&self.shard).unwrap_or_default().begun;
+        let announced = || LastPoint::announced(&self.shard);
         let checked = homes::check_own(&self.objects, self.home(), announced).await;
         self.checked_at.set(checked.is_ok().then(now));
         checked

@@ -43,7 +43,7 @@ pub struct Source {
 impl Source {
     /// The store at an address, or else that of the cluster.
     pub async fn open(remote: &Remote, from: Option<&StoreAddress>) -> Result<Source, TopicError> {
-        let own = Definition::in_use(&remote.shard);
+        let own = Definition::in_use(&remote.shard)?;
         let given = from.map(|from| address_of(&remote.shard, from)).transpose()?;
         let address = given.or(own.as_ref().map(|own| own.address.clone()));
         let objects = remote
@@ -111,7 +111,7 @@ impl Source {
         chosen.topics.iter().find(|one| one.id == present.id)?;
         let has_other =
             |point: &Point| point.topics.iter().any(|one| one.name == present.name && one.id != present.id);
-        let home = Definition::in_use(shard).map(|own| own.home);
+        let home = Definition::in_use(shard).ok()?.map(|own| own.home);
         let exact = Vec::from_iter(
             self.points.iter().filter(|point| point.name.is_exact && Some(point.name.home) == home),
         );
@@ -203,7 +203,10 @@ pub fn listed(point: &Listed<PointName>) -> RestorePoint {
 
 /// Begins a restore. The cluster goes on with it by itself.
 pub async fn begin(remote: &Remote, spec: RestoreSpec) -> Result<RemoteReply, TopicError> {
-    let (shard, seen) = (&remote.shard, Definition::of(&remote.shard));
+    let shard = &remote.shard;
+    let seen = Definition::of(shard)?;
+    // A restore may remove this entry, so it must be readable.
+    LastPoint::shared(shard)?;
     check_spec(shard, &spec)?;
     let source = Source::open(remote, spec.from.as_ref()).await?;
     let (objects, (chosen, point)) = (&source.objects, source.choose(&spec).await?);
@@ -251,9 +254,9 @@ pub async fn begin(remote: &Remote, spec: RestoreSpec) -> Result<RemoteReply, To
 }
 
 fn check_spec(shard: &Shard, spec: &RestoreSpec) -> Result<(), TopicError> {
-    let has_store = Definition::of(shard).is_some_and(|known| known.mode == Mode::Active);
+    let has_store = Definition::of(shard)?.is_some_and(|known| known.mode == Mode::Active);
     let why = match spec {
-        _ if Restore::of(shard).is_some() => {
+        _ if Restore::of(shard)?.is_some() => {
             "another restore goes on; `ringlog restore --wait` follows it, and `ringlog restore --cancel` ends it"
         }
         RestoreSpec { topic: Some(_), is_drill: true, .. } => {
@@ -354,12 +357,12 @@ fn notes(
 
 /// Ends the restore, and deletes its unfinished topics. Returns whether there was one.
 pub async fn cancel(shard: &Shard) -> Result<bool, TopicError> {
-    let restore = Restore::of(shard);
+    let restore = Restore::of(shard)?;
     if let Some(restore) = &restore {
         let mut changes = vec![Restore::change(None)];
         // A cluster that is half restored must not replace the points of the lost one, or collect its
         // objects.
-        if let Some(known) = Definition::of(shard).filter(|_| restore.topic.is_none()) {
+        if let Some(known) = Definition::of(shard)?.filter(|_| restore.topic.is_none()) {
             changes.push(Definition::change(Some(&Definition { mode: Mode::ReadOnly, ..known })));
         }
         replace(shard, Some(restore), changes).await?;

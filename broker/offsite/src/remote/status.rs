@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ringlog_broker_base::metadata::remote_config::{PAUSE, is_copied, is_restorable, says};
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::security::caller::Caller;
+use ringlog_broker_control::controller::TopicError;
 use ringlog_broker_control::inside::Inside;
 use ringlog_broker_engine::ops::access::{Allowed, may};
 use ringlog_broker_engine::ops::health::without_hidden_topics;
@@ -20,12 +21,20 @@ use super::preparation::{left_of, unfinished};
 use super::registry::{Report, TopicReport, all_topics};
 
 /// Describes the store. It runs on the controller's shard.
+///
+/// # Errors
+/// If an entry of the store cannot be read.
 #[boxed]
-pub async fn describe(shard: &Shard, caller: &Caller, _: Allowed<to::DescribeCluster>) -> RemoteStatus {
+pub async fn describe(
+    shard: &Shard,
+    caller: &Caller,
+    _: Allowed<to::DescribeCluster>,
+) -> Result<RemoteStatus, TopicError> {
     shard.decider().catch_up().await;
-    let (definition, restore) = (Definition::in_use(shard), Restore::of(shard));
+    let definition = Definition::in_use(shard)?;
+    let restore = Restore::of(shard)?;
     if definition.is_none() && restore.is_none() {
-        return RemoteStatus::default();
+        return Ok(RemoteStatus::default());
     }
     let (reports, may_see) =
         (reports(shard).await, |topic: &str| may::<to::DescribeTopic>(shard, caller, topic));
@@ -66,7 +75,7 @@ pub async fn describe(shard: &Shard, caller: &Caller, _: Allowed<to::DescribeClu
             is_urgent: false,
         };
         status.is_read_only = mode == Mode::ReadOnly;
-        let last = LastPoint::of(shard).unwrap_or_default();
+        let last = LastPoint::of(shard)?.unwrap_or_default();
         (status.point_ms, status.exact_point_ms) = (last.written_ms, last.exact_ms);
         status.problems.extend(
             (!last.flaw.is_empty()).then(|| format!("the newest restore point is not exact: {}", last.flaw)),
@@ -76,7 +85,7 @@ pub async fn describe(shard: &Shard, caller: &Caller, _: Allowed<to::DescribeClu
         status.topics = topics.map(|topic| of_topic(&topic, &reports, mode)).collect();
     }
     status.problems = status.problems.iter().map(shown).collect();
-    status
+    Ok(status)
 }
 
 /// Many shards often have the same one.

@@ -120,9 +120,12 @@ pub async fn check_nodes(shard: &Shard, address: &Address, home: u64) -> Result<
 
 /// Sets the store, or changes its settings.
 pub async fn set(remote: &Remote, spec: RemoteSpec) -> Result<RemoteReply, TopicError> {
-    let (shard, seen) = (&remote.shard, Definition::of(&remote.shard));
+    let shard = &remote.shard;
+    let seen = Definition::of(shard)?;
+    // A new home removes this entry, so it must be readable.
+    LastPoint::shared(shard)?;
     let known = seen.as_ref().filter(|known| known.mode != Mode::Off);
-    if Restore::of(shard).is_some() {
+    if Restore::of(shard)?.is_some() {
         return Err(refused("a restore goes on; wait for it, or end it with `ringlog restore --cancel`"));
     }
     let given = spec.address.as_ref().map(|address| address_of(shard, address)).transpose()?;
@@ -136,7 +139,8 @@ pub async fn set(remote: &Remote, spec: RemoteSpec) -> Result<RemoteReply, Topic
     // Other settings can be changed during an outage.
     if spec.address.is_some() && !is_own(shard, &objects, known).await? {
         next.adopted = homes::all(&objects).await.map_err(failed(&objects))?;
-        let strangers = of_others(shard, &objects, &next.adopted).await.map_err(failed(&objects))?;
+        let strangers =
+            of_others(shard, seen.as_ref(), &objects, &next.adopted).await.map_err(failed(&objects))?;
         if known.is_none() && strangers {
             return Err(refused(format!(
                 "another cluster uses {0}; choose another prefix, or bring that cluster back with `ringlog restore --from {0}`",
@@ -201,7 +205,7 @@ async fn is_own(shard: &Shard, objects: &Objects, known: Option<&Definition>) ->
     if known.mode != Mode::Active || known.cluster != shard.node().cluster {
         return Ok(false);
     }
-    match homes::check_own(objects, known.home, || LastPoint::of(shard).unwrap_or_default().begun).await {
+    match homes::check_own(objects, known.home, || LastPoint::announced(shard)).await {
         Err(Error::Taken(_)) => Ok(false),
         checked => {
             checked.map_err(failed(objects))?;
@@ -212,11 +216,14 @@ async fn is_own(shard: &Shard, objects: &Objects, known: Option<&Definition>) ->
 }
 
 /// Whether one of these homes is from another cluster, and this one has not taken it over.
-async fn of_others(shard: &Shard, objects: &Objects, all: &[u64]) -> Result<bool, Error> {
-    let adopted = Definition::of(shard)
-        .filter(|earlier| earlier.home != 0)
-        .map(|earlier| earlier.homes())
-        .unwrap_or_default();
+async fn of_others(
+    shard: &Shard,
+    stored: Option<&Definition>,
+    objects: &Objects,
+    all: &[u64],
+) -> Result<bool, Error> {
+    let adopted =
+        stored.filter(|earlier| earlier.home != 0).map(|earlier| earlier.homes()).unwrap_or_default();
     for home in all.iter().filter(|home| !adopted.contains(home)) {
         if homes::owner(objects, *home).await? != shard.node().cluster {
             return Ok(true);
@@ -266,8 +273,8 @@ fn notes(shard: &Shard) -> Vec<String> {
 
 /// Ends the use of the store.
 pub async fn unset(shard: &Shard) -> Result<(), TopicError> {
-    let Some(known) = Definition::in_use(shard) else { return Ok(()) };
-    if Restore::of(shard).is_some() {
+    let Some(known) = Definition::in_use(shard)? else { return Ok(()) };
+    if Restore::of(shard)?.is_some() {
         return Err(refused("a restore goes on; wait for it, or end it with `ringlog restore --cancel`"));
     }
     let reports = reports(shard).await;

@@ -17,20 +17,30 @@ impl Remote {
     /// Runs for as long as the node does.
     #[boxed]
     pub async fn follow(self: Rc<Self>) {
-        let (mut of_store, mut of_restore) = ((None, Vec::new()), (None, Vec::new()));
+        let mut known_definition = Ok(None);
+        let mut known_restore = Ok(None);
+        let mut store_tasks = Vec::new();
+        let mut restore_tasks = Vec::new();
         loop {
             let changed = self.shard.settings_changed();
-            let (definition, restore) = (Definition::of(&self.shard), Restore::of(&self.shard));
-            if definition != of_store.0 {
-                self.follow_store(definition.clone(), &mut of_store.1);
-                of_store.0 = definition;
+            let definition = Definition::of(&self.shard);
+            if definition != known_definition {
+                self.follow_store(definition.clone().ok().flatten(), &mut store_tasks);
+                if definition.is_err() {
+                    // Nothing is uploaded, but the cluster may have a store: compaction must wait for it.
+                    self.shard.store().set_remote(None, true);
+                }
+                known_definition = definition;
             }
-            if restore != of_restore.0 {
-                of_restore.1.clear();
+            let restore = Restore::of(&self.shard);
+            if restore != known_restore {
+                restore_tasks.clear();
                 self.imported.take();
                 [Work::Preparation, Work::Import].into_iter().for_each(|work| self.forget(work));
-                of_restore =
-                    (restore.clone(), restore.map_or_else(Vec::new, |restore| self.begin_restore(restore)));
+                if let Ok(Some(restore)) = &restore {
+                    restore_tasks = self.begin_restore(restore.clone());
+                }
+                known_restore = restore;
             }
             changed.await;
         }
