@@ -8,11 +8,11 @@ use futures_util::future::LocalBoxFuture;
 /// An object in a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Object {
-    /// Its name below the prefix of the address.
+    /// The name below the prefix of the address.
     pub name: String,
-    /// Its size.
+    /// The size of the object.
     pub bytes: u64,
-    /// When it was written, by the clock of the store, in Unix milliseconds.
+    /// When the object was written, by the clock of the store, in Unix milliseconds.
     pub written_ms: i64,
 }
 
@@ -47,6 +47,6 @@ pub trait Bucket {
     /// The first `most` objects in a folder and its subfolders with names greater than `after`, in any order.
     fn list(&self, folder: String, after: String, most: usize) -> Call<Vec<Object>>;
 
-    /// Deletes objects. One that is missing is no error.
+    /// Deletes objects. A missing object is no error.
     fn delete(&self, names: Vec<String>) -> Call<()>;
 }

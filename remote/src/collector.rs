@@ -23,7 +23,7 @@ use crate::names::{self, Folder, Listed, Name, PointName};
 use crate::objects::Objects;
 use crate::point::Point;
 
-/// So many objects are deleted between two questions whether that is still allowed.
+/// The most objects that are deleted between two calls of `may_delete`.
 const DELETED_AT_ONCE: usize = 100;
 
 /// What some points need.
@@ -31,7 +31,8 @@ const DELETED_AT_ONCE: usize = 100;
 struct Needs {
     /// The first offset that is needed of each branch.
     branches: BTreeMap<Folder, i64>,
-    /// The last branch of each log at the newest point. A later one may be a compacted copy in the making.
+    /// The last branch of each log at the newest point. A later one may be a compacted copy that is being
+    /// uploaded.
     latest: BTreeMap<(u64, PartitionId), (i32, i64)>,
     /// The first point of each home whose journals are needed.
     journals: BTreeMap<u64, u64>,
@@ -74,8 +75,9 @@ impl Needs {
     }
 }
 
-/// The number of points, oldest first, that are not kept. The one before the kept time stays, because it has
-/// the state at the beginning of that time. It must be one of the cluster's own home, which is the last.
+/// The number of points, oldest first, that are not kept. The last point before the kept time stays, because
+/// it has the state at the beginning of that time. It must be one of the cluster's own home, which is the
+/// last.
 pub fn expired(points: &[Listed<PointName>], home: u64, keep_ms: i64) -> usize {
     let Some(newest) = points.last().filter(|newest| newest.name.home == home) else { return 0 };
     let is_old = |point: &Listed<PointName>| {
@@ -85,8 +87,8 @@ pub fn expired(points: &[Listed<PointName>], home: u64, keep_ms: i64) -> usize {
     points[..=exact].iter().rposition(is_old).unwrap_or(0)
 }
 
-/// Collects in a cluster's home, and in those that it has taken over. `may_delete` is asked again and again.
-/// Returns the number of deleted objects.
+/// Collects in a cluster's home, and in those that it has taken over. `may_delete` is called before each
+/// group of deletions. Returns the number of deleted objects.
 pub async fn collect(
     objects: &Objects,
     (home, adopted): (u64, &[u64]),
@@ -118,7 +120,7 @@ pub async fn collect(
         }
         Ok(())
     };
-    // The points go first, so that none is listed that lacks an object.
+    // The points are deleted first, so that none is listed that lacks an object.
     delete(gone.iter().map(|point| point.name.to_string()).collect()).await?;
     let is_garbage = |object: &&Object| {
         (object.written_ms < kept[0].written_ms || mutant("collect-young"))

@@ -42,7 +42,8 @@ pub async fn all(objects: &Objects) -> Result<Vec<u64>, Error> {
     Ok(found.iter().filter_map(|one| u64::from_str_radix(one.name.rsplit('/').next()?, 16).ok()).collect())
 }
 
-/// The id of the cluster that has created a home. So a wrong endpoint or a missing mount takes no data.
+/// The id of the cluster that has created a home. Writers read it first, so that no data goes to a wrong
+/// endpoint or a missing mount.
 pub async fn owner(objects: &Objects, home: u64) -> Result<String, Error> {
     match objects.get(&names::identity(home), 0).await {
         Ok(content) => Ok(String::from_utf8_lossy(&content).trim().to_owned()),
@@ -65,7 +66,7 @@ pub async fn points(objects: &Objects, homes: &[u64]) -> Result<Vec<Listed<Point
     Ok(of_homes.concat())
 }
 
-/// Checks that a cluster may write into its home. `announced` is asked after the listing.
+/// Checks that a cluster may write into its home. `announced` is called again after the listing.
 pub async fn check_own(
     objects: &Objects,
     home: u64,

@@ -24,7 +24,7 @@ pub struct JournalWriter {
 }
 
 impl JournalWriter {
-    /// It writes nothing without batches.
+    /// A writer that writes no object unless it gets batches.
     pub fn new(objects: &Rc<Objects>, home: u64, point: u64, shard: u64) -> JournalWriter {
         JournalWriter {
             objects: Rc::clone(objects),
@@ -66,7 +66,7 @@ pub struct JournalWalk<'a> {
 }
 
 impl<'a> JournalWalk<'a> {
-    /// For logs of this point.
+    /// Begins a walk for some logs of this point.
     pub async fn new<'r>(
         objects: &'a Objects,
         point: PointName,

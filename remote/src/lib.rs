@@ -6,8 +6,7 @@
 //! - [`segments`] finds them, [`reader`] serves consumers, and [`journals`] a restore.
 //! - [`homes`] keeps two clusters apart, [`collector`] deletes, and [`check`] finds what is missing.
 //!
-//! This crate knows no cluster and no shard: the folder `remote/` of the broker's engine decides what is
-//! uploaded, and when.
+//! This crate knows no cluster and no shard: `broker/offsite` decides what is uploaded, and when.
 
 #![forbid(unsafe_code)]
 

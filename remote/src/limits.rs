@@ -5,7 +5,7 @@ use std::time::Duration;
 /// The most bytes of batches in a segment or a journal, unless one batch is larger. It is one PUT, because a
 /// multipart upload that breaks leaves parts that no listing shows.
 pub const MAX_PACK_BYTES: usize = 32 << 20;
-/// A block has about so many bytes. It is the smallest read, and has a checksum of its own.
+/// A block has about this many bytes. It is the smallest read, and has a checksum of its own.
 pub const BLOCK_BYTES: usize = 256 << 10;
 /// The bytes at the end of a pack that are read for its footer. A longer footer needs a second request.
 pub const FOOTER_READ_BYTES: u64 = 16 << 10;
@@ -23,7 +23,7 @@ pub const FAULT_SHOWN: Duration = Duration::from_secs(15 * 60);
 pub const MAX_CACHED_INDEXES: usize = 1024;
 /// The names in a listing that looks for one segment.
 pub const NEAR_NAMES: usize = 32;
-/// The names in other listings. S3 sends so many in one answer.
+/// The names in other listings. S3 sends this many in one answer.
 pub const PAGE_NAMES: usize = 1000;
 /// The names that the collector has in memory at once.
 pub const MANY_NAMES: usize = 100_000;
@@ -33,7 +33,8 @@ pub const CALL_WITHIN: Duration = Duration::from_secs(15);
 pub const SLOWEST_BYTES_A_SECOND: u64 = 256 << 10;
 /// The most bytes of a restore point after decompression.
 pub const MAX_POINT_BYTES: u64 = 1 << 30;
-/// The search for a topic that few points have reads at most so many bytes of points, and so many at once.
+/// The search for a topic that few points have reads at most this many bytes of points, and this many points
+/// at once.
 pub const POINTS_SEARCHED: (u64, usize) = (32 << 20, 16);
 /// The most threads of a broker that wait for the store.
 pub const MAX_THREADS: usize = 128;

@@ -15,7 +15,7 @@ pub fn home(home: u64) -> String {
     format!("{home:016x}")
 }
 
-/// The object that says whose home it is.
+/// The object that names the cluster of a home.
 pub fn identity(id: u64) -> String {
     format!("{CLUSTERS}/{}", home(id))
 }
@@ -84,13 +84,13 @@ impl fmt::Display for Folder {
 /// A remote segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SegmentName {
-    /// Its branch.
+    /// The branch of the segment.
     pub folder: Folder,
-    /// Its offsets. Segments may overlap.
+    /// The offsets of the segment. Segments may overlap.
     pub offsets: Range<i64>,
-    /// Its largest timestamp, or 0 if that is before 1970.
+    /// The largest timestamp in the segment, or 0 if that is before 1970.
     pub newest_ms: i64,
-    /// When its upload began, in Unix milliseconds. So a repeated upload has another name, and no object
+    /// When the upload began, in Unix milliseconds. So a repeated upload has another name, and no object
     /// changes.
     pub uploaded_ms: i64,
 }
@@ -112,11 +112,11 @@ impl fmt::Display for SegmentName {
 /// A restore point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PointName {
-    /// The home of its cluster.
+    /// The home of the cluster that made the point.
     pub home: u64,
-    /// It counts the points of the home.
+    /// The number of the point in its home.
     pub number: u64,
-    /// When it began, in Unix milliseconds.
+    /// When the point began, in Unix milliseconds.
     pub time_ms: i64,
     /// All partitions took part, and each transaction is whole.
     pub is_exact: bool,

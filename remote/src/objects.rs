@@ -1,7 +1,7 @@
 //! The calls of an object store as all other code makes them: with a deadline, a rate and counters.
 //!
-//! Invariant: each call returns. One that never did would stop the uploads of its partition. Tested by
-//! `a_call_that_never_returns_fails_at_its_deadline`.
+//! Invariant: each call returns. A call that never returned would stop the uploads of its partition. Tested
+//! by `a_call_that_never_returns_fails_at_its_deadline`.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
@@ -53,12 +53,12 @@ pub struct Objects {
     address: Address,
     bucket: Box<dyn Bucket>,
     usage: Cell<Usage>,
-    /// Those for writes and for reads.
+    /// The rates for writes and for reads.
     rates: RefCell<[Option<Rate>; 2]>,
 }
 
 impl Objects {
-    /// It does nothing before the first call. `key_file` has the keys for S3.
+    /// Opens a store. It connects at the first call. `key_file` has the keys for S3.
     pub fn open(address: &Address, key_file: PathBuf) -> Rc<Objects> {
         let simulated =
             if let Place::Simulated(name) = address.place() { SimulatedBucket::named(name) } else { None };
@@ -74,12 +74,12 @@ impl Objects {
         })
     }
 
-    /// Where it is.
+    /// The address of the store.
     pub fn address(&self) -> &Address {
         &self.address
     }
 
-    /// What was asked so far.
+    /// The calls and bytes so far.
     pub fn usage(&self) -> Usage {
         self.usage.get()
     }
@@ -95,7 +95,7 @@ impl Objects {
         self.usage.set(usage);
     }
 
-    /// Waits until the rate of writes allows so many bytes of a segment.
+    /// Waits until the rate of writes allows this many bytes of a segment.
     pub async fn pace_upload(&self, bytes: usize) {
         self.pace(PUT, bytes).await;
     }
@@ -126,7 +126,7 @@ impl Objects {
         Ok(())
     }
 
-    /// Reads a whole object that has about so many bytes.
+    /// Reads a whole object that has about this many bytes.
     pub async fn get(&self, name: &str, bytes: u64) -> Result<Bytes, Error> {
         let content =
             self.call(GET, bytes.min(MAX_PACK_BYTES as u64), self.bucket.get(name.to_owned(), None)).await?;

@@ -31,13 +31,13 @@ const SMALL_BYTES: usize = 16 << 10;
 pub struct Block {
     /// The log.
     pub log: PartitionId,
-    /// In a journal, the leadership that has written it. In a segment, 0.
+    /// In a journal, the leadership that has written the block. In a segment, 0.
     pub writer: u64,
-    /// The offsets of its batches.
+    /// The offsets of the block's batches.
     pub offsets: Range<i64>,
-    /// Their largest timestamp.
+    /// The largest timestamp of the batches.
     pub newest_ms: i64,
-    /// Its place in the pack.
+    /// The place of the block in the pack.
     pub bytes: Range<u64>,
     pub(crate) crc: u32,
 }
@@ -45,7 +45,7 @@ pub struct Block {
 /// The index of a pack.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Footer {
-    /// In the order of the pack.
+    /// The blocks, in the order of the pack.
     pub blocks: Vec<Block>,
     /// In a segment, all aborted transactions with records in it, also those that end later.
     pub aborted: Arc<Vec<AbortedTransaction>>,
@@ -62,12 +62,12 @@ pub struct Packer {
 }
 
 impl Packer {
-    /// The bytes of its batches.
+    /// The bytes of the batches that were added.
     pub fn bytes(&self) -> usize {
         self.blocks.last().map_or(0, |last| last.bytes.end as usize)
     }
 
-    /// Its blocks.
+    /// The blocks that were added.
     pub fn blocks(&self) -> &[Block] {
         &self.blocks
     }
@@ -141,7 +141,7 @@ impl Footer {
         }
     }
 
-    /// Reads the footer from the last bytes of a pack with so many bytes.
+    /// Reads the footer from the last bytes of a pack whose size is given.
     pub(crate) fn decode(tail: &[u8], pack_bytes: u64) -> Result<Footer, String> {
         let length = Footer::length(tail)?;
         let footer =
@@ -172,7 +172,7 @@ impl Footer {
         }
     }
 
-    /// Reads the footer of a pack with so many bytes.
+    /// Reads the footer of a pack whose size is given.
     pub async fn read(objects: &Objects, name: &str, bytes: u64) -> Result<Footer, Error> {
         let damaged = |why| Error::Damaged(name.to_owned(), why);
         let last = async |count: u64| match bytes {
@@ -210,7 +210,8 @@ impl Block {
     }
 }
 
-/// Reads some blocks of a pack with one request. They are in its order. Returns the batches of each.
+/// Reads some blocks of a pack with one request. The blocks must be in the order of the pack. Returns the
+/// batches of each.
 ///
 /// `hides_epochs`: the batches get the leader epoch -1, which means none. Kafka's clients compare epochs, and
 /// those of another topic would make them take their metadata for old.

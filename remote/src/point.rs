@@ -43,22 +43,22 @@ pub struct Point {
 /// A topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Topic {
-    /// Its id in its cluster.
+    /// The id of the topic in its cluster.
     pub id: u64,
-    /// Its name.
+    /// The name of the topic.
     pub name: String,
-    /// The number of its partitions.
+    /// The number of the topic's partitions.
     pub partitions: u32,
-    /// Its settings.
+    /// The settings of the topic.
     pub config: BTreeMap<String, String>,
-    /// Its records are in the store.
+    /// The topic's records are in the store.
     pub is_copied: bool,
 }
 
 /// What one shard contributes to a point, or all of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Share {
-    /// In a point, sorted by topic and partition.
+    /// The rows of the partitions. In a point, they are sorted by topic and partition.
     pub rows: Vec<Row>,
     /// The offsets of each group.
     pub offsets: BTreeMap<String, Vec<Offset>>,
@@ -73,20 +73,20 @@ pub type Offset = (u64, u32, i64, String);
 /// A partition at the time of a point.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Row {
-    /// The id of its topic.
+    /// The id of the partition's topic.
     pub topic: u64,
-    /// Its number.
+    /// The number of the partition.
     pub partition: u32,
-    /// The epoch of its leader.
+    /// The epoch of the partition's leader.
     pub epoch: i32,
     /// The store has everything that was committed.
     pub is_complete: bool,
-    /// Its records.
+    /// The log of the partition's records.
     pub records: LogRow,
-    /// Its records that are not due yet.
+    /// The log of the scheduled records that are not due yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<LogRow>,
-    /// The state of its queues and of its schedule, as keys and values of its state log.
+    /// The state of the partition's queues and schedule, as keys and values of its state log.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub state: Vec<(Blob, Blob)>,
 }
@@ -94,14 +94,14 @@ pub struct Row {
 /// A log at the time of a point.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogRow {
-    /// Its segments. A later segment must not be used, because it may know the end of a transaction that was
-    /// open at the point.
+    /// The segments of the log. A later segment must not be used, because it may know the end of a
+    /// transaction that was open at the point.
     pub part: RemotePart,
     /// The journals have the offsets from the end of the segments up to this one.
     pub end: i64,
-    /// The number of the first point whose journals it needs.
+    /// The number of the first point whose journals the log needs.
     pub first_point: u64,
-    /// The writer of its blocks in them.
+    /// The writer of the log's blocks in the journals.
     pub writer: u64,
     /// The named producers at the end of the segments, as a checkpoint has them.
     #[serde(default, skip_serializing_if = "Blob::is_empty")]
@@ -109,12 +109,12 @@ pub struct LogRow {
 }
 
 impl Row {
-    /// The log of its records.
+    /// The id of the log with the partition's records.
     pub fn id(&self) -> PartitionId {
         PartitionId { topic: self.topic, partition: self.partition }
     }
 
-    /// Its logs.
+    /// The logs of the partition, with their ids.
     pub fn logs(&self) -> impl Iterator<Item = (PartitionId, &LogRow)> {
         [(self.id(), &self.records)]
             .into_iter()

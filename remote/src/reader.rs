@@ -43,9 +43,9 @@ pub struct Reader(Rc<Cache>);
 
 struct Cache {
     objects: Rc<Objects>,
-    /// By the log, and the offset that was asked for.
+    /// The loads, by the log and the offset that was asked for.
     loads: RefCell<BTreeMap<(PartitionId, i64), Rc<Load>>>,
-    /// When each log was last read. The more they are, the smaller is a range.
+    /// When each log was last read. With more logs, each range is smaller.
     readers: RefCell<BTreeMap<PartitionId, Instant>>,
     listings: RefCell<BTreeMap<Folder, Rc<Vec<Listed<SegmentName>>>>>,
     footers: RefCell<BTreeMap<String, Rc<Footer>>>,
@@ -55,14 +55,14 @@ struct Cache {
 
 /// One range of a segment that is being read, or was.
 struct Load {
-    /// The branch of its first offset.
+    /// The branch of the range's first offset.
     folder: Folder,
     result: Shared<LocalBoxFuture<'static, Result<Rc<Run>, Error>>>,
     /// The offset after the range, as soon as the footer is read.
     end: Rc<Cell<Option<i64>>>,
     bytes: usize,
     used_at: Cell<Instant>,
-    /// A reader has got its last batch.
+    /// A reader has got the last batch of the range.
     is_read: Cell<bool>,
 }
 
@@ -183,7 +183,7 @@ impl Cache {
         (MAX_CACHED_BYTES / 3 / readers.len().max(1)).clamp(BLOCK_BYTES, MAX_RANGE_BYTES)
     }
 
-    /// Drops loads until so many bytes fit. Returns false if readers need too many of them.
+    /// Drops loads until `bytes` fit. Returns false if readers need too many of them.
     fn make_room(&self, bytes: usize) -> bool {
         let mut loads = self.loads.borrow_mut();
         let mut used: usize = loads.values().map(|load| load.bytes).sum();

@@ -16,7 +16,7 @@ use crate::pack::{Footer, Packer};
 pub struct Found {
     /// The segment.
     pub segment: Listed<SegmentName>,
-    /// Some of its offsets.
+    /// The offsets for which the segment counts.
     pub offsets: Range<i64>,
 }
 

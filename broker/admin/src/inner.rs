@@ -30,7 +30,7 @@ use tokio_rustls::TlsConnector;
 
 /// Connects as `caller`. `own` is the number of this node.
 pub fn dialer(cores: Cores, own: u32, caller: Caller) -> Dialer {
-    // Each request is authenticated, so the connection need not end with one login.
+    // Each request is authenticated, so the connection need not end with one authentication.
     let caller = Caller { expires: None, ..caller };
     Dialer::Tokio(Arc::new(move |node| {
         let (cores, caller) = (cores.clone(), caller.clone());

@@ -50,7 +50,7 @@ pub fn mqtt_matches(filter: &str, name: &str) -> bool {
 
 struct Node<K, V> {
     children: BTreeMap<Box<str>, usize>,
-    /// Its level is [`MANY`].
+    /// The level of this node is [`MANY`].
     repeats: bool,
     values: Vec<(K, V)>,
 }

@@ -1,5 +1,5 @@
-//! The first packets of a client and its login, on shard 0. Until they are done, it counts among the
-//! handshakes, which are bounded and cannot keep out other clients.
+//! The first packets of a client and its authentication, on shard 0. Until they are done, the client counts
+//! among the handshakes, which are bounded and cannot keep out other clients.
 //!
 //! Invariant: a web page of another origin gets in only with a checked password or token, because a browser
 //! connects for any page, also to loopback and with the user's certificate. Tested by
@@ -27,7 +27,7 @@ use crate::limits::{LEVEL_AWAITED_FOR, MAX_GREETING_BYTES, RETRY_AFTER};
 use crate::refusal::{Cause, Refusal};
 use crate::websocket::{self, BINARY, Frames, TEXT};
 
-/// With this name, the password is a token.
+/// With this user name, the password is a token.
 pub const TOKEN_USER: &str = "$token";
 
 /// A client that may be served.
@@ -83,7 +83,7 @@ impl<'a> Greeting<'a> {
         self.stream.send(vec![replies.freeze()]).await.ok()
     }
 
-    /// Sends one packet. `is_text`: as the message of a WebSocket, it is UTF-8.
+    /// Sends one packet. `is_text`: a WebSocket sends the packet as a text message.
     pub async fn send(&self, packet: BytesMut, is_text: bool) -> Option<()> {
         let mut header = BytesMut::new();
         if self.input.websocket.is_some() {
@@ -120,8 +120,8 @@ impl<'a> Greeting<'a> {
         Some(())
     }
 
-    /// Authenticates the client by a name and a password, or else by its certificate. `client` is its name
-    /// for itself.
+    /// Authenticates the client by a name and a password, or else by its certificate. `client` is the id that
+    /// the client has sent.
     pub async fn log_in(&mut self, credentials: Option<(&str, &[u8])>, client: &str) -> Result<(), Refusal> {
         client[..client.floor_char_boundary(256)].clone_into(&mut self.caller.client);
         self.caller = authenticate(self.security, &self.caller, credentials).await?;
@@ -166,7 +166,7 @@ impl<'a> Greeting<'a> {
     }
 }
 
-/// The client after it has shown these credentials.
+/// Checks credentials, and returns the authenticated client.
 pub async fn authenticate(
     security: &Security,
     caller: &Caller,

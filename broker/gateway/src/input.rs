@@ -4,16 +4,16 @@ use bytes::BytesMut;
 
 use crate::websocket::Frames;
 
-/// It moves to another core with its connection.
+/// The received bytes of a connection. They move to another core with the connection.
 #[derive(Default)]
 pub struct Input {
-    /// The protocol takes whole packets from its front.
+    /// The protocol takes whole packets from the front.
     pub bytes: BytesMut,
     pub(crate) websocket: Option<Box<Frames>>,
 }
 
 impl Input {
-    /// Adds received bytes. Returns what WebSocket answers to them.
+    /// Adds received bytes. Returns the control frames that WebSocket sends in reply.
     pub(crate) fn add(&mut self, received: &[u8]) -> BytesMut {
         let mut replies = BytesMut::new();
         match &mut self.websocket {

@@ -7,7 +7,8 @@
 //!
 //! # Map
 //! - `amqp`, `mqtt`, `stomp`: the protocols. They share the modules below, and do not use each other.
-//! - `greeting`: the first packets and the login, on shard 0. `websocket` upgrades a connection there.
+//! - `greeting`: the first packets and the authentication, on shard 0. `websocket` upgrades a connection
+//!   there.
 //! - `wire`: a connection on its core. `input` has its received bytes.
 //! - `state`: the inner client and the rest of what the connections of a core share.
 //! - `sending`: records on their way to stable storage.

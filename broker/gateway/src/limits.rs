@@ -4,31 +4,32 @@ use std::time::Duration;
 
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 
-/// The bytes that a client may send before it has logged in.
+/// The bytes that a client may send before it is authenticated.
 pub const MAX_GREETING_BYTES: usize = 128 << 10;
 
-/// A new cluster gets its feature level in its first seconds. A client waits so long for that.
+/// A new cluster gets its feature level in its first seconds. A client waits at most this long for the level.
 pub const LEVEL_AWAITED_FOR: Duration = Duration::from_secs(5);
 
 /// The body of a message for a queue. The rest of a batch is for its headers.
 pub const MAX_MESSAGE_BYTES: usize = MAX_BATCH_BYTES - (512 << 10);
 
-/// Messages of one connection that are not stored yet. Above this, its socket is not read.
+/// The bytes of one connection's messages that are not stored yet. Above this limit, its socket is not read.
 pub const SENDING_BYTES: usize = 4 << 20;
 
-/// Those for one topic, from all connections of a core. So a topic that hangs leaves room for the others.
+/// The unstored bytes for one topic, from all connections of a core. So a topic that hangs leaves room for
+/// the others.
 pub const SENDING_BYTES_OF_TOPIC: usize = 8 << 20;
 
-/// Those of all connections of a core.
+/// The unstored bytes of all connections of a core.
 pub const SENDING_BYTES_OF_CORE: usize = 128 << 20;
 
 /// What a message counts towards those limits besides its contents.
 pub const MESSAGE_OVERHEAD_BYTES: usize = 256;
 
-/// The messages that a consumer has without a prefetch of its own.
+/// The messages that a consumer may hold if it sets no prefetch.
 pub const DEFAULT_PREFETCH: usize = 2_000;
 
-/// The messages of a queue that all its consumers together can have.
+/// The messages of a queue that all its consumers together can hold.
 pub const MAX_UNACKNOWLEDGED: usize = 10_000;
 
 /// The consumers of one connection.
@@ -37,30 +38,31 @@ pub const MAX_CONSUMERS: usize = 2_000;
 /// The bytes of a binding with its arguments.
 pub const MAX_BINDING_BYTES: usize = 8 << 10;
 
-/// Prefetched messages go to other consumers if the client has read nothing for so long.
+/// Prefetched messages go to other consumers if the client has read nothing for this long.
 pub const UNREAD_FOR: Duration = Duration::from_millis(100);
 
-/// A request for a queue waits so long for a leader.
+/// A request for a queue waits at most this long for a leader.
 pub const LEADER_AWAITED_FOR: Duration = Duration::from_secs(20);
 
 /// The length of a queue that refuses messages is asked again after this time.
 pub const LENGTH_TRUSTED_FOR: Duration = Duration::from_millis(100);
 
-/// A client that connects again may be faster than the deletion of its old exclusive queue. It waits so long.
+/// A client that connects again may be faster than the deletion of its old exclusive queue. The client waits
+/// at most this long for the deletion.
 pub const OLD_OWNER_AWAITED_FOR: Duration = Duration::from_millis(500);
 
 /// How often a node looks for queues and sessions that have ended.
 pub const CHORES_EVERY: Duration = Duration::from_secs(1);
 
-/// If the node of its last consumer has failed, an auto-delete queue stays so long. Consumers on other nodes
-/// need a part of that time to find a new leader.
+/// If the node of its last consumer has failed, an auto-delete queue stays for this long. Consumers on other
+/// nodes need a part of that time to find a new leader.
 pub const ABANDONED_AFTER: Duration = Duration::from_secs(30);
 
 /// The pause before a task of a gateway tries again.
 pub const RETRY_AFTER: Duration = Duration::from_millis(250);
 
-/// After an error, what the client still sends is read for so long. Otherwise a reset could overtake the
-/// error.
+/// After an error, the broker reads and discards the client's bytes for this long. Otherwise a reset could
+/// overtake the error.
 pub const LINGER_FOR: Duration = Duration::from_millis(250);
 
 const _: () = assert!(SENDING_BYTES_OF_CORE >= 8 * SENDING_BYTES_OF_TOPIC, "several topics may hang");

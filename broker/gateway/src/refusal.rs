@@ -15,16 +15,16 @@ pub enum Cause {
     Locked,
     /// The request does not fit what exists, or a limit.
     Conflict,
-    /// The queue has the most messages, and refuses further ones.
+    /// The queue has reached its length limit, and refuses further ones.
     Full,
-    /// The broker cannot do it now, or does not know whether it was done.
+    /// The broker cannot execute the request now, or does not know whether it was executed.
     Unavailable,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
     pub cause: Cause,
-    /// For people.
+    /// The explanation for the client and the log.
     pub words: String,
 }
 

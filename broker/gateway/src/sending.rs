@@ -20,7 +20,7 @@ use crate::refusal::{Cause, Refusal};
 use crate::state::Gateway;
 
 enum Progress {
-    /// With the topic of its queue, if it has one.
+    /// The record is on its way. The number is the id of its topic, if that belongs to a queue.
     Sent(Delivery, Option<u64>),
     Failed(Refusal),
     /// The entry has only a mark.
@@ -74,7 +74,7 @@ impl<T> Sending<T> {
         }
     }
 
-    /// Waits until the connection may add to what it has on the way.
+    /// Waits until the connection may send another record.
     pub async fn room(&self) {
         while self.bytes.get() >= SENDING_BYTES {
             self.removed.notified().await;
@@ -85,7 +85,7 @@ impl<T> Sending<T> {
         of_queue.is_some_and(|topic| !self.gateway.has_topic(topic))
     }
 
-    /// The current message is not stored everywhere.
+    /// Makes the current message fail, because one of its records is not stored.
     pub fn fail(&self, refusal: Refusal) {
         self.push(Progress::Failed(refusal), 0);
     }
@@ -117,10 +117,10 @@ impl<T> Sending<T> {
         self.entries.borrow().is_empty()
     }
 
-    /// Waits until a record is on its way.
+    /// Waits until a record or a mark is pending.
     pub async fn busy(&self) {
         while self.is_empty() {
-            // An idle connection needs no list.
+            // An idle connection frees the memory of its list.
             self.entries.borrow_mut().shrink_to(4);
             self.added.notified().await;
         }

@@ -42,15 +42,17 @@ pub struct Gateway {
     node: Caller,
     client: OnceCell<Client>,
     producers: RefCell<BTreeMap<String, Producer>>,
-    /// With so many producers, those of deleted topics are removed.
+    /// When `producers` reaches this size, the producers of deleted topics are removed.
     swept_at: Cell<usize>,
     catalog: RefCell<Catalog>,
     /// The bytes of all connections that are not stored yet.
     pub(crate) sending_bytes: Cell<usize>,
     pub(crate) has_sent: Notify,
-    /// How many messages the queues that refuse messages can still take, and when that was asked; by topic.
+    /// For each queue with `reject-publish`, by topic id: how many more messages fit, and when its leader
+    /// reported that.
     pub(crate) room_in_queues: RefCell<BTreeMap<u64, (u64, Instant)>>,
-    /// Not that of the shard: a message needs a part of that one too, on its way to the leader.
+    /// The budget for incomplete messages. It is separate from the shard's budget, which a message needs
+    /// again on its way to the leader.
     pub(crate) reassembly: Rc<ReassemblyBudget>,
 }
 
@@ -79,7 +81,7 @@ impl Gateway {
         })
     }
 
-    /// The permission of the node itself. Check that of the client before.
+    /// A proof for the node itself. The caller must check the client's permission first.
     pub fn as_node<A: Action, T: Subject>(&self, subject: T) -> Allowed<A, T> {
         allows(&self.shard, &self.node, subject).expect("a gateway has all permissions")
     }

@@ -1,7 +1,7 @@
 //! The permissions and quotas of one client.
 //!
-//! Invariant: a permission is remembered only while the ACLs and the login stay the same. Tested by
-//! `a_client_of_a_gateway_loses_a_permission_at_once`.
+//! Invariant: a permission is remembered only while the ACLs and the client's authentication stay the same.
+//! Tested by `a_client_of_a_gateway_loses_a_permission_at_once`.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -21,10 +21,10 @@ use ringlog_security::access::{Operation, Resource, ResourceKind};
 
 use crate::refusal::Refusal;
 
-/// So many permissions are remembered.
+/// The number of permissions that a connection remembers.
 const REMEMBERED: usize = 8;
 
-/// The name of a resource in ACLs, in two parts. So a check that is remembered needs no memory.
+/// The name of a resource in ACLs, in two parts. So a remembered check needs no allocation.
 pub type Name<'a> = (&'a str, &'a str);
 
 pub struct User {
@@ -32,7 +32,7 @@ pub struct User {
     /// No other connection to the cluster has this number.
     pub connection: u64,
     throttle: RefCell<Rc<Throttle>>,
-    /// That of the ACLs which allow what is in `allowed`.
+    /// The version of the ACLs for which `allowed` is valid.
     version: Cell<u64>,
     allowed: RefCell<VecDeque<(Operation, ResourceKind, String)>>,
 }
@@ -48,7 +48,7 @@ impl User {
         Arc::clone(&self.throttle.borrow().caller)
     }
 
-    /// The client has logged in again. Its token may name other groups.
+    /// Takes over a new authentication of the client. The new token may name other groups.
     pub fn renew(&self, caller: Caller) {
         self.throttle.replace(Rc::new(Throttle::new(self.shard.security(), Arc::new(caller))));
         self.allowed.take();
@@ -75,8 +75,8 @@ impl User {
         }
     }
 
-    /// Whether the client may do something, as `decide` says. For a name, it must always be the same
-    /// function.
+    /// Whether the client may do something, as `decide` says. The result is remembered, so one name must
+    /// always get the same `decide`.
     fn may_by<A: Action>(
         &self,
         (prefix, rest): Name<'_>,
@@ -119,7 +119,7 @@ impl User {
         !self.throttle.borrow().pause(rate).is_zero()
     }
 
-    /// Records a change of a topic, or of what has the ACLs of one.
+    /// Charges and audits a change of a topic, a queue or an exchange.
     pub fn has_changed(&self, action: impl Display, (prefix, rest): Name<'_>) {
         self.charge(Rate::Mutations, 1);
         self.shard.security().audit.changed(

@@ -22,15 +22,15 @@ const PROTOCOL_ERROR: u16 = 1002;
 /// A request for an upgrade that is valid.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Upgrade {
-    /// Its length.
+    /// The length of the request.
     pub bytes: usize,
     pub response: String,
-    /// The origin of the web page, unless the request has none, or that is this port.
+    /// The origin of the web page, unless the request has none, or the origin is this port.
     pub foreign_origin: Option<String>,
 }
 
-/// Reads a request, and chooses the first of its subprotocols that is among `known`. `Ok(None)`: it is not
-/// complete. The error is the response.
+/// Reads a request, and chooses the first of its subprotocols that is among `known`. `Ok(None)`: the request
+/// is not complete. The error is the response.
 pub fn upgrade(received: &[u8], known: &[&str]) -> Result<Option<Upgrade>, String> {
     let refusal = |status: &str, words: &str| {
         let head =
@@ -72,8 +72,8 @@ pub fn upgrade(received: &[u8], known: &[&str]) -> Result<Option<Upgrade>, Strin
     Ok(Some(Upgrade { bytes, response, foreign_origin }))
 }
 
-/// Libraries name the address that they connect to. A page could do that with a name that it resolves to this
-/// machine, so only `localhost` and IP addresses count.
+/// Libraries send the address that they connect to as their origin. A web page could do the same with a name
+/// that resolves to this machine, so only `localhost` and IP addresses count.
 fn is_this_port(origin: &str, host: &str) -> bool {
     let name = host.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')).map_or(host, |(name, _)| name);
     let is_literal =
@@ -113,7 +113,7 @@ pub struct Frames {
 struct Frame {
     opcode: u8,
     left: u64,
-    /// Its first byte is for the next byte of the payload.
+    /// The first byte of the mask applies to the next byte of the payload.
     mask: [u8; 4],
 }
 
@@ -156,7 +156,7 @@ impl Frames {
         }
     }
 
-    /// Reads the header, if it is complete. `None`: it is not valid.
+    /// Reads the header, if it is complete. `None`: the header is not valid.
     fn begin_frame(&mut self) -> Option<()> {
         let [first, second, rest @ ..] = &self.header[..] else { return Some(()) };
         let (is_last, opcode, short) = (first & 0x80 != 0, first & 0x7f, second & 0x7f);

@@ -32,7 +32,7 @@ use crate::state::Gateway;
 use crate::user::User;
 use crate::websocket::{self, BINARY, NORMAL, TEXT};
 
-/// A shorter body is copied, because a piece of its own costs more.
+/// A shorter body is copied, because sending it as a separate buffer costs more.
 const SHARED_FROM_BYTES: usize = 2 << 10;
 
 pub struct Wire {
@@ -42,7 +42,7 @@ pub struct Wire {
     stream: Stream,
     pub outbox: Rc<Outbox>,
     is_websocket: bool,
-    /// Its WebSocket was closed, so no frame may follow.
+    /// The WebSocket was closed, so no frame may follow.
     has_sent_close: Cell<bool>,
     renewed: Notify,
     is_sent_away: Cell<bool>,
@@ -123,7 +123,8 @@ impl Wire {
         }
     }
 
-    /// Sends a packet. A WebSocket has it as a text if it is UTF-8, because scripts in browsers expect that.
+    /// Sends a packet. A WebSocket sends it as a text message if it is UTF-8, because scripts in browsers
+    /// expect that.
     pub fn send_text(&self, packet: &[u8]) {
         if self.has_sent_close.get() {
             return;
@@ -140,7 +141,7 @@ impl Wire {
         });
     }
 
-    /// Sends what waits, and closes the connection.
+    /// Sends the pending packets, and closes the connection.
     pub async fn finish(&self) {
         if self.is_websocket && !self.has_sent_close.replace(true) {
             self.outbox.push_small(|to| websocket::put_close(to, NORMAL));
@@ -149,13 +150,14 @@ impl Wire {
         self.close();
     }
 
-    /// Logs why the broker ends the connection, or refuses something for which the protocol has no words.
+    /// Logs why the broker ends the connection, or refuses something for which the protocol has no error
+    /// message.
     pub fn note(&self, why: &str) {
         let who = format!("a client of {}", self.listener.name().to_uppercase());
         self.gateway.shard.security().unserved.note(&who, self.user.caller().address, why);
     }
 
-    /// The client has logged in again.
+    /// Takes over a new authentication of the client.
     pub fn renew(&self, caller: Caller) {
         self.user.renew(caller);
         self.renewed.notify_all();
@@ -236,7 +238,7 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// The client must send something within each such time. Zero: it need not.
+    /// The client must send something in each interval of this length. Zero turns the check off.
     pub fn expect_within(&mut self, time: Duration) {
         self.silence = (!time.is_zero()).then(|| Watchdog::new(time));
     }

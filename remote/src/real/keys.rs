@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::Path;
 
-/// How a node logs in at S3.
+/// How a node authenticates at S3.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Keys {
     /// The id and the secret. `None`: the machine's role is used, which asks the cloud's metadata address.

@@ -35,7 +35,7 @@ pub struct RealBucket(Arc<Opener>);
 struct Opener {
     address: Address,
     key_file: PathBuf,
-    /// The keys with which it was opened, and when those were read.
+    /// The keys with which the store was opened, and when they were read.
     opened: Mutex<Option<(Store, Keys, Instant)>>,
 }
 
@@ -67,7 +67,7 @@ fn runtime() -> Result<&'static Handle, String> {
 }
 
 impl Opener {
-    /// This blocks. New keys hold without a restart.
+    /// Opens the store, and blocks. New keys take effect without a restart.
     fn open(&self) -> Result<Store, String> {
         let mut opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((store, ..)) = opened.as_ref().filter(|(.., at)| at.elapsed() < KEYS_READ_EVERY) {
@@ -124,7 +124,7 @@ impl Opener {
 }
 
 impl RealBucket {
-    /// It does nothing before the first call. `key_file` has the keys for S3.
+    /// A store that connects at the first call. `key_file` has the keys for S3.
     pub fn new(address: Address, key_file: PathBuf) -> RealBucket {
         RealBucket(Arc::new(Opener { address, key_file, opened: Mutex::default() }))
     }

@@ -50,8 +50,8 @@ pub fn update<E: Entry>(shard: &Shard, table: &mut Table<E>) -> Vec<Change<E>> {
     shard.update_entries(&mut table.0).into_iter().map(Change::typed).collect()
 }
 
-/// Makes all of these changes, and all cores of this node know them then. False: nothing was changed, because
-/// an entry is not as `seen` says.
+/// Makes all of these changes, and returns when all cores of this node know them. Returns false, and changes
+/// nothing, if an entry differs from `seen`.
 #[boxed]
 pub async fn replace(
     shard: &Shard,

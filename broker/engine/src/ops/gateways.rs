@@ -16,7 +16,7 @@ pub struct Run {
 }
 
 impl Run {
-    /// That of this process.
+    /// The run of this process.
     pub fn own(shard: &Shard) -> Run {
         Run { node: shard.node().number, start: shard.node().start }
     }
@@ -40,8 +40,8 @@ pub fn are_possible(shard: &Shard) -> bool {
     shard.replicas().is_none_or(|replicas| replicas.cluster().level >= levels::GATEWAYS)
 }
 
-/// Whether this node does the chores of these protocols for all: no node with a lower number runs and listens
-/// for one of them. A node that is cut off does none.
+/// Whether this node does the maintenance of these protocols for the cluster: no node with a lower number
+/// runs and listens for one of them. A node that is cut off does none.
 pub fn is_in_charge(shard: &Shard, protocols: &[&str]) -> bool {
     let Some(replicas) = shard.replicas() else { return true };
     let is_meant = |key: &String| key.split('.').next().is_some_and(|protocol| protocols.contains(&protocol));

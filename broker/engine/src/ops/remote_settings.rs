@@ -1,4 +1,5 @@
-//! Checks the settings of topics for the object store. Without a store, they are only kept.
+//! Checks the settings of topics for the object store. Without a store, these settings are stored and have no
+//! effect.
 
 use ringlog_broker_base::metadata::remote_config::{
     DELETE_ON_DISABLE, ENABLE, RESTORED_FROM, check_limits, is_copied, says,
@@ -38,7 +39,7 @@ fn only_by_restore() -> String {
     format!("only a restore sets and removes `{RESTORED_FROM}`; see `ringlog restore --help`")
 }
 
-/// All settings of a topic. With a store, it is copied unless it says otherwise.
+/// All settings of a topic. With a store, a topic is copied unless its settings say otherwise.
 pub fn describe(shard: &Shard, topic: &Topic) -> Vec<Described> {
     let mut all = describe_settings(&topic.config);
     if has_store(shard) && is_copied(&topic.name, &topic.config) {
@@ -63,7 +64,7 @@ pub(super) fn check_changes(shard: &Shard, name: &str, changes: &[SettingChange]
     if topic.config.contains_key(RESTORED_FROM) {
         return Err(format!("topic `{name}` is being restored; change its settings after that"));
     }
-    // Other checks name what else is wrong.
+    // Other checks report invalid settings.
     let (true, Ok(next)) = (has_store(shard), change_settings(&topic.config, changes)) else { return Ok(()) };
     let (Ok(before), Ok(after)) = (partition_config(&topic.config), partition_config(&next)) else {
         return Ok(());
@@ -78,7 +79,7 @@ pub(super) fn check_changes(shard: &Shard, name: &str, changes: &[SettingChange]
         (true, true) if before.compaction.is_some() && after.compaction.is_none() => Err(format!(
             "the object store has records that compaction has removed, and they would come back; set `{ENABLE}=false` and `{DELETE_ON_DISABLE}=true` with this change, which loses nothing, and switch the copy on again afterwards"
         )),
-        // Settings from the time without a store stay possible.
+        // Limits that were set before the cluster had a store stay allowed.
         (was_copied, true) if !was_copied || check_limits(&before).is_ok() => check_limits(&after),
         _ => Ok(()),
     }

@@ -1,6 +1,6 @@
-//! The state of one channel: its consumers, and the messages that its client has.
+//! The state of one channel: its consumers, and the messages that its client holds.
 //!
-//! Invariant: consumers have at most the messages that `basic.qos` allows, each and together. Tested by
+//! Invariant: consumers hold at most the messages that `basic.qos` allows, each and together. Tested by
 //! `a_prefetch_holds_for_each_consumer_or_for_all_and_changes_at_once`.
 
 use std::cell::{Cell, RefCell};
@@ -19,38 +19,38 @@ use crate::routing::consuming::{Consumer, Unacknowledged, Verdict};
 pub struct Subscription {
     pub tag: String,
     pub consumer: Consumer,
-    /// Its messages count as acknowledged when they are sent.
+    /// The consumer's messages count as acknowledged when they are sent.
     pub no_ack: bool,
-    /// 0: it has none of its own.
+    /// The prefetch of this consumer. 0: it has no limit of its own.
     pub prefetch: Cell<u16>,
     pub unacknowledged: Cell<usize>,
-    /// The delivery tag of its last message.
+    /// The delivery tag of the consumer's last message.
     pub last_served: Cell<u64>,
-    /// Sends its messages.
+    /// The task that sends the consumer's messages.
     pub task: Cell<Option<Task<()>>>,
 }
 
-/// A message that the client has, with its consumer unless it came by `basic.get`.
+/// A message that the client holds, with its consumer unless it came by `basic.get`.
 type Held = (Unacknowledged, Option<Rc<Subscription>>);
 
 pub struct Channel {
     pub session: Rc<Session>,
     pub replies: Rc<Replies>,
     pub outlet: Rc<Outlet>,
-    /// How many messages it has got since `confirm.select`.
+    /// How many messages the client has published on the channel since `confirm.select`.
     pub published: Cell<Option<u64>>,
     /// An empty name of a queue means this one.
     pub last_queue: RefCell<String>,
     pub subscriptions: RefCell<BTreeMap<String, Rc<Subscription>>>,
     /// The worker of the last `basic.get`.
     pub guest: RefCell<Option<Rc<Consumer>>>,
-    /// Where it gets direct replies.
+    /// The address at which the channel gets direct replies.
     pub reply_address: RefCell<Option<Address>>,
     /// The last delivery tag.
     pub delivered: Rc<Cell<u64>>,
     /// By delivery tag.
     pub unacknowledged: RefCell<BTreeMap<u64, Held>>,
-    /// The prefetch of each new consumer, and that of all together. 0: there is none.
+    /// The prefetch of each new consumer, and the prefetch of all consumers together. 0: no limit.
     pub prefetch: Cell<[u16; 2]>,
     /// The client has stopped the deliveries with `channel.flow`.
     pub is_paused: Cell<bool>,
@@ -95,7 +95,7 @@ impl Channel {
             all.saturating_sub(self.unacknowledged.borrow().len())
         };
         let mut subscriptions = Vec::from_iter(self.subscriptions.borrow().values().cloned());
-        // If they compete for the channel's prefetch, the one that has waited longest asks first.
+        // If the consumers compete for the channel's prefetch, the one that has waited longest asks first.
         subscriptions.sort_by_key(|one| one.last_served.get());
         for one in subscriptions {
             let own = match one.prefetch.get() {
@@ -110,7 +110,7 @@ impl Channel {
         }
     }
 
-    /// The client has got or settled messages.
+    /// Divides a prefetch of the whole channel again, after the client has got or settled messages.
     pub fn steer_if_shared(&self) {
         if self.prefetch.get()[1] > 0 {
             self.steer();
@@ -144,14 +144,14 @@ impl Channel {
         self.stop();
     }
 
-    /// It sends nothing from now on, and takes no messages.
+    /// Stops the channel: it sends no more frames, and takes no more messages.
     pub fn stop(&self) {
         self.outlet.is_open.set(false);
         self.is_paused.set(true);
         self.steer();
     }
 
-    /// Ends its consumers, and returns its messages to their queues.
+    /// Ends the channel's consumers, and returns their messages to their queues.
     pub async fn release(&self) {
         self.stop();
         self.reply_address.take();

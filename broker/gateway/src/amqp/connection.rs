@@ -1,4 +1,4 @@
-//! Reads the frames of a connection, and passes each to its channel. One is handled at a time.
+//! Reads the frames of a connection, and passes each to its channel. One frame is handled at a time.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -30,7 +30,7 @@ struct Connection {
 /// Serves a client after its handshake.
 pub async fn run(wire: Rc<Wire>, mut reader: Reader, terms: Terms, replies: Rc<Replies>) {
     let heartbeat = Duration::from_secs(terms.heartbeat_seconds.into());
-    // Clients send one in each interval, and some of them late.
+    // Clients send a heartbeat in each interval, and some of them late.
     reader.expect_within(heartbeat * 5 / 2);
     let session = Rc::new(Session::new(wire, terms));
     session.outlet.send(&Method::ConnectionOpenOk { unused: String::new() });
@@ -70,14 +70,15 @@ async fn beat(wire: Rc<Wire>, every: Duration) {
     }
 }
 
-/// Other nodes delete them if they cannot reach this one. The client then has to declare them again.
+/// Closes the connection if one of its exclusive queues is gone, so that the client declares it again. Other
+/// nodes delete these queues if they cannot reach this node.
 async fn watch_exclusive_queues(session: Rc<Session>) {
     let gateway = &session.wire.gateway;
     let mut missing = None;
     loop {
         sleep(EXCLUSIVE_CHECKED_EVERY).await;
         let gone = session.exclusive_queues.borrow().iter().find(|queue| !gateway.has_queue(queue)).cloned();
-        // The first time, the connection itself may be deleting it.
+        // The first time, the connection itself may be deleting the queue.
         if let Some(queue) =
             std::mem::replace(&mut missing, gone.clone()).filter(|earlier| Some(earlier) == gone.as_ref())
         {
@@ -131,7 +132,7 @@ impl Connection {
         }
     }
 
-    /// Handles a frame that had so many bytes.
+    /// Handles a frame whose size was `bytes`.
     async fn handle(&mut self, number: u16, frame: Frame, bytes: usize) {
         let kind = match &frame {
             Frame::Heartbeat => return,
@@ -232,7 +233,7 @@ impl Connection {
                 return self.renew(secret).await;
             }
             (0, _) => return Err(Code::CommandInvalid.because("that frame does not belong on channel 0")),
-            // Both sides have closed it at the same time.
+            // Both sides have closed the channel at the same time.
             (_, Frame::Method(Method::ChannelClose { .. })) if is_closing => {
                 session.outlet_for(number).send(&Method::ChannelCloseOk {})
             }
@@ -251,7 +252,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Logs in again, with a new token or password.
+    /// Authenticates the client again, with a new token or password.
     async fn renew(&self, secret: Bytes) -> Result<(), Exception> {
         let wire = &self.session.wire;
         let caller = wire.user.caller();

@@ -23,7 +23,7 @@ pub struct Content {
 
 impl Content {
     /// Each header of the application keeps its name, and is text. One more header has the exact values of
-    /// those that were not.
+    /// the headers that were not text.
     pub fn into_message(self) -> Message {
         let Content { exchange, key, properties, body } = self;
         let mut message = Message { key: Some(key.into()), headers: Vec::new(), body };
@@ -49,7 +49,8 @@ impl Content {
         message
     }
 
-    /// A record without a key that can be a routing key gets the name of its queue.
+    /// Makes a message of a record. If the key of the record is not a valid routing key, the name of the
+    /// queue replaces it.
     pub fn of(record: ConsumedRecord, queue: &str) -> Content {
         let short =
             |bytes: &Bytes| str::from_utf8(bytes).ok().filter(|text| text.len() < 256).map(str::to_owned);
@@ -88,7 +89,7 @@ fn as_value(bytes: Bytes) -> Value {
     if str::from_utf8(&bytes).is_ok() { Value::Text(bytes) } else { Value::Binary(bytes) }
 }
 
-/// Strings stay as they are, and the others become JSON.
+/// The text of a header. Strings stay as they are, and other values become JSON.
 pub fn as_text(value: &Value) -> Option<Bytes> {
     match value {
         Value::Void => None,

@@ -3,8 +3,8 @@
 //! The leader of a queue stores a dead letter in one topic. Each node with this protocol is a worker there,
 //! and one of them is active.
 //!
-//! Invariant: a letter is done only when all queues of its exchange have it. So a failure can duplicate it,
-//! and never loses it. Tested by `dead_messages_reach_their_exchange_with_their_history`.
+//! Invariant: a dead letter is acknowledged only when all queues of its exchange have it. So a failure can
+//! duplicate it, and never loses it. Tested by `dead_messages_reach_their_exchange_with_their_history`.
 
 use std::pin::pin;
 use std::rc::Rc;
@@ -46,7 +46,7 @@ pub async fn run(gateway: Rc<Gateway>) {
     }
 }
 
-/// Routes letters until that fails.
+/// Routes dead letters until the worker fails.
 async fn work(gateway: &Rc<Gateway>) -> Option<()> {
     let queue = gateway.client().await.ok()?.queue(AMQP_DEAD_TOPIC, AMQP_DEAD_TOPIC);
     let worker =
@@ -141,7 +141,7 @@ fn keys_of(content: &Content) -> Vec<String> {
 }
 
 /// The message for the dead-letter exchange, with RabbitMQ's history. Also returns the queues that it must
-/// not reach again: it has come from them by itself, without a consumer that has rejected it since.
+/// not reach again: it has died in them by a limit, and no consumer has rejected it since.
 fn bury(mut content: Content, source: &Queue, reason: &str) -> (Content, Vec<String>) {
     let (queue, exchange) = (Value::text(source.local_name()), Value::text(&content.exchange));
     let mut deaths = match content.headers().remove(DEATHS) {

@@ -73,7 +73,7 @@ pub async fn handle(channel: &Channel, method: Method) -> Result<Option<Method>,
     Ok((!no_wait).then_some(reply))
 }
 
-/// A number of messages, as a reply has it.
+/// A number of messages, limited to what fits into a reply.
 pub fn count(messages: u64) -> u32 {
     messages.try_into().unwrap_or(u32::MAX)
 }
@@ -178,7 +178,8 @@ async fn delete_queue(
     }
 }
 
-/// The arguments of a declaration, and the name that it is about. Unknown ones are ignored, as in RabbitMQ.
+/// The arguments of a declaration, and the name of its queue or exchange. Unknown arguments are ignored, as
+/// in RabbitMQ.
 struct Arguments<'a>(&'a Table, &'a str);
 
 impl Arguments<'_> {

@@ -79,7 +79,7 @@ pub async fn handle(channel: &Rc<Channel>, method: Method) -> Result<Option<Meth
                     .await?
                 }
             }
-            // No task runs before this is sent, so it comes before the first message.
+            // No task runs before this reply is sent, so it comes before the first message.
             (!no_wait).then_some(Method::BasicConsumeOk { consumer: tag })
         }
         Method::BasicCancel { consumer, no_wait } => {

@@ -35,7 +35,7 @@ impl Code {
         Exception { code: self, words: words.to_string() }
     }
 
-    /// Such as `NOT_FOUND`. Programs look for it at the start of a reply's text.
+    /// The name of the code, such as `NOT_FOUND`. Programs look for it at the start of a reply's text.
     fn name(self) -> String {
         let mut name = String::new();
         for letter in format!("{self:?}").chars() {

@@ -17,7 +17,7 @@ use crate::greeting::{Greeted, Greeting};
 use crate::routing::names::Vhost;
 use crate::wire;
 
-/// Clients rely on each of these, so none is here that does not work.
+/// Clients rely on each capability, so the list has only those that work.
 const CAPABILITIES: [&str; 8] = [
     "publisher_confirms",
     "exchange_exchange_bindings",
@@ -29,10 +29,10 @@ const CAPABILITIES: [&str; 8] = [
     "direct_reply_to",
 ];
 
-/// Why a handshake ends. `None`: the connection has.
+/// Why a handshake ends. `None`: the connection has ended.
 type Stop = Option<(Exception, (u16, u16))>;
 
-/// Does the handshake of a client. `None`: that has failed.
+/// Does the handshake of a client. `None`: the handshake has failed.
 pub fn greet<'a>(
     stream: &'a Stream,
     security: &'a Security,
@@ -51,7 +51,8 @@ pub fn greet<'a>(
             Err(stop) => {
                 let (exception, ids) = stop?;
                 send(&greeting, &exception.of_connection(ids)).await.ok()?;
-                // Until the client has answered, a close could reset the connection before it has the reason.
+                // Until the client has answered, a close could reset the connection before the client has
+                // read the reason.
                 receive(&mut greeting).await.ok().and(None)
             }
         }

@@ -21,19 +21,20 @@ pub const MAX_TABLE_DEPTH: u8 = 16;
 /// The seconds between heartbeats that the broker proposes.
 pub const HEARTBEAT_SECONDS: u16 = 60;
 
-/// The messages that a connection has begun on all its channels, and not completed.
+/// The bytes of the messages that a connection has begun on all its channels, and not completed.
 pub const MAX_INCOMPLETE_BYTES: usize = 16 << 20;
 
-/// A client has so long to confirm that the broker closes its connection.
+/// A client has this long to confirm that the broker closes its connection.
 pub const CLOSED_WITHIN: Duration = Duration::from_secs(3);
 
-/// A publisher is `blocked` when none of its messages was stored for so long.
+/// A publisher is `blocked` when none of its messages was stored for this long.
 pub const BLOCKED_AFTER: Duration = Duration::from_secs(2);
 
 /// How often a connection looks whether its exclusive queues still exist.
 pub const EXCLUSIVE_CHECKED_EVERY: Duration = Duration::from_secs(2);
 
-/// The direct replies that may wait for a client which does not read. Then it is disconnected.
+/// The bytes of direct replies that may wait for a client which does not read. Above this, the client is
+/// disconnected.
 pub const MAX_UNREAD_REPLY_BYTES: usize = 16 << 20;
 
 /// The dead messages that are on their way to their exchanges at a time.

@@ -28,7 +28,7 @@ pub struct Publication {
 
 struct Incomplete {
     publication: Publication,
-    /// The length of its body and that of its header, after that has arrived.
+    /// The lengths of the body and of the header frame, after the header has arrived.
     lengths: Option<(usize, usize)>,
     body: BytesMut,
 }
@@ -46,12 +46,12 @@ impl Incoming {
         self.all.contains_key(&channel)
     }
 
-    /// The bytes that they will have.
+    /// The bytes that the incomplete messages will have.
     pub fn announced(&self) -> usize {
         self.announced
     }
 
-    /// The bytes that they have.
+    /// The bytes of the incomplete messages that have arrived.
     pub fn received(&self) -> usize {
         self.received
     }
@@ -64,7 +64,7 @@ impl Incoming {
         Some((publication, body))
     }
 
-    /// Adds a frame that had so many bytes. Returns its message if that is complete.
+    /// Adds a frame whose size was `bytes`. Returns its message if that is complete.
     pub fn add(
         &mut self,
         channel: u16,
@@ -127,7 +127,7 @@ impl Incoming {
     }
 }
 
-/// The routing keys in `CC` and `BCC`. Consumers do not see the second one.
+/// The routing keys in `CC` and `BCC`. Consumers do not see `BCC`.
 fn further_keys(content: &mut Content) -> Result<Vec<String>, Exception> {
     let Some(headers) = &mut content.properties.headers else { return Ok(Vec::new()) };
     let mut keys = Vec::new();

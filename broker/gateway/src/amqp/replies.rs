@@ -25,9 +25,9 @@ struct Recipient {
     wire: Rc<Wire>,
     outlet: Rc<Outlet>,
     consumer: String,
-    /// The last delivery tag of its channel.
+    /// The last delivery tag of the recipient's channel.
     delivered: Rc<Cell<u64>>,
-    /// The bytes of the replies since its outbox has been full.
+    /// The bytes of the replies that were sent since the outbox became full.
     unread: Cell<usize>,
 }
 
@@ -39,7 +39,7 @@ pub struct Replies {
     is_reading: Cell<bool>,
 }
 
-/// Its client gets replies until this is dropped.
+/// An address for direct replies. The client gets replies until this is dropped.
 pub struct Address {
     replies: Rc<Replies>,
     name: String,
@@ -83,7 +83,7 @@ impl Replies {
             .map_err(|error| Cause::Unavailable.because(error))
     }
 
-    /// Gives a consumer an address. It gets all replies that are sent after this has returned.
+    /// Gives a consumer an address. The consumer gets all replies that are sent after this has returned.
     pub async fn open(
         self: &Rc<Self>,
         wire: &Rc<Wire>,

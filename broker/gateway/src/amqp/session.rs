@@ -33,7 +33,7 @@ impl RequestKind<Session> for MethodKind {
     }
 }
 
-/// What the handshake has settled.
+/// What the handshake has negotiated.
 #[derive(Clone, Debug)]
 pub struct Terms {
     pub vhost: Vhost,
@@ -44,8 +44,8 @@ pub struct Terms {
     pub knows_blocked: bool,
     /// The client understands that the broker cancels a consumer.
     pub knows_cancel: bool,
-    /// Its `basic.qos` without `global` is also meant for running consumers. Celery's library sends that to
-    /// all brokers but RabbitMQ, when a task with an ETA waits.
+    /// The client's `basic.qos` without `global` is also meant for running consumers. Celery's library sends
+    /// that to all brokers but RabbitMQ, when a task with an ETA waits.
     pub changes_consumers: bool,
 }
 
@@ -55,7 +55,7 @@ pub struct Outlet {
     number: u16,
     frame_max: usize,
     pub is_open: Cell<bool>,
-    /// That of the connection.
+    /// The connection is closing. All its outlets share this flag.
     is_closing: Rc<Cell<bool>>,
 }
 
@@ -84,7 +84,7 @@ impl Outlet {
 /// A message that waits for its result.
 pub struct Published {
     pub outlet: Rc<Outlet>,
-    /// Its number, if its channel has confirms.
+    /// The number of the message, if its channel has confirms.
     pub number: Option<u64>,
     pub arrived: Instant,
 }
@@ -97,9 +97,9 @@ pub struct Session {
     pub sending: Sending<Published>,
     pub verdicts: Verdicts,
     pub exclusive_queues: RefCell<Vec<Rc<Queue>>>,
-    /// Those of all channels.
+    /// The number of consumers on all channels.
     pub consumers: Cell<usize>,
-    /// The socket was read after this node had last caught up with the metadata for it.
+    /// Bytes have arrived since this node last caught up with the metadata for this connection.
     pub may_lag: Cell<bool>,
     /// A `queue.delete` is under way. Its reply comes before the `basic.cancel` for consumers of that queue.
     pub is_deleting: Cell<bool>,
@@ -222,7 +222,7 @@ impl Session {
         let words = format!("a message may not be stored: {refusal}");
         match message.number {
             Some(tag) => message.outlet.send(&Method::BasicNack { tag, multiple: false, requeue: false }),
-            // The client has asked for that with `x-overflow`.
+            // The client has asked for this refusal with `x-overflow`.
             None if refusal.cause == Cause::Full => {}
             None => return self.fail(&Code::InternalError.because(words), MethodKind::BasicPublish.ids()),
         }

@@ -1,4 +1,5 @@
-//! What a node does by itself: it stores how far its clients are, and ends the sessions that no client ends.
+//! What a node does by itself: it stores the offsets of its clients, and ends the sessions that no client
+//! ends.
 //!
 //! Idle sessions are not stored again and again. The node stores one *mark* for all of them.
 //!
@@ -111,7 +112,8 @@ async fn store_progress(server: &Server, hub: &Hub) {
     }
 }
 
-/// Each node ends the entries of its own connections that could not. One node does the rest for all.
+/// Ends sessions. Each node ends the entries that its own closed connections have left. One node ends all
+/// others.
 async fn end_sessions(hub: &Hub) {
     let (shard, sessions) = (&hub.gateway.shard, &hub.sessions);
     let (own, is_in_charge) = (Run::own(shard), gateways::is_in_charge(shard, &[MQTT.name]));
@@ -161,7 +163,8 @@ async fn end(hub: &Hub, client: &str, known: &Known, is_replaced: bool) -> Resul
     let (left_ms, state) =
         (known.entry.left_ms.or(Some(wall_clock_ms())), hub.sessions.state_of(&known.entry));
     let mut entry = Entry { left_ms, state, ..Entry::clone(&known.entry) };
-    // The write that marks it as left shows whether a later connection has come. That one publishes the will.
+    // The write that marks the entry as left shows whether a later connection has come. That connection
+    // publishes the will.
     if known.entry.left_ms.is_some()
         && let Some(will) = entry.take_due_will().filter(|_| !is_replaced)
     {
@@ -183,7 +186,7 @@ async fn remove_unused(hub: &Hub, runs: &BTreeSet<Run>, shared: &BTreeSet<String
         && let Ok(client) = gateway.client().await
     {
         for group in groups {
-            // A session may have come that this node had not read.
+            // Catching up may have brought a session that uses the group.
             let mut is_used = false;
             hub.sessions.visit(|_, all| {
                 is_used |= all

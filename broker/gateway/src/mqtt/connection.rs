@@ -40,7 +40,7 @@ fn most_bytes(connect: &Connect) -> usize {
     connect.properties.number(MAXIMUM_PACKET_SIZE).map_or(usize::MAX, |most| most as usize)
 }
 
-/// The reason for people, if a packet of at most so many bytes has room for it.
+/// The error message as a property, if it fits into a packet of `most_bytes`.
 fn with_words(fault: &Fault, most_bytes: usize) -> Properties {
     let fits = fault.words.len() + 16 <= most_bytes.min(u16::MAX.into());
     Properties(Vec::from_iter(fits.then(|| (REASON_STRING, Value::Text(fault.words.replace('\0', ""))))))
@@ -132,7 +132,7 @@ async fn begin(server: &Server, wire: Rc<Wire>, mut connect: Box<Connect>) -> Op
         Ok(is_present) => {
             return session.inspect(|session| session.send(&Packet::ConnAck(is_present, 0, granted)));
         }
-        // No CONNACK has that code.
+        // A CONNACK cannot have the code for a session that was taken over.
         Err(fault) if fault.reason == Reason::SessionTakenOver => {
             Fault { reason: Reason::ServerUnavailable, ..fault }
         }
@@ -173,7 +173,7 @@ async fn receive(session: &Session, reader: &mut Reader) -> Result<(), Fault> {
         };
         let kind = packet.kind();
         meters.requested(kind);
-        // In a box, because an idle connection would otherwise keep the memory for all of it.
+        // The future is boxed, because an idle connection would otherwise keep its memory.
         if Box::pin(handle(session, packet, &mut aliases))
             .await
             .inspect_err(|fault| meters.failed(kind, fault.reason))?

@@ -1,8 +1,8 @@
 //! Sends a client its messages, and takes its acknowledgements.
 //!
-//! Invariant: in a session that stays, a message with QoS 2 and its PUBREL are sent only after that is
-//! stored. So it has the same packet id after any failure, and is not sent again after the client has
-//! forgotten that. Tested by `qos_2_arrives_once_in_both_directions_over_a_crash`.
+//! Invariant: in a persistent session, a message with QoS 2 and its PUBREL are sent only after the session
+//! has stored that step. So the message has the same packet id after any failure, and is not sent again after
+//! the client has forgotten that id. Tested by `qos_2_arrives_once_in_both_directions_over_a_crash`.
 
 use bytes::{Bytes, BytesMut};
 use ringlog_broker_engine::ops::permissions::to;
@@ -27,7 +27,7 @@ enum Next {
     Nothing,
 }
 
-/// Sends messages until that is not possible any more.
+/// Sends messages until a fault ends the connection.
 pub async fn run(session: &Session) -> Fault {
     let Session { wire, inbox, .. } = session;
     for (id, open) in session.open.borrow_mut().iter_mut().filter(|(_, open)| open.source == Source::Released)
@@ -90,8 +90,8 @@ fn send_some(session: &Session, last_id: &mut u16) -> Result<(Unsent, bool), Fau
     Ok((unsent, true))
 }
 
-/// Retained messages come after those that a session has missed, and before those that were published after
-/// their subscription.
+/// Chooses the next message. Retained messages come after those that a session has missed, and before those
+/// that were published after their subscription.
 fn next(session: &Session) -> Next {
     let has_room = session.in_flight.get() < session.terms.most_open;
     let mut searches = session.searches.borrow_mut();
@@ -130,7 +130,8 @@ fn next(session: &Session) -> Next {
     session.inbox.pop_if(|first| first.qos == 0 || has_room).map_or(Next::Nothing, Next::Letter)
 }
 
-/// Makes the packet for a letter, and notes that the client has it. `None`: it is not for this client.
+/// Makes the packet for a pending message, and notes that the client holds it. `None`: the message is not for
+/// this client.
 fn open(session: &Session, letter: Letter, last_id: &mut u16) -> Result<Option<(BytesMut, Bytes)>, Fault> {
     let Letter { message, source, qos, retain, subscription_ids, sent_as, job } = letter;
     let mut all = session.open.borrow_mut();
@@ -170,8 +171,8 @@ fn free_id(last: &mut u16, is_taken: impl Fn(u16) -> bool) -> u16 {
     }
 }
 
-/// A client that has caught up will not get again what is still open from before: retention or an UNSUBSCRIBE
-/// has removed it.
+/// Forgets the open messages of an earlier connection, after the client has caught up. They will not come
+/// again: retention or an UNSUBSCRIBE has removed them.
 fn forget_earlier_connection(session: &Session) {
     if session.inbox.is_live() && session.inbox.is_empty() && session.inbox.resumed.take().is_some() {
         session.open.borrow_mut().retain(|_, open| open.qos > 0);
@@ -197,7 +198,7 @@ pub fn acknowledged(session: &Session, kind: Kind, id: u16, code: u8) {
             session.in_flight.update(|count| count - usize::from(qos > 0));
             drop(job.map(|job| job.ack()));
             if all.is_empty() {
-                // An idle client needs no node of the map.
+                // Clearing frees the last node of the map, so an idle client uses no memory for it.
                 all.clear();
             }
         }

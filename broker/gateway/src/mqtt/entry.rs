@@ -22,7 +22,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 /// What one connection has stored about the session of its client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// The offset of the first record of this connection. That record lacks it.
+    /// The offset of the first record of this connection. In that record itself, this field is empty.
     #[serde(default)]
     pub epoch: Option<i64>,
     pub user: String,
@@ -35,13 +35,13 @@ pub struct Entry {
     pub expiry_seconds: u32,
     #[serde(default, skip_serializing_if = "is_default")]
     pub will: Option<Will>,
-    /// `None` until the connection has taken it over from the one before.
+    /// `None` until the connection has taken the state over from the connection before.
     #[serde(default, skip_serializing_if = "is_default")]
     pub state: Option<State>,
 }
 
 impl Entry {
-    /// Whether the connection has ended at least so long ago.
+    /// Whether the connection has ended at least `seconds` ago.
     pub fn has_left_for(&self, seconds: u32) -> bool {
         self.left_ms.is_some_and(|left| left + 1000 * i64::from(seconds) <= wall_clock_ms() || seconds == 0)
     }
@@ -94,24 +94,24 @@ pub struct State {
     /// The first records that were not sent yet.
     #[serde(skip_serializing_if = "is_default")]
     pub next: Positions,
-    /// Nothing waited for the client. So it has also got all before the mark of its node.
+    /// Nothing waited for the client. So the client has also got all records before the mark of its node.
     #[serde(skip_serializing_if = "is_default")]
     pub is_idle: bool,
     /// The messages that the client has not acknowledged, by packet id.
     #[serde(skip_serializing_if = "is_default")]
     pub open: BTreeMap<u16, Source>,
-    /// The packet ids of its own messages with QoS 2 that are stored, and that it has not released.
+    /// The packet ids of the client's messages with QoS 2 that are stored, and that it has not released.
     #[serde(skip_serializing_if = "is_default")]
     pub received: Vec<u16>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Subscription {
-    /// The byte of SUBSCRIBE, with the QoS that was granted.
+    /// The options byte of SUBSCRIBE, with the QoS that was granted.
     pub options: u8,
     #[serde(default, skip_serializing_if = "is_default")]
     pub id: Option<u32>,
-    /// Where it began, if the client had not read up to there. Empty otherwise.
+    /// Where the subscription began, if the client had not read up to there. Empty otherwise.
     #[serde(default, skip_serializing_if = "is_default")]
     pub since: Positions,
 }
@@ -131,7 +131,7 @@ impl Subscription {
         self.options & 8 != 0
     }
 
-    /// Whether it gets the retained messages now.
+    /// Whether the subscription gets the retained messages now.
     pub fn wants_retained(&self, is_new: bool) -> bool {
         self.options >> 4 == 0 || self.options >> 4 == 1 && is_new
     }
@@ -141,13 +141,13 @@ impl Subscription {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Source {
-    /// The id of its topic, its partition and its offset.
+    /// The topic id, the partition and the offset of the record.
     Log(u64, u32, i64),
-    /// It is the retained message of this topic, and was sent with this QoS.
+    /// The retained message of this topic, which was sent with this QoS.
     Retained(String, u8),
-    /// The client has it, and only PUBREL and PUBCOMP are left.
+    /// The client has the message, and only PUBREL and PUBCOMP are left.
     Released,
-    /// Its queue keeps it.
+    /// The queue of a shared subscription keeps the message.
     Share,
 }
 

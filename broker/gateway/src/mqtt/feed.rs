@@ -35,7 +35,7 @@ pub struct Lane {
 }
 
 impl Lane {
-    /// The offset that these positions have for it.
+    /// The offset that these positions have for this lane.
     pub fn offset_in(&self, positions: &Positions) -> Option<i64> {
         // A partition that was added since has only later records, and so has a newer topic.
         match positions.get(&self.log.topic_id) {
@@ -81,7 +81,7 @@ impl Feed {
         all
     }
 
-    /// For each lane, the next record for those who are live.
+    /// For each lane, the next record for the inboxes that are live.
     pub fn live(&self) -> impl Iterator<Item = i64> {
         self.lanes.iter().map(|lane| lane.log.next.get())
     }
@@ -106,7 +106,7 @@ impl Feed {
         has_waiting.notify_all();
     }
 
-    /// Lets an inbox go on where it had no room, if it has some now.
+    /// Resumes the lanes in which an inbox was parked, if the inbox has room again.
     pub fn unpark(&self, inbox: &Rc<Inbox>) {
         for (lane, place) in inbox.places.iter().enumerate().filter(|_| inbox.is_half_empty()) {
             if let Place::Parked(offset) = place.get() {
@@ -124,8 +124,8 @@ impl Feed {
         }
     }
 
-    /// The topic of a record, if that belongs where the record is. Otherwise the permission to write one
-    /// topic of Ringlog would be enough for all topics of MQTT.
+    /// The MQTT topic of a record, if `--mqtt-map` stores that topic where the record is. Otherwise the
+    /// permission to write one topic of Ringlog would be enough for all topics of MQTT.
     pub fn topic_of<'a>(&self, record: &'a ConsumedRecord) -> Option<&'a str> {
         topic_of(record).filter(|topic| self.gateway.topic_for_mqtt(topic) == &*record.topic)
     }
@@ -165,7 +165,8 @@ impl Feed {
         }
     }
 
-    /// One letter for all matching subscriptions of a client, with their highest QoS, if it is to get one.
+    /// One pending message for all matching subscriptions of a client, with their highest QoS. `None`: the
+    /// client does not get this record.
     fn letter<'a>(
         &self,
         (lane, offset): (usize, i64),

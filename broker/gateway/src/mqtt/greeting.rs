@@ -1,4 +1,4 @@
-//! CONNECT, up to the login. The session is taken on the core of MQTT.
+//! CONNECT, up to the authentication. The session is taken on the core of MQTT.
 
 use bytes::BytesMut;
 use futures_util::future::LocalBoxFuture;
@@ -19,7 +19,7 @@ use crate::mqtt::publishing::check_topics;
 use crate::refusal::Cause;
 use crate::wire;
 
-/// Does the handshake of a client. `None`: that has failed.
+/// Does the handshake of a client. `None`: the handshake has failed.
 pub fn greet<'a>(
     stream: &'a Stream,
     security: &'a Security,
@@ -55,7 +55,7 @@ pub fn greet<'a>(
     })
 }
 
-/// `None`: the connection has ended.
+/// Reads the CONNECT. `None`: the connection has ended.
 async fn receive(greeting: &mut Greeting<'_>) -> Option<Result<Box<Connect>, Fault>> {
     loop {
         if greeting.input.bytes.first().is_some_and(|first| first >> 4 != Kind::Connect as u8) {

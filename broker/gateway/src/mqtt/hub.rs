@@ -22,12 +22,12 @@ use crate::mqtt::sessions::Sessions;
 use crate::refusal::Refusal;
 use crate::state::{DEFAULT_MQTT_TOPIC, Gateway};
 
-/// Those of a new topic for messages.
+/// The partitions of a new topic for messages.
 const PARTITIONS: u32 = 8;
 /// A packet of the largest size fits, also if it consists of properties that become longer headers.
 const LARGEST_BATCH: (&str, &str) = ("max.message.bytes", "4194304");
 
-/// It serves while the topics stay the same ones, with the same partitions.
+/// The readers of MQTT's topics. A hub is replaced when one of the topics is deleted or gets more partitions.
 pub struct Hub {
     pub gateway: Rc<Gateway>,
     pub sessions: Sessions,
@@ -107,13 +107,13 @@ impl Hub {
         self.tasks.borrow_mut().push(spawn(task(Rc::clone(self))));
     }
 
-    /// It reads nothing any more.
+    /// Stops all readers.
     pub fn stop(&self) {
         self.tasks.take();
         self.has_stopped.notify_all();
     }
 
-    /// Waits for [`Hub::stop`]. Its clients connect again then.
+    /// Waits for [`Hub::stop`]. The clients connect again then.
     pub async fn stopped(&self) -> Fault {
         while !self.tasks.borrow().is_empty() {
             self.has_stopped.notified().await;
@@ -134,7 +134,7 @@ impl Hub {
     }
 
     /// Waits until this core has read the messages and the retained messages that are stored now. Callers
-    /// share the questions to the leaders.
+    /// share the requests to the leaders.
     pub async fn catch_up(self: &Rc<Self>) {
         let wanted = self.rounds.get().0 + 1;
         while let (begun, ended) = self.rounds.get()

@@ -17,26 +17,26 @@ use crate::mqtt::message::Message;
 /// Where a client is in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// It gets records as they arrive.
+    /// The client gets records as they arrive.
     Live,
-    /// Its inbox had no room for the record at this offset.
+    /// The inbox had no room for the record at this offset.
     Parked(i64),
-    /// It waits for a replay from this offset on.
+    /// The client waits for a replay from this offset on.
     Waiting(i64),
-    /// It is in the replay that runs now, from this offset on.
+    /// The client is in the replay that runs now, from this offset on.
     Replaying(i64),
 }
 
-/// A message for one client.
+/// A message that waits for one client.
 pub struct Letter {
     pub message: Rc<Message>,
     pub source: Source,
     pub qos: u8,
     pub retain: bool,
     pub subscription_ids: Vec<u32>,
-    /// The packet id with which an earlier connection has sent it.
+    /// The packet id with which an earlier connection has sent the message.
     pub sent_as: Option<u16>,
-    /// That of a shared subscription.
+    /// The job, if the message comes from a shared subscription.
     pub job: Option<Job>,
 }
 
@@ -51,7 +51,7 @@ pub struct Resumed {
 }
 
 pub struct Inbox {
-    /// That of its connection.
+    /// The number of the client's connection.
     pub number: u64,
     pub client: Rc<str>,
     /// By the number of the lane.
@@ -59,7 +59,7 @@ pub struct Inbox {
     pub resumed: RefCell<Option<Box<Resumed>>>,
     letters: RefCell<VecDeque<Letter>>,
     bytes: Cell<usize>,
-    /// Notified when its client may have something to get.
+    /// Notified when the client may have something to get.
     pub changed: Notify,
 }
 
@@ -74,7 +74,7 @@ impl Inbox {
         self.letters.borrow().len() >= MAX_WAITING || self.bytes.get() >= MAX_WAITING_BYTES
     }
 
-    /// Whether a replay for it is worth its cost.
+    /// Whether a replay for this inbox is worth its cost.
     pub fn is_half_empty(&self) -> bool {
         self.letters.borrow().len() <= MAX_WAITING / 2 && self.bytes.get() <= MAX_WAITING_BYTES / 2
     }
@@ -89,11 +89,11 @@ impl Inbox {
         self.changed.notify_all();
     }
 
-    /// The first letter, if its client can take it.
+    /// The first pending message, if the client can take it.
     pub fn pop_if(&self, can_take: impl FnOnce(&Letter) -> bool) -> Option<Letter> {
         let mut letters = self.letters.borrow_mut();
         if letters.is_empty() {
-            // An idle client needs no list.
+            // An idle client frees the memory of its list.
             letters.shrink_to_fit();
         }
         letters
@@ -105,7 +105,7 @@ impl Inbox {
         self.letters.borrow().is_empty()
     }
 
-    /// Visits the letters, the last one first.
+    /// Visits the pending messages, the last one first.
     pub fn visit(&self, visit: impl FnMut(&Letter)) {
         self.letters.borrow().iter().rev().for_each(visit);
     }

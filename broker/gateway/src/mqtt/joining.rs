@@ -1,7 +1,7 @@
 //! Takes the session for a new connection, and leaves it again.
 //!
-//! A connection claims the session, waits until the one before has stored it, stores it under its own key,
-//! and only then removes the earlier entries. So a crash at any step leaves an entry with the state.
+//! A connection claims the session, waits until the connection before has stored it, stores it under its own
+//! key, and only then removes the earlier entries. So a crash at any step leaves an entry with the state.
 //!
 //! Invariant: a session belongs to its first user. Tested by `a_session_belongs_to_its_first_user`.
 
@@ -205,7 +205,7 @@ pub async fn leave(session: &Session) {
     let mut entry = Entry { left_ms: Some(wall_clock_ms()), ..session.snapshot() };
     // The mark of this node goes on without the client.
     entry.state.iter_mut().for_each(|state| state.is_idle = false);
-    // Without that, the session is still that of an earlier entry.
+    // Until the connection has a state, the session still belongs to an earlier entry.
     let has_taken_over = session.entry.borrow().state.is_some();
     session.subscriptions.take().keys().for_each(|filter| hub.feed.unsubscribe(filter, inbox));
     hub.feed.forget(inbox);
@@ -214,7 +214,7 @@ pub async fn leave(session: &Session) {
     // After a pause of this node, the client may be back on another one. A later connection publishes the
     // will.
     let has_will = entry.will.is_some() && hub.sessions.confirm(&hub.gateway, hold).await;
-    // Another node has ended it, or a later connection has not waited.
+    // Another node has ended the session, or a later connection has not waited.
     let is_ended =
         hold.epoch.get().is_some() && hub.sessions.own(hold).is_none_or(|own| own.entry.left_ms.is_some());
     if has_will
@@ -225,7 +225,7 @@ pub async fn leave(session: &Session) {
     }
     let stays = has_taken_over && (entry.expiry_seconds > 0 || entry.will.is_some());
     if !is_ended && hold.has_written.get() {
-        // After a failure, the chores find an entry without a connection.
+        // After a failure, the maintenance task finds an entry without a connection.
         let _ =
             hub.sessions.write(&hub.gateway, (&hold.client, hold.connection), stays.then_some(&entry)).await;
     }

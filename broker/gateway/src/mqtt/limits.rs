@@ -23,7 +23,7 @@ pub const MAX_SHARES: usize = 32;
 /// The messages that a client has not acknowledged, unless it wants fewer.
 pub const MAX_OPEN: usize = 64;
 
-/// The messages that wait in memory for one client. It reads further ones from the log later.
+/// The messages that wait in memory for one client. The client gets further ones from the log later.
 pub const MAX_WAITING: usize = 512;
 
 /// The bytes of those messages. Other clients share them.
@@ -35,13 +35,13 @@ pub const SHARE_PREFETCH: usize = 32;
 /// The topic aliases of a client.
 pub const MAX_ALIASES: u16 = 32;
 
-/// All retained messages, which each node has in memory.
+/// The bytes of all retained messages, which each node has in memory.
 pub const MAX_RETAINED_BYTES: usize = 64 << 20;
 
-/// So many retained topics are compared with a filter before other clients get their turn.
+/// The number of retained topics that are compared with a filter before other clients get their turn.
 pub const RETAINED_IN_ONE_TURN: usize = 2_000;
 
-/// The records of all sessions, which each node has in memory.
+/// The bytes of all sessions, which each node has in memory.
 pub const MAX_SESSION_BYTES: usize = 128 << 20;
 
 /// The seconds for which a session stays without its client: 30 days.
@@ -50,16 +50,17 @@ pub const MAX_EXPIRY_SECONDS: u32 = 30 * 24 * 3600;
 /// The sessions that are ended or stored at a time.
 pub const CHORES_TOGETHER: usize = 500;
 
-/// What a replay reads at a time, for all clients that are there.
+/// The bytes that a replay reads at a time, for all clients whose offsets are in them.
 pub const REPLAY_BYTES: usize = 256 << 10;
 
-/// A replay keeps its reader so long for a slow client.
+/// A replay keeps its reader this long for a slow client.
 pub const REPLAY_KEPT_FOR: Duration = Duration::from_secs(1);
 
-/// A new subscription waits so long for the end of a partition that has no leader.
+/// A new subscription waits at most this long for the end of a partition that has no leader.
 pub const END_AWAITED_FOR: Duration = Duration::from_secs(2);
 
-/// A new connection waits so long until the earlier one of its client has stored its session.
+/// A new connection waits at most this long until the earlier connection of its client has stored its
+/// session.
 pub const HANDED_OVER_WITHIN: Duration = Duration::from_secs(3);
 
 /// A client is refused if it has no session after this time.

@@ -1,4 +1,4 @@
-//! Follows one partition, and says how far it has come.
+//! Follows one partition, and keeps the offset that it has reached.
 
 use std::cell::Cell;
 
@@ -88,7 +88,7 @@ impl Log {
         }
     }
 
-    /// Goes on after what cannot be read.
+    /// Skips the records that cannot be read.
     async fn skip(&self, gateway: &Gateway, error: &ConsumeError) {
         tracing::warn!(topic = self.topic, %error, "messages for MQTT's clients cannot be read");
         match error {

@@ -14,9 +14,9 @@ const PREFIX: &str = "mqtt.";
 const QOS: &str = "mqtt.qos";
 const RETAIN: &str = "mqtt.retain";
 const CLIENT_ID: &str = "mqtt.client-id";
-/// In Unix milliseconds.
+/// The time at which the message expires, in Unix milliseconds.
 const EXPIRES_AT: &str = "mqtt.expires-at";
-/// Before the name of a user property that could be taken for one of the broker's headers.
+/// The prefix for the name of a user property that could be taken for one of the broker's headers.
 const ESCAPE: &str = "mqtt.user.";
 const PROPERTIES: [(u8, &str); 4] = [
     (PAYLOAD_FORMAT, "mqtt.payload-format"),
@@ -40,10 +40,10 @@ pub struct Message {
     pub topic: String,
     pub qos: u8,
     pub retain: bool,
-    /// Empty if it came by another protocol.
+    /// The client id of the publisher. Empty if the message came by another protocol.
     pub publisher: String,
     expires_at_ms: Option<i64>,
-    /// Those that subscribers get unchanged.
+    /// The properties that subscribers get unchanged.
     properties: Properties,
     pub payload: Bytes,
 }
@@ -59,7 +59,7 @@ impl Message {
         Message { topic, qos, retain, publisher: publisher.to_owned(), expires_at_ms, properties, payload }
     }
 
-    /// About the memory that it takes.
+    /// About the memory that the message takes.
     pub fn bytes(&self) -> usize {
         let of_property = |(_, value): &(u8, Value)| match value {
             Value::Number(_) => 56,
@@ -119,8 +119,8 @@ impl Message {
         })
     }
 
-    /// The message in a record with this topic. It has copies, because a slice would keep its whole batch. A
-    /// header that no property can express is left out.
+    /// The message in a record with this topic. The bytes are copied, because a slice would keep its whole
+    /// batch. A header that no property can express is left out.
     pub fn of(record: &ConsumedRecord, topic: &str) -> Message {
         let text = |name: &str| text_of(record.header(name)?).map(str::to_owned);
         let known = PROPERTIES.into_iter().filter_map(|(id, name)| {

@@ -43,7 +43,7 @@ use crate::state::Gateway;
 
 pub use greeting::greet;
 
-/// Which of so many cores serves the clients: the last one, because the first has the ports and the metadata.
+/// Which core serves the clients: the last one, because the first has the ports and the metadata.
 pub fn core(cores: u32) -> u32 {
     cores - 1
 }

@@ -102,7 +102,7 @@ async fn send(session: &Session, publish: Publish) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Takes a PUBREL. A repeated one succeeds too, because libraries would report its message as failed.
+/// Takes a PUBREL. A repeated PUBREL succeeds too, because libraries would report its message as failed.
 pub fn release(session: &Session, id: u16) {
     session.received.borrow_mut().remove(&id);
     session.sending.mark(Due { answer: Kind::PubComp, id, code: 0, arrived: now() });
@@ -118,7 +118,7 @@ pub async fn answer(session: &Session) -> Fault {
     }
 }
 
-/// Sends all answers that are due. Those of QoS 2 wait for one write of the session.
+/// Sends all answers that are due. The answers for QoS 2 wait for one write of the session.
 async fn answer_all(session: &Session, first: (Due, Result<(), Refusal>)) -> Result<(), Fault> {
     let (mut all, mut ended) = (Vec::new(), Ok(()));
     for (mut due, stored) in std::iter::successors(Some(first), |_| session.sending.next().now_or_never()) {
@@ -126,7 +126,7 @@ async fn answer_all(session: &Session, first: (Due, Result<(), Refusal>)) -> Res
         match stored {
             Ok(()) if due.answer == Kind::PubRec && due.code == 0 => match received.get_mut(&due.id) {
                 Some(is_stored) => *is_stored = true,
-                // It repeats a message that has failed.
+                // The packet repeats a message that has failed.
                 None => ended = Err(Reason::Unspecified.because("a message with QoS 2 is not stored")),
             },
             Ok(()) => {}

@@ -1,7 +1,8 @@
 //! Reads a lane again for the clients that are not live in it.
 //!
-//! It reads one chunk at a time, for all clients whose offsets are in that chunk. They are at the same offset
-//! afterwards. So the clients that return after a restart need few passes together, not one each.
+//! A replay reads one chunk at a time, for all clients whose offsets are in that chunk. These clients are at
+//! the same offset afterwards. So the clients that return after a restart need few passes together, not one
+//! each.
 
 use std::ops::Range;
 
@@ -16,7 +17,7 @@ use crate::mqtt::limits::{REPLAY_BYTES, REPLAY_KEPT_FOR};
 use crate::mqtt::log::Log;
 use crate::state::Gateway;
 
-/// All records with some offsets, and a reader that goes on after them.
+/// All records in a range of offsets, and a reader that goes on after them.
 #[derive(Default)]
 struct Chunk {
     offsets: Range<i64>,
@@ -29,7 +30,7 @@ pub async fn run(gateway: &Gateway, feed: &Feed, number: usize) {
     let (lane, mut chunk) = (&feed.lanes[number], Chunk::default());
     loop {
         let next = {
-            // In turn, so that a long replay holds up no short one.
+            // The offsets take turns, so that a long replay holds up no short one.
             let waiting = lane.waiting.borrow();
             waiting
                 .range((chunk.offsets.end + 1, 0)..)
@@ -55,7 +56,7 @@ pub async fn run(gateway: &Gateway, feed: &Feed, number: usize) {
 }
 
 impl Chunk {
-    /// Replaces it by the one that begins at an offset. `None`: that has failed.
+    /// Replaces this chunk by the one that begins at an offset. `None`: the read has failed.
     async fn read(&mut self, gateway: &Gateway, log: &Log, from: i64) -> Option<()> {
         let mut reader = match std::mem::take(self) {
             Chunk { offsets, reader: Some(reader), .. } if offsets.end == from => reader,
@@ -96,7 +97,8 @@ impl Chunk {
     }
 }
 
-/// Passes the records of a chunk to the inboxes that wait in it, as far as the live ones have them.
+/// Passes the records of a chunk to the inboxes that wait in it, up to the offset that the live inboxes have
+/// reached.
 fn replay(feed: &Feed, number: usize, chunk: &Chunk) {
     let lane = &feed.lanes[number];
     let end = chunk.offsets.end.min(lane.log.next.get());

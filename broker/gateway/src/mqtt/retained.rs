@@ -24,7 +24,7 @@ pub struct Retained {
 /// A step of a search.
 pub enum Found {
     Message(Rc<Message>),
-    /// There is none up to this topic.
+    /// No message matches up to this topic.
     Nothing(String),
     End,
 }
@@ -33,7 +33,7 @@ fn bytes_of(message: &Message) -> usize {
     message.bytes() + message.topic.len() + OVERHEAD_BYTES
 }
 
-/// What all topics that match a filter begin with, if they have all its levels.
+/// The part of a filter before its first wildcard.
 pub fn fixed_beginning(filter: &str) -> &str {
     &filter[..filter.find(['+', '#']).unwrap_or(filter.len())]
 }
@@ -59,13 +59,13 @@ impl Retained {
         self.by_topic.borrow().get(topic).cloned()
     }
 
-    /// Whether a message fits instead of the one that its topic has.
+    /// Whether a message fits, if it replaces the retained message of its topic.
     pub fn has_room_for(&self, message: &Message) -> bool {
         let more = bytes_of(message).saturating_sub(self.get(&message.topic).map_or(0, |old| bytes_of(&old)));
         message.payload.is_empty() || more == 0 || self.bytes.get() + more <= MAX_RETAINED_BYTES
     }
 
-    /// Frees the memory of expired messages, if that is getting short.
+    /// Frees the memory of expired messages, if more than half of the limit is used.
     pub fn make_room(&self) {
         if self.bytes.get() > MAX_RETAINED_BYTES / 2 {
             let mut all = self.by_topic.borrow_mut();

@@ -1,4 +1,4 @@
-//! The ACLs of MQTT's topics. They are those of topics with the name `mqtt:TOPIC`.
+//! The ACLs of MQTT's topics. They are the ACLs for the topic name `mqtt:TOPIC`.
 
 use ringlog_broker_base::security::typed_acls::MQTT_PREFIX;
 use ringlog_broker_engine::ops::permissions::Action;
@@ -6,7 +6,7 @@ use ringlog_broker_engine::ops::permissions::Action;
 use crate::mqtt::codec::{Fault, Reason};
 use crate::wire::Wire;
 
-/// Whether a client may do something with a topic, or with all that begin like this.
+/// Whether a client may do something with a topic, or with all topics that begin with this text.
 pub fn may<A: Action>(wire: &Wire, topic: &str) -> bool {
     !wire.gateway.shard.security().is_enforced() || wire.user.may::<A>((MQTT_PREFIX, topic))
 }

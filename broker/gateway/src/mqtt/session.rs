@@ -16,7 +16,7 @@ use crate::sending::Sending;
 use crate::state::Gateway;
 use crate::wire::Wire;
 
-/// What the core has for MQTT.
+/// The state of MQTT on its core.
 pub struct Server {
     pub gateway: Rc<Gateway>,
     /// `None` until the topics are read.
@@ -49,7 +49,7 @@ impl Server {
 /// A message that the client has not acknowledged.
 pub struct Open {
     pub source: Source,
-    /// The QoS with which this connection has sent it. 0: only an earlier one has.
+    /// The QoS with which this connection has sent the message. 0: only an earlier connection has sent it.
     pub qos: u8,
     pub job: Option<Box<Job>>,
 }
@@ -85,22 +85,22 @@ pub struct Session {
     pub terms: Terms,
     pub hold: Rc<Hold>,
     pub inbox: Rc<Inbox>,
-    /// Without its state, which is in the other fields.
+    /// The entry without its state, which is in the other fields.
     pub entry: RefCell<Entry>,
-    /// By filter, each with the workers of a shared one.
+    /// By filter, each with its workers if it is a shared subscription.
     pub subscriptions: RefCell<BTreeMap<String, Subscribed>>,
     pub searches: RefCell<Vec<Search>>,
     /// By packet id.
     pub open: RefCell<BTreeMap<u16, Open>>,
-    /// How many of them this connection has sent.
+    /// How many of the open messages this connection has sent.
     pub in_flight: Cell<usize>,
     /// The packet ids of the client's messages with QoS 2 that it has not released, and whether each is
     /// stored.
     pub received: RefCell<BTreeMap<u16, bool>>,
     pub sending: Sending<Due>,
-    /// It gets no messages now, because a SUBACK must come first.
+    /// The client gets no messages now, because a SUBACK must come first.
     pub is_paused: Cell<bool>,
-    /// It has got or acknowledged messages since it was stored.
+    /// The client has got or acknowledged messages since the session was stored.
     pub has_moved: Cell<bool>,
 }
 
@@ -146,7 +146,7 @@ impl Session {
                 next[lane.expect("its letters are from this feed")] = offset;
             }
         });
-        // A replay for what is open begins before that.
+        // A replay of the open messages begins earlier, and must not move these offsets back.
         let earlier = self.inbox.resumed.borrow();
         next.iter_mut()
             .zip(earlier.iter().flat_map(|resumed| &resumed.next))
@@ -154,7 +154,8 @@ impl Session {
         next
     }
 
-    /// Its entry as it is now. Of a session that ends with its connection, other nodes need only the filters.
+    /// The entry of the session as it is now. Of a session that ends with its connection, other nodes need
+    /// only the filters.
     pub fn snapshot(&self) -> Entry {
         let subscriptions = self
             .subscriptions
@@ -188,7 +189,7 @@ impl Session {
         Entry { epoch: self.hold.epoch.get(), state: Some(state), ..self.entry.borrow().clone() }
     }
 
-    /// Stores the session as it is now. It fails if another connection has it.
+    /// Stores the session as it is now. It fails if another connection has taken the session.
     pub async fn store(&self) -> Result<(), Fault> {
         let entry = Box::new(self.snapshot());
         self.has_moved.set(false);

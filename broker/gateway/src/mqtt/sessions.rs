@@ -1,11 +1,11 @@
 //! The sessions of the cluster: a copy of their compacted topic.
 //!
 //! Each connection writes a key of its own. The offset of its first record is its epoch, and of the
-//! connections with one client id, that with the highest epoch has the session. So the log decides, no
+//! connections with one client id, the one with the highest epoch has the session. So the log decides, no
 //! coordinator is needed, and a late write of an earlier connection changes only a key that does not count.
 //!
 //! Invariant: `Sessions::store` succeeds only if no later connection had claimed the session before the
-//! record. So that one finds all that this one has confirmed. Tested by
+//! record. So a later connection finds all that the earlier one has confirmed. Tested by
 //! `a_connection_that_was_replaced_confirms_nothing`.
 
 use std::cell::{Cell, RefCell};
@@ -25,13 +25,14 @@ use crate::mqtt::log::Log;
 use crate::refusal::Refusal;
 use crate::state::Gateway;
 
-/// Before the node and the start in the key of a mark: how far that node has passed records to its clients.
+/// The prefix of the key of a mark, before the node and its start. A mark says how far that node has passed
+/// records to its clients.
 const MARK: &str = "mark:";
 
 /// An entry in the table.
 #[derive(Clone)]
 pub struct Known {
-    /// The number of its connection.
+    /// The number of the entry's connection.
     pub connection: u64,
     pub entry: Rc<Entry>,
     bytes: usize,
@@ -41,9 +42,9 @@ pub struct Known {
 pub struct Hold {
     pub client: Rc<str>,
     pub connection: u64,
-    /// It is known when the table has its first record.
+    /// The epoch is known when the table has the connection's first record.
     pub epoch: Cell<Option<i64>>,
-    /// It has sent a record.
+    /// The connection has sent a record.
     pub has_written: Cell<bool>,
     is_lost: Cell<bool>,
     lost: Notify,
@@ -89,7 +90,8 @@ impl Sessions {
         Sessions { log, entries, marks, holds, bytes }
     }
 
-    /// A record that this version cannot read stays in the topic, and has no effect.
+    /// Applies a record to the table. A record that this version cannot read stays in the topic, and has no
+    /// effect.
     pub fn apply(&self, record: &ConsumedRecord) -> Option<()> {
         let key = str::from_utf8(record.key.as_ref()?).ok()?;
         if let Some((node, start)) = key.strip_prefix(MARK).and_then(|rest| rest.split_once(':')) {
@@ -247,7 +249,7 @@ impl Sessions {
     }
 
     /// Whether a connection still has its session. Only a write shows that: a leader that was paused would
-    /// answer a question with its old end. So this removes a key that no connection has.
+    /// answer a request with its old log end. So this removes a key that no connection has.
     pub async fn confirm(&self, gateway: &Gateway, hold: &Hold) -> bool {
         hold.check().is_ok()
             && self.write(gateway, (&hold.client, 0), None).await.is_ok()

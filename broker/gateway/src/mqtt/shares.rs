@@ -19,12 +19,12 @@ use crate::mqtt::sessions::unavailable;
 
 pub const PREFIX: &str = "$share/";
 
-/// The name and the filter of a shared subscription. `None`: it is not shared.
+/// The name and the filter of a shared subscription. `None`: the subscription is not shared.
 pub fn parts_of(filter: &str) -> Option<(&str, &str)> {
     filter.strip_prefix(PREFIX).map(|rest| rest.split_once('/').unwrap_or((rest, "")))
 }
 
-/// Makes an inbox a member. The queue begins with the next record if it is new.
+/// Makes an inbox a member of a shared subscription. The queue begins with the next record if it is new.
 pub async fn join(
     hub: &Rc<Hub>,
     (inbox, most_open): (&Rc<Inbox>, usize),

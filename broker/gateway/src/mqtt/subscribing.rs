@@ -19,7 +19,7 @@ use crate::user::Rate;
 /// The code of an UNSUBACK for a filter that the session does not have.
 const NO_SUBSCRIPTION: u8 = 0x11;
 
-/// A fault ends the connection.
+/// Handles the packet, and sends its acknowledgement. A fault ends the connection.
 pub async fn subscribe(
     session: &Session,
     (id, subscription_id): (u16, Option<u32>),
@@ -60,7 +60,8 @@ pub async fn subscribe(
         codes.push(subscription.qos());
         session.subscriptions.borrow_mut().insert(filter, Subscribed { subscription, workers: Vec::new() });
     }
-    // Before the queues are created, because the chores delete those that no stored session has.
+    // The session is stored first, because the maintenance task deletes the queues that no stored session
+    // has.
     session.store().await?;
     for (place, filter, subscription) in shared {
         session.wire.user.take(Rate::Mutations, 1).await;
@@ -76,7 +77,7 @@ pub async fn subscribe(
         }
     }
     if !searches.is_empty() {
-        // A retained message may have been stored, and published, since the first time.
+        // A retained message may have been stored, and published, since the first `catch_up`.
         hub.catch_up().await;
     }
     session.send(&Packet::Answers(Kind::SubAck, id, codes));
@@ -130,7 +131,7 @@ fn check(session: &Session, whole: &str) -> Result<(), Fault> {
     }
 }
 
-/// A fault ends the connection.
+/// Handles the packet, and sends its acknowledgement. A fault ends the connection.
 pub async fn unsubscribe(session: &Session, id: u16, filters: &[String]) -> Result<(), Fault> {
     let remove = |filter: &String| {
         session.hub.feed.unsubscribe(filter, &session.inbox);

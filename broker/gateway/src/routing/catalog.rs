@@ -1,4 +1,4 @@
-//! A core's copy of the exchanges, queues and bindings, and the way of a message through them.
+//! A core's copy of the exchanges, queues and bindings, and the routing of a message through them.
 //!
 //! Invariant: a lookup or a route that depends on an unreadable entry fails. So no message is dropped, and
 //! nothing is declared again, because an entry looks absent. Tested by

@@ -1,4 +1,4 @@
-//! Deletes the queues that have ended while no client could do it. One node does that for all.
+//! Deletes the queues that have ended while no client could delete them. One node does that for the cluster.
 //!
 //! Invariant: an exclusive queue ends with the run of its node. Tested by
 //! `an_exclusive_queue_ends_with_its_connection_and_with_its_node`.
@@ -36,7 +36,7 @@ pub async fn run(gateway: Rc<Gateway>) {
         for queue in queues {
             let next = match earlier.remove(&queue.topic_id) {
                 Some(at) if at > now() && !is_orphan(&gateway, &queue) => at,
-                // Its parts can arrive one after the other.
+                // The topic, the group and the entry of a new queue can arrive at different times.
                 None if !gateway.has_queue(&queue) => now() + ABANDONED_AFTER,
                 _ => now() + look_at(&gateway, &queue).await.unwrap_or(CHORES_EVERY),
             };
@@ -77,7 +77,8 @@ async fn look_at(gateway: &Gateway, queue: &Queue) -> Result<Duration, Refusal> 
     Ok(left.min(ABANDONED_AFTER))
 }
 
-/// Deletes the exclusive queues of a connection that ends. What fails now is tried again while the node runs.
+/// Deletes the exclusive queues of a connection that ends. A deletion that fails is tried again while the
+/// node runs.
 pub async fn remove_exclusive(gateway: &Rc<Gateway>, queues: Vec<Rc<Queue>>) {
     for queue in queues {
         if gateway.remove_queue(&queue).await.is_err() {

@@ -27,15 +27,16 @@ use crate::refusal::{Cause, Refusal};
 use crate::user::Rate;
 use crate::wire::Wire;
 
-/// A message that a client has. Dropping it returns it to its queue.
+/// A message that a client holds. Dropping it returns it to its queue.
 pub struct Unacknowledged {
     job: Job,
     has_dead_letters: bool,
-    /// It is from the time of an earlier leader, whose deliveries are not stored.
+    /// The message was stored under an earlier leader, so it may have been delivered without a record of
+    /// that.
     is_inherited: bool,
 }
 
-/// What a client says about a message.
+/// How a client settles a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Done,
@@ -44,12 +45,12 @@ pub enum Verdict {
 }
 
 impl Unacknowledged {
-    /// How often it was delivered, with this time.
+    /// How often the message was delivered, including this delivery.
     pub fn deliveries(&self) -> u32 {
         self.job.deliveries()
     }
 
-    /// Whether a client may have had it before.
+    /// Whether a client may have got the message before.
     pub fn is_redelivered(&self) -> bool {
         self.deliveries() > 1 || self.is_inherited
     }
@@ -68,12 +69,12 @@ impl Unacknowledged {
 #[derive(Default)]
 pub struct Verdicts {
     open: RefCell<VecDeque<Outcome>>,
-    /// One that was answered does not count.
+    /// A leader has refused one of the answered verdicts.
     has_failure: Cell<bool>,
 }
 
 impl Verdicts {
-    /// Sends a verdict. After a change of leader it does not count, and the message comes again.
+    /// Sends a verdict. After a change of leader the verdict has no effect, and the message comes again.
     pub fn send(&self, message: Unacknowledged, verdict: Verdict) {
         let outcome = match verdict {
             Verdict::Done => steered::settle(message.job, JobOutcome::Acknowledge),
@@ -87,8 +88,8 @@ impl Verdicts {
         open.push_back(outcome);
     }
 
-    /// Waits until those that were sent so far are on stable storage, or do not count. Returns whether all
-    /// since the last call count.
+    /// Waits until the verdicts that were sent so far are on stable storage, or have failed. Returns whether
+    /// all verdicts since the last call are stored.
     pub async fn answered(&self) -> bool {
         let mut all_count = !self.has_failure.take();
         for outcome in self.open.take() {
@@ -104,12 +105,12 @@ pub struct Consumer {
     pub queue: Rc<Queue>,
     worker: Steered,
     prefetch: Cell<usize>,
-    /// Its client takes nothing now.
+    /// The client cannot take messages now, so the worker has no prefetch.
     is_paused: Cell<bool>,
 }
 
 impl Consumer {
-    /// Joins a queue. It gets no message before it has a prefetch.
+    /// Joins a queue. The consumer gets no message before [`Consumer::set_prefetch`].
     pub async fn join(
         wire: &Rc<Wire>,
         permit: Permit<to::Consume, Rc<Queue>>,
@@ -144,7 +145,8 @@ impl Consumer {
         }
     }
 
-    /// So an auto-delete queue also goes if this node fails. An exclusive one does anyway.
+    /// Stores that an auto-delete queue has had a consumer, so that it is also deleted if this node fails. An
+    /// exclusive queue is deleted then anyway.
     async fn mark_used(&self) -> Result<(), Refusal> {
         let gateway = &self.wire.gateway;
         let is_new = |now: &Rc<Queue>| now.options.auto_delete && now.owner.is_none() && !now.used;
@@ -154,7 +156,7 @@ impl Consumer {
         gateway.replace(vec![seen], vec![change]).await.map(drop)
     }
 
-    /// Changes the most messages that the client has at a time.
+    /// Sets how many messages the client may hold at a time.
     pub fn set_prefetch(&self, messages: usize) {
         if self.prefetch.replace(messages) != messages && !self.is_paused.get() {
             self.worker.set_prefetch(messages);
@@ -162,7 +164,7 @@ impl Consumer {
     }
 
     /// Waits a moment for the first messages of a queue with priorities. Programs expect them together, as
-    /// those of other queues come.
+    /// the messages of other queues arrive.
     pub async fn filled(&self) {
         if self.queue.options.max_priority > 0 {
             let _ = timeout(UNREAD_FOR, self.worker.filled()).await;
@@ -224,7 +226,8 @@ impl Consumer {
         Ok(None)
     }
 
-    /// `None` if the message has expired. The leader looks only at the oldest one.
+    /// Turns a job into a message for the client. Returns `None` if the message has expired: the leader
+    /// checks only the oldest one.
     fn hand_out(&self, mut job: Job) -> Result<Option<(ConsumedRecord, Unacknowledged)>, Refusal> {
         let (Wire { gateway, user, .. }, queue) = (&*self.wire, &self.queue);
         if let Err(refusal) = user.check_reader(queue) {
@@ -239,7 +242,7 @@ impl Consumer {
             has_dead_letters: queue.options.dead_letter_exchange.is_some(),
             is_inherited,
         };
-        // With 0, a message is for a consumer that waits already.
+        // With a TTL of 0, only a waiting consumer gets the message.
         let ttl_ms = headers::number(record.header(EXPIRATION)).into_iter().chain(queue.options.ttl_ms).min();
         if ttl_ms
             .is_some_and(|ms| ms > 0 && record.timestamp_ms.saturating_add_unsigned(ms) < wall_clock_ms())
@@ -251,7 +254,7 @@ impl Consumer {
         Ok(Some((record, message)))
     }
 
-    /// Takes no further messages. An auto-delete queue goes with its last consumer.
+    /// Ends the consumer. An auto-delete queue is deleted with its last consumer.
     pub async fn leave(&self) {
         let (gateway, queue) = (&self.wire.gateway, &self.queue);
         self.worker.retire().await;
@@ -259,7 +262,7 @@ impl Consumer {
             && gateway.has_queue(queue)
             && gateway.measure(queue, false).await.is_ok_and(|measure| measure.consumers == 0)
         {
-            // After a failure, the chores delete it.
+            // After a failure, the maintenance task deletes the queue.
             let _ = gateway.remove_queue(queue).await;
         }
     }

@@ -78,10 +78,10 @@ pub struct Exchange {
     pub kind: Kind,
     #[serde(skip_serializing_if = "is_default")]
     pub durable: bool,
-    /// It is deleted with its last binding.
+    /// The exchange is deleted with its last binding.
     #[serde(skip_serializing_if = "is_default")]
     pub auto_delete: bool,
-    /// Only other exchanges publish to it.
+    /// Only other exchanges publish to this one.
     #[serde(skip_serializing_if = "is_default")]
     pub internal: bool,
     /// The full name of the exchange for the messages that match no binding.
@@ -90,7 +90,7 @@ pub struct Exchange {
 }
 
 impl Exchange {
-    /// The one that each virtual host has under this name.
+    /// The exchange that each virtual host has under this name.
     pub(super) fn predeclared(name: &str) -> Option<Exchange> {
         let kind = match name.strip_prefix("amq.")? {
             "match" => Kind::Headers,
@@ -121,20 +121,20 @@ fn text(value: &Option<impl ToString>) -> String {
 pub struct Options {
     #[serde(skip_serializing_if = "is_default")]
     pub durable: bool,
-    /// It is deleted when its last consumer leaves.
+    /// The queue is deleted when its last consumer leaves.
     #[serde(skip_serializing_if = "is_default")]
     pub auto_delete: bool,
     #[serde(skip_serializing_if = "is_default")]
     pub ttl_ms: Option<u64>,
-    /// It is deleted after so long without use.
+    /// The queue is deleted after this time without use.
     #[serde(skip_serializing_if = "is_default")]
     pub expires_ms: Option<u64>,
     #[serde(skip_serializing_if = "is_default")]
     pub max_length: Option<u64>,
-    /// At that length it refuses new messages. Otherwise it drops its oldest.
+    /// At `max_length`, the queue refuses new messages. Otherwise it drops its oldest ones.
     #[serde(skip_serializing_if = "is_default")]
     pub refuses: bool,
-    /// The name in its virtual host.
+    /// The name of the exchange in the queue's virtual host.
     #[serde(skip_serializing_if = "is_default")]
     pub dead_letter_exchange: Option<String>,
     #[serde(skip_serializing_if = "is_default")]
@@ -143,7 +143,7 @@ pub struct Options {
     pub max_priority: u8,
     #[serde(skip_serializing_if = "is_default")]
     pub single_active: bool,
-    /// A message is dead when it returns more often.
+    /// A message is dead when it returns to the queue more often than this.
     #[serde(skip_serializing_if = "is_default")]
     pub delivery_limit: Option<u32>,
 }
@@ -178,10 +178,10 @@ pub struct Owner {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Queue {
-    /// Its full name, from its key.
+    /// The full name of the queue, from the key of its entry.
     #[serde(skip)]
     pub name: String,
-    /// Its topic and its group, from its name.
+    /// The name of the queue's topic and group, from `name`.
     #[serde(skip)]
     pub topic: String,
     pub topic_id: u64,
@@ -189,10 +189,10 @@ pub struct Queue {
     pub vhost: Vhost,
     #[serde(skip_serializing_if = "is_default")]
     pub owner: Option<Owner>,
-    /// Its owner needs no ACL for it.
+    /// The broker chose the name, so the owner needs no ACL for the queue.
     #[serde(skip_serializing_if = "is_default")]
     pub named_by_broker: bool,
-    /// It is an auto-delete queue that has had a consumer.
+    /// The queue is an auto-delete queue, and has had a consumer.
     #[serde(skip_serializing_if = "is_default")]
     pub used: bool,
     #[serde(flatten)]
@@ -200,7 +200,7 @@ pub struct Queue {
 }
 
 impl Queue {
-    /// Its name for its clients.
+    /// The name of the queue in its virtual host.
     pub fn local_name(&self) -> &str {
         self.vhost.local(&self.name)
     }
@@ -216,12 +216,12 @@ pub enum Destination {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Binding {
-    /// The full name of its exchange.
+    /// The full name of the source exchange.
     pub from: String,
     #[serde(flatten)]
     pub to: Destination,
     pub key: String,
-    /// Its arguments as text. One without a value matches any header with its name.
+    /// The arguments as text. An argument without a value matches any header with its name.
     #[serde(default, skip_serializing_if = "is_default")]
     pub arguments: BTreeMap<String, Option<String>>,
 }

@@ -40,7 +40,7 @@ impl Visitor<'_> {
             .ok_or_else(|| Cause::NotFound.because(format!("no exchange '{name}' in vhost '{}'", self.vhost)))
     }
 
-    /// Creates an exchange, or checks that it is as the client says.
+    /// Creates an exchange, or checks that the existing one has the same arguments.
     pub async fn declare_exchange(self, name: &str, new: &Exchange) -> Result<(), Refusal> {
         let Visitor { gateway, user, vhost } = self;
         check_not_default(name)?;

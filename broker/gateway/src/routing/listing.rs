@@ -10,7 +10,7 @@ use super::entries::{Destination, Exchange, Options};
 use super::names::topic_of;
 use crate::state::Gateway;
 
-/// The arguments that differ from the usual ones.
+/// The arguments that differ from the defaults, as text.
 fn in_words(arguments: Vec<(&str, String)>, usual: Vec<(&str, String)>) -> String {
     let special = arguments.into_iter().filter(|one| !usual.contains(one));
     Vec::from_iter(

@@ -10,15 +10,15 @@ use ringlog_protocol::partitioner::murmur2;
 use ringlog_reactor::random_u64;
 use serde::{Deserialize, Serialize};
 
-/// So much of a name is in the name of its topic, if a hash follows.
+/// The bytes of a queue's name that the name of its topic keeps before the hash.
 const KEPT_BYTES: usize = 200;
 
-/// A virtual host. It has the text before all its names: nothing for `/`, and `NAME.` for another one.
+/// A virtual host. The string is the prefix of all its names: nothing for `/`, and `NAME.` for another one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Vhost(String);
 
 impl Vhost {
-    /// The one that a client means, if the broker has it.
+    /// The virtual host that a client names, if the broker has it.
     pub fn find(config: &GatewayConfig, name: &str) -> Option<Vhost> {
         match name.strip_prefix('/').unwrap_or(name) {
             "" => Some(Vhost::default()),

@@ -19,7 +19,7 @@ use crate::sending::Sending;
 /// A message as its records have it.
 #[derive(Clone, Debug, Default)]
 pub struct Message {
-    /// Its routing key.
+    /// The routing key.
     pub key: Option<Bytes>,
     pub headers: Vec<Header>,
     pub body: Bytes,
@@ -30,7 +30,7 @@ impl Message {
         self.headers.push(Header { name: name.to_owned(), value: Some(value.into()) });
     }
 
-    /// What it counts for limits and quotas.
+    /// The size of the message for limits and quotas.
     pub fn bytes(&self) -> usize {
         let of_header = |header: &Header| header.name.len() + header.value.as_ref().map_or(0, Bytes::len);
         self.key.as_ref().map_or(0, Bytes::len)
@@ -48,8 +48,8 @@ impl Message {
 }
 
 impl Visitor<'_> {
-    /// Checks that the client may publish to an exchange, and finds the queues. `may_lag` is asked if there
-    /// is none: whether the metadata may be older than the message.
+    /// Checks that the client may publish to an exchange, and finds the queues. If there is none, and
+    /// `may_lag` returns true, this node catches up with the metadata and looks again.
     pub async fn route(
         self,
         exchange: &str,
@@ -73,7 +73,8 @@ impl Visitor<'_> {
 }
 
 impl<T> Sending<T> {
-    /// Sends a message to these queues. One that is full makes it fail, and the others still get it.
+    /// Sends a message to these queues. A full queue makes the message fail, and the other queues still get
+    /// it.
     pub async fn publish(&self, queues: &Permit<to::Produce, Vec<Rc<Queue>>>, message: Message) {
         let mut open = Vec::with_capacity(queues.len());
         for queue in queues.each() {

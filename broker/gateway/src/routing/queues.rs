@@ -31,14 +31,15 @@ use crate::refusal::{Cause, Refusal};
 use crate::state::Gateway;
 use crate::user::{Rate, User};
 
-/// A change is tried so often while others change the same entry.
+/// How often a change is tried while other clients change the same entry.
 pub(super) const ATTEMPTS: usize = 8;
 
 pub(super) fn contended(name: &str) -> Refusal {
     Cause::Unavailable.because(format!("other clients change '{name}' at the same time; try again"))
 }
 
-/// Refuses a second declaration with other arguments, in RabbitMQ's words: programs look for them.
+/// Refuses a second declaration with other arguments, with RabbitMQ's error message: programs look for that
+/// text.
 pub(super) fn check_equivalent(
     what: &str,
     vhost: &Vhost,
@@ -71,7 +72,8 @@ impl Gateway {
         Ok(self.catalog().queue(full)?.filter(|queue| self.has_queue(queue)).cloned())
     }
 
-    /// Changes entries. False: those in `seen` have changed, and this node knows that now.
+    /// Changes entries. Returns false if an entry of `seen` has changed; this node has caught up with that
+    /// change then.
     pub(super) async fn replace(&self, seen: Entries, changes: Entries) -> Result<bool, Refusal> {
         let is_done = entries::replace(&self.shard, self.as_node(()), seen, changes).await?;
         if !is_done {
@@ -85,7 +87,7 @@ impl Gateway {
         Ok(declared::measure(&self.shard, self.as_node(&*queue.topic), queue.topic_id, is_use).await?)
     }
 
-    /// Deletes a queue with its bindings, unless another one has its name by now.
+    /// Deletes a queue with its bindings, unless another queue has its name by now.
     pub async fn remove_queue(&self, queue: &Queue) -> Result<(), Refusal> {
         declared::delete(&self.shard, self.as_node(&*queue.topic), queue.topic_id).await?;
         self.room_in_queues.borrow_mut().remove(&queue.topic_id);
@@ -110,7 +112,7 @@ impl Gateway {
                 )
             };
             changes.extend(seen.1.as_ref().map(|_| (seen.0.clone(), None)));
-            // The last round finds the bindings that were added during the one before.
+            // The last round finds the bindings that were added during the round before.
             if changes.is_empty() {
                 return Ok(());
             }
@@ -154,7 +156,7 @@ impl Gateway {
         Ok(id)
     }
 
-    /// A topic that keeps its records until the group with its name has done them, and no longer.
+    /// A topic that keeps its records until the group with its name has acknowledged them, and no longer.
     async fn provide_consumed_topic(
         &self,
         name: &str,
@@ -182,7 +184,7 @@ impl Gateway {
     }
 }
 
-/// The settings that the options of a queue need, and those that a new group gets besides.
+/// The settings that the options of a queue need, and those that a new group also gets.
 fn settings_of_group(options: &Options) -> (BTreeMap<String, String>, BTreeMap<String, String>) {
     let number = |value: Option<u64>| value.map(|value| value.to_string());
     let wanted = [
@@ -202,8 +204,8 @@ fn settings_of_group(options: &Options) -> (BTreeMap<String, String>, BTreeMap<S
 }
 
 impl Visitor<'_> {
-    /// The name by which the whole broker knows an exchange or a queue, unless that is in another virtual
-    /// host.
+    /// The name by which the whole broker knows an exchange or a queue, unless that name belongs to another
+    /// virtual host.
     pub fn full(self, name: &str) -> Result<String, Refusal> {
         let config = &self.gateway.shard.security().node().config.gateways;
         let other = name
@@ -243,8 +245,8 @@ impl Visitor<'_> {
         self.user.check_queue::<A>(&queue).and_then(|()| self.check_owner(&queue)).map(|()| queue)
     }
 
-    /// Creates a queue, or checks that it is as the client says. Without a name, the broker chooses one. Its
-    /// leader knows it when this returns.
+    /// Creates a queue, or checks that the existing one has the same arguments. Without a name, the broker
+    /// chooses one. The leader knows the queue when this returns.
     pub async fn declare_queue(
         self,
         name: &str,
@@ -258,10 +260,11 @@ impl Visitor<'_> {
                 catch_up(&self.gateway.shard).await;
             }
             match measured {
-                // It was deleted meanwhile, as an auto-delete queue is. Celery's workers end at such an
-                // error.
+                // The queue was deleted meanwhile, for example by auto-delete. It is declared again, because
+                // Celery's workers exit at such an error.
                 Err(refusal) if refusal.cause == Cause::NotFound || !self.gateway.has_queue(&queue) => {}
-                // Its connection must delete it, also if its figures are not known.
+                // The connection must get its exclusive queue to delete it later, also if the figures are not
+                // known.
                 Err(_) if is_exclusive => return Ok((queue, Measure::default())),
                 measured => return Ok((queue, measured?)),
             }

@@ -1,7 +1,7 @@
 //! Sends direct replies. Their clients, which speak AMQP, have no queue of their own.
 //!
 //! A reply is a record in one topic, with the address as its key. The address names the partition that the
-//! client's core reads, and has a random part, so only those who got the request can answer.
+//! client's core reads, and has a random part, so only a client that got the request can answer.
 
 use ringlog_protocol::internal_topics::AMQP_REPLIES_TOPIC;
 use ringlog_protocol::limits::MAX_BATCH_BYTES;

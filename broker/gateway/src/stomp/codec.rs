@@ -54,7 +54,7 @@ impl Frame {
         self.get(name)?.trim().to_ascii_lowercase().parse().ok()
     }
 
-    /// About the memory that it takes.
+    /// About the memory that the frame takes.
     pub fn bytes(&self) -> usize {
         self.body.len()
             + self.headers.iter().map(|(name, value)| name.len() + value.len() + 48).sum::<usize>()
@@ -91,7 +91,7 @@ impl Frame {
     }
 }
 
-/// The frames that settle the version have no escapes.
+/// The frames that negotiate the version have no escapes.
 fn escapes_of(command: &str, version: Version) -> &'static [(char, char)] {
     if ["CONNECT", "STOMP", "CONNECTED"].contains(&command) { &[] } else { version.escapes() }
 }
@@ -101,7 +101,7 @@ fn escapes_of(command: &str, version: Version) -> &'static [(char, char)] {
 pub struct Decoder {
     /// The frame whose body is next, and its `content-length`.
     head: Option<(Frame, Option<usize>)>,
-    /// The end of the head or of the body is not in so many bytes.
+    /// The end of the head or of the body is not in the first `searched` bytes.
     searched: usize,
 }
 
@@ -111,7 +111,8 @@ impl Decoder {
         self.head.as_ref().map_or(MAX_HEAD_BYTES, |(_, length)| length.unwrap_or(MAX_MESSAGE_BYTES)) + 1
     }
 
-    /// Takes a frame from the front of `bytes`, if it is complete. The error says why it is none.
+    /// Takes a frame from the front of `bytes`, if it is complete. The error says why the bytes are not a
+    /// frame.
     pub fn take(&mut self, bytes: &mut BytesMut, version: Version) -> Result<Option<Frame>, String> {
         if self.head.is_none() {
             self.head = self.take_head(bytes, version)?;
@@ -141,7 +142,7 @@ impl Decoder {
         bytes: &mut BytesMut,
         version: Version,
     ) -> Result<Option<(Frame, Option<usize>)>, String> {
-        // Heartbeats.
+        // Skips heartbeats.
         bytes.advance(bytes.iter().take_while(|byte| b"\r\n".contains(byte)).count());
         let ends_head = |at: &usize| bytes[..*at].ends_with(b"\n") || bytes[..*at].ends_with(b"\n\r");
         let end = memchr_iter(b'\n', &bytes[self.searched..]).map(|at| self.searched + at).find(ends_head);
@@ -160,7 +161,7 @@ impl Decoder {
         let escapes = escapes_of(&command, version);
         let header = |line: &str| {
             let (name, value) = line.split_once(':').ok_or("a header has no colon")?;
-            // Only version 1.0 allows spaces around them. A password may have some of its own.
+            // Only version 1.0 allows spaces around names and values. A password may have some of its own.
             let is_padded = version == Version::V1_0 && name != "passcode";
             let (name, value) = if is_padded { (name.trim(), value.trim()) } else { (name, value) };
             Ok((unescaped(name, escapes)?, unescaped(value, escapes)?))

@@ -28,7 +28,7 @@ struct Connection {
     session: Rc<Session>,
     /// By id.
     subscriptions: BTreeMap<String, Rc<Subscription>>,
-    /// The ids by the numbers.
+    /// The ids of the subscriptions, by their numbers.
     ids: BTreeMap<u64, String>,
     last_number: u64,
     /// The queues for `reply-to:/temp-queue/…`, by that header.
@@ -38,7 +38,8 @@ struct Connection {
     transaction_bytes: usize,
 }
 
-/// Serves a client after its CONNECT. It gets a heartbeat after each such time, unless that is zero.
+/// Serves a client after its CONNECT. The client gets a heartbeat in each interval of `heartbeat`, unless
+/// that is zero.
 pub async fn run(session: Session, mut reader: Reader, heartbeat: Duration) {
     let session = Rc::new(session);
     let (subscriptions, ids, last_number, reply_queues, transactions, transaction_bytes) = Default::default();
@@ -152,7 +153,8 @@ impl Connection {
         }
     }
 
-    /// Messages are settled only after all others are stored. So a failure repeats a job, and loses none.
+    /// Executes a transaction. Its ACKs and NACKs are sent only after all its messages are stored. So a
+    /// failure repeats a job, and loses none.
     async fn commit(&mut self, frames: Vec<Frame>) -> Result<(), Refusal> {
         let (sends, verdicts): (Vec<_>, _) =
             frames.into_iter().skip(1).partition(|frame| frame.command == "SEND");
@@ -223,7 +225,7 @@ impl Connection {
         let is_known = numbers(id).or_else(|| numbers(frame.get("message-id")?)).is_some_and(
             |(subscription, message)| match self.ids.get(&subscription) {
                 Some(id) => self.subscriptions[id].settle(message, verdict),
-                // It has returned to its queue with the UNSUBSCRIBE.
+                // The message has returned to its queue with the UNSUBSCRIBE.
                 None => subscription <= self.last_number,
             },
         );

@@ -1,5 +1,5 @@
 //! A SEND as a record, and any record as a MESSAGE. The headers that RabbitMQ passes on as properties of AMQP
-//! are stored as those, so both protocols see them.
+//! are stored as those properties, so both protocols see them.
 
 use std::collections::BTreeSet;
 

@@ -15,22 +15,22 @@ use crate::stomp::codec::Frame;
 use crate::stomp::limits::MAX_NAME_BYTES;
 use crate::user::Rate;
 
-/// Before the name of a queue that waits for replies.
+/// The prefix for the name of a queue that waits for replies.
 pub const REPLY_QUEUE: &str = "/reply-queue/";
-/// In `reply-to`, before the client's own name for such a queue.
+/// In `reply-to`, the prefix for the client's own name for such a queue.
 pub const TEMP_QUEUE: &str = "/temp-queue/";
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Destination {
-    /// It is created with its first use.
+    /// A queue that is created with its first use.
     Queue(String),
-    /// It must exist.
+    /// A queue that must exist.
     KnownQueue(String),
-    /// It need not exist any more.
+    /// A queue for replies, which need not exist any more.
     ReplyQueue(String),
-    /// With a routing key or a binding key.
+    /// An exchange, with a routing key or a binding key.
     Exchange(String, String),
-    /// It is created with its first use.
+    /// A topic that is created with its first use.
     Topic(String),
 }
 

@@ -1,4 +1,4 @@
-//! CONNECT: the version, the heartbeats and the login.
+//! CONNECT: the version, the heartbeats and the authentication.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use crate::wire;
 /// The version, and the time between the heartbeats of the client and between those of the broker.
 type Terms = (Version, [Duration; 2]);
 
-/// Does the handshake of a client. `None`: that has failed.
+/// Does the handshake of a client. `None`: the handshake has failed.
 pub fn greet<'a>(
     stream: &'a Stream,
     security: &'a Security,
@@ -83,7 +83,7 @@ async fn negotiate(greeting: &mut Greeting<'_>, frame: &Frame) -> Result<Terms, 
 }
 
 fn pass_on(greeting: Greeting<'_>, frame: &Frame, (version, [of_client, of_broker]): Terms) -> Greeted {
-    // Most libraries name the broker's machine there.
+    // Most libraries send the broker's host name in this header.
     let vhost = frame
         .get("host")
         .and_then(|host| Vhost::find(&greeting.security.node().config.gateways, host))
@@ -102,7 +102,7 @@ fn pass_on(greeting: Greeting<'_>, frame: &Frame, (version, [of_client, of_broke
             reader.expect_within(of_client * 5 / 2);
             let session = Session::new(wire, version, vhost);
             session.send(&connected);
-            // Libraries allow little delay.
+            // The heartbeats are sent early, because libraries allow little delay.
             connection::run(session, reader, of_broker * 3 / 4)
         });
     })

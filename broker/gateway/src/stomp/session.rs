@@ -66,9 +66,9 @@ pub struct Session {
     /// A mark without a frame is in the middle of a COMMIT.
     pub sending: Sending<Option<Handled>>,
     pub verdicts: Verdicts,
-    /// The exclusive queues of its subscriptions.
+    /// The exclusive queues of the connection's subscriptions.
     pub own_queues: RefCell<Vec<Rc<Queue>>>,
-    /// The socket was read after this node had last caught up with the metadata for it.
+    /// Bytes have arrived since this node last caught up with the metadata for this connection.
     pub may_lag: Cell<bool>,
     /// The ERROR that ends the connection.
     error: RefCell<Option<Frame>>,
@@ -105,7 +105,7 @@ impl Session {
         self.failed.notify_all();
     }
 
-    /// Does some work. `None`: it was dropped, because the connection has failed.
+    /// Does some work. `None`: the work was dropped, because the connection has failed.
     pub async fn unless_failed<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         if self.error.borrow().is_some() {
             return None;

@@ -25,23 +25,23 @@ use crate::user::Rate;
 /// What an ACK settles.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Mode {
-    /// None is needed.
+    /// The messages need no ACK.
     Auto,
-    /// All messages up to its own.
+    /// An ACK settles its message and all earlier ones.
     Client,
     Individual,
 }
 
 pub struct Subscription {
     session: Rc<Session>,
-    /// The ids of its messages begin with this.
+    /// The ids of the subscription's messages begin with this number.
     pub number: u64,
     id: String,
     destination: String,
     mode: Mode,
     /// `None` for a topic, whose messages need no settling.
     consumer: Option<Consumer>,
-    /// The full name of the exchange to which its own queue is bound.
+    /// The full name of the exchange to which the subscription's own queue is bound.
     exchange: Option<String>,
     sent: Cell<u64>,
     /// By the second part of their ids.
@@ -57,8 +57,8 @@ pub async fn own_queue(session: &Session) -> Result<Rc<Queue>, Refusal> {
 }
 
 impl Subscription {
-    /// Subscribes as a frame says, or else to `reply_queue`. It gets all that is sent after this has
-    /// returned.
+    /// Subscribes as a frame says, or else to `reply_queue`. The subscription gets all that is sent after
+    /// this has returned.
     pub async fn begin(
         session: &Rc<Session>,
         (number, id): (u64, &str),
@@ -193,7 +193,7 @@ impl Subscription {
     pub fn settle(&self, number: u64, verdict: Verdict) -> bool {
         let mut all = self.unacknowledged.borrow_mut();
         if !all.contains_key(&number) {
-            // With `client`, the ACK of a later one has settled it.
+            // With `client`, the ACK of a later message has settled this one.
             return (self.consumer.is_none() || self.mode != Mode::Individual) && number <= self.sent.get();
         }
         let first = if self.mode == Mode::Client { 0 } else { number };
@@ -202,12 +202,12 @@ impl Subscription {
         true
     }
 
-    /// It sends no further messages.
+    /// Stops the delivery of messages.
     pub fn stop(&self) {
         self.task.take();
     }
 
-    /// Ends it. The messages that its client has not settled return to their queue.
+    /// Ends the subscription. The messages that its client has not settled return to their queue.
     pub async fn end(&self) {
         self.stop();
         let Some(consumer) = &self.consumer else { return };

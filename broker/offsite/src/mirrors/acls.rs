@@ -1,5 +1,5 @@
-//! Copies the ACLs of a source that concern the topics and groups of a mirror, and transactional ids. Those
-//! for the cluster stay there.
+//! Copies the ACLs of a source that concern the topics and groups of a mirror, and transactional ids. ACLs
+//! for the cluster itself are not copied.
 //!
 //! Invariant: a mirror removes only ACLs that it has added. The settings of the cluster name them, and do so
 //! before they are added. Tested by `acls_follow_their_source_and_those_of_this_cluster_stay`.

@@ -1,4 +1,4 @@
-//! What operators ask of mirrors. It runs on the controller's shard.
+//! The requests of operators for mirrors. They run on the controller's shard.
 
 use std::rc::Rc;
 
@@ -24,7 +24,7 @@ use super::reports::Reports;
 use super::source::Source;
 use super::topics::Plan;
 
-/// One mirror, or all if the name is empty. One that does not exist is left out.
+/// One mirror, or all if the name is empty. A mirror that does not exist is left out.
 ///
 /// # Errors
 /// If the entry of such a mirror cannot be read.

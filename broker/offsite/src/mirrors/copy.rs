@@ -58,7 +58,7 @@ pub struct Copy {
 #[derive(Default)]
 struct State {
     leader: Option<SourceLeader>,
-    /// `None` until the log was read.
+    /// The end of the log here. `None` until the log was read.
     tail: Option<Tail>,
     is_compared: bool,
     /// The start and the high watermark of the source, when it last answered.
@@ -80,8 +80,8 @@ struct Tail {
     last: Option<BatchHeader>,
     /// While the log begins at 0: the offset up to which it has no record. Its start may move up to there.
     lead_in: Option<i64>,
-    /// The end of the batch after that, if an earlier leader has copied it. The source may begin inside of
-    /// it.
+    /// The end of the first batch after `lead_in`, if an earlier leader has copied it. The source may begin
+    /// inside of that batch.
     first_end: i64,
 }
 
@@ -115,13 +115,13 @@ impl Copy {
         state.is_compared &= state.leader.replace(leader) == Some(leader);
     }
 
-    /// The source may have another leader now.
+    /// Forgets the leader at the source, because that may have changed.
     pub fn lose_leader(&self, why: &str) {
         self.state.borrow_mut().leader = None;
         self.pause(why);
     }
 
-    /// Fetches nothing for a moment.
+    /// Pauses the fetches for a moment.
     pub fn pause(&self, why: &str) {
         let mut state = self.state.borrow_mut();
         if !state.is_stopped {
@@ -130,7 +130,7 @@ impl Copy {
         }
     }
 
-    /// Copies nothing any more.
+    /// Stops the copy until an operator acts.
     pub fn stop(&self, why: &str) {
         let mut state = self.state.borrow_mut();
         if !std::mem::replace(&mut state.is_stopped, true) {
@@ -144,7 +144,7 @@ impl Copy {
         }
     }
 
-    /// The offset of the next fetch. `None`: there is to be none now.
+    /// The offset of the next fetch. `None`: no fetch is due now.
     pub async fn wanted(&self) -> Option<i64> {
         if self.state.borrow().retry_at.is_some_and(|at| now() < at) {
             return None;
@@ -190,7 +190,7 @@ impl Copy {
         Ok(Tail { end, last, lead_in: (start == 0).then_some(lead_in), first_end })
     }
 
-    /// The source does not have the offset `from`, and has this range.
+    /// Handles the reply that the source lacks the offset `from`, and has this range.
     pub fn out_of_range(&self, from: i64, (start, end): (i64, i64)) {
         let Some(tail) = self.state.borrow().tail else { return };
         self.state.borrow_mut().source = Some((start, end));
@@ -211,8 +211,8 @@ impl Copy {
         self.stop(&format!("the source ends at offset {end} and the copy at {copied}, so the source has lost records, as after an unclean election"));
     }
 
-    /// The source has no batch before this offset any more, and none of them is needed. Only for a schedule
-    /// log, whose records are removed when they are delivered.
+    /// Skips the offsets before `until`, which the source has removed. Only for a schedule log, whose records
+    /// are removed when they are delivered.
     pub async fn skip_removed(&self, until: i64, is_wanted: &dyn Fn() -> bool) {
         let Some(mut tail) = self.state.borrow().tail.filter(|tail| tail.end <= until) else { return };
         let filled = self.fill(&mut tail, until, is_wanted).await;
@@ -226,12 +226,12 @@ impl Copy {
         state.is_compared && !state.is_stopped && shard.committed(log).durable_end >= end
     }
 
-    /// Appends what is new. `is_wanted` is asked before each batch.
+    /// Appends what is new. `is_wanted` is called before each batch.
     pub async fn take(&self, fetched: Fetched, is_wanted: &dyn Fn() -> bool) {
         let Some(before) = self.state.borrow().tail else { return };
         let mut tail = before;
         let taken = self.append(&mut tail, &fetched, is_wanted).await;
-        // After an error it may have appended a part, so it reads the log again.
+        // After an error, some batches may be appended, so the tail is read from the log again.
         self.state.borrow_mut().tail = taken.is_ok().then_some(tail);
         self.state.borrow_mut().source = Some(fetched.range);
         match taken {
@@ -335,7 +335,7 @@ impl Copy {
         }
     }
 
-    /// The offset at which the log is to begin, as that of the source does, if it does not yet.
+    /// The start offset of the source, if the start of this log must still move there.
     pub fn due_start(&self) -> Option<i64> {
         let (state, log) = (self.state.borrow(), &self.importer.log);
         let (Tail { lead_in, first_end, .. }, (source, _)) = (state.tail?, state.source?);
@@ -345,7 +345,7 @@ impl Copy {
         (may_move && (1..=log.high_watermark()).contains(&start)).then_some(start)
     }
 
-    /// The start has moved, so from now on no offset is skipped.
+    /// Notes that the start has moved, so from now on no offset is skipped.
     pub fn note_start(&self) {
         self.state.borrow_mut().tail.iter_mut().for_each(|tail| tail.lead_in = None);
     }

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 pub struct Mirror {
     #[serde(skip)]
     pub name: String,
-    /// Grows with each change. The shards then begin again, and their reports name it.
+    /// Grows with each change. The shards then restart the mirror, and their reports name the revision.
     pub revision: u64,
     #[serde(with = "Stage")]
     pub stage: MirrorStage,
@@ -78,7 +78,7 @@ impl Mirror {
         (mirror_key(&next.name), Some(serde_json::to_string(&next).expect("it has only texts and numbers")))
     }
 
-    /// Whether it writes to this topic.
+    /// Whether the mirror writes to this topic.
     pub fn has(&self, topic: &Topic) -> bool {
         topic.config.get(MIRROR_NAME) == Some(&self.name)
     }
@@ -97,8 +97,8 @@ impl Pattern {
     }
 }
 
-/// Regular expressions for whole names, with commas outside of brackets between them, as in MirrorMaker. One
-/// that begins with `!` leaves its names out.
+/// Regular expressions for whole names, with commas outside of brackets between them, as in MirrorMaker. An
+/// expression that begins with `!` leaves its names out.
 pub fn pattern(text: &str) -> Result<Pattern, String> {
     let mut depth = 0;
     let is_separator = |letter| {
@@ -109,7 +109,7 @@ pub fn pattern(text: &str) -> Result<Pattern, String> {
         text.split(is_separator).map(str::trim).partition(|one| one.starts_with('!'));
     let any_of = |all: Vec<&str>| {
         let all = Vec::from_iter(all.iter().map(|one| one.trim_start_matches('!').trim_start())).join("|");
-        // On its own first, because a stray bracket could close the group around it.
+        // The expression is first compiled alone, because a stray bracket could close the group around it.
         Regex::new(&all).and_then(|_| Regex::new(&format!("^(?:{all})$"))).map_err(|error| {
             let why = error.to_string().lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned();
             format!("`{text}` is not a regular expression ({why}); `.*` is any name, `orders.*` each that begins so, and `.*, !_.*` leaves those with `_` out")

@@ -116,8 +116,8 @@ pub async fn find_leaders(run: Rc<Run>) {
         fetchers.retain(|_, task| !task.is_finished());
         for broker in BTreeSet::from_iter(copies.iter().filter_map(|copy| Some(copy.leader()?.broker))) {
             let Some(address) = source.brokers.get(&broker) else { continue };
-            // Two tasks must never write to one log, so one for a new address waits for the end of the old
-            // one.
+            // Two tasks must never write to one log, so the task for a new address waits for the end of the
+            // old task.
             if fetchers.keys().all(|(known, _)| *known != broker) {
                 fetchers.insert(
                     (broker, address.clone()),
@@ -171,7 +171,7 @@ async fn fetch_from(run: Rc<Run>, broker: i32, address: NodeAddress) {
         if copies.is_empty() || !run.is_current() {
             return;
         }
-        // A reply is full before its last partitions have had their turn.
+        // A reply can be full before its last partitions, so the order rotates.
         let first = round % copies.len();
         copies.rotate_left(first);
         let mut asked = Vec::new();
@@ -196,7 +196,7 @@ fn by_topic(asked: &[Asked]) -> impl Iterator<Item = &[Asked]> {
     asked.chunk_by(|one, next| one.copy.topic.id == next.copy.topic.id)
 }
 
-/// One fetch. The batches of the last one are committed meanwhile.
+/// One fetch. The batches of the last fetch are committed meanwhile.
 async fn fetch(
     run: &Run,
     link: &mut Link,

@@ -49,7 +49,7 @@ struct Found {
 }
 
 impl Found {
-    /// For people: why the offsets and the starts may not be final. `None` if they have not changed.
+    /// A message that says why the offsets and the starts may not be final. `None` if they have not changed.
     fn unsettled(&self, before: Option<&Found>) -> Option<String> {
         let Some(before) = before else {
             return Some("the offsets of the groups are being copied".to_owned());
@@ -116,7 +116,8 @@ async fn read(run: &Run, source: &mut Source, logs: &BTreeSet<PartitionId>) -> (
         problems
             .extend(source.at(address, async |link| read_at(run, link, logs, &mut found).await).await.err());
     }
-    // Afterwards, because a topic may be created again in between. Its offsets do not fit the copy.
+    // The topic ids are read after the offsets, because a topic may be created again in between. Its offsets
+    // then do not fit the copy.
     let copies = run.topics();
     match source.metadata(Some(copies.iter().map(|copy| copy.name.as_str()).collect())).await {
         Ok(known) => {
@@ -141,7 +142,7 @@ async fn read(run: &Run, source: &mut Source, logs: &BTreeSet<PartitionId>) -> (
     }
 }
 
-/// A broker lists the groups that it coordinates.
+/// Reads the offsets and queues of the groups that one broker of the source coordinates.
 async fn read_at(
     run: &Run,
     link: &mut Link,
@@ -217,7 +218,7 @@ async fn store(run: &Run, found: &ByGroup, before: Option<&ByGroup>, stored: &mu
         match store_one(run, name, &new, is_renewed).await {
             Ok(()) if is_complete => drop(stored.insert(name.clone(), new)),
             Ok(()) => problems.push(format!("group `{name}`: a partition has no leader here")),
-            // Its consumers have moved here.
+            // The group's consumers have moved to this cluster.
             Err(ErrorKind::GroupInUse) => {}
             Err(error) => problems.push(format!("group `{name}`: {error}")),
         }

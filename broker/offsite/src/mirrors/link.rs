@@ -17,7 +17,7 @@ use ringlog_security::sasl::{Mechanism, scram};
 use super::properties::{Entry, Login};
 
 const CLIENT_ID: &str = "ringlog-mirror";
-/// A longer first reply is not one of Kafka's protocol. A longer list is decoded beside the core.
+/// A longer first reply is not Kafka's protocol. Other long replies are decoded on a worker thread.
 const SHORT_BYTES: usize = 64 << 10;
 
 static WORKERS: Workers = Workers::new("mirror", 1);
@@ -30,7 +30,7 @@ pub struct Link {
     correlation: i32,
 }
 
-/// The error with this number of Kafka's, in words.
+/// Turns an error code of Kafka into a message.
 pub fn check(error: i16) -> Result<(), String> {
     match Code::try_from_code(error) {
         None => Ok(()),
@@ -44,7 +44,7 @@ pub fn check(error: i16) -> Result<(), String> {
 }
 
 impl Link {
-    /// Connects, and logs in.
+    /// Connects, and authenticates.
     pub async fn open(address: &NodeAddress, entry: &Entry) -> Result<Link, String> {
         let open = async {
             let found = address.find().await.map_err(|error| error.to_string())?;

@@ -1,11 +1,11 @@
 //! Mirrors: copies of the topics of another cluster, with the same offsets. The source is read with Kafka's
 //! protocol, so it can be Kafka or Ringlog.
 //!
-//! A mirror is an entry in the settings of the cluster (`definition`), and its topics name it in theirs. Each
-//! shard runs it (`registry`, `tasks`), and copies the partitions that it leads (`fetcher`, `copy`), with
-//! their scheduled records (`schedule_fetcher`, `schedule`). Each node copies the offsets and the queues of
-//! the groups that it coordinates (`groups`, `queues`). The leader of the quorum creates the topics, copies
-//! the ACLs, and ends the mirror (`overseer`).
+//! A mirror is an entry in the settings of the cluster (`definition`), and its topics name it in their
+//! settings. Each shard runs it (`registry`, `tasks`), and copies the partitions that it leads (`fetcher`,
+//! `copy`), with their scheduled records (`schedule_fetcher`, `schedule`). Each node copies the offsets and
+//! the queues of the groups that it coordinates (`groups`, `queues`). The leader of the quorum creates the
+//! topics, copies the ACLs, and ends the mirror (`overseer`).
 //!
 //! Invariant: a copy is a prefix of its source, or has stopped and says why. A mirror never cuts a log, and
 //! deletes no topic. Tested by `a_mirror_stops_when_its_source_differs_and_deletes_nothing`.

@@ -1,4 +1,4 @@
-//! The part of a mirror that one node does for all: topics, ACLs, and the steps of a promotion.
+//! The part of a mirror that one node does for the cluster: topics, ACLs, and the steps of a promotion.
 //!
 //! A promotion has two stages. In the first, everything is still copied, so it can be cancelled. In the
 //! second, nothing is, and the leaders abort open transactions. Only then do the topics accept producers.
@@ -28,7 +28,7 @@ use super::reports::Reports;
 use super::source::Source;
 use super::topics::Plan;
 
-/// Runs on shard 0 of each node, and works while that node is in charge.
+/// Runs on shard 0 of each node, and works while that node is the controller.
 pub async fn oversee(run: Rc<Run>) {
     let (mut source, mut rounds) = (Source::new(&run.shard, &run.mirror), None);
     while run.is_current() {
@@ -57,7 +57,7 @@ pub async fn oversee(run: Rc<Run>) {
     }
 }
 
-/// Makes topics and ACLs like those of the source. The error says why they were not so before.
+/// Makes topics and ACLs like those of the source. The error says why they differed before this call.
 async fn follow(run: &Run, source: &mut Source) -> Result<(), String> {
     let plan = Plan::of(&run.shard, &run.mirror, source).await;
     let plan =
@@ -75,7 +75,8 @@ async fn follow(run: &Run, source: &mut Source) -> Result<(), String> {
     problems.into_iter().next().map_or(Ok(()), Err)
 }
 
-/// The first stage. `rounds` has the round of each node's groups when all partitions were first complete.
+/// The first stage of a promotion. `rounds` has the round of each node's groups when all partitions were
+/// first complete.
 async fn promote(
     run: &Run,
     source: &mut Source,
@@ -137,7 +138,7 @@ fn check_partitions(
     Ok(())
 }
 
-/// The second stage.
+/// The second stage of a promotion.
 async fn end(run: &Run) -> Result<(), String> {
     let reports = Reports::collect(&run.shard).await;
     check_partitions(run, &reports, |one| {

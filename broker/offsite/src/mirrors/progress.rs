@@ -1,4 +1,4 @@
-//! How far one shard is with a mirror.
+//! The progress of a mirror on one shard.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,10 +10,10 @@ pub struct Progress {
     pub revision: u64,
     pub node: u32,
     pub partitions: Vec<PartitionProgress>,
-    /// Only on shard 0.
+    /// The progress of the groups. Only shard 0 has it.
     pub groups: GroupProgress,
     pub problems: Vec<String>,
-    /// Only at the node that ends the mirror: what that waits for.
+    /// Only at the node that ends the mirror: what the promotion waits for.
     pub waits_for: String,
 }
 
@@ -33,7 +33,8 @@ pub struct PartitionProgress {
     pub is_quiet: bool,
     pub is_committed: bool,
     pub has_open_transaction: bool,
-    /// Its scheduled records are not known to be like those of the source, or have just changed there.
+    /// The partition's scheduled records are not known to be like those of the source, or have just changed
+    /// there.
     pub lacks_scheduled: bool,
 }
 
@@ -47,6 +48,6 @@ pub struct GroupProgress {
     pub round: u64,
     /// How many logs of groups the node has led.
     pub logs: u32,
-    /// For people: why the offsets may not be final. Empty if they are as in the round before.
+    /// A message that says why the offsets may not be final. Empty if they are as in the round before.
     pub unsettled: String,
 }

@@ -1,6 +1,6 @@
 //! TLS and SASL for a source, from a file with the properties of a Kafka client: Java's or librdkafka's. The
-//! file is on each node, so no secret is in the metadata log. No message quotes a value of it that may be
-//! one.
+//! file is on each node, so no secret is in the metadata log. No message quotes a value of the file that may
+//! be a secret.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,7 +11,7 @@ use ringlog_reactor::fs;
 use ringlog_security::sasl::Mechanism;
 use ringlog_security::tls::{Authorities, Connector, Identity};
 
-/// How a source lets a mirror in.
+/// The TLS and SASL settings with which a mirror connects to its source.
 #[derive(Default)]
 pub struct Entry {
     pub tls: Option<Connector>,
@@ -159,7 +159,7 @@ mod tests {
         assert!(error.contains("SCRAM-SHA-256"), "{error}");
     }
 
-    /// The memory is that of a regular expression.
+    /// The allowed memory is for a regular expression.
     #[test]
     fn fuzz_properties() {
         ringlog_fuzz::Target::new("properties").allowing(1 << 20, 64).seeds(FILES.map(Vec::from)).run(

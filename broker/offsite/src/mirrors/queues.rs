@@ -1,5 +1,5 @@
 //! Copies queues, which are share groups in Kafka's protocol: their settings, and their start in each
-//! partition. It is a part of each round of `groups`.
+//! partition. This is a part of each round of `groups`.
 //!
 //! Invariant: a queue never starts after the end of the copy, or after a job that was not done when the
 //! source was last asked. The leader of the partition ensures the former. Tested by
@@ -31,9 +31,9 @@ const SET_FOR_GROUP: i8 = 8;
 /// The queues of one group at the source.
 #[derive(Default, PartialEq, Eq)]
 pub struct SourceQueues {
-    /// By the partitions here. Negative: the source does not know the start.
+    /// The start offsets, by the partitions here. Negative: the source does not know the start.
     pub starts: BTreeMap<PartitionId, i64>,
-    /// `None` if they cannot be read.
+    /// The settings of the group. `None` if they cannot be read.
     settings: Option<BTreeMap<String, String>>,
 }
 

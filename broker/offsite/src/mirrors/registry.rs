@@ -33,7 +33,7 @@ pub(super) enum Part {
 pub(super) struct Run {
     pub shard: Rc<Shard>,
     pub mirror: Mirror,
-    /// Those that the shard leads, each with the copy of its records.
+    /// The partitions that the shard leads, each with the copy of its records.
     pub partitions: RefCell<BTreeMap<PartitionId, Rc<ScheduleCopy>>>,
     pub groups: RefCell<GroupProgress>,
     pub waits_for: RefCell<String>,
@@ -46,7 +46,7 @@ impl Mirrors {
         Rc::new(Mirrors { shard: Rc::clone(shard), runs: RefCell::default() })
     }
 
-    /// How far this shard is with each mirror.
+    /// The progress of each mirror on this shard.
     pub fn progress(&self) -> Vec<Progress> {
         let of_run = |run: &Rc<Run>| Progress {
             mirror: run.mirror.name.clone(),

@@ -13,7 +13,7 @@ use super::definition::Mirror;
 use super::progress::{PartitionProgress, Progress};
 use super::registry::Mirrors;
 
-/// The reports of all shards of this node, as the answer to an inquiry.
+/// The reports of all shards of this node, as the reply to a request of another node.
 #[boxed]
 pub async fn of_node(_: ByBroker, shard: &Shard) -> Vec<u8> {
     serde_json::to_vec(&of_shards(shard).await).expect("it has only texts and numbers")
@@ -49,12 +49,12 @@ impl Reports {
         Reports(decoded.flatten().collect())
     }
 
-    /// Those about the present revision of a mirror.
+    /// The reports about the present revision of a mirror.
     pub fn of<'a>(&'a self, mirror: &'a Mirror) -> impl Iterator<Item = &'a Progress> {
         self.0.iter().filter(|one| (&one.mirror, one.revision) == (&mirror.name, mirror.revision))
     }
 
-    /// By the id of the topic and the number of the partition.
+    /// The progress of each partition, by the id of the topic and the number of the partition.
     pub fn partitions<'a>(&'a self, mirror: &'a Mirror) -> BTreeMap<(u64, u32), &'a PartitionProgress> {
         self.of(mirror).flat_map(|one| &one.partitions).map(|one| ((one.topic, one.partition), one)).collect()
     }

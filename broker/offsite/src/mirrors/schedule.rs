@@ -33,7 +33,7 @@ pub struct ScheduleCopy {
     pub records: Rc<Copy>,
     /// The copy of the schedule log, as soon as this node has that log.
     log: RefCell<Option<Rc<Copy>>>,
-    /// The progress that waits for its records. It is not replaced by each newer one, or a copy that always
+    /// The progress that waits for its records. A newer progress does not replace it, or a copy that always
     /// has a lag would never apply any.
     pending: RefCell<Option<Pending>>,
     /// The source's last answer had no schedule, or the progress that counts here.
@@ -70,26 +70,27 @@ impl ScheduleCopy {
         shard.offered::<Queues>()?.scheduler(ByBroker, log.id())
     }
 
-    /// The offset to ask this leader for. `None`: it is not to be asked now.
+    /// The offset to ask this leader for. `None`: no request is due now.
     pub async fn wanted(&self, leader: SourceLeader) -> Option<i64> {
         let Some(log) = self.log() else { return Some(WITHOUT_LOG) };
         log.set_leader(leader);
         log.wanted().await.filter(|_| !log.progress().is_stopped)
     }
 
-    /// The source has no scheduled records for this partition.
+    /// Notes that the source has no scheduled records for this partition.
     pub fn note_none(&self) {
         self.trouble.take();
         self.is_like_source.set(true);
     }
 
-    /// The source has a schedule that cannot be copied now.
+    /// Notes that the source has a schedule that cannot be copied now.
     pub fn note_trouble(&self, why: &str) {
         self.trouble.replace(why.to_owned());
         self.is_like_source.set(false);
     }
 
-    /// Appends what is new, and applies a progress whose records are here. `is_wanted` is asked before each.
+    /// Appends what is new, and applies a progress whose records are here. `is_wanted` is called before each
+    /// step.
     pub async fn take(
         &self,
         log: &Copy,

@@ -75,7 +75,7 @@ impl ScheduleFetcher {
     }
 }
 
-/// `None`: the broker does not know the question.
+/// Requests the schedules. `None`: the broker does not know this request.
 async fn ask(link: &mut Link, asked: &[Asked<'_>]) -> Result<Option<Vec<Answer>>, String> {
     let question = |one: &Asked<'_>| Question {
         partition: (one.leader.topic, one.records.partition()),
@@ -90,7 +90,8 @@ async fn ask(link: &mut Link, asked: &[Asked<'_>]) -> Result<Option<Vec<Answer>>
     answers.map(Some).ok_or_else(|| "its reply about scheduled records is invalid".to_owned())
 }
 
-/// `added` has the topics that were given schedule logs in this round, and why that has failed.
+/// Applies the reply for one partition. `added` has the topics that were given schedule logs in this round,
+/// and why that has failed.
 async fn take(
     run: &Run,
     Asked { records, schedule, leader, from }: &Asked<'_>,

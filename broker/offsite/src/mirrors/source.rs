@@ -17,7 +17,7 @@ use super::properties::Entry;
 pub struct Source {
     directory: PathBuf,
     mirror: Mirror,
-    /// By their ids, as the last metadata has named them.
+    /// The brokers by their ids, as the last metadata has named them.
     pub brokers: BTreeMap<i32, NodeAddress>,
     links: BTreeMap<NodeAddress, Link>,
     /// The broker that has last answered a request for any broker.
@@ -83,7 +83,7 @@ impl Source {
     /// The metadata of these topics, or of all.
     ///
     /// # Errors
-    /// Also if another cluster than that of the mirror answers.
+    /// If no broker answers, or the answer comes from another cluster than the mirror's source.
     pub async fn metadata(&mut self, topics: Option<Vec<&str>>) -> Result<MetadataResponse, String> {
         let topic = |name| MetadataRequestTopic::default().with_name(Some(TopicName(text(name))));
         let topics = topics.map(|names| names.into_iter().map(topic).collect());

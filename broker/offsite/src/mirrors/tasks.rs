@@ -1,8 +1,8 @@
 //! Begins and ends the tasks of the mirrors of a shard.
 //!
-//! Invariant: when the tasks for a new revision of a mirror begin, those of the last one append nothing any
-//! more. They are not cancelled, because a change of a topic or of a group must run to its end. Tested by
-//! `a_mirror_ends_with_all_records_of_its_source_whichever_nodes_fail`.
+//! Invariant: when the tasks for a new revision of a mirror begin, the tasks of the last revision append
+//! nothing any more. They are not cancelled, because a change of a topic or of a group must run to its end.
+//! Tested by `a_mirror_ends_with_all_records_of_its_source_whichever_nodes_fail`.
 
 use std::rc::Rc;
 

@@ -28,7 +28,7 @@ use super::source::Source;
 
 /// Kafka's number for the settings of a topic.
 const OF_TOPIC: i8 = 2;
-/// So many topics are in one request.
+/// The most topics in one request.
 const AT_ONCE: usize = 500;
 
 type Settings = BTreeMap<String, String>;
@@ -41,7 +41,7 @@ pub struct Plan {
     create: Vec<NewTopic>,
     alter: Vec<Alteration>,
     grow: Vec<Growth>,
-    /// For people: the topics that cannot be mirrored, and why.
+    /// Messages about the topics that cannot be mirrored, and why.
     pub obstacles: Vec<String>,
 }
 
@@ -115,7 +115,8 @@ impl Plan {
             return Ok(());
         };
         if is_recreated(&here, topic.topic_id) && mirror.has(&here) {
-            // Its partitions stop, and say so. The new settings could remove the old records.
+            // The copies of the partitions stop, and report why. The new settings could remove the old
+            // records.
             return Ok(());
         }
         wanted.retain(|key, _| ![REPLICAS, "ack"].contains(&key.as_str()));
@@ -188,7 +189,7 @@ fn name_of(topic: &MetadataResponseTopic) -> &str {
     topic.name.as_ref().map_or("", |name| name.as_str())
 }
 
-/// The wanted settings that a topic with these does not have. What an operator has named is always set.
+/// The wanted settings that differ from `present`. What an operator has named is always set.
 fn differing(
     present: &Settings,
     wanted: Settings,
@@ -217,7 +218,7 @@ async fn check_unused(shard: &Shard, here: &Arc<Topic>, partitions: u32) -> Resu
         shard.cores().call(core, async move |there: Rc<Shard>| has_schedule(&there, first)).await;
     let why = match found.values().any(|end| *end > 0) {
         true => "it exists here, and has records",
-        // Their offsets would be taken for those of the source's scheduled records.
+        // The offsets of these scheduled records would be taken for those of the source's scheduled records.
         false if is_scheduled != Some(false) => "it exists here, and may have scheduled records",
         false if here.partitions > partitions => "it exists here, with more partitions",
         false if found.len() < here.partitions as usize => {

@@ -1,4 +1,4 @@
-//! What operators ask of the object store. It runs on the controller's shard.
+//! The requests of operators for the object store. They run on the controller's shard.
 
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_control::controller::TopicError;
@@ -16,7 +16,7 @@ use super::restores::{self, Source, listed};
 use super::stores::{self, refused};
 use super::{checking, points};
 
-/// Does what a request says. The store has all records and the keys of all users, so even a listing needs the
+/// Executes a request. The store has all records and the keys of all users, so even a listing needs the
 /// permission to change the cluster.
 ///
 /// # Errors

@@ -44,7 +44,7 @@ const DRAINED_CHECKED_EVERY: Duration = Duration::from_micros(200);
 #[derive(Default)]
 pub struct Drafts(RefCell<Option<Rc<Draft>>>);
 
-/// The share of a shard in the making.
+/// The share of a shard while it is being made.
 pub(super) struct Draft {
     link: Rc<Link>,
     number: u64,
@@ -159,7 +159,8 @@ impl Draft {
         self.state.borrow_mut().writing = Some(spawn(write));
     }
 
-    /// It does not wait, so the logs of the partition and the progress of its schedule fit together.
+    /// Notes the row of a partition. This function does not wait, so the logs of the partition and the
+    /// progress of its schedule fit together.
     fn note_partition(&self, log: &Rc<Partition>, queues: Option<(i32, Vec<StateRecord>)>) -> Option<Noted> {
         let (link, id, store) = (&self.link, log.id(), self.link.shard.store());
         let schedule = store.partition(id.schedule_log());
@@ -206,7 +207,7 @@ impl Draft {
         all.map(|one| (one.log().id().partition, one.log().epoch())).collect()
     }
 
-    /// The name of the share, or why it was not written. `None`: it is being written.
+    /// The name of the share, or why it was not written. `None`: the share is being written.
     pub fn outcome(&self) -> Option<Result<String, String>> {
         let state = self.state.borrow();
         state

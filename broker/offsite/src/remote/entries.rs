@@ -54,7 +54,7 @@ keys! {
     Restore => "remote.restore",
 }
 
-/// Makes these changes, unless the entry is not `seen` any more. Only on shard 0.
+/// Makes these changes, unless the entry differs from `seen`. Only on shard 0.
 pub async fn replace<E: Entry>(
     shard: &Shard,
     seen: Option<&E>,
@@ -75,13 +75,14 @@ pub async fn replace<E: Entry>(
 pub struct Definition {
     pub address: Address,
     pub mode: Mode,
-    /// The cluster that has set it. After `cluster recover` the id is another, and so may be the records.
+    /// The id of the cluster that has set the store. After `cluster recover` the id differs, and the records
+    /// may differ too.
     pub cluster: String,
     /// The folder that the cluster writes to.
     pub home: u64,
-    /// The folders of earlier clusters, which it reads, and collects in.
+    /// The folders of earlier clusters, which this cluster reads, and in which it deletes unused objects.
     pub adopted: Vec<u64>,
-    /// Since when it has had this home, in Unix milliseconds.
+    /// Since when the cluster has had this home, in Unix milliseconds.
     pub since_ms: i64,
     pub point_ms: u64,
     pub keep_ms: u64,
@@ -95,7 +96,7 @@ pub struct Definition {
 pub enum Mode {
     Active,
     ReadOnly,
-    /// It was unset. The entry stays, so that a node that was offline forgets its remote parts too.
+    /// The store was unset. The entry stays, so that a node that was offline forgets its remote parts too.
     Off,
 }
 
@@ -114,13 +115,13 @@ impl Definition {
 /// The last restore points of the cluster's home.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastPoint {
-    /// The number and the time of the last one that was begun. It is stored before the point is written, so
-    /// a point after it comes from another copy of the cluster.
+    /// The number and the time of the last point that was begun. They are stored before the point is written,
+    /// so a point after it comes from another copy of the cluster.
     pub begun: (u64, i64),
-    /// The time of the last one that was written.
+    /// The time of the last point that was written.
     pub written_ms: Option<i64>,
     pub exact_ms: Option<i64>,
-    /// For people: why that one is not exact. Empty if it is.
+    /// A message that says why the last written point is not exact. Empty if it is.
     pub flaw: String,
 }
 
@@ -136,16 +137,16 @@ impl LastPoint {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restore {
     pub address: Address,
-    /// The home, the number and the time of its point.
+    /// The home, the number and the time of the restored point.
     pub point: (u64, u64, i64),
     pub is_exact: bool,
     pub point_bytes: u64,
     /// The name of the only topic, and its new name. `None`: the whole cluster.
     pub topic: Option<(String, String)>,
-    /// The store is not that of the cluster, so all records are imported.
+    /// The store is not the cluster's own, so all records are imported.
     pub is_foreign: bool,
     pub settings: Vec<(String, String)>,
-    /// Its topics, groups and users exist.
+    /// The topics, groups and users of the point are created.
     pub is_prepared: bool,
 }
 

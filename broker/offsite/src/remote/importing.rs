@@ -69,7 +69,7 @@ impl From<ImportError> for Failure {
 struct Log<'a> {
     importer: Importer,
     row: &'a LogRow,
-    /// It takes the old segments as branches.
+    /// The log takes the old segments as branches.
     is_by_reference: bool,
 }
 
@@ -79,11 +79,11 @@ struct Round<'a> {
     restore: &'a Restore,
     objects: &'a Objects,
     point: &'a Point,
-    /// By their ids at the point.
+    /// The unfinished topics, by their ids at the point.
     topics: BTreeMap<u64, Arc<Topic>>,
 }
 
-/// Works for a prepared restore. Runs until it is dropped.
+/// Imports the records and offsets of a prepared restore. Runs until it is dropped.
 pub async fn run(remote: Rc<Remote>, restore: Restore) {
     remote.imported.replace(Imported { point_ms: restore.point.2, ..Imported::default() });
     let objects = remote.open(&restore.address);
@@ -160,7 +160,7 @@ impl<'a> Round<'a> {
         row.logs().map(log).collect()
     }
 
-    /// Returns what has failed, with the old id of its log.
+    /// Restores the partitions that are left. Returns what has failed, with the old id of its log.
     async fn partitions(&self) -> Vec<(Option<PartitionId>, Failure)> {
         let is_compacted = |topic: &&ringlog_remote::point::Topic| {
             partition_config(&topic.config).is_ok_and(|config| config.compaction.is_some())
@@ -251,7 +251,8 @@ impl<'a> Round<'a> {
         Ok(())
     }
 
-    /// Ends what was open at the point, and writes the states of the queues. Returns the complete partitions.
+    /// Aborts the transactions that were open at the point, and writes the states of the queues. Returns the
+    /// complete partitions.
     async fn finish(
         &self,
         rows: &[(&Row, PartitionId)],

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::drafts::Drafts;
 use super::registry::{Remote, Report};
 
-/// A question for each shard. The numbers are those of restore points.
+/// A request for each shard. The numbers are those of restore points.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Ask {
@@ -37,7 +37,7 @@ pub(super) enum Answer {
     /// The logs of coordinators that have committed nothing, with their leader epochs.
     Held(Vec<(u32, i32)>),
     Writing,
-    /// The name of its share.
+    /// The name of the shard's share.
     Written(String),
     Report(Report),
 }

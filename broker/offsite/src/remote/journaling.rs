@@ -50,7 +50,7 @@ pub fn note(link: &Link, log: &Rc<Partition>, number: u64) -> (LogRow, NotedLog,
     (row, NotedLog { leadership, journaled_end }, is_paused || is_known && !is_backlog)
 }
 
-/// Counts as one of [`Link::journals_in_progress`].
+/// While it exists, this value counts in [`Link::journals_in_progress`].
 pub struct InProgress(Rc<Link>);
 
 impl InProgress {

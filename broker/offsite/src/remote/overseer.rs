@@ -1,5 +1,5 @@
-//! The work that one node does for all: restore points, the collector, and the steps of a restore. It runs on
-//! shard 0 of each node, and works while that node is in charge.
+//! The work that one node does for the cluster: restore points, the collector, and the steps of a restore. It
+//! runs on shard 0 of each node, and works while that node is the controller.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use super::entries::{Entry, LastPoint, Restore};
 use super::registry::{Link, Remote, Work};
 use super::{points, preparation};
 
-/// Makes the points of a store that the cluster writes to, and collects. Runs until it is dropped.
+/// Writes restore points, and deletes unused objects. Runs until it is dropped.
 pub async fn keep_points(remote: Rc<Remote>, link: Rc<Link>) {
     let made = Notify::new();
     join(make_points(&remote, &link, &made), collect_twice_a_period(&remote, &link, &made)).await;
@@ -23,7 +23,8 @@ pub async fn keep_points(remote: Rc<Remote>, link: Rc<Link>) {
 
 async fn make_points(remote: &Remote, link: &Link, made: &Notify) {
     let (shard, mut has_failed) = (&link.shard, false);
-    // A restore reads from the newest point for how long it waits for the next, so a new time needs one.
+    // A restore reads the interval of the points from the newest point, so a longer interval needs a new
+    // point.
     let mut known_ms = link.definition.borrow().point_ms;
     loop {
         let every_ms = link.definition.borrow().point_ms;
@@ -55,7 +56,7 @@ async fn make_points(remote: &Remote, link: &Link, made: &Notify) {
     }
 }
 
-/// The collector begins directly after a point, when the store is known to be that of this cluster.
+/// The collector begins directly after a point, when the store is known to belong to this cluster.
 async fn collect_twice_a_period(remote: &Remote, link: &Link, made: &Notify) {
     let (shard, mut next) = (&link.shard, None::<Instant>);
     let may_delete =

@@ -33,7 +33,7 @@ use super::entries::{Entry, LastPoint, replace};
 use super::inquiries::{Answer, Ask, ask, nodes};
 use super::registry::{Link, all_topics};
 
-/// The first pause between two questions for the shares. It doubles up to a second.
+/// The first pause between two requests for the shares. It doubles up to a second.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 
 /// What the shards have contributed.
@@ -43,7 +43,7 @@ struct Gathered {
     offsets: BTreeMap<String, Vec<point::Offset>>,
     /// The logs of groups that took part.
     groups: BTreeSet<u32>,
-    /// For people: the first reason why the point is not exact.
+    /// The first reason why the point is not exact.
     flaw: Option<String>,
 }
 
@@ -87,7 +87,7 @@ pub async fn make(link: &Link) -> Result<(PointName, String), String> {
         flaw: gathered.flaw.unwrap_or_default(),
         ..last.clone()
     };
-    // If a later point has begun, that one is noted.
+    // If a later point has begun, the entry stays as that point has set it.
     let _ = store(Some(&last), &written).await;
     Ok((name, written.flaw))
 }
@@ -107,7 +107,8 @@ async fn note_everything(shard: &Shard, number: u64) -> (Vec<u32>, Vec<(u32, i32
     )
 }
 
-/// Whether a partition still has the leader of this epoch. One that was replaced may have noted an old end.
+/// Whether a partition still has the leader of this epoch. A leader that was replaced may have noted an old
+/// end.
 fn is_leader(shard: &Shard, id: PartitionId, epoch: i32) -> bool {
     shard.replicas().is_none_or(|all| {
         all.cluster().partitions.get(&cluster_id(id)).is_some_and(|one| one.leader_epoch == epoch)

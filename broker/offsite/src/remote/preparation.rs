@@ -29,9 +29,9 @@ use super::entries::{Entry, Restore, replace};
 use super::inquiries::reports;
 use super::registry::{Remote, Report, all_topics};
 
-/// So many topics, or entries, are changed together.
+/// The most topics, or entries, in one change.
 const AT_ONCE: usize = 500;
-/// A topic knows its ids in so many earlier clusters.
+/// The most ids from earlier clusters that a topic remembers.
 const MOST_EARLIER_IDS: usize = 8;
 
 /// The topics that are being restored, by the ids that they had at the point.
@@ -51,7 +51,8 @@ pub fn new_topics(shard: &Shard, restore: &Restore, point: &Point) -> Vec<NewTop
         let mut new =
             NewTopic { name, partitions: old.partitions, config: old.config.clone(), nodes: Vec::new() };
         new.config.retain(|key, _| !is_of_mirror(key) && (key != QUEUE_NAME || restore.topic.is_none()));
-        // Beside a single topic, dead letters may name offsets after the point, which other records get.
+        // After the restore of a single topic, dead letters may name offsets after the point, which other
+        // records get.
         let earlier = new.config.remove(EARLIER_IDS).unwrap_or_default();
         if restore.topic.is_none() {
             let ids = [old.id].into_iter().chain(earlier_ids(&earlier)).take(MOST_EARLIER_IDS);
@@ -138,7 +139,8 @@ async fn prepare(shard: &Shard, restore: &Restore, point: &Point) -> Result<(), 
     Ok(())
 }
 
-/// Brokers and clients create some topics by themselves. Those are taken over while they are empty.
+/// Creates the topics of a restore. Brokers and clients create some topics by themselves. Those are taken
+/// over while they are empty.
 async fn create_topics(shard: &Shard, restore: &Restore, point: &Point) -> Result<(), String> {
     let (existing, new): (Vec<_>, Vec<_>) =
         new_topics(shard, restore, point).into_iter().partition(|new| named(shard, &new.name).is_some());
@@ -177,7 +179,7 @@ async fn create_topics(shard: &Shard, restore: &Restore, point: &Point) -> Resul
     Ok(())
 }
 
-/// Entries that the cluster has already stay as they are.
+/// Restores users, ACLs, quotas and routing. Entries that the cluster has already stay as they are.
 async fn add_access_and_routing(
     shard: &Shard,
     point: &Point,
@@ -218,7 +220,7 @@ pub fn left_of(topic: &Topic, restore: &Restore, reports: &[(u32, Report)]) -> u
     topic.partitions.saturating_sub(done.len() as u32)
 }
 
-/// Lets the complete topics accept clients. Returns whether no other is left.
+/// Lets the complete topics accept clients. Returns whether no unfinished topic is left.
 async fn open_complete(shard: &Shard, restore: &Restore) -> Result<bool, TopicError> {
     let (topics, reports) = (unfinished(shard), reports(shard).await);
     let imported =

@@ -35,7 +35,7 @@ pub struct Remote {
     troubles: RefCell<BTreeMap<Work, String>>,
 }
 
-/// Something that can fail for a while.
+/// A kind of work that can fail for a while.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Work {
     Upload,
@@ -55,9 +55,9 @@ pub(super) struct Link {
     pub reader: Reader,
     /// The logs that this shard leads, and that have work left.
     leaderships: RefCell<BTreeMap<PartitionId, Rc<Leadership>>>,
-    /// When the store was last found to be that of this cluster.
+    /// When the store was last found to belong to this cluster.
     checked_at: Cell<Option<Instant>>,
-    /// So many points have noted the ends of logs, and have not read them yet.
+    /// The number of points that have noted the ends of logs, and have not read the records yet.
     pub journals_in_progress: Cell<u32>,
     pub journal_written: Notify,
     pub topics: RefCell<BTreeMap<u64, TopicReport>>,
@@ -67,16 +67,17 @@ pub(super) struct Link {
 pub(super) struct Leadership {
     pub log: Rc<Partition>,
     pub epoch: i32,
-    /// Names its blocks in the journals.
+    /// Identifies the blocks of this leadership in the journals.
     pub writer: u64,
-    /// Since when it has had records that are in no segment.
+    /// Since when the log has had records that are in no segment.
     pub waiting_since: Cell<Instant>,
     pub due_since: Cell<Option<Instant>>,
-    /// A task uploads it, or lists its segments.
+    /// A task uploads the log, or lists its segments.
     pub is_busy: Cell<bool>,
-    /// When its segments were last listed for retention, and the version of its remote part after that.
+    /// When the log's segments were last listed for retention, and the version of its remote part after that.
     pub listed: Cell<Option<(Instant, u32)>>,
-    /// The first point with a journal of it that is needed, and the end of the last one.
+    /// The first point with a journal of the log that is still needed, and the end offset of the last
+    /// journal.
     pub journaled: Cell<Option<(u64, i64)>>,
 }
 
@@ -114,11 +115,11 @@ pub struct Imported {
     pub partitions: BTreeMap<u64, BTreeSet<u32>>,
     /// The logs of groups that have the offsets.
     pub groups: BTreeSet<u32>,
-    /// For people: what is missing or damaged.
+    /// Messages about what is missing or damaged.
     pub obstacles: Vec<String>,
 }
 
-/// What a shard says about itself.
+/// The state that a shard reports.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Report {
@@ -183,7 +184,7 @@ impl Remote {
         }
     }
 
-    /// Forgets the trouble of some work that this shard does not do now.
+    /// Forgets the error of some work that this shard does not do now.
     pub(super) fn forget(&self, work: Work) {
         self.troubles.borrow_mut().remove(&work);
     }
@@ -236,13 +237,13 @@ impl Link {
         self.definition.borrow().home
     }
 
-    /// Whether it is the link for this definition, which may have other times and rates.
+    /// Whether this is the link for this definition, which may have other times and rates.
     pub fn is_for(&self, other: &Definition) -> bool {
         let own = self.definition.borrow();
         (&own.address, own.home, own.mode) == (&other.address, other.home, other.mode)
     }
 
-    /// The settings change a moment before the link does.
+    /// Whether the settings still name this store. They change a moment before the link does.
     pub fn is_current(&self) -> bool {
         !self.shard.is_stopping()
             && matches!(Definition::shared(&self.shard), Ok(Some(definition)) if self.is_for(&definition))

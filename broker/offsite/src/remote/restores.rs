@@ -27,14 +27,14 @@ use super::preparation::{fits, may_take_over, new_topics, unfinished};
 use super::registry::Remote;
 use super::stores::{about, address_of, check_nodes, failed, move_in, read_only, refused, wait_for_silence};
 
-/// A restore passes over so many partial points without being asked to.
+/// The most partial points that a restore skips without `--at` or `--partial`.
 const MOST_PASSED_POINTS: usize = 5;
 
 /// A store, and the points in it that can be restored.
 pub struct Source {
     pub objects: Rc<Objects>,
     homes: Vec<u64>,
-    /// Oldest first.
+    /// The points, oldest first.
     pub points: Vec<Listed<PointName>>,
     /// The cluster reads this store, and knows all these homes.
     is_own: bool,
@@ -148,8 +148,8 @@ impl Source {
         Ok(None)
     }
 
-    /// The newest of these points that has a topic. A deleted one is searched for in growing steps, and then
-    /// by bisection, so that few points are read.
+    /// The newest of these points that has a topic. A deleted topic is searched for in growing steps, and
+    /// then by bisection, so that few points are read.
     async fn newest_with(
         &self,
         points: &[&Listed<PointName>],
@@ -191,7 +191,7 @@ fn not_found(spec: &RestoreSpec, names: &BTreeSet<String>, has_partial: bool) ->
     )
 }
 
-/// A time for people.
+/// Formats a time for a message.
 fn time(unix_ms: i64) -> String {
     jiff::Timestamp::from_millisecond(unix_ms)
         .map_or_else(|_| unix_ms.to_string(), |time| format!("{time:.3}"))
@@ -313,7 +313,7 @@ async fn check_topics(shard: &Shard, restore: &Restore, point: &Point) -> Result
     about(existing.iter(), words).map_or(Ok(()), |why| Err(refused(why)))
 }
 
-/// What an operator may not expect.
+/// Notes about effects of the restore that an operator may not expect.
 fn notes(
     shard: &Shard,
     source: &Source,
@@ -355,7 +355,7 @@ fn notes(
     notes.into_iter().flatten().collect()
 }
 
-/// Ends the restore, and deletes its unfinished topics. Returns whether there was one.
+/// Ends the restore, and deletes its unfinished topics. Returns whether there was a restore.
 pub async fn cancel(shard: &Shard) -> Result<bool, TopicError> {
     let restore = Restore::of(shard)?;
     if let Some(restore) = &restore {

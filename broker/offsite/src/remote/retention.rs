@@ -51,7 +51,7 @@ pub async fn apply(link: &Link, one: &Leadership) -> Result<(), Error> {
         let found = match walk.next().await {
             Ok(Some(found)) => found,
             Ok(None) => break i64::MAX,
-            // A gap goes with the next segment.
+            // A gap is dropped together with the next segment.
             Err(Error::Missing(_)) => continue,
             Err(error) => return Err(error),
         };

@@ -88,7 +88,7 @@ pub async fn describe(
     Ok(status)
 }
 
-/// Many shards often have the same one.
+/// The problems, each with the nodes that report it. Many shards often have the same problem.
 fn problems(shard: &Shard, reports: &[(u32, Report)]) -> Vec<String> {
     let mut nodes = BTreeMap::<&String, BTreeSet<u32>>::new();
     for (node, report) in reports {

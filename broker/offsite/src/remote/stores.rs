@@ -30,11 +30,11 @@ use super::registry::{Remote, all_topics};
 const DEFAULT_POINT_MS: u64 = 60_000;
 const DEFAULT_KEEP_MS: u64 = 24 * 60 * 60 * 1000;
 const LEAST_POINT_MS: u64 = 1_000;
-/// The collector reads each kept point.
+/// The limit exists because the collector reads each kept point.
 const MOST_KEPT_POINTS: u64 = 50_000;
-/// The time that a point may take, for the question whether a cluster has stopped.
+/// The time that a point may take, for the check whether a cluster has stopped.
 const POINT_TAKES_MS: i64 = 5_000;
-/// So many topics are named in a note.
+/// The most topics that a note names.
 const NAMED_TOPICS: usize = 10;
 
 pub fn refused(why: impl ToString) -> TopicError {
@@ -80,7 +80,8 @@ pub fn read_only(shard: &Shard, address: Address, adopted: Vec<u64>) -> Definiti
 pub async fn wait_for_silence(objects: &Objects, all: &[u64]) -> Result<Option<(i64, u64)>, Error> {
     let points = homes::points(objects, all).await?;
     let Some(newest) = points.last() else { return Ok(None) };
-    // The gaps between the points do not show it: operators ask for further ones.
+    // The interval comes from the point itself. The gaps between points do not show it, because operators
+    // make extra points.
     let every_ms = match Point::read(objects, newest).await {
         Err(error @ Error::Unavailable(_)) => return Err(error),
         read => read.ok().and_then(|point| point.times).map_or(DEFAULT_POINT_MS, |(every_ms, _)| every_ms),
@@ -91,7 +92,7 @@ pub async fn wait_for_silence(objects: &Objects, all: &[u64]) -> Result<Option<(
     Ok((left_ms > 0).then_some((newest.name.time_ms, left_ms as u64)))
 }
 
-/// Gives the cluster a new home that all its nodes find, and ends those that it adopts.
+/// Gives the cluster a new home that all its nodes find, and ends the homes that it adopts.
 pub async fn move_in(
     shard: &Shard,
     objects: &Objects,
@@ -240,7 +241,7 @@ pub fn about<'a>(names: impl Iterator<Item = &'a String>, words: &str) -> Option
     (!names.is_empty()).then(|| format!("{words}: {}{more}", named.join(", ")))
 }
 
-/// The topics whose settings had no effect until now.
+/// Notes about the topics whose settings take effect with the store.
 fn notes(shard: &Shard) -> Vec<String> {
     let topics = all_topics(shard);
     let those = |words: &str, is_meant: &dyn Fn(&Topic) -> bool| {

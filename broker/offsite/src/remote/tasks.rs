@@ -89,7 +89,7 @@ impl Remote {
 
     fn begin_restore(self: &Rc<Self>, restore: Restore) -> Vec<Task<()>> {
         if self.shard.index() == HOME_SHARD {
-            // It is not cancelled, because a change of topics must run to its end.
+            // This task is not cancelled, because a change of topics must run to its end.
             spawn(overseer::lead_restore(Rc::clone(self), restore.clone())).detach();
         }
         Vec::from_iter(restore.is_prepared.then(|| spawn(importing::run(Rc::clone(self), restore))))

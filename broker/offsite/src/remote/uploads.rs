@@ -49,7 +49,7 @@ struct Due {
     filled: Notify,
 }
 
-/// Runs until it is dropped.
+/// Uploads the logs that are due. Runs until it is dropped.
 pub async fn run(remote: Rc<Remote>, link: Rc<Link>) {
     let due = Due::default();
     let look = async {
@@ -66,7 +66,7 @@ pub async fn run(remote: Rc<Remote>, link: Rc<Link>) {
     join(look, join_all((0..count).map(|_| work(&remote, &link, &due)))).await;
 }
 
-/// Goes through all logs of the shard, for those that are due, and for the figures.
+/// Goes through all logs of the shard, to find those that are due, and to update the figures.
 async fn look(remote: &Remote, link: &Link, due: &Due) {
     let (mut topics, mut found) = (BTreeMap::<u64, TopicReport>::new(), Vec::new());
     let (mut turn, mut last) = (Turn::default(), None);
@@ -224,7 +224,7 @@ async fn upload(
     let aborted = log.aborted_transactions(offsets.start, next);
     let uploaded = segments::upload(&link.objects, Folder::of(branch, log.id()), packer, aborted).await?;
     if link.objects.address().directory().is_some() {
-        // Without its mount, the segment would be on the disk below it.
+        // If the directory is not mounted, the segment has gone to the local disk. This check finds that.
         homes::owner(&link.objects, link.home()).await?;
     }
     Ok(Some(uploaded))

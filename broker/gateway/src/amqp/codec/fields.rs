@@ -2,7 +2,7 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-/// Why bytes are no frame.
+/// Why bytes are not a valid frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Malformed {
     /// The next frame cannot be found.
@@ -17,7 +17,7 @@ const TOO_SHORT: Malformed = Malformed::Syntax("a field is longer than its frame
 
 pub struct Reader {
     bytes: Bytes,
-    /// The byte from which the last bit was taken, without the bits that were, and how many are left.
+    /// The byte from which the last bit was taken, without the taken bits, and how many bits are left.
     bits: (u8, u8),
 }
 

@@ -19,7 +19,7 @@ macro_rules! methods {
         }
 
         impl MethodKind {
-            /// Its class and its number.
+            /// The class and the number of the method.
             pub fn ids(self) -> (u16, u16) {
                 [$(($class, $number)),*][self as usize]
             }

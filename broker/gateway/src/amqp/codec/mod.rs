@@ -42,8 +42,8 @@ pub enum Frame {
 }
 
 impl Frame {
-    /// Takes a frame and its channel from the front of `bytes`, if it is complete. It has at most `most`
-    /// bytes.
+    /// Takes a frame and its channel from the front of `bytes`, if it is complete. A frame may have at most
+    /// `most` bytes.
     pub fn take(bytes: &mut BytesMut, most: usize) -> Result<Option<(u16, Frame)>, Malformed> {
         let Some(mut head) = bytes.get(..7) else { return Ok(None) };
         let (kind, channel, length) = (head.get_u8(), head.get_u16(), head.get_u32() as usize);
@@ -88,7 +88,7 @@ pub fn put_heartbeat(to: &mut BytesMut) {
     put_frame(to, HEARTBEAT, 0, |_| {});
 }
 
-/// Writes the frames that follow a method with content. Those of the body have at most `most` bytes.
+/// Writes the frames that follow a method with content. Each frame of the body has at most `most` bytes.
 pub fn put_content(to: &mut BytesMut, (channel, most): (u16, usize), properties: &Properties, body: &[u8]) {
     put_frame(to, HEADER, channel, |to| {
         to.put_u16(BASIC);

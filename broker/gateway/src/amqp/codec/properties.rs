@@ -34,7 +34,7 @@ const ALL: [(&str, Type); 14] = [
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Properties {
-    /// All but the headers. Numbers are text too.
+    /// All properties but the headers. Numbers are text too.
     pub values: Vec<(&'static str, Bytes)>,
     pub headers: Option<Table>,
 }
@@ -68,7 +68,8 @@ impl Properties {
         Ok(all)
     }
 
-    /// A client of another protocol can have written a value that does not fit its type. That is left out.
+    /// A client of another protocol can have written a value that does not fit its type. Such a value is left
+    /// out.
     pub(super) fn write(&self, to: &mut BytesMut) {
         let (at, mut flags) = (to.len(), 0_u16);
         to.put_u16(0);

@@ -30,7 +30,7 @@ pub enum Reason {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fault {
     pub reason: Reason,
-    /// For people.
+    /// The explanation for the client and the log.
     pub words: String,
 }
 
@@ -48,7 +48,7 @@ fn too_short<T>(_: T) -> Fault {
     malformed("a field is longer than its packet")
 }
 
-/// A variable byte integer at the front of `bytes`, and its length. `None`: it is not complete.
+/// A variable byte integer at the front of `bytes`, and its length. `None`: the integer is not complete.
 pub(super) fn varint(bytes: &[u8]) -> Result<Option<(u32, usize)>, Fault> {
     match bytes.iter().take(4).position(|byte| byte & 0x80 == 0) {
         Some(last) => Ok(Some((

@@ -72,12 +72,12 @@ pub struct Connect {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Publish {
-    /// Empty if an alias stands for it.
+    /// The topic is empty if an alias stands for it.
     pub topic: String,
     pub qos: u8,
     pub retain: bool,
     pub is_duplicate: bool,
-    /// 0 with QoS 0.
+    /// The packet id. It is 0 with QoS 0.
     pub id: u16,
     pub properties: Properties,
     pub payload: Bytes,

@@ -25,7 +25,8 @@ pub const TOPIC_ALIAS: u8 = 0x23;
 pub const USER: u8 = 0x26;
 pub const MAXIMUM_PACKET_SIZE: u8 = 0x27;
 
-/// Those that each packet may have, besides [`USER`]. For a CONNACK, those that Ringlog sends.
+/// The properties that each kind of packet may have, besides [`USER`]. For a CONNACK, the list has those that
+/// Ringlog sends.
 pub(super) const OF_CONNECT: &[u8] = &[
     SESSION_EXPIRY,
     AUTHENTICATION_METHOD,
@@ -59,7 +60,7 @@ pub enum Value {
     Pair(String, String),
 }
 
-/// Each with its identifier, in their order.
+/// The properties of a packet in their order, each with its identifier.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Properties(pub Vec<(u8, Value)>);
 
