@@ -121,7 +121,7 @@ mod tests {
         {
             assert_eq!(Address::new(typed, "", "").unwrap().url, url);
         }
-        for (url, endpoint, words) in [
+        for (url, endpoint, expected) in [
             ("logs", "", "s3://BUCKET"),
             ("s3://", "", "needs a bucket"),
             ("s3://logs/../x", "", "`..`"),
@@ -132,7 +132,7 @@ mod tests {
             ("s3://logs/eu", "https://store/logs/", "write --endpoint https://store"),
             ("/mnt", "https://store", "only an s3://"),
         ] {
-            assert!(Address::new(url, endpoint, "").unwrap_err().contains(words), "{url} {endpoint}");
+            assert!(Address::new(url, endpoint, "").unwrap_err().contains(expected), "{url} {endpoint}");
         }
     }
 }

@@ -171,12 +171,12 @@ mod tests {
     #[test]
     fn random_binding_keys_match_as_their_definition_says_and_leave_nothing() {
         let mut random = Random::new(1);
-        let mut words =
+        let mut random_name =
             |all: &[&'static str]| Vec::from_iter((0..random.below(5)).map(|_| all[random.below(all.len())]));
-        let all = Vec::from_iter((0..300).map(|_| words(&["a", "b", "*", "#"])));
+        let all = Vec::from_iter((0..300).map(|_| random_name(&["a", "b", "*", "#"])));
         let mut tree = Filters::new(Syntax::Amqp);
         all.iter().enumerate().for_each(|(number, filter)| tree.insert(&filter.join("."), number, ()));
-        for name in (0..300).map(|_| words(&["a", "b", "c", "*", "#"])) {
+        for name in (0..300).map(|_| random_name(&["a", "b", "c", "*", "#"])) {
             let mut found = Vec::from_iter(tree.matching(&name.join(".")).map(|(number, ())| *number));
             found.sort_unstable();
             assert_eq!(

@@ -7,7 +7,7 @@
 //!
 //! # Map
 //! - `amqp`, `mqtt`, `stomp`: the protocols. They share the modules below, and do not use each other.
-//! - `greeting`: the first packets and the authentication, on shard 0. `websocket` upgrades a connection
+//! - `handshake`: the first packets and the authentication, on shard 0. `websocket` upgrades a connection
 //!   there.
 //! - `wire`: a connection on its core. `input` has its received bytes.
 //! - `state`: the inner client and the rest of what the connections of a core share.
@@ -22,7 +22,7 @@
 
 pub mod amqp;
 pub mod filters;
-pub mod greeting;
+pub mod handshake;
 pub mod input;
 pub mod limits;
 pub mod mqtt;
@@ -53,7 +53,7 @@ pub fn add_state(offers: &mut Offers, config: &NodeConfig) {
     let gateway = state::Gateway::new(&offers.get());
     offers.add(gateway.clone());
     if gateway.shard.index() == HOME_SHARD && (config.listens_for(&AMQP) || config.listens_for(&STOMP)) {
-        ringlog_reactor::spawn(routing::chores::run(Rc::clone(&gateway))).detach();
+        ringlog_reactor::spawn(routing::maintenance::run(Rc::clone(&gateway))).detach();
         listings.add(move |caller, listing| routing::listing::extend(&gateway, caller, listing));
     }
 }

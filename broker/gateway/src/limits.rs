@@ -5,7 +5,7 @@ use std::time::Duration;
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 
 /// The bytes that a client may send before it is authenticated.
-pub const MAX_GREETING_BYTES: usize = 128 << 10;
+pub const MAX_HANDSHAKE_BYTES: usize = 128 << 10;
 
 /// A new cluster gets its feature level in its first seconds. A client waits at most this long for the level.
 pub const LEVEL_AWAITED_FOR: Duration = Duration::from_secs(5);
@@ -52,7 +52,7 @@ pub const LENGTH_TRUSTED_FOR: Duration = Duration::from_millis(100);
 pub const OLD_OWNER_AWAITED_FOR: Duration = Duration::from_millis(500);
 
 /// How often a node looks for queues and sessions that have ended.
-pub const CHORES_EVERY: Duration = Duration::from_secs(1);
+pub const MAINTENANCE_EVERY: Duration = Duration::from_secs(1);
 
 /// If the node of its last consumer has failed, an auto-delete queue stays for this long. Consumers on other
 /// nodes need a part of that time to find a new leader.

@@ -25,12 +25,12 @@ pub enum Cause {
 pub struct Refusal {
     pub cause: Cause,
     /// The explanation for the client and the log.
-    pub words: String,
+    pub message: String,
 }
 
 impl Cause {
-    pub fn because(self, words: impl fmt::Display) -> Refusal {
-        Refusal { cause: self, words: words.to_string() }
+    pub fn because(self, message: impl fmt::Display) -> Refusal {
+        Refusal { cause: self, message: message.to_string() }
     }
 
     fn of(kind: ErrorKind) -> Cause {
@@ -48,7 +48,7 @@ impl Cause {
 
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.words)
+        f.write_str(&self.message)
     }
 }
 

@@ -32,10 +32,10 @@ pub struct Upgrade {
 /// Reads a request, and chooses the first of its subprotocols that is among `known`. `Ok(None)`: the request
 /// is not complete. The error is the response.
 pub fn upgrade(received: &[u8], known: &[&str]) -> Result<Option<Upgrade>, String> {
-    let refusal = |status: &str, words: &str| {
+    let refusal = |status: &str, message: &str| {
         let head =
             "Sec-WebSocket-Version: 13\r\nConnection: close\r\nContent-Type: text/plain\r\nContent-Length";
-        format!("HTTP/1.1 {status}\r\n{head}: {}\r\n\r\n{words}\n", words.len() + 1)
+        format!("HTTP/1.1 {status}\r\n{head}: {}\r\n\r\n{message}\n", message.len() + 1)
     };
     let mut headers = [httparse::EMPTY_HEADER; 100];
     let mut request = httparse::Request::new(&mut headers);

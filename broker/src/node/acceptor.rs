@@ -15,7 +15,7 @@ use ringlog_broker_base::net::ports::{identify, secure_client};
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::state::Security;
-use ringlog_broker_gateway::greeting::Greeted;
+use ringlog_broker_gateway::handshake::Accepted;
 use ringlog_broker_native::{handshake, login, serve};
 use ringlog_protocol::ErrorCode;
 use ringlog_reactor::{Task, spawn, timeout};
@@ -84,8 +84,8 @@ impl Acceptor {
         let (security, cores) = (&*self.security, &self.cores);
         let next = self.next_core.replace((self.next_core.get() + 1) % cores.count());
         let Ok(caller) = secure_client(&mut stream, caller, security).await else { return };
-        let greeted = timeout(HANDSHAKE_WITHIN, (row.greet)(&stream, security, cores, caller)).await;
-        let Ok(Some(Greeted { caller, serve })) = greeted else { return };
+        let accepted = timeout(HANDSHAKE_WITHIN, (row.accept)(&stream, security, cores, caller)).await;
+        let Ok(Some(Accepted { caller, serve })) = accepted else { return };
         if self.count_client(&caller, row.has_inner_client).is_ok() {
             let core = row.core.map_or(next, |choose| choose(cores.count()));
             cores.pass_on(core, stream, move |offers, stream| serve(offers, stream, caller));

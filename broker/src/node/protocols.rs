@@ -11,7 +11,7 @@ use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_engine::shard::state::Shard;
-use ringlog_broker_gateway::greeting::Greeted;
+use ringlog_broker_gateway::handshake::Accepted;
 use ringlog_broker_gateway::{amqp, mqtt, stomp};
 use ringlog_broker_kafka as kafka;
 
@@ -20,7 +20,8 @@ pub(super) struct Row {
     /// Its name in labels.
     pub name: &'static str,
     /// Reads the first packets of a client on shard 0, and authenticates it. Returns `None` if that fails.
-    pub greet: for<'a> fn(&'a Stream, &'a Security, &'a Cores, Caller) -> LocalBoxFuture<'a, Option<Greeted>>,
+    pub accept:
+        for<'a> fn(&'a Stream, &'a Security, &'a Cores, Caller) -> LocalBoxFuture<'a, Option<Accepted>>,
     /// Adds the protocol's state to the offers of one core. Handlers look it up by its type.
     add_state: fn(&mut Offers, &NodeConfig),
     /// Which of so many cores serves all its clients. `None`: the cores take turns.
@@ -32,41 +33,41 @@ pub(super) struct Row {
 const ROWS: &[Row] = &[
     Row {
         name: KAFKA.name,
-        greet: greet_for_kafka,
+        accept: accept_for_kafka,
         add_state: kafka::add_state,
         core: None,
         has_inner_client: false,
     },
     Row {
         name: AMQP.name,
-        greet: amqp::greet,
+        accept: amqp::accept,
         add_state: amqp::add_state,
         core: None,
         has_inner_client: true,
     },
     Row {
         name: MQTT.name,
-        greet: mqtt::greet,
+        accept: mqtt::accept,
         add_state: mqtt::add_state,
         core: Some(mqtt::core),
         has_inner_client: true,
     },
-    Row { name: STOMP.name, greet: stomp::greet, add_state: |_, _| {}, core: None, has_inner_client: true },
+    Row { name: STOMP.name, accept: stomp::accept, add_state: |_, _| {}, core: None, has_inner_client: true },
 ];
 
-/// A client of Kafka needs no greeting, unless its port requires a login.
-fn greet_for_kafka<'a>(
+/// A client of Kafka needs no handshake, unless its port requires a login.
+fn accept_for_kafka<'a>(
     stream: &'a Stream,
     security: &'a Security,
     cores: &'a Cores,
     mut caller: Caller,
-) -> LocalBoxFuture<'a, Option<Greeted>> {
+) -> LocalBoxFuture<'a, Option<Accepted>> {
     Box::pin(async move {
         if caller.needs_login() {
             let has_queues = cores.call(HOME_SHARD, async |home: Rc<Shard>| home.has_queues()).await;
             caller = kafka::log_in(stream, security, caller, has_queues == Some(true)).await?;
         }
-        Some(Greeted { caller, serve: Box::new(kafka::serve) })
+        Some(Accepted { caller, serve: Box::new(kafka::serve) })
     })
 }
 

@@ -15,7 +15,7 @@ use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::ops::usage;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_broker_offsite::mirrors::reports;
-use ringlog_broker_offsite::remote::inquiries;
+use ringlog_broker_offsite::remote::requests;
 use ringlog_reactor::{now, sleep, spawn};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::Cluster;
@@ -86,7 +86,7 @@ pub(super) async fn answer(shard: Rc<Shard>, inquiry: Inquiry) -> Vec<u8> {
     let partitions = match inquiry {
         Inquiry::Usage => return usage::of_node(ByBroker, &shard).await.encode(),
         Inquiry::Mirrors => return reports::of_node(ByBroker, &shard).await,
-        Inquiry::Remote(question) => return inquiries::of_node(ByBroker, &shard, &question).await,
+        Inquiry::Remote(question) => return requests::of_node(ByBroker, &shard, &question).await,
         Inquiry::HandOver(partitions) => Vec::from_iter(partitions.into_iter().map(stored_id)),
     };
     let hand_over = |core| {

@@ -138,7 +138,7 @@ fn the_check_names_gaps_and_finds_damage_when_it_reads() {
         row.records.end = 22;
         journal(&objects, 1, 20).await;
         point(&objects, 1, vec![row], (true, false)).await;
-        for (reads, words) in
+        for (reads, expected) in
             [(false, &["0 to 9 is missing", "21 to 21 in "][..]), (true, &["0 to 9", "checksum", "21 to 21"])]
         {
             let findings = RefCell::default();
@@ -147,8 +147,8 @@ fn the_check_names_gaps_and_finds_damage_when_it_reads() {
                 .unwrap();
             let faults = findings.into_inner().faults;
             assert!(
-                faults.len() == words.len()
-                    && faults.iter().zip(words).all(|(fault, words)| fault.contains(words)),
+                faults.len() == expected.len()
+                    && faults.iter().zip(expected).all(|(fault, expected)| fault.contains(expected)),
                 "{faults:?}"
             );
         }

@@ -42,7 +42,7 @@ pub fn are_possible(shard: &Shard) -> bool {
 
 /// Whether this node does the maintenance of these protocols for the cluster: no node with a lower number
 /// runs and listens for one of them. A node that is cut off does none.
-pub fn is_in_charge(shard: &Shard, protocols: &[&str]) -> bool {
+pub fn does_maintenance(shard: &Shard, protocols: &[&str]) -> bool {
     let Some(replicas) = shard.replicas() else { return true };
     let is_meant = |key: &String| key.split('.').next().is_some_and(|protocol| protocols.contains(&protocol));
     let cluster = replicas.cluster();

@@ -16,8 +16,8 @@ use crate::amqp::publishing::{self, Incoming};
 use crate::amqp::replies::Replies;
 use crate::amqp::session::{Session, Terms};
 use crate::amqp::{declaring, delivering};
-use crate::greeting::{TOKEN_USER, authenticate};
-use crate::routing::chores::remove_exclusive;
+use crate::handshake::{TOKEN_USER, authenticate};
+use crate::routing::maintenance::remove_exclusive;
 use crate::wire::{Ended, Reader, Wire};
 
 struct Connection {
@@ -36,7 +36,7 @@ pub async fn run(wire: Rc<Wire>, mut reader: Reader, terms: Terms, replies: Rc<R
     session.outlet.send(&Method::ConnectionOpenOk { unused: String::new() });
     let confirming = Rc::clone(&session);
     let _confirms = spawn(async move { confirming.confirm().await });
-    let chores = (
+    let maintenance = (
         spawn(beat(Rc::clone(&session.wire), heartbeat / 2)),
         spawn(watch_exclusive_queues(Rc::clone(&session))),
     );
@@ -47,7 +47,7 @@ pub async fn run(wire: Rc<Wire>, mut reader: Reader, terms: Terms, replies: Rc<R
         incoming: Incoming::default(),
     };
     let is_orderly = connection.receive(&mut reader).await;
-    drop(chores);
+    drop(maintenance);
     if is_orderly {
         session.settled().await;
     }
@@ -82,8 +82,8 @@ async fn watch_exclusive_queues(session: Rc<Session>) {
         if let Some(queue) =
             std::mem::replace(&mut missing, gone.clone()).filter(|earlier| Some(earlier) == gone.as_ref())
         {
-            let words = format!("exclusive queue '{}' was deleted", queue.local_name());
-            return session.fail(&Code::ConnectionForced.because(words), (0, 0));
+            let message = format!("exclusive queue '{}' was deleted", queue.local_name());
+            return session.fail(&Code::ConnectionForced.because(message), (0, 0));
         }
     }
 }

@@ -23,7 +23,7 @@ use ringlog_reactor::{sleep, timeout, wall_clock_ms};
 use crate::amqp::codec::{Table, Value};
 use crate::amqp::content::Content;
 use crate::amqp::limits::DEAD_LETTERS_IN_FLIGHT;
-use crate::limits::{CHORES_EVERY, RETRY_AFTER};
+use crate::limits::{MAINTENANCE_EVERY, RETRY_AFTER};
 use crate::permit::Permit;
 use crate::refusal::Refusal;
 use crate::routing::entries::Queue;
@@ -39,7 +39,7 @@ pub async fn run(gateway: Rc<Gateway>) {
     loop {
         // The first queue with such an exchange creates the topic, before it gets its entry.
         while !gateway.shard.groups().borrow().has_queue(AMQP_DEAD_TOPIC) {
-            let _ = timeout(CHORES_EVERY, entries::changed(&gateway.shard)).await;
+            let _ = timeout(MAINTENANCE_EVERY, entries::changed(&gateway.shard)).await;
         }
         work(&gateway).await;
         sleep(RETRY_AFTER).await;
@@ -71,7 +71,7 @@ async fn settle(sending: &Sending<Job>) {
         if let Some(refusal) = stored.as_ref().err().filter(|_| job.deliveries() == 1) {
             tracing::warn!(%refusal, "a dead message cannot be stored in a queue of its exchange; the broker tries again");
         }
-        let later = CHORES_EVERY.as_millis() as u64 * u64::from(job.deliveries().min(60));
+        let later = MAINTENANCE_EVERY.as_millis() as u64 * u64::from(job.deliveries().min(60));
         steered::settle(
             job,
             if stored.is_ok() { JobOutcome::Acknowledge } else { JobOutcome::RetryAfter(later) },
@@ -80,10 +80,10 @@ async fn settle(sending: &Sending<Job>) {
 }
 
 /// The present id of the topic in which a message has died. A restore of the cluster changes the ids.
-fn topic_of(gateway: &Gateway, letter: &ConsumedRecord) -> Option<u64> {
-    let id = number(letter.header(DEAD_TOPIC_ID))?;
+fn topic_of(gateway: &Gateway, dead_letter: &ConsumedRecord) -> Option<u64> {
+    let id = number(dead_letter.header(DEAD_TOPIC_ID))?;
     let present =
-        letter.header(DEAD_TOPIC).and_then(|name| named(&gateway.shard, str::from_utf8(name).ok()?));
+        dead_letter.header(DEAD_TOPIC).and_then(|name| named(&gateway.shard, str::from_utf8(name).ok()?));
     let restored = present.filter(|topic| {
         topic.config.get(EARLIER_IDS).is_some_and(|all| earlier_ids(all).any(|one| one == id))
     });
@@ -91,22 +91,23 @@ fn topic_of(gateway: &Gateway, letter: &ConsumedRecord) -> Option<u64> {
 }
 
 /// Sends a dead letter to its queues. After an error, the dead letter is tried again later.
-async fn route(sending: &Sending<Job>, mut letter: ConsumedRecord) -> Result<(), Refusal> {
+async fn route(sending: &Sending<Job>, mut dead_letter: ConsumedRecord) -> Result<(), Refusal> {
     let gateway = sending.gateway();
-    let reason = match letter.header(DEAD_MESSAGE).and_then(|words| str::from_utf8(words).ok()) {
+    let reason = match dead_letter.header(DEAD_MESSAGE).and_then(|message| str::from_utf8(message).ok()) {
         Some(EXPIRED) => "expired",
         Some(TOO_MANY) => "maxlen",
         Some(LAST_DELIVERY) => "delivery_limit",
         _ => REJECTED,
     };
-    let Some(topic) = topic_of(gateway, &letter) else { return Ok(()) };
-    letter.headers.retain(|header| !header.name.starts_with("__dlq."));
+    let Some(topic) = topic_of(gateway, &dead_letter) else { return Ok(()) };
+    dead_letter.headers.retain(|header| !header.name.starts_with("__dlq."));
     for is_last_try in [false, true] {
         let source = gateway.catalog().queue_on(topic)?.cloned();
         if let Some((source, exchange)) =
             source.as_ref().and_then(|queue| Some((queue, queue.options.dead_letter_exchange.as_ref()?)))
         {
-            let (content, circle) = bury(Content::of(letter.clone(), source.local_name()), source, reason);
+            let (content, circle) =
+                bury(Content::of(dead_letter.clone(), source.local_name()), source, reason);
             let keys = keys_of(&content);
             let (keys, message) = (Vec::from_iter(keys.iter().map(String::as_str)), content.into_message());
             let queues = gateway.catalog().route((&source.vhost, exchange), &keys, &message.headers)?;

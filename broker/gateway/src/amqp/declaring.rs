@@ -13,14 +13,14 @@ use crate::routing::replies::REPLY_QUEUE;
 
 /// Handles a method, and returns its reply if the client wants one.
 pub async fn handle(channel: &Channel, method: Method) -> Result<Option<Method>, Exception> {
-    let (session, visitor) = (&channel.session, channel.session.visitor());
-    let vhost = visitor.vhost;
+    let (session, routing) = (&channel.session, channel.session.routing());
+    let vhost = routing.vhost;
     let of_exchange = |from: &str, to: &str, key, arguments| {
         binding(vhost, from, Destination::Exchange(vhost.full(to)), key, arguments)
     };
     let (reply, no_wait) = match method {
         Method::ExchangeDeclare { name, passive: true, no_wait, .. } => {
-            visitor.exchange::<to::DescribeTopic>(&name).await?;
+            routing.exchange::<to::DescribeTopic>(&name).await?;
             (Method::ExchangeDeclareOk {}, no_wait)
         }
         Method::ExchangeDeclare {
@@ -29,19 +29,19 @@ pub async fn handle(channel: &Channel, method: Method) -> Result<Option<Method>,
             let alternate =
                 Arguments(&arguments, &name).text("alternate-exchange")?.map(|name| vhost.full(&name));
             let exchange = Exchange { kind: kind_of(&kind)?, durable, auto_delete, internal, alternate };
-            visitor.declare_exchange(&name, &exchange).await?;
+            routing.declare_exchange(&name, &exchange).await?;
             (Method::ExchangeDeclareOk {}, no_wait)
         }
         Method::ExchangeDelete { name, if_unused, no_wait, .. } => {
-            visitor.delete_exchange(&name, if_unused).await?;
+            routing.delete_exchange(&name, if_unused).await?;
             (Method::ExchangeDeleteOk {}, no_wait)
         }
         Method::ExchangeBind { to, from, key, no_wait, arguments, .. } => {
-            visitor.bind(&of_exchange(&from, &to, key, arguments)).await?;
+            routing.bind(&of_exchange(&from, &to, key, arguments)).await?;
             (Method::ExchangeBindOk {}, no_wait)
         }
         Method::ExchangeUnbind { to, from, key, no_wait, arguments, .. } => {
-            visitor.unbind(&of_exchange(&from, &to, key, arguments)).await?;
+            routing.unbind(&of_exchange(&from, &to, key, arguments)).await?;
             (Method::ExchangeUnbindOk {}, no_wait)
         }
         Method::QueueDeclare {
@@ -52,16 +52,16 @@ pub async fn handle(channel: &Channel, method: Method) -> Result<Option<Method>,
             (declare_queue(channel, name, options, exclusive).await?, no_wait)
         }
         Method::QueueBind { queue, from, key, no_wait, arguments, .. } => {
-            visitor.bind(&of_queue(channel, queue, &from, key, arguments)?).await?;
+            routing.bind(&of_queue(channel, queue, &from, key, arguments)?).await?;
             (Method::QueueBindOk {}, no_wait)
         }
         Method::QueueUnbind { queue, from, key, arguments, .. } => {
-            visitor.unbind(&of_queue(channel, queue, &from, key, arguments)?).await?;
+            routing.unbind(&of_queue(channel, queue, &from, key, arguments)?).await?;
             (Method::QueueUnbindOk {}, false)
         }
         Method::QueuePurge { queue, no_wait, .. } => {
             session.settled().await;
-            let messages = visitor.purge(&queue_name(channel, queue)?).await?;
+            let messages = routing.purge(&queue_name(channel, queue)?).await?;
             (Method::QueuePurgeOk { messages: count(messages) }, no_wait)
         }
         Method::QueueDelete { queue, if_unused, if_empty, no_wait, .. } => {
@@ -124,16 +124,16 @@ async fn declare_queue(
     options: Option<Options>,
     is_exclusive: bool,
 ) -> Result<Method, Exception> {
-    let (session, visitor) = (&channel.session, channel.session.visitor());
+    let (session, routing) = (&channel.session, channel.session.routing());
     if name.starts_with(REPLY_QUEUE) {
         return Ok(Method::QueueDeclareOk { name, messages: 0, consumers: 1 });
     }
     session.settled().await;
     let (queue, measure) = match options {
-        Some(options) => visitor.declare_queue(&name, options, is_exclusive).await?,
+        Some(options) => routing.declare_queue(&name, options, is_exclusive).await?,
         None => {
-            let queue = visitor.queue::<to::DescribeTopic>(&queue_name(channel, name)?).await?;
-            visitor.gateway.measure(&queue, true).await.map(|measure| (queue, measure))?
+            let queue = routing.queue::<to::DescribeTopic>(&queue_name(channel, name)?).await?;
+            routing.gateway.measure(&queue, true).await.map(|measure| (queue, measure))?
         }
     };
     if queue.owner.is_some() {
@@ -155,13 +155,13 @@ async fn delete_queue(
     if_unused: bool,
     if_empty: bool,
 ) -> Result<u64, Refusal> {
-    let (session, visitor) = (&channel.session, channel.session.visitor());
+    let (session, routing) = (&channel.session, channel.session.routing());
     session.settled().await;
     let delete = async {
-        let queue = visitor.queue::<to::DeleteTopic>(name).await?;
+        let queue = routing.queue::<to::DeleteTopic>(name).await?;
         let refuse =
-            |why| Err(Cause::Conflict.because(format!("queue '{name}' in vhost '{}' {why}", visitor.vhost)));
-        let deleted = visitor.delete_queue(&queue, |measure| match () {
+            |why| Err(Cause::Conflict.because(format!("queue '{name}' in vhost '{}' {why}", routing.vhost)));
+        let deleted = routing.delete_queue(&queue, |measure| match () {
             () if if_unused && measure.consumers > 0 => refuse("in use"),
             () if if_empty && measure.waiting > 0 => refuse("not empty"),
             () => Ok(()),

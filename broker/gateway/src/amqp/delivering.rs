@@ -145,7 +145,7 @@ async fn consume(
     role: Role,
 ) -> Result<(), Exception> {
     let session = &channel.session;
-    let queue = session.visitor().queue::<to::Consume>(&queue_name(channel, queue)?).await?;
+    let queue = session.routing().queue::<to::Consume>(&queue_name(channel, queue)?).await?;
     if queue.options.max_priority > 0 || queue.options.max_length.is_some() {
         // Which message comes first depends on all that the client has published.
         session.settled().await;
@@ -234,7 +234,7 @@ fn keep(
 
 async fn get(channel: &Channel, name: &str, no_ack: bool) -> Result<Option<Method>, Exception> {
     let session = &channel.session;
-    let queue = session.visitor().queue::<to::Consume>(name).await?;
+    let queue = session.routing().queue::<to::Consume>(name).await?;
     session.wire.user.check_reader(&queue)?;
     session.settled().await;
     let known = channel.guest.take().filter(|guest| Rc::ptr_eq(&guest.queue, &queue));

@@ -27,12 +27,12 @@ pub enum Code {
 #[derive(Clone, Debug)]
 pub struct Exception {
     pub code: Code,
-    pub words: String,
+    pub message: String,
 }
 
 impl Code {
-    pub fn because(self, words: impl Display) -> Exception {
-        Exception { code: self, words: words.to_string() }
+    pub fn because(self, message: impl Display) -> Exception {
+        Exception { code: self, message: message.to_string() }
     }
 
     /// The name of the code, such as `NOT_FOUND`. Programs look for it at the start of a reply's text.
@@ -64,12 +64,12 @@ impl Exception {
 
 impl Display for Exception {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} - {}", self.code.name(), self.words)
+        write!(f, "{} - {}", self.code.name(), self.message)
     }
 }
 
 impl From<Refusal> for Exception {
-    fn from(Refusal { cause, words }: Refusal) -> Exception {
+    fn from(Refusal { cause, message }: Refusal) -> Exception {
         let code = match cause {
             Cause::Denied => Code::AccessRefused,
             Cause::NotFound => Code::NotFound,
@@ -77,7 +77,7 @@ impl From<Refusal> for Exception {
             Cause::Conflict | Cause::Full => Code::PreconditionFailed,
             Cause::Unavailable => Code::InternalError,
         };
-        Exception { code, words }
+        Exception { code, message }
     }
 }
 

@@ -3,7 +3,7 @@
 //!
 //! # Map
 //! - `codec`: frames, methods and tables, without I/O. `content` makes records of messages, and back.
-//! - `greeting`: the handshake. `connection` then reads the frames, and passes them to their `channel`.
+//! - `handshake`: the handshake. `connection` then reads the frames, and passes them to their `channel`.
 //! - `session`: what the channels of a connection share, and the confirms.
 //! - `declaring`, `publishing`, `delivering`: the methods of a channel.
 //! - `replies`: direct reply-to. `dead_letters`: routes dead messages to their exchanges.
@@ -16,7 +16,7 @@ mod dead_letters;
 mod declaring;
 mod delivering;
 mod exception;
-mod greeting;
+mod handshake;
 mod limits;
 mod publishing;
 mod replies;
@@ -28,7 +28,7 @@ use ringlog_broker_base::cores::call::Offers;
 
 use crate::state::Gateway;
 
-pub use greeting::greet;
+pub use handshake::accept;
 
 /// Adds what this protocol needs to the offers of a core, if the node listens for it.
 pub fn add_state(offers: &mut Offers, config: &NodeConfig) {

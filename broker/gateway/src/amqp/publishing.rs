@@ -143,7 +143,7 @@ fn further_keys(content: &mut Content) -> Result<Vec<String>, Exception> {
 /// Checks the properties that mean something to the broker.
 fn prepare(channel: &Channel, content: &mut Content) -> Result<(), Exception> {
     let (properties, refuse) =
-        (&mut content.properties, |words: String| Err(Code::PreconditionFailed.because(words)));
+        (&mut content.properties, |message: String| Err(Code::PreconditionFailed.because(message)));
     if let Some(text) = properties.get(EXPIRATION).filter(|text| number::<u64>(Some(text)).is_none()) {
         return refuse(format!(
             "invalid expiration '{}': expected milliseconds",
@@ -190,7 +190,7 @@ pub async fn publish(
     } else {
         let keys = Vec::from_iter(std::iter::once(&key).chain(&further).map(String::as_str));
         let queues = session
-            .visitor()
+            .routing()
             .route(&exchange, (&keys, &message.headers), || session.may_lag.replace(false))
             .await?;
         if let Some(Content { exchange, key, properties, body }) = returnable.filter(|_| queues.is_empty()) {

@@ -19,7 +19,7 @@ use crate::refusal::{Cause, Refusal};
 use crate::routing::consuming::Verdicts;
 use crate::routing::entries::Queue;
 use crate::routing::names::Vhost;
-use crate::routing::queues::Visitor;
+use crate::routing::queues::RoutingContext;
 use crate::sending::Sending;
 use crate::wire::Wire;
 
@@ -142,8 +142,8 @@ impl Session {
         })
     }
 
-    pub fn visitor(&self) -> Visitor<'_> {
-        Visitor { gateway: &self.wire.gateway, user: &self.wire.user, vhost: &self.terms.vhost }
+    pub fn routing(&self) -> RoutingContext<'_> {
+        RoutingContext { gateway: &self.wire.gateway, user: &self.wire.user, vhost: &self.terms.vhost }
     }
 
     pub fn meters(&self) -> &Meters {
@@ -219,15 +219,15 @@ impl Session {
 
     fn refuse(&self, message: &Published, refusal: &Refusal) {
         self.meters().failed(MethodKind::BasicPublish, refusal.cause);
-        let words = format!("a message may not be stored: {refusal}");
+        let error = format!("a message may not be stored: {refusal}");
         match message.number {
             Some(tag) => message.outlet.send(&Method::BasicNack { tag, multiple: false, requeue: false }),
             // The client has asked for this refusal with `x-overflow`.
             None if refusal.cause == Cause::Full => {}
-            None => return self.fail(&Code::InternalError.because(words), MethodKind::BasicPublish.ids()),
+            None => return self.fail(&Code::InternalError.because(error), MethodKind::BasicPublish.ids()),
         }
         if refusal.cause != Cause::Full {
-            self.wire.note(&words);
+            self.wire.note(&error);
         }
     }
 }

@@ -19,7 +19,7 @@ use crate::mqtt::codec::{Connect, Fault, Kind, Packet, Properties, Reason, Versi
 use crate::mqtt::entry::Will;
 use crate::mqtt::limits::{JOINED_WITHIN, MAX_ALIASES, MAX_EXPIRY_SECONDS, MAX_OPEN, MAX_PACKET_BYTES};
 use crate::mqtt::session::{Server, Session, Terms};
-use crate::mqtt::{delivering, joining, publishing, rights, subscribing};
+use crate::mqtt::{delivering, joining, permissions, publishing, subscribing};
 use crate::routing::names;
 use crate::wire::{Ended, Reader, Wire};
 
@@ -33,7 +33,7 @@ pub fn refusal(fault: &Fault, connect: Option<&Connect>) -> Packet {
         (_, Reason::NotAuthorized | Reason::TopicNameInvalid) => 5,
         _ => 3,
     };
-    Packet::ConnAck(false, code, with_words(fault, connect.map_or(0, most_bytes)))
+    Packet::ConnAck(false, code, reason_string(fault, connect.map_or(0, most_bytes)))
 }
 
 fn most_bytes(connect: &Connect) -> usize {
@@ -41,9 +41,9 @@ fn most_bytes(connect: &Connect) -> usize {
 }
 
 /// The error message as a property, if it fits into a packet of `most_bytes`.
-fn with_words(fault: &Fault, most_bytes: usize) -> Properties {
-    let fits = fault.words.len() + 16 <= most_bytes.min(u16::MAX.into());
-    Properties(Vec::from_iter(fits.then(|| (REASON_STRING, Value::Text(fault.words.replace('\0', ""))))))
+fn reason_string(fault: &Fault, most_bytes: usize) -> Properties {
+    let fits = fault.message.len() + 16 <= most_bytes.min(u16::MAX.into());
+    Properties(Vec::from_iter(fits.then(|| (REASON_STRING, Value::Text(fault.message.replace('\0', ""))))))
 }
 
 /// The result of the future that ends first. The caller pins them: otherwise each level would double the
@@ -77,12 +77,14 @@ pub async fn run(server: Rc<Server>, wire: Rc<Wire>, mut reader: Reader, connect
             session.wire.note(&format!(
                 "client id `{}`: {}",
                 session.hold.client.escape_debug(),
-                fault.words
+                fault.message
             ));
         }
         if session.terms.version == Version::V5 {
-            session
-                .send(&Packet::Disconnect(fault.reason as u8, with_words(&fault, session.terms.most_bytes)));
+            session.send(&Packet::Disconnect(
+                fault.reason as u8,
+                reason_string(&fault, session.terms.most_bytes),
+            ));
         }
     }
     Box::pin(end(&server, &session)).await;
@@ -112,7 +114,7 @@ async fn begin(server: &Server, wire: Rc<Wire>, mut connect: Box<Connect>) -> Op
         connect.properties.number(RECEIVE_MAXIMUM).map_or(MAX_OPEN, |most| MAX_OPEN.min(most as usize));
     let (terms, mut session) = (Terms { version, most_open, most_bytes: most_bytes(&connect) }, None);
     let take = async {
-        connect.will.iter().try_for_each(|will| rights::check::<to::Produce>(&wire, &will.topic))?;
+        connect.will.iter().try_for_each(|will| permissions::check::<to::Produce>(&wire, &will.topic))?;
         let new = joining::prepare(
             server.hub().await,
             Rc::clone(&wire),
@@ -139,7 +141,7 @@ async fn begin(server: &Server, wire: Rc<Wire>, mut connect: Box<Connect>) -> Op
         Err(fault) => fault,
     };
     meters.failed(Kind::Connect, fault.reason);
-    wire.note(&fault.words);
+    wire.note(&fault.message);
     wire.send(|to| refusal(&fault, Some(&connect)).write(to, version));
     let session = session?;
     session.entry.borrow_mut().will = None;

@@ -11,17 +11,17 @@ use ringlog_reactor::{now, random_u64, yield_now};
 use crate::mqtt::codec::properties::SUBSCRIPTION_ID;
 use crate::mqtt::codec::{Fault, Kind, Packet, Publish, Reason};
 use crate::mqtt::entry::Source;
-use crate::mqtt::inbox::Letter;
+use crate::mqtt::inbox::Pending;
 use crate::mqtt::limits::MAX_OPEN;
+use crate::mqtt::permissions;
 use crate::mqtt::retained::Found;
-use crate::mqtt::rights;
 use crate::mqtt::session::{Due, Open, Session};
 use crate::user::Rate;
 
 /// The next step for a client.
 #[expect(clippy::large_enum_variant, reason = "it is only returned, and a box would cost each message")]
 enum Next {
-    Letter(Letter),
+    Pending(Pending),
     /// Other clients get their turn first.
     Later,
     Nothing,
@@ -73,14 +73,14 @@ fn send_some(session: &Session, last_id: &mut u16) -> Result<(Unsent, bool), Fau
         if wire.outbox.is_full() || wire.user.is_paused(Rate::Consume) || unsent.len() >= MAX_OPEN {
             break;
         }
-        let letter = match next(session) {
-            Next::Letter(letter) => letter,
+        let pending = match next(session) {
+            Next::Pending(pending) => pending,
             Next::Later => break,
             Next::Nothing => return Ok((unsent, false)),
         };
         session.has_moved.set(true);
-        let must_be_stored = letter.qos == 2 && letter.sent_as.is_none() && session.is_persistent();
-        let Some((head, payload)) = open(session, letter, last_id)? else { continue };
+        let must_be_stored = pending.qos == 2 && pending.sent_as.is_none() && session.is_persistent();
+        let Some((head, payload)) = open(session, pending, last_id)? else { continue };
         wire.user.charge(Rate::Consume, head.len() + payload.len());
         match must_be_stored || !unsent.is_empty() {
             true => unsent.push((head, payload)),
@@ -109,7 +109,7 @@ fn next(session: &Session) -> Next {
                     return Next::Nothing;
                 }
                 let source = Source::Retained(search.after.insert(message.topic.clone()).clone(), qos);
-                return Next::Letter(Letter {
+                return Next::Pending(Pending {
                     message,
                     source,
                     qos,
@@ -127,18 +127,18 @@ fn next(session: &Session) -> Next {
         }
     }
     searches.shrink_to_fit();
-    session.inbox.pop_if(|first| first.qos == 0 || has_room).map_or(Next::Nothing, Next::Letter)
+    session.inbox.pop_if(|first| first.qos == 0 || has_room).map_or(Next::Nothing, Next::Pending)
 }
 
 /// Makes the packet for a pending message, and notes that the client holds it. `None`: the message is not for
 /// this client.
-fn open(session: &Session, letter: Letter, last_id: &mut u16) -> Result<Option<(BytesMut, Bytes)>, Fault> {
-    let Letter { message, source, qos, retain, subscription_ids, sent_as, job } = letter;
+fn open(session: &Session, pending: Pending, last_id: &mut u16) -> Result<Option<(BytesMut, Bytes)>, Fault> {
+    let Pending { message, source, qos, retain, subscription_ids, sent_as, job } = pending;
     let mut all = session.open.borrow_mut();
-    let is_allowed = rights::may::<to::Consume>(&session.wire, &message.topic);
+    let is_allowed = permissions::may::<to::Consume>(&session.wire, &message.topic);
     if job.is_some() && !is_allowed {
         // Other members may have the permission.
-        return rights::check::<to::Consume>(&session.wire, &message.topic).map(|()| None);
+        return permissions::check::<to::Consume>(&session.wire, &message.topic).map(|()| None);
     }
     // The client may have answered what an earlier connection had sent.
     let is_settled = sent_as.is_some_and(|id| all.get(&id).is_none_or(|open| open.source != source));

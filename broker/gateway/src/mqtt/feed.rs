@@ -12,7 +12,7 @@ use ringlog_reactor::Notify;
 use crate::filters::{Filters, Syntax};
 use crate::mqtt::codec::{Kind, Reason};
 use crate::mqtt::entry::{Positions, Source, Subscription};
-use crate::mqtt::inbox::{Inbox, Letter, Place};
+use crate::mqtt::inbox::{Inbox, Pending, Place};
 use crate::mqtt::log::Log;
 use crate::mqtt::message::{Message, topic_of};
 use crate::state::Gateway;
@@ -153,27 +153,27 @@ impl Feed {
         for of_inbox in matches.chunk_by(|one, next| one.0 == next.0) {
             let inbox = &of_inbox[0].1.0;
             let subscriptions = of_inbox.iter().map(|(_, (_, subscription))| &**subscription);
-            let Some(letter) = self.letter((lane, record.offset), &message, inbox, subscriptions) else {
+            let Some(pending) = self.pending((lane, record.offset), &message, inbox, subscriptions) else {
                 continue;
             };
             if inbox.is_full() {
                 inbox.places[lane].set(Place::Parked(record.offset));
                 self.replaying.update(|count| count - usize::from(!is_live));
             } else {
-                inbox.push(letter);
+                inbox.push(pending);
             }
         }
     }
 
     /// One pending message for all matching subscriptions of a client, with their highest QoS. `None`: the
     /// client does not get this record.
-    fn letter<'a>(
+    fn pending<'a>(
         &self,
         (lane, offset): (usize, i64),
         message: &Rc<Message>,
         inbox: &Inbox,
         subscriptions: impl Iterator<Item = &'a Subscription>,
-    ) -> Option<Letter> {
+    ) -> Option<Pending> {
         let (own, mut qos, mut retain, mut subscription_ids) = (&self.lanes[lane], None, false, Vec::new());
         for subscription in subscriptions {
             let is_local = subscription.is_no_local() && message.publisher == *inbox.client;
@@ -189,7 +189,7 @@ impl Feed {
             Some(resumed) if offset < resumed.next[lane] => Some(*resumed.open.get(&source)?),
             _ => None,
         };
-        Some(Letter {
+        Some(Pending {
             message: Rc::clone(message),
             source,
             qos,

@@ -28,7 +28,7 @@ pub enum Place {
 }
 
 /// A message that waits for one client.
-pub struct Letter {
+pub struct Pending {
     pub message: Rc<Message>,
     pub source: Source,
     pub qos: u8,
@@ -57,7 +57,7 @@ pub struct Inbox {
     /// By the number of the lane.
     pub places: Box<[Cell<Place>]>,
     pub resumed: RefCell<Option<Box<Resumed>>>,
-    letters: RefCell<VecDeque<Letter>>,
+    messages: RefCell<VecDeque<Pending>>,
     bytes: Cell<usize>,
     /// Notified when the client may have something to get.
     pub changed: Notify,
@@ -65,53 +65,53 @@ pub struct Inbox {
 
 impl Inbox {
     pub fn new(number: u64, client: Rc<str>, lanes: usize) -> Rc<Inbox> {
-        let (places, (resumed, letters, bytes, changed)) =
+        let (places, (resumed, messages, bytes, changed)) =
             (vec![Cell::new(Place::Live); lanes].into(), Default::default());
-        Rc::new(Inbox { number, client, places, resumed, letters, bytes, changed })
+        Rc::new(Inbox { number, client, places, resumed, messages, bytes, changed })
     }
 
     pub fn is_full(&self) -> bool {
-        self.letters.borrow().len() >= MAX_WAITING || self.bytes.get() >= MAX_WAITING_BYTES
+        self.messages.borrow().len() >= MAX_WAITING || self.bytes.get() >= MAX_WAITING_BYTES
     }
 
     /// Whether a replay for this inbox is worth its cost.
     pub fn is_half_empty(&self) -> bool {
-        self.letters.borrow().len() <= MAX_WAITING / 2 && self.bytes.get() <= MAX_WAITING_BYTES / 2
+        self.messages.borrow().len() <= MAX_WAITING / 2 && self.bytes.get() <= MAX_WAITING_BYTES / 2
     }
 
     pub fn is_live(&self) -> bool {
         self.places.iter().all(|place| place.get() == Place::Live)
     }
 
-    pub fn push(&self, letter: Letter) {
-        self.bytes.update(|bytes| bytes + letter.message.bytes());
-        self.letters.borrow_mut().push_back(letter);
+    pub fn push(&self, pending: Pending) {
+        self.bytes.update(|bytes| bytes + pending.message.bytes());
+        self.messages.borrow_mut().push_back(pending);
         self.changed.notify_all();
     }
 
     /// The first pending message, if the client can take it.
-    pub fn pop_if(&self, can_take: impl FnOnce(&Letter) -> bool) -> Option<Letter> {
-        let mut letters = self.letters.borrow_mut();
-        if letters.is_empty() {
+    pub fn pop_if(&self, can_take: impl FnOnce(&Pending) -> bool) -> Option<Pending> {
+        let mut messages = self.messages.borrow_mut();
+        if messages.is_empty() {
             // An idle client frees the memory of its list.
-            letters.shrink_to_fit();
+            messages.shrink_to_fit();
         }
-        letters
+        messages
             .pop_front_if(|first| can_take(first))
-            .inspect(|letter| self.bytes.update(|bytes| bytes - letter.message.bytes()))
+            .inspect(|pending| self.bytes.update(|bytes| bytes - pending.message.bytes()))
     }
 
     pub fn is_empty(&self) -> bool {
-        self.letters.borrow().is_empty()
+        self.messages.borrow().is_empty()
     }
 
     /// Visits the pending messages, the last one first.
-    pub fn visit(&self, visit: impl FnMut(&Letter)) {
-        self.letters.borrow().iter().rev().for_each(visit);
+    pub fn visit(&self, visit: impl FnMut(&Pending)) {
+        self.messages.borrow().iter().rev().for_each(visit);
     }
 
     pub fn clear(&self) {
-        self.letters.take();
+        self.messages.take();
         self.bytes.set(0);
     }
 }

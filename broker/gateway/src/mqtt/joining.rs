@@ -17,7 +17,7 @@ use ringlog_reactor::{timeout, wall_clock_ms};
 use crate::mqtt::codec::{Fault, Reason};
 use crate::mqtt::entry::{Entry, Source, State, Will};
 use crate::mqtt::hub::Hub;
-use crate::mqtt::inbox::{Inbox, Letter, Resumed};
+use crate::mqtt::inbox::{Inbox, Pending, Resumed};
 use crate::mqtt::limits::HANDED_OVER_WITHIN;
 use crate::mqtt::session::{Open, Search, Session, Subscribed, Terms};
 use crate::mqtt::sessions::{Known, unavailable};
@@ -76,14 +76,14 @@ fn earlier(session: &Session) -> Result<Vec<Known>, Fault> {
     if all.iter().rfind(|known| known.entry.state.is_some()).or(all.first()).is_some_and(is_foreign)
         && !mutant("session-of-other-user")
     {
-        let words = "the session with this client id belongs to another user";
+        let message = "the session with this client id belongs to another user";
         hub.gateway.shard.security().audit.tried(
             &session.wire.user.caller(),
             "connect",
             format_args!("session {}", hold.client),
-            Some(words),
+            Some(message),
         );
-        return Err(Reason::NotAuthorized.because(words));
+        return Err(Reason::NotAuthorized.because(message));
     }
     Ok(all)
 }
@@ -175,7 +175,7 @@ async fn resume(
         if let Source::Retained(topic, qos) = source
             && let Some(message) = hub.retained.get(topic)
         {
-            inbox.push(Letter {
+            inbox.push(Pending {
                 message,
                 source: source.clone(),
                 qos: *qos,

@@ -48,7 +48,7 @@ pub const MAX_SESSION_BYTES: usize = 128 << 20;
 pub const MAX_EXPIRY_SECONDS: u32 = 30 * 24 * 3600;
 
 /// The sessions that are ended or stored at a time.
-pub const CHORES_TOGETHER: usize = 500;
+pub const SESSIONS_AT_ONCE: usize = 500;
 
 /// The bytes that a replay reads at a time, for all clients whose offsets are in them.
 pub const REPLAY_BYTES: usize = 256 << 10;

@@ -8,28 +8,28 @@
 //! - `codec`: packets, without I/O. `message` makes records of them, and back.
 //! - `log`: follows a partition. `retained` and `sessions` are tables of two compacted topics, with `entry`.
 //! - `feed`: the records for the `inbox` of each client, live and by `replay`. `hub` has all of these.
-//! - `greeting`: CONNECT. `connection` then takes a `session` by `joining`, and runs `publishing`,
-//!   `subscribing` and `delivering` for it. `rights` has the ACLs of topics, and `shares` the queues.
-//! - `chores`: stores offsets, and ends the sessions that no client ends. `listing` is for the console.
+//! - `handshake`: CONNECT. `connection` then takes a `session` by `joining`, and runs `publishing`,
+//!   `subscribing` and `delivering` for it. `permissions` has the ACLs of topics, and `shares` the queues.
+//! - `maintenance`: stores offsets, and ends the sessions that no client ends. `listing` is for the console.
 
-mod chores;
 pub mod codec;
 mod connection;
 mod delivering;
 mod entry;
 mod feed;
-mod greeting;
+mod handshake;
 mod hub;
 mod inbox;
 mod joining;
 mod limits;
 mod listing;
 mod log;
+mod maintenance;
 mod message;
+mod permissions;
 mod publishing;
 mod replay;
 mod retained;
-mod rights;
 mod session;
 mod sessions;
 mod shares;
@@ -41,7 +41,7 @@ use ringlog_broker_base::cores::listings::Listings;
 
 use crate::state::Gateway;
 
-pub use greeting::greet;
+pub use handshake::accept;
 
 /// Which core serves the clients: the last one, because the first has the ports and the metadata.
 pub fn core(cores: u32) -> u32 {
@@ -54,7 +54,7 @@ pub fn add_state(offers: &mut Offers, config: &NodeConfig) {
     if gateway.shard.index() == core(gateway.shard.cores().count()) {
         let server = session::Server::new(gateway);
         offers.add(server.clone());
-        ringlog_reactor::spawn(chores::run(server.clone())).detach();
+        ringlog_reactor::spawn(maintenance::run(server.clone())).detach();
         offers.get::<Listings>().add(move |caller, listing| listing::extend(&server, caller, listing));
     }
 }

@@ -76,7 +76,7 @@ fn refuse(session: &Session, has_answer: bool, fault: Fault) -> Result<u8, Fault
         return Err(fault);
     }
     session.hub.gateway.shard.meters().failed(Kind::Publish, fault.reason);
-    session.wire.note(&fault.words);
+    session.wire.note(&fault.message);
     Ok(fault.reason as u8)
 }
 

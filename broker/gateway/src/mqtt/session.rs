@@ -125,7 +125,7 @@ impl Session {
         let mut is_idle = self.inbox.is_live()
             && self.searches.borrow().is_empty()
             && self.open.borrow().values().all(|open| open.source == Source::Share);
-        self.inbox.visit(|letter| is_idle &= letter.qos == 0 || letter.source == Source::Share);
+        self.inbox.visit(|pending| is_idle &= pending.qos == 0 || pending.source == Source::Share);
         is_idle
     }
 
@@ -137,13 +137,13 @@ impl Session {
             Place::Parked(offset) | Place::Waiting(offset) | Place::Replaying(offset) => offset,
         };
         let mut next = Vec::from_iter(self.inbox.places.iter().zip(feed.live()).map(offset));
-        self.inbox.visit(|letter| {
-            if let Source::Log(topic, partition, offset) = letter.source {
+        self.inbox.visit(|pending| {
+            if let Source::Log(topic, partition, offset) = pending.source {
                 let lane = feed
                     .lanes
                     .iter()
                     .position(|lane| (lane.log.topic_id, lane.log.partition) == (topic, partition));
-                next[lane.expect("its letters are from this feed")] = offset;
+                next[lane.expect("its pending messages are from this feed")] = offset;
             }
         });
         // A replay of the open messages begins earlier, and must not move these offsets back.

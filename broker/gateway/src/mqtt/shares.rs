@@ -12,7 +12,7 @@ use crate::limits::RETRY_AFTER;
 use crate::mqtt::codec::{Fault, Reason};
 use crate::mqtt::entry::{Source, Subscription};
 use crate::mqtt::hub::Hub;
-use crate::mqtt::inbox::{Inbox, Letter};
+use crate::mqtt::inbox::{Inbox, Pending};
 use crate::mqtt::limits::SHARE_PREFETCH;
 use crate::mqtt::message::Message;
 use crate::mqtt::sessions::unavailable;
@@ -98,7 +98,7 @@ impl Member {
                 self.subscription.keeps_retain() && message.retain,
             );
             let subscription_ids = self.subscription.id.into_iter().collect();
-            self.inbox.push(Letter {
+            self.inbox.push(Pending {
                 message,
                 source: Source::Share,
                 qos,

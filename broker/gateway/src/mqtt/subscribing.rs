@@ -13,7 +13,7 @@ use crate::mqtt::entry::{Positions, Subscription};
 use crate::mqtt::limits::{MAX_FILTER_BYTES, MAX_FILTER_LEVELS, MAX_FILTERS, MAX_SHARES};
 use crate::mqtt::retained::fixed_beginning;
 use crate::mqtt::session::{Search, Session, Subscribed};
-use crate::mqtt::{rights, shares};
+use crate::mqtt::{permissions, shares};
 use crate::user::Rate;
 
 /// The code of an UNSUBACK for a filter that the session does not have.
@@ -92,7 +92,7 @@ pub async fn subscribe(
 
 fn refuse(session: &Session, fault: &Fault) -> u8 {
     session.hub.gateway.shard.meters().failed(Kind::Subscribe, fault.reason);
-    session.wire.note(&fault.words);
+    session.wire.note(&fault.message);
     fault.reason as u8
 }
 
@@ -108,7 +108,7 @@ fn check(session: &Session, whole: &str) -> Result<(), Fault> {
             "a filter has at most {MAX_FILTER_BYTES} bytes and {MAX_FILTER_LEVELS} levels"
         )));
     }
-    rights::check::<to::Consume>(&session.wire, fixed_beginning(filter))?;
+    permissions::check::<to::Consume>(&session.wire, fixed_beginning(filter))?;
     if whole != filter {
         session
             .wire

@@ -6,7 +6,7 @@ use ringlog_broker_engine::ops::permissions::{Action, to};
 
 use super::catalog::X_MATCH;
 use super::entries::{Binding, Destination, EXCHANGE, Exchange, Kind, QUEUE, json};
-use super::queues::{ATTEMPTS, Visitor, check_equivalent, contended};
+use super::queues::{ATTEMPTS, RoutingContext, check_equivalent, contended};
 use crate::limits::MAX_BINDING_BYTES;
 use crate::refusal::{Cause, Refusal};
 use crate::user::Rate;
@@ -19,7 +19,7 @@ fn check_not_default(name: &str) -> Result<(), Refusal> {
     }
 }
 
-impl Visitor<'_> {
+impl RoutingContext<'_> {
     /// The exchange with this name, if the client may do `A` with it.
     pub async fn exchange<A: Action>(self, name: &str) -> Result<Exchange, Refusal> {
         check_not_default(name)?;
@@ -42,7 +42,7 @@ impl Visitor<'_> {
 
     /// Creates an exchange, or checks that the existing one has the same arguments.
     pub async fn declare_exchange(self, name: &str, new: &Exchange) -> Result<(), Refusal> {
-        let Visitor { gateway, user, vhost } = self;
+        let RoutingContext { gateway, user, vhost } = self;
         check_not_default(name)?;
         let full = self.full(name)?;
         let acl = (EXCHANGE_PREFIX, full.as_str());
@@ -82,7 +82,7 @@ impl Visitor<'_> {
 
     /// Deletes an exchange with its bindings, if it exists.
     pub async fn delete_exchange(self, name: &str, only_if_unused: bool) -> Result<(), Refusal> {
-        let Visitor { gateway, user, vhost } = self;
+        let RoutingContext { gateway, user, vhost } = self;
         check_not_default(name)?;
         let full = self.full(name)?;
         user.check::<to::DeleteTopic>((EXCHANGE_PREFIX, &full))?;

@@ -11,7 +11,7 @@ use super::names::topic_of;
 use crate::state::Gateway;
 
 /// The arguments that differ from the defaults, as text.
-fn in_words(arguments: Vec<(&str, String)>, usual: Vec<(&str, String)>) -> String {
+fn as_text(arguments: Vec<(&str, String)>, usual: Vec<(&str, String)>) -> String {
     let special = arguments.into_iter().filter(|one| !usual.contains(one));
     Vec::from_iter(
         special
@@ -25,7 +25,7 @@ pub fn extend(gateway: &Gateway, caller: &Caller, listing: &mut Listing) {
     let (sees_exchange, catalog) =
         (|name: &str| sees(&format!("{EXCHANGE_PREFIX}{name}")), gateway.catalog());
     for (name, exchange) in catalog.exchanges().iter().filter(|(name, _)| sees_exchange(name)) {
-        let options = in_words(
+        let options = as_text(
             exchange.arguments(),
             Exchange { kind: exchange.kind, ..Exchange::default() }.arguments(),
         );
@@ -37,7 +37,7 @@ pub fn extend(gateway: &Gateway, caller: &Caller, listing: &mut Listing) {
     }
     for queue in catalog.queues().filter(|queue| gateway.has_queue(queue) && sees(&queue.topic)) {
         let owner = queue.owner.map(|owner| ("exclusive", format!("node {}", owner.run.node)));
-        let options = in_words(
+        let options = as_text(
             owner.into_iter().chain(queue.options.arguments()).collect(),
             Options::default().arguments(),
         );
@@ -54,7 +54,7 @@ pub fn extend(gateway: &Gateway, caller: &Caller, listing: &mut Listing) {
                 .iter()
                 .map(|(name, value)| (name.as_str(), value.clone().unwrap_or("*".to_owned())));
             let (exchange, key, arguments) =
-                (binding.from.clone(), binding.key.clone(), in_words(arguments.collect(), Vec::new()));
+                (binding.from.clone(), binding.key.clone(), as_text(arguments.collect(), Vec::new()));
             listing.bindings.push(Bound { exchange, key, arguments, destination, topic });
         }
     }

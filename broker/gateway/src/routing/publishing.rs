@@ -10,7 +10,7 @@ use ringlog_reactor::now;
 
 use super::entries::Queue;
 use super::headers::{self, PRIORITY};
-use super::queues::Visitor;
+use super::queues::RoutingContext;
 use crate::limits::LENGTH_TRUSTED_FOR;
 use crate::permit::{Permit, Route};
 use crate::refusal::{Cause, Refusal};
@@ -47,7 +47,7 @@ impl Message {
     }
 }
 
-impl Visitor<'_> {
+impl RoutingContext<'_> {
     /// Checks that the client may publish to an exchange, and finds the queues. If there is none, and
     /// `may_lag` returns true, this node catches up with the metadata and looks again.
     pub async fn route(
@@ -56,7 +56,7 @@ impl Visitor<'_> {
         (keys, headers): (&[&str], &[Header]),
         may_lag: impl FnOnce() -> bool,
     ) -> Result<Permit<to::Produce, Vec<Rc<Queue>>>, Refusal> {
-        let Visitor { gateway, user, vhost } = self;
+        let RoutingContext { gateway, user, vhost } = self;
         let full = if exchange.is_empty() { String::new() } else { self.full(exchange)? };
         let route = user.permit_route(gateway, Route { vhost, exchange: &full, keys })?;
         if !exchange.is_empty() && self.find_exchange(exchange, &full).await?.internal {

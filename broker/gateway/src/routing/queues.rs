@@ -55,7 +55,7 @@ pub(super) fn check_equivalent(
 
 /// A client in its virtual host.
 #[derive(Clone, Copy)]
-pub struct Visitor<'a> {
+pub struct RoutingContext<'a> {
     pub gateway: &'a Gateway,
     pub user: &'a User,
     pub vhost: &'a Vhost,
@@ -203,7 +203,7 @@ fn settings_of_group(options: &Options) -> (BTreeMap<String, String>, BTreeMap<S
     (wanted.collect(), usual.map(|(key, value)| (key.to_owned(), value)).into())
 }
 
-impl Visitor<'_> {
+impl RoutingContext<'_> {
     /// The name by which the whole broker knows an exchange or a queue, unless that name belongs to another
     /// virtual host.
     pub fn full(self, name: &str) -> Result<String, Refusal> {
@@ -278,7 +278,7 @@ impl Visitor<'_> {
         options: Options,
         is_exclusive: bool,
     ) -> Result<Rc<Queue>, Refusal> {
-        let Visitor { gateway, user, vhost } = self;
+        let RoutingContext { gateway, user, vhost } = self;
         let full = self.full(&if name.is_empty() { names::random("amq.gen-") } else { name.to_owned() })?;
         let owner =
             is_exclusive.then(|| Owner { run: Run::own(&gateway.shard), connection: user.connection });
@@ -343,7 +343,7 @@ impl Visitor<'_> {
 
     /// Creates a queue, unless another client is faster.
     async fn create_queue(self, new: &Queue) -> Result<(), Refusal> {
-        let Visitor { gateway, user, .. } = self;
+        let RoutingContext { gateway, user, .. } = self;
         self.user.check_queue::<to::CreateTopic>(new)?;
         if let Some(exchange) = &new.options.dead_letter_exchange {
             self.user.check_reader(new)?;

@@ -239,7 +239,7 @@ mod tests {
     #[test]
     fn a_wrong_frame_is_refused_with_its_cause() {
         let long = format!("SEND\n{}", "a:b\n".repeat(20_000));
-        for (bytes, words) in [
+        for (bytes, expected) in [
             ("SEND\na:\\t\n\n\0", "escape"),
             ("SEND\na\n\n\0", "colon"),
             ("SEND\ncontent-length:1\n\n\u{e4}\0", "counts bytes"),
@@ -247,7 +247,7 @@ mod tests {
             ("\x16\x03\x01", "command"),
             (&long, "headers of a frame have at most"),
         ] {
-            assert!(frames(bytes.as_bytes(), 100, V1_2).unwrap_err().contains(words), "{words}");
+            assert!(frames(bytes.as_bytes(), 100, V1_2).unwrap_err().contains(expected), "{expected}");
         }
     }
 

@@ -11,9 +11,9 @@ use ringlog_reactor::{now, sleep, spawn};
 
 use crate::limits::MAX_CONSUMERS;
 use crate::refusal::{Cause, Refusal};
-use crate::routing::chores::remove_exclusive;
 use crate::routing::consuming::Verdict;
 use crate::routing::headers::EXCHANGE;
+use crate::routing::maintenance::remove_exclusive;
 use crate::routing::replies;
 use crate::stomp::codec::{Decoder, Frame};
 use crate::stomp::content::message_of;
@@ -244,20 +244,20 @@ impl Connection {
             }
             frame.headers.insert(0, ("reply-to".to_owned(), self.reply_queues[&own].clone()));
         }
-        let visitor = session.visitor();
-        visitor.user.take(Rate::Produce, frame.body.len()).await;
+        let routing = session.routing();
+        routing.user.take(Rate::Produce, frame.body.len()).await;
         let (exchange, key) = match &destination {
             Destination::Topic(name) => {
-                let topic = provide_topic::<to::Produce>(visitor, name).await?;
+                let topic = provide_topic::<to::Produce>(routing, name).await?;
                 let message = message_of(frame, None);
                 let bytes = message.bytes();
                 session.sending.send(topic.target(), message.into_record(), bytes).await;
                 return Ok(());
             }
             Destination::Queue(name) => {
-                provide_queue::<to::Produce>(visitor, name, &frame).await.map(|_| ("", name))?
+                provide_queue::<to::Produce>(routing, name, &frame).await.map(|_| ("", name))?
             }
-            Destination::KnownQueue(name) => visitor.queue::<to::Produce>(name).await.map(|_| ("", name))?,
+            Destination::KnownQueue(name) => routing.queue::<to::Produce>(name).await.map(|_| ("", name))?,
             Destination::ReplyQueue(name) => ("", name),
             Destination::Exchange(exchange, key) => (exchange.as_str(), key),
         };
@@ -270,7 +270,7 @@ impl Connection {
             return Ok(());
         }
         let queues =
-            visitor.route(exchange, (&[key], &message.headers), || session.may_lag.replace(false)).await?;
+            routing.route(exchange, (&[key], &message.headers), || session.may_lag.replace(false)).await?;
         session.sending.publish(&queues, message).await;
         Ok(())
     }

@@ -10,7 +10,7 @@ use ringlog_protocol::TopicName;
 use crate::permit::Permit;
 use crate::refusal::{Cause, Refusal};
 use crate::routing::entries::{Options, Queue};
-use crate::routing::queues::Visitor;
+use crate::routing::queues::RoutingContext;
 use crate::stomp::codec::Frame;
 use crate::stomp::limits::MAX_NAME_BYTES;
 use crate::user::Rate;
@@ -72,11 +72,11 @@ impl Destination {
 
 /// The queue with this name, which is created if it is new. The client must have the permission for `A`.
 pub async fn provide_queue<A: Action>(
-    visitor: Visitor<'_>,
+    routing: RoutingContext<'_>,
     name: &str,
     frame: &Frame,
 ) -> Result<Rc<Queue>, Refusal> {
-    match visitor.queue::<A>(name).await {
+    match routing.queue::<A>(name).await {
         Err(Refusal { cause: Cause::NotFound, .. }) => {}
         found => return found,
     }
@@ -94,16 +94,16 @@ pub async fn provide_queue<A: Action>(
         auto_delete: frame.flag("auto-delete") == Some(true),
         ..Options::default()
     };
-    Box::pin(visitor.declare_queue(name, options, false)).await.map(|(queue, _)| queue)
+    Box::pin(routing.declare_queue(name, options, false)).await.map(|(queue, _)| queue)
 }
 
 /// The full name of a topic, which is created if it is new. The client must have the permission for `A`.
 pub async fn provide_topic<A: Action>(
-    visitor: Visitor<'_>,
+    routing: RoutingContext<'_>,
     name: &str,
 ) -> Result<Permit<A, String>, Refusal> {
-    let Visitor { gateway, user, .. } = visitor;
-    let topic = visitor.full(name)?;
+    let RoutingContext { gateway, user, .. } = routing;
+    let topic = routing.full(name)?;
     if topic.starts_with('_') {
         return Err(Cause::Denied.because("topics that begin with `_` belong to the broker"));
     }

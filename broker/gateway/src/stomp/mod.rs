@@ -2,16 +2,16 @@
 //!
 //! # Map
 //! - `codec`: frames, without I/O. `content` makes records of them, and back.
-//! - `greeting`: CONNECT. `connection` then handles the frames of a client.
+//! - `handshake`: CONNECT. `connection` then handles the frames of a client.
 //! - `destination`: what a client sends to, or subscribes to. `subscription` delivers from there.
 
 pub mod codec;
 mod connection;
 mod content;
 mod destination;
-mod greeting;
+mod handshake;
 mod limits;
 mod session;
 mod subscription;
 
-pub use greeting::greet;
+pub use handshake::accept;

@@ -13,7 +13,7 @@ use crate::refusal::{Cause, Refusal};
 use crate::routing::consuming::Verdicts;
 use crate::routing::entries::Queue;
 use crate::routing::names::Vhost;
-use crate::routing::queues::Visitor;
+use crate::routing::queues::RoutingContext;
 use crate::sending::Sending;
 use crate::stomp::codec::{Frame, Version};
 use crate::wire::Wire;
@@ -77,10 +77,10 @@ pub struct Session {
 
 /// An ERROR. Its header has the whole reason, because many libraries show only that.
 pub fn error_frame(refusal: &Refusal, receipt: Option<&str>) -> Frame {
-    let (line, length) = (refusal.words.replace(['\n', '\r'], " "), refusal.words.len().to_string());
+    let (line, length) = (refusal.message.replace(['\n', '\r'], " "), refusal.message.len().to_string());
     let headers = [("message", line.as_str()), ("content-type", "text/plain"), ("content-length", &length)];
     let frame = Frame::new("ERROR", headers.into_iter().chain(receipt.map(|id| ("receipt-id", id))));
-    Frame { body: refusal.words.clone().into(), ..frame }
+    Frame { body: refusal.message.clone().into(), ..frame }
 }
 
 impl Session {
@@ -90,8 +90,8 @@ impl Session {
         Session { wire, version, vhost, sending, verdicts, own_queues, may_lag: true.into(), error, failed }
     }
 
-    pub fn visitor(&self) -> Visitor<'_> {
-        Visitor { gateway: &self.wire.gateway, user: &self.wire.user, vhost: &self.vhost }
+    pub fn routing(&self) -> RoutingContext<'_> {
+        RoutingContext { gateway: &self.wire.gateway, user: &self.wire.user, vhost: &self.vhost }
     }
 
     pub fn send(&self, frame: &Frame) {
@@ -100,7 +100,7 @@ impl Session {
 
     /// Ends the connection with an ERROR.
     pub fn fail(&self, refusal: &Refusal, receipt: Option<&str>) {
-        self.wire.note(&refusal.words);
+        self.wire.note(&refusal.message);
         self.error.borrow_mut().get_or_insert_with(|| error_frame(refusal, receipt));
         self.failed.notify_all();
     }
@@ -138,10 +138,11 @@ impl Session {
                 _ => handled.unwrap_or(Handled { command: Command::Commit, receipt: None, arrived: now() }),
             };
             meters.replied(command, now() - arrived);
-            if let Err(Refusal { cause, words }) = stored {
+            if let Err(Refusal { cause, message }) = stored {
                 meters.failed(command, cause);
                 let doubt = if cause == Cause::Full { "is not stored" } else { "may not be stored" };
-                return self.fail(&cause.because(format!("a message {doubt}: {words}")), receipt.as_deref());
+                return self
+                    .fail(&cause.because(format!("a message {doubt}: {message}")), receipt.as_deref());
             }
             receipt.inspect(|id| self.send(&Frame::new("RECEIPT", [("receipt-id", id.as_str())])));
         }

@@ -12,9 +12,9 @@ use ringlog_reactor::{Task, spawn};
 use crate::limits::{DEFAULT_PREFETCH, MAX_UNACKNOWLEDGED};
 use crate::permit::Permit;
 use crate::refusal::{Cause, Refusal};
-use crate::routing::chores::remove_exclusive;
 use crate::routing::consuming::{Consumer, Role, Unacknowledged, Verdict};
 use crate::routing::entries::{self, Binding, Options, Queue};
+use crate::routing::maintenance::remove_exclusive;
 use crate::stomp::codec::{Frame, Version};
 use crate::stomp::content::add_record;
 use crate::stomp::destination::{Destination, provide_queue, provide_topic};
@@ -51,7 +51,7 @@ pub struct Subscription {
 
 /// A queue that only this connection reads.
 pub async fn own_queue(session: &Session) -> Result<Rc<Queue>, Refusal> {
-    let (queue, _) = Box::pin(session.visitor().declare_queue("", Options::default(), true)).await?;
+    let (queue, _) = Box::pin(session.routing().declare_queue("", Options::default(), true)).await?;
     session.own_queues.borrow_mut().push(Rc::clone(&queue));
     Ok(queue)
 }
@@ -65,14 +65,14 @@ impl Subscription {
         frame: &Frame,
         reply_queue: Option<Rc<Queue>>,
     ) -> Result<Rc<Subscription>, Refusal> {
-        let (visitor, (mode, prefetch)) = (session.visitor(), terms(frame)?);
+        let (routing, (mode, prefetch)) = (session.routing(), terms(frame)?);
         let (mut topic, mut binding) = (None, None);
         let queue = match reply_queue {
             Some(queue) => Some(queue),
             None => match Destination::of(frame)? {
-                Destination::Queue(name) => Some(provide_queue::<to::Consume>(visitor, &name, frame).await?),
+                Destination::Queue(name) => Some(provide_queue::<to::Consume>(routing, &name, frame).await?),
                 Destination::KnownQueue(name) | Destination::ReplyQueue(name) => {
-                    Some(visitor.queue::<to::Consume>(&name).await?)
+                    Some(routing.queue::<to::Consume>(&name).await?)
                 }
                 _ if ["durable", "persistent"].iter().any(|name| frame.flag(name) == Some(true)) => {
                     return Err(Cause::Conflict.because(
@@ -80,7 +80,7 @@ impl Subscription {
                     ));
                 }
                 Destination::Exchange(exchange, key) => {
-                    visitor.exchange::<to::Consume>(&exchange).await?;
+                    routing.exchange::<to::Consume>(&exchange).await?;
                     let queue = own_queue(session).await?;
                     let to = entries::Destination::Queue(queue.name.clone());
                     binding =
@@ -89,7 +89,7 @@ impl Subscription {
                 }
                 Destination::Topic(name) => {
                     topic = Some(
-                        read_topic(session, &provide_topic::<to::Consume>(visitor, &name).await?).await?,
+                        read_topic(session, &provide_topic::<to::Consume>(routing, &name).await?).await?,
                     );
                     None
                 }
@@ -97,7 +97,7 @@ impl Subscription {
         };
         let join = async |queue: &Rc<Queue>| {
             if let Some(binding) = &binding {
-                visitor.bind(binding).await?;
+                routing.bind(binding).await?;
             }
             let permit = session.wire.user.permit_consumer(Rc::clone(queue))?;
             Consumer::join(&session.wire, permit, Role::Consumer).await
@@ -157,9 +157,9 @@ impl Subscription {
             Ok::<_, Refusal>(())
         };
         loop {
-            if let Err(Refusal { cause, words }) = deliver_one().await {
+            if let Err(Refusal { cause, message }) = deliver_one().await {
                 return self.session.fail(
-                    &cause.because(format!("the subscription '{}' has ended: {words}", self.id)),
+                    &cause.because(format!("the subscription '{}' has ended: {message}", self.id)),
                     None,
                 );
             }

@@ -54,7 +54,7 @@ pub async fn describe(
                 .map(|number| of_partition(reported.get(&(topic.id, number)).copied()))
                 .collect(),
         };
-        let waits_for = reports.of(mirror).map(|one| &one.waits_for).find(|words| !words.is_empty());
+        let waits_for = reports.of(mirror).map(|one| &one.waits_for).find(|message| !message.is_empty());
         MirrorState {
             name: mirror.name.clone(),
             spec: mirror.spec.clone(),
@@ -63,9 +63,9 @@ pub async fn describe(
             problems: reports
                 .problems(mirror)
                 .into_iter()
-                .map(|words| without_hidden_topics(words, may_see))
+                .map(|message| without_hidden_topics(message, may_see))
                 .collect(),
-            waits_for: waits_for.map(|words| without_hidden_topics(words, may_see)).unwrap_or_default(),
+            waits_for: waits_for.map(|message| without_hidden_topics(message, may_see)).unwrap_or_default(),
             topics: table
                 .iter()
                 .filter(|one| mirror.has(one) && may_see(&one.name))
@@ -82,7 +82,7 @@ fn of_partition(reported: Option<&PartitionProgress>) -> MirroredPartition {
         source_end: reported.and_then(|one| one.source_end).unwrap_or(-1),
         lag_ms: reported.map_or(0, |one| one.lag_ms),
         is_stopped: reported.is_some_and(|one| one.is_stopped),
-        trouble: reported.map(|one| one.trouble.clone()).unwrap_or_default(),
+        trouble: reported.map(|one| one.error.clone()).unwrap_or_default(),
     }
 }
 

@@ -69,7 +69,7 @@ struct State {
     quiet: Option<(Instant, Instant)>,
     short_since: Option<Instant>,
     retry_at: Option<Instant>,
-    trouble: String,
+    error: String,
     is_stopped: bool,
 }
 
@@ -125,7 +125,7 @@ impl Copy {
     pub fn pause(&self, why: &str) {
         let mut state = self.state.borrow_mut();
         if !state.is_stopped {
-            (state.trouble, state.retry_at, state.quiet) =
+            (state.error, state.retry_at, state.quiet) =
                 (why.to_owned(), Some(now() + MIRROR_FETCH_WAIT), None);
         }
     }
@@ -140,7 +140,7 @@ impl Copy {
                 partition = self.partition(),
                 "a mirror has stopped: {why}"
             );
-            (state.trouble, state.leader, state.quiet) = (format!("{why}; {ADVICE}"), None, None);
+            (state.error, state.leader, state.quiet) = (format!("{why}; {ADVICE}"), None, None);
         }
     }
 
@@ -324,7 +324,7 @@ impl Copy {
             return;
         }
         let is_complete = state.is_compared && copied == end;
-        state.trouble.clear();
+        state.error.clear();
         state.complete_at = if is_complete { Some(now()) } else { state.complete_at };
         state.quiet =
             (is_complete && is_unchanged).then(|| (state.quiet.map_or(now(), |(first, _)| first), asked_at));
@@ -363,7 +363,7 @@ impl Copy {
             // A fetch that waits for records has lost no time.
             lag_ms: if lag < MIRROR_RETRY_AFTER { 0 } else { lag.as_millis() as u64 },
             is_stopped: state.is_stopped,
-            trouble: state.trouble.clone(),
+            error: state.error.clone(),
             is_quiet: is_quiet && lag < 2 * MIRROR_RETRY_AFTER && self.due_start().is_none(),
             is_committed: self.importer.is_committed(),
             has_open_transaction: !log.open_transactions().is_empty(),

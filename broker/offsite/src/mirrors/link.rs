@@ -93,7 +93,8 @@ impl Link {
     async fn authenticate(&mut self, message: String) -> Result<Bytes, String> {
         let reply =
             self.ask(0..=2, SaslAuthenticateRequest::default().with_auth_bytes(message.into())).await?;
-        check(reply.error_code).map_err(|why| reply.error_message.map_or(why, |words| words.to_string()))?;
+        check(reply.error_code)
+            .map_err(|why| reply.error_message.map_or(why, |message| message.to_string()))?;
         Ok(reply.auth_bytes)
     }
 

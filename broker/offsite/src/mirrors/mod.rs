@@ -5,7 +5,7 @@
 //! settings. Each shard runs it (`registry`, `tasks`), and copies the partitions that it leads (`fetcher`,
 //! `copy`), with their scheduled records (`schedule_fetcher`, `schedule`). Each node copies the offsets and
 //! the queues of the groups that it coordinates (`groups`, `queues`). The leader of the quorum creates the
-//! topics, copies the ACLs, and ends the mirror (`overseer`).
+//! topics, copies the ACLs, and ends the mirror (`supervisor`).
 //!
 //! Invariant: a copy is a prefix of its source, or has stopped and says why. A mirror never cuts a log, and
 //! deletes no topic. Tested by `a_mirror_stops_when_its_source_differs_and_deletes_nothing`.
@@ -17,7 +17,6 @@ mod definition;
 mod fetcher;
 mod groups;
 mod link;
-mod overseer;
 pub mod progress;
 mod properties;
 mod queues;
@@ -26,5 +25,6 @@ pub mod reports;
 mod schedule;
 mod schedule_fetcher;
 mod source;
+mod supervisor;
 mod tasks;
 mod topics;

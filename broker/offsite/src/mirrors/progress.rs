@@ -28,7 +28,8 @@ pub struct PartitionProgress {
     pub source_end: Option<i64>,
     pub lag_ms: u64,
     pub is_stopped: bool,
-    pub trouble: String,
+    #[serde(rename = "trouble")]
+    pub error: String,
     /// The copy is complete, and the source has had no new record for a while.
     pub is_quiet: bool,
     pub is_committed: bool,

@@ -38,7 +38,7 @@ pub struct ScheduleCopy {
     pending: RefCell<Option<Pending>>,
     /// The source's last answer had no schedule, or the progress that counts here.
     is_like_source: Cell<bool>,
-    trouble: RefCell<String>,
+    error: RefCell<String>,
 }
 
 struct Pending {
@@ -51,8 +51,8 @@ struct Pending {
 
 impl ScheduleCopy {
     pub fn new(records: Copy) -> ScheduleCopy {
-        let (log, pending, is_like_source, trouble) = Default::default();
-        ScheduleCopy { records: Rc::new(records), log, pending, is_like_source, trouble }
+        let (log, pending, is_like_source, error) = Default::default();
+        ScheduleCopy { records: Rc::new(records), log, pending, is_like_source, error }
     }
 
     /// The copy of the schedule log, if this node has that log.
@@ -79,13 +79,13 @@ impl ScheduleCopy {
 
     /// Notes that the source has no scheduled records for this partition.
     pub fn note_none(&self) {
-        self.trouble.take();
+        self.error.take();
         self.is_like_source.set(true);
     }
 
     /// Notes that the source has a schedule that cannot be copied now.
-    pub fn note_trouble(&self, why: &str) {
-        self.trouble.replace(why.to_owned());
+    pub fn note_error(&self, why: &str) {
+        self.error.replace(why.to_owned());
         self.is_like_source.set(false);
     }
 
@@ -99,9 +99,9 @@ impl ScheduleCopy {
         is_wanted: &dyn Fn() -> bool,
     ) {
         let Ok((progress, _)) = Progress::decode(&progress) else {
-            return self.note_trouble("this release cannot read their state; upgrade this cluster");
+            return self.note_error("this release cannot read their state; upgrade this cluster");
         };
-        self.note_trouble("");
+        self.note_error("");
         // The start can be inside of a batch, and a reply that is full has no batch.
         let first = BatchHeader::parse(&batches).ok().map(|first| first.base_offset);
         if let Some(first) = first.or((range.0 == range.1).then_some(range.0)) {
@@ -138,9 +138,9 @@ impl ScheduleCopy {
         all.lacks_scheduled = !(self.is_like_source.get() && is_saved && is_quiet);
         all.is_committed &= log.as_ref().is_none_or(|log| log.is_committed);
         all.is_stopped |= log.as_ref().is_some_and(|log| log.is_stopped);
-        let mut troubles = log.map(|log| log.trouble).into_iter().chain([self.trouble.borrow().clone()]);
-        if let Some(why) = troubles.find(|why| !why.is_empty() && all.trouble.is_empty()) {
-            all.trouble = format!("its scheduled records are not copied: {why}");
+        let mut errors = log.map(|log| log.error).into_iter().chain([self.error.borrow().clone()]);
+        if let Some(why) = errors.find(|why| !why.is_empty() && all.error.is_empty()) {
+            all.error = format!("its scheduled records are not copied: {why}");
         }
         all
     }

@@ -101,7 +101,7 @@ async fn take(
     let is_wanted = || run.is_current() && records.leader() == Some(*leader);
     match (answer, schedule.log().filter(|_| *from != WITHOUT_LOG)) {
         _ if !is_wanted() => {}
-        (Err(error), _) => schedule.note_trouble(&check(error).err().unwrap_or_default()),
+        (Err(error), _) => schedule.note_error(&check(error).err().unwrap_or_default()),
         (Ok(None), _) => schedule.note_none(),
         (Ok(Some(found)), Some(log)) => {
             schedule.take(&log, asked_at, found, &is_wanted).await;
@@ -115,7 +115,7 @@ async fn take(
                 let failed = add_schedule_logs(ByBroker, &run.shard, topic).await.err();
                 entry.insert(failed.map(|error| error.to_string()).unwrap_or_default());
             }
-            schedule.note_trouble(&added[&topic]);
+            schedule.note_error(&added[&topic]);
         }
     }
 }

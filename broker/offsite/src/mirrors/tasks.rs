@@ -13,7 +13,7 @@ use ringlog_reactor::{boxed, spawn};
 
 use super::definition::Mirror;
 use super::registry::{Mirrors, Run};
-use super::{fetcher, groups, overseer};
+use super::{fetcher, groups, supervisor};
 
 impl Mirrors {
     /// Begins and ends mirrors as the settings say, for as long as the node runs.
@@ -45,7 +45,7 @@ fn begin(shard: &Rc<Shard>, mirror: Mirror) -> Rc<Run> {
         }
     }
     if is_home && stage != MirrorStage::Paused {
-        spawn(overseer::oversee(Rc::clone(&run))).detach();
+        spawn(supervisor::supervise(Rc::clone(&run))).detach();
     }
     run
 }

@@ -3,7 +3,7 @@
 //!
 //! The store, its last point and a restore are `entries` in the settings of the cluster. Each shard follows
 //! them (`registry`, `tasks`), uploads the logs that it leads (`uploads`), and moves their start
-//! (`retention`). One node (`overseer`) makes the restore points (`points`): it asks all shards (`inquiries`)
+//! (`retention`). One node (`supervisor`) makes the restore points (`points`): it asks all shards (`requests`)
 //! for their share (`drafts`, `journaling`). That node also deletes unused objects, and leads a restore
 //! (`restores`, `preparation`), for which each shard imports its partitions (`importing`). Operators reach
 //! all of this through `administration` and `status`.
@@ -16,15 +16,15 @@ mod checking;
 pub mod drafts;
 mod entries;
 mod importing;
-pub mod inquiries;
 mod journaling;
-mod overseer;
 mod points;
 mod preparation;
 pub mod registry;
+pub mod requests;
 mod restores;
 mod retention;
 pub mod status;
 mod stores;
+mod supervisor;
 mod tasks;
 mod uploads;

@@ -30,8 +30,8 @@ use ringlog_replication::cluster::settings::ROUTING;
 use ringlog_storage::PartitionId;
 
 use super::entries::{Entry, LastPoint, replace};
-use super::inquiries::{Answer, Ask, ask, nodes};
 use super::registry::{Link, all_topics};
+use super::requests::{Reply, Request, ask, nodes};
 
 /// The first pause between two requests for the shares. It doubles up to a second.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
@@ -96,14 +96,14 @@ pub async fn make(link: &Link) -> Result<(PointName, String), String> {
 /// held.
 async fn note_everything(shard: &Shard, number: u64) -> (Vec<u32>, Vec<(u32, i32)>) {
     let mut nodes = nodes(shard);
-    for step in [Ask::Hold, Ask::NoteGroups, Ask::NoteEnds] {
+    for step in [Request::Hold, Request::NoteGroups, Request::NoteEnds] {
         nodes = ask(shard, &nodes, step(number)).await.into_iter().map(|(node, _)| node).collect();
     }
     let released =
-        ask(shard, &nodes, Ask::Release(number)).await.into_iter().flat_map(|(_, answers)| answers);
+        ask(shard, &nodes, Request::Release(number)).await.into_iter().flat_map(|(_, replies)| replies);
     (
         nodes,
-        released.flat_map(|answer| if let Answer::Held(logs) = answer { logs } else { Vec::new() }).collect(),
+        released.flat_map(|reply| if let Reply::Held(logs) = reply { logs } else { Vec::new() }).collect(),
     )
 }
 
@@ -154,12 +154,12 @@ async fn gather(
     while !nodes.is_empty() && now() < until {
         sleep(pause).await;
         pause = Duration::from_secs(1).min(2 * pause);
-        for (node, answers) in ask(shard, &std::mem::take(&mut nodes), Ask::Share(number)).await {
-            nodes.extend(answers.iter().any(|answer| matches!(answer, Answer::Writing)).then_some(node));
-            for answer in answers {
-                match answer {
-                    Answer::Written(name) => drop(names.insert(name)),
-                    Answer::Failed(why) => failure = Some(format!("node {node}: {why}")),
+        for (node, replies) in ask(shard, &std::mem::take(&mut nodes), Request::Share(number)).await {
+            nodes.extend(replies.iter().any(|reply| matches!(reply, Reply::Writing)).then_some(node));
+            for reply in replies {
+                match reply {
+                    Reply::Written(name) => drop(names.insert(name)),
+                    Reply::Failed(why) => failure = Some(format!("node {node}: {why}")),
                     _ => {}
                 }
             }

@@ -26,8 +26,8 @@ use ringlog_replication::cluster::spread::{LEADER_RACKS, MIN_IN_SYNC_RACKS};
 use ringlog_storage::PartitionId;
 
 use super::entries::{Entry, Restore, replace};
-use super::inquiries::reports;
 use super::registry::{Remote, Report, all_topics};
+use super::requests::reports;
 
 /// The most topics, or entries, in one change.
 const AT_ONCE: usize = 500;

@@ -32,7 +32,7 @@ pub struct Remote {
     pub(super) imported: RefCell<Imported>,
     /// The last check that this node was asked for. Only on shard 0.
     pub(super) check: RefCell<Option<RemoteCheck>>,
-    troubles: RefCell<BTreeMap<Work, String>>,
+    errors: RefCell<BTreeMap<Work, String>>,
 }
 
 /// A kind of work that can fail for a while.
@@ -143,8 +143,8 @@ pub struct Figures {
 
 impl Remote {
     pub fn new(shard: &Rc<Shard>) -> Rc<Remote> {
-        let (link, imported, check, troubles) = Default::default();
-        Rc::new(Remote { shard: Rc::clone(shard), link, imported, check, troubles })
+        let (link, imported, check, errors) = Default::default();
+        Rc::new(Remote { shard: Rc::clone(shard), link, imported, check, errors })
     }
 
     /// The link to a store that the cluster writes to.
@@ -163,7 +163,7 @@ impl Remote {
     /// Notes whether some work fails now, and logs a new cause.
     pub(super) fn note<T>(&self, work: Work, outcome: &Result<T, impl ToString>) {
         let Err(error) = outcome else {
-            if self.troubles.borrow_mut().remove(&work).is_some() {
+            if self.errors.borrow_mut().remove(&work).is_some() {
                 tracing::info!(?work, "the object store works again");
             }
             return;
@@ -176,23 +176,23 @@ impl Remote {
             Work::Collection => "old objects are not deleted",
             Work::Preparation | Work::Import => "the restore does not go on",
         };
-        let words = format!("{what}: {}", error.to_string());
+        let message = format!("{what}: {}", error.to_string());
         // The numbers in a cause change with each attempt.
-        let kind = |words: &String| words.replace(|letter: char| letter.is_ascii_digit(), "");
-        if self.troubles.borrow_mut().insert(work, words.clone()).as_ref().map(kind) != Some(kind(&words)) {
-            tracing::warn!("{words}");
+        let kind = |message: &String| message.replace(|letter: char| letter.is_ascii_digit(), "");
+        if self.errors.borrow_mut().insert(work, message.clone()).as_ref().map(kind) != Some(kind(&message)) {
+            tracing::warn!("{message}");
         }
     }
 
     /// Forgets the error of some work that this shard does not do now.
     pub(super) fn forget(&self, work: Work) {
-        self.troubles.borrow_mut().remove(&work);
+        self.errors.borrow_mut().remove(&work);
     }
 
     pub(super) fn report(&self) -> Report {
         Report {
             topics: self.link.borrow().as_ref().map(|link| link.topics.borrow().clone()).unwrap_or_default(),
-            problems: self.troubles.borrow().values().cloned().collect(),
+            problems: self.errors.borrow().values().cloned().collect(),
             imported: self.imported.borrow().clone(),
         }
     }
@@ -205,7 +205,7 @@ impl Remote {
         let definition = link.definition.borrow();
         Some(Figures {
             topics: link.topics.borrow().clone(),
-            problems: self.troubles.borrow().values().cloned().collect(),
+            problems: self.errors.borrow().values().cloned().collect(),
             usage: link.objects.usage(),
             points_ms: (definition.mode == Mode::Active)
                 .then_some([last.written_ms, last.exact_ms].map(|ms| ms.unwrap_or(definition.since_ms))),

@@ -304,13 +304,13 @@ async fn check_topics(shard: &Shard, restore: &Restore, point: &Point) -> Result
             existing.push(new.name);
         }
     }
-    let words = match restore.topic {
+    let message = match restore.topic {
         Some(_) => "a restore replaces no topic; give it another name with --as, or delete the present one",
         None => {
             "a restore replaces no topic; begin with empty data directories and without clients, or delete these"
         }
     };
-    about(existing.iter(), words).map_or(Ok(()), |why| Err(refused(why)))
+    about(existing.iter(), message).map_or(Ok(()), |why| Err(refused(why)))
 }
 
 /// Notes about effects of the restore that an operator may not expect.
@@ -323,8 +323,8 @@ fn notes(
     let new = new_topics(shard, restore, point);
     let old = BTreeMap::from_iter(point.topics.iter().map(|topic| (topic.id.to_string(), topic)));
     let pairs = Vec::from_iter(new.iter().map(|new| (new, old[&new.config[RESTORED_FROM]])));
-    let those = |words: &str, is_meant: &dyn Fn(&NewTopic, &Topic) -> bool| {
-        about(pairs.iter().filter(|(new, old)| is_meant(new, old)).map(|(new, _)| &new.name), words)
+    let those = |message: &str, is_meant: &dyn Fn(&NewTopic, &Topic) -> bool| {
+        about(pairs.iter().filter(|(new, old)| is_meant(new, old)).map(|(new, _)| &new.name), message)
     };
     let age_ms = wall_clock_ms().saturating_sub(restore.point.2).max(0) as u64;
     let expires = |config: &BTreeMap<String, String>| {

@@ -16,9 +16,9 @@ use ringlog_reactor::boxed;
 use ringlog_remote::address::Address;
 
 use super::entries::{Definition, Entry, LastPoint, Mode, Restore};
-use super::inquiries::reports;
 use super::preparation::{left_of, unfinished};
 use super::registry::{Report, TopicReport, all_topics};
+use super::requests::reports;
 
 /// Describes the store. It runs on the controller's shard.
 ///
@@ -38,7 +38,7 @@ pub async fn describe(
     }
     let (reports, may_see) =
         (reports(shard).await, |topic: &str| may::<to::DescribeTopic>(shard, caller, topic));
-    let shown = |words: &String| without_hidden_topics(words, may_see);
+    let shown = |message: &String| without_hidden_topics(message, may_see);
     let progress = |restore: Restore| {
         let topics = unfinished(shard);
         let obstacles =
@@ -92,12 +92,14 @@ pub async fn describe(
 fn problems(shard: &Shard, reports: &[(u32, Report)]) -> Vec<String> {
     let mut nodes = BTreeMap::<&String, BTreeSet<u32>>::new();
     for (node, report) in reports {
-        report.problems.iter().for_each(|words| _ = nodes.entry(words).or_default().insert(*node));
+        report.problems.iter().for_each(|message| _ = nodes.entry(message).or_default().insert(*node));
     }
     let with_nodes =
-        |(words, nodes): (&String, BTreeSet<u32>)| match Vec::from_iter(nodes.iter().map(u32::to_string)) {
-            _ if shard.replicas().is_none() => words.clone(),
-            names => format!("node{} {}: {words}", if names.len() > 1 { "s" } else { "" }, names.join(", ")),
+        |(message, nodes): (&String, BTreeSet<u32>)| match Vec::from_iter(nodes.iter().map(u32::to_string)) {
+            _ if shard.replicas().is_none() => message.clone(),
+            names => {
+                format!("node{} {}: {message}", if names.len() > 1 { "s" } else { "" }, names.join(", "))
+            }
         };
     nodes.into_iter().map(with_nodes).collect()
 }

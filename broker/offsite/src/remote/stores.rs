@@ -24,8 +24,8 @@ use ringlog_remote::objects::Objects;
 use ringlog_remote::point::Point;
 
 use super::entries::{Definition, Entry, LastPoint, Mode, Restore, replace};
-use super::inquiries::{Answer, Ask, ask, nodes, reports};
 use super::registry::{Remote, all_topics};
+use super::requests::{Reply, Request, ask, nodes, reports};
 
 const DEFAULT_POINT_MS: u64 = 60_000;
 const DEFAULT_KEEP_MS: u64 = 24 * 60 * 60 * 1000;
@@ -111,8 +111,8 @@ pub async fn move_in(
 
 /// Checks that all nodes that run find a home.
 pub async fn check_nodes(shard: &Shard, address: &Address, home: u64) -> Result<(), TopicError> {
-    for (node, answers) in ask(shard, &nodes(shard), Ask::Find(address.clone(), home)).await {
-        if let Some(Answer::Failed(why)) = answers.first() {
+    for (node, replies) in ask(shard, &nodes(shard), Request::Find(address.clone(), home)).await {
+        if let Some(Reply::Failed(why)) = replies.first() {
             return Err(refused(format!("node {node} cannot use the store: {why}")));
         }
     }
@@ -234,23 +234,23 @@ async fn of_others(
 }
 
 /// A sentence about some topics, if there are any.
-pub fn about<'a>(names: impl Iterator<Item = &'a String>, words: &str) -> Option<String> {
+pub fn about<'a>(names: impl Iterator<Item = &'a String>, message: &str) -> Option<String> {
     let names = Vec::from_iter(BTreeSet::from_iter(names.map(String::as_str)));
     let (named, more) = names.split_at(names.len().min(NAMED_TOPICS));
     let more = if more.is_empty() { String::new() } else { format!(" and {} more", more.len()) };
-    (!names.is_empty()).then(|| format!("{words}: {}{more}", named.join(", ")))
+    (!names.is_empty()).then(|| format!("{message}: {}{more}", named.join(", ")))
 }
 
 /// Notes about the topics whose settings take effect with the store.
 fn notes(shard: &Shard) -> Vec<String> {
     let topics = all_topics(shard);
-    let those = |words: &str, is_meant: &dyn Fn(&Topic) -> bool| {
+    let those = |message: &str, is_meant: &dyn Fn(&Topic) -> bool| {
         about(
             topics
                 .iter()
                 .filter(|topic| is_restorable(&topic.name) && is_meant(topic))
                 .map(|topic| &topic.name),
-            words,
+            message,
         )
     };
     let limits = |topic: &Topic| {
@@ -288,8 +288,8 @@ pub async fn unset(shard: &Shard) -> Result<(), TopicError> {
         is_copied(&topic.name, &topic.config)
             && (has_limit || is_unknown || own().any(|one| one.remote_only > 0))
     };
-    let words = "the store may have the only copy of some records. Delete these topics, or give those records up with remote.storage.enable=false and remote.log.delete.on.disable=true";
-    match about(all_topics(shard).iter().filter(needs_store).map(|topic| &topic.name), words) {
+    let message = "the store may have the only copy of some records. Delete these topics, or give those records up with remote.storage.enable=false and remote.log.delete.on.disable=true";
+    match about(all_topics(shard).iter().filter(needs_store).map(|topic| &topic.name), message) {
         Some(why) => Err(refused(why)),
         None => {
             replace(

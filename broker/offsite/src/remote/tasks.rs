@@ -11,7 +11,7 @@ use ringlog_storage::RemoteReader;
 
 use super::entries::{Definition, Entry, Mode, Restore};
 use super::registry::{Link, Remote, Work};
-use super::{importing, overseer, uploads};
+use super::{importing, supervisor, uploads};
 
 impl Remote {
     /// Runs for as long as the node does.
@@ -68,7 +68,7 @@ impl Remote {
             store.set_remote(Some(Rc::new(link.reader.clone()) as Rc<dyn RemoteReader>), is_active);
             tasks.push(spawn(uploads::run(Rc::clone(self), Rc::clone(&link))));
             if is_active && shard.index() == HOME_SHARD {
-                tasks.push(spawn(overseer::keep_points(Rc::clone(self), Rc::clone(&link))));
+                tasks.push(spawn(supervisor::keep_points(Rc::clone(self), Rc::clone(&link))));
             }
             link
         });
@@ -90,7 +90,7 @@ impl Remote {
     fn begin_restore(self: &Rc<Self>, restore: Restore) -> Vec<Task<()>> {
         if self.shard.index() == HOME_SHARD {
             // This task is not cancelled, because a change of topics must run to its end.
-            spawn(overseer::lead_restore(Rc::clone(self), restore.clone())).detach();
+            spawn(supervisor::lead_restore(Rc::clone(self), restore.clone())).detach();
         }
         Vec::from_iter(restore.is_prepared.then(|| spawn(importing::run(Rc::clone(self), restore))))
     }

@@ -31,17 +31,17 @@ pub enum Reason {
 pub struct Fault {
     pub reason: Reason,
     /// The explanation for the client and the log.
-    pub words: String,
+    pub message: String,
 }
 
 impl Reason {
-    pub fn because(self, words: impl Display) -> Fault {
-        Fault { reason: self, words: words.to_string() }
+    pub fn because(self, message: impl Display) -> Fault {
+        Fault { reason: self, message: message.to_string() }
     }
 }
 
-pub(super) fn malformed(words: &str) -> Fault {
-    Reason::MalformedPacket.because(words)
+pub(super) fn malformed(message: &str) -> Fault {
+    Reason::MalformedPacket.because(message)
 }
 
 fn too_short<T>(_: T) -> Fault {

@@ -8,7 +8,7 @@ use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::state::Security;
 
-use crate::greeting::{Greeted, Greeting};
+use crate::handshake::{Accepted, Handshake};
 use crate::refusal::{Cause, Refusal};
 use crate::routing::names::{self, Vhost};
 use crate::stomp::codec::{Decoder, Frame, Version};
@@ -21,39 +21,39 @@ use crate::wire;
 type Terms = (Version, [Duration; 2]);
 
 /// Does the handshake of a client. `None`: the handshake has failed.
-pub fn greet<'a>(
+pub fn accept<'a>(
     stream: &'a Stream,
     security: &'a Security,
     cores: &'a Cores,
     caller: Caller,
-) -> LocalBoxFuture<'a, Option<Greeted>> {
+) -> LocalBoxFuture<'a, Option<Accepted>> {
     Box::pin(async move {
-        let (mut greeting, mut decoder) =
-            (Greeting::new(stream, security, cores, caller), Decoder::default());
-        greeting.accept_websocket(&["v12.stomp", "v11.stomp", "v10.stomp"]).await?;
+        let (mut handshake, mut decoder) =
+            (Handshake::new(stream, security, cores, caller), Decoder::default());
+        handshake.accept_websocket(&["v12.stomp", "v11.stomp", "v10.stomp"]).await?;
         let first = loop {
-            match decoder.take(&mut greeting.input.bytes, Version::V1_0).transpose() {
+            match decoder.take(&mut handshake.input.bytes, Version::V1_0).transpose() {
                 Some(first) => break first.map_err(|why| Cause::Conflict.because(why)),
-                None => greeting.fill().await?,
+                None => handshake.fill().await?,
             }
         };
         let refusal = match first {
-            Ok(frame) => match negotiate(&mut greeting, &frame).await {
-                Ok(terms) => return Some(pass_on(greeting, &frame, terms)),
+            Ok(frame) => match negotiate(&mut handshake, &frame).await {
+                Ok(terms) => return Some(pass_on(handshake, &frame, terms)),
                 Err(refusal) => refusal,
             },
             Err(refusal) => refusal,
         };
         if refusal.cause == Cause::Conflict {
-            greeting.note(&refusal.words);
+            handshake.note(&refusal.message);
         }
         let mut error = error_frame(&refusal, None);
         error.headers.push(("version".to_owned(), Version::ALL.map(|(_, name)| name).join(",")));
-        greeting.send(error.encode(Version::V1_0), true).await.and(None)
+        handshake.send(error.encode(Version::V1_0), true).await.and(None)
     })
 }
 
-async fn negotiate(greeting: &mut Greeting<'_>, frame: &Frame) -> Result<Terms, Refusal> {
+async fn negotiate(handshake: &mut Handshake<'_>, frame: &Frame) -> Result<Terms, Refusal> {
     if !["CONNECT", "STOMP"].contains(&frame.command.as_str()) {
         return Err(Cause::Conflict.because("the first frame is not CONNECT"));
     }
@@ -78,15 +78,15 @@ async fn negotiate(greeting: &mut Greeting<'_>, frame: &Frame) -> Result<Terms, 
         .get("login")
         .filter(|user| !user.is_empty())
         .map(|user| (user, frame.get("passcode").unwrap_or_default().as_bytes()));
-    greeting.log_in(credentials, frame.get("client-id").unwrap_or_default()).await?;
+    handshake.authenticate(credentials, frame.get("client-id").unwrap_or_default()).await?;
     Ok((version, times))
 }
 
-fn pass_on(greeting: Greeting<'_>, frame: &Frame, (version, [of_client, of_broker]): Terms) -> Greeted {
+fn pass_on(handshake: Handshake<'_>, frame: &Frame, (version, [of_client, of_broker]): Terms) -> Accepted {
     // Most libraries send the broker's host name in this header.
     let vhost = frame
         .get("host")
-        .and_then(|host| Vhost::find(&greeting.security.node().config.gateways, host))
+        .and_then(|host| Vhost::find(&handshake.security.node().config.gateways, host))
         .unwrap_or_default();
     let connected = Frame::new(
         "CONNECTED",
@@ -97,7 +97,7 @@ fn pass_on(greeting: Greeting<'_>, frame: &Frame, (version, [of_client, of_broke
             ("session", &names::random("session-")),
         ],
     );
-    greeting.pass_on(move |offers, client| {
+    handshake.pass_on(move |offers, client| {
         wire::serve(offers, LISTENER, client, |wire, mut reader| {
             reader.expect_within(of_client * 5 / 2);
             let session = Session::new(wire, version, vhost);

@@ -13,7 +13,7 @@ use ringlog_broker_engine::ops::gateways;
 use ringlog_reactor::{Instant, now, sleep, spawn};
 
 use super::entries::Queue;
-use crate::limits::{ABANDONED_AFTER, CHORES_EVERY};
+use crate::limits::{ABANDONED_AFTER, MAINTENANCE_EVERY};
 use crate::refusal::Refusal;
 use crate::state::Gateway;
 
@@ -22,10 +22,10 @@ pub async fn run(gateway: Rc<Gateway>) {
     // When to look at a queue again, by the id of its topic.
     let mut due = BTreeMap::<u64, Instant>::new();
     loop {
-        sleep(CHORES_EVERY).await;
+        sleep(MAINTENANCE_EVERY).await;
         // Reading the catalog logs unreadable entries, so each node does it.
         drop(gateway.catalog());
-        if !gateways::is_in_charge(&gateway.shard, &[AMQP.name, STOMP.name]) {
+        if !gateways::does_maintenance(&gateway.shard, &[AMQP.name, STOMP.name]) {
             continue;
         }
         let may_end = |queue: &&Rc<Queue>| {
@@ -38,7 +38,7 @@ pub async fn run(gateway: Rc<Gateway>) {
                 Some(at) if at > now() && !is_orphan(&gateway, &queue) => at,
                 // The topic, the group and the entry of a new queue can arrive at different times.
                 None if !gateway.has_queue(&queue) => now() + ABANDONED_AFTER,
-                _ => now() + look_at(&gateway, &queue).await.unwrap_or(CHORES_EVERY),
+                _ => now() + look_at(&gateway, &queue).await.unwrap_or(MAINTENANCE_EVERY),
             };
             due.insert(queue.topic_id, next);
         }
@@ -69,7 +69,7 @@ async fn look_at(gateway: &Gateway, queue: &Queue) -> Result<Duration, Refusal> 
         Some(most) => {
             most.saturating_sub(Duration::from_millis(gateway.measure(queue, false).await?.idle_ms))
         }
-        None => CHORES_EVERY,
+        None => MAINTENANCE_EVERY,
     };
     if left.is_zero() {
         gateway.remove_queue(queue).await?;
@@ -85,7 +85,7 @@ pub async fn remove_exclusive(gateway: &Rc<Gateway>, queues: Vec<Rc<Queue>>) {
             let gateway = Rc::clone(gateway);
             spawn(async move {
                 while gateway.remove_queue(&queue).await.is_err() {
-                    sleep(CHORES_EVERY).await;
+                    sleep(MAINTENANCE_EVERY).await;
                 }
             })
             .detach();

@@ -23,7 +23,7 @@ use ringlog_reactor::{now, sleep};
 use ringlog_security::sasl::Mechanism;
 
 use crate::input::Input;
-use crate::limits::{LEVEL_AWAITED_FOR, MAX_GREETING_BYTES, RETRY_AFTER};
+use crate::limits::{LEVEL_AWAITED_FOR, MAX_HANDSHAKE_BYTES, RETRY_AFTER};
 use crate::refusal::{Cause, Refusal};
 use crate::websocket::{self, BINARY, Frames, TEXT};
 
@@ -31,7 +31,7 @@ use crate::websocket::{self, BINARY, Frames, TEXT};
 pub const TOKEN_USER: &str = "$token";
 
 /// A client that may be served.
-pub struct Greeted {
+pub struct Accepted {
     pub caller: Caller,
     pub serve: Serve,
 }
@@ -40,7 +40,7 @@ pub struct Greeted {
 pub type Serve = Box<dyn FnOnce(&Offers, Stream, Caller) + Send>;
 
 /// A client before it moves to its core.
-pub struct Greeting<'a> {
+pub struct Handshake<'a> {
     stream: &'a Stream,
     pub security: &'a Security,
     cores: &'a Cores,
@@ -50,9 +50,14 @@ pub struct Greeting<'a> {
     foreign_origin: Option<String>,
 }
 
-impl<'a> Greeting<'a> {
-    pub fn new(stream: &'a Stream, security: &'a Security, cores: &'a Cores, caller: Caller) -> Greeting<'a> {
-        Greeting {
+impl<'a> Handshake<'a> {
+    pub fn new(
+        stream: &'a Stream,
+        security: &'a Security,
+        cores: &'a Cores,
+        caller: Caller,
+    ) -> Handshake<'a> {
+        Handshake {
             stream,
             security,
             cores,
@@ -65,8 +70,8 @@ impl<'a> Greeting<'a> {
 
     /// Receives more bytes. `None`: the connection has ended, or has sent too many.
     pub async fn fill(&mut self) -> Option<()> {
-        if self.received > MAX_GREETING_BYTES {
-            self.note(&format!("it has sent more than {} KiB before its login", MAX_GREETING_BYTES >> 10));
+        if self.received > MAX_HANDSHAKE_BYTES {
+            self.note(&format!("it has sent more than {} KiB before its login", MAX_HANDSHAKE_BYTES >> 10));
             return None;
         }
         if self.input.has_ended() {
@@ -122,7 +127,11 @@ impl<'a> Greeting<'a> {
 
     /// Authenticates the client by a name and a password, or else by its certificate. `client` is the id that
     /// the client has sent.
-    pub async fn log_in(&mut self, credentials: Option<(&str, &[u8])>, client: &str) -> Result<(), Refusal> {
+    pub async fn authenticate(
+        &mut self,
+        credentials: Option<(&str, &[u8])>,
+        client: &str,
+    ) -> Result<(), Refusal> {
         client[..client.floor_char_boundary(256)].clone_into(&mut self.caller.client);
         self.caller = authenticate(self.security, &self.caller, credentials).await?;
         let listed = self.security.node().config.gateways.websocket_origins.as_deref().unwrap_or_default();
@@ -155,11 +164,11 @@ impl<'a> Greeting<'a> {
         Ok(())
     }
 
-    /// Ends the greeting. `serve` runs on the client's core.
-    pub fn pass_on(self, serve: impl FnOnce(&Offers, (Stream, Caller, Input)) + Send + 'static) -> Greeted {
+    /// Ends the handshake. `serve` runs on the client's core.
+    pub fn pass_on(self, serve: impl FnOnce(&Offers, (Stream, Caller, Input)) + Send + 'static) -> Accepted {
         // The buffer of an idle client must not stay as large as its first packets.
         let input = Input { bytes: self.input.bytes[..].into(), ..self.input };
-        Greeted {
+        Accepted {
             caller: self.caller,
             serve: Box::new(move |offers, stream, caller| serve(offers, (stream, caller, input))),
         }

@@ -17,10 +17,10 @@ use ringlog_broker_engine::ops::entries::catch_up;
 use ringlog_broker_engine::ops::gateways::{self, Run};
 use ringlog_reactor::{sleep, timeout, wall_clock_ms};
 
-use crate::limits::{CHORES_EVERY, RETRY_AFTER};
+use crate::limits::{MAINTENANCE_EVERY, RETRY_AFTER};
 use crate::mqtt::entry::{Entry, Positions};
 use crate::mqtt::hub::Hub;
-use crate::mqtt::limits::CHORES_TOGETHER;
+use crate::mqtt::limits::SESSIONS_AT_ONCE;
 use crate::mqtt::session::{Server, Session};
 use crate::mqtt::sessions::Known;
 use crate::mqtt::shares;
@@ -32,19 +32,19 @@ pub async fn run(server: Rc<Server>) {
         let hub = start(&server).await;
         server.hub.replace(Some(Rc::clone(&hub)));
         server.has_hub.notify_all();
-        let chores = async {
+        let maintenance = async {
             loop {
-                sleep(CHORES_EVERY).await;
+                sleep(MAINTENANCE_EVERY).await;
                 hub.retained.make_room();
                 join(store_progress(&server, &hub), end_sessions(&hub)).await;
             }
         };
         let outdated = async {
             while !hub.is_outdated() {
-                sleep(CHORES_EVERY).await;
+                sleep(MAINTENANCE_EVERY).await;
             }
         };
-        select(Box::pin(chores), Box::pin(outdated)).await;
+        select(Box::pin(maintenance), Box::pin(outdated)).await;
         server.hub.take();
         server.connected.borrow().values().for_each(|session| _ = session.wire.send_away());
         let _ = timeout(SENT_AWAY_WITHIN, hub.sessions.all_released()).await;
@@ -116,18 +116,18 @@ async fn store_progress(server: &Server, hub: &Hub) {
 /// others.
 async fn end_sessions(hub: &Hub) {
     let (shard, sessions) = (&hub.gateway.shard, &hub.sessions);
-    let (own, is_in_charge) = (Run::own(shard), gateways::is_in_charge(shard, &[MQTT.name]));
+    let (own, does_maintenance) = (Run::own(shard), gateways::does_maintenance(shard, &[MQTT.name]));
     let is_orphan = |known: &Known| match known.entry.run == own {
         _ if known.entry.left_ms.is_some() => false,
         true => !sessions.is_held(known.connection),
-        false => is_in_charge && known.entry.run.has_ended(shard),
+        false => does_maintenance && known.entry.run.has_ended(shard),
     };
     let is_due = |all: &[Known], at: usize| {
         let entry = &all[at].entry;
         let has_due_will = entry.will.as_ref().is_some_and(|will| entry.has_left_for(will.delay_seconds));
         match all[at + 1..].iter().find(|later| later.entry.state.is_some()).or(all.get(at + 1)) {
-            Some(later) => later.entry.state.is_some() && is_in_charge,
-            None => is_orphan(&all[at]) || is_in_charge && (entry.has_expired() || has_due_will),
+            Some(later) => later.entry.state.is_some() && does_maintenance,
+            None => is_orphan(&all[at]) || does_maintenance && (entry.has_expired() || has_due_will),
         }
     };
     let (mut due, mut runs, mut shared) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
@@ -150,10 +150,10 @@ async fn end_sessions(hub: &Hub) {
         }
         Ok::<_, Refusal>(())
     };
-    for some in due.chunks(CHORES_TOGETHER) {
+    for some in due.chunks(SESSIONS_AT_ONCE) {
         join_all(some.iter().map(end_due)).await;
     }
-    if is_in_charge && due.is_empty() {
+    if does_maintenance && due.is_empty() {
         remove_unused(hub, &runs, &shared).await;
     }
 }

@@ -29,7 +29,7 @@ use super::source::Source;
 use super::topics::Plan;
 
 /// Runs on shard 0 of each node, and works while that node is the controller.
-pub async fn oversee(run: Rc<Run>) {
+pub async fn supervise(run: Rc<Run>) {
     let (mut source, mut rounds) = (Source::new(&run.shard, &run.mirror), None);
     while run.is_current() {
         let (decider, stage) = (run.shard.decider(), run.mirror.stage);
@@ -86,7 +86,7 @@ async fn promote(
     follow(run, source).await?;
     let reports = Reports::collect(&run.shard).await;
     check_partitions(run, &reports, |one| match one.source_end {
-        _ if !one.trouble.is_empty() => Some(one.trouble.clone()),
+        _ if !one.error.is_empty() => Some(one.error.clone()),
         Some(end) if end > one.end => Some(format!("the copy has a lag of {}", end - one.end)),
         _ if !one.is_quiet && !mutant("promote-does-not-wait") => {
             Some("the source was written to a moment ago; stop its producers".to_owned())
@@ -142,7 +142,7 @@ fn check_partitions(
 async fn end(run: &Run) -> Result<(), String> {
     let reports = Reports::collect(&run.shard).await;
     check_partitions(run, &reports, |one| {
-        one.has_open_transaction.then(|| format!("its open transactions are being aborted {}", one.trouble))
+        one.has_open_transaction.then(|| format!("its open transactions are being aborted {}", one.error))
     })?;
     let changes = [MIRROR_NAME, MIRROR_SOURCE].map(|key| (key.to_owned(), None)).to_vec();
     let released = Vec::from_iter(

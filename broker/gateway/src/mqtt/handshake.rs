@@ -8,8 +8,8 @@ use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::login::FAILED;
 use ringlog_broker_base::security::state::Security;
 
-use crate::greeting::{Greeted, Greeting};
-use crate::limits::MAX_GREETING_BYTES;
+use crate::handshake::{Accepted, Handshake};
+use crate::limits::MAX_HANDSHAKE_BYTES;
 use crate::mqtt::codec::properties::AUTHENTICATION_METHOD;
 use crate::mqtt::codec::{Connect, Fault, Kind, Packet, Reason, Version};
 use crate::mqtt::connection::{self, refusal};
@@ -20,33 +20,33 @@ use crate::refusal::Cause;
 use crate::wire;
 
 /// Does the handshake of a client. `None`: the handshake has failed.
-pub fn greet<'a>(
+pub fn accept<'a>(
     stream: &'a Stream,
     security: &'a Security,
     cores: &'a Cores,
     caller: Caller,
-) -> LocalBoxFuture<'a, Option<Greeted>> {
+) -> LocalBoxFuture<'a, Option<Accepted>> {
     Box::pin(async move {
-        let mut greeting = Greeting::new(stream, security, cores, caller);
-        greeting.accept_websocket(&["mqtt", "mqttv3.1"]).await?;
-        let mut connect = match receive(&mut greeting).await? {
+        let mut handshake = Handshake::new(stream, security, cores, caller);
+        handshake.accept_websocket(&["mqtt", "mqttv3.1"]).await?;
+        let mut connect = match receive(&mut handshake).await? {
             Ok(connect) => connect,
             Err(fault) => {
-                greeting.note(&fault.words);
+                handshake.note(&fault.message);
                 // Other faults leave open which version the client would understand.
                 return refuse(
-                    &greeting,
+                    &handshake,
                     Some(&fault).filter(|_| fault.reason == Reason::UnsupportedVersion)?,
                     None,
                 )
                 .await;
             }
         };
-        if let Err(fault) = admit(&mut greeting, &connect).await {
-            return refuse(&greeting, &fault, Some(&connect)).await;
+        if let Err(fault) = admit(&mut handshake, &connect).await {
+            return refuse(&handshake, &fault, Some(&connect)).await;
         }
         connect.password = None;
-        Some(greeting.pass_on(|offers, client| {
+        Some(handshake.pass_on(|offers, client| {
             let server = offers.get();
             wire::serve(offers, LISTENER, client, |wire, reader| {
                 connection::run(server, wire, reader, connect)
@@ -56,23 +56,23 @@ pub fn greet<'a>(
 }
 
 /// Reads the CONNECT. `None`: the connection has ended.
-async fn receive(greeting: &mut Greeting<'_>) -> Option<Result<Box<Connect>, Fault>> {
+async fn receive(handshake: &mut Handshake<'_>) -> Option<Result<Box<Connect>, Fault>> {
     loop {
-        if greeting.input.bytes.first().is_some_and(|first| first >> 4 != Kind::Connect as u8) {
+        if handshake.input.bytes.first().is_some_and(|first| first >> 4 != Kind::Connect as u8) {
             return Some(Err(Reason::ProtocolError.because("it does not begin with CONNECT")));
         }
-        match Packet::take(&mut greeting.input.bytes, Version::V3, MAX_GREETING_BYTES) {
+        match Packet::take(&mut handshake.input.bytes, Version::V3, MAX_HANDSHAKE_BYTES) {
             Ok(Some(Packet::Connect(connect))) => return Some(Ok(connect)),
-            Ok(_) => greeting.fill().await?,
+            Ok(_) => handshake.fill().await?,
             Err(fault) => return Some(Err(fault)),
         }
     }
 }
 
-async fn refuse(greeting: &Greeting<'_>, fault: &Fault, connect: Option<&Connect>) -> Option<Greeted> {
+async fn refuse(handshake: &Handshake<'_>, fault: &Fault, connect: Option<&Connect>) -> Option<Accepted> {
     let mut packet = BytesMut::new();
     refusal(fault, connect).write(&mut packet, connect.map_or(Version::V3, |connect| connect.version));
-    greeting.send(packet, false).await.and(None)
+    handshake.send(packet, false).await.and(None)
 }
 
 fn check(connect: &Connect) -> Result<(), Fault> {
@@ -91,12 +91,12 @@ fn check(connect: &Connect) -> Result<(), Fault> {
     connect.will.iter().try_for_each(check_topics)
 }
 
-async fn admit(greeting: &mut Greeting<'_>, connect: &Connect) -> Result<(), Fault> {
-    check(connect).inspect_err(|fault| greeting.note(&fault.words))?;
+async fn admit(handshake: &mut Handshake<'_>, connect: &Connect) -> Result<(), Fault> {
+    check(connect).inspect_err(|fault| handshake.note(&fault.message))?;
     let password = connect.password.as_deref().unwrap_or_default();
     let credentials = connect.user.as_deref().filter(|user| !user.is_empty()).map(|user| (user, password));
-    greeting.log_in(credentials, &connect.client).await.map_err(|refusal| match refusal.cause {
-        Cause::Denied if refusal.words == FAILED => Reason::BadUserOrPassword.because(refusal),
+    handshake.authenticate(credentials, &connect.client).await.map_err(|refusal| match refusal.cause {
+        Cause::Denied if refusal.message == FAILED => Reason::BadUserOrPassword.because(refusal),
         Cause::Denied => Reason::NotAuthorized.because(refusal),
         _ => Reason::ServerUnavailable.because(refusal),
     })

@@ -13,7 +13,7 @@ use crate::amqp::connection;
 use crate::amqp::exception::{Code, Exception};
 use crate::amqp::limits::{HEARTBEAT_SECONDS, LEAST_FRAME_BYTES, MAX_CHANNELS, MAX_FRAME_BYTES};
 use crate::amqp::session::{LISTENER, Terms};
-use crate::greeting::{Greeted, Greeting};
+use crate::handshake::{Accepted, Handshake};
 use crate::routing::names::Vhost;
 use crate::wire;
 
@@ -33,16 +33,16 @@ const CAPABILITIES: [&str; 8] = [
 type Stop = Option<(Exception, (u16, u16))>;
 
 /// Does the handshake of a client. `None`: the handshake has failed.
-pub fn greet<'a>(
+pub fn accept<'a>(
     stream: &'a Stream,
     security: &'a Security,
     cores: &'a Cores,
     caller: Caller,
-) -> LocalBoxFuture<'a, Option<Greeted>> {
+) -> LocalBoxFuture<'a, Option<Accepted>> {
     Box::pin(async move {
-        let mut greeting = Greeting::new(stream, security, cores, caller);
-        match negotiate(&mut greeting).await {
-            Ok(terms) => Some(greeting.pass_on(|offers, client| {
+        let mut handshake = Handshake::new(stream, security, cores, caller);
+        match negotiate(&mut handshake).await {
+            Ok(terms) => Some(handshake.pass_on(|offers, client| {
                 let replies = offers.get();
                 wire::serve(offers, LISTENER, client, |wire, reader| {
                     connection::run(wire, reader, terms, replies)
@@ -50,24 +50,24 @@ pub fn greet<'a>(
             })),
             Err(stop) => {
                 let (exception, ids) = stop?;
-                send(&greeting, &exception.of_connection(ids)).await.ok()?;
+                send(&handshake, &exception.of_connection(ids)).await.ok()?;
                 // Until the client has answered, a close could reset the connection before the client has
                 // read the reason.
-                receive(&mut greeting).await.ok().and(None)
+                receive(&mut handshake).await.ok().and(None)
             }
         }
     })
 }
 
-async fn send(greeting: &Greeting<'_>, method: &Method) -> Result<(), Stop> {
+async fn send(handshake: &Handshake<'_>, method: &Method) -> Result<(), Stop> {
     let mut frame = BytesMut::new();
     codec::put_method(&mut frame, 0, method);
-    greeting.send(frame, false).await.ok_or(None)
+    handshake.send(frame, false).await.ok_or(None)
 }
 
-async fn receive(greeting: &mut Greeting<'_>) -> Result<Method, Stop> {
+async fn receive(handshake: &mut Handshake<'_>) -> Result<Method, Stop> {
     loop {
-        match Frame::take(&mut greeting.input.bytes, MAX_FRAME_BYTES)
+        match Frame::take(&mut handshake.input.bytes, MAX_FRAME_BYTES)
             .map_err(|error| Some((error.into(), (0, 0))))?
         {
             Some((0, Frame::Method(method))) => return Ok(method),
@@ -75,7 +75,7 @@ async fn receive(greeting: &mut Greeting<'_>) -> Result<Method, Stop> {
             Some(_) => {
                 return Err(Some((Code::UnexpectedFrame.because("the connection is not open yet"), (0, 0))));
             }
-            None => greeting.fill().await.ok_or(None)?,
+            None => handshake.fill().await.ok_or(None)?,
         }
     }
 }
@@ -84,50 +84,52 @@ fn unexpected(wanted: &str) -> Stop {
     Some((Code::CommandInvalid.because(format!("expected connection.{wanted}")), (0, 0)))
 }
 
-async fn negotiate(greeting: &mut Greeting<'_>) -> Result<Terms, Stop> {
-    while greeting.input.bytes.len() < PROTOCOL_HEADER.len()
-        && PROTOCOL_HEADER.starts_with(&greeting.input.bytes)
+async fn negotiate(handshake: &mut Handshake<'_>) -> Result<Terms, Stop> {
+    while handshake.input.bytes.len() < PROTOCOL_HEADER.len()
+        && PROTOCOL_HEADER.starts_with(&handshake.input.bytes)
     {
-        greeting.fill().await.ok_or(None)?;
+        handshake.fill().await.ok_or(None)?;
     }
-    if !greeting.input.bytes.starts_with(PROTOCOL_HEADER) {
-        greeting.note(if greeting.input.bytes.starts_with(b"AMQP") {
+    if !handshake.input.bytes.starts_with(PROTOCOL_HEADER) {
+        handshake.note(if handshake.input.bytes.starts_with(b"AMQP") {
             "it speaks another version than 0-9-1, such as 1.0"
         } else {
             "it does not speak AMQP, or it uses TLS and this port has none"
         });
-        greeting.send(PROTOCOL_HEADER[..].into(), false).await;
+        handshake.send(PROTOCOL_HEADER[..].into(), false).await;
         return Err(None);
     }
-    greeting.input.bytes.advance(PROTOCOL_HEADER.len());
-    send(greeting, &start(&greeting.caller)).await?;
-    let Method::ConnectionStartOk { properties, mechanism, response, .. } = receive(greeting).await? else {
+    handshake.input.bytes.advance(PROTOCOL_HEADER.len());
+    send(handshake, &start(&handshake.caller)).await?;
+    let Method::ConnectionStartOk { properties, mechanism, response, .. } = receive(handshake).await? else {
         return Err(unexpected("start-ok"));
     };
-    log_in(greeting, &properties, &mechanism, response).await.map_err(|error| Some((error, (0, 0))))?;
+    authenticate(handshake, &properties, &mechanism, response)
+        .await
+        .map_err(|error| Some((error, (0, 0))))?;
     let frame_max = MAX_FRAME_BYTES as u32;
     send(
-        greeting,
+        handshake,
         &Method::ConnectionTune { channel_max: MAX_CHANNELS, frame_max, heartbeat: HEARTBEAT_SECONDS },
     )
     .await?;
-    let Method::ConnectionTuneOk { channel_max, frame_max, heartbeat } = receive(greeting).await? else {
+    let Method::ConnectionTuneOk { channel_max, frame_max, heartbeat } = receive(handshake).await? else {
         return Err(unexpected("tune-ok"));
     };
     let frame_max = if frame_max == 0 { MAX_FRAME_BYTES } else { frame_max as usize };
     if !(LEAST_FRAME_BYTES..=MAX_FRAME_BYTES).contains(&frame_max) {
-        let words =
+        let message =
             format!("frame_max is {frame_max}, and must be from {LEAST_FRAME_BYTES} to {MAX_FRAME_BYTES}");
-        return Err(Some((Code::NotAllowed.because(words), MethodKind::ConnectionTuneOk.ids())));
+        return Err(Some((Code::NotAllowed.because(message), MethodKind::ConnectionTuneOk.ids())));
     }
-    let Method::ConnectionOpen { vhost, .. } = receive(greeting).await? else {
+    let Method::ConnectionOpen { vhost, .. } = receive(handshake).await? else {
         return Err(unexpected("open"));
     };
-    let vhost = Vhost::find(&greeting.security.node().config.gateways, &vhost).ok_or_else(|| {
-        let words =
+    let vhost = Vhost::find(&handshake.security.node().config.gateways, &vhost).ok_or_else(|| {
+        let message =
             format!("vhost {} not found; the broker has `/`, and those of --amqp-vhosts", short(&vhost));
-        greeting.note(&words);
-        Some((Code::NotAllowed.because(words), MethodKind::ConnectionOpen.ids()))
+        handshake.note(&message);
+        Some((Code::NotAllowed.because(message), MethodKind::ConnectionOpen.ids()))
     })?;
     let knows = |name| match properties.get("capabilities") {
         Some(Value::Table(all)) => all.get(name) == Some(&Value::Bool(true)),
@@ -165,8 +167,8 @@ fn start(caller: &Caller) -> Method {
     }
 }
 
-async fn log_in(
-    greeting: &mut Greeting<'_>,
+async fn authenticate(
+    handshake: &mut Handshake<'_>,
     properties: &Table,
     mechanism: &str,
     response: Bytes,
@@ -189,12 +191,12 @@ async fn log_in(
             let text = |name| table.get(name).and_then(Value::as_str);
             Some(text("LOGIN").zip(text("PASSWORD").map(str::as_bytes)).ok_or_else(invalid)?)
         }
-        "EXTERNAL" if greeting.caller.proof == Proof::Certificate => None,
+        "EXTERNAL" if handshake.caller.proof == Proof::Certificate => None,
         other => {
             return Err(Code::AccessRefused
                 .because(format!("the broker does not offer the mechanism {}", short(other))));
         }
     };
     let name = ["connection_name", "product"].into_iter().find_map(|name| properties.get(name)?.as_str());
-    Ok(greeting.log_in(credentials, name.unwrap_or_default()).await?)
+    Ok(handshake.authenticate(credentials, name.unwrap_or_default()).await?)
 }
